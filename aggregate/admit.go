@@ -74,8 +74,12 @@ func (t *draft) admit(e *Effect) *wire.Error {
 }
 
 // consume admits an authorized effect if its run, the budgets and the limits allow it. Otherwise it
-// records the refusal.
+// records the refusal. A duplicate ends, because its only permit does not lift the business key.
 func (t *draft) consume(e *Effect) *wire.Error {
+	if t.s.isUnapprovedDuplicate(e, t.in.At) {
+		t.end(e, events.SystemActor, events.ReasonDuplicate)
+		return RefusalError(events.ReasonDuplicate)
+	}
 	admitted, refusal := t.admission(e)
 	if refusal != nil {
 		return t.refuseAdmission(e, refusal)
@@ -122,6 +126,9 @@ func (s *State) endReason(e *Effect, at events.Instant) events.Reason {
 	}
 	if s.isForbidden(e, at) || s.isApprovalRevoked(e, at) {
 		return events.ReasonPolicyDenied
+	}
+	if s.isKeyRetaken(e, at) {
+		return events.ReasonDuplicate
 	}
 	return ""
 }

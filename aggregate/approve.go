@@ -33,6 +33,9 @@ func (c Approve) decide(t *draft) *wire.Error {
 		t.end(e, events.SystemActor, reason)
 		return RefusalError(reason)
 	}
+	if refusal := t.checkLifts(e, statement); refusal != nil {
+		return refusal
+	}
 	if t.requestCredential(c.Credential, t.s.contract(&e.Prepared.Binding).Contract) {
 		return nil
 	}
@@ -68,7 +71,7 @@ func (t *draft) approvalPermit(e *Effect, c Approve, statement policy.Statement)
 	permit := t.permit(e, t.s.ancestry(e.Tenant, e.TaskID()), c.Credential, events.Authorization{
 		V: events.Format, Kind: events.AuthorizationApproval, PolicyRevision: t.s.rules.revision, PolicySHA256: t.s.rules.digest,
 		CedarRequest: request.JSON(), Determining: decision.Determining, Decision: "allow", Errors: t.s.policyErrors(e),
-		Approver: c.Actor(), StatementSHA256: statement.SHA256(),
+		Approver: c.Actor(), StatementSHA256: statement.SHA256(), Lifts: statement.Lifts,
 	})
 	if approver, _ := t.s.User(c.Actor()); approver.ExpiresAt != 0 {
 		permit.ExpiresAt = min(permit.ExpiresAt, approver.ExpiresAt)
@@ -142,6 +145,9 @@ func (t *draft) verifyStatement(c Caller, user events.User, e *Effect, signed po
 	got, err := policy.Verify(signed, t.keys(user, signed), t.s.statementAbout(e, decision, c.Actor(), t.in.At), e.CreatedAt)
 	if err != nil {
 		return got, wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
+	}
+	if !t.s.isLiftable(e, got) {
+		return got, wire.FieldError(wire.ApprovalInvalid, "statement", "lifts names a control that this decision cannot lift")
 	}
 	return got, nil
 }

@@ -45,7 +45,7 @@ func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptio
 		e = t.emitFor(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
 	completed := events.Completed{AttemptID: as.attempt, Cost: additionalCost(e, r), CostInvalid: r.CostInvalid, Evidence: r.Evidence, Outcome: r.Outcome,
-		ProviderRef: r.ProviderRef, Reason: r.Reason}
+		ProviderRef: r.ProviderRef, Reason: r.Reason, ZeroCost: e.failedAtZeroCost(r)}
 	if as.signed != nil {
 		completed.Statement, completed.Signature, completed.PublicKey = as.signed.Statement, as.signed.Signature, as.signed.PublicKey
 		completed.WebAuthn = as.signed.WebAuthn

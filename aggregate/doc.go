@@ -34,6 +34,9 @@
 //	A10 Every attempt of a step but the latest provably had no effect when the next
 //	    was prepared, and all send the same request under the same key. After a
 //	    contradiction, no attempt of the step is claimed. (Since log format 3.)
+//	A11 An effect is admitted only if no other effect holds its business key, or if an
+//	    approver's signed statement names one that does. Every effect that may have
+//	    happened holds its key until the contract releases it. (Since log format 3.)
 //	A14 While a pause covers an effect, it is not prepared, claimed or resubmitted.
 //	    (Since log format 3.)
 package aggregate

@@ -37,8 +37,9 @@ type Effect struct {
 	// PreparedIn is the position of the prepared event. It is zero before log format 3.
 	PreparedIn events.Position `json:"prepared_in,omitzero"`
 	// ExpectsResult reports that the contract records results, for which space is reserved.
-	ExpectsResult bool     `json:"expects_result,omitzero"`
-	Polling       *Polling `json:"polling,omitzero"`
+	ExpectsResult bool       `json:"expects_result,omitzero"`
+	Polling       *Polling   `json:"polling,omitzero"`
+	Duplicate     *Duplicate `json:"duplicate,omitzero"`
 
 	CreatedAt events.Instant  `json:"created_at"`
 	UpdatedAt events.Instant  `json:"updated_at"`

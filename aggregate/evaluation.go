@@ -28,6 +28,7 @@ type evaluation struct {
 // terms are the values of a contract's expressions for one payload.
 type terms struct {
 	resource string
+	key      string // the business key
 	bound    events.Amounts
 	refusal  *wire.Error
 }
@@ -38,6 +39,7 @@ type verdict struct {
 	request         events.Raw           // the logged request, if commit is allowed
 	approvalRequest *policy.Request      // set if the effect waits for an approval
 	errors          []events.PolicyError // set if the effect is denied
+	refusal         *events.Refusal      // set if a policy forbids the effect
 }
 
 // Evaluate returns c with the results of validating its payload, of the contract's expressions and
@@ -99,7 +101,7 @@ func (c Prepare) validate(contract *operation.Contract) *wire.Error {
 	return wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())
 }
 
-// termsOf computes the resource and the cost bound of a valid payload.
+// termsOf computes the resource, the business key and the cost bound of a valid payload.
 func (c Prepare) termsOf(contract *operation.Contract, references events.References) *terms {
 	if x := c.evaluatedBy(contract); x != nil && x.terms != nil && sameReferences(x.references, references) {
 		return x.terms
@@ -115,11 +117,15 @@ func (c Prepare) termsOf(contract *operation.Contract, references events.Referen
 	if err != nil {
 		return &terms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "the resource cannot be computed: "+err.Error())}
 	}
+	key, err := contract.BusinessKey(payload)
+	if err != nil {
+		return &terms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "the business key cannot be computed: "+err.Error())}
+	}
 	bound, err := contract.Bound(payload)
 	if err != nil {
 		return &terms{refusal: wire.FieldError(wire.CostUnbounded, "payload", err.Error())}
 	}
-	return &terms{resource: resource, bound: bound}
+	return &terms{resource: resource, key: key, bound: bound}
 }
 
 func sameReferences(a, b events.References) bool {
@@ -146,7 +152,11 @@ func (c Prepare) verdictOn(s *State, user events.User, e *Effect, contract *oper
 	if s.Format() < 2 || s.rules.policy == nil {
 		return &verdict{}
 	}
-	return &verdict{errors: s.rules.policy.Failures(request)}
+	denial := &verdict{errors: s.rules.policy.Failures(request)}
+	if s.Format() >= 3 {
+		denial.refusal = s.rules.policy.Refusal(request, true)
+	}
+	return denial
 }
 
 // denialErrors returns the policies that failed to evaluate, if the policy is the reason why e

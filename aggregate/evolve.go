@@ -204,6 +204,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 	default: // not about a single effect, so evolve folds it
 		return
 	}
+	s.foldBusinessKey(&e, ev, pos)
 	s.replace(old, &e, size)
 }
 

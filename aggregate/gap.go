@@ -149,8 +149,9 @@ const Never events.Instant = math.MaxInt64
 
 // Recognized returns the time until which an operation's service deduplicates requests from the
 // missing history. After that time the operation accepts no new effects, because the service could
-// repeat one. The result is the start of the gap if the service guarantees nothing, and [Never] if
-// there is no gap or the owner has allowed the operation.
+// repeat one. The result is the start of the gap if the service guarantees nothing or the
+// operation has business keys, which the gap has lost. It is [Never] if there is no gap or the
+// owner has allowed the operation.
 func (s *State) Recognized(c *operation.Contract) events.Instant {
 	return s.head.Gap.recognized(c, Never)
 }
@@ -170,7 +171,7 @@ func (g *Gap) recognized(c *operation.Contract, requested events.Instant) events
 	until := Never
 	for ; g != nil && (requested < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {
 		known := g.From
-		if i := c.Idempotency; !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
+		if i := c.Idempotency; c.Unique == nil && !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
 			// a send takes time, and clocks differ
 			known = known.Add(max(i.Retention-c.Timeout-time.Minute, 0))
 		}

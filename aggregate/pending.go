@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -21,11 +22,17 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	producer, _ := s.User(e.Actor())
 	contract := s.contract(&e.Prepared.Binding).Contract
 	seen := s.policyContext(e, contract)
-	return &wire.Pending{EffectID: e.ID, Operation: e.Operation(), Resource: e.Prepared.Binding.Resource, Principal: e.Principal, Subject: e.Prepared.Context.Subject, Exposed: exposed(seen),
+	approval := s.statementAbout(e, policy.DecisionApprove, c.Actor(), at)
+	approval.Lifts = s.liftsFor(e, at).OrNil()
+	p := &wire.Pending{EffectID: e.ID, Operation: e.Operation(), Resource: e.Prepared.Binding.Resource, Principal: e.Principal, Subject: e.Prepared.Context.Subject, Exposed: exposed(seen),
 		References: s.referenced(e, contract, at), Preview: e.Prepared.Preview, Previewed: e.Prepared.Previewed,
-		Reason: s.approvalReason(producer, contract, seen), Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
-		Statement:     s.statementAbout(e, policy.DecisionApprove, c.Actor(), at).Text(),
+		BusinessKey: e.BusinessKey(), Duplicate: s.pendingDuplicate(c, e, at), Lifts: approval.Lifts,
+		Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
+		Statement:     approval.Text(),
 		DenyStatement: s.statementAbout(e, policy.DecisionDeny, c.Actor(), at).Text()}
+	reasons := slices.DeleteFunc([]string{liftReason(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
+	p.Reason = cmp.Or(strings.Join(reasons, "; "), "the current policy allows this effect without approval")
+	return p
 }
 
 func exposed(seen policy.Context) events.Raw {
@@ -36,12 +43,12 @@ func exposed(seen policy.Context) events.Raw {
 	return events.CanonicalOf(fields)
 }
 
-// approvalReason explains why an effect needs approval. It uses the reasons given by the
-// determining policies or, if they give none, their names.
+// approvalReason explains why the policy requires an approval, or returns "" if it does not. It
+// uses the reasons given by the determining policies or, if they give none, their names.
 func (s *State) approvalReason(producer events.User, contract *operation.Contract, seen policy.Context) string {
 	commit, _ := s.authorize(policy.ActionCommit, producer, contract, seen)
 	if commit.Allow {
-		return "the current policy allows this effect without approval"
+		return ""
 	}
 	if failed := ErrorWords(s.loggable(commit.Failed)); failed != "" {
 		return failed

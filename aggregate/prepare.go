@@ -214,7 +214,7 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	prepared.Binding = events.Binding{
 		V: events.Format, EffectID: id,
 		Operation: contract.Name, OperationVersion: contract.Version, OperationDigest: contract.Digest, Adapter: contract.Adapter(),
-		PayloadSHA256: payloadSHA256, Resource: resource, Precondition: r.Precondition, References: references,
+		PayloadSHA256: payloadSHA256, Resource: resource, BusinessKey: terms.key, Precondition: r.Precondition, References: references,
 		ContextSHA256: events.DigestOf(&ctx), TaskID: r.TaskID, MaxCost: bound, ExpiresAt: expires,
 		PolicyRevision: t.s.rules.revision, IdempotencyKey: t.s.idempotencyKey(id, payloadSHA256, &ctx),
 	}
@@ -255,6 +255,15 @@ func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Pre
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
 	t.verdict = c.verdictOn(t.s, user, about, t.s.contract(&p.Binding).Contract)
 	permit, approvalRequest := t.policyPermit(about, chain, c.Credential), t.verdict.approvalRequest
+	ends := events.ReasonPolicyDenied // the reason, if there is neither a permit nor a request
+	if permit != nil || approvalRequest != nil {
+		if passage := t.gate(about, user); passage.refusal != "" {
+			permit, approvalRequest, ends = nil, nil, passage.refusal
+		} else if passage.waits {
+			_, request := t.s.requestApproval(about, user)
+			permit, approvalRequest = nil, &request
+		}
+	}
 	var needsPreview *operation.Contract
 	// the effect will be reviewed before it is committed
 	if approvalRequest != nil || permit != nil && !c.Admit {
@@ -289,9 +298,9 @@ func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Pre
 	case approvalRequest != nil:
 		return nil
 	case permit == nil:
-		t.end(e, events.SystemActor, events.ReasonPolicyDenied)
+		t.end(e, events.SystemActor, ends)
 		if c.Admit {
-			return RefusalError(events.ReasonPolicyDenied)
+			return RefusalError(ends)
 		}
 		return nil
 	}

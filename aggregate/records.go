@@ -27,6 +27,8 @@ const (
 	KindRun    Kind = 'r'
 	KindCausal Kind = 'c' // collected effects only; the rest is derived from the effects
 	KindEffect Kind = 'e'
+	// KindBusinessKey records the effects that hold a business key
+	KindBusinessKey Kind = 'k'
 	// KindTotal and KindTally can be derived from the log, but not from the other records
 	KindTotal Kind = 's'
 	KindTally Kind = 'y'
@@ -43,7 +45,7 @@ const (
 
 // Kinds lists every kind of record in loading order.
 func Kinds() []Kind {
-	return []Kind{KindHead, KindRules, KindTotal, KindTally, KindTask, KindRun, KindCausal, KindEffect}
+	return []Kind{KindHead, KindRules, KindTotal, KindTally, KindTask, KindRun, KindCausal, KindEffect, KindBusinessKey}
 }
 
 // Key identifies one record of the state.
@@ -111,6 +113,8 @@ func (s *State) UseRecord(k Key, use func([]byte)) bool {
 		}
 	case KindEffect:
 		return useRecord(s.Effect(events.EffectID(k.ID)), use)
+	case KindBusinessKey:
+		return useRecord(find(s, s.keys, k.Kind, k.ID), use)
 	case KindTotal:
 		t, _ := s.totals.Get(k.ID)
 		return useRecord(t, use)
@@ -183,6 +187,8 @@ func (s *State) Load(k Key, value []byte) error {
 		err = load(value, func(c *Causal) { s.causal.Set(k.ID, c) })
 	case KindEffect:
 		err = load(value, s.loadEffect)
+	case KindBusinessKey:
+		err = load(value, func(b *businessKey) { s.keys.Set(k.ID, b) })
 	case KindTotal:
 		err = load(value, func(t *Total) {
 			s.totals.Set(k.ID, t)
@@ -267,6 +273,7 @@ func (s *State) eachRecord(f func(Key, []byte)) {
 	recordsOf(s, s.runs, KindRun, visit, f)
 	recordsOf(s, s.causal, KindCausal, visit, f)
 	recordsOf(s, s.effects, KindEffect, visit, f)
+	recordsOf(s, s.keys, KindBusinessKey, visit, f)
 }
 
 // recordsOf visits the records of a kind in id order. It calls visit with the key of each record in

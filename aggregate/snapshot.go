@@ -69,6 +69,7 @@ func (s *State) Evict(to Snapshot, limit int) {
 	for _, c := range selectRecords(s.causal, func(c *Causal) bool { return c.Collected && c.changed <= seq }) {
 		s.causal.Delete(causalKey(c.Tenant, c.RunID, c.CausalID))
 	}
+	s.evictKeys(seq)
 	// keep an active run for one more round, since its next step would reload it
 	idleSince := s.evicted
 	if limit == 0 {
@@ -132,7 +133,7 @@ func (s *State) loadForUpdate(id events.EffectID) *Effect {
 
 // resident returns the number of evictable records in memory.
 func (s *State) resident() int {
-	return s.effects.Len() + s.runs.Len() + s.tallies.Len() + s.tasks.Len() + s.causal.Len()
+	return s.effects.Len() + s.runs.Len() + s.tallies.Len() + s.tasks.Len() + s.causal.Len() + s.keys.Len()
 }
 
 func selectRecords[T any](of *btree.Map[string, *T], evict func(*T) bool) (all []*T) {

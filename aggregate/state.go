@@ -30,6 +30,7 @@ type State struct {
 	since         *btree.Map[string, events.EffectID] // (state, entry time, effect) of open effects
 	totals        *btree.Map[string, *Total]
 	tallies       *btree.Map[string, *Tally]
+	keys          *btree.Map[string, *businessKey]
 	records       int64            // number of effect records
 	holding       int              // number of effects that hold a reservation
 	reservedSpace int64            // bytes reserved for future events
@@ -72,7 +73,7 @@ type Head struct {
 	// time, so a claim by an earlier incarnation has provably ended.
 	Nodes map[string]Life `json:"nodes"`
 	// Retractions counts the events that can end effects before their claim:
-	// closed tasks, cancelled runs, changed policies, retired operations.
+	// closed tasks, cancelled runs, changed policies, retired operations, retaken business keys.
 	Retractions int64 `json:"retractions"`
 	LiveBytes   int64 `json:"live_bytes"` // encoded size of the live effects' events
 	// Failing are the operations whose last send failed; see [Head.FailingAt].
@@ -152,6 +153,7 @@ func New() *State {
 		since:    btree.NewMap[string, events.EffectID](degree),
 		totals:   btree.NewMap[string, *Total](degree),
 		tallies:  btree.NewMap[string, *Tally](degree),
+		keys:     btree.NewMap[string, *businessKey](degree),
 		touched:  map[Key]struct{}{},
 		readErr:  new(readFailure),
 
@@ -168,7 +170,7 @@ func (s *State) Branch() *State {
 	b.tasks, b.effects, b.causal, b.runs = s.tasks.Copy(), s.effects.Copy(), s.causal.Copy(), s.runs.Copy()
 	b.due, b.horizons, b.auto, b.open, b.prepared = s.due.Copy(), s.horizons.Copy(), s.auto.Copy(), s.open.Copy(), s.prepared.Copy()
 	b.since, b.totals, b.tallies = s.since.Copy(), s.totals.Copy(), s.tallies.Copy()
-	b.backlog = s.backlog.Copy()
+	b.backlog, b.keys = s.backlog.Copy(), s.keys.Copy()
 	b.touched, b.readErr = map[Key]struct{}{}, new(readFailure)
 	return &b
 }

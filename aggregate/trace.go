@@ -90,6 +90,12 @@ func (s *State) sketch(b sketch, k Key) sketch {
 		if e := s.Effect(events.EffectID(k.ID)); e != nil {
 			return b.effect(e)
 		}
+	case KindBusinessKey:
+		if key := find(s, s.keys, k.Kind, k.ID); key != nil {
+			for _, h := range key.Holders {
+				b = b.text(string(h.EffectID)).numbers(int64(h.Until)).at(h.Contradicted)
+			}
+		}
 	default: // rules and collected effects
 		record, _ := s.Record(k)
 		return b.text(string(record))

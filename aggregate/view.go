@@ -38,7 +38,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 			Evidence: a.Evidence, Unanswered: a.Unanswered})
 	}
 	if e.Refused != nil {
-		v.Reason, v.Detail = e.Refused.Reason, e.Refused.Detail
+		v.Reason, v.Detail, v.Refusal = e.Refused.Reason, e.Refused.Detail, refusalView(e.Refused)
 	}
 	if d := e.Settled; d != nil {
 		evidence := d.Evidence
@@ -52,6 +52,10 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 		v.Completion.Evidence.ResultSealed = ""
 	}
 	v.Result, v.AuditIncomplete = e.resultEvidence().Result, e.AuditIncomplete()
+	v.BusinessKey = e.BusinessKey()
+	if d := s.duplicate(e, at); d != nil && d.SameProducer {
+		v.DuplicateOf = d.Of // see [State.DuplicateOf] for other callers
+	}
 	s.showLapse(e, v, at)
 	s.showPause(e, v)
 	s.showStep(e, v, at)
@@ -155,6 +159,12 @@ func addCount(in map[events.Outcome]int64, o events.Outcome, n int64) map[events
 // OperationView returns the reply for a contract version.
 func (s *State) OperationView(o *Operation) wire.Operation {
 	v := o.View()
+	if u := o.Contract.Unique; u != nil {
+		v.Unique = &wire.Unique{Key: u.Key, WithinMS: u.Within.Milliseconds(), Duplicate: "refuse"}
+		if u.Approval {
+			v.Unique.Duplicate = "approval"
+		}
+	}
 	if until := s.Recognized(o.Contract); until != Never {
 		v.Until = until
 	}

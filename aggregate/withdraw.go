@@ -60,6 +60,9 @@ func (t *draft) endWithDetail(e *Effect, actor events.Actor, reason events.Reaso
 		if failed := t.denialErrors(e, reason); len(failed) > 0 {
 			refused.Errors = &failed
 		}
+		if reason == events.ReasonPolicyDenied {
+			refused.Refusal = t.policyRefusal(e)
+		}
 		return t.emitFor(e, actor, refused)
 	}
 	detail := "never claimed, so never sent"

@@ -36,6 +36,7 @@ type Adapter struct {
 // transport request ids nor secrets.
 type Binding struct {
 	Adapter          Adapter        `json:"adapter"`
+	BusinessKey      string         `json:"business_key,omitzero"` // normalized; log format 3
 	ContextSHA256    Digest         `json:"context_sha256"`
 	EffectID         EffectID       `json:"effect_id"`
 	ExpiresAt        Instant        `json:"expires_at"`
@@ -143,6 +144,7 @@ type Authorization struct {
 	Determining     []string      `json:"determining"`
 	Errors          []PolicyError `json:"errors,omitzero"` // policies that could not be evaluated
 	Kind            string        `json:"kind"`            // "policy" or "approval"
+	Lifts           *Lifts        `json:"lifts,omitzero"`  // as in the signed statement; log format 3
 	PolicyRevision  int64         `json:"policy_revision"`
 	PolicySHA256    Digest        `json:"policy_sha256"`
 	StatementSHA256 Digest        `json:"statement_sha256,omitzero"`
@@ -201,6 +203,10 @@ const (
 // contradicted. Since log format 3.
 const ReasonContradicted Reason = "contradicted"
 
+// ReasonDuplicate ends an unclaimed effect because another effect holds its business key. Since log
+// format 3.
+const ReasonDuplicate Reason = "duplicate_effect"
+
 // ReasonRunFinished is reported only to executors. It means that the effect's run has finished.
 const ReasonRunFinished Reason = "run_finished"
 
@@ -239,11 +245,21 @@ type Refused struct {
 	// pointer so that the type stays comparable.
 	Errors *[]PolicyError `json:"errors,omitzero"`
 	// PublicKey, Signature and Statement prove a signed denial.
-	PublicKey string    `json:"public_key,omitzero"`
-	Reason    Reason    `json:"reason"`
+	PublicKey string `json:"public_key,omitzero"`
+	Reason    Reason `json:"reason"`
+	// Refusal names the policies that forbid the effect, if Reason is policy_denied and there are
+	// any. Since log format 3.
+	Refusal   *Refusal  `json:"refusal,omitzero"`
 	Signature string    `json:"signature,omitzero"`
 	Statement string    `json:"statement,omitzero"`
 	WebAuthn  *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
+}
+
+// A Refusal explains why the policy or an approver refused an effect.
+type Refusal struct {
+	Policies []string `json:"policies"` // the sorted ids of the forbid policies that matched
+	// the @reason annotations of those policies, or the reason that the approver gave
+	Reason string `json:"reason,omitzero"`
 }
 
 // PolicyErrors returns the policies that could not be evaluated, if any.

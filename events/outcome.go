@@ -237,6 +237,9 @@ type Completed struct {
 	Signature   string    `json:"signature,omitzero"`
 	Statement   string    `json:"statement,omitzero"`
 	WebAuthn    *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
+	// ZeroCost is set if a job with a business key failed and its final cost is zero, which
+	// releases the key. The charge at its acceptance is not refunded. Since log format 3.
+	ZeroCost bool `json:"zero_cost,omitzero"`
 }
 
 // Spooled records a send result that was delayed in the spool and arrived too late to change the

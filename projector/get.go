@@ -84,7 +84,10 @@ func (q *Queries) visible(ctx context.Context, c aggregate.Caller, id events.Eff
 		if !state.MaySee(c, e) {
 			return nil, wire.NoSuchEffect()
 		}
-		return state.View(e, q.projection.now(state)), nil
+		at := q.projection.now(state)
+		v := state.View(e, at)
+		v.DuplicateOf = state.DuplicateOf(c, e, at)
+		return v, nil
 	}
 	left, err := q.projection.collected(state, id)
 	if err != nil {

@@ -18,6 +18,7 @@ type Audit struct {
 	books     books
 	runs      records[run]
 	effects   records[effectRecord]
+	keys      records[keyRecord]
 	store     *spillStore
 	isPartial bool // the log does not begin at entry 1
 	want      expectedHead
@@ -36,6 +37,7 @@ func New() *Audit {
 	store := new(spillStore)
 	a := &Audit{state: aggregate.New(), head: newHead(), rules: newRules(), books: books{}, store: store,
 		runs: newRecords(store, "run ", (*run).isIdle), effects: newRecords(store, "effect ", (*effectRecord).isIdle)}
+	a.keys = newRecords(store, "key ", func(*keyRecord) bool { return true })
 	a.effects.compact, a.effects.restore = a.compact, a.restore
 	a.report.Rules = make([]Rule, ruleCount)
 	for i := range a.report.Rules {
@@ -132,6 +134,7 @@ func (a *Audit) Next(d Digested) {
 	a.compare(e)
 	a.effects.evict()
 	a.runs.evict()
+	a.keys.evict()
 	a.store.evict(a.state)
 }
 

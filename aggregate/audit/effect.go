@@ -67,6 +67,10 @@ type effectRecord struct {
 	Method  events.Method `json:"method,omitzero"`
 	Retried bool          `json:"retried,omitzero"` // a later attempt exists
 
+	// These two are set only if the effect has a business key.
+	PreparedIn  events.Position `json:"prepared_in,omitzero"`
+	LateSuccess bool            `json:"late_success,omitzero"` // a contradiction reported a success
+
 	PollUntil events.Instant `json:"poll_until,omitzero"` // zero if no poll is left
 	// time of the last poll, or of the acceptance
 	LastPoll events.Instant `json:"last_poll,omitzero"`
@@ -192,6 +196,7 @@ func (a *Audit) effect(ev *events.Event, s *eventDigests) {
 		a.contradicted(e, d)
 	default: // not about a single effect, or covered by the transition check
 	}
+	a.businessKey(ev, e)
 	if e.advance(ev.Type); e.isIdle() {
 		delete(a.rules.commits, e.ID)
 	}

@@ -177,6 +177,7 @@ func (a *Audit) checkPassportPermit(e *effectRecord, p *events.Permit) {
 		a.check(ruleDigests, err == nil, SignatureInvalid, "the approval is not signed by the specified key, or does not "+
 			"match this effect")
 	}
+	a.checkLifts(p)
 	e.Permit = p
 }
 

@@ -3,6 +3,7 @@ package audit
 import (
 	"bytes"
 	"maps"
+	"reflect"
 	"slices"
 	"time"
 
@@ -24,6 +25,7 @@ func (a *Audit) permitted(ev *events.Event, e *effectRecord, d events.Permitted)
 	a.check(ruleAuthority, p.CredentialSHA256 == "" || a.head.Format >= 2 && c != nil && c.ShowsSecrets(), Unauthorized, "the permit binds a credential, but the "+
 		"operation sends no secrets")
 	a.permitExpiry(e, &p)
+	a.checkLifts(&p)
 	a.check(ruleAuthority, a.lapseReason(e) == "", Unauthorized, "the permit was issued after the effect had lost its authorization")
 	switch auth.Kind {
 	case events.AuthorizationPolicy:
@@ -102,7 +104,10 @@ func approvalOf(p *events.Permit) policy.Signed {
 // verifyStatement checks a statement field by field, and verifies its signature with the approver's
 // logged key.
 func (a *Audit) verifyStatement(e *effectRecord, u events.User, s policy.Signed, decision string) {
-	_, err := policy.Verify(s, a.signingKeys(u, s.PublicKey), a.statement(e, events.ActorOf(u.Tenant, u.Principal), decision), e.Since)
+	signed, err := policy.Verify(s, a.signingKeys(u, s.PublicKey), a.statement(e, events.ActorOf(u.Tenant, u.Principal), decision), e.Since)
+	if signed.Lifts != nil {
+		a.requireFormat3("a statement that lifts a control")
+	}
 	a.check(ruleAuthority, err == nil, SignatureInvalid, "the statement is not signed by the approver, or does not match this effect")
 }
 
@@ -115,6 +120,7 @@ func (a *Audit) statement(e *effectRecord, approver events.Actor, decision strin
 
 // refused checks that the recorded reason for a refusal applies.
 func (a *Audit) refused(ev *events.Event, e *effectRecord, d events.Refused) {
+	a.checkRefusal(e, d)
 	switch d.Reason {
 	case events.ReasonApprovalDenied:
 		if u, ok := a.role(ev.Actor, e.Tenant, events.RoleApprover); ok {
@@ -125,6 +131,23 @@ func (a *Audit) refused(ev *events.Event, e *effectRecord, d events.Refused) {
 			"other than the ledger")
 	default:
 		a.checkEndReason(ev, e, d.Reason)
+	}
+}
+
+// checkRefusal recomputes the policies and the reason that a refusal records.
+func (a *Audit) checkRefusal(e *effectRecord, d events.Refused) {
+	var want *events.Refusal
+	c := a.rules.contractOf(&e.Prepared.Binding)
+	if _, known := a.rules.users[e.actor()]; known && c != nil && a.head.Format >= 3 && d.Reason == events.ReasonPolicyDenied {
+		approvable := e.Permit == nil || e.Permit.Authorization.Kind == events.AuthorizationApproval
+		want = a.rules.policy.Refusal(a.rules.request(policy.ActionCommit, e.actor(), e, c), approvable)
+	}
+	if d.Refusal != nil {
+		a.requireFormat3("a refusal that names its policies")
+	}
+	if want != nil || d.Refusal != nil {
+		a.check(ruleAuthority, reflect.DeepEqual(want, d.Refusal), ReasonUnfounded, "the refusal does not name the policies that "+
+			"forbid the effect, with their reasons")
 	}
 }
 
@@ -143,6 +166,8 @@ func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.
 		ok = ev.Actor == events.SystemActor && e.Admitted && e.Permit != nil && e.Permit.CredentialSHA256 != ""
 	case events.ReasonContradicted:
 		ok = ev.Actor == events.SystemActor && a.isStepContradicted(e)
+	case events.ReasonDuplicate:
+		ok = ev.Actor == events.SystemActor && a.isDuplicate(e)
 	case events.ReasonUnsendable:
 		ok = ev.Actor == events.SystemActor && e.Admitted
 	case events.ReasonExpired, events.ReasonTaskClosed, events.ReasonOperationRetired, events.ReasonRunCancelled:

@@ -132,6 +132,7 @@ func (a *Audit) checkContract(e *effectRecord) {
 	if len(b.References) > 0 {
 		payload = payload.WithReferences(b.References)
 	}
+	a.checkBusinessKey(e, c, payload)
 	resource, err := c.Resource(payload) // depends only on exposed fields
 	a.check(ruleContracts, err == nil && resource == b.Resource, ContractMismatch, "the resource does not match the resource "+
 		"computed from the payload")

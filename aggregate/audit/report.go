@@ -55,7 +55,9 @@ const (
 	CostMismatch   Code = "cost_mismatch"
 	BooksDiffer    Code = "books_differ"    // the folded accounts differ from the log
 	CollectedEarly Code = "collected_early" // something could still refer to the record
-	HeadMismatch   Code = "head_mismatch"   // the log does not match the signed head
+	// another effect held the business key, and no approval named it
+	DuplicateBusinessKey Code = "duplicate_business_key"
+	HeadMismatch         Code = "head_mismatch" // the log does not match the signed head
 )
 
 // A Finding is one violation and its position. A finding about a whole entry has the position of

@@ -47,6 +47,7 @@ func (a *Audit) Save() ([]byte, error) {
 	a.store.resident = 0
 	a.effects.evict()
 	a.runs.evict()
+	a.keys.evict()
 	s := savedAudit{V: savedFormat, Report: a.report, Head: a.head, Tree: a.want.tree, Rules: a.ruleChanges, Tasks: map[string]*task{}, Lives: a.effects.inMemory, Runs: a.runs.inMemory}
 	for k, t := range a.books {
 		s.Tasks[string(k.tenant)+"\x00"+string(k.id)] = t
@@ -87,6 +88,7 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 	a.report.Rules[ruleHead] = Rule{Name: ruleNames[ruleHead]}
 	a.effects.resume(s.Lives)
 	a.runs.resume(s.Runs)
+	a.keys.resume(nil) // all are in the store
 	a.resumeSeq, a.report.Before = s.Head.Seq, s.Head.Seq
 	return a, nil
 }

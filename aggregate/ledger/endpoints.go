@@ -94,6 +94,9 @@ func (e *Endpoints) do(ctx context.Context, c aggregate.Caller, cmd aggregate.Co
 	if o.Refusal != nil {
 		refusal := *o.Refusal
 		refusal.Effect = o.effect()
+		if v := refusal.Effect; v != nil && v.State == wire.StateRefused && *o.Refusal == *wire.RefusalError(v.Reason) {
+			return o, v.RefusalError()
+		}
 		return o, &refusal
 	}
 	return o, nil

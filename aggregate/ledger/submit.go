@@ -70,7 +70,5 @@ func refusalOf(v *wire.Effect) *wire.Error {
 	if v.State != wire.StateRefused || v.Reason == "" {
 		return nil
 	}
-	refusal := aggregate.RefusalError(v.Reason)
-	refusal.Effect = v
-	return refusal
+	return v.RefusalError()
 }

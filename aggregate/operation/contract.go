@@ -84,6 +84,7 @@ type Contract struct {
 	Idempotency  *Idempotency
 	Reconcile    *Reconcile
 	Preview      *Preview
+	Unique       *Unique
 
 	schema        *jsonschema.Schema
 	graph         *schemaGraph
@@ -259,7 +260,7 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 func (c *compiler) contract(root *node) *Contract {
 	keys := c.since2([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
-	s := c.section(root, c.since3(keys, "rate", "on_unreachable", "pause_after_unknown", "response_keep", "return_response")...)
+	s := c.section(root, c.since3(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "response_keep", "return_response")...)
 	c.integer(s.get("format"), 1, 1, 1) // file format; 1 is the only version
 	out := &Contract{
 		Format:      c.format,
@@ -289,6 +290,7 @@ func (c *compiler) contract(root *node) *Contract {
 	out.decimals = c.decimals && c.format >= 2
 	l := &language{secrets: out.Secrets, refs: out.refs, proposed: c.proposed, format: c.format}
 	out.resource = c.target(s.need("resource"), l, boundVars, out.Exposes, segmentEscape)
+	out.Unique = c.unique(s.get("unique"), l, out.Exposes)
 	c.costs(out, s.get("cost"), l)
 	c.parseRequirements(out, s)
 	c.adapter(out, s, l)

@@ -2,7 +2,6 @@ package policy
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/cedar-policy/cedar-go"
 	"github.com/cedar-policy/cedar-go/types"
@@ -123,9 +122,7 @@ const (
 func Loggable(errors []events.PolicyError) []events.PolicyError {
 	out := slices.Clone(errors[:min(len(errors), maxErrors)])
 	for i := range out {
-		if message := out[i].Says; len(message) > maxErrorLength {
-			out[i].Says = strings.ToValidUTF8(message[:maxErrorLength], "") + "…"
-		}
+		out[i].Says = truncate(out[i].Says, maxErrorLength)
 	}
 	return out
 }

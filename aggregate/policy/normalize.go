@@ -8,28 +8,9 @@ import (
 	"github.com/cedar-policy/cedar-go/types"
 	"github.com/go-json-experiment/json"
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/effectd/effectd/events"
 )
-
-// blanks lists characters that render as empty although no Unicode property marks them: the blank
-// Braille pattern, script-specific fillers and blanks, and the null notehead.
-var blanks = []rune{0x2800, 0x13441, 0x13442, 0x16fe4, 0x1d159}
-
-// isInvisible reports whether r is a control, format, ignorable or blank character. Spaces do not
-// count.
-func isInvisible(r rune) bool {
-	if r < 0x7f {
-		return r < ' '
-	}
-	if unicode.In(r, unicode.Cc, unicode.Cf, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector) {
-		return true
-	}
-	for _, b := range blanks {
-		if r == b {
-			return true
-		}
-	}
-	return false
-}
 
 // isPrintableASCII reports whether s contains only printable ASCII, which needs no escaping.
 func isPrintableASCII(s string) bool {
@@ -70,7 +51,7 @@ func Legible(s string) string {
 
 // isVisible reports whether r has a glyph or is the ordinary space.
 func isVisible(r rune) bool {
-	return r == ' ' || !isInvisible(r) && unicode.In(r, unicode.L, unicode.M, unicode.N, unicode.P, unicode.S)
+	return r == ' ' || !events.IsInvisible(r) && unicode.In(r, unicode.L, unicode.M, unicode.N, unicode.P, unicode.S)
 }
 
 // isPlainASCII is a fast check for strings that [fold] leaves unchanged.
@@ -96,7 +77,7 @@ func foldFragment(s string) string {
 		switch {
 		case unicode.IsSpace(r) || unicode.Is(unicode.Z, r):
 			return ' '
-		case isInvisible(r):
+		case events.IsInvisible(r):
 			return -1
 		default:
 			return r

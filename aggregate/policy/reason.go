@@ -3,6 +3,8 @@ package policy
 import (
 	"slices"
 	"strings"
+
+	"github.com/effectd/effectd/events"
 )
 
 // Reason joins the @reason annotations of the policies with the given IDs, in that order. It
@@ -17,4 +19,45 @@ func (p *Policy) Reason(ids []string) string {
 		}
 	}
 	return strings.Join(texts, "; ")
+}
+
+// maxRefusalBytes limits both the policy ids and the reason of a refusal, so that it fits into the
+// space that the ledger reserves for the end of an effect.
+const maxRefusalBytes = 1024
+
+// Refusal returns the forbid policies that refuse an effect, with their reasons, in the form that
+// the log stores. It returns nil if there are none. approvable reports whether an approval is
+// possible, which it is not for an effect that the policy has already permitted. Refusal ignores
+// r.Action.
+func (p *Policy) Refusal(r Request, approvable bool) *events.Refusal {
+	var ids []string
+	for _, step := range p.Steps(r) {
+		switch {
+		case !step.Allow:
+			ids = append(ids, step.Determining...)
+		case approvable || step.Action == ActionCommit:
+			return nil
+		}
+	}
+	slices.Sort(ids)
+	if ids = slices.Compact(ids); len(ids) == 0 {
+		return nil
+	}
+	out, size := &events.Refusal{Reason: truncate(p.Reason(ids), maxRefusalBytes)}, 0
+	for _, id := range ids {
+		id = truncate(id, maxErrorLength)
+		if size += len(id) + len(`"",`); size > maxRefusalBytes {
+			break
+		}
+		out.Policies = append(out.Policies, id)
+	}
+	return out
+}
+
+// truncate shortens text to limit bytes and an ellipsis.
+func truncate(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return strings.ToValidUTF8(text[:limit], "") + "…"
 }

@@ -29,6 +29,8 @@ type Statement struct {
 	Decision      string               `json:"decision"`
 	Approver      events.Actor         `json:"approver"`
 	IssuedAt      events.Instant       `json:"issued_at"`
+	// the controls that an approval overrides; since log format 3
+	Lifts *events.Lifts `json:"lifts,omitzero"`
 	// 32 random bytes; only if a passkey signs
 	Nonce string `json:"nonce,omitzero"`
 }
@@ -104,7 +106,8 @@ func parse[S any](text string) (S, error) {
 
 // Check compares the statement with want, field by field. The signer chooses IssuedAt. Allowing for
 // clock skew, it must not be before since, when the decision became possible, or after
-// want.IssuedAt, if that is set.
+// want.IssuedAt, if that is set. Check ignores Lifts, because what an approval must lift depends on
+// the state of the ledger at the time of the permit.
 func (s Statement) Check(want Statement, since events.Instant) error {
 	var d mismatches
 	d.field("v", s.V == want.V)

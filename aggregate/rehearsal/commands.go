@@ -88,6 +88,9 @@ func (w *World) statement(c aggregate.Caller, id events.EffectID, decision strin
 		b := e.Prepared.Binding
 		text["binding_digest"], text["operation"], text["resource"] = e.Prepared.BindingDigest, b.Operation, b.Resource
 		text["max_cost"], text["expires_at"] = b.MaxCost, b.ExpiresAt
+		if p := w.State.Pending(c, e, w.At); p != nil && p.Lifts != nil && decision == "approve" {
+			text["lifts"] = p.Lifts // what the approver is shown
+		}
 	}
 	return text
 }

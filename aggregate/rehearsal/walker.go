@@ -26,6 +26,7 @@ func (w *Walker) Random() aggregate.Command {
 		w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.admit, w.decideApproval, w.decideApproval, w.claim, w.claim, w.claim, w.claim,
 		w.report, w.report, w.report, w.sweep, w.attempt, w.attempt, w.endAttempt, w.endAttempt, w.byOperator, w.withdrawOrRevoke, w.run, w.task, w.ledger,
 		w.Retrying, w.Retrying, w.Retrying, w.Retrying,
+		w.Billing, w.Billing, w.Billing,
 	}
 	return makers[w.Pick(len(makers))]()
 }

@@ -162,6 +162,8 @@ var advice = map[wire.Code]string{
 		"matching outcome",
 	wire.TaskExists: "inspect the existing task: effectd task get TASK; to repeat the original request, use the " +
 		"same arguments",
+	wire.DuplicateEffect: "this effect was not sent, and another step or run is refused too; do not change the payload to get " +
+		"around that. Check the outcome of the earlier effect: effectd list",
 	wire.AttemptInProgress: "wait for the current attempt to finish: effectd get EFFECT",
 	wire.Expired: "first check whether the effect was already submitted: effectd list; if the task has " +
 		"expired, an operator can open another one for new work",

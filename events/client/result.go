@@ -156,7 +156,7 @@ func resultOf(e *wire.Effect) Result {
 func refusalOf(e *wire.Effect) *wire.Error {
 	refusal := &wire.Error{Message: "the effect was refused; the ledger no longer stores the reason"}
 	if e.Reason != "" {
-		refusal = wire.RefusalError(e.Reason)
+		refusal = e.RefusalError()
 	}
 	refusal.Effect = e
 	return refusal

@@ -30,6 +30,7 @@ const (
 	RunFinished               Code = "run_finished"
 	OutcomeMismatch           Code = "outcome_mismatch"
 	TaskExists                Code = "task_exists"
+	DuplicateEffect           Code = "duplicate_effect"
 	AttemptInProgress         Code = "attempt_in_progress"
 	Expired                   Code = "expired"
 	TaskClosed                Code = "task_closed"
@@ -73,7 +74,7 @@ var statuses = map[Code]int{
 	PolicyDenied:    403, EffectContextMismatch: 403, Forbidden: 403, SelfApproval: 403,
 	UnknownEffect: 404, UnknownTask: 404, UnknownOperation: 404, UnknownRun: 404, NoResponse: 404,
 	BindingMismatch: 409, PermitRequired: 409, TooLate: 409, IllegalTransition: 409, RunUnresolved: 409, RunFinished: 409, OutcomeMismatch: 409,
-	TaskExists: 409, AttemptInProgress: 409,
+	TaskExists: 409, DuplicateEffect: 409, AttemptInProgress: 409,
 	Expired: 410, TaskClosed: 410, Revoked: 410, RunCancelled: 410, OperationRetired: 410, IdempotencyWindowExpired: 410,
 	RecordTooLarge:       413,
 	PreconditionRequired: 428,

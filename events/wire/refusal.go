@@ -23,8 +23,24 @@ func RefusalError(r events.Reason) *Error {
 		return NewError(OperationRetired, "the effect's operation version is retired")
 	case events.ReasonContradicted:
 		return NewError(Revoked, "new evidence shows that an earlier attempt of the step may have taken effect")
+	case events.ReasonDuplicate:
+		return NewError(DuplicateEffect, "another effect has the same business key, and has happened or may still happen")
 	case events.ReasonContextMismatch:
 		return NewError(EffectContextMismatch, "the request's context differs from the context that the effect was prepared with")
 	}
 	return NewError(IllegalTransition, "the effect ended before it was admitted")
+}
+
+// RefusalError returns the error for e, which must have been refused. Its message includes the
+// policy's reason, or the effect that e duplicates, if e has one.
+func (e *Effect) RefusalError() *Error {
+	err := RefusalError(e.Reason)
+	err.Effect = e
+	switch {
+	case e.Reason == events.ReasonDuplicate && e.DuplicateOf != "":
+		err.Message = "effect " + string(e.DuplicateOf) + " has the same business key, and has happened or may still happen"
+	case e.Reason == events.ReasonPolicyDenied && e.Refusal != nil && e.Refusal.Reason != "":
+		err.Message += ": " + e.Refusal.Reason
+	}
+	return err
 }

@@ -54,6 +54,12 @@ type Effect struct {
 	BindingDigest  events.Digest         `json:"binding_digest,omitzero"`
 	IntentSHA256   events.Digest         `json:"intent_sha256,omitzero"`
 	IdempotencyKey events.IdempotencyKey `json:"idempotency_key,omitzero"`
+	// the normalized value of the contract's unique.key
+	BusinessKey string `json:"business_key,omitzero"`
+	// the earlier effect with that key, if this effect is its duplicate and the caller may see it
+	DuplicateOf events.EffectID `json:"duplicate_of,omitzero"`
+	// why the policy or an approver refused the effect
+	Refusal *events.Refusal `json:"refusal,omitzero"`
 	// the key as sent to the service, if the contract reformats it
 	KeySent string         `json:"key_sent,omitzero"`
 	Permit  *Permit        `json:"permit,omitzero"`
@@ -271,12 +277,22 @@ type Operation struct {
 	Outcomes bool                   `json:"outcomes,omitzero"` // the contract has outcome rules
 	// whether each guarantee is provided, by name
 	Supports map[string]bool `json:"supports"`
+	// Unique is the contract's declaration of a business key.
+	Unique *Unique `json:"unique,omitzero"`
 	// Refused is set if policy denies this operation to the calling producer, whatever the payload.
 	Refused bool `json:"refused,omitzero"`
 	// Until is the time after which the operation accepts no new effects unless the owner allows
 	// it. It is set if part of the ledger's history is missing, because the service could then
 	// repeat an effect from the missing part.
 	Until events.Instant `json:"until,omitzero"`
+}
+
+// Unique describes how an operation identifies one piece of business.
+type Unique struct {
+	Key string `json:"key"` // the template of the business key
+	// how long a success holds the key; absent if it never releases it
+	WithinMS  int64  `json:"within_ms,omitzero"`
+	Duplicate string `json:"duplicate"` // "refuse" or "approval"
 }
 
 // Pending describes an effect that awaits approval. It includes the approval and denial statements
@@ -289,6 +305,12 @@ type Pending struct {
 	// on whose behalf the requester claims to act
 	Subject string     `json:"subject,omitzero"`
 	Exposed events.Raw `json:"exposed"` // the payload fields that approvers see
+	// the normalized value of the contract's unique.key
+	BusinessKey string `json:"business_key,omitzero"`
+	// the earlier effect that holds that key
+	Duplicate *Duplicate `json:"duplicate,omitzero"`
+	// the controls that an approval overrides, as Statement names them
+	Lifts *events.Lifts `json:"lifts,omitzero"`
 	// effects that the payload refers to
 	References    []Referenced                 `json:"references,omitempty"`
 	Preview       events.Raw                   `json:"preview,omitzero"`
@@ -306,6 +328,24 @@ type Pending struct {
 	// Signed reports that the caller has approved, and that the effect waits for other approvers.
 	// Such an effect is returned only when it is requested by id.
 	Signed bool `json:"signed,omitzero"`
+}
+
+// Duplicate describes the first effect that holds the business key of a pending effect.
+type Duplicate struct {
+	EffectID  events.EffectID  `json:"effect_id"`
+	Principal events.Principal `json:"principal"`
+	State     State            `json:"state,omitzero"` // absent if Collected is set
+	Collected bool             `json:"collected,omitzero"`
+	// Unsettled is set if this effect or another holder of the key has no final outcome yet, so it
+	// may still take effect.
+	Unsettled bool `json:"unsettled"`
+	Others    int  `json:"others,omitzero"` // number of further effects that hold the key
+	// Approvable is false if the contract refuses duplicates, so that an approval ends the pending
+	// effect.
+	Approvable bool `json:"approvable"`
+	// Effect and Exposed are absent if the effect was collected or the approver may not observe it.
+	Effect  *Effect    `json:"effect,omitzero"`
+	Exposed events.Raw `json:"exposed,omitzero"`
 }
 
 // Referenced is the current state of an effect that a payload field refers to.

@@ -76,6 +76,7 @@ export interface AuthorityRequest {
 
 export interface Binding {
   adapter: Adapter;
+  business_key?: string;
   context_sha256: string;
   effect_id: string;
   expires_at: string;
@@ -118,7 +119,7 @@ export interface ClockReply {
   clock_trusted: boolean;
 }
 
-export type Code = "approval_invalid" | "attempt_in_progress" | "binding_mismatch" | "budget_exceeded" | "capacity_exhausted" | "clock_untrusted" | "commit_unknown" | "cost_unbounded" | "effect_context_mismatch" | "expired" | "exposure_exceeded" | "forbidden" | "idempotency_window_expired" | "illegal_transition" | "input_schema_violation" | "invalid_payload" | "invalid_request" | "ledger_unavailable" | "ledger_untrusted" | "method_not_allowed" | "no_response" | "not_dispatching" | "operation_retired" | "outcome_mismatch" | "paused" | "permit_required" | "policy_denied" | "precondition_required" | "precondition_unsupported" | "quota_exceeded" | "reconciliation_unsupported" | "record_too_large" | "request_timeout" | "revoked" | "run_cancelled" | "run_finished" | "run_unresolved" | "self_approval" | "task_closed" | "task_exists" | "token_invalidated" | "too_late" | "unauthenticated" | "unknown_effect" | "unknown_operation" | "unknown_run" | "unknown_task" | "unknown_verb" | "unsupported" | "wait_timeout";
+export type Code = "approval_invalid" | "attempt_in_progress" | "binding_mismatch" | "budget_exceeded" | "capacity_exhausted" | "clock_untrusted" | "commit_unknown" | "cost_unbounded" | "duplicate_effect" | "effect_context_mismatch" | "expired" | "exposure_exceeded" | "forbidden" | "idempotency_window_expired" | "illegal_transition" | "input_schema_violation" | "invalid_payload" | "invalid_request" | "ledger_unavailable" | "ledger_untrusted" | "method_not_allowed" | "no_response" | "not_dispatching" | "operation_retired" | "outcome_mismatch" | "paused" | "permit_required" | "policy_denied" | "precondition_required" | "precondition_unsupported" | "quota_exceeded" | "reconciliation_unsupported" | "record_too_large" | "request_timeout" | "revoked" | "run_cancelled" | "run_finished" | "run_unresolved" | "self_approval" | "task_closed" | "task_exists" | "token_invalidated" | "too_late" | "unauthenticated" | "unknown_effect" | "unknown_operation" | "unknown_run" | "unknown_task" | "unknown_verb" | "unsupported" | "wait_timeout";
 
 export interface Collectable {
   by: string;
@@ -181,6 +182,9 @@ export interface Decided {
   binding_digest?: string;
   intent_sha256?: string;
   idempotency_key?: string;
+  business_key?: string;
+  duplicate_of?: string;
+  refusal?: Refusal;
   key_sent?: string;
   permit?: Permit;
   max_cost?: Amounts;
@@ -253,6 +257,18 @@ export interface DenialListRequest {
   cursor?: string;
 }
 
+export interface Duplicate {
+  effect_id: string;
+  principal: string;
+  state?: State;
+  collected?: boolean;
+  unsettled: boolean;
+  others?: number;
+  approvable: boolean;
+  effect?: Effect;
+  exposed?: unknown;
+}
+
 export interface Effect {
   effect_id: string;
   state: State;
@@ -268,6 +284,9 @@ export interface Effect {
   binding_digest?: string;
   intent_sha256?: string;
   idempotency_key?: string;
+  business_key?: string;
+  duplicate_of?: string;
+  refusal?: Refusal;
   key_sent?: string;
   permit?: Permit;
   max_cost?: Amounts;
@@ -466,6 +485,10 @@ export interface Intake {
   denials_dropped: number;
 }
 
+export interface Lifts {
+  duplicate_of?: string;
+}
+
 export interface Limits {
   effect_records: number;
   live_bytes: number;
@@ -518,6 +541,7 @@ export interface Operation {
   cost?: Record<string, string>;
   outcomes?: boolean;
   supports: Record<string, boolean>;
+  unique?: Unique;
   refused?: boolean;
   until?: string;
 }
@@ -573,6 +597,9 @@ export interface Pending {
   principal: string;
   subject?: string;
   exposed: unknown;
+  business_key?: string;
+  duplicate?: Duplicate;
+  lifts?: Lifts;
   references?: Referenced[];
   preview?: unknown;
   previewed?: Previewed;
@@ -682,6 +709,11 @@ export interface Referenced {
   outcome?: Outcome;
   cost?: Amounts;
   provider_ref?: string;
+}
+
+export interface Refusal {
+  policies: string[];
+  reason?: string;
 }
 
 export interface ReservationLine {
@@ -866,6 +898,12 @@ export interface TaskOpenRequest {
   expires_at?: string;
   expires_in_ms?: number;
   require?: Guarantee[];
+}
+
+export interface Unique {
+  key: string;
+  within_ms?: number;
+  duplicate: string;
 }
 
 export interface Unknown {

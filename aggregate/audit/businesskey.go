@@ -1,0 +1,155 @@
+package audit
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+)
+
+// keyRecord is the audit's record of one business key, by the effects that have not released it.
+type keyRecord struct {
+	Holds map[events.EffectID]keyHold `json:"holds,omitempty"`
+}
+
+// A keyHold is one effect's hold on a business key.
+type keyHold struct {
+	Until events.Instant `json:"until,omitzero"` // zero if the hold has no end
+	// position of the effect's latest contradiction
+	Contradicted events.Position `json:"contradicted,omitzero"`
+}
+
+func (e *effectRecord) keyName() string {
+	b := &e.Prepared.Binding
+	return string(e.Tenant) + "\x00" + string(b.Operation) + "\x00" + b.BusinessKey
+}
+
+// uniqueOf returns the declaration in an effect's contract, or the zero value if there is none.
+func (a *Audit) uniqueOf(e *effectRecord) operation.Unique {
+	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && c.Unique != nil {
+		return *c.Unique
+	}
+	return operation.Unique{}
+}
+
+// checkBusinessKey recomputes an effect's business key from the logged payload or, if the payload
+// is protected, from its exposed fields.
+func (a *Audit) checkBusinessKey(e *effectRecord, c *contract, payload operation.Payload) {
+	if c.Unique == nil && e.Prepared.Binding.BusinessKey == "" {
+		return
+	}
+	key, err := c.BusinessKey(payload)
+	a.check(ruleContracts, err == nil && key == e.Prepared.Binding.BusinessKey, ContractMismatch, "the business key does not match "+
+		"the key computed from the payload")
+	e.PreparedIn = a.at
+}
+
+// keyStatus reports whether another effect holds e's business key, whether the effect named is
+// one of them, and whether one of them was contradicted after e was prepared.
+func (a *Audit) keyStatus(e *effectRecord, named events.EffectID) (held, byNamed, retaken bool) {
+	if e.Prepared.Binding.BusinessKey == "" {
+		return false, false, false
+	}
+	if k := a.keys.get(e.keyName()); k != nil {
+		for id, h := range k.Holds {
+			if id != e.ID && (h.Until == 0 || a.now < h.Until) {
+				held, byNamed, retaken = true, byNamed || id == named, retaken || e.PreparedIn.Less(h.Contradicted)
+			}
+		}
+	}
+	return held, byNamed, retaken
+}
+
+// approvedDuplicateOf returns the effect that e may duplicate by its permit, or "".
+func (a *Audit) approvedDuplicateOf(e *effectRecord) events.EffectID {
+	if e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval || !a.uniqueOf(e).Approval {
+		return ""
+	}
+	return e.Permit.Authorization.Lifts.OrZero().DuplicateOf
+}
+
+// isDuplicate reports whether the holders of e's business key justify ending e.
+func (a *Audit) isDuplicate(e *effectRecord) bool {
+	held, approved, retaken := a.keyStatus(e, a.approvedDuplicateOf(e))
+	return retaken || held && !approved && !e.Admitted
+}
+
+// businessKey checks an event against the holders of the effect's business key, and then applies
+// it to them. The effect's record already reflects the event.
+func (a *Audit) businessKey(ev *events.Event, e *effectRecord) {
+	if d, ok := ev.Data.(events.Completed); ok && d.ZeroCost {
+		a.check(ruleBudget, e.Prepared.Binding.BusinessKey != "" && d.Outcome == events.OutcomeFailed && len(d.Cost) == 0 && !d.CostInvalid,
+			CostMismatch, "zero_cost is set, but the job has no business key, did not fail or had a cost")
+	}
+	if e.Prepared.Binding.BusinessKey == "" {
+		return
+	}
+	switch ev.Type {
+	case events.TypePermitted, events.TypeAdmitted, events.TypeDispatched:
+		held, approved, retaken := a.keyStatus(e, a.approvedDuplicateOf(e))
+		a.check(ruleUnique, !held || approved || ev.Type == events.TypeDispatched, DuplicateBusinessKey,
+			"another effect holds the business key, and no approval names it")
+		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "a contradiction has given the business key back to another effect")
+	}
+	if slices.Contains([]events.Type{events.TypeAdmitted, events.TypeUnknown, events.TypeSettled, events.TypeCompleted, events.TypeContradicted}, ev.Type) {
+		a.updateHold(ev, e)
+	}
+}
+
+// updateHold applies the rules by which an effect takes and releases its business key (SPEC 7).
+func (a *Audit) updateHold(ev *events.Event, e *effectRecord) {
+	name := e.keyName()
+	k := a.keys.get(name)
+	if k == nil {
+		k = &keyRecord{}
+		a.keys.set(name, k)
+	}
+	if k.Holds == nil {
+		k.Holds = map[events.EffectID]keyHold{}
+	}
+	maps.DeleteFunc(k.Holds, func(_ events.EffectID, h keyHold) bool { return h.Until != 0 && h.Until <= a.now })
+	h := keyHold{Contradicted: k.Holds[e.ID].Contradicted}
+	if d, ok := ev.Data.(events.Contradicted); ok {
+		h.Contradicted, e.LateSuccess = a.at, e.LateSuccess || d.Outcome == events.OutcomeSucceeded
+	}
+	outcome, free := e.finalOutcome()
+	if within := a.uniqueOf(e).Within; within > 0 && outcome != events.OutcomeUnknown && (outcome == events.OutcomeSucceeded || e.LateSuccess) {
+		h.Until = a.now.Add(within)
+	}
+	k.Holds[e.ID] = h
+	if h.Contradicted == (events.Position{}) && (outcome == events.OutcomeNoEffect || outcome == events.OutcomeFailed && free) {
+		delete(k.Holds, e.ID)
+	}
+	a.keys.markChanged(name, k)
+}
+
+// finalOutcome returns the outcome of an effect or of its job, and whether that outcome cost
+// nothing. The outcome is unknown until the effect is settled and its job has completed.
+func (e *effectRecord) finalOutcome() (outcome events.Outcome, free bool) {
+	switch {
+	case e.Completed != nil:
+		return e.Completed.Outcome, e.Completed.ZeroCost
+	case e.Settled == nil || e.accepted():
+		return events.OutcomeUnknown, false
+	}
+	free = !e.Settled.CostInvalid
+	for _, amount := range e.Settled.Cost {
+		free = free && amount == 0
+	}
+	return e.Settled.Outcome, free
+}
+
+// checkLifts checks that a permit lifts exactly what its approver signed.
+func (a *Audit) checkLifts(p *events.Permit) {
+	var signed policy.Statement
+	if p.Statement != "" {
+		signed, _ = policy.ParseStatement(p.Statement) // the signature check reports an error
+	}
+	if p.Authorization.Lifts != nil || signed.Lifts != nil {
+		a.check(ruleDigests, p.Authorization.Kind == events.AuthorizationApproval && reflect.DeepEqual(p.Authorization.Lifts, signed.Lifts),
+			SignatureInvalid, "the permit does not lift exactly what the approver's statement names")
+	}
+}

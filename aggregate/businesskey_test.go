@@ -1,0 +1,282 @@
+package aggregate_test
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// The versions of [rehearsal.Bill].
+const (
+	refusingBill = iota + 1
+	askingBill
+	permanentBill
+)
+
+// billWorld is a world with the operation bill, whose requests are all for one account.
+type billWorld struct {
+	retryWorld
+	steps int
+}
+
+func newBillWorld(t *testing.T) *billWorld {
+	w := &billWorld{retryWorld: newRetryWorld(t)}
+	for version := range int64(3) {
+		w.must(aggregate.RegisterOperation{Contract: rehearsal.Bill(version + 1)})
+	}
+	w.must(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	return w
+}
+
+// bill returns a submit under a new run and step.
+func (w *billWorld) bill(c aggregate.Caller, version int64, amount int) aggregate.Prepare {
+	w.steps++
+	name := fmt.Sprint("step-", w.steps)
+	cmd := rehearsal.PrepareAs(c, wire.PrepareRequest{TaskID: "t", Operation: "bill", Version: version,
+		Payload: events.Raw(fmt.Sprintf(`{"account":"Secret-7","amount":%d}`, amount)), SealedContext: rehearsal.Sealed(events.RunID(name), events.CausalID(name))})
+	cmd.Admit = true
+	return cmd
+}
+
+func (w *billWorld) sent(version int64) events.EffectID {
+	w.t.Helper()
+	return w.must(w.Claim(w.must(w.bill(rehearsal.Producer, version, 5))))
+}
+
+func (w *billWorld) isHeld() bool {
+	w.t.Helper()
+	cmd := w.bill(rehearsal.Other, refusingBill, 5)
+	cmd.Admit = false
+	return w.view(w.must(cmd)).Reason == events.ReasonDuplicate
+}
+
+func (w *billWorld) pending(id events.EffectID) *wire.Pending {
+	return w.State.Pending(rehearsal.Approver, w.State.Effect(id), w.At)
+}
+
+func TestWhatReleasesABusinessKey(t *testing.T) {
+	free, paid := events.Amounts{"usd_cents": 0}, events.Amounts{"usd_cents": 5}
+	result := func(o events.Outcome, cost events.Amounts) func(*billWorld, events.EffectID) {
+		return func(w *billWorld, id events.EffectID) { w.must(w.Report(id, o, cost)) }
+	}
+	job := func(o events.Outcome, cost events.Amounts) func(*billWorld, events.EffectID) {
+		return func(w *billWorld, id events.EffectID) {
+			accepted := w.Report(id, events.OutcomeSucceeded, nil)
+			accepted.Result.Means = events.MeansAccepted
+			w.must(accepted)
+			if w.Tick(time.Hour); o != "" {
+				w.must(w.Start(rehearsal.Operator, id, events.MethodQuery))
+				end := w.End(id, o, false)
+				end.Result.Cost = cost
+				w.must(end)
+			}
+		}
+	}
+	contradicted := func(o events.Outcome) func(*billWorld, events.EffectID) {
+		return func(w *billWorld, id events.EffectID) {
+			w.must(w.Report(id, events.OutcomeNoEffect, nil))
+			w.Tick(time.Hour)
+			w.must(w.Report(id, o, nil))
+		}
+	}
+	for _, c := range []struct {
+		name             string
+		version          int64
+		end              func(*billWorld, events.EffectID)
+		held, heldWithin bool // right after the end, and after within
+	}{
+		{"unknown", refusingBill, result("", nil), true, true},
+		{"no effect", refusingBill, result(events.OutcomeNoEffect, nil), false, false},
+		{"failed at zero cost", refusingBill, result(events.OutcomeFailed, free), false, false},
+		{"failed at a cost", refusingBill, result(events.OutcomeFailed, paid), true, true},
+		{"failed at an unmeasured cost", refusingBill, result(events.OutcomeFailed, nil), true, true},
+		{"partial", refusingBill, result(events.OutcomePartial, free), true, true},
+		{"succeeded", refusingBill, result(events.OutcomeSucceeded, nil), true, false},
+		{"succeeded without within", permanentBill, result(events.OutcomeSucceeded, nil), true, true},
+		{"job accepted", refusingBill, job("", nil), true, true},
+		{"job succeeded", refusingBill, job(events.OutcomeSucceeded, nil), true, false},
+		{"job had no effect", refusingBill, job(events.OutcomeNoEffect, nil), false, false},
+		{"job failed at zero cost", refusingBill, job(events.OutcomeFailed, free), false, false},
+		{"job failed at an unmeasured cost", refusingBill, job(events.OutcomeFailed, nil), true, true},
+		{"contradicted by a success", refusingBill, contradicted(events.OutcomeSucceeded), true, false},
+		{"contradicted by a failure", refusingBill, contradicted(events.OutcomeFailed), true, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newBillWorld(t)
+			c.end(w, w.sent(c.version))
+			ended := w.At
+			w.At = ended.Add(rehearsal.BillWithin - 2*time.Millisecond) // a command takes 1 ms
+			if held, heldWithin := w.isHeld(), w.isHeld(); held != c.held || heldWithin != c.heldWithin {
+				t.Errorf("held just before and at the end of within: %v, %v; want %v, %v", held, heldWithin, c.held, c.heldWithin)
+			}
+		})
+	}
+}
+
+func TestDuplicateNamesTheFirstOnlyToWhoMaySeeIt(t *testing.T) {
+	w := newBillWorld(t)
+	first := w.sent(refusingBill)
+	for producer, want := range map[aggregate.Caller]events.EffectID{rehearsal.Producer: first, rehearsal.Other: ""} {
+		d := w.Do(w.bill(producer, permanentBill, 101)) // it does not wait for the policy's approval
+		wantRefusal(t, d, wire.DuplicateEffect)
+		e, v := w.State.Effect(d.EffectID), w.view(d.EffectID)
+		if v.DuplicateOf != want || w.State.DuplicateOf(producer, e, w.At) != want || v.BusinessKey != "account/secret-7" || e.Permit != nil ||
+			strings.Contains(v.RefusalError().Message, string(first)) != (want != "") {
+			t.Errorf("%v sees %+v", producer, v)
+		}
+		if got := w.State.DuplicateOf(rehearsal.Operator, e, w.At); got != first {
+			t.Errorf("the operator sees %q", got)
+		}
+	}
+}
+
+func TestKeyIsTakenAtAdmission(t *testing.T) {
+	w := newBillWorld(t)
+	held := w.bill(rehearsal.Producer, askingBill, 5)
+	held.Admit = false
+	permitted, waiting := w.must(held), w.must(w.bill(rehearsal.Producer, refusingBill, 101))
+	w.sent(refusingBill)
+	wantRefusal(t, w.Do(w.Admit(rehearsal.Producer, permitted)), wire.DuplicateEffect)
+	if p := w.pending(waiting); p.Duplicate == nil || p.Duplicate.Approvable || p.Lifts != nil {
+		t.Errorf("pending: %+v", p)
+	}
+	wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
+}
+
+func TestApprovalOfADuplicateNamesTheFirst(t *testing.T) {
+	w := newBillWorld(t)
+	early := w.must(w.bill(rehearsal.Other, askingBill, 101))
+	stale := w.Approve(rehearsal.Approver, early)
+	first := w.sent(refusingBill)
+	wantRefusal(t, w.Do(stale), wire.ApprovalInvalid)
+
+	second := w.must(w.bill(rehearsal.Other, askingBill, 5))
+	p := w.pending(second)
+	if d := p.Duplicate; d.EffectID != first || !d.Unsettled || d.Effect.State != wire.StateDispatched ||
+		!strings.Contains(p.Statement, `"lifts":{"duplicate_of":"`+string(first)+`"}`) || !strings.HasPrefix(p.Reason, "an earlier effect is unsettled") {
+		t.Errorf("pending: %+v", p)
+	}
+	for _, lifts := range []any{map[string]any{}, map[string]any{"duplicate_of": early}, map[string]any{"duplicate_of": "x"}} {
+		signed := w.Signed(rehearsal.Approver, second, "approve", func(s map[string]any) { s["lifts"] = lifts })
+		wantRefusal(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: second, Signed: signed}), wire.ApprovalInvalid)
+	}
+	w.must(w.Claim(w.must(w.Approve(rehearsal.Approver, second))))
+	w.must(w.Report(first, events.OutcomeNoEffect, nil))
+	if !w.isHeld() {
+		t.Error("the approved duplicate does not hold the key")
+	}
+}
+
+func TestPolicyDecidesWhetherADuplicateMayWait(t *testing.T) {
+	const commit = `permit(principal, action == Action::"commit", resource);`
+	w := newBillWorld(t)
+	w.must(aggregate.ChangePolicy{Text: commit})
+	w.sent(askingBill)
+	second := w.must(w.bill(rehearsal.Producer, askingBill, 5))
+	w.must(aggregate.Sweep{Limit: 10, Recheck: true})
+	if p := w.pending(second); p.Duplicate.Effect != nil || p.Duplicate.Exposed != nil {
+		t.Errorf("an approver who may not observe sees %+v", p.Duplicate)
+	}
+	w.must(w.Claim(w.must(w.Approve(rehearsal.Approver, second))))
+	w.must(aggregate.ChangePolicy{Text: commit + `forbid(principal, action == Action::"request_approval", resource);`})
+	wantRefusal(t, w.Do(w.bill(rehearsal.Producer, askingBill, 5)), wire.DuplicateEffect)
+}
+
+func TestContradictionEndsUnclaimedDuplicates(t *testing.T) {
+	w := newBillWorld(t)
+	first := w.sent(refusingBill)
+	w.must(w.Report(first, events.OutcomeNoEffect, nil))
+	waiting, admitted := w.must(w.bill(rehearsal.Producer, askingBill, 101)), w.must(w.bill(rehearsal.Producer, refusingBill, 5))
+	retractions := w.State.Head().Retractions
+	w.must(w.Report(first, events.OutcomeSucceeded, nil))
+	if w.Do(w.Claim(admitted)).Claimed || w.State.Head().Retractions == retractions {
+		t.Fatal("the duplicate was claimed, or no sweep is requested")
+	}
+	w.must(aggregate.Sweep{Limit: 10, Recheck: true})
+	for _, id := range []events.EffectID{waiting, admitted} {
+		if v := w.view(id); v.Reason != events.ReasonDuplicate || v.Retryable {
+			t.Errorf("%+v", v)
+		}
+	}
+}
+
+func TestKeySurvivesCollectionAndEviction(t *testing.T) {
+	w := newBillWorld(t)
+	first := w.sent(permanentBill)
+	w.must(w.Report(first, events.OutcomeSucceeded, nil))
+	w.Tick(48 * time.Hour)
+	w.must(aggregate.Collect{Limit: 10})
+	w.openTask("later", time.Hour)
+	stored := map[aggregate.Key]string{}
+	store(w.State, keysOf(w.State), stored)
+	snapshot := snapshotOf(w.State, stored)
+	w.State.Evict(snapshot, 0)
+
+	r := w.bill(rehearsal.Producer, askingBill, 5).Request
+	r.TaskID = "later"
+	second := w.must(rehearsal.PrepareAs(rehearsal.Producer, r))
+	if d := w.pending(second).Duplicate; d == nil || d.EffectID != first || !d.Collected {
+		t.Fatalf("%+v", d)
+	}
+	for k := range snapshot.all {
+		if k.Kind == aggregate.KindBusinessKey {
+			snapshot.all[k] = "{}"
+			if w.pending(second).Duplicate != nil {
+				t.Error("the key is still in memory")
+			}
+			snapshot.all[k] = stored[k]
+		}
+	}
+}
+
+func TestKeysAfterMissingHistory(t *testing.T) {
+	w := newBillWorld(t)
+	w.must(w.bill(rehearsal.Producer, refusingBill, 101)) // the lost copy may have approved it
+	w.Restore(len(w.Entries))
+	wantRefusal(t, w.Do(w.bill(rehearsal.Producer, refusingBill, 5)), wire.Unsupported)
+	w.must(charge("the service recognizes this one"))
+	w.must(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"bill"}}})
+	if !w.isHeld() {
+		t.Error("the history_missing effect does not hold its key")
+	}
+}
+
+func TestRefusalNamesPoliciesAndReasons(t *testing.T) {
+	const policy = `permit(principal, action, resource);
+@id("large") @reason("too large") forbid(principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 50 };
+@id("huge") @reason("nobody may approve it") forbid(principal, action == Action::"request_approval", resource) when { context.max_cost.usd_cents > 500 };`
+	w := newRetryWorld(t)
+	submit := func(amount int) events.EffectID {
+		return w.Do(rehearsal.Submit(rehearsal.Producer, "charge", fmt.Sprintf(`{"account":"a","amount":%d}`, amount), "run", events.CausalID(fmt.Sprint(amount)))).EffectID
+	}
+	permitted := w.must(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":99}`, "run", "held"))
+	w.must(aggregate.ChangePolicy{Text: policy})
+	w.must(aggregate.Sweep{Limit: 10, Recheck: true})
+	forbidden, deny := submit(501), w.Deny(rehearsal.Approver, submit(51))
+	deny.Reason = "wrong account"
+	denied := w.must(deny)
+	w.must(aggregate.ChangePolicy{Text: rehearsal.DenyAll})
+	for id, want := range map[events.EffectID]*events.Refusal{
+		permitted: {Policies: []string{"large"}, Reason: "too large"},
+		forbidden: {Policies: []string{"huge", "large"}, Reason: "nobody may approve it; too large"},
+		denied:    {Policies: []string{}, Reason: "wrong account"},
+		submit(1): nil,
+	} {
+		if got := w.view(id).Refusal; !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+	old := rehearsal.NewInFormat(2)
+	id := old.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"forbidden","amount":1}`, "run", "1")).EffectID
+	if r := old.State.Effect(id).Refused; r.Refusal != nil {
+		t.Errorf("log format 2 records %+v", r.Refusal)
+	}
+	wantRefusal(t, old.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)}), wire.Unsupported)
+}

@@ -1,0 +1,99 @@
+package aggregate
+
+import (
+	"github.com/oklog/ulid/v2"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Some of the owner's controls make an effect wait for an approval even if the policy allows it.
+// The statement that the approver signs names what it lifts, and the permit records that. The
+// controls are checked three times: when the effect is prepared, at the approval, and at admission.
+// Only the last check is atomic with the admission. It refuses whatever the permit does not lift,
+// because an effect has only one permit.
+
+// A passage is the decision of the owner's controls about a new effect that the policy does not
+// deny.
+type passage struct {
+	refusal events.Reason // if set, the effect ends
+	waits   bool          // the effect needs an approval, whatever the policy allows
+}
+
+// gate applies the owner's controls to a new effect.
+func (t *draft) gate(e *Effect, producer events.User) passage {
+	if len(t.s.otherHolders(e, t.in.At)) == 0 {
+		return passage{}
+	}
+	// The contract's declaration suffices to ask a person, unless a policy forbids that.
+	if asked, _ := t.s.requestApproval(e, producer); !t.s.allowsDuplicates(e) || !asked.Allow && len(asked.Determining) > 0 {
+		return passage{refusal: events.ReasonDuplicate}
+	}
+	return passage{waits: true}
+}
+
+// requestApproval evaluates the policy for the action request_approval.
+func (s *State) requestApproval(e *Effect, producer events.User) (policy.Decision, policy.Request) {
+	contract := s.contract(&e.Prepared.Binding).Contract
+	return s.authorize(policy.ActionRequestApproval, producer, contract, s.policyContext(e, contract))
+}
+
+// liftsFor returns what an approval of e must lift at the given time.
+func (s *State) liftsFor(e *Effect, at events.Instant) (needed events.Lifts) {
+	if others := s.otherHolders(e, at); len(others) > 0 && s.allowsDuplicates(e) {
+		needed.DuplicateOf = others[0].EffectID
+	}
+	return needed
+}
+
+// lifted returns what the effect's permit lifts.
+func (e *Effect) lifted() events.Lifts {
+	if e.Permit == nil {
+		return events.Lifts{}
+	}
+	return e.Permit.Authorization.Lifts.OrZero()
+}
+
+// isLiftable reports whether a statement about e may contain its lifts at all.
+func (s *State) isLiftable(e *Effect, signed policy.Statement) bool {
+	if signed.Lifts == nil {
+		return true
+	}
+	if first := signed.Lifts.DuplicateOf; first != "" {
+		if _, err := ulid.ParseStrict(string(first)); err != nil || !s.allowsDuplicates(e) {
+			return false
+		}
+	}
+	return s.Format() >= 3 && signed.Decision == policy.DecisionApprove
+}
+
+// checkLifts applies the owner's controls to an approval of e. It ends a duplicate that no approval
+// can allow. If the statement lifts too little, the effect keeps waiting.
+func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
+	if !t.s.allowsDuplicates(e) && t.s.isUnapprovedDuplicate(e, t.in.At) {
+		t.end(e, events.SystemActor, events.ReasonDuplicate)
+		return RefusalError(events.ReasonDuplicate)
+	}
+	if !signed.Lifts.OrZero().Covers(t.s.liftsFor(e, t.in.At)) {
+		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement does not name everything that this approval "+
+			"must lift; review the pending effect again, and sign its current statement")
+	}
+	return nil
+}
+
+// liftReason explains why the owner's controls need an approval for an effect, or returns "".
+func liftReason(p *wire.Pending) string {
+	d := p.Duplicate
+	if d == nil {
+		return ""
+	}
+	reason := "it duplicates effect " + string(d.EffectID) + ", which has the same business key"
+	if d.Unsettled {
+		reason = "an earlier effect is unsettled and may still take effect: " + reason
+	}
+	if !d.Approvable {
+		reason += "; the operation refuses duplicates, so an approval ends it"
+	}
+	return reason
+}

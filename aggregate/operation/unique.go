@@ -1,0 +1,148 @@
+package operation
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/effectd/effectd/events"
+)
+
+// Unique declares which exposed fields identify the piece of business that an effect performs
+// (SPEC 7).
+type Unique struct {
+	Key string // source of the key's template
+	// Within is how long a success holds the key. If it is zero, a success never releases it.
+	Within time.Duration
+	// Approval is set if a duplicate waits for an approval. Otherwise it is refused.
+	Approval bool
+
+	template *template
+}
+
+// maxBusinessKey is the maximum length of a normalized business key, in bytes.
+const maxBusinessKey = 1024
+
+func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
+	if n == nil || c.format < 3 {
+		return nil
+	}
+	s := c.section(n, "key", "within", "duplicate")
+	key := s.need("key")
+	u := &Unique{
+		Within:   c.duration(s.get("within"), time.Second, maxRetention, 0),
+		Approval: c.oneOf(s.get("duplicate"), "refuse", "approval") == "approval",
+		template: c.target(key, l, varPayload, exposes, func(string) func(string) (string, error) { return normalizeKeyPart }),
+	}
+	if u.template == nil {
+		return u
+	}
+	u.Key = key.text
+	parts, later := u.template.parts, false // later is set if an expression follows
+	for i := len(parts) - 1; i >= 0; i-- {
+		if parts[i].program == nil {
+			if _, err := normalizeKeyPart(parts[i].literal); err != nil {
+				c.errorf(key, "%s", err)
+			}
+			continue
+		}
+		if later && parts[i+1].program == nil {
+			parts[i].escape = escapeSeparator(parts[i+1].literal[0])
+		}
+		later = true
+	}
+	if !strings.Contains(u.Key, "${") {
+		c.warn(key, "the key is the same for every payload, so every effect is a duplicate of the first",
+			"name the fields that identify the action, as in invoice/${payload.invoice}")
+	}
+	return u
+}
+
+// escapeSeparator returns the escape function for a value that ends at separator and is followed by
+// another value. Without it, the values ("a/b", "c") and ("a", "b/c") would have the same key.
+func escapeSeparator(separator byte) func(string) (string, error) {
+	if separator >= utf8.RuneSelf || separator == '%' || separator != '_' && isWord(separator) {
+		return normalizeKeyPart
+	}
+	escaper := strings.NewReplacer("%", "%25", string(rune(separator)), fmt.Sprintf("%%%02x", separator))
+	return func(value string) (string, error) {
+		value, err := normalizeKeyPart(value)
+		return escaper.Replace(value), err
+	}
+}
+
+// BusinessKey returns the normalized business key of a payload, or "" if the contract declares
+// none. It reads only exposed fields. An error never contains a payload value.
+func (c *Contract) BusinessKey(p Payload) (string, error) {
+	if c.Unique == nil {
+		return "", nil
+	}
+	key, err := c.Unique.template.render(c.scope(Input{Payload: p}), nil)
+	if err == nil {
+		key, err = normalizeKeyPart(key)
+	}
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("unique.key: %w", err)
+	case key == "":
+		return "", errors.New("unique.key: is empty")
+	case len(key) > maxBusinessKey:
+		return "", fmt.Errorf("unique.key: longer than %d bytes", maxBusinessKey)
+	}
+	return key, nil
+}
+
+// NormalizeKey returns text in the form in which business keys are stored and compared: NFKC,
+// case-folded and trimmed.
+func NormalizeKey(text string) string {
+	if !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf }) {
+		return strings.ToLower(strings.TrimSpace(text))
+	}
+	// Decomposing first makes the folding independent of how a character was composed.
+	folded := cases.Fold().String(norm.NFKD.String(text))
+	return strings.TrimSpace(norm.NFKC.String(strings.Map(foldCherokee, folded)))
+}
+
+// foldCherokee maps Cherokee letters to upper case, which is their folded form in Unicode. Package
+// cases swaps their case instead.
+func foldCherokee(r rune) rune {
+	if unicode.Is(unicode.Cherokee, r) {
+		return unicode.ToUpper(r)
+	}
+	return r
+}
+
+// normalizeKeyPart normalizes a business key or one of its values. It rejects invisible characters,
+// which would make two keys differ although they look the same. It also rejects unassigned code
+// points, because a later version of Unicode may normalize them differently.
+func normalizeKeyPart(text string) (string, error) {
+	text = NormalizeKey(text)
+	for _, r := range text {
+		if events.IsInvisible(r) || !unicode.IsGraphic(r) {
+			return "", errors.New("contains an invisible or unassigned character")
+		}
+	}
+	return text, nil
+}
+
+// KeyChange describes how the business keys of c differ from those of an earlier version of the
+// operation. It returns "" if they do not, or if the earlier version has none.
+func (c *Contract) KeyChange(earlier *Contract) string {
+	switch {
+	case earlier.Unique == nil:
+		return ""
+	case c.Unique == nil:
+		return fmt.Sprintf("version %d has no unique key, so its effects are not checked against those of version %d",
+			c.Version, earlier.Version)
+	case c.Unique.Key != earlier.Unique.Key:
+		return fmt.Sprintf("version %d changes unique.key from %q to %q; an effect that repeats one of version %d is not "+
+			"recognized as a duplicate unless both expressions give the same key", c.Version, earlier.Unique.Key, c.Unique.Key, earlier.Version)
+	}
+	return ""
+}

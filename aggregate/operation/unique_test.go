@@ -1,0 +1,119 @@
+package operation_test
+
+import (
+	"strings"
+	"testing"
+	"unicode"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+const uniqueBase = `name: pay
+version: 1
+input: {type: object, properties: {invoice: {}, vendor: {type: string}, iban: {type: string}}}
+resource: payments
+exposes: [invoice, vendor]
+payload: protected
+adapter: {kind: http, method: POST, url: "http://127.0.0.1:9/pay"}
+outcomes: [{when: response.status == 200, outcome: succeeded}]
+`
+
+func compileUnique(t *testing.T, declaration string) *operation.Contract {
+	t.Helper()
+	c, err := operation.Propose("pay.yaml", []byte(uniqueBase+declaration))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func businessKey(t *testing.T, c *operation.Contract, fields map[string]any) (string, error) {
+	t.Helper()
+	p, err := operation.ParsePayload(events.CanonicalOf(fields))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c.BusinessKey(p)
+}
+
+func TestBusinessKeyIsNormalized(t *testing.T) {
+	c := compileUnique(t, `unique: {key: "Invoice/${payload.invoice}"}`)
+	for want, spellings := range map[string][]any{
+		"invoice/inv-7":   {"inv-7", "INV-7", "  Inv-7\n", "\u00a0ＩＮＶ－７\u3000", "inv-⁷"},
+		"invoice/strasse": {"Straße", "STRASSE", "STRAẞE", "ſtraſſe"},
+		"invoice/é":       {"É", "e\u0301", "E\u0301"},
+		"invoice/42":      {42, "42", "㊷"},
+		"invoice/2026/1":  {"2026/1"},
+	} {
+		for _, invoice := range spellings {
+			if got, err := businessKey(t, c, map[string]any{"invoice": invoice}); got != want || err != nil {
+				t.Errorf("%q: got %q, %v; want %q", invoice, got, err, want)
+			}
+		}
+	}
+	for _, invoice := range []any{"sec\u200bret", "secret\u200d", "\ufeffsecret", "sec\u00adret", "sec\nret", "secret\x00", "secret\u3164", "secret\ufe0f",
+		"secret\u2800", "sec\u2028ret", "secret\U000e0041", "secret\u0378", "secret\ue000", "secret" + strings.Repeat("x", 1024), nil, []any{"secret"}} {
+		if key, err := businessKey(t, c, map[string]any{"invoice": invoice}); err == nil || strings.Contains(err.Error(), "sec") {
+			t.Errorf("%q: got %q, %v", invoice, key, err)
+		}
+	}
+}
+
+// Every spelling of a character has the same key, and a key is its own normal form.
+func TestNormalizeKeyIgnoresCase(t *testing.T) {
+	for r := rune(0); r < 0x20000; r++ {
+		if other := unicode.SimpleFold(r); other != r {
+			key := operation.NormalizeKey(string(r))
+			if key != operation.NormalizeKey(string(other)) || key != operation.NormalizeKey(key) {
+				t.Errorf("%U and %U have different keys, or the key is not normal", r, other)
+			}
+		}
+	}
+}
+
+func TestValuesOfAKeyStayApart(t *testing.T) {
+	c, seen := compileUnique(t, `unique: {key: "${payload.vendor}/${payload.invoice}"}`), map[string]bool{}
+	for _, values := range [][2]string{{"a/b", "c"}, {"a", "b/c"}, {"a%2Fb", "c"}} {
+		key, err := businessKey(t, c, map[string]any{"vendor": values[0], "invoice": values[1]})
+		if err != nil || seen[key] {
+			t.Errorf("%q: %q, %v", values, key, err)
+		}
+		seen[key] = true
+	}
+}
+
+// A key is logged and displayed, so it must not depend on the rest of a protected payload.
+func TestInvalidUniqueIsRejected(t *testing.T) {
+	for declaration, want := range map[string]string{
+		`{key: "${payload.iban}"}`:                          "must be in exposes",
+		`{key: "${payload['iban']}"}`:                       "must be in exposes",
+		`{key: "${payload.?iban.orValue('')}"}`:             "unique.key",
+		`{key: "${has(payload.iban) ? 'a' : 'b'}"}`:         "must be in exposes",
+		`{key: "${[payload].map(p, p.iban)[0]}"}`:           "whole payload",
+		`{key: "${payload[payload.vendor]}"}`:               "whole payload",
+		`{key: "${effect_id}"}`:                             "unique.key",
+		`{key: "a\u200b${payload.invoice}"}`:                "invisible",
+		`{within: 30d}`:                                     "unique.key: missing",
+		`{key: "${payload.invoice}", within: 0s}`:           "unique.within",
+		`{key: "${payload.invoice}", within: a month}`:      "want a duration",
+		`{key: "${payload.invoice}", duplicate: ignore}`:    "one of refuse, approval",
+		`{key: "${payload.invoice}", duplicates: approval}`: "unknown key",
+		`"${payload.invoice}"`:                              "want a mapping",
+	} {
+		if _, err := operation.Propose("pay.yaml", []byte(uniqueBase+"unique: "+declaration)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", declaration, err, want)
+		}
+	}
+}
+
+func TestKeyChange(t *testing.T) {
+	none, first := compileUnique(t, ""), compileUnique(t, `unique: {key: "${payload.invoice}"}`)
+	same, other := compileUnique(t, `unique: {key: "${payload.invoice}", within: 30d}`), compileUnique(t, `unique: {key: "i/${payload.invoice}"}`)
+	if first.KeyChange(none) != "" || same.KeyChange(first) != "" || other.KeyChange(first) == "" || none.KeyChange(first) == "" {
+		t.Error("only a changed or removed key is a change")
+	}
+	if first.MinFormat() != 3 {
+		t.Errorf("unique needs log format %d", first.MinFormat())
+	}
+}

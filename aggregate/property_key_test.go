@@ -1,0 +1,189 @@
+package aggregate_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+)
+
+// keyChecker checks A11 from the events only. It derives the business of an effect from its
+// payload, and approvals from the signed text.
+type keyChecker struct {
+	bills   map[events.EffectID]*checkedBill
+	blocked bool // history is missing, and the operation is not allowed yet
+	clock   int  // number of events so far
+	seen    map[string]int
+}
+
+type checkedBill struct {
+	business   string
+	version    int64
+	preparedAt int
+	statement  string
+	possible   bool           // the effect may have happened
+	until      events.Instant // the end of within; zero if it has not begun
+	disputedAt int            // the latest contradiction
+	pending    bool           // an accepted job
+	succeeded  bool
+}
+
+func newKeyChecker(seen map[string]int) *keyChecker {
+	return &keyChecker{bills: map[events.EffectID]*checkedBill{}, seen: seen}
+}
+
+func (k *keyChecker) entries(t *rapid.T, entries []events.Stored) {
+	for _, entry := range entries {
+		for i := range entry.Events {
+			k.clock++
+			k.event(t, &entry.Events[i])
+		}
+	}
+}
+
+// rivals returns the other effects that count as having done the business of b.
+func (k *keyChecker) rivals(b *checkedBill, at events.Instant) map[events.EffectID]*checkedBill {
+	all := map[events.EffectID]*checkedBill{}
+	for id, other := range k.bills {
+		if other != b && other.business == b.business && other.possible && (other.until == 0 || at < other.until) {
+			all[id] = other
+		}
+	}
+	return all
+}
+
+func (k *keyChecker) event(t *rapid.T, ev *events.Event) {
+	if d, ok := ev.Data.(events.LedgerRecovered); ok {
+		k.blocked = (k.blocked || d.HistoryMissing) && len(d.Confirmed.Allowed) == 0
+	}
+	if ev.Operation != "bill" {
+		return
+	}
+	b := k.bills[ev.EffectID]
+	switch d := ev.Data.(type) {
+	case events.Prepared:
+		var payload struct{ Account string }
+		if err := json.Unmarshal(d.Payload, &payload); err != nil || k.blocked {
+			t.Fatalf("%s is prepared; missing history: %v; payload: %v", ev.EffectID, k.blocked, err)
+		}
+		account := strings.ToLower(strings.TrimSpace(strings.ReplaceAll(payload.Account, "ａ", "a")))
+		k.bills[ev.EffectID] = &checkedBill{business: fmt.Sprint(ev.Tenant, " ", account), version: d.Binding.OperationVersion, preparedAt: k.clock}
+	case events.Permitted:
+		b.statement = d.Permit.Statement
+	case events.Admitted:
+		k.admitted(t, ev, b)
+	case events.Dispatched:
+		for id, rival := range k.rivals(b, ev.Time) {
+			if rival.disputedAt > b.preparedAt {
+				t.Fatalf("%s is claimed after the contradiction of %s", ev.EffectID, id)
+			}
+		}
+	case events.Refused:
+		if d.Reason == events.ReasonDuplicate {
+			if k.seen["refused"]++; len(k.rivals(b, ev.Time)) == 0 {
+				t.Fatalf("%s is refused although its key is free", ev.EffectID)
+			}
+		}
+	case events.Unknown:
+		b.possible = true
+	case events.Settled:
+		if d.Reason == events.ReasonDuplicate {
+			k.seen["ended by a contradiction"]++
+		}
+		b.pending = d.Means == events.MeansAccepted
+		b.conclude(ev.Time, d.Outcome, d.Cost["usd_cents"] == 0 && d.Cost["bytes"] == 0 && !d.CostInvalid)
+	case events.Completed:
+		b.pending = false
+		b.conclude(ev.Time, d.Outcome, d.ZeroCost)
+	case events.Contradicted:
+		b.possible, b.disputedAt, b.succeeded = true, k.clock, b.succeeded || d.Outcome == events.OutcomeSucceeded
+		b.conclude(ev.Time, "", false)
+	default:
+	}
+}
+
+func (k *keyChecker) admitted(t *rapid.T, ev *events.Event, b *checkedBill) {
+	rivals := k.rivals(b, ev.Time)
+	if b.possible = true; len(rivals) == 0 {
+		for _, other := range k.bills {
+			if other.business == b.business && other.until != 0 {
+				k.seen["after within"]++
+			}
+		}
+		return
+	}
+	for id := range rivals {
+		if b.version == 2 && strings.Contains(b.statement, `"duplicate_of":"`+string(id)+`"`) {
+			k.seen["approved"]++
+			return
+		}
+	}
+	t.Fatalf("%s is admitted although %d effects for %q may have happened", ev.EffectID, len(rivals), b.business)
+}
+
+func (b *checkedBill) conclude(at events.Instant, o events.Outcome, free bool) {
+	if b.pending {
+		return
+	}
+	if b.succeeded = b.succeeded || o == events.OutcomeSucceeded; b.succeeded && b.version != 3 {
+		b.until = at.Add(rehearsal.BillWithin)
+	}
+	if b.disputedAt == 0 && (o == events.OutcomeNoEffect || o == events.OutcomeFailed && free) {
+		b.possible = false
+	}
+}
+
+// TestOneEffectForOneBusinessKey runs random commands, mostly about business keys, with takeovers,
+// crashes, restores and clock steps. The state keeps no finished record in memory.
+func TestOneEffectForOneBusinessKey(t *testing.T) {
+	seen := map[string]int{}
+	rapid.Check(t, func(t *rapid.T) {
+		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: picks(t)}
+		keys, stored, oldest := newKeyChecker(seen), map[aggregate.Key]string{}, len(w.Entries)
+		store(w.State, keysOf(w.State), stored)
+		for range 200 {
+			known := len(w.Entries)
+			switch n := w.Pick(200); {
+			case n == 0:
+				w.Restore(max(oldest, known-w.Pick(30)))
+				keys, known, oldest = newKeyChecker(seen), 0, len(w.Entries)
+				clear(stored)
+				w.Touched = keysOf(w.State)
+			case n < 3:
+				w.Restart()
+			case n < 6:
+				w.Tick(rehearsal.BillWithin)
+			case n < 8: // a crash, after which the state is loaded from its records
+				restored, err := aggregate.Restore(snapshotOf(w.State, stored), 1)
+				if err != nil {
+					t.Fatal(err)
+				}
+				w.State = restored
+			case n < 160:
+				w.Do(w.Billing())
+			default:
+				w.Step()
+			}
+			keys.entries(t, w.Entries[known:])
+			if len(w.Entries) > known {
+				store(w.State, w.Touched, stored)
+			}
+			if w.Pick(16) == 0 {
+				w.State = w.State.Branch()
+				w.State.Evict(snapshotOf(w.State, stored), 0)
+			}
+		}
+		checkAuditAndDigest(t, w.World)
+	})
+	for _, situation := range []string{"refused", "approved", "after within", "ended by a contradiction"} {
+		if seen[situation] == 0 {
+			t.Errorf("the runs never reached %q: %v", situation, seen)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package rehearsal
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// BillPolicy extends [Policy] by the operation bill, which needs an approval above 100 usd_cents.
+const BillPolicy = Policy + `
+permit(principal in Role::"producer", action in [Action::"commit", Action::"request_approval"], resource == Operation::"bill");
+forbid(principal, action == Action::"commit", resource == Operation::"bill") when { context.max_cost.usd_cents > 100 };
+`
+
+// BillWithin is how long a success of version 1 or 2 of [Bill] holds its key.
+const BillWithin = 2 * time.Minute
+
+// Bill returns a version of the operation bill, which is like [RetryingCharge] and has the account
+// as its business key. Version 1 refuses duplicates, and version 2 asks a person. Version 3 refuses
+// duplicates, and its successes never release their keys.
+func Bill(version int64) *operation.Contract {
+	unique := map[int64]string{1: ", within: 2m", 2: ", within: 2m, duplicate: approval"}[version]
+	text := strings.Replace(RetryingCharge().Text, "name: charge\nversion: 3\n", fmt.Sprintf("name: bill\nversion: %d\n", version), 1)
+	return Contract(text + `unique: {key: "account/${payload.account}"` + unique + "}\n")
+}
+
+// Billing returns a command that advances effects with business keys: a request, an approval, a
+// claim, a result, the completion of a job, or evidence that contradicts a result.
+func (w *Walker) Billing() aggregate.Command {
+	if w.State.Format() < 3 {
+		return w.prepare()
+	}
+	for version := int64(1); version <= 3; version++ {
+		if w.State.Operation("bill", version) == nil {
+			return aggregate.RegisterOperation{Contract: Bill(version)}
+		}
+	}
+	if text, _, _ := w.State.Policy(); strings.TrimSpace(text) == strings.TrimSpace(Policy) {
+		return aggregate.ChangePolicy{Text: BillPolicy}
+	}
+	if gap := w.State.Head().Gap; gap != nil && len(gap.Allowed) == 0 && w.Pick(8) == 0 {
+		return aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: Node, Place: "restored", Allowed: []events.OperationName{"bill"}}}
+	}
+	switch w.Pick(16) {
+	case 0, 1:
+		return w.Approve(Approver, w.pickEffect(wire.StatePrepared))
+	case 2: // a statement that is out of date, or was made up
+		id := w.pickEffect(wire.StatePrepared)
+		return aggregate.Approve{Caller: Approver, EffectID: id, Signed: w.Signed(Approver, id, "approve", func(s map[string]any) {
+			if delete(s, "lifts"); w.Pick(2) == 0 {
+				s["lifts"] = map[string]any{"duplicate_of": w.pickEffect(wire.StateSettled)}
+			}
+		})}
+	case 3:
+		return w.admit()
+	case 4, 5, 6:
+		return w.Claim(w.pickEffect(wire.StateAdmitted))
+	case 7, 8:
+		return w.Report(w.pickEffect(wire.StateDispatched), w.outcome(), events.Amounts{"usd_cents": int64(w.Pick(2))})
+	case 9:
+		return w.Report(w.pickEffect(wire.StateSettled), w.outcome(), nil)
+	case 10:
+		if id := w.pickEffect(wire.StateSettled); w.State.Effect(id).Accepted() {
+			return w.Settle(Operator, id, w.outcome())
+		}
+		return w.Retrying()
+	}
+	account := []string{"a", "A", " a", "ａ", "b", "B\t", "c"}[w.Pick(7)]
+	r := wire.PrepareRequest{TaskID: "t", Operation: "bill", Version: []int64{1, 1, 2, 2, 2, 3}[w.Pick(6)],
+		Payload:       events.Raw(fmt.Sprintf(`{"account":%q,"amount":%d}`, account, []int{0, 5, 5, 101}[w.Pick(4)])),
+		SealedContext: Sealed(w.runID(), events.CausalID(fmt.Sprint("bill-", w.Pick(1000))))}
+	if w.State.Task("main", w.briefTask()) != nil {
+		r.TaskID = w.briefTask()
+	}
+	cmd := PrepareAs(w.producer(), r)
+	cmd.Admit = w.Pick(4) > 0
+	w.requests = append(w.requests, cmd)
+	return cmd
+}

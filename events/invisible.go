@@ -1,0 +1,20 @@
+package events
+
+import (
+	"slices"
+	"unicode"
+)
+
+// blanks lists characters that render as empty although no Unicode property marks them: the blank
+// Braille pattern, script-specific fillers and blanks, and the null notehead.
+var blanks = []rune{0x2800, 0x13441, 0x13442, 0x16fe4, 0x1d159}
+
+// IsInvisible reports whether r is a control, format, ignorable or blank character. Spaces do not
+// count.
+func IsInvisible(r rune) bool {
+	if r < 0x7f {
+		return r < ' '
+	}
+	return unicode.In(r, unicode.Cc, unicode.Cf, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector) ||
+		slices.Contains(blanks, r)
+}
