@@ -1,6 +1,7 @@
 package embedded_test
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -13,9 +14,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/certtest"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -229,4 +233,55 @@ func TestHTTPNeedsTLSOrProxy(t *testing.T) {
 	r.opts.API = "0.0.0.0:0"
 	r.restart()
 	check("https://ledger.test", http.StatusOK)
+}
+
+// If the leader is cut off, a forwarded request that is waiting gets commit_unknown instead of
+// hanging. The former leader then serves no read, because it cannot see revocations.
+func TestHTTPWhenLeaderIsCutOff(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	s := newService(t)
+	leader := newApprovalRig(t, s, 100_000)
+	token, _ := leader.issueToken("producer")
+	leader.stop()
+	x := leader.moveToExternal()
+	link := newTCPProxy(t, x.server.Addr().String())
+	leader.opts.NATSURL, leader.opts.API, leader.opts.FailoverTimeout = "nats://"+link.address(), "127.0.0.1:0", 0
+	leader.start()
+	t.Cleanup(leader.stop)
+	standby := x.join(leader)
+
+	// With an external NATS server, only the API uses the node's certificate.
+	ca := certtest.New(t)
+	ca.Issue(t, standby.dir, "ledger.test", time.Now().Add(time.Hour))
+	standby.write("effectd.yaml", "node: second\nreplicas: 1\ntls: {cert: server.pem, key: server.key}\n")
+	standby.opts.API = "0.0.0.0:0"
+	standby.restart()
+	trust, _ := home.TrustFile(ca.File)
+	url := standby.node.Ready().APIURL
+	c, err := client.Open(t.Context(), client.Config{APIURL: url, Token: token, TLS: trust})
+	if err != nil || !strings.HasPrefix(url, "https://") {
+		t.Fatal(url, err)
+	}
+	defer c.Close()
+
+	request := wire.SubmitRequest{PrepareRequest: charge("r", "waits", 2000), TimeoutMS: wire.MaxWait.Milliseconds()}
+	submitted := make(chan error, 1)
+	go func() {
+		_, err := c.Submit(t.Context(), request)
+		submitted <- err
+	}()
+	eventually(t, "the effect exists", func() bool {
+		_, err := c.Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "waits"})
+		return err == nil
+	})
+	link.cut()
+	defer link.restore()
+	wantRefusal(t, receive(t, "the reply", submitted), wire.CommitUnknown)
+	request.Wait = wire.WaitNone
+	if e := acrossFailover(t, func(ctx context.Context) (wire.Effect, error) { return c.Submit(ctx, request) }); !e.Repeat {
+		t.Error(show(e))
+	}
+	_, err = leader.overHTTP(token).List(t.Context(), wire.ListRequest{})
+	wantRefusal(t, err, wire.LedgerUnavailable)
 }

@@ -45,6 +45,7 @@ func checkSecondLedger(t *testing.T, dir string) {
 		do(append([]string{"verify"}, source...)...).want(t, 0).wantStdout(t, string(report.Digest), "Every rule holds.")
 	}
 	do("verify", "--passport", "passport.json", "--key", keys.Former[0]).want(t, 0)
+	do("user", "token", "producer").want(t, 1).wantStderr(t, "unsupported", "effectd ledger upgrade")
 
 	node := serve(t, filepath.Join(dir, "ledger"))
 	if s := decodeJSON[wire.Status](t, do("ledger", "status", "--json").want(t, 0)); s.Format != events.NewestLogFormat {

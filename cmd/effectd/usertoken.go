@@ -58,7 +58,8 @@ func (c *userTokenCmd) Run(e *env) error {
 	}
 	if home.Unlocked(h.Dir()) == nil { // a running node checks the format itself
 		if logged, err := datadir.LoggedAccess(e.ctx, h); err == nil && logged.Head().LedgerID != "" && logged.Format() < 3 {
-			return aggregate.TokensUnsupported()
+			return clierr.Hint(aggregate.TokensUnsupported(), "start the node first; a single node with the embedded server upgrades "+
+				"its log when it starts")
 		}
 	}
 	token, t, err := h.IssueToken(u, expiresAt)
