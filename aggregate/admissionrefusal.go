@@ -29,8 +29,8 @@ func (t *draft) refuseAdmission(e *Effect, why *wire.Error) *wire.Error {
 	return why
 }
 
-// notAdmitted folds a refusal to admit.
-func (e *Effect) notAdmitted(d events.AdmissionRefused, at events.Instant) {
+// applyAdmissionRefused applies an AdmissionRefused event to the effect.
+func (e *Effect) applyAdmissionRefused(d events.AdmissionRefused, at events.Instant) {
 	times := 1
 	if e.NotAdmitted != nil {
 		times += e.NotAdmitted.Times
@@ -45,20 +45,20 @@ func (e *Effect) admitErrorView(shown wire.State) *wire.AdmitError {
 		return nil
 	}
 	if n := e.NotAdmitted; n != nil {
-		return &wire.AdmitError{Code: wire.Code(n.Code), Message: withField(n.Field, n.Message), At: n.At}
+		return &wire.AdmitError{Code: wire.Code(n.Code), Message: prefixField(n.Field, n.Message), At: n.At}
 	}
 	return e.AdmitError
 }
 
-// withField prefixes a message with the name of its field.
-func withField(field, message string) string {
+// prefixField prefixes a message with the name of its field.
+func prefixField(field, message string) string {
 	if field == "" {
 		return message
 	}
 	return field + ": " + message
 }
 
-// RefuseForRoom refuses a command for which the ledger lacks capacity. If the command would have
+// RefuseForRoom refuses a command because the ledger is out of capacity. If the command would have
 // admitted an effect, the refusal is recorded.
 type RefuseForRoom struct {
 	Of  Command

@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxUncheckedLines is the number of reservation lines in an ordinary task tree. The size of a
-// longer reservation is checked against the record limit.
+// maxUncheckedLines is the most lines that a reservation may have before its encoded size is
+// checked against the record limit. An ordinary task tree needs no more.
 const maxUncheckedLines = 6
 
 // decide consumes the permit of a prepared effect (SPEC 7).
@@ -61,7 +61,8 @@ func (t *draft) recordLapse(e *Effect) *Effect {
 }
 
 // admit checks a permitted effect at ledger time and emits the event that consumes its permit. If
-// budget or capacity is lacking, the effect stays permitted. If it has lost its authority, it ends.
+// there is not enough budget or capacity, the effect stays permitted. If the effect is no longer
+// authorized, it is refused.
 func (t *draft) admit(e *Effect) *wire.Error {
 	if reason := t.s.endReason(e, t.in.At); reason != "" {
 		t.end(e, events.SystemActor, reason)
@@ -70,12 +71,12 @@ func (t *draft) admit(e *Effect) *wire.Error {
 	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
 		return refusal
 	}
-	return t.consume(e)
+	return t.consumePermit(e)
 }
 
-// consume admits an authorized effect if its run, the budgets and the limits allow it. Otherwise it
+// consumePermit admits an authorized effect if its run, the budgets and the limits allow it. Otherwise it
 // records the refusal. A duplicate ends, because its only permit does not lift the business key.
-func (t *draft) consume(e *Effect) *wire.Error {
+func (t *draft) consumePermit(e *Effect) *wire.Error {
 	if t.s.isUnapprovedDuplicate(e, t.in.At) {
 		t.end(e, events.SystemActor, events.ReasonDuplicate)
 		return RefusalError(events.ReasonDuplicate)
@@ -91,11 +92,11 @@ func (t *draft) consume(e *Effect) *wire.Error {
 
 // admission builds the event that admits a permitted effect, without emitting it.
 //
-// Do not reword the refusals of admission and reserve for log format 1. Its fold recomputes them
-// into [Effect.AdmitError], so they are part of the state digest.
+// Do not reword the errors that this method and [draft.reserve] return in log format 1. Replaying
+// such a log recomputes them into [Effect.AdmitError], so they are part of the state digest.
 func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Error) {
 	if run := t.s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Outcome != "" {
-		return admitted, wire.FieldError(wire.RunFinished, "run_id", t.wording("the run has its outcome", "the run is already finished"))
+		return admitted, wire.FieldError(wire.RunFinished, "run_id", t.refusalText("the run has its outcome", "the run is already finished"))
 	}
 	chain := t.s.ancestry(e.Tenant, e.TaskID())
 	lines, refusal := t.reserve(e, chain)
@@ -110,8 +111,8 @@ func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Er
 			IdempotencyKey: e.Prepared.Binding.IdempotencyKey, Reservation: reservation},
 		ReservationID: reservation.ReservationID, Reservation: lines,
 	}
-	if len(lines) > maxUncheckedLines && t.exceeds(t.size(subject{actor: e.Actor(), effect: e}, admitted)) {
-		return admitted, wire.NewError(wire.RecordTooLarge, t.wording(
+	if len(lines) > maxUncheckedLines && t.exceedsRecordLimit(t.size(subject{actor: e.Actor(), effect: e}, admitted)) {
+		return admitted, wire.NewError(wire.RecordTooLarge, t.refusalText(
 			"the reservation in task and ancestors exceeds the record limit of the ledger",
 			"the reservation in the task and its ancestors exceeds the ledger's record size limit"))
 	}
@@ -187,8 +188,8 @@ func (s *State) closeReason(e *Effect, at events.Instant) events.Reason {
 	return ""
 }
 
-// wording returns the text of an admission's refusal for the log's format.
-func (t *draft) wording(format1, current string) string {
+// refusalText selects the text of an admission refusal according to the log format.
+func (t *draft) refusalText(format1, current string) string {
 	if t.s.Format() < 2 {
 		return format1
 	}

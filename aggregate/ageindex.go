@@ -13,17 +13,17 @@ func (s *State) updateAgeIndex(before, after *Effect) {
 	if before != nil && after != nil && before.State == after.State {
 		return
 	}
-	if at := before.since(); at != 0 {
-		s.since.Delete(sinceKey(before.State, at, before.ID))
+	if at := before.stateEnteredAt(); at != 0 {
+		s.since.Delete(ageIndexKey(before.State, at, before.ID))
 	}
-	if at := after.since(); at != 0 {
-		s.since.Set(sinceKey(after.State, at, after.ID), after.ID)
+	if at := after.stateEnteredAt(); at != 0 {
+		s.since.Set(ageIndexKey(after.State, at, after.ID), after.ID)
 	}
 }
 
-// since returns the time at which an open effect entered its state. For a permitted effect, it
+// stateEnteredAt returns the time at which an open effect entered its state. For a permitted effect, it
 // returns the time at which the effect was prepared.
-func (e *Effect) since() events.Instant {
+func (e *Effect) stateEnteredAt() events.Instant {
 	if e == nil {
 		return 0
 	}
@@ -40,7 +40,7 @@ func (e *Effect) since() events.Instant {
 	return 0
 }
 
-func sinceKey(s wire.State, at events.Instant, id events.EffectID) string {
+func ageIndexKey(s wire.State, at events.Instant, id events.EffectID) string {
 	return string(s) + "\x00" + dueKey(at, id)
 }
 

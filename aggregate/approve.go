@@ -41,7 +41,7 @@ func (c Approve) decide(t *draft) *wire.Error {
 	}
 	e = t.emitFor(e, c.Actor(), events.Permitted{Permit: *t.approvalPermit(e, c, statement)})
 	if e.Prepared.OnPermit == events.OnPermitAdmit {
-		_ = t.consume(e) // a refusal is recorded in the log
+		_ = t.consumePermit(e) // a refusal is recorded in the log
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func (s *State) admitError(e *Effect) *wire.AdmitError {
 	if refusal == nil {
 		return nil
 	}
-	return &wire.AdmitError{Code: refusal.Code, Message: withField(refusal.Field, refusal.Message)}
+	return &wire.AdmitError{Code: refusal.Code, Message: prefixField(refusal.Field, refusal.Message)}
 }
 
 // approvalPermit builds the permit for a verified approval.

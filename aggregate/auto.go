@@ -7,13 +7,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// autoDelays are the delays before the automatic reconciliation attempts, each measured from the
+// autoAttemptDelays are the delays before the automatic reconciliation attempts, each measured from the
 // previous attempt or the end of the settling window. There are fewer than [MaxAttempts], so that
 // some attempts remain for operators.
-var autoDelays = [...]time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, 30 * time.Minute}
+var autoAttemptDelays = [...]time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, 30 * time.Minute}
 
 // MaxAutoAttempts is the maximum number of automatic reconciliation attempts for an effect.
-const MaxAutoAttempts = len(autoDelays)
+const MaxAutoAttempts = len(autoAttemptDelays)
 
 // AutoAttempt starts the next automatic reconciliation attempt for an effect whose contract allows
 // it (SPEC 9).
@@ -25,11 +25,11 @@ type AutoAttempt struct {
 func (c AutoAttempt) decide(t *draft) *wire.Error {
 	e := t.s.Effect(c.EffectID)
 	t.d.EffectID = c.EffectID
-	if due := t.s.autoAt(e); due == 0 || due > t.in.At {
+	if due := t.s.nextAutoAttemptAt(e); due == 0 || due > t.in.At {
 		t.d.Repeat = true
 		return nil
 	}
-	t.attempt(e, events.SystemActor, events.MethodQuery, c.Dispatcher, t.in.At.Add(DefaultAttemptDeadline))
+	t.emitAttemptStart(e, events.SystemActor, events.MethodQuery, c.Dispatcher, t.in.At.Add(DefaultAttemptDeadline))
 	return nil
 }
 
@@ -37,11 +37,11 @@ func (c AutoAttempt) decide(t *draft) *wire.Error {
 // It returns zero values if none is scheduled.
 func (s *State) NextAuto() (events.EffectID, events.Instant) {
 	_, id, _ := s.auto.Min()
-	return id, earliest(s.auto)
+	return id, earliestInIndex(s.auto)
 }
 
-// autoAt returns the time of an effect's next automatic attempt, or zero if there is none.
-func (s *State) autoAt(e *Effect) events.Instant {
+// nextAutoAttemptAt returns the time of an effect's next automatic attempt, or zero if there is none.
+func (s *State) nextAutoAttemptAt(e *Effect) events.Instant {
 	switch {
 	case e == nil || e.Running() != nil:
 		return 0
@@ -64,5 +64,5 @@ func (s *State) autoAt(e *Effect) events.Instant {
 	if made >= MaxAutoAttempts {
 		return 0
 	}
-	return from.Add(autoDelays[made])
+	return from.Add(autoAttemptDelays[made])
 }

@@ -2,12 +2,12 @@ package aggregate
 
 import "github.com/effectd/effectd/events"
 
-// smallBacklog is the number of unsettled effects up to which a principal may use the part of
-// live_bytes that [State.BacklogReserve] keeps free.
+// smallBacklog is the largest number of unsettled effects that a principal may have and still use
+// the capacity that [State.BacklogReserve] keeps free.
 const smallBacklog = 32
 
-// countBacklog updates the number of unsettled effects of the principal of an effect that changes
-// from before to after. Either may be nil.
+// countBacklog updates the principal's count of unsettled effects when one of its effects changes.
+// Either record may be nil.
 func (s *State) countBacklog(before, after *Effect) {
 	wasOpen, isOpen := before.beforeAdmission() || before.holdsReservation(), after.beforeAdmission() || after.holdsReservation()
 	if wasOpen == isOpen {

@@ -15,17 +15,17 @@ import (
 // shortfall. It checks tasks from the effect's own up to the root, units in name order, and the
 // budget before the exposure cap. See [draft.admission] before rewording its errors.
 func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wire.Error) {
-	lines := linesFor(e, chain)
+	lines := linesInChainOrder(e, chain)
 	for i, task := range chain {
 		each := len(lines) / len(chain)
 		for _, l := range lines[i*each:][:each] {
 			u, want, account := l.Unit, l.Amount, task.Accounts[l.Unit]
 			if want > account.free() {
-				return nil, task.exceeded(u, want)
+				return nil, task.budgetExceededError(u, want)
 			}
 			if limit, capped := task.Exposure[u]; capped && want+account.Reserved > limit {
 				return nil, wire.FieldError(wire.ExposureExceeded, string(u), "task "+string(task.ID)+
-					t.wording(" would be exposed beyond its cap", " would exceed its cap on unsettled effects"))
+					t.refusalText(" would be exposed beyond its cap", " would exceed its cap on unsettled effects"))
 			}
 		}
 	}
@@ -34,11 +34,11 @@ func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wi
 
 // reservationLines returns an effect's reservation in its task and every ancestor, in log order.
 func reservationLines(e *Effect, chain []*Task) []events.ReservationLine {
-	return sortLines(linesFor(e, chain))
+	return sortLines(linesInChainOrder(e, chain))
 }
 
-// linesFor returns an effect's reservation lines, ordered by position in chain and then by unit.
-func linesFor(e *Effect, chain []*Task) (lines []events.ReservationLine) {
+// linesInChainOrder returns an effect's reservation lines, ordered by position in chain and then by unit.
+func linesInChainOrder(e *Effect, chain []*Task) (lines []events.ReservationLine) {
 	amounts := requiredAmounts(e)
 	units := sortedUnits(amounts)
 	lines = slices.Grow(lines, len(chain)*len(units))
@@ -58,18 +58,18 @@ func sortLines(lines []events.ReservationLine) []events.ReservationLine {
 	return lines
 }
 
-// exceeded returns the error for an effect that the task's budget cannot cover.
-func (t *Task) exceeded(u events.Unit, want int64) *wire.Error {
+// budgetExceededError returns the error for an effect that the task's budget cannot cover.
+func (t *Task) budgetExceededError(u events.Unit, want int64) *wire.Error {
 	account, budgeted := t.Accounts[u]
 	text := fmt.Sprintf("task %s has %d left and the effect may cost %d", t.ID, account.free(), want)
 	if !budgeted {
-		text = fmt.Sprintf("task %s has no budget in this unit, only in %s", t.ID, t.units())
+		text = fmt.Sprintf("task %s has no budget in this unit, only in %s", t.ID, t.describeUnits())
 	}
 	return wire.FieldError(wire.BudgetExceeded, string(u), text)
 }
 
-// units lists the first few units that the task has budgets for, for use in a message.
-func (t *Task) units() string {
+// describeUnits lists the first few units that the task has budgets for, for use in a message.
+func (t *Task) describeUnits() string {
 	const most = 8
 	var names []string
 	for i, u := range slices.Sorted(maps.Keys(t.Accounts)) {
@@ -92,8 +92,8 @@ func requiredAmounts(e *Effect) events.Amounts {
 	return amounts
 }
 
-// available returns the smallest free amount of a unit in a task and its ancestors.
-func available(chain []*Task, u events.Unit) int64 {
+// availableBudget returns the smallest free amount of a unit in a task and its ancestors.
+func availableBudget(chain []*Task, u events.Unit) int64 {
 	left := events.MaxAmount
 	for _, t := range chain {
 		left = min(left, t.Accounts[u].free())
@@ -101,9 +101,9 @@ func available(chain []*Task, u events.Unit) int64 {
 	return max(0, left)
 }
 
-// charge converts the measured cost into the charged cost. A unit whose measurement is missing or
+// chargedCost converts the measured cost into the charged cost. A unit whose measurement is missing or
 // invalid is charged at its maximum.
-func charge(e *Effect, r Result) (cost, overrun events.Amounts, invalid bool) {
+func chargedCost(e *Effect, r Result) (cost, overrun events.Amounts, invalid bool) {
 	if r.Outcome == events.OutcomeNoEffect {
 		return events.Amounts{}, nil, false
 	}
@@ -132,9 +132,9 @@ func charge(e *Effect, r Result) (cost, overrun events.Amounts, invalid bool) {
 	return cost, overrun, invalid
 }
 
-// spentOn returns the amounts that an outcome spends, which are its cost and, unless it is
-// no_effect, one unit of "effects".
-func spentOn(o events.Outcome, cost events.Amounts) events.Amounts {
+// spentAmounts returns the amounts to charge for an outcome: its cost, plus one unit of "effects" unless
+// the outcome is no_effect.
+func spentAmounts(o events.Outcome, cost events.Amounts) events.Amounts {
 	if o == events.OutcomeNoEffect {
 		return cost
 	}
@@ -180,17 +180,17 @@ func (s *State) spend(tenant events.Tenant, id events.TaskID, cost, overrun even
 		s.changeTask(tenant, task.ID, func(t *Task) {
 			for u, amount := range cost {
 				a := t.Accounts[u]
-				a.Spent = saturated(a.Spent + amount)
-				a.Overrun = saturated(a.Overrun + overrun[u])
+				a.Spent = clampAmount(a.Spent + amount)
+				a.Overrun = clampAmount(a.Overrun + overrun[u])
 				t.Accounts[u] = a
 			}
 		})
 	}
 }
 
-// saturated caps a sum at the maximum amount. Services can report any cost repeatedly, and an
+// clampAmount caps a sum at the maximum amount. Services can report any cost repeatedly, and an
 // account that overflowed would have free budget again.
-func saturated(sum int64) int64 { return min(sum, events.MaxAmount) }
+func clampAmount(sum int64) int64 { return min(sum, events.MaxAmount) }
 
 // changeTask replaces a task's record with a copy modified by f.
 func (s *State) changeTask(tenant events.Tenant, id events.TaskID, f func(*Task)) {

@@ -54,7 +54,7 @@ func (s *State) otherHolders(e *Effect, at events.Instant) (others []keyHolder) 
 	if e.BusinessKey() == "" {
 		return nil
 	}
-	if k := find(s, s.keys, KindBusinessKey, e.keyRecordID()); k != nil {
+	if k := findRecord(s, s.keys, KindBusinessKey, e.keyRecordID()); k != nil {
 		for _, h := range k.Holders {
 			if h.EffectID != e.ID && h.holdsAt(at) {
 				others = append(others, h)
@@ -131,7 +131,7 @@ func (s *State) noteDuplicate(e *Effect, named events.EffectID, at events.Instan
 // event is a contradiction.
 func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.Position) {
 	id, next := e.keyRecordID(), &businessKey{changed: s.head.Last.Seq}
-	if old := find(s, s.keys, KindBusinessKey, id); old != nil {
+	if old := findRecord(s, s.keys, KindBusinessKey, id); old != nil {
 		next.Holders = slices.DeleteFunc(slices.Clone(old.Holders), func(h keyHolder) bool { return !h.holdsAt(at) })
 	}
 	i := slices.IndexFunc(next.Holders, func(h keyHolder) bool { return h.EffectID == e.ID })
@@ -155,7 +155,7 @@ func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.P
 
 // evictKeys drops the records of business keys that have not changed since entry seq.
 func (s *State) evictKeys(seq uint64) {
-	kept := btree.NewMap[string, *businessKey](degree)
+	kept := btree.NewMap[string, *businessKey](btreeDegree)
 	s.keys.Scan(func(id string, k *businessKey) bool {
 		if k.changed > seq {
 			kept.Load(id, k)
@@ -264,7 +264,7 @@ func (s *State) pendingDuplicate(c Caller, e *Effect, at events.Instant) *wire.D
 	}
 	if d.State = first.State; s.MaySee(c, first) {
 		d.Effect = s.View(first, at)
-		d.Exposed = exposed(s.policyContext(first, s.contract(&first.Prepared.Binding).Contract))
+		d.Exposed = exposedFields(s.policyContext(first, s.contract(&first.Prepared.Binding).Contract))
 	}
 	return d
 }

@@ -70,8 +70,9 @@ func (s *State) Held() int64 {
 	return s.head.LiveBytes + s.reservedSpace
 }
 
-// maxHeld returns the limit on [State.Held] for a command that increases it. New work leaves a
-// sixteenth free for attempts, acknowledgements and contradictions, whose number is unpredictable.
+// maxHeld returns the limit on [State.Held] for a command that increases it. New work must leave
+// 1/16 of the capacity free for attempts, acknowledgements and contradictions, because their number
+// is unpredictable.
 func (s *State) maxHeld(c Command) int64 {
 	limit := s.head.Limits.LiveBytes
 	if limit <= 0 || s.Format() < 2 {
@@ -89,8 +90,8 @@ func (s *State) maxHeld(c Command) int64 {
 	}
 }
 
-// mayFill reports whether one more command could reach the limit.
-func (s *State) mayFill() bool {
+// isNearCapacity reports whether one more command could reach the live-bytes limit.
+func (s *State) isNearCapacity() bool {
 	record := s.head.Limits.RecordBytes
 	if record <= 0 {
 		record = math.MaxInt64 / 8
@@ -125,7 +126,8 @@ func (s *State) admissionSpace(e *Effect) int64 {
 	return (&Effect{State: wire.StateAdmitted, Prepared: e.Prepared, ExpectsResult: expectsResult}).reservedSpace()
 }
 
-// fork returns the current state and switches s to a branch of it.
+// fork replaces s with a branch of itself and returns the original state, so that the caller can
+// roll back.
 func (s *State) fork() State {
 	before, next := *s, s.Branch()
 	next.touched, next.readErr = maps.Clone(s.touched), s.readErr
@@ -133,18 +135,18 @@ func (s *State) fork() State {
 	return before
 }
 
-// bounded returns a result about e without the parts that the log must not or cannot store.
+// bounded returns r without the parts that the log must not or cannot store for the effect.
 func (s *State) bounded(e *Effect, r Result) Result {
 	result, sealed := r.Evidence.Result, r.Evidence.ResultSealed
 	r.Evidence.Result, r.Evidence.ResultSealed = nil, "" // these have separate limits
 	if r = r.bounded(); s.Format() >= 2 {
-		r = r.within(maxSettledProof)
+		r = r.trimmedTo(maxSettledProof)
 	}
 	switch {
 	case !e.ExpectsResult:
 	case e.Prepared.PayloadRef == "" && len(result) <= events.MaxResult && isEmbeddable(result):
 		r.Evidence.Result = result
-	case e.Prepared.PayloadRef != "" && sizeOf(&sealed) <= events.MaxSealedResult+len(`""`):
+	case e.Prepared.PayloadRef != "" && encodedSize(&sealed) <= events.MaxSealedResult+len(`""`):
 		r.Evidence.ResultSealed = sealed
 	}
 	return r
@@ -156,18 +158,18 @@ func (s *State) trimInconclusive(r Result) Result {
 		return r
 	}
 	r.ProviderRef = ""
-	return r.within(maxUnknownProof)
+	return r.trimmedTo(maxUnknownProof)
 }
 
-// sizeOf returns the encoded size of a value in the log.
-func sizeOf(v any) (size int) {
+// encodedSize returns the encoded size of a value in the log.
+func encodedSize(v any) (size int) {
 	events.UseCanonical(v, func(b []byte) { size = len(b) })
 	return size
 }
 
-// within drops parts of the evidence and the provider reference until they encode to at most limit
+// trimmedTo drops parts of the evidence and the provider reference until they encode to at most limit
 // bytes. It keeps the outcome.
-func (r Result) within(limit int) Result {
+func (r Result) trimmedTo(limit int) Result {
 	e := &r.Evidence
 	for _, shorten := range []func(){
 		func() { e.Result, e.ResultSealed = nil, "" },
@@ -176,7 +178,7 @@ func (r Result) within(limit int) Result {
 		func() { e.Reference, e.Rule = "", "" },
 		func() { r.ProviderRef = "" },
 	} {
-		if sizeOf(e)+sizeOf(&r.ProviderRef) <= limit {
+		if encodedSize(e)+encodedSize(&r.ProviderRef) <= limit {
 			break
 		}
 		shorten()

@@ -81,7 +81,7 @@ func (c Report) decide(t *draft) *wire.Error {
 	if t.s.Format() < 2 {
 		c.Result.Evidence.Cleanup = nil
 	}
-	c.Result = t.enforceDemands(e, t.s.bounded(e, c.Result))
+	c.Result = t.enforceRequiredEvidence(e, t.s.bounded(e, c.Result))
 	passing := t.s.trimInconclusive(c.Result).Evidence
 	known := e.hasEvidence(c.Result.Evidence) || e.hasEvidence(passing)
 	switch {
@@ -92,22 +92,24 @@ func (c Report) decide(t *draft) *wire.Error {
 			AuditIncomplete: c.AuditIncomplete})
 		t.d.Repeat = false
 	}
-	if c.AuditIncomplete && (!known || t.wasUnconfirmed(e, c.Result)) {
+	if c.AuditIncomplete && (!known || t.wasStoredLate(e, c.Result)) {
 		t.markSpooled(t.s.Effect(e.ID), c.Result.Outcome, passing)
 	}
 	return nil
 }
 
-// maxUnconfirmed is how long a dispatcher may wait for the log to confirm a result before the
-// result counts as having waited outside of the log.
-const maxUnconfirmed = 5 * time.Second
+// maxConfirmDelay is how long a dispatcher may wait for the log to acknowledge a result. After that,
+// the result is marked as spooled.
+const maxConfirmDelay = 5 * time.Second
 
-// wasUnconfirmed reports whether a spooled result that the log already contains got there late. An
-// entry that was decided just before an outage can be stored after it, with its earlier time, so
-// the entry cannot show the delay. A dispatcher that is still running and reports from its spool
-// has waited until now. One that has restarted may only have failed to remove its copy.
-func (t *draft) wasUnconfirmed(e *Effect, r Result) bool {
-	return t.s.Format() >= 3 && !t.s.incarnationEnded(e.Claim.Dispatcher) && t.in.At.Sub(r.Evidence.At) >= maxUnconfirmed
+// wasStoredLate reports whether a spooled result that is already in the log was stored late.
+//
+// The entry's timestamp does not reveal the delay, because an entry that was decided just before an
+// outage keeps its time when it is stored afterwards. If the dispatcher is still running, a report
+// from its spool shows that it has been waiting until now. If it has restarted, it may merely have
+// failed to delete the spooled copy.
+func (t *draft) wasStoredLate(e *Effect, r Result) bool {
+	return t.s.Format() >= 3 && !t.s.incarnationEnded(e.Claim.Dispatcher) && t.in.At.Sub(r.Evidence.At) >= maxConfirmDelay
 }
 
 // markSpooled records that an effect's result was spooled outside the log, unless the effect is
@@ -128,7 +130,7 @@ func (e *Effect) hasEvidence(evidence events.Evidence) bool {
 		slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return sameEvidence(c.Evidence, evidence) })
 }
 
-// settleOptions describe how the evidence arrived.
+// settleOptions describes how the evidence for a settlement arrived.
 type settleOptions struct {
 	late            bool
 	auditIncomplete bool
@@ -146,7 +148,7 @@ func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleOptions)
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
 		e = t.emitFor(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
-	cost, overrun, invalid := charge(e, r)
+	cost, overrun, invalid := chargedCost(e, r)
 	settled := events.Settled{Outcome: r.Outcome, Means: r.Means, Reason: r.Reason, Evidence: r.Evidence, Cost: cost,
 		CostInvalid: invalid, Overrun: overrun, ProviderRef: r.ProviderRef, Late: as.late, AuditIncomplete: as.auditIncomplete, AttemptID: as.attempt}
 	if t.s.allowsRetry(e, r) {
@@ -163,7 +165,7 @@ func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleOptions)
 // contradict records evidence that disagrees with the settled outcome. Any additional cost that it
 // proves is charged as overrun.
 func (t *draft) contradict(e *Effect, actor events.Actor, r Result) {
-	if e.agrees(r) {
+	if e.isConsistentWith(r) {
 		return
 	}
 	for _, c := range e.Contradicted {
@@ -172,9 +174,9 @@ func (t *draft) contradict(e *Effect, actor events.Actor, r Result) {
 		}
 	}
 	var extra events.Amounts
-	cost, _, _ := charge(e, r)
+	cost, _, _ := chargedCost(e, r)
 	charged := e.spent()
-	for u, amount := range spentOn(r.Outcome, cost) {
+	for u, amount := range spentAmounts(r.Outcome, cost) {
 		if more := amount - charged[u]; more > 0 {
 			if extra == nil {
 				extra = events.Amounts{}
@@ -190,7 +192,7 @@ func (t *draft) contradict(e *Effect, actor events.Actor, r Result) {
 // spent returns the total that a settled effect has cost its tasks so far.
 func (e *Effect) spent() events.Amounts {
 	total := events.Amounts{}
-	maps.Copy(total, spentOn(e.Settled.Outcome, e.Settled.Cost))
+	maps.Copy(total, spentAmounts(e.Settled.Outcome, e.Settled.Cost))
 	for _, c := range e.Contradicted {
 		for u, amount := range c.Cost {
 			total[u] += amount

@@ -80,8 +80,8 @@ type (
 		User events.Actor
 		ID   string
 	}
-	// ConfirmPlace records the owner's confirmation that the ledger may resume in its current
-	// location.
+	// ConfirmPlace records the owner's confirmation that the ledger may resume writing after it was
+	// copied, moved or restored.
 	ConfirmPlace struct {
 		Place          events.PlaceConfirmed
 		HistoryMissing bool
@@ -141,9 +141,11 @@ type (
 		Admit         bool
 		Traceparent   string // the request's span; may be empty
 		Tracestate    string // accompanies Traceparent
-		// Retry creates the next attempt of the step if its latest attempt is retryable.
+		// Retry requests a new attempt of the step. It applies only if the latest attempt is
+		// retryable.
 		Retry bool
-		// Decided reports that this request was decided before, so it creates no further attempt.
+		// Decided reports that this request has already been processed, so it must not create
+		// another attempt.
 		Decided bool
 
 		previous   *Effect     // the attempt that is retried; set while the command is decided

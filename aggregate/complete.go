@@ -29,9 +29,9 @@ func (r Result) isFinal() bool {
 	return r.Outcome != events.OutcomeUnknown && r.Means != events.MeansAccepted
 }
 
-// agrees reports whether a result is consistent with a settled effect. An acceptance is compared
+// isConsistentWith reports whether a result is consistent with a settled effect. An acceptance is compared
 // with the settled outcome, and a final result with the completion.
-func (e *Effect) agrees(r Result) bool {
+func (e *Effect) isConsistentWith(r Result) bool {
 	if e.Completion != nil && r.isFinal() {
 		return r.Outcome == e.Completion.Outcome
 	}
@@ -59,7 +59,7 @@ func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptio
 func additionalCost(e *Effect, r Result) events.Amounts {
 	cost := r.Cost
 	if r.CostInvalid {
-		cost, _, _ = charge(e, r)
+		cost, _, _ = chargedCost(e, r)
 	}
 	out, charged := events.Amounts{}, e.spent()
 	if r.Outcome == events.OutcomeNoEffect {
@@ -84,9 +84,9 @@ func (e *Effect) countedAttempts() (n int) {
 	return n
 }
 
-// maxUnanswered is how many polls and unanswered queries of operators a record keeps, because
-// their number is unbounded. The log contains all of them.
-const maxUnanswered = 8
+// maxUnansweredAttempts is the maximum number of polls and unanswered operator queries that an effect's
+// record keeps. The log contains all of them.
+const maxUnansweredAttempts = 8
 
 // endAttempt folds the end of an attempt.
 func (s *State) endAttempt(e *Effect, d events.ReconcileEnded) {
@@ -107,7 +107,7 @@ func (s *State) endAttempt(e *Effect, d events.ReconcileEnded) {
 			kept++
 		}
 	}
-	if kept > maxUnanswered {
+	if kept > maxUnansweredAttempts {
 		oldest := slices.IndexFunc(e.Attempts, idle)
 		e.Attempts = slices.Delete(e.Attempts, oldest, oldest+1)
 	}

@@ -14,8 +14,8 @@ type Credential struct {
 	SHA256 events.Digest // empty if this node has no fingerprint key
 }
 
-// requestCredential sets [Decision.Credential] and returns true if the permit must bind a
-// credential that was not given. Permits in log format 1 bind none.
+// requestCredential reports whether the permit needs a credential that the command did not supply,
+// and if so sets [Decision.Credential]. Permits in log format 1 never need one.
 func (t *draft) requestCredential(given Credential, contract *operation.Contract) bool {
 	if t.s.Format() < 2 || !contract.ShowsSecrets() || given.By == contract.Digest {
 		return false

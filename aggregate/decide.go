@@ -28,32 +28,33 @@ type Decision struct {
 	Events  []events.Event
 	Encoded [][]byte // canonical form of each event
 	Refusal *wire.Error
-	// The subject of the reply. Look it up in the state after the events are applied.
+	// These ids identify the object that the reply describes. Look it up in the state after the
+	// events are applied.
 	EffectID  events.EffectID
 	AttemptID events.AttemptID
 	TaskID    events.TaskID
 	RunID     events.RunID
-	// Collected is the remaining record of a repeated request's effect, if that effect has been
-	// collected.
+	// Collected is set if the request repeats an earlier one whose effect has been
+	// garbage-collected. It is the record that remains of that effect.
 	Collected *Causal
 	// Repeat reports that the request created nothing.
 	Repeat bool
 	// Frozen reports a repeated request whose context differs from the sealed context. It does not
 	// advance the effect, so the caller has nothing to wait for.
 	Frozen bool
-	// Seal reports that the payload is protected and [Prepare.Sealing] needs its next step. Nothing
-	// was decided.
+	// Seal asks the caller to perform the next step of [Prepare.Sealing] for a protected payload
+	// and resubmit the command. Nothing was decided.
 	Seal bool
 	// SealAs is the digest under which the payload must be stored. It is set for a retry, which
 	// shares the sealed payload of the first attempt.
 	SealAs events.Digest
 	// References are the values that the expressions of Preview read.
 	References events.References
-	// Preview, if set, is the contract whose preview must be fetched into [Prepare.Reading] first.
-	// Nothing was decided.
+	// Preview, if set, asks the caller to fetch this contract's preview into [Prepare.Reading] and
+	// resubmit the command. Nothing was decided.
 	Preview *operation.Contract
-	// Credential, if set, is the contract whose [Credential] the permit must bind but the command
-	// lacks. Nothing was decided.
+	// Credential, if set, asks the caller to compute this contract's [Credential] and resubmit the
+	// command. Nothing was decided.
 	Credential *operation.Contract
 	// Claimed reports that this command won the claim.
 	Claimed bool
@@ -64,10 +65,10 @@ type Decision struct {
 }
 
 // Decide evaluates a command and applies the resulting events to the state, so that the next
-// command sees them. It is deterministic in the state, the command and the input. If there are no
-// events, the state is unchanged.
+// command sees them. The result depends only on the state, the command and the input. If there are
+// no events, the state is unchanged.
 func (s *State) Decide(c Command, in Input) Decision {
-	if s.mayFill() {
+	if s.isNearCapacity() {
 		return s.decideWithinCapacity(c, in)
 	}
 	return s.decide(c, in)
@@ -112,7 +113,7 @@ type subject struct {
 
 // emit appends an event to the decision and applies it to the state.
 func (t *draft) emit(about subject, data events.Data) {
-	t.push(t.compose(about, data))
+	t.push(t.encodeEvent(about, data))
 }
 
 // encodedEvent is an event with its canonical form, not yet part of the decision.
@@ -121,8 +122,8 @@ type encodedEvent struct {
 	encoded []byte
 }
 
-// compose encodes an event, so that its size can be checked before it is emitted.
-func (t *draft) compose(about subject, data events.Data) encodedEvent {
+// encodeEvent encodes an event, so that its size can be checked before it is emitted.
+func (t *draft) encodeEvent(about subject, data events.Data) encodedEvent {
 	ev := t.event(about, data)
 	ev.ID = events.EventID(t.id())
 	if t.in.Buffer == nil {
@@ -150,11 +151,11 @@ func (t *draft) event(about subject, data events.Data) events.Event {
 func (t *draft) size(about subject, data events.Data) int64 {
 	ev := t.event(about, data)
 	ev.ID, ev.Time = "00000000000000000000000000", 1<<62+1
-	return int64(sizeOf(&ev))
+	return int64(encodedSize(&ev))
 }
 
-// exceeds reports whether size is above the ledger's record limit.
-func (t *draft) exceeds(size int64) bool {
+// exceedsRecordLimit reports whether size is above the ledger's record limit.
+func (t *draft) exceedsRecordLimit(size int64) bool {
 	limit := t.s.head.Limits.RecordBytes
 	return limit > 0 && size > limit
 }

@@ -2,8 +2,8 @@ package aggregate
 
 import "github.com/effectd/effectd/events"
 
-// missingEvidence returns the name of a member that the contract demands of a success and the
-// evidence lacks. It returns "" if nothing is missing or the outcome is not a success.
+// missingEvidence returns the name of an evidence field that the contract requires for a successful
+// outcome but that is absent. It returns "" if nothing is missing or the outcome is not a success.
 func (s *State) missingEvidence(e *Effect, o events.Outcome, m events.Means, named events.Raw) string {
 	op := s.contract(&e.Prepared.Binding)
 	if o != events.OutcomeSucceeded || op == nil {
@@ -12,10 +12,10 @@ func (s *State) missingEvidence(e *Effect, o events.Outcome, m events.Means, nam
 	return op.Contract.Lacking(m, named)
 }
 
-// enforceDemands makes a reported success inconclusive if it lacks evidence that the contract
-// demands, regardless of its source. Do not reword the detail, because a replayed result is
+// enforceRequiredEvidence turns a reported success into an inconclusive result if required evidence is
+// missing, regardless of who reported it. Do not reword the detail text: a replayed result is
 // recognized by comparing its evidence with the log.
-func (t *draft) enforceDemands(e *Effect, r Result) Result {
+func (t *draft) enforceRequiredEvidence(e *Effect, r Result) Result {
 	lacks := t.s.missingEvidence(e, r.Outcome, r.Means, r.Evidence.Named)
 	if lacks == "" {
 		return r

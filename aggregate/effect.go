@@ -28,7 +28,7 @@ type Effect struct {
 	Settled     *events.Settled  `json:"settled,omitzero"`
 	Completion  *Completion      `json:"completion,omitzero"`
 	Refused     *events.Refused  `json:"refused,omitzero"`
-	// a spooled result arrived and changed nothing
+	// Spooled is set if a result was replayed from a spool without changing the effect's state.
 	Spooled bool `json:"spooled,omitzero"`
 
 	Acknowledged *wire.Acknowledged    `json:"acknowledged,omitzero"`
@@ -74,10 +74,10 @@ type Attempt struct {
 	StartedAt events.Instant       `json:"started_at"`
 	Started   events.Position      `json:"started,omitzero"` // zero in log format 1
 	Result    events.AttemptResult `json:"result,omitzero"`
-	// queries the final result of an accepted job
+	// Completing is set if the attempt queries the final result of an accepted job.
 	Completing bool `json:"completing,omitzero"`
 	Unanswered bool `json:"unanswered,omitzero"`
-	// set if inconclusive; since format 2
+	// Evidence is set if the attempt was inconclusive. It was added in log format 2.
 	Evidence *events.Evidence `json:"evidence,omitzero"`
 }
 
@@ -101,8 +101,8 @@ func (e *Effect) IntentSHA256() events.Digest {
 	return e.Admission.IntentSHA256
 }
 
-// FirstID returns the id of the first attempt of the effect's step. Expressions read it as
-// effect_id, so that the service receives the same request in every attempt.
+// FirstID returns the id of the first attempt of the effect's step. Contract expressions see this
+// id as `effect_id`, so that the service receives the same request in every attempt.
 func (e *Effect) FirstID() events.EffectID {
 	if r := e.Prepared.Binding.Retry; r != nil {
 		return r.FirstEffectID
@@ -237,11 +237,11 @@ type Causal struct {
 	Outcome       events.Outcome   `json:"outcome,omitzero"`
 	Completion    events.Outcome   `json:"completion,omitzero"`
 	Collected     bool             `json:"collected,omitzero"`
-	// Accepted and AuditIncomplete are kept since format 2.
+	// Accepted and AuditIncomplete were added in log format 2.
 	Accepted        bool `json:"accepted,omitzero"`
 	AuditIncomplete bool `json:"audit_incomplete,omitzero"`
-	// Retry is the link in the binding. Claimed and Contradicted are set only when the effect is
-	// collected. All three since format 3.
+	// Retry is copied from the binding. Claimed and Contradicted are set only when the effect is
+	// collected. All three fields were added in log format 3.
 	Retry        *events.Retry `json:"retry,omitzero"`
 	Claimed      bool          `json:"claimed,omitzero"`
 	Contradicted bool          `json:"contradicted,omitzero"`

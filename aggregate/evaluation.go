@@ -11,22 +11,22 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An evaluation contains the results of the computations whose cost depends on a payload. Each
-// result is stored with its inputs from the state, and a decision uses it only if they still apply.
+// An evaluation caches the computations whose cost depends on the payload. Each result is stored
+// with the inputs that it read from the state, and is reused only if those inputs are unchanged.
 type evaluation struct {
 	contract *operation.Contract
 	invalid  *wire.Error // from validating the payload
 
 	references events.References
-	terms      *terms // nil if the payload is invalid or the references were refused
+	terms      *contractTerms // nil if the payload is invalid or the references were refused
 
 	rules   *rules
 	format  int
-	verdict *verdict // nil if there are no terms, or they contain a refusal
+	verdict *verdict // nil if terms is nil or contains a refusal
 }
 
-// terms are the values of a contract's expressions for one payload.
-type terms struct {
+// contractTerms are the values of a contract's expressions for one payload.
+type contractTerms struct {
 	resource string
 	key      string // the business key
 	bound    events.Amounts
@@ -42,15 +42,16 @@ type verdict struct {
 	refusal         *events.Refusal      // set if a policy forbids the effect
 }
 
-// Evaluate returns c with the results of validating its payload, of the contract's expressions and
-// of the policy. Call it outside of the writer, and do not change the request afterwards.
+// Evaluate precomputes the payload validation, the contract's expressions and the policy decision,
+// and returns c with the results attached. Call it outside the writer, and do not modify the
+// request afterwards.
 //
-// Evaluate only saves time: on any state, the returned command is decided exactly as c is.
+// Evaluate is only an optimization: the returned command always produces the same decision as c.
 func (s *State) Evaluate(c Prepare) Prepare {
 	t := &draft{s: s}
 	user, known := s.User(c.Actor())
 	op := s.Operation(c.Request.Operation, c.Request.Version)
-	if !known || op == nil || t.exceeds(int64(len(c.Request.Payload))) {
+	if !known || op == nil || t.exceedsRecordLimit(int64(len(c.Request.Payload))) {
 		return c
 	}
 	contract := op.Contract
@@ -66,17 +67,18 @@ func (s *State) Evaluate(c Prepare) Prepare {
 	if x.references, refusal = t.references(c, contract); refusal != nil {
 		return c
 	}
-	if x.terms = c.termsOf(contract, x.references); x.terms.refusal != nil {
+	if x.terms = c.computeTerms(contract, x.references); x.terms.refusal != nil {
 		return c
 	}
 	e := &Effect{Prepared: &events.Prepared{Context: s.sealContext(user, c.Request.SealedContext),
 		Binding: events.Binding{Resource: x.terms.resource, TaskID: c.Request.TaskID, OperationVersion: contract.Version, MaxCost: x.terms.bound}}}
-	x.verdict = c.verdictOn(s, user, e, contract)
+	x.verdict = c.evaluatePolicy(s, user, e, contract)
 	return c
 }
 
-// evaluatedBy returns the evaluation of c if it used this contract, and otherwise nil.
-func (c Prepare) evaluatedBy(contract *operation.Contract) *evaluation {
+// cachedEvaluation returns the cached evaluation if it was computed with the given contract, or nil
+// otherwise.
+func (c Prepare) cachedEvaluation(contract *operation.Contract) *evaluation {
 	if x := c.evaluation; x != nil && x.contract == contract {
 		return x
 	}
@@ -85,7 +87,7 @@ func (c Prepare) evaluatedBy(contract *operation.Contract) *evaluation {
 
 // validate refuses a payload that violates the schema or is too complex.
 func (c Prepare) validate(contract *operation.Contract) *wire.Error {
-	if x := c.evaluatedBy(contract); x != nil {
+	if x := c.cachedEvaluation(contract); x != nil {
 		return x.invalid
 	}
 	err := contract.Validate(c.Payload)
@@ -101,9 +103,9 @@ func (c Prepare) validate(contract *operation.Contract) *wire.Error {
 	return wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())
 }
 
-// termsOf computes the resource, the business key and the cost bound of a valid payload.
-func (c Prepare) termsOf(contract *operation.Contract, references events.References) *terms {
-	if x := c.evaluatedBy(contract); x != nil && x.terms != nil && sameReferences(x.references, references) {
+// computeTerms computes the resource, the business key and the cost bound of a valid payload.
+func (c Prepare) computeTerms(contract *operation.Contract, references events.References) *contractTerms {
+	if x := c.cachedEvaluation(contract); x != nil && x.terms != nil && sameReferences(x.references, references) {
 		return x.terms
 	}
 	payload := c.Payload
@@ -111,21 +113,21 @@ func (c Prepare) termsOf(contract *operation.Contract, references events.Referen
 		payload = payload.WithReferences(references)
 	}
 	if err := contract.CheckReferences(payload); err != nil {
-		return &terms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())}
+		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())}
 	}
 	resource, err := contract.Resource(payload)
 	if err != nil {
-		return &terms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "the resource cannot be computed: "+err.Error())}
+		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "the resource cannot be computed: "+err.Error())}
 	}
 	key, err := contract.BusinessKey(payload)
 	if err != nil {
-		return &terms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "the business key cannot be computed: "+err.Error())}
+		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "the business key cannot be computed: "+err.Error())}
 	}
 	bound, err := contract.Bound(payload)
 	if err != nil {
-		return &terms{refusal: wire.FieldError(wire.CostUnbounded, "payload", err.Error())}
+		return &contractTerms{refusal: wire.FieldError(wire.CostUnbounded, "payload", err.Error())}
 	}
-	return &terms{resource: resource, key: key, bound: bound}
+	return &contractTerms{resource: resource, key: key, bound: bound}
 }
 
 func sameReferences(a, b events.References) bool {
@@ -134,9 +136,9 @@ func sameReferences(a, b events.References) bool {
 	})
 }
 
-// verdictOn evaluates the policy for e, the effect that c prepares.
-func (c Prepare) verdictOn(s *State, user events.User, e *Effect, contract *operation.Contract) *verdict {
-	if x := c.evaluatedBy(contract); x != nil && x.verdict != nil && x.rules == s.rules && x.format == s.Format() &&
+// evaluatePolicy evaluates the policy for e, the effect that c prepares.
+func (c Prepare) evaluatePolicy(s *State, user events.User, e *Effect, contract *operation.Contract) *verdict {
+	if x := c.cachedEvaluation(contract); x != nil && x.verdict != nil && x.rules == s.rules && x.format == s.Format() &&
 		sameReferences(x.references, e.Prepared.Binding.References) {
 		return x.verdict
 	}
@@ -159,8 +161,8 @@ func (c Prepare) verdictOn(s *State, user events.User, e *Effect, contract *oper
 	return denial
 }
 
-// denialErrors returns the policies that failed to evaluate, if the policy is the reason why e
-// ends.
+// denialErrors returns the policy evaluation errors to record when e is denied by the policy. It
+// returns nil for any other reason.
 func (t *draft) denialErrors(e *Effect, reason events.Reason) []events.PolicyError {
 	switch {
 	case reason != events.ReasonPolicyDenied:

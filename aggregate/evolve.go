@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Apply folds the next entry. The caller has checked sequence and chain.
+// Apply folds the next entry into the state. The caller must have verified its sequence number and
+// hash chain.
 func (s *State) Apply(e *events.Stored) {
 	for i := range e.Events {
 		s.ApplyEvent(e, i)
@@ -54,7 +55,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.KeyChanged:
 		s.head.Keys = append(slices.Clip(s.head.Keys), d)
 	case events.LedgerRecovered:
-		s.recovered(ev, pos, &d)
+		s.applyRecovered(ev, pos, &d)
 	case events.OperationRegistered:
 		s.setRules(s.rules.withOperation(s.Format(), ev.Operation, d))
 	case events.OperationRetired:
@@ -137,10 +138,10 @@ func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared
 	}
 	s.causal.Set(e.causalKey(), e.causal())
 	if old := s.Run(ev.Tenant, d.Context.RunID); old == nil {
-		s.changeRun(ev, pos, e.Principal, func(r *Run) { r.hints.use(d.Context.CausalID, pos.Seq) })
+		s.changeRun(ev, pos, e.Principal, func(r *Run) { r.hints.markUsed(d.Context.CausalID, pos.Seq) })
 	} else { // only the in-memory hints change, so the stored record is not touched
 		run := *old
-		run.hints.use(d.Context.CausalID, pos.Seq)
+		run.hints.markUsed(d.Context.CausalID, pos.Seq)
 		s.runs.Set(runKey(run.Tenant, run.ID), &run)
 	}
 	s.replace(nil, e, size)
@@ -178,14 +179,14 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 		if d.Reservation != nil {
 			s.addReserved(e.Tenant, d.Reservation.Lines, +1)
 		}
-		s.addUnknown(e.Tenant, e.lines(), +1)
+		s.addUnknown(e.Tenant, e.reservation(), +1)
 		s.head.trackFailure(old, ev, d.Reason, d.Evidence)
 		s.countUnknown(old, d.Reason)
 	case events.ReconcileStarted:
 		a := Attempt{ReconcileStarted: d, StartedAt: ev.Time, Started: s.identityPosition(pos), Completing: e.State == wire.StateSettled}
 		e.Attempts = append(slices.Clone(e.Attempts), a)
 		if a.isPoll() {
-			e.Polling = e.Polling.after(ev.Time)
+			e.Polling = e.Polling.afterPoll(ev.Time)
 		}
 	case events.ReconcileEnded:
 		s.endAttempt(&e, d)
@@ -195,7 +196,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 		e.Contradicted = append(slices.Clone(e.Contradicted), d)
 		s.spend(e.Tenant, e.TaskID(), d.Cost, d.Cost)
 	case events.AdmissionRefused:
-		e.notAdmitted(d, ev.Time)
+		e.applyAdmissionRefused(d, ev.Time)
 	case events.Spooled:
 		e.Spooled = true
 	case events.Completed:
@@ -215,15 +216,15 @@ func (s *State) settle(old, e *Effect, d events.Settled) {
 		return
 	}
 	if old.State == wire.StateUnknown {
-		s.addUnknown(e.Tenant, e.lines(), -1)
+		s.addUnknown(e.Tenant, e.reservation(), -1)
 	}
-	s.addReserved(e.Tenant, e.lines(), -1)
-	s.spend(e.Tenant, e.TaskID(), spentOn(d.Outcome, d.Cost), d.Overrun)
+	s.addReserved(e.Tenant, e.reservation(), -1)
+	s.spend(e.Tenant, e.TaskID(), spentAmounts(d.Outcome, d.Cost), d.Overrun)
 }
 
-// lines returns the effect's reservation. It comes from the admission or, if another copy of the
+// reservation returns the effect's reservation. It comes from the admission or, if another copy of the
 // ledger may have admitted the effect, from the unknown event.
-func (e *Effect) lines() []events.ReservationLine {
+func (e *Effect) reservation() []events.ReservationLine {
 	switch {
 	case e.Admission != nil:
 		return e.Admission.Intent.Reservation.Lines
@@ -247,17 +248,17 @@ func (s *State) replace(old, e *Effect, size int) {
 	s.head.LiveBytes += int64(size)
 	s.effects.Set(string(e.ID), e)
 	s.reindex(old, e)
-	s.count(old, e)
-	s.tally(e, old.ending(), e.ending())
+	s.updateTotals(old, e)
+	s.updateTally(e, old.ending(), e.ending())
 	s.touch(KindEffect, string(e.ID))
 }
 
 // reindex updates the derived indexes for a changed effect. before is nil for a new effect, and
 // after is nil for a collected effect.
 func (s *State) reindex(before, after *Effect) {
-	move(s.due, before, before.dueAt(), after, after.dueAt())
-	move(s.horizons, before, s.horizon(before), after, s.horizon(after))
-	move(s.auto, before, s.autoAt(before), after, s.autoAt(after))
+	moveIndexEntry(s.due, before, before.dueAt(), after, after.dueAt())
+	moveIndexEntry(s.horizons, before, s.horizon(before), after, s.horizon(after))
+	moveIndexEntry(s.auto, before, s.nextAutoAttemptAt(before), after, s.nextAutoAttemptAt(after))
 	if from, to := before.isRevocable(), after.isRevocable(); from && !to {
 		s.open.Delete(string(before.ID))
 	} else if to && !from {
@@ -281,8 +282,8 @@ func (s *State) reindex(before, after *Effect) {
 	}
 }
 
-// move updates an effect's entry in a time index. A zero instant means no entry.
-func move(index *btree.Map[string, events.EffectID], before *Effect, from events.Instant, after *Effect, to events.Instant) {
+// moveIndexEntry updates an effect's entry in a time index. A zero instant means no entry.
+func moveIndexEntry(index *btree.Map[string, events.EffectID], before *Effect, from events.Instant, after *Effect, to events.Instant) {
 	if from == to {
 		return
 	}
@@ -308,7 +309,7 @@ func (s *State) collect(ids []events.EffectID) {
 			continue
 		}
 		s.reindex(e, nil)
-		s.count(e, nil)
+		s.updateTotals(e, nil)
 		if s.snapshot == nil {
 			s.effects.Delete(string(id))
 		} else {
@@ -317,7 +318,7 @@ func (s *State) collect(ids []events.EffectID) {
 		s.head.LiveBytes -= e.Size
 		s.touch(KindEffect, string(id))
 		left := e.ending().afterCollection(s.Format())
-		s.tally(e, e.ending(), left)
+		s.updateTally(e, e.ending(), left)
 		c := e.causal()
 		c.State, c.Outcome, c.Completion, c.Accepted, c.AuditIncomplete = left.State, left.Outcome, left.Completion, left.Accepted, left.AuditIncomplete
 		c.Collected, c.changed = true, s.head.Last.Seq

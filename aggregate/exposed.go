@@ -17,5 +17,5 @@ func (s *State) ExposedOnly(c Caller, e *Effect) (fields events.Raw, limited boo
 	if d, _ := s.authorize(policy.ActionObserve, user, op.Contract, context); d.Allow && s.rules.policy.ShowsPayload(d.Determining) {
 		return nil, false
 	}
-	return exposed(context), true
+	return exposedFields(context), true
 }

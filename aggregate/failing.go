@@ -44,7 +44,7 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 	if works && !known {
 		return
 	}
-	h.Failing = maps.Clone(h.Failing) // branches share it
+	h.Failing = maps.Clone(h.Failing) // the map is shared with other branches
 	if works {
 		delete(h.Failing, ev.Operation)
 		return
@@ -56,7 +56,7 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 		h.Failing = map[events.OperationName]Failing{}
 	}
 	detail := cmp.Or(proof.Detail, string(reason))
-	// the head is stored with every entry
+	// Truncate the detail, because the head is stored with every entry.
 	detail = strings.ToValidUTF8(detail[:min(len(detail), maxFailureDetail)], "")
 	h.Failing[ev.Operation] = Failing{Sends: before.Sends + 1, Since: before.Since, Last: ev.Time, Status: proof.Status, Detail: detail}
 }

@@ -13,12 +13,13 @@ import (
 // Gap describes history that is missing from the log, because another copy of the ledger may have
 // kept running or part of the log was lost (A9).
 type Gap struct {
-	// position of the event that records the gap; effects open there may have been sent
+	// Position is the position of the event that records the gap. Effects that were open at that
+	// point may have been sent.
 	Position events.Position `json:"position"`
 	From     events.Instant  `json:"from"` // time of the last entry before the gap
 	// fingerprint of the store used after the gap
 	Store events.Digest `json:"store"`
-	// the owner confirmed that the ledger may resume
+	// Confirmed is set once the owner has confirmed that the ledger may resume.
 	Confirmed bool           `json:"confirmed,omitzero"`
 	Since     events.Instant `json:"since,omitzero"` // time of the confirmation
 	// Allowed lists the operations that accept new effects after this gap or an earlier one, even
@@ -48,8 +49,9 @@ func (c ConfirmPlace) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// recovered pins a new store or location, and records any missing history.
-func (s *State) recovered(ev *events.Event, pos events.Position, d *events.LedgerRecovered) {
+// applyRecovered applies a LedgerRecovered event. It records the new store or location, and any missing
+// history.
+func (s *State) applyRecovered(ev *events.Event, pos events.Position, d *events.LedgerRecovered) {
 	if d.NewFingerprint != d.OldFingerprint {
 		s.head.Former = append(slices.Clip(s.head.Former), d.OldFingerprint)
 		s.head.Fingerprint = d.NewFingerprint
@@ -88,8 +90,8 @@ func (s *State) gapSince(from events.Instant) *Gap {
 	return gap
 }
 
-// isAstray reports whether an open effect may have been sent by another copy of the ledger.
-func (s *State) isAstray(e *Effect) bool {
+// mayBeSentByCopy reports whether an open effect may have been sent by another copy of the ledger.
+func (s *State) mayBeSentByCopy(e *Effect) bool {
 	return s.head.Gap != nil && (e.beforeClaim() || e.State == wire.StateDispatched) && e.Position.Less(s.head.Gap.Position) &&
 		!s.IsInadmissible(e)
 }
@@ -120,7 +122,7 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 		return nil
 	}
 	s.due.Scan(func(_ string, id events.EffectID) bool { // every open effect has a due time
-		if s.isAstray(s.Effect(id)) {
+		if s.mayBeSentByCopy(s.Effect(id)) {
 			out = append(out, id)
 		}
 		return len(out) < limit
@@ -128,8 +130,9 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 	return out
 }
 
-// decide marks effects as unknown that another copy of the ledger may have sent. Each reserves its
-// maximum cost even if that exceeds the budget, because the other copy may have spent it.
+// decide marks an effect as unknown if another copy of the ledger may have sent it. Each such
+// effect reserves its maximum cost, even beyond the budget, because the other copy may have spent
+// that amount.
 func (c LoseTrack) decide(t *draft) *wire.Error {
 	for _, id := range t.s.Astray(c.Limit) {
 		e := t.s.Effect(id)
@@ -153,7 +156,7 @@ const Never events.Instant = math.MaxInt64
 // operation has business keys, which the gap has lost. It is [Never] if there is no gap or the
 // owner has allowed the operation.
 func (s *State) Recognized(c *operation.Contract) events.Instant {
-	return s.head.Gap.recognized(c, Never)
+	return s.head.Gap.deduplicatedUntil(c, Never)
 }
 
 // WouldRecognize returns the value of [State.Recognized] if history were missing since the given
@@ -161,18 +164,19 @@ func (s *State) Recognized(c *operation.Contract) events.Instant {
 func (s *State) WouldRecognize(c *operation.Contract, since events.Instant, allowed []events.OperationName) events.Instant {
 	gap := s.gapSince(since)
 	gap.Allowed = allowed
-	return gap.recognized(c, Never)
+	return gap.deduplicatedUntil(c, Never)
 }
 
-// recognized checks the newest gap first, because allowing an operation there also covers earlier
-// gaps. That applies only to requests made after the confirmation. An earlier request was in the
-// queue, which a copy of the ledger also has and may have processed.
-func (g *Gap) recognized(c *operation.Contract, requested events.Instant) events.Instant {
+// deduplicatedUntil implements [State.Recognized]. It checks the newest gap first, because allowing an
+// operation there also covers earlier gaps. The allowance applies only to requests made after the
+// owner's confirmation: an earlier request was already queued, so another copy of the ledger may
+// have processed it.
+func (g *Gap) deduplicatedUntil(c *operation.Contract, requested events.Instant) events.Instant {
 	until := Never
 	for ; g != nil && (requested < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {
 		known := g.From
 		if i := c.Idempotency; c.Unique == nil && !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
-			// a send takes time, and clocks differ
+			// Allow for the duration of a send and for clock skew.
 			known = known.Add(max(i.Retention-c.Timeout-time.Minute, 0))
 		}
 		until = min(until, known)

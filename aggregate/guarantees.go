@@ -21,7 +21,8 @@ func requiredGuarantees(request []events.Guarantee, chain []*Task) []events.Guar
 	return slices.Compact(all)
 }
 
-// describeMissing lists the guarantees that a contract lacks, and the tasks that require them.
+// describeMissing lists the required guarantees that a contract does not provide, and the tasks
+// that require them.
 func describeMissing(c *operation.Contract, lacks []events.Guarantee, chain []*Task) string {
 	parts := make([]string, len(lacks))
 	for i, g := range lacks {
@@ -44,8 +45,9 @@ func (t *draft) checkRequireFormat(wanted []events.Guarantee) *wire.Error {
 	return nil
 }
 
-// supports returns the contract's guarantees as the policy sees them. In log format 1 it sees none.
-func (s *State) supports(c *operation.Contract) []events.Guarantee {
+// visibleGuarantees returns the contract's guarantees that are visible to the policy. In log format 1, none
+// are.
+func (s *State) visibleGuarantees(c *operation.Contract) []events.Guarantee {
 	if s.Format() < 2 {
 		return nil
 	}

@@ -7,14 +7,14 @@ import "github.com/effectd/effectd/events"
 // derives the key from the effect id and the payload.
 func (s *State) idempotencyKey(id events.EffectID, payload events.Digest, c *events.Context) events.IdempotencyKey {
 	if s.Format() < 2 {
-		return keyOf(struct {
+		return hashIdempotencyKey(struct {
 			V             int             `json:"v"`
 			LedgerID      events.LedgerID `json:"ledger_id"`
 			EffectID      events.EffectID `json:"effect_id"`
 			PayloadSHA256 events.Digest   `json:"payload_sha256"`
 		}{1, s.head.LedgerID, id, payload})
 	}
-	return keyOf(struct {
+	return hashIdempotencyKey(struct {
 		V        int             `json:"v"`
 		LedgerID events.LedgerID `json:"ledger_id"`
 		Tenant   events.Tenant   `json:"tenant"`
@@ -23,6 +23,6 @@ func (s *State) idempotencyKey(id events.EffectID, payload events.Digest, c *eve
 	}{2, s.head.LedgerID, c.Tenant, c.RunID, c.CausalID})
 }
 
-func keyOf(body any) events.IdempotencyKey {
+func hashIdempotencyKey(body any) events.IdempotencyKey {
 	return events.IdempotencyKey("ek_" + string(events.DigestOf(body)))
 }

@@ -18,8 +18,9 @@ type Tenure struct {
 	At     events.Instant  `json:"at"` // ledger time of the change
 }
 
-// sameUser reports whether the name's current user is the user of the first tenure that satisfies
-// past. If no tenure does, it returns true, because the current or next user is meant.
+// sameUser finds the first tenure of the name that matches the predicate, and reports whether it
+// belongs to the name's current user. If no tenure matches, it returns true, because the name has
+// not changed hands since.
 func (s *State) sameUser(name events.Actor, past func(Tenure) bool) bool {
 	former := s.rules.former[name]
 	i := slices.IndexFunc(former, past)
@@ -39,8 +40,9 @@ func (s *State) identityPosition(pos events.Position) events.Position {
 	return pos
 }
 
-// isOwnerSince reports whether something assigned to a name at a position belongs to the name's
-// current user. Anything assigned while the name had no user belongs to the next user.
+// isOwnerSince reports whether an object that was assigned to a name at the given log position
+// belongs to the name's current user. An object assigned while the name had no user belongs to the
+// next user.
 func (s *State) isOwnerSince(name events.Actor, got events.Position) bool {
 	return s.sameUser(name, func(t Tenure) bool { return got.Less(t.Until) })
 }
@@ -133,9 +135,9 @@ func (l *rules) withTenures(d events.AccessChanged, until events.Position, at ev
 	return &n
 }
 
-// checkIdentities refuses a user list in which two names share one identity, or in which a key
-// moves to another user, who could then approve requests made with that key. In log format 1 it
-// refuses the members that the format cannot store.
+// checkIdentities refuses a user list in which two names share one identity. It also refuses to
+// move a key to another user, who could then approve requests made with that key. In log format 1,
+// it refuses fields that the format cannot store.
 func (s *State) checkIdentities(users []events.User) *wire.Error {
 	if s.Format() < 2 {
 		if slices.ContainsFunc(users, func(u events.User) bool { return u.Log != nil || u.ID != "" || u.ExpiresAt != 0 || u.FormerKey != "" }) {

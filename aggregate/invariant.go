@@ -23,7 +23,7 @@ func (s *State) Check() []error {
 	counted := New()
 	s.EachEffect(func(e *Effect) bool {
 		s.addExpected(want, e)
-		counted.count(nil, e)
+		counted.updateTotals(nil, e)
 		counted.updateAgeIndex(nil, e)
 		return true
 	})
@@ -39,7 +39,8 @@ func (s *State) Check() []error {
 			if got.Reserved < 0 || got.Unknown < 0 || got.Unknown > got.Reserved {
 				errs = append(errs, fmt.Errorf("task %s unit %s: invalid account %+v", t.ID, u, got))
 			}
-			// after a gap, possible spending by another copy is reserved too
+			// After a gap, the reservations also cover what another copy of the ledger may have
+			// spent, so they can exceed the budget.
 			if s.head.Gap == nil && got.Reserved+got.Spent-got.Overrun > got.Max {
 				errs = append(errs, fmt.Errorf("task %s unit %s: reserved %d + spent %d exceed %d without overrun", t.ID, u, got.Reserved, got.Spent, got.Max))
 			}
@@ -61,7 +62,7 @@ func (s *State) addExpected(want map[string]map[events.Unit]Account, e *Effect) 
 		want[key][u] = a
 	}
 	if e.holdsReservation() {
-		for _, l := range e.lines() {
+		for _, l := range e.reservation() {
 			add(l.TaskID, l.Unit, func(a *Account) {
 				a.Reserved += l.Amount
 				if e.State == wire.StateUnknown {
@@ -75,7 +76,7 @@ func (s *State) addExpected(want map[string]map[events.Unit]Account, e *Effect) 
 	}
 	for _, t := range s.ancestry(e.Tenant, e.TaskID()) {
 		for u, amount := range e.spent() {
-			add(t.ID, u, func(a *Account) { a.Spent = saturated(a.Spent + amount) })
+			add(t.ID, u, func(a *Account) { a.Spent = clampAmount(a.Spent + amount) })
 		}
 	}
 }

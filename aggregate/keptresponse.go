@@ -27,7 +27,7 @@ func KeptResponse(c *operation.Contract, r operation.Response, truncated bool, o
 }
 
 const (
-	// encodingBytes are the bytes of base64 and of escape sequences.
+	// encodingBytes are the characters that can occur in base64 and in escape sequences.
 	encodingBytes = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/-_%\\&#;\r\n"
 	// maxExpansion bounds the encoded length of one byte: base64, then a JSON or XML escape.
 	maxExpansion = 8

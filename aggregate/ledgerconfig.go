@@ -14,7 +14,7 @@ import (
 // system is the subject of events that the ledger itself emits.
 var system = subject{tenant: events.SystemTenant, actor: events.SystemActor}
 
-// decide creates the ledger or records that a writer takes over.
+// decide creates the ledger, or records that a new writer has taken over.
 func (c OpenLedger) decide(t *draft) *wire.Error {
 	h := t.s.head
 	switch {
@@ -161,7 +161,7 @@ const MaxRules = 2<<20 - 4<<10
 
 // emitRules emits a rule change, or refuses it if it exceeds [MaxRules].
 func (t *draft) emitRules(about subject, field string, d events.Data) *wire.Error {
-	c := t.compose(about, d)
+	c := t.encodeEvent(about, d)
 	if size := len(c.encoded); size > MaxRules {
 		return wire.FieldError(wire.RecordTooLarge, field, fmt.Sprintf("the encoded record has %d bytes, but a log entry is "+
 			"limited to %d", size, MaxRules))

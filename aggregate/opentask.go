@@ -64,7 +64,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
 	}
 	about := subject{tenant: c.Tenant, actor: c.Actor(), task: r.TaskID}
-	if t.exceeds(t.size(about, opened)) {
+	if t.exceedsRecordLimit(t.size(about, opened)) {
 		return wire.NewError(wire.RecordTooLarge, "the encoded record exceeds the ledger's record size limit")
 	}
 	t.d.TaskID = r.TaskID

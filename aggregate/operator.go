@@ -19,7 +19,7 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	completable := t.s.isCompletable(e)
-	if e.State == wire.StateSettled && !completable && e.agrees(Result{Outcome: c.Outcome}) {
+	if e.State == wire.StateSettled && !completable && e.isConsistentWith(Result{Outcome: c.Outcome}) {
 		t.d.Repeat = true
 		return nil
 	}

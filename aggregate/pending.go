@@ -24,7 +24,7 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	seen := s.policyContext(e, contract)
 	approval := s.statementAbout(e, policy.DecisionApprove, c.Actor(), at)
 	approval.Lifts = s.liftsFor(e, at).OrNil()
-	p := &wire.Pending{EffectID: e.ID, Operation: e.Operation(), Resource: e.Prepared.Binding.Resource, Principal: e.Principal, Subject: e.Prepared.Context.Subject, Exposed: exposed(seen),
+	p := &wire.Pending{EffectID: e.ID, Operation: e.Operation(), Resource: e.Prepared.Binding.Resource, Principal: e.Principal, Subject: e.Prepared.Context.Subject, Exposed: exposedFields(seen),
 		References: s.referenced(e, contract, at), Preview: e.Prepared.Preview, Previewed: e.Prepared.Previewed,
 		BusinessKey: e.BusinessKey(), Duplicate: s.pendingDuplicate(c, e, at), Lifts: approval.Lifts,
 		Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
@@ -35,7 +35,7 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	return p
 }
 
-func exposed(seen policy.Context) events.Raw {
+func exposedFields(seen policy.Context) events.Raw {
 	fields := seen.Fields()
 	if fields == nil {
 		return events.Raw("{}")
@@ -50,7 +50,7 @@ func (s *State) approvalReason(producer events.User, contract *operation.Contrac
 	if commit.Allow {
 		return ""
 	}
-	if failed := ErrorWords(s.loggable(commit.Failed)); failed != "" {
+	if failed := ErrorWords(s.loggableErrors(commit.Failed)); failed != "" {
 		return failed
 	}
 	approval, _ := s.authorize(policy.ActionRequestApproval, producer, contract, seen)
@@ -76,7 +76,7 @@ func ErrorWords(errors []events.PolicyError) string {
 func (s *State) budgetChange(e *Effect) map[events.Unit]wire.BudgetChange {
 	chain, out := s.ancestry(e.Tenant, e.TaskID()), map[events.Unit]wire.BudgetChange{}
 	for u, amount := range requiredAmounts(e) {
-		before := available(chain, u)
+		before := availableBudget(chain, u)
 		out[u] = wire.BudgetChange{Before: before, After: before - amount}
 	}
 	return out

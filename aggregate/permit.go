@@ -16,7 +16,7 @@ func (t *draft) policyPermit(e *Effect, chain []*Task, secrets Credential) *even
 	}
 	return t.permit(e, chain, secrets, events.Authorization{
 		V: events.Format, Kind: events.AuthorizationPolicy, PolicyRevision: t.s.rules.revision, PolicySHA256: t.s.rules.digest,
-		CedarRequest: t.verdict.request, Determining: decision.Determining, Decision: "allow", Errors: t.s.loggable(decision.Failed),
+		CedarRequest: t.verdict.request, Determining: decision.Determining, Decision: "allow", Errors: t.s.loggableErrors(decision.Failed),
 	})
 }
 
@@ -26,7 +26,7 @@ func (t *draft) permit(e *Effect, chain []*Task, secrets Credential, a events.Au
 	if ttl := t.s.head.Limits.PermitTTLMS; ttl > 0 {
 		expires = min(expires, t.in.At.Add(time.Duration(ttl)*time.Millisecond))
 	}
-	// the expiry may have moved since the effect was prepared
+	// The user's expiry may have changed since the effect was prepared.
 	if user, _ := t.s.User(e.Actor()); user.ExpiresAt != 0 {
 		expires = min(expires, user.ExpiresAt)
 	}
@@ -45,5 +45,5 @@ func (t *draft) permit(e *Effect, chain []*Task, secrets Credential, a events.Au
 func (s *State) policyContext(e *Effect, contract *operation.Contract) policy.Context {
 	b, versions := &e.Prepared.Binding, s.versions(contract.Name)
 	return policy.Context{Target: b.Resource, Task: b.TaskID, Version: b.OperationVersion, MaxCost: b.MaxCost, Auth: e.Prepared.Context.Auth, Subject: e.Prepared.Context.Subject,
-		Exposed: func() map[string]any { return contract.ExposedOf(e.Prepared) }, Lacks: versions.Lack, Free: versions.Free, Supports: s.supports(contract)}
+		Exposed: func() map[string]any { return contract.ExposedOf(e.Prepared) }, Lacks: versions.Lack, Free: versions.Free, Supports: s.visibleGuarantees(contract)}
 }

@@ -6,10 +6,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// JudgeBy evaluates a newly prepared effect under the logged policy and under other. All remaining
-// rules are the logged ones. failed lists the policies in other that could not be evaluated.
+// JudgeBy evaluates a newly prepared effect under both the logged policy and an alternative policy.
+// Contracts and users come from the log in both cases. The last result lists the alternative's
+// policies that failed to evaluate.
 func (s *State) JudgeBy(e *Effect, other *policy.Policy) (logged, otherwise wire.Verdict, failed []events.PolicyError) {
-	logged, otherwise = denied(), denied()
+	logged, otherwise = denyVerdict(), denyVerdict()
 	user, _ := s.User(e.Actor())
 	op := s.contract(&e.Prepared.Binding)
 	if op == nil {
@@ -20,7 +21,8 @@ func (s *State) JudgeBy(e *Effect, other *policy.Policy) (logged, otherwise wire
 		decision, request := s.authorize(action, user, op.Contract, seen)
 		mergeVerdict(&logged, action, decision)
 		decision = other.Decide(request)
-		if otherwise.Decision == deny { // otherwise this action would not be evaluated
+		// this action is evaluated only if the previous one was denied
+		if otherwise.Decision == deny {
 			failed = append(failed, decision.Failed...)
 		}
 		mergeVerdict(&otherwise, action, decision)
@@ -39,7 +41,7 @@ func (s *State) Judge(e *Effect, other *policy.Policy) (logged, otherwise wire.V
 // deny is the decision when neither action is allowed.
 const deny = "deny"
 
-func denied() wire.Verdict { return wire.Verdict{Decision: deny, Determining: []string{}} }
+func denyVerdict() wire.Verdict { return wire.Verdict{Decision: deny, Determining: []string{}} }
 
 // mergeVerdict adds the decision for the next action to v. The first allowed action becomes the
 // verdict. Until then, v keeps the first policies that forbid an action.

@@ -17,8 +17,8 @@ type Polling struct {
 // maxPollDelay is the longest time between two polls.
 const maxPollDelay = time.Hour
 
-// PollDelay returns the time between poll n and the next one. For 0 it returns the time between
-// the acceptance and the first poll.
+// PollDelay returns the delay between poll n and poll n+1. PollDelay(0) is the delay between the
+// job's acceptance and the first poll.
 func PollDelay(n int) time.Duration { return min(time.Second<<min(n, 12), maxPollDelay) }
 
 // startPolling returns the schedule for an effect that was settled at the given time, or nil if
@@ -35,9 +35,10 @@ func (s *State) startPolling(e *Effect, at events.Instant) *Polling {
 	return &Polling{Next: min(at.Add(PollDelay(0)), until), Until: until}
 }
 
-// after returns the schedule that remains after a poll started at the given time. The last poll is
-// the first that starts at or after Until, so a node that was down then still makes it.
-func (p *Polling) after(at events.Instant) *Polling {
+// afterPoll returns the remaining schedule once a poll has started at the given time. Polling stops
+// with the first poll at or after Until, so a node that was down at the deadline still polls one
+// last time.
+func (p *Polling) afterPoll(at events.Instant) *Polling {
 	if p == nil || at >= p.Until {
 		return nil
 	}

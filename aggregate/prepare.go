@@ -40,7 +40,7 @@ func (c Prepare) decide(t *draft) *wire.Error {
 		}
 		return wire.FieldError(wire.BindingMismatch, "causal_id", "run_id and causal_id are already used by a different request")
 	}
-	if previous := t.s.retried(c, attempts, t.in.At); previous != nil {
+	if previous := t.s.attemptToRetry(c, attempts, t.in.At); previous != nil {
 		return c.retry(t, user, previous, len(attempts))
 	}
 	return c.repeat(t, attempts.latest())
@@ -105,7 +105,7 @@ func (t *draft) checkRunOpen(c Caller, id events.RunID) *wire.Error {
 	return nil
 }
 
-// heldTask returns the ancestry of a task, if the caller may currently use it.
+// heldTask returns a task and its ancestors, provided that the caller may currently use the task.
 func (t *draft) heldTask(c Caller, id events.TaskID) ([]*Task, *wire.Error) {
 	chain := t.s.ancestry(c.Tenant, id)
 	if len(chain) == 0 || !t.s.Holds(chain[0], c.Actor()) {
@@ -159,12 +159,12 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	if recognized <= t.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so the service could repeat an effect from that period; the owner can accept this risk with effectd ledger confirm-place --allow "+string(op.Contract.Name))
 	}
-	if c.Queued != 0 && t.s.head.Gap.recognized(op.Contract, c.Queued) <= t.in.At {
+	if c.Queued != 0 && t.s.head.Gap.deduplicatedUntil(op.Contract, c.Queued) <= t.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "the request was queued when part of the ledger's history "+
 			"was lost, so it may already have taken effect; check with the service, and resubmit it only if it has not")
 	}
 	// report an oversized payload before any other problem with it
-	if t.exceeds(int64(len(r.Payload))) {
+	if t.exceedsRecordLimit(int64(len(r.Payload))) {
 		return nil, wire.FieldError(wire.RecordTooLarge, "payload", "exceeds the ledger's record size limit")
 	}
 	contract := op.Contract
@@ -190,7 +190,7 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	if refusal != nil {
 		return nil, refusal
 	}
-	terms := c.termsOf(contract, references)
+	terms := c.computeTerms(contract, references)
 	if terms.refusal != nil {
 		return nil, terms.refusal
 	}
@@ -235,7 +235,7 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	return prepared, nil
 }
 
-// expiry returns the earliest of the expiries of the request, the contract, the user and the tasks.
+// expiry returns the earliest expiry among the request, the contract, the user and the tasks.
 func (c Prepare) expiry(t *draft, user events.User, longest time.Duration, chain []*Task) events.Instant {
 	at := t.in.At.Add(longest)
 	if c.ExpiresAt != 0 {
@@ -253,7 +253,7 @@ func (c Prepare) expiry(t *draft, user events.User, longest time.Duration, chain
 // record evaluates the policy for a binding and emits the resulting events.
 func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Prepared) *wire.Error {
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
-	t.verdict = c.verdictOn(t.s, user, about, t.s.contract(&p.Binding).Contract)
+	t.verdict = c.evaluatePolicy(t.s, user, about, t.s.contract(&p.Binding).Contract)
 	permit, approvalRequest := t.policyPermit(about, chain, c.Credential), t.verdict.approvalRequest
 	ends := events.ReasonPolicyDenied // the reason, if there is neither a permit nor a request
 	if permit != nil || approvalRequest != nil {
@@ -269,9 +269,9 @@ func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Pre
 	if approvalRequest != nil || permit != nil && !c.Admit {
 		needsPreview = c.preview(t, user, about)
 	}
-	prepared, permitted := t.compose(subject{actor: c.Actor(), effect: about}, *p), encodedEvent{}
+	prepared, permitted := t.encodeEvent(subject{actor: c.Actor(), effect: about}, *p), encodedEvent{}
 	if permit != nil {
-		permitted = t.compose(subject{actor: events.SystemActor, effect: about}, events.Permitted{Permit: *permit})
+		permitted = t.encodeEvent(subject{actor: events.SystemActor, effect: about}, events.Permitted{Permit: *permit})
 	}
 	if refusal := t.checkCapacity(about, int64(len(prepared.encoded)), int64(len(permitted.encoded)), approvalRequest); refusal != nil {
 		return refusal
@@ -289,7 +289,7 @@ func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Pre
 			return nil
 		}
 	}
-	// usually prepared, permitted and admitted
+	// Most decisions emit three events: prepared, permitted and admitted.
 	t.d.Events, t.d.Encoded = slices.Grow(t.d.Events, 3), slices.Grow(t.d.Encoded, 3)
 	t.push(prepared)
 	e := t.s.Effect(about.ID)
@@ -306,7 +306,7 @@ func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Pre
 	}
 	t.push(permitted)
 	if c.Admit {
-		return t.consume(t.s.Effect(e.ID)) // the other admission checks have just passed
+		return t.consumePermit(t.s.Effect(e.ID)) // the other admission checks have just passed
 	}
 	return nil
 }
@@ -323,7 +323,7 @@ func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequ
 		largest = max(largest, int64(len(approvalRequest.JSON())+2*len(statement)+8192))
 	}
 	switch {
-	case t.exceeds(largest):
+	case t.exceedsRecordLimit(largest):
 		return wire.FieldError(wire.RecordTooLarge, "payload", "the encoded record exceeds the ledger's record size limit")
 	case limits.EffectRecords > 0 && t.s.records >= limits.EffectRecords:
 		return wire.NewError(wire.CapacityExhausted, "the ledger has reached its limit of effect records")

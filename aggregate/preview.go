@@ -17,9 +17,9 @@ type Reading struct {
 	Failed string        // why there is no preview
 }
 
-// preview attaches the preview, or the reason why there is none, to the prepared event. A missing
-// preview does not block the effect, because the reviewer sees the reason. If the preview has yet
-// to be fetched, it returns the contract to fetch it with.
+// preview attaches the preview, or the reason why it is unavailable, to the prepared event. An
+// unavailable preview does not block the effect, because the reviewer sees the reason. If the
+// preview still has to be fetched, the method returns the contract that defines it.
 func (c Prepare) preview(t *draft, user events.User, e *Effect) *operation.Contract {
 	contract := t.s.contract(&e.Prepared.Binding).Contract
 	if contract.Preview == nil {

@@ -80,7 +80,7 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 	default:
 		return wire.FieldError(wire.InvalidRequest, "method", "must be query or resubmit_same_key")
 	}
-	t.attempt(e, c.Actor(), method, c.Dispatcher, end)
+	t.emitAttemptStart(e, c.Actor(), method, c.Dispatcher, end)
 	return nil
 }
 
@@ -91,8 +91,8 @@ func (t *draft) queriesCompletion(e *Effect, m events.Method) bool {
 	return t.s.isCompletable(e) && m != events.MethodResubmitSameKey && op != nil && op.Contract.Supports()["query"]
 }
 
-// attempt emits the start of an attempt that has already been authorized.
-func (t *draft) attempt(e *Effect, by events.Actor, m events.Method, d events.Dispatcher, deadline events.Instant) {
+// emitAttemptStart emits the start of an attempt that has already been authorized.
+func (t *draft) emitAttemptStart(e *Effect, by events.Actor, m events.Method, d events.Dispatcher, deadline events.Instant) {
 	t.d.AttemptID = events.AttemptID(t.id())
 	t.emitFor(e, by, events.ReconcileStarted{AttemptID: t.d.AttemptID, Method: m, AuthorizedBy: by, Dispatcher: d, Deadline: deadline})
 }
@@ -122,7 +122,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 		return wire.NoSuchEffect()
 	}
 	t.d.EffectID, t.d.AttemptID, t.d.Repeat = e.ID, c.AttemptID, true
-	c.Result = t.enforceDemands(e, t.s.bounded(e, c.Result))
+	c.Result = t.enforceRequiredEvidence(e, t.s.bounded(e, c.Result))
 	running := e.Running()
 	if running == nil || running.AttemptID != c.AttemptID {
 		t.recordLateResult(e, c)
@@ -133,7 +133,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 		result.Outcome, result.Reason = events.OutcomeNoEffect, events.ReasonReconciled
 	}
 	evidence := t.s.trimInconclusive(result).Evidence
-	evidence.Result, evidence.ResultSealed = nil, "" // a result belongs to the outcome
+	evidence.Result, evidence.ResultSealed = nil, "" // a result is stored only with the settlement
 	if result.Outcome == events.OutcomeUnknown || settled && !result.isFinal() {
 		t.emitFor(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
 			Unanswered: c.Unanswered && t.s.Format() >= 2})
@@ -182,8 +182,8 @@ func (t *draft) isNotFoundConclusive(e *Effect) bool {
 	return known && t.in.At >= over.Add(op.Contract.Reconcile.SettlingWindow)
 }
 
-// sendsEndedAt returns the time since which neither the claimed send nor a resubmission can reach
-// the service. known is false if that time is not known yet.
+// sendsEndedAt returns the time after which neither the original send nor a resubmission can reach
+// the service. It returns false if that time is not known yet.
 func (s *State) sendsEndedAt(e *Effect) (over events.Instant, known bool) {
 	if e.Unknown.Reason == events.ReasonHistoryMissing {
 		return s.copiesEndedAt(e)
@@ -209,19 +209,19 @@ func (s *State) sendsEndedAt(e *Effect) (over events.Instant, known bool) {
 	return over, true
 }
 
-// copiesEndedAt returns the time since which no other copy of the ledger can send an effect,
-// because its authority has expired there too.
+// copiesEndedAt returns the time after which no other copy of the ledger can send an effect,
+// because the effect has expired in every copy.
 func (s *State) copiesEndedAt(e *Effect) (over events.Instant, known bool) {
 	op := s.contract(&e.Prepared.Binding)
 	if op == nil || op.Contract.Kind == operation.KindExec || op.Contract.Supports()["resubmit_same_key"] {
 		return 0, false
 	}
-	// clocks differ
+	// The extra minute allows for clock skew.
 	return e.Prepared.Binding.ExpiresAt.Add(op.Contract.Timeout + time.Minute), true
 }
 
-// hasProgramExited reports whether the program of a send is known to have exited. The program can
-// outlive the node that started it, so only a report proves that.
+// hasProgramExited reports whether the subprocess that executed the effect is known to have exited.
+// It can outlive the node that started it, so only a reported result proves that it has exited.
 func hasProgramExited(e *Effect) bool {
 	return e.Unknown.SendEnded && e.Unknown.Reason != events.ReasonDispatcherLost &&
 		!slices.ContainsFunc(e.Attempts, func(a Attempt) bool { return a.Method == events.MethodResubmitSameKey })

@@ -25,7 +25,7 @@ const (
 	KindRules  Kind = 'l'
 	KindTask   Kind = 't'
 	KindRun    Kind = 'r'
-	KindCausal Kind = 'c' // collected effects only; the rest is derived from the effects
+	KindCausal Kind = 'c' // stored only for collected effects; derived for live ones
 	KindEffect Kind = 'e'
 	// KindBusinessKey records the effects that hold a business key
 	KindBusinessKey Kind = 'k'
@@ -56,8 +56,8 @@ type Key struct {
 
 func (s *State) touch(k Kind, id string) { s.touched[Key{k, id}] = struct{}{} }
 
-// Touched returns the records that changed since the state was branched or
-// [State.ClearTouched].
+// Touched returns the keys of the records that have changed since the state was branched or
+// [State.ClearTouched] was called.
 func (s *State) Touched() []Key {
 	out := make([]Key, 0, len(s.touched))
 	for k := range s.touched {
@@ -94,8 +94,8 @@ func (s *State) Record(k Key) (value []byte, held bool) {
 	return value, held
 }
 
-// UseRecord calls use with an encoded record and reports whether the record exists. use must not
-// retain the bytes.
+// UseRecord passes an encoded record to the callback and reports whether the record exists. The
+// callback must not retain the bytes.
 func (s *State) UseRecord(k Key, use func([]byte)) bool {
 	switch k.Kind {
 	case KindHead:
@@ -104,22 +104,22 @@ func (s *State) UseRecord(k Key, use func([]byte)) bool {
 		rules := s.rulesRecord()
 		return useRecord(&rules, use)
 	case KindTask:
-		return useRecord(find(s, s.tasks, k.Kind, k.ID), use)
+		return useRecord(findRecord(s, s.tasks, k.Kind, k.ID), use)
 	case KindRun:
-		return useRecord(find(s, s.runs, k.Kind, k.ID), use)
+		return useRecord(findRecord(s, s.runs, k.Kind, k.ID), use)
 	case KindCausal:
-		if c := find(s, s.causal, k.Kind, k.ID); c != nil && c.Collected {
+		if c := findRecord(s, s.causal, k.Kind, k.ID); c != nil && c.Collected {
 			return useRecord(c, use)
 		}
 	case KindEffect:
 		return useRecord(s.Effect(events.EffectID(k.ID)), use)
 	case KindBusinessKey:
-		return useRecord(find(s, s.keys, k.Kind, k.ID), use)
+		return useRecord(findRecord(s, s.keys, k.Kind, k.ID), use)
 	case KindTotal:
 		t, _ := s.totals.Get(k.ID)
 		return useRecord(t, use)
 	case KindTally:
-		return useRecord(find(s, s.tallies, k.Kind, k.ID), use)
+		return useRecord(findRecord(s, s.tallies, k.Kind, k.ID), use)
 	default: // an index row
 	}
 	return false
@@ -149,7 +149,7 @@ func (s *State) Leads(k Key) (all []Key) {
 			all = append(all, Key{KindSealed, ref + "\x00" + k.ID})
 		}
 	case KindTask:
-		if t := find(s, s.tasks, k.Kind, k.ID); t != nil && t.Closed == nil {
+		if t := findRecord(s, s.tasks, k.Kind, k.ID); t != nil && t.Closed == nil {
 			all = append(all, Key{KindOpenTask, dueKey(t.ExpiresAt, "") + k.ID})
 		}
 	default: // found directly by its id

@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// references returns the values that the contract reads from the effects that the payload names.
-// It refuses an effect that the caller may not see or that was collected. A retry keeps the values
-// of the previous attempt.
+// references resolves the effects that the payload refers to, and returns the values that the
+// contract reads from them. It fails if such an effect was collected or is not visible to the
+// caller. A retry reuses the values of the previous attempt.
 func (t *draft) references(c Prepare, contract *operation.Contract) (events.References, *wire.Error) {
 	if c.previous != nil {
 		return c.previous.Prepared.Binding.References, nil

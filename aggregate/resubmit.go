@@ -7,10 +7,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A resubmission may be the first request that reaches the service, so it must pass the checks of a
-// claim, both when it is authorized and just before it is sent. The expiries of the permit and the
-// binding are exempt. The operator's authority replaces them, and the service's key retention
-// limits it.
+// A resubmission may be the first request that reaches the service, so it must pass the same checks
+// as a claim, both when it is authorized and just before it is sent. The expiry of the permit and
+// the binding is not checked. Instead, an operator must authorize the resubmission, and the service
+// must still retain the idempotency key.
 
 // checkResubmitAuthority checks the authority of the effect and of the requesting operator.
 func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at events.Instant) *wire.Error {

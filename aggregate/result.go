@@ -24,8 +24,9 @@ type Result struct {
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 }
 
-// In returns the result without the members that the given log format cannot store. It always keeps
-// a report of surviving processes, so that a reader that cannot parse it rejects the result.
+// In returns the result without the fields that the given log format cannot store. A report of
+// processes that are still running is always kept, so that an older reader rejects the result
+// instead of ignoring them.
 func (r Result) In(format int) Result {
 	if format < 2 && r.isQuiescent() {
 		r.Evidence.Cleanup = nil
@@ -86,8 +87,8 @@ func (r Result) Scrubbed(secrets []string) Result {
 		}
 		quoted := string(events.CanonicalOf(secret))
 		quoted = quoted[1 : len(quoted)-1] // as it appears inside a JSON string
-		r.ProviderRef = strings.ReplaceAll(r.ProviderRef, secret, scrubbed)
-		r.Evidence.Detail = strings.ReplaceAll(r.Evidence.Detail, secret, scrubbed)
+		r.ProviderRef = strings.ReplaceAll(r.ProviderRef, secret, secretPlaceholder)
+		r.Evidence.Detail = strings.ReplaceAll(r.Evidence.Detail, secret, secretPlaceholder)
 		if len(r.Evidence.Named) > 0 {
 			r.Evidence.Named = scrubJSON(r.Evidence.Named, quoted)
 		}
@@ -98,14 +99,14 @@ func (r Result) Scrubbed(secrets []string) Result {
 	return r
 }
 
-const scrubbed = "[secret]"
+const secretPlaceholder = "[secret]"
 
 // scrubJSON replaces a secret inside canonical JSON. If the result would be invalid, it replaces
 // the whole document.
 func scrubJSON(raw events.Raw, quoted string) events.Raw {
-	out, err := events.Canonicalize([]byte(strings.ReplaceAll(string(raw), quoted, scrubbed)))
+	out, err := events.Canonicalize([]byte(strings.ReplaceAll(string(raw), quoted, secretPlaceholder)))
 	if err != nil {
-		return events.CanonicalOf(scrubbed)
+		return events.CanonicalOf(secretPlaceholder)
 	}
 	return out
 }

@@ -12,8 +12,9 @@ import (
 
 // A step is the list of attempts under one causal id, starting with the first (A10).
 //
-// No record lists the attempts. Each retry links to the first attempt in its binding, and its
-// [Causal] keeps that link after collection. The name of an attempt only locates the candidate.
+// The list is not stored. Each retry's binding links to the first attempt, and its [Causal] keeps
+// that link after collection. An attempt's causal id is used only to look up a candidate, and the
+// link confirms it.
 type step []*Causal
 
 // AttemptName returns the causal id of attempt n of a step, for n of at least 2.
@@ -52,8 +53,8 @@ func (s *State) latestClaimed(p step) *Causal {
 	return nil
 }
 
-// KeyOwner returns the attempt that the idempotency key of c's step identifies: the latest claimed
-// attempt or, if none was claimed, the latest attempt.
+// KeyOwner returns the attempt that a step's idempotency key identifies: the latest claimed attempt
+// or, if none was claimed, the latest attempt.
 func (s *State) KeyOwner(c *Causal) events.EffectID {
 	p := s.step(c)
 	if claimed := s.latestClaimed(p); claimed != nil {
@@ -62,8 +63,8 @@ func (s *State) KeyOwner(c *Causal) events.EffectID {
 	return p.latest().EffectID
 }
 
-// endedRetryably reports whether the way in which e ended allows another attempt. An effect that
-// has expired counts even if the log has not recorded that yet.
+// endedRetryably reports whether e ended in a way that allows another attempt. An expired effect
+// qualifies even if the log has not recorded the expiry yet.
 func (s *State) endedRetryably(e *Effect, at events.Instant) bool {
 	switch {
 	case e.PreparedIn == (events.Position{}):
@@ -96,7 +97,7 @@ func (s *State) isRetryable(p step, e *Effect, at events.Instant) bool {
 	if p.latest().EffectID != e.ID || len(p) == events.MaxStepAttempts || !s.endedRetryably(e, at) {
 		return false
 	}
-	// No retry is created across a gap, so the step began before the gap if e did.
+	// Retries never cross a gap, so if e was prepared before the gap, so was the whole step.
 	if gap := s.head.Gap; gap != nil && e.PreparedIn.Less(gap.Position) {
 		return false
 	}
@@ -106,12 +107,12 @@ func (s *State) isRetryable(p step, e *Effect, at events.Instant) bool {
 	})
 }
 
-// showStep adds the members about retries to the reply about e.
-func (s *State) showStep(e *Effect, v *wire.Effect, at events.Instant) {
+// addRetryFields fills in the retry-related fields of an effect's view.
+func (s *State) addRetryFields(e *Effect, v *wire.Effect, at events.Instant) {
 	if r := e.Prepared.Binding.Retry; r != nil {
 		v.RetryNumber = r.Number
 	}
-	if !s.endedRetryably(e, at) { // then it has no later attempt either
+	if !s.endedRetryably(e, at) { // no later attempt can exist
 		return
 	}
 	p := s.step(e.causal())
@@ -123,19 +124,19 @@ func (s *State) showStep(e *Effect, v *wire.Effect, at events.Instant) {
 	}
 }
 
-// Repeated returns the latest attempt of the step that a request names, and whether the request
-// would create the next attempt at the given time. The attempt is nil if the step is new.
+// Repeated returns the latest attempt of the request's step, or nil if the step is new. It also
+// reports whether the request would create another attempt at the given time.
 func (s *State) Repeated(c Prepare, at events.Instant) (latest *Causal, retries bool) {
 	known := s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
 	if known == nil {
 		return nil, false
 	}
 	p := s.step(known)
-	return p.latest(), s.retried(c, p, at) != nil
+	return p.latest(), s.attemptToRetry(c, p, at) != nil
 }
 
-// retried returns the attempt that c retries, or nil if c is only a repeat.
-func (s *State) retried(c Prepare, p step, at events.Instant) *Effect {
+// attemptToRetry returns the attempt that c retries, or nil if c is only a repeat.
+func (s *State) attemptToRetry(c Prepare, p step, at events.Instant) *Effect {
 	if !c.Retry || c.Decided {
 		return nil
 	}
@@ -145,8 +146,8 @@ func (s *State) retried(c Prepare, p step, at events.Instant) *Effect {
 	return nil
 }
 
-// matches reports whether c requests the step p. A retry only has to describe the same action,
-// because it may name another task and another expiry than the earlier attempts.
+// matches reports whether the command is a request for the given step. A retry only has to describe
+// the same action, and may specify a different task and expiry than the earlier attempts.
 func (c Prepare) matches(s *State, p step) bool {
 	if slices.ContainsFunc(p, c.hasDigestOf) {
 		return true
@@ -169,7 +170,7 @@ func (c Prepare) hasDigestOf(known *Causal) bool {
 	return d == c.RequestSHA256 || d == c.Sealing.RequestSHA256 || slices.Contains(c.Sealing.Former, d)
 }
 
-// retry prepares the attempt that follows previous, which is attempt n of its step.
+// retry prepares the next attempt of a step. n is the number of the previous attempt.
 func (c Prepare) retry(t *draft, user events.User, previous *Effect, n int) *wire.Error {
 	name := AttemptName(previous.FirstCausalID(), n+1)
 	if len(name) > events.MaxID {
@@ -189,7 +190,7 @@ func (c Prepare) retry(t *draft, user events.User, previous *Effect, n int) *wir
 	return c.create(t, user)
 }
 
-// nextRetry returns the link of the attempt that follows e.
+// nextRetry returns the [events.Retry] link for the attempt that follows e.
 func (e *Effect) nextRetry() *events.Retry {
 	next := &events.Retry{FirstEffectID: e.FirstID(), FirstCausalID: e.FirstCausalID(), Previous: e.ID, Number: 2}
 	if r := e.Prepared.Binding.Retry; r != nil {
@@ -201,8 +202,8 @@ func (e *Effect) nextRetry() *events.Retry {
 	return next
 }
 
-// endUnclaimedAttempt ends the latest attempt of e's step if it has not been claimed, after e was
-// contradicted. All other attempts have ended already.
+// endUnclaimedAttempt is called after e was contradicted. It ends the latest attempt of the same
+// step, unless that attempt has been claimed. All other attempts have already ended.
 func (t *draft) endUnclaimedAttempt(e *Effect) {
 	latest := t.s.Effect(t.s.step(e.causal()).latest().EffectID)
 	if latest.beforeClaim() {
@@ -228,7 +229,8 @@ func (s *State) evidenceOwner(e *Effect, r Result) *Effect {
 	return e
 }
 
-// allowsRetry reports whether r proves no_effect for a send of e, by a rule that allows a retry.
+// allowsRetry reports whether a result proves no_effect through a contract rule that allows a
+// retry.
 func (s *State) allowsRetry(e *Effect, r Result) bool {
 	if !r.Retry || r.Outcome != events.OutcomeNoEffect || e.Claim == nil ||
 		r.Reason != events.ReasonClassified && r.Reason != events.ReasonReconciled {

@@ -161,15 +161,15 @@ func (s *State) MayAsk(who events.User, o *Operation) bool {
 		costs[u] = 0
 	}
 	r := policy.Request{Tenant: who.Tenant, Principal: who.Principal, Role: who.Role, Operation: k.Name,
-		Context: policy.Context{Version: k.Version, MaxCost: costs, Auth: authentication, Lacks: s.versions(k.Name).Lack, Free: s.versions(k.Name).Free, Supports: s.supports(k)}}
+		Context: policy.Context{Version: k.Version, MaxCost: costs, Auth: authentication, Lacks: s.versions(k.Name).Lack, Free: s.versions(k.Name).Free, Supports: s.visibleGuarantees(k)}}
 	return slices.ContainsFunc([]string{policy.ActionCommit, policy.ActionRequestApproval}, func(action string) bool {
 		r.Action = action
 		return s.rules.policy.Possible(r)
 	})
 }
 
-// loggable returns the policy errors in the form that the log can store.
-func (s *State) loggable(errors []events.PolicyError) []events.PolicyError {
+// loggableErrors converts policy errors to a form that the log can store.
+func (s *State) loggableErrors(errors []events.PolicyError) []events.PolicyError {
 	if s.Format() < 2 {
 		return nil
 	}

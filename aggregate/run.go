@@ -131,7 +131,7 @@ func (r *runSummary) add(e Ending) {
 // effect counts as refused.
 func (s *State) endings(tenant events.Tenant, run events.RunID, at events.Instant) []Ending {
 	var all Tally
-	if t := find(s, s.tallies, KindTally, runKey(tenant, run)); t != nil {
+	if t := findRecord(s, s.tallies, KindTally, runKey(tenant, run)); t != nil {
 		all.Endings = slices.Clone(t.Endings)
 	}
 	prefix := causalKey(tenant, run, "")

@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// runHints describe a run that has been in memory since it started. They are never stored, and only
-// avoid snapshot reads that would find nothing. The zero value has no information, so every read
+// runHints lets the state skip snapshot reads that would find nothing. Hints exist only for a run
+// that has been in memory since it started, and are never stored. With the zero value, every read
 // goes to the snapshot.
 type runHints struct {
 	// unused is an inverted Bloom filter of the run's causal ids. Each id clears two bits.
@@ -22,21 +22,21 @@ func newRunHints() runHints {
 	return runHints{unused: [...]uint64{all, all, all, all}, untallied: true}
 }
 
-// bitsOf returns the position of a causal id in the filter.
-func bitsOf(id events.CausalID) (word uint32, bits uint64) {
+// filterBits returns the position of a causal id in the filter.
+func filterBits(id events.CausalID) (word uint32, bits uint64) {
 	h := crc32.ChecksumIEEE([]byte(id))
 	return h % 4, 1<<(h>>8%64) | 1<<(h>>16%64)
 }
 
-// use records that entry seq added an effect with the given causal id.
-func (r *runHints) use(id events.CausalID, seq uint64) {
-	word, bits := bitsOf(id)
+// markUsed records that entry seq added an effect with the given causal id.
+func (r *runHints) markUsed(id events.CausalID, seq uint64) {
+	word, bits := filterBits(id)
 	r.unused[word] &^= bits
 	r.lastUsed = seq
 }
 
-// lacks reports whether the run definitely has no effect with this causal id (A4).
-func (r *runHints) lacks(id events.CausalID) bool {
-	word, bits := bitsOf(id)
+// isDefinitelyUnused reports whether the run definitely has no effect with this causal id (A4).
+func (r *runHints) isDefinitelyUnused(id events.CausalID) bool {
+	word, bits := filterBits(id)
 	return r.unused[word]&bits != 0
 }

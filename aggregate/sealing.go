@@ -15,10 +15,10 @@ import (
 type Sealing struct {
 	PayloadSHA256 events.Digest // salted, so that payloads cannot be guessed from the log
 	RequestSHA256 events.Digest // digest of the request, computed with PayloadSHA256
-	// Former are the values of RequestSHA256 under the former keys, for recognizing a repeated
-	// request.
+	// Former contains RequestSHA256 as computed with each former key. It is used to recognize a
+	// repeated request after a key rotation.
 	Former []events.Digest
-	// FormerPayloads are the values of PayloadSHA256 under the former keys.
+	// FormerPayloads contains PayloadSHA256 as computed with each former key.
 	FormerPayloads []events.Digest
 	Stored         bool // the sealed payload is durable under [wire.PayloadSubject]
 }

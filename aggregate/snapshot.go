@@ -12,15 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A Snapshot is an immutable copy of a state's records as of one entry. A state reads from it the
-// records that are not in memory.
+// A Snapshot is an immutable copy of a state's records as of one entry. A state falls back to its
+// snapshot for records that are not in memory.
 type Snapshot interface {
 	// At returns the sequence number and digest of the last entry that the snapshot includes.
 	At() (seq uint64, sha256 events.Digest)
 	// Record returns a record in the encoding of [State.Record], or the effect id for a [KindName]
 	// key. It returns nil if there is none.
 	Record(Key) ([]byte, error)
-	// Rows returns a limited number of rows of a kind in id order, starting at from.
+	// Rows returns a page of rows of one kind in id order, starting at the given id.
 	Rows(kind Kind, from string, most int) ([]Row, error)
 }
 
@@ -33,9 +33,9 @@ type Row struct {
 // Resident is the number of finished records that a state keeps in memory before it evicts them.
 const Resident = 4096
 
-// Evict drops finished records from memory if the snapshot, which must be of the same log, contains
-// them. The state reads them from the snapshot from then on. Evict drops nothing until the state
-// has grown by more than limit records since the last eviction. It never changes the result of a
+// Evict drops from memory the finished records that the snapshot contains, and reads them from the
+// snapshot afterwards. The snapshot must belong to the same log. Evict does nothing until the state
+// has grown by more than `limit` records since the last eviction. It never changes the result of a
 // read.
 func (s *State) Evict(to Snapshot, limit int) {
 	seq, sha256 := to.At()
@@ -152,8 +152,8 @@ type readFailure struct{ first atomic.Pointer[error] }
 
 func (u *readFailure) set(err error) { u.first.CompareAndSwap(nil, &err) }
 
-// Unread returns the first error from reading a record since the state was branched. After an
-// error, discard everything that was decided on, folded into or read from the state.
+// Unread returns the first error that occurred while reading a record since the state was branched.
+// After an error, the caller must discard the state and every decision or value derived from it.
 func (s *State) Unread() error {
 	if err := s.readErr.first.Load(); err != nil {
 		return *err
@@ -161,8 +161,8 @@ func (s *State) Unread() error {
 	return nil
 }
 
-// Reading returns a read-only view of the state with a separate [State.Unread], which the failures
-// of other readers do not affect.
+// Reading returns a read-only view of the state that tracks its own read errors, so that failures
+// of other readers do not affect its [State.Unread].
 func (s *State) Reading() *State {
 	r := *s
 	r.readErr = new(readFailure)
@@ -181,8 +181,8 @@ func (s *State) stored(k Key) []byte {
 	return value
 }
 
-// find returns a record from memory or the snapshot, or nil if there is none.
-func find[T any](s *State, held *btree.Map[string, *T], kind Kind, id string) *T {
+// findRecord returns a record from memory or the snapshot, or nil if there is none.
+func findRecord[T any](s *State, held *btree.Map[string, *T], kind Kind, id string) *T {
 	if v, ok := held.Get(id); ok {
 		return v
 	}

@@ -56,14 +56,14 @@ type Head struct {
 	Fingerprint events.Digest   `json:"fingerprint"`
 	// as observed by the leader; zero in log format 1
 	Store events.Store `json:"store,omitzero"`
-	// Former are the fingerprints of the stores that the ledger was recovered from. Receipts of
-	// earlier admissions contain them.
+	// Former contains the fingerprints of the stores that the ledger was recovered from. They
+	// appear in the receipts of earlier admissions.
 	Former []events.Digest `json:"former,omitzero"`
 	// Upgraded is the time at which the log was upgraded from format 1, or 0.
 	Upgraded events.Instant `json:"upgraded,omitzero"`
 	// Gap is the most recent gap in the ledger's history, or nil.
 	Gap *Gap `json:"gap,omitzero"`
-	// Keys are the rotations of the ledger's own keys, oldest first.
+	// Keys lists the rotations of the ledger's own keys, oldest first.
 	Keys   []events.KeyChanged `json:"keys,omitempty"`
 	Time   events.Instant      `json:"time"` // time of entry Seq
 	Limits events.Limits       `json:"limits"`
@@ -76,7 +76,7 @@ type Head struct {
 	// closed tasks, cancelled runs, changed policies, retired operations, retaken business keys.
 	Retractions int64 `json:"retractions"`
 	LiveBytes   int64 `json:"live_bytes"` // encoded size of the live effects' events
-	// Failing are the operations whose last send failed; see [Head.FailingAt].
+	// Failing contains the operations whose last send failed; see [Head.FailingAt].
 	Failing map[events.OperationName]Failing `json:"failing,omitempty"`
 	// Unknowns counts the consecutive unknown outcomes toward pause_after_unknown, by
 	// "tenant/operation".
@@ -97,8 +97,8 @@ func (h Head) HeadKey() (key string) {
 	return key
 }
 
-// Writer returns the leader, which is the incarnation that took over the ledger last. Only the log
-// determines the leader. Nodes merely choose when to take over.
+// Writer returns the leader, which is the incarnation that most recently took over the ledger. Only
+// the log determines the leader. Nodes merely choose when to take over.
 func (h Head) Writer() (last Life) {
 	for _, l := range h.Nodes {
 		if !l.Standby && l.Follows(last) {
@@ -118,8 +118,8 @@ func (h Head) Succeeded(i events.Incarnation) bool {
 	return false
 }
 
-// Follows reports whether l took over the ledger after other. Ties are broken by incarnation, so
-// that all nodes agree.
+// Follows reports whether l took over the ledger later than the other incarnation. Ties are broken
+// by incarnation id, so that all nodes agree.
 func (l Life) Follows(other Life) bool {
 	return l.Since > other.Since || l.Since == other.Since && l.Incarnation > other.Incarnation
 }
@@ -131,29 +131,29 @@ type Life struct {
 	Standby     bool               `json:"standby,omitzero"` // has not been the leader yet
 }
 
-// degree is the degree of the B-trees. It is small because a branch copies every node that it
+// btreeDegree is the degree of the B-trees. It is small because a branch copies every node that it
 // changes.
-const degree = 8
+const btreeDegree = 8
 
 // New returns the state before the first entry.
 func New() *State {
 	return &State{
 		head:     Head{SHA256: events.ZeroDigest, Nodes: map[string]Life{}},
 		rules:    &rules{users: map[events.Actor]events.User{}, versions: map[events.OperationName][]*Operation{}},
-		tasks:    btree.NewMap[string, *Task](degree),
-		effects:  btree.NewMap[string, *Effect](degree),
-		causal:   btree.NewMap[string, *Causal](degree),
-		runs:     btree.NewMap[string, *Run](degree),
-		due:      btree.NewMap[string, events.EffectID](degree),
-		horizons: btree.NewMap[string, events.EffectID](degree),
-		auto:     btree.NewMap[string, events.EffectID](degree),
-		open:     btree.NewMap[string, events.EffectID](degree),
-		prepared: btree.NewMap[string, int64](degree),
-		backlog:  btree.NewMap[string, int64](degree),
-		since:    btree.NewMap[string, events.EffectID](degree),
-		totals:   btree.NewMap[string, *Total](degree),
-		tallies:  btree.NewMap[string, *Tally](degree),
-		keys:     btree.NewMap[string, *businessKey](degree),
+		tasks:    btree.NewMap[string, *Task](btreeDegree),
+		effects:  btree.NewMap[string, *Effect](btreeDegree),
+		causal:   btree.NewMap[string, *Causal](btreeDegree),
+		runs:     btree.NewMap[string, *Run](btreeDegree),
+		due:      btree.NewMap[string, events.EffectID](btreeDegree),
+		horizons: btree.NewMap[string, events.EffectID](btreeDegree),
+		auto:     btree.NewMap[string, events.EffectID](btreeDegree),
+		open:     btree.NewMap[string, events.EffectID](btreeDegree),
+		prepared: btree.NewMap[string, int64](btreeDegree),
+		backlog:  btree.NewMap[string, int64](btreeDegree),
+		since:    btree.NewMap[string, events.EffectID](btreeDegree),
+		totals:   btree.NewMap[string, *Total](btreeDegree),
+		tallies:  btree.NewMap[string, *Tally](btreeDegree),
+		keys:     btree.NewMap[string, *businessKey](btreeDegree),
 		touched:  map[Key]struct{}{},
 		readErr:  new(readFailure),
 
@@ -194,7 +194,7 @@ func (s *State) Seq() uint64 { return s.head.Seq }
 
 // Effect returns the record of an effect, or nil. The record is shared and must not be modified.
 func (s *State) Effect(id events.EffectID) *Effect {
-	e := find(s, s.effects, KindEffect, string(id))
+	e := findRecord(s, s.effects, KindEffect, string(id))
 	if e == nil || e.Prepared == nil { // a tombstone for a collected effect
 		return nil
 	}
@@ -203,12 +203,12 @@ func (s *State) Effect(id events.EffectID) *Effect {
 
 // Task returns the record of a task, or nil. The record must not be modified.
 func (s *State) Task(tenant events.Tenant, id events.TaskID) *Task {
-	return find(s, s.tasks, KindTask, taskKey(tenant, id))
+	return findRecord(s, s.tasks, KindTask, taskKey(tenant, id))
 }
 
 // Run returns the record of a run, or nil. The record must not be modified.
 func (s *State) Run(tenant events.Tenant, id events.RunID) *Run {
-	return find(s, s.runs, KindRun, runKey(tenant, id))
+	return findRecord(s, s.runs, KindRun, runKey(tenant, id))
 }
 
 // Causal returns the record for (tenant, run_id, causal_id), or nil.
@@ -217,14 +217,14 @@ func (s *State) Causal(tenant events.Tenant, run events.RunID, causal events.Cau
 	if c, held := s.causal.Get(key); held {
 		return c
 	}
-	if r, held := s.runs.Get(runKey(tenant, run)); held && r.hints.lacks(causal) {
+	if r, held := s.runs.Get(runKey(tenant, run)); held && r.hints.isDefinitelyUnused(causal) {
 		return nil
 	}
 	id := s.stored(Key{KindName, key})
 	if id == nil { // the common case, since most ids are new
 		return nil
 	}
-	if c := find(s, s.causal, KindCausal, key); c != nil {
+	if c := findRecord(s, s.causal, KindCausal, key); c != nil {
 		return c
 	}
 	if e := s.Effect(events.EffectID(id)); e != nil {
@@ -252,8 +252,8 @@ func (s *State) EachTask(f func(*Task) bool) {
 	}
 }
 
-// EachOpenTask calls f for every task that is neither closed nor expired at an instant until f
-// returns false.
+// EachOpenTask calls f for every task that is neither closed nor expired at the given time. It
+// stops when f returns false.
 func (s *State) EachOpenTask(at events.Instant, f func(*Task) bool) {
 	s.tasks.Scan(func(_ string, t *Task) bool { return t.Closed != nil || t.ExpiresAt <= at || f(t) })
 }
@@ -313,7 +313,8 @@ func (s *State) CausalOf(id events.EffectID) *Causal {
 	return nil
 }
 
-// Follows checks that an entry is the next one of this state's log.
+// Follows returns an error unless the entry directly follows the last entry that the state has
+// applied.
 func Follows(s *State, e *events.Stored) error {
 	switch {
 	case e.Seq != s.head.Seq+1:

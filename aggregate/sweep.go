@@ -10,11 +10,11 @@ import (
 
 // NextDue returns the earliest time at which a sweep is due, or zero if none is.
 func (s *State) NextDue() events.Instant {
-	return earliest(s.due)
+	return earliestInIndex(s.due)
 }
 
-// earliest returns the earliest instant in a time index, or zero if the index is empty.
-func earliest(index *btree.Map[string, events.EffectID]) events.Instant {
+// earliestInIndex returns the earliest instant in a time index, or zero if the index is empty.
+func earliestInIndex(index *btree.Map[string, events.EffectID]) events.Instant {
 	k, _, ok := index.Min()
 	if !ok {
 		return 0
@@ -27,8 +27,8 @@ func instantOf(k string) events.Instant {
 	return events.Instant(binary.BigEndian.Uint64([]byte(k[:8])))
 }
 
-// Orphans lists the effects whose claim, or running attempt, belongs to a
-// process that has provably ended.
+// Orphans returns the effects whose claim or running attempt belongs to a process that has provably
+// exited.
 func (s *State) Orphans() []events.EffectID {
 	var out []events.EffectID
 	s.due.Scan(func(_ string, id events.EffectID) bool {
@@ -52,9 +52,9 @@ func (s *State) isOrphaned(e *Effect) bool {
 	return false
 }
 
-// checksPerEnd is the number of effects that a recheck examines for each one that it may end,
+// recheckScanFactor, multiplied by the sweep's limit, is the number of effects that a recheck examines
 // before it yields to other commands. Most effects are unaffected by a rule change.
-const checksPerEnd = 8
+const recheckScanFactor = 8
 
 // decide ends the effects and attempts that are overdue or that a rule change has invalidated.
 func (c Sweep) decide(t *draft) *wire.Error {
@@ -66,7 +66,7 @@ func (c Sweep) decide(t *draft) *wire.Error {
 	if !c.Recheck {
 		return nil
 	}
-	checks := checksPerEnd * c.Limit
+	checks := recheckScanFactor * c.Limit
 	t.s.open.Copy().Ascend(string(c.From), func(_ string, id events.EffectID) bool {
 		if left <= 0 || checks <= 0 {
 			t.d.Next = id
@@ -122,8 +122,8 @@ func (t *draft) interrupt(e *Effect, why string) {
 		Unanswered: t.s.Format() >= 2 && a.Method == events.MethodQuery, Evidence: &events.Evidence{Source: "ledger", At: t.in.At, Detail: why}})
 }
 
-// Orphaned ends the claim or attempt of a process that has provably ended, once
-// its spool has been replayed.
+// Orphaned ends a claim or attempt whose process has provably exited. Submit it only after that
+// process's spool has been replayed.
 type Orphaned struct{ EffectID events.EffectID }
 
 func (c Orphaned) decide(t *draft) *wire.Error {

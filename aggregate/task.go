@@ -67,8 +67,7 @@ func (s *State) Under(t *Task, id events.TaskID) bool {
 	return slices.ContainsFunc(s.ancestry(t.Tenant, t.ID), func(a *Task) bool { return a.ID == id })
 }
 
-// ancestry returns the task and its ancestors, the task first; nil if the task
-// does not exist.
+// ancestry returns a task followed by its ancestors, or nil if the task does not exist.
 func (s *State) ancestry(tenant events.Tenant, id events.TaskID) []*Task {
 	var out []*Task
 	for id != "" && len(out) <= MaxTaskDepth {

@@ -39,7 +39,8 @@ func (s *State) Tokens() []events.Token {
 	})
 }
 
-// Bearer returns the user whom the token with the given digest authenticates at a time.
+// Bearer returns the user who owns the token with the given digest, if the token is valid at the
+// given time.
 func (s *State) Bearer(sha256 events.Digest, at events.Instant) (events.User, *wire.Error) {
 	t, known := s.rules.tokens[events.TokenID(sha256)]
 	u := s.rules.users[t.User]
@@ -54,7 +55,7 @@ func (s *State) Bearer(sha256 events.Digest, at events.Instant) (events.User, *w
 	return u, nil
 }
 
-// TokensUnsupported returns the refusal of a token by a log before format 3.
+// TokensUnsupported returns the error for using bearer tokens with a log older than format 3.
 func TokensUnsupported() *wire.Error {
 	return wire.NewError(wire.Unsupported, "tokens need log format 3; run effectd ledger upgrade once every node runs this version")
 }
@@ -103,8 +104,8 @@ func (c RemoveToken) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// withToken returns the rules with a new token, and without the tokens of its user that have
-// expired at the given time.
+// withToken returns a copy of the rules with the token added and the same user's expired tokens
+// removed.
 func (l *rules) withToken(added events.Token, at events.Instant) *rules {
 	if _, known := l.users[added.User]; !known {
 		return l
@@ -126,8 +127,8 @@ func (l *rules) withoutTokens(match func(events.Token) bool) *rules {
 	return &n
 }
 
-// withoutTokensOfFormerUsers returns the rules without the tokens whose name belonged to another
-// user in before, or belongs to no user.
+// withoutTokensOfFormerUsers returns the rules without the tokens of names that have been removed
+// or reassigned since the previous rules.
 func (l *rules) withoutTokensOfFormerUsers(before *rules) *rules {
 	return l.withoutTokens(func(t events.Token) bool { return l.users[t.User].Identity() != before.users[t.User].Identity() })
 }

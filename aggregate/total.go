@@ -62,9 +62,9 @@ func (t *Total) add(e *Effect, n int64) {
 	}
 }
 
-// count updates the totals for a changed effect. before is nil for a new effect, and after is nil
+// updateTotals updates the totals for a changed effect. before is nil for a new effect, and after is nil
 // for a collected effect.
-func (s *State) count(before, after *Effect) {
+func (s *State) updateTotals(before, after *Effect) {
 	e := cmp.Or(after, before)
 	t := Total{Tenant: e.Tenant, Principal: e.Principal, Operation: e.Operation()}
 	key := strings.Join([]string{string(t.Tenant), string(t.Principal), string(t.Operation)}, "\x00")
@@ -160,8 +160,8 @@ func (e *Effect) ending() Ending {
 	return e.status()
 }
 
-// afterCollection returns the ending that a run keeps for a collected effect. Log format 1 keeps
-// fewer fields.
+// afterCollection returns the fields of the [Ending] that are kept after the effect is collected.
+// Log format 1 keeps fewer of them.
 func (e Ending) afterCollection(format int) Ending {
 	if format < 2 {
 		e.Accepted, e.AuditIncomplete = false, false
@@ -169,8 +169,8 @@ func (e Ending) afterCollection(format int) Ending {
 	return e
 }
 
-// tally moves an effect from one ending to another in its run's tally.
-func (s *State) tally(e *Effect, before, now Ending) {
+// updateTally updates the counts of an effect's run when the effect's [Ending] changes.
+func (s *State) updateTally(e *Effect, before, now Ending) {
 	if before == now {
 		return
 	}
@@ -181,7 +181,7 @@ func (s *State) tally(e *Effect, before, now Ending) {
 		tallied := *r
 		tallied.hints.untallied = false
 		s.runs.Set(key, &tallied)
-	} else if t := find(s, s.tallies, KindTally, key); t != nil {
+	} else if t := findRecord(s, s.tallies, KindTally, key); t != nil {
 		next.Endings = slices.Clone(t.Endings)
 	}
 	next.count(before, -1)

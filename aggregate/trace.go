@@ -20,8 +20,8 @@ type Trace [16]byte
 func (s *State) Trace(before Trace) (Trace, []Key) {
 	touched := s.Touched()
 	slices.SortFunc(touched, func(a, b Key) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
-	buf := sketches.Get().(*sketch)
-	defer sketches.Put(buf)
+	buf := sketchPool.Get().(*sketch)
+	defer sketchPool.Put(buf)
 	all := append((*buf)[:0], before[:]...)
 	for _, k := range touched {
 		if k.Kind == KindTotal || k.Kind == KindTally { // derived from the other records
@@ -34,7 +34,7 @@ func (s *State) Trace(before Trace) (Trace, []Key) {
 	return Trace(sum[:len(before)]), touched
 }
 
-var sketches = sync.Pool{New: func() any { return new(sketch) }}
+var sketchPool = sync.Pool{New: func() any { return new(sketch) }}
 
 // sketch is a compact encoding of a record. It contains the values that the fold computes, and
 // digests of the data copied from events. Strings are length-prefixed.
@@ -79,11 +79,11 @@ func (s *State) sketch(b sketch, k Key) sketch {
 		h := &s.head
 		return b.text(string(h.Fingerprint)).at(h.Last).numbers(int64(h.Time), h.Retractions, h.LiveBytes, int64(s.holding), s.records)
 	case KindTask:
-		if t := find(s, s.tasks, k.Kind, k.ID); t != nil {
+		if t := findRecord(s, s.tasks, k.Kind, k.ID); t != nil {
 			return b.task(t)
 		}
 	case KindRun:
-		if r := find(s, s.runs, k.Kind, k.ID); r != nil {
+		if r := findRecord(s, s.runs, k.Kind, k.ID); r != nil {
 			return b.text(string(r.Principal)).text(string(r.Outcome)).flags(r.Cancelled).at(r.Position)
 		}
 	case KindEffect:
@@ -91,7 +91,7 @@ func (s *State) sketch(b sketch, k Key) sketch {
 			return b.effect(e)
 		}
 	case KindBusinessKey:
-		if key := find(s, s.keys, k.Kind, k.ID); key != nil {
+		if key := findRecord(s, s.keys, k.Kind, k.ID); key != nil {
 			for _, h := range key.Holders {
 				b = b.text(string(h.EffectID)).numbers(int64(h.Until)).at(h.Contradicted)
 			}

@@ -14,7 +14,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 		EffectID: e.ID, State: e.State, Operation: e.Operation(), Version: p.Binding.OperationVersion,
 		Tenant: e.Tenant, Principal: e.Principal, TaskID: e.TaskID(), RunID: p.Context.RunID, CausalID: p.Context.CausalID, Subject: p.Context.Subject,
 		Resource: p.Binding.Resource, BindingDigest: p.BindingDigest, IntentSHA256: e.IntentSHA256(), IdempotencyKey: p.Binding.IdempotencyKey,
-		MaxCost: p.Binding.MaxCost, Require: p.Require, Preview: p.Preview, Previewed: p.Previewed, Reservation: e.lines(), Acknowledged: e.Acknowledged, Contradicted: e.Contradicted,
+		MaxCost: p.Binding.MaxCost, Require: p.Require, Preview: p.Preview, Previewed: p.Previewed, Reservation: e.reservation(), Acknowledged: e.Acknowledged, Contradicted: e.Contradicted,
 		CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt, ExpiresAt: e.ExpiresAt(), Position: s.head.Last,
 	}
 	if op := s.contract(&p.Binding); op != nil {
@@ -58,7 +58,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	}
 	s.showLapse(e, v, at)
 	s.showPause(e, v)
-	s.showStep(e, v, at)
+	s.addRetryFields(e, v, at)
 	v.AdmitError = e.admitErrorView(v.State)
 	v.Permit = permitView(e, v)
 	if v.Permit.State == wire.PermitPendingState {
@@ -118,7 +118,7 @@ func (s *State) TaskView(t *Task) *wire.Task {
 		Budgets: map[events.Unit]wire.Budget{}, Position: s.head.Last}
 	chain := s.ancestry(t.Tenant, t.ID)
 	for u, a := range t.Accounts {
-		v.Budgets[u] = wire.Budget{Max: a.Max, Reserved: a.Reserved, Spent: a.Spent, Unknown: a.Unknown, Available: available(chain, u)}
+		v.Budgets[u] = wire.Budget{Max: a.Max, Reserved: a.Reserved, Spent: a.Spent, Unknown: a.Unknown, Available: availableBudget(chain, u)}
 	}
 	return v
 }
@@ -180,9 +180,9 @@ func (o *Operation) View() wire.Operation {
 		Adapter: k.Kind, Retired: o.Retired, Input: k.Input, Units: k.Units, Cost: k.BoundText(), Outcomes: k.Classifies(), Supports: k.Supports()}
 }
 
-// MaySee reports whether a principal may read an effect. Its producer always may. The tenant's
-// operators, auditors and approvers may if the policy allows observe. For all other callers, the
-// effect must appear not to exist.
+// MaySee reports whether a principal may read an effect. An effect is always visible to its
+// producer. It is visible to the tenant's operators, auditors and approvers if the policy allows
+// the "observe" action. For all other callers, it must appear not to exist.
 func (s *State) MaySee(c Caller, e *Effect) bool {
 	user, known := s.User(c.Actor())
 	if !known || e == nil || e.Tenant != c.Tenant {
@@ -202,8 +202,8 @@ func (s *State) MaySee(c Caller, e *Effect) bool {
 	return false
 }
 
-// MaySeeTask reports whether a principal may read a task. Its holders, its opener and the tenant's
-// operators and auditors may.
+// MaySeeTask reports whether a principal may read a task. A task is visible to its holders, its
+// opener, and the tenant's operators and auditors.
 func (s *State) MaySeeTask(c Caller, t *Task) bool {
 	user, known := s.User(c.Actor())
 	if !known || t == nil || t.Tenant != c.Tenant {

@@ -73,7 +73,7 @@ func (t *draft) endWithDetail(e *Effect, actor events.Actor, reason events.Reaso
 		Evidence: events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}, Cost: events.Amounts{}})
 }
 
-// unlessSystem returns a, or "" if a is the ledger itself.
+// unlessSystem returns the actor, or "" if the actor is the ledger itself.
 func unlessSystem(a events.Actor) events.Actor {
 	if a == events.SystemActor {
 		return ""

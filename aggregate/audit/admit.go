@@ -7,11 +7,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// admitted checks the digests and the reservation of an admission, and the conditions of SPEC 7.
-func (a *Audit) admitted(ev *events.Event, e *effectRecord, d events.Admitted, s *eventDigests) {
+// checkAdmitted checks the digests and the reservation of an admission, and the conditions of SPEC 7.
+func (a *Audit) checkAdmitted(ev *events.Event, e *effectRecord, d events.Admitted, s *eventDigests) {
 	first := !e.Admitted
-	a.freshID(string(d.ReservationID), "the reservation id")
-	a.intent(ev, e, d, s)
+	a.checkFreshID(string(d.ReservationID), "the reservation id")
+	a.checkIntent(ev, e, d, s)
 	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the effect was admitted by an actor other than its producer")
 	a.checkAuthority(e)
 	if r := a.runOf(e); r != nil {
@@ -21,12 +21,12 @@ func (a *Audit) admitted(ev *events.Event, e *effectRecord, d events.Admitted, s
 		return
 	}
 	e.Admitted, e.Intent = true, ev.IntentSHA256
-	e.Receipt = a.receipt(ev)
-	a.reservation(e, d.Reservation)
+	e.Receipt = a.expectedReceipt(ev)
+	a.checkReservation(e, d.Reservation)
 }
 
-// intent recomputes the digests that an admission commits to.
-func (a *Audit) intent(ev *events.Event, e *effectRecord, d events.Admitted, s *eventDigests) {
+// checkIntent recomputes the digests that an admission commits to.
+func (a *Audit) checkIntent(ev *events.Event, e *effectRecord, d events.Admitted, s *eventDigests) {
 	i := d.Intent
 	a.check(ruleDigests, i.V == events.Format, UnknownVersion, "the intent has an unknown version")
 	a.check(rulePairs, ev.IntentSHA256 == s.intent, IntentMismatch, "intent_sha256 does not match the intent")
@@ -55,17 +55,17 @@ func (a *Audit) checkAuthority(e *effectRecord) {
 	}
 }
 
-// receipt recomputes the receipt of an admission.
-func (a *Audit) receipt(ev *events.Event) events.Receipt {
+// expectedReceipt recomputes the receipt of an admission.
+func (a *Audit) expectedReceipt(ev *events.Event) events.Receipt {
 	r := events.Receipt{V: events.Format, EffectID: ev.EffectID, IntentSHA256: ev.IntentSHA256, RunID: ev.RunID, CausalID: ev.CausalID,
 		Stream: wire.LogStream, DurablePosition: a.at, StoreFingerprint: a.head.Store, CommittedAt: a.now}
 	r.ReceiptID = events.ReceiptID("rc_" + events.DigestOf(r))
 	return r
 }
 
-// dispatched checks that a claim has the receipt of its admission, and that the effect was still
+// checkDispatched checks that a claim has the receipt of its admission, and that the effect was still
 // authorized.
-func (a *Audit) dispatched(ev *events.Event, e *effectRecord, d events.Dispatched) {
+func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Dispatched) {
 	if e.Admitted {
 		a.check(ruleReceipts, d.Receipt == e.Receipt, ReceiptMismatch, "the receipt does not match the admission")
 	}

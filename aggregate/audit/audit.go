@@ -110,17 +110,17 @@ func (a *Audit) Next(d Digested) {
 	a.report.Entries++
 	a.now = e.Time
 	if a.isPartial {
-		a.partial(&d)
+		a.checkPartialEntry(&d)
 		return
 	}
-	a.chain(e, d.sha256)
+	a.checkChain(e, d.sha256)
 	apply, folded := a.fold(e)
 	for i := range e.Events {
 		ev := &e.Events[i]
 		a.report.Events++
 		a.at = events.Position{Seq: e.Seq, Index: i}
-		a.envelope(e, ev)
-		a.event(ev, &d.sums[i])
+		a.checkEnvelope(e, ev)
+		a.checkEvent(ev, &d.sums[i])
 		a.checkDuePause(e, i)
 		apply(i)
 	}
@@ -131,38 +131,38 @@ func (a *Audit) Next(d Digested) {
 		})
 	a.compareHead(e)
 	a.state.Seal(e.Seq, e.SHA256, e.Time)
-	a.compare(e)
+	a.compareAccounts(e)
 	a.effects.evict()
 	a.runs.evict()
 	a.keys.evict()
 	a.store.evict(a.state)
 }
 
-// event checks one event and records the facts that later checks need.
-func (a *Audit) event(ev *events.Event, s *eventDigests) {
+// checkEvent checks one event and records the facts that later checks need.
+func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 	switch d := ev.Data.(type) {
 	case events.LedgerOpened, events.LedgerRecovered, events.OperationRegistered, events.OperationRetired, events.PolicyChanged, events.AccessChanged, events.LimitsChanged, events.KeyChanged, events.PasskeysChanged,
 		events.TokenAdded, events.TokenRemoved:
 		a.ruleChanges = append(a.ruleChanges, ruleChange{a.at.Seq, events.CanonicalOf(ev)})
-		a.govern(ev)
+		a.applyRuleChange(ev)
 	case events.TaskOpened:
-		a.taskOpened(ev, d)
+		a.checkTaskOpened(ev, d)
 	case events.TaskClosed:
-		a.taskClosed(ev)
+		a.checkTaskClosed(ev)
 	case events.Paused:
 		a.paused(ev, d)
 	case events.Resumed:
 		a.resumed(ev, d)
 	case events.RunCancelled:
-		a.runCancelled(ev, d)
+		a.checkRunCancelled(ev, d)
 	case events.RunFinished:
-		a.runFinished(ev, d)
+		a.checkRunFinished(ev, d)
 	case events.Collected:
-		a.collected(d)
+		a.checkCollected(d)
 	case events.Prepared:
-		a.prepared(ev, d, s)
+		a.checkPrepared(ev, d, s)
 	default:
-		a.effect(ev, s)
+		a.checkEffectEvent(ev, s)
 	}
 }
 

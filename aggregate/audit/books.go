@@ -27,7 +27,8 @@ type task struct {
 	Closed   bool                     `json:"closed,omitzero"`
 	Exposure events.Amounts           `json:"exposure,omitzero"`
 	Accounts map[events.Unit]*account `json:"accounts"`
-	// reserved without an admission, because another copy of the ledger may have spent it
+	// Beyond is the amount reserved without an admission, because another copy of the ledger may
+	// have spent it.
 	Beyond  events.Amounts     `json:"beyond,omitzero"`
 	Require []events.Guarantee `json:"require,omitempty"`
 }
@@ -75,9 +76,9 @@ func taskEndReason(tasks []*task, at events.Instant) events.Reason {
 	return ""
 }
 
-// reservation checks that an admission reserves exactly its maximum cost and one unit of "effects"
+// checkReservation checks that an admission reserves exactly its maximum cost and one unit of "effects"
 // in the task and every ancestor, and that the budgets cover it.
-func (a *Audit) reservation(e *effectRecord, lines []events.ReservationLine) {
+func (a *Audit) checkReservation(e *effectRecord, lines []events.ReservationLine) {
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	for i, l := range a.expectedLines(e) {
 		a.checkBudget(tasks[i/(len(e.Prepared.Binding.MaxCost)+1)], l.TaskID, l.Unit, l.Amount)
@@ -85,7 +86,7 @@ func (a *Audit) reservation(e *effectRecord, lines []events.ReservationLine) {
 	a.reserve(e, lines)
 }
 
-// expectedLines returns the reservation that an effect needs, task by task from its own to the
+// expectedLines returns the reservation that an effect needs, ordered from its own task up to the
 // root.
 func (a *Audit) expectedLines(e *effectRecord) (want []events.ReservationLine) {
 	b := &e.Prepared.Binding
@@ -160,8 +161,8 @@ func (a *Audit) checkBalances(e *effectRecord) {
 	}
 }
 
-// compare checks the folded state against the books, for the tasks that an entry affects.
-func (a *Audit) compare(e *events.Stored) {
+// compareAccounts checks the folded state against the books, for the tasks that an entry affects.
+func (a *Audit) compareAccounts(e *events.Stored) {
 	seen := map[taskKey]bool{}
 	for i := range e.Events {
 		ids, _ := a.books.chain(e.Events[i].Tenant, e.Events[i].TaskID)

@@ -31,8 +31,8 @@ func newHead() head {
 	return head{Format: 1, SHA256: events.ZeroDigest, IDs: map[events.EventID]bool{}, Nodes: map[string]events.Incarnation{}}
 }
 
-// chain checks an entry, whose bytes have the digest sha, against the previous entry.
-func (a *Audit) chain(e *events.Stored, sha events.Digest) {
+// checkChain checks that an entry follows the previous one. sha is the digest of the entry's bytes.
+func (a *Audit) checkChain(e *events.Stored, sha events.Digest) {
 	h := &a.head
 	a.checkLazy(ruleSequence, e.Seq == h.Seq+1, SequenceGap,
 		func() string { return fmt.Sprintf("entry %d follows entry %d", e.Seq, h.Seq) })
@@ -48,18 +48,18 @@ func (a *Audit) chain(e *events.Stored, sha events.Digest) {
 	h.Seq, h.SHA256, h.Time = e.Seq, sha, max(h.Time, e.Time)
 }
 
-// envelope checks the fields that all events share.
-func (a *Audit) envelope(e *events.Stored, ev *events.Event) {
+// checkEnvelope checks the fields that all events share.
+func (a *Audit) checkEnvelope(e *events.Stored, ev *events.Event) {
 	a.checkLazy(ruleLedger, ev.V == events.Format, UnknownVersion,
 		func() string { return fmt.Sprintf("the event has unknown version %d", ev.V) })
 	a.check(ruleTime, ev.Time == e.Time, TimeReversed, "the event's time differs from its entry's time")
 	a.check(ruleLedger, ev.Data != nil && ev.Type == ev.Data.Type(), EnvelopeMismatch, "the event's type does not match its data")
-	a.eventID(ev)
+	a.checkEventID(ev)
 }
 
-// eventID checks that an event id is unique. It only has to remember the ids of one millisecond,
+// checkEventID checks that an event id is unique. It only has to remember the ids of one millisecond,
 // because an id contains its time and time never goes backward.
-func (a *Audit) eventID(ev *events.Event) {
+func (a *Audit) checkEventID(ev *events.Event) {
 	id, err := ulid.ParseStrict(string(ev.ID))
 	ms := uint64(ev.Time) / 1e6
 	if !a.check(ruleIDs, err == nil && id.String() == string(ev.ID) && id.Time() == ms, EventIDInvalid,
@@ -75,9 +75,9 @@ func (a *Audit) eventID(ev *events.Event) {
 	h.IDs[ev.ID] = true
 }
 
-// freshID checks that the id of a new object is a ULID with the event's time, so that no earlier
-// object can have it.
-func (a *Audit) freshID(id string, what string) {
+// checkFreshID checks that a new object's id is a ULID whose timestamp equals the event's time, so that
+// no earlier object can have the same id.
+func (a *Audit) checkFreshID(id string, what string) {
 	parsed, err := ulid.ParseStrict(id)
 	a.check(ruleIDs, err == nil && parsed.String() == id && parsed.Time() == uint64(a.now)/1e6, EventIDInvalid,
 		what+" is not a ULID with the event's time, so it may not be unique")

@@ -12,14 +12,14 @@ func (e *effectRecord) accepted() bool {
 	return e.Settled != nil && e.Settled.Means == events.MeansAccepted && e.Completed == nil
 }
 
-// requireFormat2 checks that the log is in format 2 or later, which the described feature needs.
+// requireFormat2 records a finding if the named feature is used before log format 2.
 func (a *Audit) requireFormat2(what string) {
 	a.check(ruleLedger, a.head.Format >= 2, UnknownVersion, what+" is not allowed in log format 1")
 }
 
-// completed checks that an accepted job is completed only once, by an attempt or an operator, and
+// checkCompleted checks that an accepted job is completed only once, by an attempt or an operator, and
 // charges its additional cost.
-func (a *Audit) completed(ev *events.Event, e *effectRecord, d events.Completed) {
+func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Completed) {
 	a.requireFormat2("a completion")
 	if !a.check(ruleTransitions, e.accepted(), IllegalTransition, "the effect is not an accepted job, or has already been completed") {
 		return
@@ -27,12 +27,12 @@ func (a *Audit) completed(ev *events.Event, e *effectRecord, d events.Completed)
 	a.check(ruleTransitions, d.Outcome != events.OutcomeUnknown && e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition,
 		"the job was completed without a proven outcome, or while another attempt was running")
 	if d.Reason == events.ReasonOperatorEstablished {
-		a.operatorSettled(ev, e, events.Settled{Outcome: d.Outcome, Evidence: d.Evidence, Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn})
+		a.checkOperatorSettlement(ev, e, events.Settled{Outcome: d.Outcome, Evidence: d.Evidence, Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn})
 	} else {
 		a.check(ruleTransitions, d.Reason == events.ReasonReconciled && d.Evidence.Source != "operator", IllegalTransition, "the job was completed by neither a "+
 			"reconciliation attempt nor an operator")
 	}
-	a.checkDemands(e, d.Outcome, "", d.Evidence.Named)
+	a.checkRequiredEvidence(e, d.Outcome, "", d.Evidence.Named)
 	ok := d.Outcome != events.OutcomeNoEffect || len(d.Cost) == 0
 	for u, amount := range d.Cost {
 		ok = ok && amount > 0 && amount <= events.MaxAmount && u != aggregate.UnitEffects
@@ -44,8 +44,8 @@ func (a *Audit) completed(ev *events.Event, e *effectRecord, d events.Completed)
 	e.Completed, e.Conclusive = &d, ""
 }
 
-// admissionRefused checks that admission refusals are limited in number and not repeated.
-func (a *Audit) admissionRefused(e *effectRecord, d events.AdmissionRefused) {
+// checkAdmissionRefused checks that admission refusals are limited in number and not repeated.
+func (a *Audit) checkAdmissionRefused(e *effectRecord, d events.AdmissionRefused) {
 	a.requireFormat2("a refused admission")
 	e.Refusals++
 	a.check(ruleTransitions, e.Refusals <= aggregate.MaxAdmissionRefusals && (d.Code != e.Refusal.Code || d.Field != e.Refusal.Field), IllegalTransition,
@@ -53,8 +53,8 @@ func (a *Audit) admissionRefused(e *effectRecord, d events.AdmissionRefused) {
 	e.Refusal = d
 }
 
-// cleanup checks that a log in format 1 contains no cleanup evidence.
-func (a *Audit) cleanup(e *events.Evidence) {
+// checkCleanupEvidence checks that a log in format 1 contains no cleanup evidence.
+func (a *Audit) checkCleanupEvidence(e *events.Evidence) {
 	if e != nil && e.Cleanup != nil {
 		a.requireFormat2("evidence about a program's remaining processes")
 	}

@@ -53,8 +53,9 @@ type effectRecord struct {
 	Completed *events.Completed `json:"completed,omitzero"`
 	Charged   events.Amounts    `json:"charged"`
 	Acked     bool              `json:"acked,omitzero"`
-	Astray    bool              `json:"astray,omitzero"` // open at a gap in the history
-	Lost      bool              `json:"lost,omitzero"`   // unknown because of a gap
+	// was open when a gap in the history occurred
+	Astray bool `json:"astray,omitzero"`
+	Lost   bool `json:"lost,omitzero"` // unknown because of a gap
 	// a result was spooled outside the log
 	Incomplete bool `json:"incomplete,omitzero"`
 
@@ -77,7 +78,7 @@ type effectRecord struct {
 	Polls    int            `json:"polls,omitzero"`
 	Polling  bool           `json:"polling,omitzero"` // the running attempt is a poll
 
-	Seen  countedStatus `json:"seen,omitzero"`  // as last counted by its run
+	Seen  countedStatus `json:"seen,omitzero"`  // the status under which its run counts it
 	Light bool          `json:"light,omitzero"` // stored in compact form; see [Audit.compact]
 
 	fields map[string]any // exposed payload fields, cached until the permit is checked
@@ -148,42 +149,42 @@ func (e *effectRecord) hasEvent(t events.Type) bool {
 	return false
 }
 
-// effect checks an event about an existing effect, and advances the effect.
-func (a *Audit) effect(ev *events.Event, s *eventDigests) {
+// checkEffectEvent checks an event about an existing effect, and advances the effect.
+func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	e := a.effects.get(string(ev.EffectID))
 	if !a.checkExists(ev, e) {
 		return
 	}
-	a.commonFields(ev, e)
-	a.transition(ev, e)
+	a.checkCommonFields(ev, e)
+	a.checkTransition(ev, e)
 	a.countSend(ev, e)
-	a.result(e, evidenceOf(ev.Data))
+	a.checkResult(e, evidenceOf(ev.Data))
 	switch d := ev.Data.(type) {
 	case events.Permitted:
-		a.permitted(ev, e, d)
+		a.checkPermitted(ev, e, d)
 		e.permitSums = s.permitDigests
 	case events.Refused:
-		a.refused(ev, e, d)
+		a.checkRefused(ev, e, d)
 		e.Refused = d.Reason
 	case events.Admitted:
-		a.admitted(ev, e, d, s)
+		a.checkAdmitted(ev, e, d, s)
 	case events.Dispatched:
-		a.dispatched(ev, e, d)
+		a.checkDispatched(ev, e, d)
 	case events.Unknown:
 		a.checkUnknownReservation(e, d)
 		e.Incomplete = d.AuditIncomplete
-		a.cleanup(d.Evidence)
+		a.checkCleanupEvidence(d.Evidence)
 		a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown += n })
 	case events.Settled:
-		a.settled(ev, e, d)
+		a.checkSettled(ev, e, d)
 	case events.ReconcileStarted:
-		a.attemptStarted(ev, e, d)
+		a.checkAttemptStarted(ev, e, d)
 	case events.ReconcileEnded:
-		a.attemptEnded(e, d)
+		a.checkAttemptEnded(e, d)
 	case events.AdmissionRefused:
-		a.admissionRefused(e, d)
+		a.checkAdmissionRefused(e, d)
 	case events.Completed:
-		a.completed(ev, e, d)
+		a.checkCompleted(ev, e, d)
 	case events.Spooled:
 		a.requireFormat2("a spooled result that does not change the outcome")
 		a.check(ruleTransitions, !e.Incomplete, IllegalTransition, "the effect is already marked as having a spooled result")
@@ -193,7 +194,7 @@ func (a *Audit) effect(ev *events.Event, s *eventDigests) {
 		a.checkOperator(ev, e, "acknowledge")
 		e.Acked = true
 	case events.Contradicted:
-		a.contradicted(e, d)
+		a.checkContradicted(e, d)
 	default: // not about a single effect, or covered by the transition check
 	}
 	a.businessKey(ev, e)
@@ -210,8 +211,8 @@ func (a *Audit) effect(ev *events.Event, s *eventDigests) {
 	}
 }
 
-// transition checks that an event is allowed in the effect's stage and is not a duplicate.
-func (a *Audit) transition(ev *events.Event, e *effectRecord) {
+// checkTransition checks that an event is allowed in the effect's stage and is not a duplicate.
+func (a *Audit) checkTransition(ev *events.Event, e *effectRecord) {
 	a.check(ruleTransitions, !e.Astray || isGapUnknown(ev) || a.isInadmissible(e), IllegalTransition, "another copy of the ledger may have sent "+
 		"the effect, but it was not marked unknown")
 	rule, happened := transitions[ev.Type], e.hasEvent(ev.Type)
@@ -235,8 +236,8 @@ func (a *Audit) checkExists(ev *events.Event, e *effectRecord) bool {
 	return a.check(ruleTransitions, e != nil, IllegalTransition, "the effect was never prepared, or has been garbage-collected")
 }
 
-// commonFields checks an event's envelope against its effect.
-func (a *Audit) commonFields(ev *events.Event, e *effectRecord) {
+// checkCommonFields checks an event's envelope against its effect.
+func (a *Audit) checkCommonFields(ev *events.Event, e *effectRecord) {
 	c, b := &e.Prepared.Context, &e.Prepared.Binding
 	a.check(rulePairs, ev.Operation == b.Operation, OperationMismatch, "the event's operation does not match the effect")
 	a.check(rulePairs, ev.Tenant == e.Tenant && ev.TaskID == b.TaskID && ev.RunID == c.RunID && ev.CausalID == c.CausalID, EnvelopeMismatch,
@@ -246,8 +247,8 @@ func (a *Audit) commonFields(ev *events.Event, e *effectRecord) {
 	}
 }
 
-// collected drops the collected effects, and checks that nothing can still refer to them.
-func (a *Audit) collected(d events.Collected) {
+// checkCollected drops the collected effects, and checks that nothing can still refer to them.
+func (a *Audit) checkCollected(d events.Collected) {
 	for _, id := range d.Effects {
 		e := a.effects.get(string(id))
 		if !a.check(ruleCollected, e != nil, IllegalTransition, "the garbage-collected effect does not exist") {

@@ -32,12 +32,12 @@ func (b *priorState) useName(t events.Tenant, r events.RunID, c events.CausalID)
 // minConcurrentEvents is the number of events at which an entry is folded on a separate goroutine.
 const minConcurrentEvents = 16
 
-// fold applies an entry to the state while the entry is being checked. The caller must call apply
-// after each event, and folded after the last.
+// fold applies an entry to the state while the entry is being checked. The caller must call the
+// first returned function after checking each event, and the second after the last event.
 func (a *Audit) fold(e *events.Stored) (apply func(int), folded func()) {
 	concurrent := len(e.Events) >= minConcurrentEvents
 	for i := range e.Events {
-		// later events are checked against its result
+		// Later events are checked against the state that this event produces.
 		if _, recovered := e.Events[i].Data.(events.LedgerRecovered); recovered {
 			concurrent = false
 		}
@@ -57,7 +57,7 @@ func (a *Audit) fold(e *events.Stored) (apply func(int), folded func()) {
 	return func(int) {}, func() {
 		<-done
 		if a.store.err == nil {
-			// the state after the entry does not see this error
+			// Save the error, because the state after the entry does not inherit it.
 			a.store.err = a.before.state.Unread()
 		}
 	}

@@ -2,9 +2,9 @@ package audit
 
 import "github.com/effectd/effectd/events"
 
-// markAstray marks the effects that are open at a gap in the history. They can only become unknown.
+// markOpenAtGap marks the effects that are open at a gap in the history. They can only become unknown.
 // Terminal effects are unaffected, whether or not they are in memory.
-func (a *Audit) markAstray() {
+func (a *Audit) markOpenAtGap() {
 	a.head.Gaps++
 	for _, e := range a.effects.inMemory {
 		e.Astray = e.Astray || e.Stage < unknown
@@ -39,8 +39,8 @@ func isGapUnknown(ev *events.Event) bool {
 	return ok && d.Reason == events.ReasonHistoryMissing
 }
 
-// checkUnknownReservation checks the reservation in an unknown event. Only an unadmitted effect
-// that another copy of the ledger may have sent has one.
+// checkUnknownReservation checks the reservation in an Unknown event. The event has a reservation
+// only if the effect was not admitted here but may have been sent by another copy of the ledger.
 func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 	if d.Reason != events.ReasonHistoryMissing {
 		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the event reserves budget, but the effect's "+

@@ -13,7 +13,7 @@ type expectedHead struct {
 	head     checkpoint.Head // Size is 0 if there is none
 	tree     checkpoint.Frontier
 	reached  bool
-	keepTree bool // the tree is also needed after the head
+	keepTree bool // keep updating the Merkle tree after the head is reached
 	// verified is the number of events that an earlier audit checked. A head within that range is
 	// compared with the stored sums, unless this is a different log.
 	verified int64
@@ -49,7 +49,7 @@ func (a *Audit) compareHead(e *events.Stored) {
 	}
 }
 
-// headKey returns the store key for the [headSum] of the entry that ends with event number size.
+// headKey returns the store key of the [headSum] for a log with the given number of events.
 func headKey(size int64) string { return fmt.Sprintf("head %016x", size) }
 
 // headSum returns a digest of all fields of a head that describe the log.

@@ -13,8 +13,8 @@ import (
 // other rules have nothing to check (U4).
 func (a *Audit) Part() { a.isPartial = true }
 
-// partial checks the next entry of a partial log.
-func (a *Audit) partial(d *Digested) {
+// checkPartialEntry checks the next entry of a partial log.
+func (a *Audit) checkPartialEntry(d *Digested) {
 	e, h := &d.Stored, &a.head
 	if h.Seq == 0 {
 		h.Ledger, a.report.Begins = e.LedgerID, e.Seq
@@ -30,7 +30,7 @@ func (a *Audit) partial(d *Digested) {
 	for i := range e.Events {
 		a.report.Events++
 		a.at = events.Position{Seq: e.Seq, Index: i}
-		a.envelope(e, &e.Events[i])
+		a.checkEnvelope(e, &e.Events[i])
 		a.checkSelfContained(&e.Events[i], &d.sums[i])
 	}
 }
@@ -46,7 +46,7 @@ func (a *Audit) checkSelfContained(ev *events.Event, s *eventDigests) {
 	case events.PolicyChanged:
 		a.check(ruleDigests, d.PolicySHA256 == events.DigestBytes([]byte(d.Policy)), DigestMismatch, "policy_sha256 does not match the policy")
 	case events.Prepared:
-		a.bindingDigests(ev, &d, s)
+		a.checkBindingDigests(ev, &d, s)
 	case events.Admitted:
 		a.check(rulePairs, ev.IntentSHA256 == s.intent, IntentMismatch, "intent_sha256 does not match the intent")
 		a.check(ruleReservations, d.ReservationID == d.Intent.Reservation.ReservationID && slices.Equal(d.Reservation, d.Intent.Reservation.Lines),

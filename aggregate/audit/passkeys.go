@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// passkeysChanged checks and records a user's new set of passkeys.
-func (a *Audit) passkeysChanged(d events.PasskeysChanged) {
+// checkPasskeysChanged checks and records a user's new set of passkeys.
+func (a *Audit) checkPasskeysChanged(d events.PasskeysChanged) {
 	a.requireFormat2("a passkey")
 	u, known := a.rules.users[d.User]
 	a.check(ruleChanges, known && len(d.Passkeys) <= aggregate.MaxPasskeys, RulesInvalid, "the passkeys belong to an unknown user, or "+
@@ -42,8 +42,8 @@ func (l *rules) signedBy(u events.User, p *events.Permit) bool {
 	return slices.ContainsFunc(l.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == p.PublicKey })
 }
 
-// signingKeys returns the keys that a user may currently sign with. named is the public key that
-// the signature specifies.
+// signingKeys returns the keys that a user may currently sign with, given the public key that the
+// signature specifies.
 func (a *Audit) signingKeys(u events.User, named string) policy.Keys {
 	return policy.Keys{Public: u.KeyNamed(named, a.now), Passkeys: a.rules.passkeys[u.Identity()]}
 }

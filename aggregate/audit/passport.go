@@ -92,7 +92,7 @@ func (a *Audit) verifyInclusion(p *wire.Passport, n int, head checkpoint.Head) (
 	if !a.check(ruleLedger, err == nil, CorruptEntry, "the event is malformed") {
 		return ev, false
 	}
-	a.envelope(&events.Stored{Entry: events.Entry{Time: at.EntryTime}}, &ev)
+	a.checkEnvelope(&events.Stored{Entry: events.Entry{Time: at.EntryTime}}, &ev)
 	return ev, a.check(rulePairs, ev.EffectID == p.Proof.EffectID, EnvelopeMismatch, "the event belongs to a different effect")
 }
 
@@ -115,7 +115,7 @@ func (a *Audit) checkReceiptEvent(ev *events.Event) *effectRecord {
 		return nil
 	}
 	a.check(rulePairs, ev.IntentSHA256 == events.DigestOf(d.Intent), IntentMismatch, "intent_sha256 does not match the intent")
-	return &effectRecord{ID: ev.EffectID, Admitted: true, Receipt: a.receipt(ev)}
+	return &effectRecord{ID: ev.EffectID, Admitted: true, Receipt: a.expectedReceipt(ev)}
 }
 
 // applyPassportEvent advances an effect by one event, and checks the event against the earlier
@@ -124,31 +124,31 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 	s := digestEvent(ev.Data)
 	if d, first := ev.Data.(events.Prepared); first {
 		a.check(ruleUnique, e == nil, DuplicateEffect, "the effect has already been prepared")
-		a.freshID(string(ev.EffectID), "effect_id")
-		// only the key reveals the format
-		if a.head.Format = 2; d.Binding.IdempotencyKey == a.keyOfEffect(&d.Binding) {
+		a.checkFreshID(string(ev.EffectID), "effect_id")
+		// Only the idempotency key reveals the log format.
+		if a.head.Format = 2; d.Binding.IdempotencyKey == a.format1IdempotencyKey(&d.Binding) {
 			a.head.Format = 1
 		}
-		a.bindingDigests(ev, &d, &s)
+		a.checkBindingDigests(ev, &d, &s)
 		return &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Prepared: d, Since: ev.Time}
 	}
 	if !a.check(ruleTransitions, e != nil, IllegalTransition, "the effect was not prepared") {
 		return nil
 	}
-	a.commonFields(ev, e)
-	a.transition(ev, e)
+	a.checkCommonFields(ev, e)
+	a.checkTransition(ev, e)
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		a.checkPassportPermit(e, &d.Permit)
 		e.permitSums = s.permitDigests
 	case events.Admitted:
-		a.intent(ev, e, d, &s)
-		e.Admitted, e.Intent, e.Receipt = true, ev.IntentSHA256, a.receipt(ev)
+		a.checkIntent(ev, e, d, &s)
+		e.Admitted, e.Intent, e.Receipt = true, ev.IntentSHA256, a.expectedReceipt(ev)
 	case events.Dispatched:
 		a.check(ruleReceipts, d.Receipt == e.Receipt, ReceiptMismatch, "the receipt does not match the admission")
 		e.Claim, e.Claimed = &d, a.now
 	case events.Settled:
-		a.outcome(e, d)
+		a.checkOutcome(e, d)
 		e.Settled, e.Conclusive, e.Attempts = &d, "", 0
 	case events.Completed:
 		a.check(ruleTransitions, e.accepted() && e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition,
@@ -159,7 +159,7 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		a.check(ruleTransitions, e.Stage != settled || e.accepted(), IllegalTransition, "a settled effect was reconciled, but it is "+
 			"not an accepted job")
 	case events.ReconcileEnded:
-		a.attemptEnded(e, d)
+		a.checkAttemptEnded(e, d)
 	default: // covered by the transition check
 	}
 	e.advance(ev.Type)
@@ -173,7 +173,7 @@ func (a *Audit) checkPassportPermit(e *effectRecord, p *events.Permit) {
 	if auth := &p.Authorization; auth.Kind == events.AuthorizationApproval {
 		a.check(ruleDigests, auth.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "statement_sha256 does not match the statement")
 		signed := approvalOf(p)
-		_, err := policy.Verify(signed, signed.Named(), a.statement(e, auth.Approver, policy.DecisionApprove), e.Since)
+		_, err := policy.Verify(signed, signed.Named(), a.expectedStatement(e, auth.Approver, policy.DecisionApprove), e.Since)
 		a.check(ruleDigests, err == nil, SignatureInvalid, "the approval is not signed by the specified key, or does not "+
 			"match this effect")
 	}

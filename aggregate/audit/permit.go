@@ -11,10 +11,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// permitted re-evaluates the logged policy, and verifies the signature of an approval.
-func (a *Audit) permitted(ev *events.Event, e *effectRecord, d events.Permitted) {
+// checkPermitted re-evaluates the logged policy, and verifies the signature of an approval.
+func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permitted) {
 	p, auth := d.Permit, &d.Permit.Authorization
-	a.freshID(string(p.ID), "the permit id")
+	a.checkFreshID(string(p.ID), "the permit id")
 	a.check(ruleDigests, p.BindingDigest == e.Prepared.BindingDigest && p.EffectID == e.ID, DigestMismatch, "the permit belongs to a different effect or binding")
 	a.check(ruleDigests, p.V == events.Format && auth.V == events.Format, UnknownVersion, "the permit or its authorization has an unknown version")
 	a.check(ruleDigests, auth.PolicySHA256 == a.rules.digest, DigestMismatch, "policy_sha256 does not match the policy in force")
@@ -24,7 +24,7 @@ func (a *Audit) permitted(ev *events.Event, e *effectRecord, d events.Permitted)
 	c := a.rules.contractOf(&e.Prepared.Binding)
 	a.check(ruleAuthority, p.CredentialSHA256 == "" || a.head.Format >= 2 && c != nil && c.ShowsSecrets(), Unauthorized, "the permit binds a credential, but the "+
 		"operation sends no secrets")
-	a.permitExpiry(e, &p)
+	a.checkPermitExpiry(e, &p)
 	a.checkLifts(&p)
 	a.check(ruleAuthority, a.lapseReason(e) == "", Unauthorized, "the permit was issued after the effect had lost its authorization")
 	switch auth.Kind {
@@ -34,15 +34,15 @@ func (a *Audit) permitted(ev *events.Event, e *effectRecord, d events.Permitted)
 		a.reevaluatePolicy(e, auth, "commit")
 	case events.AuthorizationApproval:
 		a.reevaluatePolicy(e, auth, "request_approval", "commit")
-		a.approved(ev, e, &p)
+		a.checkApproval(ev, e, &p)
 	default:
 		a.check(ruleAuthority, false, Unauthorized, "the authorization has an unknown kind")
 	}
 	e.Permit, e.fields = &p, nil
 }
 
-// permitExpiry checks a permit's expiry against all of its upper bounds (SPEC 11).
-func (a *Audit) permitExpiry(e *effectRecord, p *events.Permit) {
+// checkPermitExpiry checks a permit's expiry against all of its upper bounds (SPEC 11).
+func (a *Audit) checkPermitExpiry(e *effectRecord, p *events.Permit) {
 	latest := e.Prepared.Binding.ExpiresAt
 	if ttl := a.rules.limits.PermitTTLMS; ttl > 0 {
 		latest = min(latest, a.now.Add(time.Duration(ttl)*time.Millisecond))
@@ -69,7 +69,7 @@ func (a *Audit) reevaluatePolicy(e *effectRecord, auth *events.Authorization, ac
 		return
 	}
 	for _, action := range actions {
-		r := a.rules.request(action, e.actor(), e, c)
+		r := a.rules.policyRequest(action, e.actor(), e, c)
 		if !bytes.Equal(r.JSON(), auth.CedarRequest) {
 			continue
 		}
@@ -85,8 +85,8 @@ func (a *Audit) reevaluatePolicy(e *effectRecord, auth *events.Authorization, ac
 	a.check(ruleAuthority, false, Unauthorized, "the recorded policy request does not match the effect")
 }
 
-// approved checks that a registered approver signed exactly this binding.
-func (a *Audit) approved(ev *events.Event, e *effectRecord, p *events.Permit) {
+// checkApproval checks that a registered approver signed exactly this binding.
+func (a *Audit) checkApproval(ev *events.Event, e *effectRecord, p *events.Permit) {
 	u, ok := a.role(p.Authorization.Approver, e.Tenant, events.RoleApprover)
 	a.check(ruleAuthority, ev.Actor == p.Authorization.Approver && !e.ownedBy(u), Unauthorized, "the effect was approved by its own "+
 		"producer, or the event's actor is not the approver")
@@ -104,22 +104,22 @@ func approvalOf(p *events.Permit) policy.Signed {
 // verifyStatement checks a statement field by field, and verifies its signature with the approver's
 // logged key.
 func (a *Audit) verifyStatement(e *effectRecord, u events.User, s policy.Signed, decision string) {
-	signed, err := policy.Verify(s, a.signingKeys(u, s.PublicKey), a.statement(e, events.ActorOf(u.Tenant, u.Principal), decision), e.Since)
+	signed, err := policy.Verify(s, a.signingKeys(u, s.PublicKey), a.expectedStatement(e, events.ActorOf(u.Tenant, u.Principal), decision), e.Since)
 	if signed.Lifts != nil {
 		a.requireFormat3("a statement that lifts a control")
 	}
 	a.check(ruleAuthority, err == nil, SignatureInvalid, "the statement is not signed by the approver, or does not match this effect")
 }
 
-// statement returns the statement that an approver would sign for an effect at the current time.
-func (a *Audit) statement(e *effectRecord, approver events.Actor, decision string) policy.Statement {
+// expectedStatement returns the statement that an approver would sign for an effect at the current time.
+func (a *Audit) expectedStatement(e *effectRecord, approver events.Actor, decision string) policy.Statement {
 	b := &e.Prepared.Binding
 	return policy.Statement{V: events.Format, LedgerID: a.head.Ledger, EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, Operation: b.Operation,
 		Resource: b.Resource, MaxCost: b.MaxCost, ExpiresAt: b.ExpiresAt, Decision: decision, Approver: approver, IssuedAt: a.now}
 }
 
-// refused checks that the recorded reason for a refusal applies.
-func (a *Audit) refused(ev *events.Event, e *effectRecord, d events.Refused) {
+// checkRefused checks that the recorded reason for a refusal applies.
+func (a *Audit) checkRefused(ev *events.Event, e *effectRecord, d events.Refused) {
 	a.checkRefusal(e, d)
 	switch d.Reason {
 	case events.ReasonApprovalDenied:
@@ -140,7 +140,7 @@ func (a *Audit) checkRefusal(e *effectRecord, d events.Refused) {
 	c := a.rules.contractOf(&e.Prepared.Binding)
 	if _, known := a.rules.users[e.actor()]; known && c != nil && a.head.Format >= 3 && d.Reason == events.ReasonPolicyDenied {
 		approvable := e.Permit == nil || e.Permit.Authorization.Kind == events.AuthorizationApproval
-		want = a.rules.policy.Refusal(a.rules.request(policy.ActionCommit, e.actor(), e, c), approvable)
+		want = a.rules.policy.Refusal(a.rules.policyRequest(policy.ActionCommit, e.actor(), e, c), approvable)
 	}
 	if d.Refusal != nil {
 		a.requireFormat3("a refusal that names its policies")

@@ -11,17 +11,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// prepared checks a binding against its digests, its contract and its producer.
-func (a *Audit) prepared(ev *events.Event, d events.Prepared, s *eventDigests) {
+// checkPrepared checks a binding against its digests, its contract and its producer.
+func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDigests) {
 	e := &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Owner: a.rules.generation(events.ActorOf(ev.Tenant, d.Context.Principal)), Stage: prepared, Prepared: d, Since: ev.Time,
 		Format: a.head.Format, Gaps: a.head.Gaps}
-	a.freshID(string(ev.EffectID), "effect_id")
+	a.checkFreshID(string(ev.EffectID), "effect_id")
 	a.check(ruleUnique, a.effects.get(string(ev.EffectID)) == nil, DuplicateEffect, "the effect id has already been prepared")
 	a.check(ruleUnique, !a.before.useName(ev.Tenant, d.Context.RunID, d.Context.CausalID), DuplicateCausalID, "run_id and causal_id are already used by another effect")
-	a.bindingDigests(ev, &d, s)
+	a.checkBindingDigests(ev, &d, s)
 	a.checkProducer(ev, e)
 	a.checkNotPaused(e, "prepared")
-	a.retried(e)
+	a.checkRetry(e)
 	if d.Tracestate != "" {
 		a.requireFormat3("a tracestate")
 	}
@@ -36,8 +36,8 @@ func (a *Audit) prepared(ev *events.Event, d events.Prepared, s *eventDigests) {
 	r.addEffect(e.ID)
 }
 
-// bindingDigests compares every digest in a prepared event with its recomputed value.
-func (a *Audit) bindingDigests(ev *events.Event, d *events.Prepared, s *eventDigests) {
+// checkBindingDigests compares every digest in a prepared event with its recomputed value.
+func (a *Audit) checkBindingDigests(ev *events.Event, d *events.Prepared, s *eventDigests) {
 	b, c := &d.Binding, &d.Context
 	if d.PayloadRef == "" {
 		a.check(ruleDigests, b.PayloadSHA256 == s.payload, DigestMismatch, "payload_sha256 does not match the payload")
@@ -58,7 +58,7 @@ func (a *Audit) bindingDigests(ev *events.Event, d *events.Prepared, s *eventDig
 // from the effect.
 func (a *Audit) idempotencyKey(b *events.Binding, c *events.Context) events.IdempotencyKey {
 	if a.head.Format < 2 {
-		return a.keyOfEffect(b)
+		return a.format1IdempotencyKey(b)
 	}
 	step := c.CausalID
 	if b.Retry != nil {
@@ -73,7 +73,7 @@ func (a *Audit) idempotencyKey(b *events.Binding, c *events.Context) events.Idem
 	}{2, a.head.Ledger, c.Tenant, c.RunID, step}))
 }
 
-func (a *Audit) keyOfEffect(b *events.Binding) events.IdempotencyKey {
+func (a *Audit) format1IdempotencyKey(b *events.Binding) events.IdempotencyKey {
 	return events.IdempotencyKey("ek_" + events.DigestOf(map[string]any{"v": 1, "ledger_id": a.head.Ledger,
 		"effect_id": b.EffectID, "payload_sha256": b.PayloadSHA256}))
 }
@@ -121,7 +121,7 @@ func (a *Audit) checkContract(e *effectRecord) {
 	if err == nil && protected == (e.Prepared.PayloadRef != "") {
 		e.fields = c.Exposed(payload)
 	}
-	a.references(e, c)
+	a.checkReferences(e, c)
 	if !a.check(ruleContracts, protected == (e.Prepared.PayloadRef != "") && other == nil,
 		ContractMismatch, "the payload is not stored as the contract specifies") {
 		return

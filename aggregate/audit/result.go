@@ -28,9 +28,9 @@ func evidenceOf(data events.Data) *events.Evidence {
 	}
 }
 
-// result checks that the contract declares a recorded result, and that the result is sealed
-// exactly if the payload is protected.
-func (a *Audit) result(e *effectRecord, evidence *events.Evidence) {
+// checkResult checks that the contract declares a recorded result, and that the result is sealed if and
+// only if the payload is protected.
+func (a *Audit) checkResult(e *effectRecord, evidence *events.Evidence) {
 	if evidence == nil || len(evidence.Result) == 0 && evidence.ResultSealed == "" {
 		return
 	}
@@ -45,8 +45,9 @@ func (a *Audit) result(e *effectRecord, evidence *events.Evidence) {
 	a.check(ruleContracts, fits, ContractMismatch, "the result is too large, or is not encrypted in the same way as the payload")
 }
 
-// retryRule checks that a settlement allows a retry only by a rule of the contract that does.
-func (a *Audit) retryRule(e *effectRecord, d events.Settled) {
+// checkRetryRule checks that a settlement is marked as retryable only if the matched contract rule
+// allows a retry.
+func (a *Audit) checkRetryRule(e *effectRecord, d events.Settled) {
 	if !d.Retry && d.RetryAfterMS == 0 {
 		return
 	}
@@ -58,10 +59,10 @@ func (a *Audit) retryRule(e *effectRecord, d events.Settled) {
 		"no rule of the contract allows a retry after this outcome")
 }
 
-// references checks that the payload names only effects of its producer, and that the binding
-// contains exactly the values that the contract reads from them. A retry has the references of the
-// previous attempt instead, which [Audit.retried] checks.
-func (a *Audit) references(e *effectRecord, c *contract) {
+// checkReferences checks that the payload refers only to effects of the same producer, and that the
+// binding contains exactly the values that the contract reads from them. A retry reuses the
+// previous attempt's references, which [Audit.checkRetry] checks.
+func (a *Audit) checkReferences(e *effectRecord, c *contract) {
 	b := &e.Prepared.Binding
 	if b.Retry != nil {
 		return

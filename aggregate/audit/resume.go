@@ -56,8 +56,9 @@ func (a *Audit) Save() ([]byte, error) {
 	return text, errors.Join(err, a.Unread())
 }
 
-// Resume continues a saved audit. state must be the store's state after the last saved entry. The
-// audit expects that entry again first, to confirm that it is reading the same log.
+// Resume continues a saved audit. The given state must be the store's state after the last saved
+// entry. The caller must supply that entry again first, so that the audit can confirm that it is
+// reading the same log.
 func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit, error) {
 	var s savedAudit
 	if err := json.Unmarshal(text, &s, json.RejectUnknownMembers(true)); err != nil {
@@ -76,7 +77,7 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 			return nil, err
 		}
 		a.at, a.now = events.Position{Seq: r.Seq}, ev.Time
-		a.govern(&ev)
+		a.applyRuleChange(&ev)
 	}
 	for k, t := range s.Tasks {
 		tenant, id, _ := strings.Cut(k, "\x00")
@@ -137,8 +138,8 @@ func (a *Audit) recheckVerified(e *events.Stored) bool {
 	return true
 }
 
-// compareVerifiedHead checks a signed head that lies within the previously verified entries. It
-// does nothing after a finding, because the store may then describe a different log.
+// compareVerifiedHead checks a signed head that refers to a previously verified entry. It does
+// nothing after a finding, because the store may then describe a different log.
 func (a *Audit) compareVerifiedHead() {
 	head := a.want.head
 	if head.Size == 0 || head.Size > a.want.tree.Size() || a.report.First != nil || !a.store.isUsable() {

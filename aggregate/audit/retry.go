@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// requireFormat3 checks that the log is in format 3 or later, which the described feature needs.
+// requireFormat3 records a finding if the named feature is used before log format 3.
 func (a *Audit) requireFormat3(what string) {
 	a.check(ruleLedger, a.head.Format >= 3, UnknownVersion, what+" is not allowed before log format 3")
 }
@@ -21,7 +21,7 @@ func (e *effectRecord) firstID() events.EffectID {
 	return e.ID
 }
 
-// endedRetryably reports whether the way in which the effect ended allows another attempt.
+// endedRetryably reports whether the effect ended in a way that allows another attempt.
 func (e *effectRecord) endedRetryably() bool {
 	if e.Stage == refused {
 		return e.Refused == events.ReasonExpired && e.Permit != nil
@@ -43,9 +43,9 @@ func (a *Audit) isStepContradicted(e *effectRecord) bool {
 	return r != nil && r.Contradicted[e.firstID()]
 }
 
-// retried checks that a new attempt follows the latest attempt of its step, that this attempt
-// provably had no effect, and that the service receives the same request.
-func (a *Audit) retried(e *effectRecord) {
+// checkRetry checks a retry. It must follow the latest attempt of its step, that attempt must provably
+// have had no effect, and both must send the same request.
+func (a *Audit) checkRetry(e *effectRecord) {
 	b, link := &e.Prepared.Binding, e.Prepared.Binding.Retry
 	if link == nil {
 		return

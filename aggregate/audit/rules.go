@@ -43,14 +43,14 @@ func newRules() rules {
 	return rules{users: map[events.Actor]events.User{}, generations: map[events.Actor][]string{}, keys: map[string]string{}, passkeys: map[string][]events.Passkey{}, tokens: map[string]events.Token{}, contracts: map[version]*contract{}, versions: map[events.OperationName]operation.Versions{}, commits: map[events.EffectID]bool{}}
 }
 
-// govern checks and applies a rule change. Only the ledger itself may write one.
-func (a *Audit) govern(ev *events.Event) {
+// applyRuleChange checks and applies a rule change. Only the ledger itself may write one.
+func (a *Audit) applyRuleChange(ev *events.Event) {
 	defer clear(a.rules.commits)
 	a.check(ruleAuthority, ev.Tenant == events.SystemTenant && ev.Actor == events.SystemActor, Unauthorized, "the rules were changed by an actor other "+
 		"than the ledger")
 	switch d := ev.Data.(type) {
 	case events.LedgerOpened:
-		a.opened(d)
+		a.checkLedgerOpened(d)
 	case events.LimitsChanged:
 		a.check(ruleLedger, a.head.Format >= 2, UnknownVersion, "this event type is not allowed in log format 1")
 		a.check(ruleChanges, d.Revision == a.rules.limitsRevision+1, RevisionGap, fmt.Sprintf("limits revision %d follows %d", d.Revision, a.rules.limitsRevision))
@@ -73,10 +73,10 @@ func (a *Audit) govern(ev *events.Event) {
 		a.check(ruleLedger, d.Confirmed == nil || d.OldFingerprint == d.NewFingerprint, ForeignLedger, "a location confirmation changes the store fingerprint")
 		a.head.Store = d.NewFingerprint
 		if d.HistoryMissing {
-			a.markAstray()
+			a.markOpenAtGap()
 		}
 	case events.OperationRegistered:
-		a.registered(ev, d)
+		a.checkOperationRegistered(ev, d)
 	case events.OperationRetired:
 		c := a.rules.contracts[version{ev.Operation, d.Version}]
 		if a.check(ruleTransitions, c != nil && !c.retired, IllegalTransition, "the retired version is not registered, or "+
@@ -84,20 +84,20 @@ func (a *Audit) govern(ev *events.Event) {
 			c.retired = true
 		}
 	case events.PolicyChanged:
-		a.policyChanged(d)
+		a.checkPolicyChanged(d)
 	case events.AccessChanged:
-		a.accessChanged(d)
+		a.checkAccessChanged(d)
 	case events.PasskeysChanged:
-		a.passkeysChanged(d)
+		a.checkPasskeysChanged(d)
 	case events.TokenAdded:
-		a.tokenAdded(d.Token)
+		a.checkTokenAdded(d.Token)
 	case events.TokenRemoved:
-		a.tokenRemoved(d)
+		a.checkTokenRemoved(d)
 	default: // not a rule change
 	}
 }
 
-func (a *Audit) opened(d events.LedgerOpened) {
+func (a *Audit) checkLedgerOpened(d events.LedgerOpened) {
 	a.check(ruleLedger, d.LedgerID == a.head.Ledger, ForeignLedger, "the event opens a different ledger")
 	if a.head.Store != "" {
 		a.check(ruleLedger, d.StoreFingerprint == a.head.Store, ForeignLedger, "the store's fingerprint does not match the "+
@@ -121,7 +121,7 @@ func (a *Audit) opened(d events.LedgerOpened) {
 	}
 }
 
-func (a *Audit) registered(ev *events.Event, d events.OperationRegistered) {
+func (a *Audit) checkOperationRegistered(ev *events.Event, d events.OperationRegistered) {
 	key := version{ev.Operation, d.Version}
 	a.check(ruleUnique, a.rules.contracts[key] == nil, DuplicateOperation, "the version is already registered")
 	c, err := operation.CompileIn(a.head.Format, "contract", []byte(d.Contract))
@@ -136,7 +136,7 @@ func (a *Audit) registered(ev *events.Event, d events.OperationRegistered) {
 	}
 }
 
-func (a *Audit) policyChanged(d events.PolicyChanged) {
+func (a *Audit) checkPolicyChanged(d events.PolicyChanged) {
 	a.check(ruleDigests, d.PolicySHA256 == events.DigestBytes([]byte(d.Policy)), DigestMismatch, "policy_sha256 does not match the policy")
 	a.check(ruleChanges, d.Revision == a.rules.revision+1, RevisionGap, fmt.Sprintf("policy revision %d follows %d", d.Revision, a.rules.revision))
 	if len(d.Policy) > policy.MaxTextBeforeFormat3 {
@@ -147,7 +147,7 @@ func (a *Audit) policyChanged(d events.PolicyChanged) {
 	a.rules.revision, a.rules.digest, a.rules.policy = d.Revision, d.PolicySHA256, p
 }
 
-func (a *Audit) accessChanged(d events.AccessChanged) {
+func (a *Audit) checkAccessChanged(d events.AccessChanged) {
 	a.check(ruleChanges, d.Revision == a.rules.access+1, RevisionGap, fmt.Sprintf("access revision %d follows %d", d.Revision, a.rules.access))
 	a.rules.access = d.Revision
 	before, who := a.rules.users, map[string]bool{}
@@ -189,16 +189,16 @@ func (l *rules) contractOf(b *events.Binding) *contract {
 	return c
 }
 
-// request builds the policy request for a principal's action on an effect.
-func (l *rules) request(action string, who events.Actor, e *effectRecord, c *contract) policy.Request {
+// policyRequest builds the policy request for a principal's action on an effect.
+func (l *rules) policyRequest(action string, who events.Actor, e *effectRecord, c *contract) policy.Request {
 	u, b := l.users[who], &e.Prepared.Binding
 	return policy.Request{Action: action, Tenant: u.Tenant, Principal: u.Principal, Role: u.Role, Operation: b.Operation,
 		Context: policy.Context{Target: b.Resource, Task: b.TaskID, Version: b.OperationVersion, MaxCost: b.MaxCost, Auth: e.Prepared.Context.Auth, Subject: e.Prepared.Context.Subject,
-			Exposed: func() map[string]any { return e.exposed(c) }, Lacks: l.versions[c.Name].Lack, Free: l.versions[c.Name].Free, Supports: l.supports(c)}}
+			Exposed: func() map[string]any { return e.exposed(c) }, Lacks: l.versions[c.Name].Lack, Free: l.versions[c.Name].Free, Supports: l.visibleGuarantees(c)}}
 }
 
-// supports returns the contract's guarantees as the policy sees them.
-func (l *rules) supports(c *contract) []events.Guarantee {
+// visibleGuarantees returns the contract's guarantees as the policy sees them.
+func (l *rules) visibleGuarantees(c *contract) []events.Guarantee {
 	if l.format < 2 {
 		return nil
 	}
@@ -211,7 +211,7 @@ func (l *rules) allows(action string, who events.Actor, e *effectRecord) bool {
 	if _, known := l.users[who]; !known || c == nil {
 		return false
 	}
-	return l.policy.DecideIn(l.format, l.request(action, who, e, c)).Allow
+	return l.policy.DecideIn(l.format, l.policyRequest(action, who, e, c)).Allow
 }
 
 // mayCommit reports whether the policy allows committing an effect. The result is cached until the

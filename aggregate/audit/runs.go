@@ -17,7 +17,7 @@ type run struct {
 
 func (r *run) isIdle() bool { return len(r.Open) == 0 }
 
-// countedStatus is an effect's status as its run last counted it.
+// countedStatus is the status under which an effect is currently counted in its run.
 type countedStatus struct {
 	End        events.Outcome `json:"end,omitzero"`
 	Incomplete bool           `json:"incomplete,omitzero"`
@@ -74,14 +74,14 @@ func (a *Audit) ownRun(ev *events.Event, p events.Principal) *run {
 	return r
 }
 
-func (a *Audit) runCancelled(ev *events.Event, d events.RunCancelled) {
+func (a *Audit) checkRunCancelled(ev *events.Event, d events.RunCancelled) {
 	if r := a.ownRun(ev, d.Principal); r != nil {
 		a.check(ruleTransitions, !r.Cancelled && r.Outcome == "", IllegalTransition, "the run has already ended")
 		r.Cancelled = true
 	}
 }
 
-func (a *Audit) runFinished(ev *events.Event, d events.RunFinished) {
+func (a *Audit) checkRunFinished(ev *events.Event, d events.RunFinished) {
 	r := a.ownRun(ev, d.Principal)
 	if r == nil {
 		return

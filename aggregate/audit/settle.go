@@ -6,24 +6,24 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// settled checks a settlement's actor and cost, and releases the reservation.
-func (a *Audit) settled(ev *events.Event, e *effectRecord, d events.Settled) {
+// checkSettled checks a settlement's actor and cost, and releases the reservation.
+func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled) {
 	if e.Settled != nil {
 		return // already reported as a duplicate
 	}
-	a.outcome(e, d)
-	a.retryRule(e, d)
+	a.checkOutcome(e, d)
+	a.checkRetryRule(e, d)
 	switch {
 	case e.Stage == admitted:
 		a.checkEndReason(ev, e, d.Reason)
 	case d.Reason == events.ReasonOperatorEstablished:
-		a.operatorSettled(ev, e, d)
+		a.checkOperatorSettlement(ev, e, d)
 	}
 	if e.Stage == unknown {
 		a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown -= n })
 	}
 	a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Reserved -= n })
-	e.Charged = spent(d.Outcome, d.Cost)
+	e.Charged = spentAmounts(d.Outcome, d.Cost)
 	a.charge(e, e.Charged, d.Overrun)
 	e.Settled, e.Conclusive, e.Attempts = &d, "", 0
 	e.Incomplete = e.Incomplete || d.AuditIncomplete
@@ -32,9 +32,9 @@ func (a *Audit) settled(ev *events.Event, e *effectRecord, d events.Settled) {
 	}
 }
 
-// outcome performs the settlement checks that need only the effect's own events.
-func (a *Audit) outcome(e *effectRecord, d events.Settled) {
-	a.cleanup(&d.Evidence)
+// checkOutcome performs the settlement checks that need only the effect's own events.
+func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
+	a.checkCleanupEvidence(&d.Evidence)
 	a.check(ruleTransitions, d.Outcome == events.OutcomeSucceeded || d.Outcome == events.OutcomeFailed || d.Outcome == events.OutcomePartial ||
 		d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was settled without a proven outcome")
 	a.check(ruleTransitions, e.Stage != admitted || d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was never claimed, so its "+
@@ -45,21 +45,21 @@ func (a *Audit) outcome(e *effectRecord, d events.Settled) {
 		"running, or attempt_id is not the conclusive attempt")
 	a.check(ruleTransitions, !d.Late || e.Stage == unknown, IllegalTransition, "the settlement is marked late, but the "+
 		"effect was not unknown")
-	a.checkDemands(e, d.Outcome, d.Means, d.Evidence.Named)
-	a.cost(e, d)
+	a.checkRequiredEvidence(e, d.Outcome, d.Means, d.Evidence.Named)
+	a.checkCost(e, d)
 }
 
-// checkDemands checks that a success has the evidence that the contract demands.
-func (a *Audit) checkDemands(e *effectRecord, o events.Outcome, m events.Means, named events.Raw) {
+// checkRequiredEvidence checks that a success has the evidence that the contract demands.
+func (a *Audit) checkRequiredEvidence(e *effectRecord, o events.Outcome, m events.Means, named events.Raw) {
 	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && o == events.OutcomeSucceeded {
 		lacks := c.Lacking(m, named)
 		a.check(ruleContracts, lacks == "", ContractMismatch, "the effect was settled as succeeded without "+lacks+", which the contract requires")
 	}
 }
 
-// cost checks the charged cost. no_effect must cost nothing. Any other outcome must charge every
+// checkCost checks the charged cost. no_effect must cost nothing. Any other outcome must charge every
 // reserved unit, and record any excess over the bound as overrun.
-func (a *Audit) cost(e *effectRecord, d events.Settled) {
+func (a *Audit) checkCost(e *effectRecord, d events.Settled) {
 	bound := e.Prepared.Binding.MaxCost
 	if d.Outcome == events.OutcomeNoEffect {
 		a.check(ruleBudget, len(d.Cost) == 0 && len(d.Overrun) == 0, CostMismatch, "the outcome is no_effect, but a cost was charged")
@@ -82,8 +82,8 @@ func (a *Audit) cost(e *effectRecord, d events.Settled) {
 		"matching overrun")
 }
 
-// spent returns the amounts that an outcome spends, including the unit "effects".
-func spent(o events.Outcome, cost events.Amounts) events.Amounts {
+// spentAmounts returns the amounts that an outcome spends, including the unit "effects".
+func spentAmounts(o events.Outcome, cost events.Amounts) events.Amounts {
 	out := events.Amounts{}
 	for u, amount := range cost {
 		out[u] = amount
@@ -94,8 +94,8 @@ func spent(o events.Outcome, cost events.Amounts) events.Amounts {
 	return out
 }
 
-// operatorSettled checks a settlement by an operator.
-func (a *Audit) operatorSettled(ev *events.Event, e *effectRecord, d events.Settled) {
+// checkOperatorSettlement checks a settlement by an operator.
+func (a *Audit) checkOperatorSettlement(ev *events.Event, e *effectRecord, d events.Settled) {
 	u, ok := a.checkOperator(ev, e, "settle")
 	a.check(ruleDigests, d.Evidence.SHA256 == events.DigestBytes(d.Evidence.Named), DigestMismatch, "the evidence digest does not match the "+
 		"evidence document")
@@ -116,8 +116,8 @@ func (a *Audit) checkOperator(ev *events.Event, e *effectRecord, action string) 
 	return u, ok && allowed
 }
 
-// contradicted checks a contradiction and charges its cost as overrun.
-func (a *Audit) contradicted(e *effectRecord, d events.Contradicted) {
+// checkContradicted checks a contradiction and charges its cost as overrun.
+func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
 	if e.Settled == nil {
 		return // already reported as an illegal transition
 	}
@@ -140,18 +140,18 @@ func (a *Audit) contradicted(e *effectRecord, d events.Contradicted) {
 	a.charge(e, d.Cost, d.Cost)
 }
 
-// attemptStarted checks that an attempt is authorized, has a deadline and does not overlap another.
-func (a *Audit) attemptStarted(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
-	a.freshID(string(d.AttemptID), "attempt_id")
+// checkAttemptStarted checks that an attempt is authorized, has a deadline and does not overlap another.
+func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
+	a.checkFreshID(string(d.AttemptID), "attempt_id")
 	a.check(ruleTransitions, e.Stage != settled || a.head.Format >= 2 && e.accepted() && d.Method == events.MethodQuery, IllegalTransition,
 		"a settled effect was reconciled, but the attempt is not a query about an accepted job")
 	a.countAttempt(ev, e, d)
 	a.check(ruleAuthority, d.AuthorizedBy == ev.Actor, Unauthorized, "authorized_by is not the actor that started the attempt")
 	switch {
 	case e.Polling:
-		a.poll(e)
+		a.checkPoll(e)
 	case ev.Actor == events.SystemActor:
-		a.auto(e, d)
+		a.checkAutoAttempt(e, d)
 	default:
 		operator, _ := a.checkOperator(ev, e, "reconcile")
 		a.check(ruleAuthority, a.head.Format < 3 || operator.ExpiresAt == 0 || d.Deadline <= operator.ExpiresAt, Unauthorized,
@@ -164,7 +164,7 @@ func (a *Audit) attemptStarted(ev *events.Event, e *effectRecord, d events.Recon
 		if d.Method == events.MethodResubmitSameKey && e.Claim != nil {
 			a.check(ruleContracts, d.Deadline < e.Claim.IdempotencyUntil, ContractMismatch, "the effect was resubmitted when the service "+
 				"may have forgotten the idempotency key")
-			a.resubmitted(ev, e, d)
+			a.checkResubmission(ev, e, d)
 		}
 	}
 }
@@ -181,8 +181,8 @@ func (a *Audit) countAttempt(ev *events.Event, e *effectRecord, d events.Reconci
 	}
 }
 
-// poll checks a query of an accepted job against the schedule of reconcile.auto_for.
-func (a *Audit) poll(e *effectRecord) {
+// checkPoll checks a query of an accepted job against the schedule of reconcile.auto_for.
+func (a *Audit) checkPoll(e *effectRecord) {
 	due := min(e.LastPoll.Add(aggregate.PollDelay(e.Polls)), e.PollUntil)
 	a.check(ruleAuthority, e.PollUntil != 0 && a.now >= due, Unauthorized, "the contract does not let the ledger poll the job at this time")
 	e.LastPoll, e.Polls = a.now, e.Polls+1
@@ -191,9 +191,9 @@ func (a *Audit) poll(e *effectRecord) {
 	}
 }
 
-// resubmitted checks that a resubmission, which may be the first send, had the authority of a
+// checkResubmission checks that a resubmission, which may be the first send, had the authority of a
 // claim. Format 1 does not require this.
-func (a *Audit) resubmitted(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
+func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	if a.head.Format < 2 {
 		return
 	}
@@ -204,16 +204,16 @@ func (a *Audit) resubmitted(ev *events.Event, e *effectRecord, d events.Reconcil
 	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt's deadline is later than its task's expiry")
 }
 
-// auto checks that an automatic attempt is a query, is allowed by the contract and is within the
+// checkAutoAttempt checks that an automatic attempt is a query, is allowed by the contract and is within the
 // limit.
-func (a *Audit) auto(e *effectRecord, d events.ReconcileStarted) {
+func (a *Audit) checkAutoAttempt(e *effectRecord, d events.ReconcileStarted) {
 	c := a.rules.contractOf(&e.Prepared.Binding)
 	a.check(ruleAuthority, c != nil && c.Reconcile != nil && c.Reconcile.Auto && d.Method == events.MethodQuery && e.Auto < aggregate.MaxAutoAttempts,
 		Unauthorized, "the contract does not allow this automatic attempt, or the limit on automatic attempts was exceeded")
 	e.Auto++
 }
 
-func (a *Audit) attemptEnded(e *effectRecord, d events.ReconcileEnded) {
+func (a *Audit) checkAttemptEnded(e *effectRecord, d events.ReconcileEnded) {
 	a.check(ruleTransitions, e.Running != "" && d.AttemptID == e.Running, IllegalTransition, "the attempt is not running")
 	e.Running, e.Conclusive = "", ""
 	e.Resubmitted = e.Resubmitted || e.Method == events.MethodResubmitSameKey && !d.Unanswered

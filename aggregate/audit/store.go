@@ -27,12 +27,12 @@ type spillStore struct {
 	err      error
 }
 
-// Keep makes the audit move idle records to a store once more than resident of them are in memory.
+// Keep makes the audit move idle records to a store once their number in memory exceeds `resident`.
 // Call it before the first entry.
 func (a *Audit) Keep(in Store, resident int) { a.store.Store, a.store.resident = in, resident }
 
-// Unread returns the error with which the audit's store failed, or nil. After an error, the
-// findings are invalid.
+// Unread returns the first error from the audit's store, or nil. After an error, the findings are
+// invalid.
 func (a *Audit) Unread() error {
 	if a.store.err != nil {
 		return a.store.err
@@ -55,8 +55,8 @@ type records[T any] struct {
 	store  *spillStore
 	kind   string // key prefix in the store
 	isIdle func(*T) bool
-	// compact strips the data that is available elsewhere from a record before it is evicted, and
-	// restore adds it back. If they are nil, records are stored whole.
+	// compact strips redundant data from a record before it is evicted, and restore adds it back.
+	// If they are nil, records are stored whole.
 	compact  func(*T)
 	restore  func(*T) error
 	inMemory map[string]*T
@@ -139,9 +139,9 @@ func (r *records[T]) evict() {
 	r.idle = r.idle[:0]
 }
 
-// compact drops the event data of a settled effect that the state also has. It relies only on data
-// copied from the log, never on values that the fold computed. After a finding the copies may
-// differ, so it drops nothing.
+// compact drops the event data of a settled effect if the state has a copy of it. It relies only on
+// data copied from the log, never on values that the fold computed. After a finding, the two copies
+// may differ, so it drops nothing.
 func (a *Audit) compact(e *effectRecord) {
 	if a.report.First == nil && e.Permit != nil && e.Claim != nil && e.Settled != nil && e.Receipt == e.Claim.Receipt {
 		e.Prepared, e.Permit, e.Claim, e.Settled, e.Receipt, e.Light = events.Prepared{}, nil, nil, nil, events.Receipt{}, true

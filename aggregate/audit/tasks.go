@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// taskOpened checks a new task against its parent and its opener.
-func (a *Audit) taskOpened(ev *events.Event, d events.TaskOpened) {
+// checkTaskOpened checks a new task against its parent and its opener.
+func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 	key := taskKey{ev.Tenant, ev.TaskID}
 	if !a.check(ruleUnique, a.books[key] == nil && ev.TaskID != "", DuplicateTask, "the task already exists, or has no id") {
 		return
@@ -22,7 +22,7 @@ func (a *Audit) taskOpened(ev *events.Event, d events.TaskOpened) {
 		a.check(ruleAuthority, tenant == string(ev.Tenant), Unauthorized, "a holder belongs to a different tenant")
 	}
 	if d.Parent != "" {
-		a.child(ev, d, u)
+		a.checkChildTask(ev, d, u)
 	}
 	if d.ExpiresInMS != 0 {
 		a.requireFormat2("a task with expires_in_ms")
@@ -42,8 +42,8 @@ func (a *Audit) taskOpened(ev *events.Event, d events.TaskOpened) {
 	a.books[key] = t
 }
 
-// child checks that a task neither exceeds nor outlives its parent.
-func (a *Audit) child(ev *events.Event, d events.TaskOpened, opener events.User) {
+// checkChildTask checks that a task neither exceeds nor outlives its parent.
+func (a *Audit) checkChildTask(ev *events.Event, d events.TaskOpened, opener events.User) {
 	_, tasks := a.books.chain(ev.Tenant, d.Parent)
 	if !a.check(ruleTransitions, len(tasks) > 0 && len(tasks) < aggregate.MaxTaskDepth, IllegalTransition, "the parent task does not exist, or the task "+
 		"tree is too deep") {
@@ -64,7 +64,7 @@ func (a *Audit) child(ev *events.Event, d events.TaskOpened, opener events.User)
 	}
 }
 
-func (a *Audit) taskClosed(ev *events.Event) {
+func (a *Audit) checkTaskClosed(ev *events.Event) {
 	t := a.books[taskKey{ev.Tenant, ev.TaskID}]
 	if !a.check(ruleTransitions, t != nil && !t.Closed, IllegalTransition, "the task does not exist, or is already closed") {
 		return

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// tokenAdded checks and records a new bearer token.
-func (a *Audit) tokenAdded(t events.Token) {
+// checkTokenAdded checks and records a new bearer token.
+func (a *Audit) checkTokenAdded(t events.Token) {
 	a.requireFormat3("a token")
 	u, known := a.rules.users[t.User]
 	a.check(ruleChanges, known && !u.Expired(a.now), RulesInvalid, "the token belongs to an unknown or expired user")
@@ -31,15 +31,16 @@ func (a *Audit) tokenAdded(t events.Token) {
 	a.rules.tokens[t.ID] = t
 }
 
-// tokenRemoved checks and records a revocation.
-func (a *Audit) tokenRemoved(d events.TokenRemoved) {
+// checkTokenRemoved checks and records a revocation.
+func (a *Audit) checkTokenRemoved(d events.TokenRemoved) {
 	a.requireFormat3("a token")
 	t, known := a.rules.tokens[d.ID]
 	a.check(ruleChanges, known && t.User == d.User, RulesInvalid, "the user does not have the revoked token")
 	delete(a.rules.tokens, d.ID)
 }
 
-// dropTokensOfFormerUsers removes the tokens of each name whose user is not the same as in before.
+// dropTokensOfFormerUsers removes the tokens of every name that has been removed or reassigned
+// since the previous user list.
 func (l *rules) dropTokensOfFormerUsers(before map[events.Actor]events.User) {
 	maps.DeleteFunc(l.tokens, func(_ string, t events.Token) bool {
 		u, stays := l.users[t.User]

@@ -8,9 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Accept decides a queued request, and returns once the decision is durable without waiting for the
-// send. A refusal includes the effect, if there is one. since is the time at which the request was
-// queued.
+// Accept decides a request that was queued at the given time. It returns once the decision is
+// durable, without waiting for the send. A refusal includes the effect, if there is one.
 func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error {
 	if r.Retry { // a redelivered request could create a second attempt
 		return wire.FieldError(wire.InvalidRequest, "retry", "is not supported for queued requests; use effect.submit")

@@ -7,11 +7,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxAge is the maximum age of a batch's ledger time when its entry is appended.
-const maxAge = 500 * time.Millisecond
+// maxBatchAge is the maximum age of a batch's ledger time when its entry is appended.
+const maxBatchAge = 500 * time.Millisecond
 
-// maxDeciding is how long the writer decides commands before it closes their batch (W12).
-const maxDeciding = 25 * time.Millisecond
+// maxDecideTime is how long the writer decides commands before it closes their batch (W12).
+const maxDecideTime = 25 * time.Millisecond
 
 // A batch is a group of commands whose events form one entry.
 type batch struct {
@@ -50,7 +50,8 @@ func (l *Ledger) decide(t *batch, p *pending) bool {
 	for _, b := range o.Encoded {
 		t.bytes += len(b)
 	}
-	// drop the encodings of a refused command, which no entry limit would bound
+	// Drop the encoded events of a refused command. They do not count toward the entry's size
+	// limit, so the buffer could otherwise grow without bound.
 	if len(o.Events) == 0 {
 		*t.buffer = (*t.buffer)[:used]
 	}
@@ -61,7 +62,7 @@ func (l *Ledger) decide(t *batch, p *pending) bool {
 		t.excused = took
 	}
 	t.deciding += took
-	p.slow = p.slow || took > maxDeciding
+	p.slow = p.slow || took > maxDecideTime
 	return true
 }
 

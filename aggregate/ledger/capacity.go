@@ -20,8 +20,8 @@ const (
 	collectedBytes = 32 // per collected record
 )
 
-// checkCapacity refuses a command that starts new work if the log might then lack space for the
-// work already accepted. An admitted effect can therefore always be settled (W7).
+// checkCapacity refuses a command that starts new work if the log could then run out of space for
+// the work already accepted. An admitted effect can therefore always be settled (W7).
 func (l *Ledger) checkCapacity(t *batch, c aggregate.Command) *wire.Error {
 	if l.cfg.Capacity == nil {
 		return nil
@@ -33,7 +33,7 @@ func (l *Ledger) checkCapacity(t *batch, c aggregate.Command) *wire.Error {
 	}
 	// A full log can still be paused, but repeated pauses must not use up the space for results.
 	_, pauses := c.(aggregate.Pause)
-	if bytes, effects := newWork(t.branch, c, t.at); bytes > 0 && left < bytes+effects*admittedBytes || pauses && left < -spareBytes/2 {
+	if bytes, effects := newWorkSize(t.branch, c, t.at); bytes > 0 && left < bytes+effects*admittedBytes || pauses && left < -spareBytes/2 {
 		return wire.NewError(wire.CapacityExhausted, "the log has reached its maximum size")
 	}
 	return nil
@@ -60,10 +60,10 @@ func Kept(s *aggregate.State) int64 {
 	return int64(s.Open())*endBytes + int64(s.Holding())*admittedBytes + s.ResultSpace() + spareBytes
 }
 
-// newWork returns the maximum bytes that a command writes immediately to start new work, and the
+// newWorkSize returns the maximum bytes that a command writes immediately to start new work, and the
 // number of effects that it admits. Both are zero for other commands. Collection counts as new
 // work, because freeing space in the state is useless when the log is full.
-func newWork(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, effects int64) {
+func newWorkSize(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, effects int64) {
 	const small = 8 << 10
 	switch c := c.(type) {
 	case aggregate.Prepare:

@@ -32,7 +32,8 @@ type clock struct {
 	trusted bool
 }
 
-// newClock returns a clock that starts from last, the time of the last entry or zero.
+// newClock returns a clock that starts at the time of the last entry, which is zero for an empty
+// log.
 func newClock(read func() Reading, last events.Instant) *clock {
 	now := read()
 	c := &clock{read: read, good: now, base: Reading{Wall: last, Mono: now.Mono}, trusted: true}
@@ -60,8 +61,9 @@ func (c *clock) at(r Reading) events.Instant {
 	return max(wall, c.base.Wall.Add(r.Mono-c.base.Mono))
 }
 
-// observe updates the trust in the wall clock. It must have advanced like the monotonic clock since
-// the last trusted reading, and must not be far behind the last entry.
+// observe decides whether the wall clock can still be trusted. The wall clock must have kept pace
+// with the monotonic clock since the last trusted reading, and must not be far behind the last
+// entry.
 func (c *clock) observe(r Reading) {
 	if c.ahead.Sub(r.Wall) <= MaxClockStep {
 		c.ahead = 0
@@ -74,8 +76,8 @@ func (c *clock) observe(r Reading) {
 	c.trusted = steady && c.ahead == 0
 }
 
-// wrote records the ledger time of an entry.
-func (c *clock) wrote(at events.Instant) {
+// recordWrite records the ledger time of an entry.
+func (c *clock) recordWrite(at events.Instant) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if at > c.base.Wall {

@@ -19,16 +19,16 @@ func TestLedgerTimeIsMonotonic(t *testing.T) {
 		}
 	}
 	want(start)
-	c.wrote(start)
+	c.recordWrite(start)
 	r.Wall -= events.Instant(4 * time.Second)
 	want(start)
 	r.Wall, r.Mono = r.Wall.Add(3*time.Second), r.Mono+3*time.Second
 	want(start.Add(3 * time.Second))
 	r.Wall, r.Mono = r.Wall.Add(8*time.Second), r.Mono+4*time.Second
 	want(start.Add(7 * time.Second))
-	c.wrote(start.Add(time.Second)) // an earlier entry
+	c.recordWrite(start.Add(time.Second)) // an earlier entry
 	want(start.Add(7 * time.Second))
-	c.wrote(start.Add(9 * time.Second)) // another writer's entry
+	c.recordWrite(start.Add(9 * time.Second)) // another writer's entry
 	want(start.Add(9 * time.Second))
 }
 

@@ -1,6 +1,6 @@
 // Package ledger implements the log's single writer and the endpoints for its commands.
 //
-//	requests ──▶ queue ──▶ decide on a branch of state N ──▶ append entry N+1 ──▶ adopt the branch ──▶ replies
+//	requests ──▶ queue ──▶ decide on a branch of state N ──▶ append entry N+1 ──▶ publish its state ─▶ replies
 //	            (round-robin by     ▲                            │ conflict: read the new entries, decide again
 //	             principal)         │                            └ unknown: retry the same bytes until resolved
 //	                                └── concurrently: decide the next batch on state N+1
@@ -10,8 +10,8 @@
 //	W1  A reply, including a refusal, is sent only after every entry that it depends
 //	    on is acknowledged.
 //	W2  At most one entry is in flight. Nothing else is appended until its outcome is known.
-//	W3  The adopted state is exactly the fold of the log, and never moves backward. A
-//	    branch is adopted only when the entry with its events is acknowledged.
+//	W3  The published state is exactly the fold of the log, and never moves backward. A
+//	    branch is published only when the entry with its events is acknowledged.
 //	W4  A caller that stops waiting gets commit_unknown, unless its command was
 //	    provably never sent to the log.
 //	W5  Ledger time never goes backward, and no entry is written while the clock is

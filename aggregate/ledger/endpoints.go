@@ -51,7 +51,7 @@ type Endpoints struct {
 	payloads   payloadStore
 	dispatcher events.Dispatcher
 
-	evaluations evaluations
+	evaluations evaluationLimiter
 }
 
 // NewEndpoints returns the endpoints for a writer. The watcher serves requests that wait for an
@@ -89,7 +89,7 @@ func (e *Endpoints) Serve() map[wire.Verb]endpoint.Serve {
 func (e *Endpoints) do(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (Outcome, *wire.Error) {
 	o, err := e.ledger.Do(context.WithoutCancel(ctx), c.Actor(), cmd)
 	if err != nil {
-		return o, asWire(err)
+		return o, toWireError(err)
 	}
 	if o.Refusal != nil {
 		refusal := *o.Refusal
@@ -102,7 +102,7 @@ func (e *Endpoints) do(ctx context.Context, c aggregate.Caller, cmd aggregate.Co
 	return o, nil
 }
 
-func asWire(err error) *wire.Error {
+func toWireError(err error) *wire.Error {
 	var e *wire.Error
 	if errors.As(err, &e) {
 		return e
@@ -144,7 +144,7 @@ func unreadableOutcomeError() *wire.Error {
 		"retry the same request")
 }
 
-// reply converts a view and a refusal into a handler's results. A refusal has no reply body.
+// reply converts a view and a refusal into a handler's return values. A refusal has no reply body.
 func reply(v *wire.Effect, refusal *wire.Error) (any, *wire.Error) {
 	if refusal != nil {
 		return nil, refusal
@@ -235,8 +235,8 @@ func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wi
 	return cmd, nil
 }
 
-// refuseIfFull refuses a new request while the ledger is full. It never reports a request that may
-// be a repeat as refused.
+// refuseIfFull refuses a new request while the ledger is full. It never refuses a request that may
+// be a repeat of an earlier one.
 func (e *Endpoints) refuseIfFull(cmd aggregate.Prepare) *wire.Error {
 	why := e.ledger.Full()
 	if why == "" {
@@ -329,7 +329,7 @@ func (e *Endpoints) reconcile(ctx context.Context, c aggregate.Caller, r wire.Re
 	}
 	v, err := e.attempts.Attempt(ctx, o.EffectID, o.AttemptID)
 	if err != nil {
-		return nil, asWire(err)
+		return nil, toWireError(err)
 	}
 	return v, nil
 }

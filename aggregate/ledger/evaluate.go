@@ -13,23 +13,23 @@ import (
 const (
 	// maxEvaluationWait is how long a request may wait for its principal's earlier evaluations.
 	maxEvaluationWait = 3 * time.Second
-	// costlyEvaluation is the duration above which an evaluation uses up the principal's share of
-	// the processor. An ordinary payload takes a tenth of it.
+	// costlyEvaluation is the duration above which an evaluation counts against the principal's CPU
+	// share. An ordinary payload takes about a tenth as long.
 	costlyEvaluation = 200 * time.Microsecond
 	// contentionWindow is how long a principal counts as active after its last evaluation.
 	contentionWindow = time.Minute
-	// evaluationShare is the inverse of the share of time that costly evaluations may take.
+	// A principal may spend at most 1/evaluationShare of the time on costly evaluations.
 	evaluationShare = 4
-	// evaluationBurst is the debt that a principal may have before its evaluations are delayed. It
-	// absorbs an ordinary evaluation that the scheduler interrupted.
+	// evaluationBurst is how far a principal may exceed its share before its evaluations are
+	// delayed. It keeps an ordinary evaluation that was preempted from causing a delay.
 	evaluationBurst = 50 * time.Millisecond
 )
 
-// evaluations lets each principal evaluate one payload at a time (W11). While another principal is
+// evaluationLimiter lets each principal evaluate one payload at a time (W11). While another principal is
 // active, a principal may spend only a quarter of the time on costly evaluations. A goroutine that
 // computes without pause would delay other requests by the scheduler's time slice, which is twenty
 // times their usual latency.
-type evaluations struct {
+type evaluationLimiter struct {
 	turns sync.Map // maps events.Actor to *evaluationTurn
 
 	mu       sync.Mutex
@@ -38,8 +38,8 @@ type evaluations struct {
 	otherAt  time.Time // time of the latest request by any other principal
 }
 
-// arrive records a request, and reports whether another principal is active.
-func (e *evaluations) arrive(who events.Actor, at time.Time) (contended bool) {
+// recordRequest records a request, and reports whether another principal is active.
+func (e *evaluationLimiter) recordRequest(who events.Actor, at time.Time) (contended bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if who != e.latest {
@@ -54,17 +54,17 @@ type evaluationTurn struct {
 	paidAt time.Time // when the principal's costly evaluations are back within its share
 }
 
-// run calls evaluate when it is the principal's turn. If that would take longer than maxWait, run
-// returns false instead, so a backlog drains at once.
+// run waits for the principal's turn and then calls evaluate. If the wait would exceed maxWait, it
+// returns false instead, so that a backlog drains quickly.
 //
 //nolint:forbidigo // The clock paces work here, and decides nothing that is logged.
-func (e *evaluations) run(who events.Actor, maxWait time.Duration, evaluate func()) bool {
+func (e *evaluationLimiter) run(who events.Actor, maxWait time.Duration, evaluate func()) bool {
 	known, ok := e.turns.Load(who)
 	if !ok {
 		known, _ = e.turns.LoadOrStore(who, new(evaluationTurn))
 	}
 	turn, arrived := known.(*evaluationTurn), time.Now()
-	contended := e.arrive(who, arrived)
+	contended := e.recordRequest(who, arrived)
 	turn.Lock()
 	defer turn.Unlock()
 	start := time.Now()

@@ -8,7 +8,7 @@ import (
 
 func TestCostlyEvaluationsArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var e evaluations
+		var e evaluationLimiter
 		elapsed := func(n int, each time.Duration) time.Duration {
 			start := time.Now()
 			for range n {

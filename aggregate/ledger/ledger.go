@@ -21,8 +21,8 @@ type Config struct {
 	Read   func() Reading     // samples the machine's clocks
 	// Entropy is the source of randomness for ids. It must be cryptographically secure.
 	Entropy io.Reader
-	// Shared reports that other processes may write to the log. A refusal is then sent only if its
-	// state was the end of the log after the request arrived.
+	// Shared reports that other processes may write to the log. Before it sends a refusal, the
+	// writer then confirms that it decided on the latest state.
 	Shared bool
 	// Full returns the reason why new effects are refused, or "" if there is space. If nil, there
 	// is always space.
@@ -71,11 +71,11 @@ type Ledger struct {
 	log      appendLog
 	queue    *queue
 	clock    *clock
-	state    atomic.Pointer[aggregate.State] // the adopted state; immutable
+	state    atomic.Pointer[aggregate.State] // the published state; immutable
 	fatalErr atomic.Pointer[wire.Error]      // set when writing has stopped permanently
 
 	adoptMu       sync.Mutex
-	adopted       chan struct{} // closed when a state is adopted; nil if there are no waiters
+	stateChanged  chan struct{} // closed when a new state is published; nil if there are no waiters
 	folded        stateCache
 	appended      atomic.Int64            // bytes
 	pendingCount  atomic.Int64            // principals' commands awaiting a decision
@@ -106,18 +106,18 @@ type Outcome struct {
 // State returns the state after the last acknowledged entry. It must not be modified.
 func (l *Ledger) State() *aggregate.State { return l.state.Load() }
 
-// adopt publishes a state unless a later one is already published, which can happen because
+// publishState publishes a state unless a later one is already published, which can happen because
 // [Ledger.CatchUp] may run concurrently with the writer (W3).
-func (l *Ledger) adopt(s *aggregate.State) {
+func (l *Ledger) publishState(s *aggregate.State) {
 	l.adoptMu.Lock()
 	defer l.adoptMu.Unlock()
 	if s.Seq() < l.State().Seq() {
 		return
 	}
 	l.state.Store(s)
-	if l.adopted != nil {
-		close(l.adopted)
-		l.adopted = nil
+	if l.stateChanged != nil {
+		close(l.stateChanged)
+		l.stateChanged = nil
 	}
 }
 
@@ -125,10 +125,10 @@ func (l *Ledger) adopt(s *aggregate.State) {
 func (l *Ledger) Adopted() <-chan struct{} {
 	l.adoptMu.Lock()
 	defer l.adoptMu.Unlock()
-	if l.adopted == nil {
-		l.adopted = make(chan struct{})
+	if l.stateChanged == nil {
+		l.stateChanged = make(chan struct{})
 	}
-	return l.adopted
+	return l.stateChanged
 }
 
 // Now returns the ledger time, and whether the clock is trusted.
@@ -188,7 +188,7 @@ func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	for keepWaiting := true; keepWaiting; {
 		select {
 		case o := <-p.reply:
-			return o.split()
+			return o.splitError()
 		case <-timeout.C: // a command that was sent to the log gets the full timeout
 			keepWaiting = queueWait < maxWait && !l.queue.abandon(p)
 			timeout.Reset(maxWait - queueWait)
@@ -202,7 +202,7 @@ func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	}
 	select {
 	case o := <-p.reply:
-		return o.split()
+		return o.splitError()
 	default:
 		return Outcome{}, wire.NewError(wire.CommitUnknown, "the log has not acknowledged the write; retry the same request")
 	}
@@ -218,8 +218,8 @@ func queueTimeout(c aggregate.Command, limit time.Duration) time.Duration {
 	return limit
 }
 
-// split returns the writer's failures as errors, and leaves refusals by the rules in the outcome.
-func (o Outcome) split() (Outcome, error) {
+// splitError returns the writer's failures as errors, and leaves refusals by the rules in the outcome.
+func (o Outcome) splitError() (Outcome, error) {
 	if o.State == nil {
 		return Outcome{}, o.Refusal
 	}

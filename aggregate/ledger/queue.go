@@ -14,7 +14,7 @@ type pending struct {
 	command aggregate.Command
 	reply   chan Outcome // buffered, so the writer never blocks on a caller
 	state   pendingState // guarded by the queue's mutex
-	slow    bool         // deciding it has taken longer than maxDeciding; used only by the writer
+	slow    bool         // deciding it has taken longer than maxDecideTime; used only by the writer
 }
 
 type pendingState int
@@ -22,7 +22,7 @@ type pendingState int
 const (
 	waiting   pendingState = iota
 	taken                  // part of an entry that was sent to the log
-	abandoned              // the caller left first, so it will never be sent
+	abandoned              // the caller stopped waiting, so it will never be sent
 )
 
 // queue serves commands round-robin by principal. The ledger's own commands have priority. They
@@ -77,7 +77,8 @@ func (q *queue) next() *pending {
 	}
 }
 
-// take marks commands as sent to the log. If any caller has left, it marks none and returns false.
+// take marks commands as sent to the log. If any caller has stopped waiting, it marks none and
+// returns false.
 func (q *queue) take(batch []*pending) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// shred overwrites the kept responses of an effect, and the protected payload of a terminal one.
-// The log does not change, and can be verified as before.
+// shred overwrites an effect's stored responses and, if the effect is terminal, its protected
+// payload. The log does not change and can still be verified.
 func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
 	state := e.ledger.State().Reading()
 	if u, ok := state.User(c.Actor()); !ok || u.Role != events.RoleOperator {

@@ -27,11 +27,11 @@ func (w *writeLoop) stall(durations ...time.Duration) {
 	})
 }
 
-// A decision that always takes longer than maxAge still commits, after the commands before it
+// A decision that always takes longer than maxBatchAge still commits, after the commands before it
 // (W12).
 func TestSlowDecisionCommits(t *testing.T) {
 	w := newWriteLoop(t, "a", "b", "c")
-	w.stall(0, 2*maxAge, 0, 2*maxAge, 2*maxAge, 2*maxAge)
+	w.stall(0, 2*maxBatchAge, 0, 2*maxBatchAge, 2*maxBatchAge, 2*maxBatchAge)
 	before, slow, after := w.enqueueTask(t, "a", "before"), w.enqueueTask(t, "b", "slow"), w.enqueueTask(t, "c", "after")
 	w.step(t.Context()) // the batch of the first two is too old
 	for _, p := range []*pending{before, slow} {
@@ -67,7 +67,7 @@ func TestBatchEndsAfterMaxDeciding(t *testing.T) {
 
 // A principal's evaluation blocks only that principal's other requests (W11).
 func TestEvaluationsTakeTurns(t *testing.T) {
-	var e evaluations
+	var e evaluationLimiter
 	const busy, other = events.Actor("main/busy"), events.Actor("main/other")
 	second := make(chan bool, 1)
 	running := false

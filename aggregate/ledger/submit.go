@@ -8,7 +8,7 @@ import (
 )
 
 // watcher waits on the projection until an effect satisfies a condition. The returned view is never
-// older than seen.
+// older than the view that the caller has already seen.
 type watcher interface {
 	Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error)
 }
@@ -48,7 +48,7 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 	return v, refusalOf(v)
 }
 
-// await returns when the effect satisfies done.
+// await blocks until the effect satisfies the given condition.
 func (e *Endpoints) await(ctx context.Context, v *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, *wire.Error) {
 	if done(v) {
 		return v, nil

@@ -31,9 +31,9 @@ func (l *Ledger) Run(ctx context.Context) error {
 type writeLoop struct {
 	*Ledger
 	inFlight *batch     // being appended; nil if none
-	open     *batch     // being filled on top of inFlight; nil if none
+	open     *batch     // being filled, based on the state after inFlight; nil if none
 	requeued []*pending // to be decided again, before the queued commands
-	buffer   []byte     // holds the encoded events of open; sealing copies them
+	buffer   []byte     // encoded events of the open batch; sealing copies them
 
 	// lastSize is the size of the previous batch, used to preallocate the next.
 	lastSize struct{ commands, events int }
@@ -44,7 +44,7 @@ type writeLoop struct {
 // step handles the next event of the loop. It returns false when ctx is canceled.
 func (w *writeLoop) step(ctx context.Context) bool {
 	if w.inFlight != nil {
-		// fill the rest after the append, so that late callers get a turn
+		// Fill only half of the batch until the append finishes, so that later callers get a turn.
 		w.fill(w.cfg.MaxEvents / 2)
 		select {
 		case <-w.queue.ready:
@@ -64,10 +64,10 @@ func (w *writeLoop) step(ctx context.Context) bool {
 	return true
 }
 
-// fill decides queued commands until the open batch has limit events or commands, or has used
-// maxDeciding.
+// fill decides queued commands until the open batch reaches the given number of events or commands,
+// or until maxDecideTime has elapsed.
 func (w *writeLoop) fill(limit int) {
-	for w.open == nil || max(len(w.open.events), len(w.open.commands)) < limit && w.open.deciding <= maxDeciding {
+	for w.open == nil || max(len(w.open.events), len(w.open.commands)) < limit && w.open.deciding <= maxDecideTime {
 		p := w.next()
 		if p == nil {
 			return
@@ -137,7 +137,8 @@ func (l *Ledger) checkLeader(c aggregate.Command) *wire.Error {
 
 func refused(e *wire.Error) Outcome { return Outcome{Decision: aggregate.Decision{Refusal: e}} }
 
-// begin opens a batch on the state after the entry in flight, or on the adopted state.
+// begin opens a new batch. If an append is in flight, the batch builds on the state that it will
+// produce. Otherwise it builds on the published state.
 func (w *writeLoop) begin() *batch {
 	base := w.state.Load()
 	if w.inFlight != nil {
@@ -155,7 +156,7 @@ func (w *writeLoop) begin() *batch {
 }
 
 // startAppend sends the open batch to the log. It requeues the commands instead if a caller has
-// left, the batch is too old or the clock is untrusted.
+// stopped waiting, the batch is too old or the clock is untrusted.
 func (w *writeLoop) startAppend(ctx context.Context) {
 	t := w.open
 	w.open = nil
@@ -163,7 +164,7 @@ func (w *writeLoop) startAppend(ctx context.Context) {
 		failAll(t.commands, f)
 		return
 	}
-	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxAge || !w.queue.take(t.commands) {
+	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxBatchAge || !w.queue.take(t.commands) {
 		w.requeued = slices.Concat(t.commands, w.requeued)
 		return
 	}
@@ -172,25 +173,25 @@ func (w *writeLoop) startAppend(ctx context.Context) {
 	offered := w.cfg.Read()
 	w.appendStarted.Store(&offered)
 	if len(t.events) == 0 {
-		t.result <- w.confirmEnd(ctx, t.base)
+		t.result <- w.confirmLatestState(ctx, t.base)
 		return
 	}
 	entry := t.seal(w.cfg.Writer)
 	w.folded.keep(entry.SHA256, t.branch.BranchTouched())
-	w.clock.wrote(t.at)
+	w.clock.recordWrite(t.at)
 	w.appended.Add(t.size)
 	w.appending.Go(func() { t.result <- w.log.Append(ctx, entry) })
 }
 
-// finishAppend handles the result of an append. On success it adopts the branch and replies to
-// every caller (W1, W3). After a conflict it requeues the commands, and after any other error it
-// fails them.
+// finishAppend handles the result of an append. On success, it publishes the batch's state and
+// replies to every caller (W1, W3). After a conflict it requeues the commands, and after any other
+// error it fails them.
 func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 	t := w.inFlight
 	w.inFlight = nil
 	w.appendStarted.Store(nil)
 	if err == nil {
-		w.adopt(t.branch)
+		w.publishState(t.branch)
 		t.sendReplies()
 		return
 	}
@@ -217,8 +218,9 @@ func (w *writeLoop) stop() {
 	failAll(slices.Concat(left, w.queue.close()), unavailable("the node is stopping"))
 }
 
-// confirmEnd checks that a batch without events was decided on the end of the log.
-func (l *Ledger) confirmEnd(ctx context.Context, base *aggregate.State) error {
+// confirmLatestState checks that a batch without events was decided on the latest state, with no newer
+// entry in the log.
+func (l *Ledger) confirmLatestState(ctx context.Context, base *aggregate.State) error {
 	if !l.cfg.Shared {
 		return nil
 	}
@@ -282,8 +284,8 @@ func (l *Ledger) CatchUp(ctx context.Context) error {
 		}
 	}
 	state.ClearTouched()
-	l.clock.wrote(state.Head().Time)
-	l.adopt(state)
+	l.clock.recordWrite(state.Head().Time)
+	l.publishState(state)
 	return nil
 }
 

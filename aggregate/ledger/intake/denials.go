@@ -23,7 +23,7 @@ import (
 
 const (
 	maxQueuedDenials = 1024 // endpoint denials waiting to be stored
-	// between writes, since each costs an fsync on the log's disk
+	// denialInterval is the delay between writes, each of which costs an fsync on the log's disk.
 	denialInterval = 10 * time.Millisecond
 )
 
@@ -52,8 +52,8 @@ func (d *Denials) Dropped() uint64 { return d.dropped.Load() }
 var authorityCodes = []wire.Code{wire.Forbidden, wire.PolicyDenied, wire.SelfApproval, wire.ApprovalInvalid, wire.EffectContextMismatch,
 	wire.BindingMismatch, wire.UnknownEffect, wire.UnknownTask, wire.UnknownRun}
 
-// capacityCodes are the denials for lack of budget or capacity. They explain why an effect expired
-// or was never created.
+// capacityCodes are the denials caused by insufficient budget or capacity. They explain why an
+// effect expired or was never created.
 var capacityCodes = []wire.Code{wire.BudgetExceeded, wire.ExposureExceeded, wire.CapacityExhausted, wire.QuotaExceeded}
 
 // shouldRecord reports whether a denial should be stored. Repeated requests for the same effect are

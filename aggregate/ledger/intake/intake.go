@@ -64,16 +64,16 @@ func (i *Intake) Waiting(ctx context.Context) (uint64, error) {
 	return stream.CachedInfo().State.Msgs, nil
 }
 
-// The stream is polled, because a subscriber to its subjects would hide from producers that the
+// The intake polls the stream. A plain subscription would keep producers from noticing that the
 // stream is missing, and a server allows only 1,000 consumers.
 const (
 	minPoll = 5 * time.Millisecond // after a new request
 	maxPoll = 100 * time.Millisecond
-	// pollPerWorker is added for each principal with waiting requests, since a listing includes
-	// them all.
+	// pollPerWorker is added to the poll interval for each principal with waiting requests, because
+	// every poll lists all of them.
 	pollPerWorker = 50 * time.Microsecond
-	// listEvery is the number of idle polls after which the stream is listed anyway. That finds a
-	// request that a lagging server did not show to its worker.
+	// listEvery is the number of idle polls after which the stream's subjects are listed anyway.
+	// This finds a request that a worker missed because its server was lagging.
 	listEvery = 20
 )
 
@@ -115,7 +115,7 @@ func (i *Intake) Run(ctx context.Context) {
 			}
 			listed, failures = state, 0
 			for subject := range state.Subjects {
-				if c, ok := requester(subject); ok {
+				if c, ok := callerFromSubject(subject); ok {
 					running.start(ctx, removal, stream, c)
 				}
 			}
@@ -150,7 +150,7 @@ func (i *Intake) list(ctx context.Context) (jetstream.Stream, jetstream.StreamSt
 	if err != nil {
 		return nil, state, err
 	}
-	state.Subjects = info.State.Subjects // LastSeq is the earlier one, so no request is missed
+	state.Subjects = info.State.Subjects // keep the earlier LastSeq, so that no request is missed
 	return stream, state, nil
 }
 
@@ -192,8 +192,8 @@ func (s *workerPool) finish(c aggregate.Caller) bool {
 	return true
 }
 
-// requester extracts the caller from a subject, which the NATS server has authorized (I6).
-func requester(subject string) (aggregate.Caller, bool) {
+// callerFromSubject extracts the caller from a subject, which the NATS server has authorized (I6).
+func callerFromSubject(subject string) (aggregate.Caller, bool) {
 	tenant, principal, ok := strings.Cut(strings.TrimPrefix(subject, wire.RequestPrefix), ".")
 	return aggregate.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(principal)},
 		ok && events.ValidToken(tenant) && events.ValidToken(principal)

@@ -48,8 +48,9 @@ func (c Config) RequestStream() jetstream.StreamConfig {
 		Storage: jetstream.FileStorage, Replicas: c.Replicas, Retention: jetstream.WorkQueuePolicy,
 		Discard: jetstream.DiscardNew, MaxBytes: c.RequestBytes, MaxMsgSize: int32(largest),
 		MaxMsgsPerSubject: max(1, c.RequestBytes/queueShares/largest), DiscardNewPerSubject: true,
-		// The server deduplicates by message id regardless of the sender, so with a long window one
-		// producer could suppress another's request. This is the minimum.
+		// The server deduplicates by message id regardless of the sender, so a long window would
+		// let one producer suppress another's request. Use the shortest window that the server
+		// allows.
 		Duplicates: 100 * time.Millisecond,
 		DenyPurge:  true, // deletes stay allowed; see I8
 	}

@@ -25,7 +25,7 @@ type worker struct {
 }
 
 // drain decides requests until none is waiting or ctx is canceled. It removes decided requests
-// under the context removal, which outlives ctx.
+// using the second context, which outlives ctx.
 func (l *worker) drain(ctx, removal context.Context) {
 	for failures := 0; ; {
 		switch found, err := l.processNext(ctx, removal); {
@@ -62,7 +62,7 @@ func (l *worker) processNext(ctx, removal context.Context) (found bool, err erro
 	if err != nil {
 		return true, err
 	}
-	// Only the removal is retried, because a denied request could be accepted the second time.
+	// Retry only the removal. If the request were decided again, a denied one could be accepted.
 	for n := 0; ; n++ {
 		err := l.call(removal, func(ctx context.Context) error { return l.remove(ctx, m.Sequence, op) })
 		if err == nil || l.isGone(ctx, m.Sequence) {
@@ -131,7 +131,7 @@ func (l *worker) decide(ctx context.Context, header nats.Header, body []byte, at
 
 // Restore decides a request that was saved outside the queue, as if it were still queued.
 func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header, body []byte, at events.Instant, seq uint64) error {
-	c, ok := requester(subject)
+	c, ok := callerFromSubject(subject)
 	if !ok {
 		return nil // not a principal's subject
 	}

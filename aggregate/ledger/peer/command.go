@@ -41,8 +41,8 @@ func abandonOf(r wire.AbandonRequest) aggregate.Abandon {
 	return aggregate.Abandon{EffectID: r.EffectID, IntentSHA256: r.IntentSHA256, Detail: r.Detail}
 }
 
-// proposal encodes a rule change. It returns false for any other command.
-func proposal(l events.LedgerID, c aggregate.Command) (wire.ProposeRequest, bool) {
+// encodeProposal encodes a rule change. It returns false for any other command.
+func encodeProposal(l events.LedgerID, c aggregate.Command) (wire.ProposeRequest, bool) {
 	r := wire.ProposeRequest{V: events.Format, LedgerID: l}
 	switch c := c.(type) {
 	case aggregate.ChangeAccess:

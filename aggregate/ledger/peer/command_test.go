@@ -24,7 +24,7 @@ func TestProposals(t *testing.T) {
 		aggregate.AddToken{Token: events.Token{ExpiresAt: 5, ID: "1", SHA256: "12", User: "main/producer"}, UserID: "U"},
 		aggregate.RemoveToken{User: "main/producer", ID: "1"},
 	} {
-		r, ok := proposal(rehearsal.LedgerID, c)
+		r, ok := encodeProposal(rehearsal.LedgerID, c)
 		if !ok {
 			t.Errorf("%T is not proposed", c)
 			continue

@@ -57,7 +57,7 @@ type Remote struct {
 	log      tailer
 	fold     *fold
 	fatalErr atomic.Pointer[wire.Error] // set when requests have stopped permanently
-	won      winners
+	won      wonClaims
 }
 
 // NewRemote returns a Remote that starts from a state folded from the log.
@@ -128,16 +128,16 @@ func (r *Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	case aggregate.ReadBarrier:
 		return r.catchUp(ctx)
 	default:
-		if p, known := proposal(id, c); known {
+		if p, known := encodeProposal(id, c); known {
 			return r.request(ctx, wire.NodeSubject(id, wire.NodePropose), events.CanonicalOf(p))
 		}
 	}
 	return ledger.Outcome{}, wire.NewError(wire.Unsupported, "a peer cannot forward this command")
 }
 
-// claim reports a claim as won only if the local fold shows it with this nonce (R3). The fold is
-// sufficient proof, which matters if the leader exits before it replies. Once another leader has
-// opened the ledger, the old leader decides nothing more.
+// claim reports a claim as won only if the local fold shows it with this nonce (R3). The fold alone
+// is sufficient proof, so the claim succeeds even if the leader exits before replying. Once another
+// leader has opened the ledger, the old leader can no longer decide the claim.
 func (r *Remote) claim(ctx context.Context, id events.LedgerID, c aggregate.ClaimEffect) (ledger.Outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(c.DeadlineMS)*time.Millisecond)
 	defer cancel()
@@ -165,7 +165,7 @@ func (r *Remote) claim(ctx context.Context, id events.LedgerID, c aggregate.Clai
 				return ledger.Outcome{}, r.distrustError("the leader reported a successful claim, but the claim is not in the log")
 			}
 			if lost = a.err; !isCommitUnknown(lost) {
-				if a.Claimed && !(isClaimActive(a.State, c) && r.won.first(c.NonceSHA256)) {
+				if a.Claimed && !(isClaimActive(a.State, c) && r.won.addIfNew(c.NonceSHA256)) {
 					a.Claimed, a.Repeat = false, true
 				}
 				return a.Outcome, a.err
@@ -174,7 +174,7 @@ func (r *Remote) claim(ctx context.Context, id events.LedgerID, c aggregate.Clai
 			if !isClaimActive(state, c) {
 				return ledger.Outcome{}, wire.NewError(wire.LedgerUnavailable, "another node is now the leader; nothing was claimed")
 			}
-			first := r.won.first(c.NonceSHA256)
+			first := r.won.addIfNew(c.NonceSHA256)
 			return ledger.Outcome{State: state, At: state.Head().Time, Decision: aggregate.Decision{EffectID: c.EffectID, Claimed: first, Repeat: !first}}, nil
 		case <-ctx.Done():
 			if lost == nil {

@@ -89,7 +89,7 @@ func (s *server) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
 		// Ignore cancellation, because the writer replies in bounded time.
 		o, err := s.ledger.Do(context.WithoutCancel(ctx), events.SystemActor, c)
 		if err != nil {
-			refusal := asWire(err)
+			refusal := toWireError(err)
 			if refusal.Code == wire.LedgerUntrusted {
 				s.cancel() // another node may still be able to write
 			}
@@ -150,7 +150,7 @@ func (s *server) send(m, answer *nats.Msg) {
 	}
 }
 
-func asWire(err error) *wire.Error {
+func toWireError(err error) *wire.Error {
 	var e *wire.Error
 	if errors.As(err, &e) {
 		return e

@@ -6,20 +6,20 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// winners contains the nonces of the claims most recently reported as won. If several callers use
+// wonClaims contains the nonces of the claims most recently reported as won. If several callers use
 // the same nonce, only the first wins (R3).
-type winners struct {
+type wonClaims struct {
 	mu     sync.Mutex
 	known  map[events.Digest]struct{}
 	recent []events.Digest
 	next   int
 }
 
-// maxWinners exceeds the number of claims that a process can have in flight.
-const maxWinners = 1 << 13
+// maxWonClaims exceeds the number of claims that a process can have in flight.
+const maxWonClaims = 1 << 13
 
-// first records a nonce, and reports whether it is new.
-func (w *winners) first(nonce events.Digest) bool {
+// addIfNew records a nonce, and reports whether it is new.
+func (w *wonClaims) addIfNew(nonce events.Digest) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if _, known := w.known[nonce]; known {
@@ -29,11 +29,11 @@ func (w *winners) first(nonce events.Digest) bool {
 		w.known = map[events.Digest]struct{}{}
 	}
 	w.known[nonce] = struct{}{}
-	if len(w.recent) < maxWinners {
+	if len(w.recent) < maxWonClaims {
 		w.recent = append(w.recent, nonce)
 		return true
 	}
 	delete(w.known, w.recent[w.next])
-	w.recent[w.next], w.next = nonce, (w.next+1)%maxWinners
+	w.recent[w.next], w.next = nonce, (w.next+1)%maxWonClaims
 	return true
 }

@@ -28,7 +28,7 @@ type Key struct {
 func ParseKey(text []byte) (*Key, error) {
 	var first, last *Key
 	for line := range bytes.Lines(text) {
-		k, err := parseOne(bytes.TrimSpace(line))
+		k, err := parseSeed(bytes.TrimSpace(line))
 		if err != nil {
 			return nil, err
 		}
@@ -47,7 +47,7 @@ func ParseKey(text []byte) (*Key, error) {
 
 var errNoSeed = errors.New("expected the seed of a curve nkey")
 
-func parseOne(seed []byte) (*Key, error) {
+func parseSeed(seed []byte) (*Key, error) {
 	prefix, raw, err := nkeys.DecodeSeed(seed)
 	if err != nil || prefix != nkeys.PrefixByteCurve {
 		return nil, errNoSeed
@@ -92,8 +92,8 @@ func (k *Key) open(sealed []byte) (payload events.Raw, err error) {
 	return payload, err
 }
 
-// has reports whether public belongs to this key or a former key.
-func (k *Key) has(public string) bool {
+// hasPublicKey reports whether the given public key is the current one or a former one.
+func (k *Key) hasPublicKey(public string) bool {
 	for ; k != nil; k = k.former {
 		if k.public == public {
 			return true

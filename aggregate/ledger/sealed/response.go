@@ -32,12 +32,13 @@ type keptResponse struct {
 	Response response `json:"response"`
 	// Returned reports whether the producer of the effect may read the response.
 	Returned bool `json:"returned"`
-	// EffectID keeps a message that was copied to another subject from being served there.
+	// EffectID prevents a message that was copied to another effect's subject from being served as
+	// that effect's response.
 	EffectID events.EffectID `json:"effect_id"`
 }
 
-// limited returns a copy of r with at most limit bytes of its body and maxHeaders bytes of headers.
-func (r response) limited(limit int) response {
+// truncated returns a copy of r with at most limit bytes of its body and maxHeaders bytes of headers.
+func (r response) truncated(limit int) response {
 	out := response{Status: r.Status, Headers: map[string]string{}, Truncated: r.Truncated || len(r.Body) > limit}
 	out.Body = bytes.Clone(r.Body[:min(len(r.Body), limit)])
 	if out.Truncated {
@@ -56,7 +57,7 @@ func (r response) limited(limit int) response {
 	return out
 }
 
-// trimPartialRune removes an incomplete character from the end of a text that was cut.
+// trimPartialRune removes an incomplete UTF-8 sequence from the end of a truncated body.
 func trimPartialRune(body []byte) []byte {
 	for cut := range min(utf8.UTFMax, len(body)) {
 		if text := body[:len(body)-cut]; utf8.Valid(text) {

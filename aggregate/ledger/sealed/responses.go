@@ -24,11 +24,11 @@ var errNoResponse = errors.New("no response is stored")
 const (
 	defaultResponseBytes = 256 << 20
 
-	// maxPendingBytes limits the memory of the responses that are waiting to be written. Each
-	// counts as maxHeaders more than its body, which also limits their number.
+	// maxPendingBytes limits the memory used by responses that are waiting to be written. Each
+	// response counts as its body size plus maxHeaders, so their number is limited too.
 	maxPendingBytes = 64 << 20
 
-	// A shred leaves an empty message, the tombstone, which outlasts every write in flight (S8).
+	// Shredding leaves an empty message as a tombstone, which outlasts every write in flight (S8).
 	writeTimeout = 2 * apiTimeout
 	tombstoneTTL = 6 * writeTimeout
 )
@@ -49,14 +49,16 @@ type Responses struct {
 	writers      sync.WaitGroup
 }
 
-// responseSubject is below the prefix of the payloads, so the permissions that an external server
-// already gives the ledger cover it. It has one token more than the subject of a payload.
+// responseSubject returns the subject for an effect's responses. It shares the prefix of the
+// payload subjects, so existing permissions on an external server cover it. It has one more token
+// than a payload subject.
 func responseSubject(tenant events.Tenant, id events.EffectID) string {
 	return wire.PayloadPrefix + string(tenant) + ".response." + string(id)
 }
 
-// Keep calls scrub and stores its response in the background, if the contract and the outcome call
-// for it (S7). The outcome is empty if it is unknown. size is the length of the unscrubbed body.
+// Keep stores the response that `scrub` returns in the background, if the contract keeps responses
+// for this outcome (S7). The outcome is empty if it is unknown, and the size is that of the
+// unscrubbed body.
 func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool) {
 	limit := c.ResponseLimit(outcome)
 	if limit == 0 {
@@ -85,7 +87,7 @@ func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome eve
 		ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
 		defer cancel()
 		got := scrub()
-		kept := keptResponse{Response: response{got.Status, got.Headers, got.Body, truncated}.limited(limit), Returned: c.ReturnResponse, EffectID: e.ID}
+		kept := keptResponse{Response: response{got.Status, got.Headers, got.Body, truncated}.truncated(limit), Returned: c.ReturnResponse, EffectID: e.ID}
 		if earlier != nil {
 			<-earlier
 		}
@@ -154,8 +156,8 @@ func (r *Responses) publish(ctx context.Context, subject string, data []byte, op
 	return err
 }
 
-// ensureStream creates the stream when it is first needed. Unlike a missing stream of payloads, a
-// missing stream of responses is no sign of damage.
+// ensureStream creates the response stream when it is first needed. Unlike a missing payload
+// stream, a missing response stream does not indicate damage.
 func (r *Responses) ensureStream(ctx context.Context) (jetstream.Stream, error) {
 	r.streamMu.Lock()
 	defer r.streamMu.Unlock()
@@ -214,8 +216,8 @@ func (r *Responses) awaitWrites(ctx context.Context, id events.EffectID) error {
 	}
 }
 
-// read returns the newest response that is kept for an effect, or [errNoResponse]. Any other
-// error leaves open whether there is one.
+// read returns the newest stored response for an effect, or [errNoResponse] if there is none. After
+// any other error, a response may still exist.
 func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.EffectID) (keptResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
@@ -252,7 +254,8 @@ func (r *Responses) shred(ctx context.Context, e *aggregate.Effect) (found bool,
 	subject := responseSubject(e.Tenant, e.ID)
 	stream, err := r.ensureStream(ctx)
 	if err != nil {
-		// A server that cannot have the stream has no responses, and must still shred payloads.
+		// If the server cannot create the stream, there are no responses, and shredding the payload
+		// must still succeed.
 		if _, lastErr := r.last(ctx, subject); errors.Is(lastErr, errNoResponse) {
 			return false, nil
 		}

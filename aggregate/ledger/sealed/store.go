@@ -73,7 +73,7 @@ func (s *Store) attach(ctx context.Context) (*attachment, error) {
 	if err != nil {
 		return nil, err
 	}
-	if by := stream.CachedInfo().Config.Metadata[sealedBy]; by != "" && !key.has(by) {
+	if by := stream.CachedInfo().Config.Metadata[sealedBy]; by != "" && !key.hasPublicKey(by) {
 		return nil, errors.New("the payload key does not match the key that this ledger's payloads were sealed with")
 	} else if by != "" && by != key.public { // this tells other nodes that they lack the new key
 		config := stream.CachedInfo().Config
