@@ -1,0 +1,178 @@
+"""The rules for resending and retrying, without any I/O.
+
+A call is a generator. It yields a request to send or a number of seconds to sleep, and receives the
+reply. The synchronous and the asynchronous client run the same generators.
+"""
+
+import random
+from collections.abc import Generator, Mapping
+from dataclasses import dataclass
+from typing import Any, TypeAlias, TypeVar
+
+from ._advice import BEFORE_LOOKUP
+from ._deadline import MARGIN, Deadline
+from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Refusal, Unreachable
+from ._http import Misconfigured, Reply, Send, check_verb
+from ._request import to_body
+from ._results import Refused, Result, Underway, Waiting, refused, result_of
+
+T = TypeVar("T")
+Call: TypeAlias = Generator[Send | float, Any, T]
+
+# All durations are in seconds. The first wait is short so that the caller learns quickly that an
+# approval is needed.
+FIRST_WAIT, MAX_WAIT = 2.0, 20.0
+MIN_WAIT = 0.05  # no shorter poll is sent once the step's state is known
+MIN_BACKOFF, MAX_BACKOFF = 0.02, 1.0
+# The remaining time required to resend a request, capped at a quarter of the caller's timeout. A
+# later request would time out and turn "nothing happened" into "it may have happened".
+MIN_RESEND_TIME = 0.25
+FIRST_RETRY_DELAY, MAX_RETRY_DELAY = 0.5, 30.0  # between the attempts of a step
+
+
+def do(
+    body: dict[str, Any], retry: bool, max_attempts: int | None, deadline: Deadline
+) -> Call[Result]:
+    """Submit a step. With retry, repeat that while the ledger reports it as retryable (P3)."""
+    if max_attempts is not None and max_attempts < 1:
+        raise InvalidRequest("max_attempts", "want a positive integer, or None")
+    body = {**body, "wait": "terminal", **({"retry": True} if retry else {})}
+    attempts, backoff, previous = 0, FIRST_RETRY_DELAY, None
+    while True:
+        result = yield from _StepCall("effect.submit", body, deadline).run()
+        attempts += 1
+        effect = result.effect
+        if not retry or attempts == max_attempts or not effect or not effect.get("retryable"):
+            return result
+        if isinstance(result, Refused) and result.code != "expired":
+            return result  # the request itself was refused
+        if effect["effect_id"] == previous:
+            return result  # the ledger created no new attempt
+        delay = max(backoff, effect.get("retry_after_ms", 0) / 1000)
+        delay += random.uniform(0, backoff / 2)
+        if deadline.left() - MARGIN < delay:
+            return result
+        yield delay
+        previous, backoff = effect["effect_id"], min(2 * backoff, MAX_RETRY_DELAY)
+
+
+def step(ids: dict[str, Any], deadline: Deadline) -> Call[Result]:
+    """Read the current state of a step."""
+    return _StepCall("effect.get", ids, deadline, once=True).run()
+
+
+def wait(ids: dict[str, Any], deadline: Deadline) -> Call[Result]:
+    """Wait for the outcome of a step, including its approval."""
+    return _StepCall("effect.get", {**ids, "wait": "terminal"}, deadline, await_approval=True).run()
+
+
+def call(verb: str, body: Mapping[str, object] | None, deadline: Deadline) -> Call[dict[str, Any]]:
+    """Send one request."""
+    reply: Reply = yield Send(check_verb(verb), to_body({} if body is None else body), deadline)
+    match reply:
+        case dict():
+            return reply
+        case NoAnswer():
+            raise NoAnswer(f"{verb}: it may have been done; retry the same request: {reply}")
+        case Unreachable():
+            raise Unreachable(f"{verb}: this call had no effect: {reply}")
+    raise reply
+
+
+def amend(body: dict[str, Any], revision: int | None, deadline: Deadline) -> Call[dict[str, Any]]:
+    """Amend a task at a revision, which defaults to the current one."""
+    if revision is None:
+        task = yield from call("task.get", {"task_id": body["task_id"]}, deadline)
+        revision = task.get("revision", 0)
+    return (yield from call("task.amend", {**body, "revision": revision}, deadline))
+
+
+@dataclass
+class _StepCall:
+    """Submits or reads one step, and resends its request until it has a result (P1)."""
+
+    verb: str
+    body: dict[str, Any]
+    deadline: Deadline
+    once: bool = False  # return the first reply, whatever the effect's state
+    await_approval: bool = False  # keep waiting while the effect needs approval
+
+    attempt: dict[str, Any] | None = None  # if set, this effect is read instead of sending body
+    maybe_processed: bool = False  # an earlier request may have been processed
+    known: Result | None = None  # the state in the most recent reply
+    last_error: EffectdError | None = None  # the reason why there is no result yet
+
+    def run(self) -> Call[Result]:
+        deadline, wait, pause = self.deadline, FIRST_WAIT, MIN_BACKOFF
+        needed = min(MIN_RESEND_TIME, deadline.left() / 4)
+        while deadline.left() > 0:
+            if result := self._interpret((yield self._request(wait))):
+                return result
+            if not self.last_error and not self.known and self.attempt:
+                continue  # read the later attempt without a pause
+            if not self.last_error:  # the ledger replied that the effect is still in progress
+                wait, pause = min(2 * wait, MAX_WAIT), MIN_BACKOFF
+            if self.known and deadline.cap(wait) < MIN_WAIT:
+                break
+            yield min(pause * random.uniform(0.5, 1.5), deadline.left())
+            pause = min(2 * pause, MAX_BACKOFF)
+            if not self.known and deadline.left() < needed:
+                break
+        if self.known:
+            return self.known
+        raise self._failure(self.last_error or Unreachable("timed out"))
+
+    def _request(self, wait: float) -> Send:
+        if self.attempt is None:
+            return Send(self.verb, self.body, self.deadline, wait)
+        body = self.attempt if self.once else {**self.attempt, "wait": "terminal"}
+        return Send("effect.get", body, self.deadline, wait)
+
+    def _interpret(self, reply: Reply) -> Result | None:
+        """Return the call's result, or None if the request should be resent."""
+        self.last_error = None
+        match reply:
+            case dict() if reply.keys() >= {"effect_id", "state", "position"}:
+                return self._handle_effect(reply)
+            case dict():
+                self.last_error = NoAnswer("the response is not an effect; check the URL")
+            case Refusal(code="wait_timeout"):
+                self.maybe_processed = True
+                return self._handle_effect(reply.effect) if reply.effect else None
+            case Refusal() if not (self.maybe_processed and reply.code in BEFORE_LOOKUP):
+                return refused(reply.error)
+            case Denied() | Misconfigured():
+                raise self._failure(reply)
+            case _:
+                self.last_error = reply
+        self.maybe_processed |= isinstance(self.last_error, NoAnswer)
+        return None
+
+    def _handle_effect(self, effect: dict[str, Any]) -> Result | None:
+        """Return the result for an effect, or None if the call should keep waiting."""
+        self.maybe_processed = True
+        latest = effect.get("latest_attempt") or effect["effect_id"]
+        superseded = latest != effect["effect_id"]
+        # Polling with a request that has retry would start the next attempt without any backoff.
+        if superseded or self.body.get("retry"):
+            self.attempt = {"effect_id": latest, "min_position": effect["position"]}
+        self.known = None if superseded else result_of(effect)  # P4
+        match self.known:
+            case Underway() if not self.once:
+                return None
+            case Waiting() if self.await_approval:
+                return None
+        return self.known
+
+    def _failure(self, cause: EffectdError) -> EffectdError:
+        """Return the error that states what the caller may conclude (P2)."""
+        label = f"run {self.body['run_id']!r}, step {self.body['causal_id']!r}"
+        kind = Denied if isinstance(cause, Denied) else Unreachable
+        if self.verb != "effect.submit":
+            return kind(f"{label}: {cause}")
+        if self.maybe_processed:
+            return NoAnswer(
+                f"{label}: it may have been done; retry with the same run and step, never with "
+                f"different ones: {cause}"
+            )
+        return kind(f"{label}: this call had no effect; retry with the same run and step: {cause}")

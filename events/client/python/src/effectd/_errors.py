@@ -1,0 +1,52 @@
+"""The client's errors. Each class determines what the caller may conclude."""
+
+from typing import Any
+
+
+class EffectdError(Exception):
+    """The base class of the client's errors."""
+
+
+class Unreachable(EffectdError):
+    """No node decided the request, so the call had no effect."""
+
+
+class NoAnswer(EffectdError):
+    """The response was lost, so the request may have been processed.
+
+    Retry with the same run and step, never with different ones.
+    """
+
+
+class Denied(EffectdError):
+    """The token was rejected, so the call had no effect."""
+
+
+class InvalidRequest(EffectdError, ValueError):
+    """The request is invalid and was not sent. `field` identifies the invalid value."""
+
+    def __init__(self, field: str, message: str) -> None:
+        super().__init__(field, message)
+        self.field = field
+        self.message = message
+
+    def __str__(self) -> str:
+        return f"{self.field}: {self.message}"
+
+
+class Refusal(EffectdError):
+    """The ledger replied to a single request with an error. `error` contains all its members.
+
+    The code "wait_timeout" means that the effect continues, and `effect` is its current state.
+    """
+
+    def __init__(self, error: dict[str, Any]) -> None:
+        super().__init__(error)
+        self.error = error
+        self.code: str = error["code"]
+        self.message: str = error.get("message", "")
+        self.field: str | None = error.get("field")
+        self.effect: dict[str, Any] | None = error.get("effect")
+
+    def __str__(self) -> str:
+        return ": ".join(filter(None, (self.code, self.field, self.message)))

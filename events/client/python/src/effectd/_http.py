@@ -1,0 +1,154 @@
+"""One HTTP exchange: how a request is built, and what its response or failure proves."""
+
+import ipaddress
+import os
+import re
+import ssl
+from dataclasses import dataclass
+from typing import Any, TypeAlias
+
+import httpx
+
+from ._advice import NEXT
+from ._deadline import Deadline
+from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Refusal, Unreachable
+from ._request import encode
+
+GRACE = 5.5
+"""Seconds allowed for a response beyond the requested wait."""
+
+MAX_IN_FLIGHT = 256
+"""The limit on a client's concurrent requests. Each needs a connection, and others are queued."""
+
+
+class Misconfigured(Unreachable):
+    """The request did not reach a node, and resending it cannot help."""
+
+
+Reply: TypeAlias = dict[str, Any] | EffectdError
+
+
+@dataclass(frozen=True)
+class Send:
+    """A request to send once. If wait is set, the ledger waits for at most that many seconds."""
+
+    verb: str
+    body: dict[str, Any]
+    deadline: Deadline
+    wait: float | None = None
+
+
+class Endpoint:
+    """The address of a node's HTTP API, and the token for it."""
+
+    def __init__(self, url: str | None, token: str | None) -> None:
+        self._url = _parse_url(os.environ.get("EFFECTD_URL", "") if url is None else url)
+        token = (os.environ.get("EFFECTD_TOKEN", "") if token is None else token).strip()
+        if not re.fullmatch(r"[!-~]+", token):
+            raise ValueError(
+                "the token is missing or malformed; pass token= or set EFFECTD_TOKEN to the token "
+                "that `effectd user token NAME` prints"
+            )
+        self._headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+
+    def client_options(self) -> dict[str, Any]:
+        """Return the arguments for an httpx client of this endpoint."""
+        limits = httpx.Limits(max_connections=MAX_IN_FLIGHT, max_keepalive_connections=20)
+        # A proxy from the environment must not receive requests for this machine (P5).
+        direct = {f"all://{self._url.netloc.decode()}": None} if _is_loopback(self._url) else None
+        return {"limits": limits, "mounts": direct}
+
+    def post_options(self, send: Send) -> dict[str, Any]:
+        """Return the arguments of httpx's post for a request that is sent immediately."""
+        body, timeout = send.body, max(send.deadline.left(), 0.001)
+        if send.wait is not None:
+            wait = send.deadline.cap(send.wait)
+            body, timeout = {**body, "timeout_ms": int(wait * 1000)}, min(timeout, wait + GRACE)
+        return {
+            "url": f"{str(self._url).rstrip('/').removesuffix('/v1')}/v1/{send.verb}",
+            "content": encode(body),
+            "headers": self._headers,
+            "timeout": timeout,
+            "follow_redirects": False,
+        }
+
+    def read(self, response: httpx.Response) -> Reply:
+        """Return the ledger's reply, or the error that describes what the response proves."""
+        try:
+            body = response.json()
+        except ValueError:
+            body = None
+        status = response.status_code
+        match body:
+            case dict() if status == 200:
+                return body
+            # A proxy may write errors of the same shape, or remove the ledger's header.
+            case {"error": {"code": str(code)} as error} if (
+                response.headers.get("Effectd-Error") == code
+                or code in _NOT_REFUSALS
+                or code in NEXT
+                or code == "wait_timeout"
+            ):
+                refusal = Refusal(error)
+                return _NOT_REFUSALS[code](str(refusal)) if code in _NOT_REFUSALS else refusal
+        return NoAnswer(  # a proxy may have forwarded the request
+            f"{response.url} returned status {status}, which is not a reply of effectd; "
+            "check the URL and any proxy"
+        )
+
+    def classify(self, error: httpx.RequestError) -> EffectdError:
+        """Return the error that describes what a failure of the connection proves (P2)."""
+        problem = f"{self._url}: {str(error) or type(error).__name__}"
+        if _is_certificate_error(error):
+            return Misconfigured(f"{problem}; to trust a private CA, set SSL_CERT_FILE")
+        if isinstance(error, _BEFORE_REQUEST):
+            return Unreachable(f"connect to {problem}")
+        return NoAnswer(f"no response from {problem}")
+
+
+# The error codes that decide nothing about the request.
+_NOT_REFUSALS: dict[str, type[EffectdError]] = {
+    "commit_unknown": NoAnswer,
+    "token_invalidated": NoAnswer,
+    "ledger_unavailable": Unreachable,
+    "request_timeout": Unreachable,
+    "unauthenticated": Denied,
+}
+
+# The failures that precede the first byte of a request.
+_BEFORE_REQUEST = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
+
+
+def check_verb(verb: str) -> str:
+    """Return verb, or raise InvalidRequest if it would change the request's path."""
+    if not re.fullmatch(r"[a-z][a-z0-9_.-]*", verb):
+        raise InvalidRequest("verb", 'want a verb such as "task.get"')
+    return verb
+
+
+def _parse_url(text: str) -> httpx.URL:
+    advice = "pass url= or set EFFECTD_URL to the node's address, such as http://127.0.0.1:8222"
+    try:
+        url = httpx.URL(text)
+    except httpx.InvalidURL:
+        raise ValueError(f"the URL is malformed; {advice}") from None
+    if url.scheme not in ("http", "https") or not url.host:
+        raise ValueError(f"the URL is missing or is not an HTTP URL; {advice}")
+    if url.userinfo or url.query or url.fragment:
+        raise ValueError(f"the URL must not have a user, a query or a fragment; {advice}")
+    return url
+
+
+def _is_loopback(url: httpx.URL) -> bool:
+    try:
+        return ipaddress.ip_address(url.host).is_loopback
+    except ValueError:
+        return url.host == "localhost"
+
+
+def _is_certificate_error(error: BaseException | None) -> bool:
+    for _ in range(3):  # httpx wraps httpcore's error, which wraps the TLS error
+        if error is None or isinstance(error, ssl.SSLCertVerificationError):
+            return error is not None
+        error = error.__cause__ or error.__context__
+    return False

@@ -1,0 +1,181 @@
+"""The five results of a step, and how a reply maps to them."""
+
+import dataclasses
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from typing import Any, Literal, TypeAlias
+
+from ._advice import advise
+
+Outcome: TypeAlias = Literal["succeeded", "failed", "partial", "no_effect"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Settled:
+    """The outcome is proven and final.
+
+    If `means` is "accepted", the service has accepted the job but not yet completed it. If
+    `retryable` is true, nothing happened, and `do` with `retry=True` starts another attempt.
+    """
+
+    outcome: Outcome
+    means: Literal["completed", "accepted"] | None
+    reason: str | None
+    provider_ref: str | None
+    """The service's identifier for the effect."""
+    cost: dict[str, int]
+    result: Any
+    """The service's result, if the operation defines one."""
+    retryable: bool
+    effect: dict[str, Any] = dataclasses.field(repr=False)
+    """All members of the ledger's reply."""
+
+    def __str__(self) -> str:
+        text: str = self.outcome
+        if self.means == "accepted":
+            text += " (accepted, not yet done)"
+        if self.provider_ref:
+            text += f", reference {self.provider_ref}"
+        if self.cost:
+            text += ", cost " + " ".join(f"{unit}={n}" for unit, n in sorted(self.cost.items()))
+        return text
+
+
+@dataclass(frozen=True, kw_only=True)
+class Waiting:
+    """The effect needs human approval, and is sent automatically once it is approved.
+
+    Call `wait`, or repeat the `do`, to get the outcome. Another step would be a second effect.
+    """
+
+    approvers: list[str]
+    until: datetime
+    """When the effect expires if it is not approved."""
+    effect: dict[str, Any] = dataclasses.field(repr=False)
+
+    def __str__(self) -> str:
+        who = " or ".join(self.approvers) or "an approver"
+        return f"waiting for approval by {who}, until {self.until:%Y-%m-%dT%H:%M:%SZ}"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Unknown:
+    """The effect may have happened, but there is no proof either way.
+
+    Its budget stays reserved until it is resolved. Never redo it under another step or by other
+    means, because it could happen twice.
+    """
+
+    reason: str | None
+    effect: dict[str, Any] = dataclasses.field(repr=False)
+
+    def __str__(self) -> str:
+        why = f" ({self.reason})" if self.reason else ""
+        return f"unknown{why}: it may have been done, and must not be redone in another way"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Underway:
+    """The effect is still in progress. Call `wait`, or repeat the `do`, to keep waiting."""
+
+    effect: dict[str, Any] = dataclasses.field(repr=False)
+
+    def __str__(self) -> str:
+        return f"underway: {self.effect['state']}"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Refused:
+    """The ledger rejected the request, so this call had no effect."""
+
+    code: str | None
+    """Such as "budget_exceeded". None if the ledger no longer stores the reason."""
+    field: str | None
+    """The wire name of the offending field, such as "payload.amount"."""
+    message: str
+    next: str
+    """Advice on the next step. It mentions an earlier request that may have taken effect."""
+    again: bool
+    """Whether the run and step can be reused, to retry later or for a corrected request."""
+    effect: dict[str, Any] | None = dataclasses.field(repr=False)
+    """None if no effect was created."""
+    error: dict[str, Any] = dataclasses.field(repr=False)
+    """All members of the ledger's error."""
+
+    def __str__(self) -> str:
+        return ": ".join(filter(None, ("refused", self.code, self.field, self.message)))
+
+
+Result: TypeAlias = Settled | Waiting | Unknown | Refused | Underway
+
+# The error code and message for each reason of a refused effect.
+_REFUSALS = {
+    "policy_denied": ("policy_denied", "the owner's policy does not allow it"),
+    "approval_denied": ("policy_denied", "the approver denied it"),
+    "expired": ("expired", "it expired before it was admitted"),
+    "withdrawn": ("revoked", "its producer withdrew it"),
+    "revoked": ("revoked", "an operator revoked it"),
+    "task_closed": ("task_closed", "its task or a parent task is closed"),
+    "run_cancelled": ("run_cancelled", "its run was cancelled"),
+    "operation_retired": ("operation_retired", "its operation version is retired"),
+    "contradicted": (
+        "revoked",
+        "new evidence shows that an earlier attempt of the step may have taken effect",
+    ),
+    "effect_context_mismatch": (
+        "effect_context_mismatch",
+        "the request's context differs from the context that the effect was prepared with",
+    ),
+    None: (None, "the effect was refused; the ledger no longer stores the reason"),
+}
+
+
+def result_of(effect: dict[str, Any]) -> Result:
+    """Return the result for the current state of an effect."""
+    match effect:
+        case {"state": "settled"}:
+            return Settled(
+                outcome=effect["outcome"],
+                means=effect.get("means"),
+                reason=effect.get("reason"),
+                provider_ref=effect.get("provider_ref"),
+                cost=effect.get("cost", {}),
+                result=effect.get("result"),
+                retryable=effect.get("retryable", False),
+                effect=effect,
+            )
+        case {"state": "unknown"}:
+            return Unknown(reason=effect.get("unknown", {}).get("reason"), effect=effect)
+        case {"state": "refused"}:
+            other = ("illegal_transition", "it ended before admission")
+            code, message = _REFUSALS.get(effect.get("reason"), other)
+            return refused({"code": code, "message": message, "effect": effect})
+        case {"state": "prepared", "permit": {"state": "pending"}}:
+            return Waiting(
+                approvers=effect["permit"].get("approvers", []),
+                until=_parse_time(effect["expires_at"]),
+                effect=effect,
+            )
+        case {"state": "permitted", "admit_error": error}:
+            return refused({**error, "effect": effect})
+    return Underway(effect=effect)
+
+
+def refused(error: dict[str, Any]) -> Refused:
+    """Convert an error of the ledger into a result that includes the next step."""
+    again, advice = advise(error["code"], error.get("effect"))
+    return Refused(
+        code=error["code"],
+        field=error.get("field"),
+        message=error.get("message", ""),
+        next=advice,
+        again=again,
+        effect=error.get("effect"),
+        error=error,
+    )
+
+
+def _parse_time(text: str) -> datetime:
+    # The ledger writes up to nine decimals, and Python 3.10 parses only three or six.
+    seconds, _, fraction = text.removesuffix("Z").partition(".")
+    return datetime.fromisoformat(f"{seconds}.{fraction:0<6.6}").replace(tzinfo=timezone.utc)

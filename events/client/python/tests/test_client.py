@@ -1,0 +1,211 @@
+"""Arguments, failures of HTTP and retries, with a scripted ledger."""
+
+import pickle
+import socket
+import ssl
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+
+import httpx
+import pytest
+
+import effectd
+from harness import PATIENCE, TOKEN, connect
+
+ASK = {"task": "t", "run": "r", "step": "s", "operation": "pay", "payload": {}}
+
+
+def effect(state="settled", effect_id="1", **members):
+    return {"effect_id": effect_id, "state": state, "position": "7.0", **members}
+
+
+def error(code, status, **members):
+    return {"refuse": {"code": code, "message": "why", **members}, "status": status}
+
+
+def retryable(effect_id, **members):
+    return {"reply": effect(effect_id=effect_id, outcome="no_effect", retryable=True, **members)}
+
+
+SUCCESS = {"reply": effect(outcome="succeeded")}
+UNAVAILABLE = {**error("ledger_unavailable", 503), "always": True}
+CIRCULAR = []
+CIRCULAR.append(CIRCULAR)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "field"),
+    [
+        ({"payload": {"a": [0, float("nan")]}}, "payload.a.1"),
+        ({"payload": {"a": -(2**53)}}, "payload.a"),
+        ({"payload": {"a": Decimal("1.10")}}, "payload.a"),
+        ({"payload": {"a": {1: "one", "1": "two"}}}, "payload.a"),
+        ({"payload": {"a": "\ud800"}}, "payload.a"),
+        ({"payload": CIRCULAR}, "payload" + ".0" * 64),
+        ({"payload": "x" * 2**21}, "payload"),
+        ({"step": ""}, "step"),
+        ({"run": None}, "run"),
+        ({"expires_at": datetime(2026, 3, 1)}, "expires_at"),  # noqa: DTZ001
+        ({"max_costs": {}}, "max_costs"),
+        ({"max_attempts": 0}, "max_attempts"),
+        ({"timeout": 0}, "timeout"),
+    ],
+)
+def test_invalid_request_is_not_sent(ledger, arguments, field):
+    with ledger.client() as client, pytest.raises(effectd.InvalidRequest) as raised:
+        client.do(**{**ASK, **arguments})
+    assert raised.value.field == field
+    assert pickle.loads(pickle.dumps(raised.value)).field == field
+    assert not ledger.requests
+
+
+def test_times_are_formatted_as_in_go(ledger):
+    time = datetime(2026, 3, 1, 11, 0, 10, 500000, timezone(timedelta(hours=1)))
+    pending = effect("prepared", permit={"state": "pending"})
+    pending["expires_at"] = "2026-03-01T10:00:10.500000001Z"
+    with ledger.client({"reply": pending}) as client:
+        assert client.do(**ASK, expires_at=time, subject=None).until == time
+    assert ledger.requests[0].body["expires_at"] == "2026-03-01T10:00:10.5Z"
+    assert "subject" not in ledger.requests[0].body
+
+
+def test_resend_ignores_a_change_of_the_payload(ledger):  # P1
+    payload = {"cents": [1]}
+    respond = ledger.respond
+    ledger.respond = lambda request: (payload["cents"].append(2), respond(request))[1]
+    with ledger.client(error("commit_unknown", 503), SUCCESS) as client:
+        client.do(**{**ASK, "payload": payload}, timeout=None)
+    assert [request.body["payload"] for request in ledger.requests] == [{"cents": [1]}] * 2
+
+
+@pytest.mark.parametrize(
+    ("first", "conclusion"),
+    [
+        (httpx.ConnectError("refused"), effectd.Unreachable),
+        (httpx.ConnectTimeout(""), effectd.Unreachable),
+        (httpx.PoolTimeout(""), effectd.Unreachable),
+        (error("request_timeout", 408), effectd.Unreachable),
+        (error("unauthenticated", 401), effectd.Denied),
+        (error("token_invalidated", 401), effectd.NoAnswer),
+        (httpx.WriteError("reset"), effectd.NoAnswer),
+        (httpx.RemoteProtocolError("disconnected"), effectd.NoAnswer),
+        (httpx.Response(502, text="<h1>Bad Gateway</h1>"), effectd.NoAnswer),
+        (httpx.Response(504, json={"error": {"code": "GatewayTimeout"}}), effectd.NoAnswer),
+        (httpx.Response(307, headers={"Location": "/elsewhere"}), effectd.NoAnswer),
+        (httpx.Response(200, text='{"effect_id": "1", "sta'), effectd.NoAnswer),
+        (httpx.Response(200, json={"ok": True}), effectd.NoAnswer),
+    ],
+)
+def test_conclusion_after_a_failure(ledger, first, conclusion):  # P2, P5
+    with ledger.client(first, UNAVAILABLE) as client, pytest.raises(conclusion) as raised:
+        client.do(**ASK, timeout=1)
+    assert {request.verb for request in ledger.requests} == {"effect.submit"}
+    assert TOKEN not in str(raised.value)
+
+
+def test_rejected_token_proves_nothing_after_a_lost_response(ledger):  # P2
+    script = httpx.ReadError("reset"), error("unauthenticated", 401)
+    with ledger.client(*script) as client, pytest.raises(effectd.NoAnswer):
+        client.do(**ASK)
+
+
+def test_untrusted_certificate_is_not_retried(ledger):
+    failure = httpx.ConnectError("certificate verify failed")
+    failure.__cause__ = ssl.SSLCertVerificationError()
+    with ledger.client(failure) as client, pytest.raises(effectd.Unreachable, match="private CA"):
+        client.do(**ASK)
+
+
+def test_refused_connection_and_closed_client(flavor):
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        with connect(flavor, f"http://127.0.0.1:{reserved.getsockname()[1]}", TOKEN) as client:
+            with pytest.raises(effectd.Unreachable, match="connect to"):
+                client.call("ledger.status")
+            client.close() if flavor == "sync" else client.aclose()
+            with pytest.raises(effectd.Unreachable, match="closed"):
+                client.do(**ASK, timeout=PATIENCE)
+
+
+def test_retry_backs_off_and_polls_by_id(ledger):  # P3
+    underway = error("wait_timeout", 504, effect=effect("dispatched", "2"))
+    script = retryable("1", retry_after_ms=3000), underway, retryable("2"), SUCCESS
+    with ledger.client(*script) as client:
+        assert client.do(**ASK, retry=True).outcome == "succeeded"
+    first, second, poll, third = ledger.requests
+    assert (poll.verb, poll.body["effect_id"]) == ("effect.get", "2")
+    assert first.body == second.body == third.body
+    assert first.body["retry"]
+    assert second.at - first.at >= 3
+    assert third.at - poll.at >= 1
+
+
+@pytest.mark.parametrize(
+    ("arguments", "script"),
+    [
+        ({"retry": False}, [retryable("1")]),
+        ({"max_attempts": 2}, [retryable("1"), retryable("2")]),
+        ({}, [retryable("1", retry_after_ms=60_000)]),
+        ({}, [retryable("1"), retryable("1")]),
+        ({}, [{"reply": effect("unknown")}]),
+        ({}, [error("binding_mismatch", 409, effect=retryable("1")["reply"])]),
+    ],
+)
+def test_retry_stops(ledger, arguments, script):  # P3
+    with ledger.client(*script) as client:
+        client.do(**ASK, **{"retry": True, **arguments})
+    assert len(ledger.requests) == len(script)
+
+
+def test_result_describes_the_latest_attempt(ledger):  # P4
+    with ledger.client(retryable("1", latest_attempt="2"), SUCCESS) as client:
+        assert client.step(run="r", step="s").outcome == "succeeded"
+    assert ledger.requests[1].body["effect_id"] == "2"
+
+
+def test_superseded_attempt_is_not_returned_at_the_timeout(ledger):  # P4
+    script = retryable("1", latest_attempt="2"), UNAVAILABLE
+    with ledger.client(*script) as client, pytest.raises(effectd.NoAnswer):
+        client.do(**ASK)
+
+
+def test_members_of_a_later_version_are_accessible(ledger):
+    script = {"reply": effect(outcome="succeeded", moon="full")}, error("eclipse", 409, moon="new")
+    with ledger.client(*script) as client:
+        assert client.do(**ASK).effect["moon"] == "full"
+        assert client.do(**ASK).error["moon"] == "new"
+
+
+@pytest.mark.parametrize(
+    ("response", "exception"),
+    [
+        (error("unknown_task", 404), effectd.Refusal),
+        (error("approval_invalid", 401), effectd.Refusal),
+        (error("commit_unknown", 503), effectd.NoAnswer),
+        (error("ledger_unavailable", 503), effectd.Unreachable),
+    ],
+)
+def test_call_sends_once(ledger, response, exception):
+    with ledger.client(response) as client, pytest.raises(exception):
+        client.call("task.get", {"task_id": "t"})
+
+
+def test_verb_cannot_change_the_path(ledger):
+    with ledger.client() as client, pytest.raises(effectd.InvalidRequest):
+        client.call("../hooks/pay")
+
+
+@pytest.mark.parametrize(
+    ("url", "token"),
+    [
+        ("", TOKEN),
+        ("nats://127.0.0.1:4222", TOKEN),
+        ("http://user:secret@127.0.0.1", TOKEN),
+        ("http://127.0.0.1", ""),
+        ("http://127.0.0.1", "secret\nline"),
+    ],
+)
+def test_invalid_configuration(url, token):  # P5
+    with pytest.raises(ValueError, match="EFFECTD_") as raised:
+        effectd.Client(url, token)
+    assert "secret" not in str(raised.value)
