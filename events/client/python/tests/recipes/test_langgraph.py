@@ -50,8 +50,8 @@ class FileSaver(InMemorySaver):
     def put(self, *args):
         return self.record("put", *args)
 
-    def put_writes(self, *args, task_path=""):
-        return self.record("put_writes", *args, task_path)
+    def put_writes(self, config, writes, task_id, task_path=""):
+        return self.record("put_writes", config, writes, task_id, task_path)
 
     def record(self, method, config, *args):
         keys = ("thread_id", "checkpoint_ns", "checkpoint_id")

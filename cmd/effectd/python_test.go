@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+const pythonClient = "../../events/client/python"
+
+// python returns the interpreter of an environment that .ci/tools has installed.
+func python(t *testing.T, environment string) string {
+	t.Helper()
+	path, err := filepath.Abs(filepath.Join("../../bin/python", environment, "bin/python"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	skipUnless(t, exists(path), "the Python environment "+environment)
+	return path
+}
+
+// runPython runs an interpreter in dir, and fails the test if it exits with an error.
+func runPython(t *testing.T, interpreter, dir string, args ...string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, interpreter, args...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "PYTHONPATH=", "EFFECTD_TEST_BINARY="+binary(t))
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("python %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return string(out)
+}
+
+// allPassed matches a summary of pytest that has no skipped tests.
+var allPassed = regexp.MustCompile(`(?m)^\d+ passed(, \d+ warnings?)? in `)
+
+// runPytest runs tests of the Python client, which start their own nodes.
+func runPytest(t *testing.T, environment, path string) {
+	t.Helper()
+	out := runPython(t, python(t, environment), pythonClient,
+		"-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", "--basetemp", t.TempDir(), path)
+	if !allPassed.MatchString(out) {
+		t.Errorf("not all tests were run:\n%s", out)
+	}
+}
+
+// installPythonClient builds the wheel, and installs it into dir/.venv without using the network.
+// The dependencies come from the environment of .ci/tools.
+func installPythonClient(t *testing.T, dir string) {
+	t.Helper()
+	tools, dist := python(t, "client"), t.TempDir()
+	runPython(t, tools, pythonClient, "-m", "hatchling", "build", "-t", "wheel", "-d", dist)
+	runPython(t, tools, dir, "-m", "venv", "--without-pip", "--system-site-packages", ".venv")
+	runPython(t, filepath.Join(dir, ".venv/bin/python"), dir,
+		"-m", "pip", "install", "--no-index", "--find-links", dist, "effectd=="+embedded.Version)
+}
+
+// The Python clients pass the cases that all clients share, and work with a node.
+func TestPythonClient(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	runPytest(t, "client", "tests")
+}
+
+// An agent that is killed between its payment and its checkpoint pays once when it resumes.
+func TestPythonRecipes(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	for _, framework := range []string{"langgraph", "openai_agents"} {
+		t.Run(framework, func(t *testing.T) {
+			t.Parallel()
+			runPytest(t, framework, "tests/recipes/test_"+framework+".py")
+		})
+	}
+}
+
+// The wheel has the program's version, works outside of the checkout, and declares its types.
+func TestPythonWheel(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir := t.TempDir()
+	installPythonClient(t, dir)
+	out := runPython(t, filepath.Join(dir, ".venv/bin/python"), dir, "-c", "import effectd; print(effectd.__path__[0])")
+	if installed := strings.TrimSpace(out); !strings.Contains(installed, "/.venv/") || !exists(filepath.Join(installed, "py.typed")) {
+		t.Errorf("want a package with py.typed in .venv, got %s", installed)
+	}
+}
+
+// The guide shows the source of every recipe as it is tested.
+func TestPythonGuideShowsTestedRecipes(t *testing.T) {
+	t.Parallel()
+	recipes, err := filepath.Glob(pythonClient + "/recipes/*.py")
+	if err != nil || len(recipes) == 0 {
+		t.Fatalf("no recipes: %v", err)
+	}
+	shown := codeBlocks(docPage(t, "agent-frameworks.md"), "python")
+	for _, recipe := range recipes {
+		if !slices.Contains(shown, readFile(t, recipe)) {
+			t.Errorf("docs/guides/agent-frameworks.md does not show %s", recipe)
+		}
+	}
+}
