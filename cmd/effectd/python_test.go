@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
 )
 
 const pythonClient = "../../events/client/python"
@@ -93,6 +94,15 @@ func TestPythonWheel(t *testing.T) {
 	out := runPython(t, filepath.Join(dir, ".venv/bin/python"), dir, "-c", "import effectd; print(effectd.__path__[0])")
 	if installed := strings.TrimSpace(out); !strings.Contains(installed, "/.venv/") || !exists(filepath.Join(installed, "py.typed")) {
 		t.Errorf("want a package with py.typed in .venv, got %s", installed)
+	}
+}
+
+// checkFirstPythonPayment verifies that the commands of the Python guide have paid exactly once.
+func checkFirstPythonPayment(t *testing.T, dir string) {
+	t.Helper()
+	out := effectd(t, "task", "get", "payables", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0)
+	if spent := decodeJSON[wire.Task](t, out).Budgets["usd_cents"].Spent; spent != 4200 {
+		t.Errorf("the task has spent %d cents, want 4200", spent)
 	}
 }
 

@@ -31,6 +31,7 @@ import (
 //     for that output.
 //   - "with nats" marks a block that needs the nats CLI and exits without a signal.
 //   - "after COMMAND" first runs a command that only the test needs.
+//   - "python" installs the Python client into .venv offline, instead of running the block.
 type block struct{ mark, text string }
 
 var fenced = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
@@ -67,8 +68,8 @@ func TestDocuments(t *testing.T) {
 				text = append([]byte(docPage(t, string(m[1]))), text...)
 			}
 			if bytes.Contains(text, []byte(tutorialService)) {
-				free := "127.0.0.1:" + strconv.Itoa(porttest.Free(t))
-				text = bytes.ReplaceAll(text, []byte(tutorialService), []byte(free))
+				_, port, _ := strings.Cut(tutorialService, ":") // programs may specify it separately
+				text = bytes.ReplaceAll(text, []byte(port), []byte(strconv.Itoa(porttest.Free(t))))
 			}
 			if strings.Contains(string(text), "\nnats-server ") {
 				needNATSServer(t) // built next to the effectd binary
@@ -89,6 +90,9 @@ func TestDocuments(t *testing.T) {
 			if filepath.Base(file) == "quickstart.md" {
 				checkNATSCLIRequest(t, dir, string(text))
 			}
+			if filepath.Base(file) == "python.md" {
+				checkFirstPythonPayment(t, dir)
+			}
 		})
 	}
 }
@@ -99,6 +103,10 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	t.Helper()
 	if reason, skip := strings.CutPrefix(b.mark, "skip"); skip {
 		t.Logf("not run, %s: %s", strings.TrimSpace(reason), strings.TrimSpace(b.text))
+		return nil
+	}
+	if b.mark == "python" {
+		installPythonClient(t, dir)
 		return nil
 	}
 	if before, ok := strings.CutPrefix(b.mark, "after "); ok {

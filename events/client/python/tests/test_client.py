@@ -87,6 +87,7 @@ def test_resend_ignores_a_change_of_the_payload(ledger):  # P1
         (error("request_timeout", 408), effectd.Unreachable),
         (error("unauthenticated", 401), effectd.Denied),
         (error("token_invalidated", 401), effectd.NoAnswer),
+        (ssl.SSLError("bad record MAC"), effectd.NoAnswer),
         (httpx.WriteError("reset"), effectd.NoAnswer),
         (httpx.RemoteProtocolError("disconnected"), effectd.NoAnswer),
         (httpx.Response(502, text="<h1>Bad Gateway</h1>"), effectd.NoAnswer),
@@ -188,6 +189,24 @@ def test_members_of_a_later_version_are_accessible(ledger):
 def test_call_sends_once(ledger, response, exception):
     with ledger.client(response) as client, pytest.raises(exception):
         client.call("task.get", {"task_id": "t"})
+
+
+def test_limit_reports_when_to_retry(ledger):
+    limit = {"unit": "cents", "max": 5, "window": "day"}
+    with ledger.client(error("limit_exceeded", 422, limit=limit, retry_after_ms=1500)) as client:
+        result = client.do(**ASK)
+    assert (result.limit, result.retry_after, result.again) == (limit, 1.5, True)
+
+
+def test_amendment_always_has_a_revision(ledger):
+    with ledger.client({"reply": {"revision": 3}, "always": True}) as client:
+        client.amend_task("t", limits=[])
+        client.amend_task("t", limits=[], revision=2)
+    assert [(request.verb, request.body) for request in ledger.requests] == [
+        ("task.get", {"task_id": "t"}),
+        ("task.amend", {"task_id": "t", "limits": [], "revision": 3}),
+        ("task.amend", {"task_id": "t", "limits": [], "revision": 2}),
+    ]
 
 
 def test_verb_cannot_change_the_path(ledger):

@@ -11,8 +11,10 @@ BEFORE_LOOKUP = frozenset(
         "clock_untrusted",
         "forbidden",
         "ledger_untrusted",
+        "method_not_allowed",
         "not_dispatching",
         "quota_exceeded",
+        "unknown_verb",
     }
 )
 """Refusals that may precede the lookup of the step. They prove nothing about earlier requests."""
@@ -51,9 +53,16 @@ NEXT: dict[str | None, str] = {
     "run_finished": f"the run has finished; {_ANOTHER_RUN}",
     "binding_mismatch": "this step was already used for a different request; call step() for its "
     "outcome. To repeat that request, send it unchanged. Use a new step only for a new action",
-    "policy_denied": "the owner's policy does not allow it",
+    "policy_denied": "the owner's policy does not allow this request",
+    "paused": "this request had no effect; retry the same step after an operator has lifted the "
+    "pause",
+    "limit_exceeded": "the cost exceeds a limit of the task; retry the same step when the limit "
+    "has reset or has been raised, with retry=True in case the effect has expired by then",
+    "unknown_verb": f"correct the URL of the HTTP API; then retry the same step{_EARLIER}",
+    "method_not_allowed": "a proxy must not change the request's method; then retry the same "
+    f"step{_EARLIER}",
     "budget_exceeded": "the cost exceeds the task's budget or the request's maximum cost; raise "
-    "the limit or wait for budget to be released, then retry the same step",
+    "it (effectd task amend) or wait for budget to be released, then retry the same step",
     "exposure_exceeded": "too much of the task's budget is held by unknown effects; retry the "
     "same step after they are settled",
     "capacity_exhausted": "the ledger is full; retry the same step after an operator has freed "

@@ -83,7 +83,7 @@ def amend(body: dict[str, Any], revision: int | None, deadline: Deadline) -> Cal
     """Amend a task at a revision, which defaults to the current one."""
     if revision is None:
         task = yield from call("task.get", {"task_id": body["task_id"]}, deadline)
-        revision = task.get("revision", 0)
+        revision = task.get("revision")  # an older ledger has none, and refuses the amendment
     return (yield from call("task.amend", {**body, "revision": revision}, deadline))
 
 

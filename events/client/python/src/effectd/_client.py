@@ -13,7 +13,7 @@ import httpx
 from . import _calls
 from ._deadline import Deadline
 from ._errors import Unreachable
-from ._http import MAX_IN_FLIGHT, Endpoint, Misconfigured, Reply, Send
+from ._http import FAILURES, MAX_IN_FLIGHT, Endpoint, Misconfigured, Reply, Send
 from ._request import Amendment, Options, amend_body, step_body, submit_body
 from ._results import Result
 
@@ -156,7 +156,7 @@ class Client:
             if self._http.is_closed:
                 return Misconfigured(_CLOSED)
             return self._endpoint.read(self._http.post(**self._endpoint.post_options(send)))
-        except httpx.RequestError as error:
+        except FAILURES as error:
             return self._endpoint.classify(error)
         finally:
             self._slots.release()
@@ -259,7 +259,7 @@ class AsyncClient:
             if self._http.is_closed:
                 return Misconfigured(_CLOSED)
             return self._endpoint.read(await self._http.post(**self._endpoint.post_options(send)))
-        except httpx.RequestError as error:
+        except FAILURES as error:
             return self._endpoint.classify(error)
         finally:
             self._slots.release()

@@ -20,6 +20,9 @@ GRACE = 5.5
 MAX_IN_FLIGHT = 256
 """The limit on a client's concurrent requests. Each needs a connection, and others are queued."""
 
+FAILURES = (httpx.RequestError, ssl.SSLError)
+"""The failures of an exchange. httpx does not wrap a TLS error in an asynchronous read."""
+
 
 class Misconfigured(Unreachable):
     """The request did not reach a node, and resending it cannot help."""
@@ -96,7 +99,7 @@ class Endpoint:
             "check the URL and any proxy"
         )
 
-    def classify(self, error: httpx.RequestError) -> EffectdError:
+    def classify(self, error: Exception) -> EffectdError:
         """Return the error that describes what a failure of the connection proves (P2)."""
         problem = f"{self._url}: {str(error) or type(error).__name__}"
         if _is_certificate_error(error):

@@ -41,6 +41,7 @@ class Amendment(TypedDict, total=False):
     limits: Sequence[Mapping[str, object]]
     holders: Sequence[str]
     expires_at: datetime | str
+    timezone: str
 
 
 def step_body(run: str, step: str) -> dict[str, Any]:

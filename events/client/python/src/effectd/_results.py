@@ -71,7 +71,7 @@ class Unknown:
 
     def __str__(self) -> str:
         why = f" ({self.reason})" if self.reason else ""
-        return f"unknown{why}: it may have been done, and must not be redone in another way"
+        return f"unknown{why}: the action may have been done, and must not be redone in another way"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -97,6 +97,10 @@ class Refused:
     """Advice on the next step. It mentions an earlier request that may have taken effect."""
     again: bool
     """Whether the run and step can be reused, to retry later or for a corrected request."""
+    limit: dict[str, Any] | None
+    """The exceeded limit, if the code is "limit_exceeded"."""
+    retry_after: float | None
+    """The seconds until the effect fits that limit. None if waiting alone is not enough."""
     effect: dict[str, Any] | None = dataclasses.field(repr=False)
     """None if no effect was created."""
     error: dict[str, Any] = dataclasses.field(repr=False)
@@ -126,6 +130,10 @@ _REFUSALS = {
         "effect_context_mismatch",
         "the request's context differs from the context that the effect was prepared with",
     ),
+    "duplicate_effect": (
+        "duplicate_effect",
+        "another effect has the same business key, and has happened or may still happen",
+    ),
     None: (None, "the effect was refused; the ledger no longer stores the reason"),
 }
 
@@ -149,6 +157,8 @@ def result_of(effect: dict[str, Any]) -> Result:
         case {"state": "refused"}:
             other = ("illegal_transition", "it ended before admission")
             code, message = _REFUSALS.get(effect.get("reason"), other)
+            if reason := effect.get("refusal", {}).get("reason"):
+                message += f": {reason}"
             return refused({"code": code, "message": message, "effect": effect})
         case {"state": "prepared", "permit": {"state": "pending"}}:
             return Waiting(
@@ -170,6 +180,8 @@ def refused(error: dict[str, Any]) -> Refused:
         message=error.get("message", ""),
         next=advice,
         again=again,
+        limit=error.get("limit"),
+        retry_after=error.get("retry_after_ms", 0) / 1000 or None,
         effect=error.get("effect"),
         error=error,
     )
