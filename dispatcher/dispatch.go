@@ -82,7 +82,7 @@ func (d *Dispatcher) dispatch(ctx context.Context, t task) nextAction {
 		return actionRetry
 	}
 	defer slot.Release()
-	return d.claimAndFire(ctx, t, e, ready, slot)
+	return d.claimAndSend(ctx, t, e, ready, slot)
 }
 
 // A renderedSend is a send that is ready to be claimed.
@@ -163,8 +163,8 @@ func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, cause err
 	return actionDone
 }
 
-// claimAndFire claims the exclusive right to send the effect, and sends it if the claim succeeds.
-func (d *Dispatcher) claimAndFire(ctx context.Context, t task, e *aggregate.Effect, ready renderedSend, slot recordWriter) nextAction {
+// claimAndSend claims the exclusive right to send the effect, and sends it if the claim succeeds.
+func (d *Dispatcher) claimAndSend(ctx context.Context, t task, e *aggregate.Effect, ready renderedSend, slot recordWriter) nextAction {
 	c, nonce := ready.contract, ready.nonce
 	began := d.cfg.Now()
 	deadline := began.Add(c.Timeout) // D3: measured from before the claim
@@ -185,15 +185,15 @@ func (d *Dispatcher) claimAndFire(ctx context.Context, t task, e *aggregate.Effe
 	// Ignore cancellation, which would be indistinguishable from a failed anchor write.
 	if err := d.anchor.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
 		d.cfg.Logger.Error("cannot write the anchor; the effect was not sent", "effect_id", e.ID, "error", err)
-		d.report(e, nonce, notSent(d.cfg.Now(), "the anchor could not be written, so nothing was sent"), slot)
+		d.report(e, nonce, notSentResult(d.cfg.Now(), "the anchor could not be written, so nothing was sent"), slot)
 		return actionDone
 	}
 	span.End() // only a successful claim is traced
 	d.awaitSendTurn(ctx, t, deadline)
-	x := d.fire(ctx, e, ready, deadline)
+	x := d.send(ctx, e, ready, deadline)
 	d.slowDown(t, ready, x)
 	d.keepResponse(e, ready, x)
-	d.report(e, nonce, ready.recorded(x.Result), slot)
+	d.report(e, nonce, ready.sanitizeResult(x.Result), slot)
 	return actionDone
 }
 
@@ -208,13 +208,13 @@ func (d *Dispatcher) claim(ctx context.Context, e *aggregate.Effect, nonce strin
 	return o, err
 }
 
-// fire sends once, within a span that the adapter can propagate. If the adapter panics, the
-// exchange proves nothing.
-func (d *Dispatcher) fire(ctx context.Context, e *aggregate.Effect, ready renderedSend, deadline time.Time) (x Exchange) {
+// send sends the request once, within a span that the adapter can propagate. If the adapter panics,
+// the outcome is unknown.
+func (d *Dispatcher) send(ctx context.Context, e *aggregate.Effect, ready renderedSend, deadline time.Time) (x Exchange) {
 	ctx, span := ledger.StartSpan(ctx, d.cfg.Tracer, "send", e, d.cfg.Now(), trace.WithSpanKind(trace.SpanKindClient))
 	defer func() {
 		if p := recover(); p != nil {
-			x = inDoubt(events.ReasonAdapterError, events.Evidence{Source: "adapter", Detail: "the adapter panicked"})
+			x = unknownExchange(events.ReasonAdapterError, events.Evidence{Source: "adapter", Detail: "the adapter panicked"})
 			d.cfg.Logger.Error("adapter panicked", "operation", ready.contract.Name)
 		}
 		ledger.Concludes(span, x.Result.Outcome, x.Result.Reason)
@@ -231,9 +231,9 @@ func (l renderedSend) scrubInput() operation.Input {
 	return operation.Input{Payload: l.payload, Secret: l.secrets.Value}
 }
 
-// recorded returns the result as the spool and the log may store it: scrubbed and, for a protected
+// sanitizeResult returns the result as the spool and the log may store it: scrubbed and, for a protected
 // payload, sealed (D9).
-func (l renderedSend) recorded(r aggregate.Result) aggregate.Result {
+func (l renderedSend) sanitizeResult(r aggregate.Result) aggregate.Result {
 	return r.Kept(l.contract, l.payload, append(l.secrets.Values(), l.nonce)).Sealed(l.contract, l.seal)
 }
 
@@ -259,11 +259,11 @@ func (d *Dispatcher) resolveOwnClaim(e *aggregate.Effect) nextAction {
 	if nonce == "" {
 		return actionDone
 	}
-	d.report(e, nonce, notSent(d.cfg.Now(), "the claim was not acknowledged in time, so nothing was sent"), d.spool)
+	d.report(e, nonce, notSentResult(d.cfg.Now(), "the claim was not acknowledged in time, so nothing was sent"), d.spool)
 	return actionDone
 }
 
-func notSent(at time.Time, detail string) aggregate.Result {
+func notSentResult(at time.Time, detail string) aggregate.Result {
 	return aggregate.Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent,
 		Evidence: events.Evidence{Source: "adapter", At: events.InstantOf(at), Detail: detail}}
 }

@@ -43,13 +43,14 @@ type Config struct {
 	// ResultSealer returns the function that seals the result of a protected effect. Its errors are
 	// handled like errors from Payload. If nil, such results are dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
-	// KeepResponse is called for each response that the contract keeps, before the result is
-	// reported. The outcome is empty if it is unknown, and size is the length of the body. scrub
-	// returns the response without secrets, and is slow for a large body. KeepResponse must not
-	// block, so it calls scrub in the background. If nil, no response is kept.
+	// KeepResponse is called for each response that the contract retains, before the result is
+	// reported. The outcome is empty if it is unknown, and `size` is the length of the body. The
+	// `scrub` callback returns the response without secrets. It is slow for a large body, and
+	// KeepResponse must not block, so call it in the background. If KeepResponse is nil, no
+	// response is stored.
 	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
-	// Last reports whether this process is the leader. Only the leader sends paced effects, and
-	// settles an effect that it cannot send as no_effect. If nil, the process always leads.
+	// Last reports whether this process is the leader. Only the leader sends paced effects or
+	// settles unsendable effects as no_effect. If nil, the process is always the leader.
 	Last func() bool
 	// Held returns the reason why no effect may be claimed now, such as a full disk, or "" if there
 	// is none. Admitted effects wait in the meantime. If Held is nil, claims are never blocked.
@@ -120,7 +121,7 @@ type Dispatcher struct {
 // New returns a dispatcher. Call [Dispatcher.Run] to start it.
 func New(cfg Config, l ledgerClient, anchor anchorWriter, sp *spool.Spool) *Dispatcher {
 	d := &Dispatcher{cfg: cfg.withDefaults(), ledger: l, anchor: anchor, spool: sp}
-	d.scheduler = newScheduler(d.cfg.Now, d.begin)
+	d.scheduler = newScheduler(d.cfg.Now, d.startDispatch)
 	return d
 }
 
@@ -136,7 +137,7 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 	d.sendCtx, d.intake = sendCtx, intake
 	d.active.Store(true)
 	d.addAdmitted()
-	d.sends.Go(func() { d.adoptPaced(intake) })
+	d.sends.Go(func() { d.scanPacedEffects(intake) })
 	err := d.follow(ctx, deliveries)
 	d.active.Store(false)
 	stopIntake()
@@ -179,7 +180,7 @@ func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries)
 			}
 			return err
 		}
-		if err := d.await(ctx, entry.Seq); err != nil {
+		if err := d.awaitEntry(ctx, entry.Seq); err != nil {
 			return err
 		}
 		state := d.ledger.State()
@@ -197,10 +198,10 @@ func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries)
 	}
 }
 
-// await waits until the ledger's state includes a delivered entry. The ledger applies its own entry
+// awaitEntry waits until the ledger's state includes a delivered entry. The ledger applies its own entry
 // only after the ack, which may arrive shortly after the delivery. It applies another node's entry
 // when it catches up.
-func (d *Dispatcher) await(ctx context.Context, seq uint64) error {
+func (d *Dispatcher) awaitEntry(ctx context.Context, seq uint64) error {
 	for {
 		changed := d.stateChanged()
 		if d.ledger.State().Seq() >= seq {
@@ -255,8 +256,8 @@ func taskOf(s *aggregate.State, e *aggregate.Effect) task {
 	return t
 }
 
-// begin dispatches an effect that has received a slot.
-func (d *Dispatcher) begin(t task) {
+// startDispatch dispatches an effect that has received a slot.
+func (d *Dispatcher) startDispatch(t task) {
 	d.sends.Add(1)
 	d.workers.Go(func() {
 		defer d.sends.Done()

@@ -23,11 +23,12 @@ import (
 type endpoint struct {
 	client  *httpcall.Client
 	auth    *operation.Auth   // nil without authentication
-	secrets operation.Held    // of the transport
+	secrets operation.Held    // the secrets that the transport uses
 	tokens  *auth.TokenSource // nil without OAuth
 }
 
-// maxEndpoints bounds the endpoints, and the token sources, that rotations leave in the cache.
+// maxEndpoints limits the number of cached endpoints and token sources, which accumulate as secrets
+// are rotated.
 const maxEndpoints = 4096
 
 // An endpointCache shares endpoints between requests with the same settings and secrets. A nil
@@ -120,10 +121,11 @@ func newEndpoint(serviceURL string, t *operation.Transport, secrets operation.He
 	return e, nil
 }
 
-// withCA returns roots, or the system's roots if that is nil, extended by the certificates in ca.
+// withCA returns a certificate pool with the given CA certificates added. A nil pool stands for the
+// system's roots.
 func withCA(roots *x509.CertPool, ca []byte) *x509.CertPool {
 	if roots == nil {
-		roots, _ = x509.SystemCertPool() // without them, ca is the only root
+		roots, _ = x509.SystemCertPool() // if they are unavailable, only the given CA is trusted
 	}
 	roots = cmp.Or(roots, x509.NewCertPool()).Clone()
 	roots.AppendCertsFromPEM(ca)
@@ -144,8 +146,8 @@ func (e *endpoint) identity(i operation.Identity) string {
 	return value
 }
 
-// authorize adds the credentials to a call, and returns the derived value that it added. The OAuth
-// token is empty for other kinds of authentication.
+// authorize adds credentials to a call. It also returns the derived credential, so that it can be
+// scrubbed from the response. The token is empty unless OAuth is used.
 func (e *endpoint) authorize(ctx context.Context, call httpcall.Call, token string, now time.Time) (authorized httpcall.Call, derived string, err error) {
 	switch a := e.auth; {
 	case a == nil:
@@ -164,8 +166,8 @@ func (e *endpoint) authorize(ctx context.Context, call httpcall.Call, token stri
 	}
 }
 
-// sensitive returns the derived credentials that the response to a request could echo.
-func (e *endpoint) sensitive(derived string) []string {
+// derivedSecrets returns the derived credentials that the response to a request could echo.
+func (e *endpoint) derivedSecrets(derived string) []string {
 	switch {
 	case e.tokens != nil:
 		return append(e.tokens.Recent(), derived)

@@ -25,8 +25,8 @@ func unsentExchange(evidence events.Evidence) Exchange {
 	return Exchange{Result: aggregate.Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent, Evidence: evidence}}
 }
 
-// inDoubt returns an exchange whose request may have been sent and whose outcome is unknown.
-func inDoubt(why events.Reason, evidence events.Evidence) Exchange {
+// unknownExchange returns an exchange whose request may have been sent and whose outcome is unknown.
+func unknownExchange(why events.Reason, evidence events.Evidence) Exchange {
 	return Exchange{Result: aggregate.Result{Reason: why, Evidence: evidence}}
 }
 
@@ -39,8 +39,8 @@ func completedExchange(evidence events.Evidence, status int64, headers map[strin
 type exchangeShot struct {
 	send      Send
 	roundTrip func(ctx context.Context, deadline time.Time) Exchange
-	// prepare does the I/O that may precede the claim. If it fails, roundTrip sends nothing. close
-	// releases the resources that prepare acquired. Both may be nil.
+	// prepare performs any I/O that is allowed before the claim. If it fails, roundTrip sends
+	// nothing. close releases the resources that prepare acquired. Both may be nil.
 	prepare func(ctx context.Context, deadline time.Time) error
 	close   func()
 }

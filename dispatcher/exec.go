@@ -36,7 +36,7 @@ func (x Exec) Render(s Send) (Shot, error) {
 	call := execcall.Call{Argv: program.Argv, SHA256: program.SHA256, Stdin: s.Payload.Raw()}
 	return exchangeShot{send: s, roundTrip: func(ctx context.Context, deadline time.Time) Exchange {
 		call := call
-		call.Env = append(environment(s, deadline), secrets...)
+		call.Env = append(programEnv(s, deadline), secrets...)
 		exchange := x.run(ctx, call, deadline)
 		if r := exchange.Answer; r != nil && len(secrets) > 0 && len(r.Headers["stderr"]) == execcall.MaxStderr {
 			r.Headers["stderr"] = trimSecretSuffix(r.Headers["stderr"], s.Contract.Hold(s.Secret))
@@ -57,7 +57,7 @@ func (x Exec) run(ctx context.Context, call execcall.Call, deadline time.Time) E
 	case execcall.Answered:
 		return completedExchange(evidence, int64(a.Code), map[string]string{"stderr": string(a.Stderr)}, a.Stdout)
 	}
-	lost := inDoubt(a.Reason, evidence)
+	lost := unknownExchange(a.Reason, evidence)
 	if a.Partial != nil {
 		lost.Partial = &operation.Response{Body: a.Partial}
 	}
@@ -78,8 +78,8 @@ func trimSecretSuffix(text string, secrets operation.Held) string {
 	return text[longest:]
 }
 
-// environment returns the variables that every program receives.
-func environment(s Send, deadline time.Time) []string {
+// programEnv returns the variables that every program receives.
+func programEnv(s Send, deadline time.Time) []string {
 	return []string{
 		"PATH=/usr/local/bin:/usr/bin:/bin",
 		"LANG=C.UTF-8",

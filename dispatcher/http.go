@@ -17,8 +17,8 @@ import (
 // HTTP is the adapter that sends exactly one HTTP request (see package httpcall), with the
 // contract's authentication, certificates and proxy.
 //
-// Create it with [NewHTTP]. An HTTP that is written as a literal works too, but caches nothing:
-// each request fetches its own OAuth token and opens its own connection with a full handshake.
+// Create it with [NewHTTP]. A struct literal also works, but caches nothing: each request fetches
+// an OAuth token and opens a new connection with a full handshake.
 type HTTP struct {
 	Now func() time.Time
 	// RootCAs verify a service whose contract has no tls.ca. If nil, the system's roots apply.
@@ -64,7 +64,7 @@ func (h HTTP) request(call operation.Call) (*httpRequest, error) {
 }
 
 func (h HTTP) notSent(err error) Exchange {
-	return Exchange{Result: notSent(h.Now(), err.Error())}
+	return Exchange{Result: notSentResult(h.Now(), err.Error())}
 }
 
 // An httpRequest is one rendered request. It is sent at most once.
@@ -77,7 +77,7 @@ type httpRequest struct {
 	conn     *httpcall.Conn // opened by prepare; may be nil
 	prepared bool
 	token    string
-	failure  error // of prepare
+	failure  error // the error from prepare
 }
 
 func (r *httpRequest) options(deadline time.Time) httpcall.Options {
@@ -122,12 +122,12 @@ func (r *httpRequest) send(ctx context.Context, deadline time.Time) Exchange {
 		return unsentExchange(evidence)
 	case httpcall.Answered:
 		x := completedExchange(evidence, int64(a.Status), a.Headers, a.Body)
-		x.Answer.Tokens = r.endpoint.sensitive(derived)
+		x.Answer.Tokens = r.endpoint.derivedSecrets(derived)
 		return x
 	}
-	x := inDoubt(a.Reason, evidence)
+	x := unknownExchange(a.Reason, evidence)
 	if p := a.Partial; p != nil {
-		x.Partial = &operation.Response{Status: int64(a.Status), Headers: p.Headers, Body: p.Body, Tokens: r.endpoint.sensitive(derived)}
+		x.Partial = &operation.Response{Status: int64(a.Status), Headers: p.Headers, Body: p.Body, Tokens: r.endpoint.derivedSecrets(derived)}
 	}
 	return x
 }

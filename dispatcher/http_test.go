@@ -330,8 +330,8 @@ func TestRetrySendsFirstEffectID(t *testing.T) {
 		t.Fatal(err)
 	}
 	shot.Fire(t.Context(), time.Now().Add(time.Minute))
-	if h.wantTrace("FIRST"); !slices.Contains(environment(send, time.Now()), "EFFECTD_EFFECT_ID=FIRST") {
-		t.Error(environment(send, time.Now()))
+	if h.wantTrace("FIRST"); !slices.Contains(programEnv(send, time.Now()), "EFFECTD_EFFECT_ID=FIRST") {
+		t.Error(programEnv(send, time.Now()))
 	}
 }
 
@@ -358,11 +358,11 @@ func TestProtectedResultIsSealed(t *testing.T) {
 	r := successResult()
 	r.Evidence.Result = events.Raw(`"private"`)
 	ready := renderedSend{contract: rehearsal.Letter(), nonce: "nonce"}
-	if got := ready.recorded(r).Evidence; got.Result != nil || got.ResultSealed != "" {
+	if got := ready.sanitizeResult(r).Evidence; got.Result != nil || got.ResultSealed != "" {
 		t.Errorf("without a sealer: %+v", got)
 	}
 	ready.seal = func(result events.Raw) string { return "sealed " + string(result) }
-	if got := ready.recorded(r).Evidence; got.Result != nil || got.ResultSealed != `sealed "private"` {
+	if got := ready.sanitizeResult(r).Evidence; got.Result != nil || got.ResultSealed != `sealed "private"` {
 		t.Errorf("%+v", got)
 	}
 }

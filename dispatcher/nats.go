@@ -39,5 +39,5 @@ func (n NATS) roundTrip(ctx context.Context, r wire.ExecRequest, deadline time.T
 	case natscall.Answered:
 		return completedExchange(evidence, a.Status, a.Headers, a.Body)
 	}
-	return inDoubt(a.Reason, evidence)
+	return unknownExchange(a.Reason, evidence)
 }

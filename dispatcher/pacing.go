@@ -12,35 +12,35 @@ import (
 )
 
 const (
-	// The leader scans for paced effects every adoptInterval, plus adoptCost for each admitted
-	// effect, so that a backlog cannot make the scans expensive.
-	adoptInterval = 50 * time.Millisecond
-	adoptCost     = 20 * time.Microsecond
+	// The leader scans for paced effects every pacedScanInterval, plus pacedScanCost for each
+	// admitted effect, so that a backlog cannot make the scans expensive.
+	pacedScanInterval = 50 * time.Millisecond
+	pacedScanCost     = 20 * time.Microsecond
 )
 
-// adoptPaced queues the paced effects whose entries the log delivered to a standby, which does not
-// send them (D8). It returns when ctx is canceled.
-func (d *Dispatcher) adoptPaced(ctx context.Context) {
+// scanPacedEffects periodically queues paced effects until ctx is canceled. Their entries may have
+// been delivered to a standby, which does not send them (D8).
+func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 	var scanned uint64
-	for delay := adoptInterval; wait.For(ctx, delay); {
+	for delay := pacedScanInterval; wait.For(ctx, delay); {
 		if !d.cfg.Last() || d.ledger.State().Seq() == scanned {
 			continue
 		}
 		state := d.ledger.State()
-		scanned, delay = state.Seq(), adoptInterval
+		scanned, delay = state.Seq(), pacedScanInterval
 		state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
 			if t := taskOf(state, e); t.paced && isClaimable(state, e) {
 				d.scheduler.add(t)
 			}
-			delay += adoptCost
+			delay += pacedScanCost
 			return true
 		})
 	}
 }
 
-// prepare does the I/O that precedes the claim, and waits for the effect's turn. It reports whether
-// the effect may be claimed now. Unless the contract waits for an unreachable service, a failure
-// does not prevent the claim, because the shot then reports that it was not sent.
+// prepare performs the I/O that precedes the claim, and waits for the effect's turn. It reports
+// whether the effect may be claimed now. A failure prevents the claim only if the contract waits
+// for an unreachable service. Otherwise the effect is claimed and reported as not sent.
 func (d *Dispatcher) prepare(t task, ready renderedSend) bool {
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.prepare != nil {
 		err := shot.prepare(d.intake, d.cfg.Now().Add(ready.contract.Timeout))

@@ -70,7 +70,7 @@ func (p *pacedHarness) Render(s Send) (Shot, error) {
 		},
 		roundTrip: func(context.Context, time.Time) Exchange {
 			if failure != nil {
-				return Exchange{Result: notSent(p.time(), failure.Error())}
+				return Exchange{Result: notSentResult(p.time(), failure.Error())}
 			}
 			p.lock.Lock()
 			n := len(p.requests)

@@ -34,7 +34,7 @@ const rateSlack = 50 * time.Millisecond
 // A rateLimiter stores the time of the latest turn at each stage. It allows no burst.
 type rateLimiter struct {
 	last     [stages]time.Time
-	interval [stages]time.Duration // of the effect that took the latest turn
+	interval [stages]time.Duration // the send interval of the effect that passed each stage last
 }
 
 // next returns the earliest time at which another effect may pass a stage.
@@ -47,7 +47,8 @@ func (r *rateLimiter) reserve(s stage, now time.Time, interval time.Duration) ti
 	if s != stageSend {
 		earliest = now.Add(-rateSlack)
 	}
-	// An effect that was overtaken by one of a faster version does not wait a second long interval.
+	// If an effect of a version with a higher rate passed the stage last, use its shorter interval
+	// instead of waiting a full interval again.
 	turn := later(r.next(s, min(interval, r.interval[s])), earliest)
 	r.last[s], r.interval[s] = turn, interval
 	if !turn.After(now) {
@@ -59,7 +60,7 @@ func (r *rateLimiter) reserve(s stage, now time.Time, interval time.Duration) ti
 	return turn.Sub(now)
 }
 
-// refund returns the turns of an effect that passed the stages before s and was not sent.
+// refund releases the turns that an unsent effect reserved at the stages before s.
 func (r *rateLimiter) refund(s stage, interval time.Duration) {
 	for passed := range s {
 		r.last[passed] = r.last[passed].Add(-interval)

@@ -79,7 +79,7 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 }
 
 // putResult writes a result to the spool and returns the record. If the record is too large, it
-// omits the service's result, because the outcome matters more.
+// drops the `result` value and keeps the outcome.
 func (d *Dispatcher) putResult(slot recordWriter, e *aggregate.Effect, nonce string, r aggregate.Result) (spool.Record, error) {
 	record := spool.Record{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Nonce: nonce, Result: events.CanonicalOf(r)}
 	if current := d.ledger.State().Effect(e.ID); current != nil && current.Claim != nil {

@@ -44,7 +44,8 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 		return false, err
 	}
 	if v := p.latest.Load(); v != nil {
-		// twice the limit, because the writer has already evicted from the states that it shares
+		// Use twice the limit, because the writer has already evicted records from the states that
+		// it shares.
 		p.base.Evict(v, 2*p.opts.Resident)
 	}
 	p.state.Store(p.base.Branch())

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// storeEvents and storeBytes are the backlog size that triggers a store, unless a read forces
-	// one earlier. Larger values write fewer versions of each record, but delay the next read of
-	// rows by longer (about 10 ms). The backlog is full at twice this size.
+	// The backlog is written to the store once it reaches storeEvents events or storeBytes bytes,
+	// unless a read forces an earlier write. Larger values write fewer versions of each record, but
+	// add latency (about 10 ms) to the next read of rows. The backlog is full at twice this size.
 	storeEvents = 4 << 10
 	storeBytes  = 4 << 20
 	// batchBytes is the typical row size of storeEvents events. Preallocating it avoids copying the
@@ -19,12 +19,11 @@ const (
 	// flushEvents limits the stored but unflushed events that a crash can lose. Folding them again
 	// takes about a second.
 	flushEvents = 32 << 10
-	// window is the number of bytes of rows to accumulate during catch-up, about 130,000 events. An
+	// catchUpWindow is the number of bytes of rows to accumulate during catch-up, about 130,000 events. An
 	// effect that is created and collected within one window needs no record or list rows. A window
 	// uses memory, and a crash may lose it.
-	window = 8 << 20
-	// ingestDivisor sets the batch size, window/ingestDivisor, from which rows are ingested as
-	// sstables.
+	catchUpWindow = 8 << 20
+	// A batch of at least catchUpWindow/ingestDivisor bytes is ingested as sstables.
 	ingestDivisor = 8
 )
 
@@ -84,7 +83,7 @@ func (p *Projection) spillBacklog(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()
 	if p.catchingUp.Load() {
-		if _, err := p.gather(); err != nil || p.batch.Len() < p.window {
+		if _, err := p.batchBacklog(); err != nil || p.batch.Len() < p.window {
 			return err
 		}
 	}

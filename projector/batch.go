@@ -8,10 +8,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// gather moves the backlog's rows into the pending batch. Changed records are only noted, because
+// batchBacklog moves the backlog's rows into the pending batch. Changed records are only noted, because
 // they may change again. gather returns the state after the backlog. The caller must hold
 // p.storing.
-func (p *Projection) gather() (*aggregate.State, error) {
+func (p *Projection) batchBacklog() (*aggregate.State, error) {
 	state, pending := p.takeBacklog()
 	if p.gathered == 0 {
 		p.batch.Reset()
@@ -39,14 +39,14 @@ func (p *Projection) gather() (*aggregate.State, error) {
 // synced, so after a crash the store is at an earlier position and the log is replayed from there.
 // The caller must hold p.storing.
 func (p *Projection) storeLocked(db *pebble.DB) error {
-	state, err := p.gather()
+	state, err := p.batchBacklog()
 	if err != nil || p.gathered == 0 {
 		return err
 	}
 	b, changed := p.batch, p.changed
 	tables := b.Len() >= p.window/ingestDivisor
 	from, to := p.stored.Reading(), state.Reading()
-	err = errors.Join(p.positions.store(b), p.updateIndexes(b, from, to), p.views.dicts.learn(b, to, changed))
+	err = errors.Join(p.positions.store(b), p.updateIndexes(b, from, to), p.views.dicts.maybeAddDictionary(b, to, changed))
 	if err == nil && !tables {
 		err = p.writeRecords(b, to, changed)
 	}
@@ -108,7 +108,7 @@ func (p *Projection) flushAsync(db *pebble.DB) error {
 	return err
 }
 
-// writeEntries adds the rows that depend only on the entries to b, and records in named the
+// writeEntries adds the rows that depend only on the entries to the batch, and collects the
 // positions of each effect's events.
 func writeEntries(b *pebble.Batch, pending *backlog, named positions) error {
 	for i := range pending.entries {
@@ -146,13 +146,13 @@ func (p *Projection) updateIndexes(b *pebble.Batch, from, to *aggregate.State) e
 				old = from.Effect(events.EffectID(k.ID))
 			}
 		}
-		if err := moveLeads(b, leads, to.Leads(k)); err != nil {
+		if err := updateSecondaryRows(b, leads, to.Leads(k)); err != nil {
 			return err
 		}
 		if k.Kind != aggregate.KindEffect {
 			continue
 		}
-		if err := moveRows(b, old, to.Effect(events.EffectID(k.ID))); err != nil {
+		if err := updateListRows(b, old, to.Effect(events.EffectID(k.ID))); err != nil {
 			return err
 		}
 	}

@@ -42,8 +42,8 @@ func filterOf(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
 	return f, nil
 }
 
-// spans returns key ranges that contain every match, using the most selective index. before is the
-// cursor.
+// spans returns key ranges that contain every match before the cursor, using the most selective
+// index.
 func (f *filter) spans(before events.EffectID) []span {
 	tenant := f.caller.Tenant
 	switch {

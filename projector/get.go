@@ -19,7 +19,7 @@ func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest
 	}
 	id, err := q.resolveID(c.Tenant, r)
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	v, refusal := q.visible(ctx, c, id)
 	if refusal != nil {
@@ -36,7 +36,7 @@ func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest
 	case err == nil:
 		return later, nil
 	case !errors.Is(err, context.DeadlineExceeded):
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	timeout := wire.NewError(wire.WaitTimeout, "the effect is still in progress; retry the same request to keep waiting")
 	timeout.Effect = later
@@ -91,14 +91,14 @@ func (q *Queries) visible(ctx context.Context, c aggregate.Caller, id events.Eff
 	}
 	left, err := q.projection.collected(state, id)
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	if left == nil || left.Tenant != c.Tenant {
 		return nil, wire.NoSuchEffect()
 	}
-	e, err := q.asPrepared(ctx, id)
+	e, err := q.reconstructCollected(ctx, id)
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	if !state.MaySee(c, e) {
 		return nil, wire.NoSuchEffect()
@@ -106,15 +106,15 @@ func (q *Queries) visible(ctx context.Context, c aggregate.Caller, id events.Eff
 	return state.CollectedView(left), nil
 }
 
-// asPrepared reconstructs a collected effect from its prepared event, so that the same access rules
+// reconstructCollected reconstructs a collected effect from its prepared event, so that the same access rules
 // apply as before it was collected.
-func (q *Queries) asPrepared(ctx context.Context, id events.EffectID) (*aggregate.Effect, error) {
+func (q *Queries) reconstructCollected(ctx context.Context, id events.EffectID) (*aggregate.Effect, error) {
 	at, err := q.projection.Positions(id, events.Position{})
 	if err != nil {
 		return nil, err
 	}
 	if len(at) == 0 {
-		return nil, errMissing
+		return nil, errEventMissing
 	}
 	ev, _, err := q.event(ctx, at[0])
 	if err != nil {
@@ -122,7 +122,7 @@ func (q *Queries) asPrepared(ctx context.Context, id events.EffectID) (*aggregat
 	}
 	prepared, ok := ev.Data.(events.Prepared)
 	if !ok {
-		return nil, errMissing
+		return nil, errEventMissing
 	}
 	return &aggregate.Effect{ID: id, Tenant: ev.Tenant, Principal: prepared.Context.Principal, Prepared: &prepared}, nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// errMissing is returned when the log has no event at a position that the projection recorded.
-var errMissing = errors.New("the event is missing from the log")
+// errEventMissing is returned when the log has no event at a position that the projection recorded.
+var errEventMissing = errors.New("the event is missing from the log")
 
 // history serves effect.history. It returns the logged events of an effect, oldest first.
 func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.HistoryRequest) (any, *wire.Error) {
@@ -29,7 +29,7 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	}
 	positions, err := q.projection.Positions(r.EffectID, after)
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	state := q.projection.State()
 	reader, _ := state.User(c.Actor())
@@ -46,7 +46,7 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 			return nil, wire.NewError(wire.LedgerUntrusted, err.Error())
 		}
 		if err != nil {
-			return nil, unreadable(err)
+			return nil, unreadableError(err)
 		}
 		var redacted bool
 		if reader.ReadsLog() {
@@ -63,8 +63,8 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	return out, nil
 }
 
-// withPermittedFields replaces a plain payload by its exposed fields if the policy shows the caller
-// only those. It reports whether it did.
+// withPermittedFields replaces a plain payload with its exposed fields if the policy limits the
+// caller to those fields. It reports whether it redacted the event.
 func withPermittedFields(s *aggregate.State, c aggregate.Caller, ev *events.Event) (shown *events.Event, less bool) {
 	d, ok := ev.Data.(events.Prepared)
 	if !ok || d.Payload == nil {
@@ -117,7 +117,7 @@ func (q *Queries) event(ctx context.Context, at events.Position) (*events.Event,
 		return nil, 0, err
 	}
 	if at.Index >= len(e.Events) {
-		return nil, 0, errMissing
+		return nil, 0, errEventMissing
 	}
 	return &e.Events[at.Index], e.Sizes[at.Index], nil
 }

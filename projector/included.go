@@ -17,7 +17,7 @@ func (q *Queries) Included(ctx context.Context, c aggregate.Caller, r wire.Inclu
 	before := q.projection.misses()
 	found, refusal := q.included(ctx, c, r)
 	if q.projection.misses() != before {
-		return nil, unreadable(ErrUnread)
+		return nil, unreadableError(ErrUnread)
 	}
 	return found, refusal
 }
@@ -32,7 +32,7 @@ func (q *Queries) included(ctx context.Context, c aggregate.Caller, r wire.Inclu
 	}
 	positions, err := q.projection.Positions(r.EffectID, events.Position{})
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, unreadableError(err)
 	}
 	out := &wire.Inclusion{V: events.Format, LedgerID: q.projection.State().Head().LedgerID, EffectID: r.EffectID, Complete: !r.Receipt, Receipt: v.Receipt}
 	for _, at := range positions {
@@ -42,10 +42,10 @@ func (q *Queries) included(ctx context.Context, c aggregate.Caller, r wire.Inclu
 			return nil, wire.NewError(wire.LedgerUntrusted, err.Error())
 		}
 		if err == nil && at.Index >= len(e.Events) {
-			err = errMissing
+			err = errEventMissing
 		}
 		if err != nil {
-			return nil, unreadable(err)
+			return nil, unreadableError(err)
 		}
 		if e.Events[at.Index].EffectID != r.EffectID {
 			continue // a collected event, which also lists other effects

@@ -24,8 +24,8 @@ func listRows(e *aggregate.Effect) [len(listTables)][]byte {
 	return rows
 }
 
-// moveRows replaces the list index rows of an effect's old record with those of its new record.
-func moveRows(b *pebble.Batch, old, now *aggregate.Effect) error {
+// updateListRows replaces the list index rows of an effect's old record with those of its new record.
+func updateListRows(b *pebble.Batch, old, now *aggregate.Effect) error {
 	from, to := listRows(old), listRows(now)
 	for i := range listTables {
 		// the summary in the value may have changed
@@ -51,8 +51,8 @@ func moveRows(b *pebble.Batch, old, now *aggregate.Effect) error {
 	return nil
 }
 
-// moveLeads replaces a record's old secondary index rows with its new ones.
-func moveLeads(b *pebble.Batch, old, now []aggregate.Key) error {
+// updateSecondaryRows replaces a record's old secondary index rows with its new ones.
+func updateSecondaryRows(b *pebble.Batch, old, now []aggregate.Key) error {
 	for _, k := range old {
 		if !slices.Contains(now, k) {
 			if err := b.Delete(recordKey(k), nil); err != nil {

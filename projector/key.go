@@ -57,13 +57,13 @@ func keyOf(table byte, names ...string) []byte {
 	return key
 }
 
-var errName = errors.New("a key or value has a malformed name")
+var errMalformedName = errors.New("a key or value has a malformed name")
 
 // cutName removes one length-prefixed name from the front of b.
 func cutName(b []byte) (name string, rest []byte, err error) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > uint64(len(b)-size) {
-		return "", nil, errName
+		return "", nil, errMalformedName
 	}
 	return string(b[size : size+int(n)]), b[size+int(n):], nil
 }
@@ -113,7 +113,7 @@ func positionKey(id events.EffectID, p events.Position) []byte {
 // positionOf parses the part of a key that follows a [positionPrefix].
 func positionOf(rest []byte) (events.Position, error) {
 	if len(rest) != 12 {
-		return events.Position{}, errName
+		return events.Position{}, errMalformedName
 	}
 	return events.Position{Seq: binary.BigEndian.Uint64(rest), Index: int(binary.BigEndian.Uint32(rest[8:]))}, nil
 }

@@ -74,13 +74,13 @@ type pageBuilder interface {
 	skip(events.EffectID) bool // counts an effect that is known not to match
 }
 
-// walk passes the candidates for a filter, newest first, to the builder that begin returns, until
-// the page is full.
+// walk calls `begin` to create a page builder, and passes it the filter's candidates, newest first,
+// until the page is full.
 func (q *Queries) walk(f *filter, before events.EffectID, begin func(*aggregate.State) pageBuilder) *wire.Error {
 	err := q.projection.snapshot(func(s snapshot) error {
 		page := begin(s.state)
 		var readErr error
-		err := newest(s.rows, f.spans(before), func(id events.EffectID) bool {
+		err := scanNewestFirst(s.rows, f.spans(before), func(id events.EffectID) bool {
 			if !s.state.InMemory(id) {
 				out, err := f.rulesOut(s.rows, id)
 				if readErr = err; out || err != nil {
@@ -93,11 +93,11 @@ func (q *Queries) walk(f *filter, before events.EffectID, begin func(*aggregate.
 	})
 	if err != nil && q.projection.Fault() != nil { // the store has failed, so list from memory
 		s := q.projection.State()
-		newestLive(s, before, begin(s).add)
+		scanLiveNewestFirst(s, before, begin(s).add)
 		err = nil
 	}
 	if err != nil {
-		return unreadable(err)
+		return unreadableError(err)
 	}
 	return nil
 }

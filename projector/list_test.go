@@ -216,7 +216,7 @@ func TestPageBytes(t *testing.T) {
 	for _, size := range []int64{1, 20_000} {
 		p := newPage(w.state, &filter{caller: producer}, 500, func(e *aggregate.Effect) (*wire.Effect, int64) { return w.state.View(e, w.at), e.Size })
 		p.bytes = pageBytes - size
-		newestLive(w.state, "", p.add)
+		scanLiveNewestFirst(w.state, "", p.add)
 		if len(p.Items) == 0 || len(p.Items) == 40 || p.Cursor == "" {
 			t.Errorf("%d left: %d items, cursor %q", size, len(p.Items), p.Cursor)
 		}

@@ -110,11 +110,11 @@ func check(db pebble.Reader, s *aggregate.State) error {
 	if want := int64(s.EffectCount()) * int64(len(listTables)); rows != want {
 		return fmt.Errorf("the list tables have %d rows instead of %d", rows, want)
 	}
-	return checkLeads(db, s)
+	return checkSecondaryRows(db, s)
 }
 
-// checkLeads verifies that the secondary index rows match the records.
-func checkLeads(db pebble.Reader, s *aggregate.State) error {
+// checkSecondaryRows verifies that the secondary index rows match the records.
+func checkSecondaryRows(db pebble.Reader, s *aggregate.State) error {
 	want := map[aggregate.Key]bool{}
 	s.EachRecord(func(k aggregate.Key, _ []byte) {
 		for _, lead := range s.Leads(k) {

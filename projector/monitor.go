@@ -43,9 +43,9 @@ func (f *storeMonitor) set(err error) {
 	}
 }
 
-// readFailed records that a read failed. Unless the process merely lacked resources, the store
-// counts as damaged and is rebuilt, because Pebble does not report a truncated or missing file as
-// corruption.
+// readFailed records that a read failed. Pebble does not report a truncated or missing file as
+// corruption, so the store is treated as damaged and rebuilt, unless the process merely ran out of
+// resources.
 func (f *storeMonitor) readFailed(err error) {
 	if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) && !errors.Is(err, syscall.ENOMEM) && !pebble.IsCorruptionError(err) {
 		err = fmt.Errorf("%w: %w", pebble.ErrCorruption, err)

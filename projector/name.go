@@ -23,7 +23,7 @@ func readName(b []byte) (n Name, err error) {
 		return n, err
 	}
 	if causal, b, err = cutName(b); err != nil || len(b) != 0 {
-		return n, errName
+		return n, errMalformedName
 	}
 	return Name{events.Tenant(tenant), events.RunID(run), events.CausalID(causal)}, nil
 }

@@ -24,9 +24,9 @@ func (s span) options() *pebble.IterOptions {
 	return o
 }
 
-// newest calls f with the effect ids of several spans, newest first, until f
+// scanNewestFirst calls f with the effect ids of several spans, newest first, until f
 // returns false.
-func newest(rows pebble.Reader, spans []span, f func(events.EffectID) bool) (err error) {
+func scanNewestFirst(rows pebble.Reader, spans []span, f func(events.EffectID) bool) (err error) {
 	its := make([]*pebble.Iterator, 0, len(spans))
 	defer func() {
 		for _, it := range its {
@@ -43,7 +43,7 @@ func newest(rows pebble.Reader, spans []span, f func(events.EffectID) bool) (err
 		heads[i] = idAt(it, s.prefix, it.Last())
 	}
 	for {
-		i, id := greatest(heads)
+		i, id := greatestID(heads)
 		if id == "" || !f(events.EffectID(id)) {
 			return nil
 		}
@@ -58,7 +58,7 @@ func idAt(it *pebble.Iterator, prefix []byte, valid bool) string {
 	return string(it.Key()[len(prefix):])
 }
 
-func greatest(ids []string) (at int, id string) {
+func greatestID(ids []string) (at int, id string) {
 	for i, s := range ids {
 		if s > id {
 			at, id = i, s
@@ -67,9 +67,9 @@ func greatest(ids []string) (at int, id string) {
 	return at, id
 }
 
-// newestLive is like [newest], but scans the live effects in memory. It is used when the store has
+// scanLiveNewestFirst is like [scanNewestFirst], but scans the live effects in memory. It is used when the store has
 // failed.
-func newestLive(s *aggregate.State, before events.EffectID, f func(events.EffectID) bool) {
+func scanLiveNewestFirst(s *aggregate.State, before events.EffectID, f func(events.EffectID) bool) {
 	var ids []events.EffectID
 	s.EachEffect(func(e *aggregate.Effect) bool {
 		if before != "" && e.ID >= before {

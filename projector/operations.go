@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxOperationPage is nearly a whole message, because clients that ignore the cursor expect every
-// list that fits into one.
+// maxOperationPage is close to the maximum message size, because clients that ignore the cursor
+// expect the complete list whenever it fits in one message.
 const maxOperationPage = 2<<20 - 16<<10
 
 // operationCursor identifies the last item of a page. Versions are never removed, so it stays

@@ -19,8 +19,8 @@ import (
 
 const (
 	minPackBytes = 512 // minimum size of a record to compress
-	// packed is the first byte of a compressed record. Uncompressed records start with a brace.
-	packed byte = 1
+	// compressedMarker is the first byte of a compressed record. Uncompressed records start with a brace.
+	compressedMarker byte = 1
 	// If the compression ratio falls below minRatio, a new dictionary is needed.
 	minRatio        = 4
 	dictionaryBytes = 16 << 10
@@ -61,9 +61,9 @@ func (d *dictionaries) open(rows pebble.Reader) error {
 
 func newDictionaries() *dictionaries { return &dictionaries{known: map[uint64]*dictionary{}} }
 
-// learn adds a new dictionary to b if there is none yet, or if recent records compressed poorly.
+// maybeAddDictionary adds a new dictionary to b if there is none yet, or if recent records compressed poorly.
 // The minimum interval between dictionaries doubles each time.
-func (d *dictionaries) learn(b *pebble.Batch, s *aggregate.State, changed map[aggregate.Key]struct{}) error {
+func (d *dictionaries) maybeAddDictionary(b *pebble.Batch, s *aggregate.State, changed map[aggregate.Key]struct{}) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.cooldown--; d.last > 0 && (d.cooldown > 0 || d.last == maxDictionaries || d.out*minRatio <= d.in) {
@@ -107,9 +107,9 @@ func longestRecord(s *aggregate.State, changed map[aggregate.Key]struct{}) (samp
 	return sample
 }
 
-var packs = sync.Pool{New: func() any { return new([]byte) }}
+var packBufferPool = sync.Pool{New: func() any { return new([]byte) }}
 
-// pack calls use with the stored form of a record. use must not retain the slice.
+// pack passes the stored form of a record to the callback, which must not retain the slice.
 func (d *dictionaries) pack(value []byte, use func([]byte)) {
 	d.mu.Lock()
 	by, n := d.known[d.last], d.last
@@ -118,9 +118,9 @@ func (d *dictionaries) pack(value []byte, use func([]byte)) {
 		use(value)
 		return
 	}
-	buffer := packs.Get().(*[]byte)
-	defer packs.Put(buffer)
-	out := binary.AppendUvarint(append((*buffer)[:0], packed), n)
+	buffer := packBufferPool.Get().(*[]byte)
+	defer packBufferPool.Put(buffer)
+	out := binary.AppendUvarint(append((*buffer)[:0], compressedMarker), n)
 	out = slices.Grow(out, s2.MaxEncodedLen(len(value)))
 	out = out[:len(out)+len(by.s2.Encode(out[len(out):cap(out)], value))]
 	*buffer = out
@@ -134,7 +134,7 @@ func (d *dictionaries) pack(value []byte, use func([]byte)) {
 func isDataRow(key []byte) bool { return key[0] != tableDictionary && key[0] != tableFormat }
 
 func isPacked(key, value []byte) bool {
-	return (key[0] >= 'a' || key[0] == tableUser) && len(value) > 0 && value[0] == packed
+	return (key[0] >= 'a' || key[0] == tableUser) && len(value) > 0 && value[0] == compressedMarker
 }
 
 // copyOf is like [dictionaries.unpack], but always returns a new slice.

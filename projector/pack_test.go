@@ -119,10 +119,10 @@ func TestPackedDamage(t *testing.T) {
 	}
 	key := recordKey(aggregate.Key{Kind: aggregate.KindEffect, ID: string(id)})
 	value, err := get(p.db, key)
-	if err != nil || value[0] != packed {
+	if err != nil || value[0] != compressedMarker {
 		t.Fatalf("%q %v", value, err)
 	}
-	for name, damaged := range map[string][]byte{"cut": value[:len(value)/2], "empty": value[:1], "dictionary": append([]byte{packed, 99}, value[2:]...)} {
+	for name, damaged := range map[string][]byte{"cut": value[:len(value)/2], "empty": value[:1], "dictionary": append([]byte{compressedMarker, 99}, value[2:]...)} {
 		if record, err := newDictionaries().unpack(p.db, key, damaged); !pebble.IsCorruptionError(err) {
 			t.Errorf("%s: %q %v", name, record, err)
 		}

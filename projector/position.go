@@ -37,7 +37,8 @@ func (p positions) store(b *pebble.Batch) error {
 	return nil
 }
 
-// positionsIn decodes the positions of a row from its value and the key after the [positionPrefix].
+// positionsIn decodes a row's positions from its value and from the part of its key that follows
+// [positionPrefix].
 func positionsIn(rest, value []byte) ([]events.Position, error) {
 	at, err := positionOf(rest)
 	all := []events.Position{at}
@@ -45,7 +46,7 @@ func positionsIn(rest, value []byte) ([]events.Position, error) {
 		distance, n := binary.Uvarint(value)
 		index, m := binary.Uvarint(value[max(n, 0):])
 		if n <= 0 || m <= 0 {
-			return nil, errName
+			return nil, errMalformedName
 		}
 		value = value[n+m:]
 		at = events.Position{Seq: at.Seq + distance, Index: int(index)}

@@ -79,7 +79,7 @@ type Projection struct {
 	changed     map[aggregate.Key]struct{}   // records changed by those events
 	fresh       map[events.EffectID]struct{} // effects created by those events
 	positions   positions                    // positions of those events, by effect
-	window      int                          // defaults to the constant; smaller in tests
+	window      int                          // defaults to catchUpWindow; smaller in tests
 	reopenDelay time.Duration                // defaults to minReopenDelay; shorter in tests
 	unflushed   int                          // stored events that a crash would lose
 	unviewed    int                          // stored events that are not yet in the latest view
@@ -105,7 +105,7 @@ func Open(dir string, opts Options) (*Projection, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open projection: %w", errors.Join(err, v.close(), f.close(db)))
 	}
-	p := &Projection{dir: dir, opts: opts, window: window, reopenDelay: minReopenDelay, db: db, views: v, monitor: f, base: state, trace: trace, stored: state.Branch(), backlogDue: make(chan struct{}, 1), done: make(chan struct{}),
+	p := &Projection{dir: dir, opts: opts, window: catchUpWindow, reopenDelay: minReopenDelay, db: db, views: v, monitor: f, base: state, trace: trace, stored: state.Branch(), backlogDue: make(chan struct{}, 1), done: make(chan struct{}),
 		batch: db.NewBatch(pebble.WithInitialSizeBytes(batchBytes), pebble.WithMaxRetainedSizeBytes(2*storeBytes))}
 	p.state.Store(p.stored)
 	return p, nil

@@ -70,14 +70,15 @@ func (q *Queries) failOnUnread(serve endpoint.Serve) endpoint.Serve {
 		before := q.projection.misses()
 		reply, refusal := serve(ctx, r)
 		if q.projection.misses() != before {
-			return nil, unreadable(ErrUnread)
+			return nil, unreadableError(ErrUnread)
 		}
 		return reply, refusal
 	}
 }
 
-// freshTimeout limits each wait for entries that this node has acknowledged. Fresh waits twice, so
-// that a stalled machine cannot use up the projection's whole allowance.
+// freshTimeout limits each wait for entries that this node has acknowledged. [Queries.Fresh] waits
+// twice, so that the projection still gets time to catch up if the machine stalls during the first
+// wait.
 const freshTimeout = 2 * time.Second
 
 // awaitMinPosition waits until the projection reaches the request's min_position. Without one, it
@@ -97,7 +98,7 @@ func (q *Queries) awaitMinPosition(ctx context.Context, minPosition string, time
 	case errors.Is(err, context.DeadlineExceeded):
 		return wire.FieldError(wire.WaitTimeout, "min_position", "the projection has not reached this position yet; retry the request")
 	}
-	return unreadable(err)
+	return unreadableError(err)
 }
 
 // Fresh waits until the projection contains everything that this node has acknowledged, so that
@@ -115,7 +116,7 @@ func (q *Queries) Fresh(ctx context.Context) *wire.Error {
 			return nil
 		}
 		if !errors.Is(err, context.DeadlineExceeded) {
-			return unreadable(err)
+			return unreadableError(err)
 		}
 	}
 	return nil
@@ -127,7 +128,7 @@ func (q *Queries) awaitWithTimeout(ctx context.Context, d time.Duration, at even
 	return q.projection.AwaitPosition(ctx, at)
 }
 
-func unreadable(err error) *wire.Error {
+func unreadableError(err error) *wire.Error {
 	if errors.Is(err, ErrClosed) || errors.Is(err, context.Canceled) {
 		return wire.NewError(wire.LedgerUnavailable, "the node is stopping")
 	}

@@ -17,8 +17,8 @@ const (
 	// problems take time to clear.
 	minReopenDelay = time.Second
 	maxReopenDelay = 30 * time.Second
-	// adoptTimeout limits how long reads are blocked while the new store is swapped in.
-	adoptTimeout = 5 * time.Second
+	// swapTimeout limits how long reads are blocked while the new store is swapped in.
+	swapTimeout = 5 * time.Second
 )
 
 // reopenStore reopens a failed store, rebuilding it if necessary. It catches the new store up to
@@ -41,7 +41,7 @@ func (p *Projection) reopenStore(ctx context.Context, l log) error {
 		return err
 	}
 	if err = next.CatchUp(ctx, logPrefix{l, p.State().Seq()}, nil); err == nil {
-		err = p.adopt(ctx, l, next)
+		err = p.swapStore(ctx, l, next)
 	}
 	if err != nil {
 		return errors.Join(err, next.Close())
@@ -63,10 +63,10 @@ func (p *Projection) abandon() (damaged bool) {
 	return pebble.IsCorruptionError(p.monitor.get())
 }
 
-// adopt takes over the store of another projection of the same log. It blocks reads and Apply while
-// it runs.
-func (p *Projection) adopt(ctx context.Context, l log, next *Projection) error {
-	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
+// swapStore takes over the store of another projection of the same log. It blocks reads and Apply
+// while it runs.
+func (p *Projection) swapStore(ctx context.Context, l log, next *Projection) error {
+	ctx, cancel := context.WithTimeout(ctx, swapTimeout)
 	defer cancel()
 	p.reading.Lock()
 	defer p.reading.Unlock()

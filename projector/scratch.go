@@ -31,7 +31,7 @@ type Scratch struct {
 	stored  *aggregate.State           // the state that the stored rows reflect
 	dirty   map[aggregate.Key]struct{} // records changed since then
 	puts    *pebble.Batch              // uncommitted writes from Put, or nil
-	// receives the result of writing next; nil if no write is running
+	// storing receives the result of the background write. It is nil if no write is running.
 	storing        chan error
 	next           *aggregate.State
 	writeThreshold int // defaults to scratchRecords; smaller in tests
@@ -44,7 +44,7 @@ type Directory interface {
 	Remove() error
 }
 
-// NewScratch returns an empty Scratch. It calls in when it first needs a directory.
+// NewScratch returns an empty Scratch. It calls the given function when it first needs a directory.
 func NewScratch(in func() (Directory, error)) *Scratch {
 	return &Scratch{newDir: in, monitor: newStoreMonitor(Options{}.withDefaults()), views: newViews(), stored: aggregate.New(), dirty: map[aggregate.Key]struct{}{}, writeThreshold: scratchRecords, resident: aggregate.Resident}
 }
@@ -99,12 +99,12 @@ func (s *Scratch) wait(state *aggregate.State) error {
 // store writes the changed records of state.
 func (s *Scratch) store(state *aggregate.State, changed map[aggregate.Key]struct{}) error {
 	b := s.db.NewBatchWithSize(2 * batchBytes)
-	if err := s.views.dicts.learn(b, state, changed); err != nil {
+	if err := s.views.dicts.maybeAddDictionary(b, state, changed); err != nil {
 		return err
 	}
 	// sorted for locality in memory and in the store
 	for _, k := range slices.SortedFunc(maps.Keys(changed), func(a, b aggregate.Key) int { return strings.Compare(a.ID, b.ID) }) {
-		err := errors.Join(moveLeads(b, s.storedLeads(state, k), state.Leads(k)), writeRecord(b, state, k, s.views.dicts), nameRecord(b, state, k))
+		err := errors.Join(updateSecondaryRows(b, s.storedSecondaryKeys(state, k), state.Leads(k)), writeRecord(b, state, k, s.views.dicts), writeNameRow(b, state, k))
 		if err != nil {
 			return err
 		}
@@ -112,9 +112,9 @@ func (s *Scratch) store(state *aggregate.State, changed map[aggregate.Key]struct
 	return errors.Join(s.stored.Unread(), state.Unread(), s.commit(b))
 }
 
-// storedLeads returns the secondary index keys of the stored version of a record. It skips the
+// storedSecondaryKeys returns the secondary index keys of the stored version of a record. It skips the
 // lookup for an effect that is newer than the store.
-func (s *Scratch) storedLeads(state *aggregate.State, k aggregate.Key) []aggregate.Key {
+func (s *Scratch) storedSecondaryKeys(state *aggregate.State, k aggregate.Key) []aggregate.Key {
 	if k.Kind == aggregate.KindEffect {
 		if e := state.Effect(events.EffectID(k.ID)); e != nil && e.CreatedAt > s.stored.Head().Time && !s.stored.InMemory(e.ID) {
 			return nil
@@ -123,8 +123,8 @@ func (s *Scratch) storedLeads(state *aggregate.State, k aggregate.Key) []aggrega
 	return s.stored.Leads(k)
 }
 
-// nameRecord adds the row that finds an evicted or collected effect by its name.
-func nameRecord(b *pebble.Batch, s *aggregate.State, k aggregate.Key) error {
+// writeNameRow adds the row that finds an evicted or collected effect by its name.
+func writeNameRow(b *pebble.Batch, s *aggregate.State, k aggregate.Key) error {
 	switch k.Kind {
 	case aggregate.KindEffect:
 		if e := s.Effect(events.EffectID(k.ID)); e != nil {

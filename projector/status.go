@@ -47,7 +47,7 @@ const statusTimeout = time.Second
 func (q *Queries) tryFresh(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	// its request to the log has a separate timeout
+	// Fresh runs in a goroutine, because its request to the log has a separate timeout.
 	go func() { defer cancel(); _ = q.Fresh(ctx) }()
 	<-ctx.Done()
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// levels gives every level a Bloom filter, so most lookups of missing keys need no read.
-var levels = func() (all [7]pebble.LevelOptions) {
+// levelOptions gives every level a Bloom filter, so most lookups of missing keys need no read.
+var levelOptions = func() (all [7]pebble.LevelOptions) {
 	for i := range all {
 		all[i] = pebble.LevelOptions{FilterPolicy: bloom.FilterPolicy(10), BlockSize: 16 << 10}
 	}
@@ -97,7 +97,7 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *storeMonitor, si
 		MemTableSize:                size.memTable,
 		MemTableStopWritesThreshold: 2,
 		CacheSize:                   size.cache,
-		Levels:                      levels, // most lookups are for names that do not exist yet
+		Levels:                      levelOptions, // most lookups are for names that do not exist yet
 		// rows are written once and rarely read, so frequent compaction gains little
 		L0CompactionThreshold: 24,
 		L0StopWritesThreshold: 64,

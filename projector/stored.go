@@ -78,7 +78,7 @@ func (s *Stored) open(dir string) error {
 	if err != nil {
 		return err
 	}
-	// ends with the highest sequence
+	// The last row scanned has the highest sequence number.
 	return scan(db, []byte{tableTrace}, func(rest, _ []byte) error {
 		s.seq = sequenceOf(rest)
 		return nil
@@ -128,7 +128,7 @@ func (s *Stored) Seq() uint64 { return s.seq }
 // stored projection had a different state, or 0 if there is none.
 func (s *Stored) Replayed(log Entries) (parted uint64, err error) {
 	state, t := aggregate.New(), aggregate.Trace{}
-	err = s.upTo(log, func(e *events.Stored) (more bool, err error) {
+	err = s.forEachStoredEntry(log, func(e *events.Stored) (more bool, err error) {
 		if _, err := applyAndTrace(state, &t, e); err != nil {
 			return false, err
 		}
@@ -160,11 +160,11 @@ func (s *Stored) Beside(other *Stored) (parted uint64, err error) {
 	return uint64(n) + 1, nil
 }
 
-// Entries calls use for each entry of a log in order, until use returns false.
+// Entries passes each entry of a log to the callback in order, until the callback returns false.
 type Entries func(use func(*events.Stored) (more bool, err error)) error
 
-// upTo calls use for each entry of the log up to the last stored entry.
-func (s *Stored) upTo(log Entries, use func(*events.Stored) (bool, error)) error {
+// forEachStoredEntry passes each entry of the log to the callback, up to the last stored entry.
+func (s *Stored) forEachStoredEntry(log Entries, use func(*events.Stored) (bool, error)) error {
 	var last uint64
 	enough := s.seq == 0
 	err := log(func(e *events.Stored) (bool, error) {
@@ -189,8 +189,8 @@ type RowDifference struct {
 	How   string `json:"how"` // missing, unfounded, or different
 }
 
-// Compare folds a fresh projection from the log, up to the last entry that is stored,
-// and calls found for every row that differs.
+// Compare rebuilds a projection from the log up to the last stored entry, and calls the callback
+// for every row that differs.
 func (s *Stored) Compare(ctx context.Context, log Entries, found func(RowDifference)) (err error) {
 	dir, err := os.MkdirTemp("", "effectd-projection-")
 	if err != nil {
@@ -202,7 +202,7 @@ func (s *Stored) Compare(ctx context.Context, log Entries, found func(RowDiffere
 		return err
 	}
 	defer func() { err = errors.Join(err, p.Close()) }()
-	err = s.upTo(log, func(e *events.Stored) (bool, error) { return true, p.Apply(ctx, *e) })
+	err = s.forEachStoredEntry(log, func(e *events.Stored) (bool, error) { return true, p.Apply(ctx, *e) })
 	if err != nil {
 		return err
 	}

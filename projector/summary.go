@@ -39,7 +39,7 @@ func readSummary(b []byte) (*wire.Effect, error) {
 		}
 	}
 	if len(all[0]) != 8 || len(b) > 0 {
-		return nil, errName
+		return nil, errMalformedName
 	}
 	return &wire.Effect{CreatedAt: events.Instant(binary.BigEndian.Uint64([]byte(all[0]))), State: wire.State(all[1]), Operation: events.OperationName(all[2]), TaskID: events.TaskID(all[3]),
 		RunID: events.RunID(all[4]), Resource: all[5], Outcome: events.Outcome(all[6]), Reason: events.Reason(all[7]), Principal: events.Principal(all[8]), Subject: all[9]}, nil

@@ -20,7 +20,8 @@ type view struct {
 	seq    uint64
 	sha256 events.Digest
 	*viewRows
-	// the last missing key, because decide and evolve look up the same key
+	// absent caches the last key that was not found, because deciding and applying a command look
+	// up the same key.
 	absent atomic.Pointer[aggregate.Key]
 }
 
@@ -63,8 +64,8 @@ func (v *views) take(db *pebble.DB, f *storeMonitor, seq uint64, sha256 events.D
 	return taken
 }
 
-// release queues an unreachable view for the next take to close. It runs as a garbage collector
-// cleanup, so it must not block on I/O.
+// release queues an unreachable view, which the next call to [views.take] closes. It runs as a
+// garbage collector cleanup, so it must not block on I/O.
 func (v *views) release(r *viewRows) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -123,7 +124,7 @@ func (v *view) Record(k aggregate.Key) (value []byte, err error) {
 	if k.Kind == aggregate.KindName {
 		names := strings.SplitN(k.ID, "\x00", 3)
 		if len(names) != 3 {
-			return nil, errName
+			return nil, errMalformedName
 		}
 		key = keyOf(tableName, names...)
 	}
@@ -137,16 +138,16 @@ func (v *view) Record(k aggregate.Key) (value []byte, err error) {
 			return nil
 		}
 		if err == nil && k.Kind == aggregate.KindName {
-			err = checkNamed(rows, k.ID, string(value))
+			err = checkNameTarget(rows, k.ID, string(value))
 		}
 		return err
 	})
 	return value, v.missed(err)
 }
 
-// checkNamed fails if a name refers to neither an effect nor the tombstone of a collected effect.
+// checkNameTarget fails if a name refers to neither an effect nor the tombstone of a collected effect.
 // The state would treat such a name as unused, and would send the effect again.
-func checkNamed(rows pebble.Reader, name, effect string) error {
+func checkNameTarget(rows pebble.Reader, name, effect string) error {
 	for _, k := range []aggregate.Key{{Kind: aggregate.KindEffect, ID: effect}, {Kind: aggregate.KindCausal, ID: name}} {
 		_, closer, err := rows.Get(recordKey(k))
 		if err == nil {

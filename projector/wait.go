@@ -86,9 +86,9 @@ func signal(ch chan struct{}) {
 	}
 }
 
-// Await waits until an effect satisfies done. seen is an earlier view of the effect, from the
-// projection or the writer. If ctx is done first, Await returns the current view with ctx's error.
-// The result is never older than seen.
+// Await blocks until an effect satisfies the condition. The caller passes an earlier view of the
+// effect, from the projection or the writer, and the result is never older than that view. If ctx
+// is done first, Await returns the current view with the context's error.
 func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error) {
 	woken, leave := p.waiters.forEffect(seen.EffectID)
 	defer leave()
@@ -114,8 +114,8 @@ func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wi
 	}
 }
 
-// isUnchanged reports whether seen is still the current view of an admitted effect. Such a view
-// does not depend on the time.
+// isUnchanged reports whether a view of an admitted effect is still current. Such a view does not
+// depend on the time.
 func (p *Projection) isUnchanged(seen *wire.Effect) bool {
 	state := p.State()
 	if seen.State != wire.StateAdmitted || !state.InMemory(seen.EffectID) {
@@ -125,8 +125,8 @@ func (p *Projection) isUnchanged(seen *wire.Effect) bool {
 	return e != nil && !seen.Position.Less(e.Position)
 }
 
-// view returns the current view of an effect, or seen if the projection has not reached it yet. It
-// reads rows only if the effect has been collected.
+// view returns the current view of an effect, or the given view if the projection has not reached
+// it yet. It reads rows only if the effect has been collected.
 func (p *Projection) view(seen *wire.Effect) (*wire.Effect, error) {
 	state := p.State()
 	if state.Head().Last.Less(seen.Position) {

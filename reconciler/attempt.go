@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// An inquiry is one running attempt with the values that it needs.
-type inquiry struct {
+// An runningAttempt is one running attempt with the values that it needs.
+type runningAttempt struct {
 	effect   *aggregate.Effect
 	contract *operation.Contract
 	secrets  operation.Held
@@ -20,8 +20,9 @@ type inquiry struct {
 	deadline time.Time
 }
 
-// attempt queries the service or resubmits, and classifies the response. The result is inconclusive
-// unless a rule proves an outcome. unanswered reports that the attempt does not count (R8).
+// attempt queries the service or resubmits the request, and classifies the response. The result is
+// inconclusive unless a rule proves an outcome. An unanswered attempt does not count toward the
+// limit (R8).
 func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt) (result aggregate.Result, notFound, unanswered bool) {
 	evidence, isQuery := events.Evidence{Source: string(a.Method)}, a.Method == events.MethodQuery
 	c := r.contract(e)
@@ -30,7 +31,7 @@ func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggreg
 		return r.inconclusive(evidence), false, true
 	}
 	now, _ := r.ledger.Now()
-	q := &inquiry{effect: e, contract: c, secrets: r.secrets(e, c), deadline: r.cfg.Now().Add(a.Deadline.Sub(now))}
+	q := &runningAttempt{effect: e, contract: c, secrets: r.secrets(e, c), deadline: r.cfg.Now().Add(a.Deadline.Sub(now))}
 	var found operation.Finding
 	err := r.load(ctx, q)
 	if err == nil && isQuery {
@@ -42,7 +43,7 @@ func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggreg
 		evidence.Detail = err.Error()
 		result, unanswered = r.inconclusive(evidence), isQuery || errors.As(err, new(aggregate.NotSent))
 	} else {
-		result, notFound, unanswered = r.conclude(q, found, evidence, isQuery)
+		result, notFound, unanswered = r.resultFromVerdict(q, found, evidence, isQuery)
 	}
 	if !isQuery {
 		r.keepResponse(q, found.Response, err != nil, result.Outcome)
@@ -51,7 +52,7 @@ func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggreg
 }
 
 // load opens the payload, and collects the other values that expressions can read.
-func (r *Reconciler) load(ctx context.Context, q *inquiry) error {
+func (r *Reconciler) load(ctx context.Context, q *runningAttempt) error {
 	e, b := q.effect, &q.effect.Prepared.Binding
 	payload, err := r.cfg.Payload(ctx, e)
 	if err != nil {
@@ -68,7 +69,7 @@ func (r *Reconciler) load(ctx context.Context, q *inquiry) error {
 }
 
 // query reads the pages of the contract's query, and checks the authority before each (R7).
-func (r *Reconciler) query(ctx context.Context, q *inquiry) (operation.Finding, error) {
+func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Finding, error) {
 	rendered := false
 	found, err := q.contract.RunQuery(q.input, func(call operation.Call) (operation.Response, error) {
 		rendered = true
@@ -84,7 +85,7 @@ func (r *Reconciler) query(ctx context.Context, q *inquiry) (operation.Finding, 
 }
 
 // resubmit sends the same request under the same key (R4).
-func (r *Reconciler) resubmit(ctx context.Context, q *inquiry) (found operation.Finding, err error) {
+func (r *Reconciler) resubmit(ctx context.Context, q *runningAttempt) (found operation.Finding, err error) {
 	e, c := q.effect, q.contract
 	if r.credential(e, c, q.secrets.Value) != e.Claim.CredentialSHA256 {
 		return found, aggregate.NotSent("the operation's secrets have changed since the claim, so nothing was sent")
@@ -102,8 +103,8 @@ func (r *Reconciler) resubmit(ctx context.Context, q *inquiry) (found operation.
 	return found, err
 }
 
-// conclude converts the verdict on a complete response into the values that attempt returns.
-func (r *Reconciler) conclude(q *inquiry, found operation.Finding, evidence events.Evidence, isQuery bool) (result aggregate.Result, notFound, unanswered bool) {
+// resultFromVerdict converts the verdict on a complete response into the result of the attempt.
+func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Finding, evidence events.Evidence, isQuery bool) (result aggregate.Result, notFound, unanswered bool) {
 	response, verdict := found.Response, found.Verdict
 	evidence.Status, evidence.SHA256 = response.Status, events.DigestBytes(response.Body)
 	switch {
@@ -133,7 +134,7 @@ func (r *Reconciler) inconclusive(evidence events.Evidence) aggregate.Result {
 	return aggregate.Result{Evidence: evidence}
 }
 
-func (r *Reconciler) keepResponse(q *inquiry, response operation.Response, truncated bool, outcome events.Outcome) {
+func (r *Reconciler) keepResponse(q *runningAttempt, response operation.Response, truncated bool, outcome events.Outcome) {
 	if r.cfg.KeepResponse == nil || q.contract.ResponseLimit(outcome) == 0 || truncated && response.Status == 0 && response.Body == nil {
 		return
 	}

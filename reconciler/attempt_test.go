@@ -176,7 +176,7 @@ func TestReferences(t *testing.T) {
 		return operation.ParsePayload([]byte(`{"charge":"E"}`))
 	}}, nil, nil)
 	binding := events.Binding{IdempotencyKey: "k", References: events.References{"charge": {EffectID: "E", ProviderRef: "ch_7"}}}
-	q := &inquiry{effect: &aggregate.Effect{Prepared: &events.Prepared{Binding: binding}}, contract: c, secrets: operation.Held{"TOKEN": "t"}}
+	q := &runningAttempt{effect: &aggregate.Effect{Prepared: &events.Prepared{Binding: binding}}, contract: c, secrets: operation.Held{"TOKEN": "t"}}
 	if err := r.load(t.Context(), q); err != nil {
 		t.Fatal(err)
 	}

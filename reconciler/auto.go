@@ -13,8 +13,8 @@ import (
 // maxConcurrentAuto limits the number of concurrent automatic attempts.
 const maxConcurrentAuto = 4
 
-// Run starts automatic attempts when they are due (R5), until ctx is canceled. every is the polling
-// interval.
+// Run polls at the given interval and starts automatic attempts when they are due (R5), until ctx
+// is canceled.
 func (r *Reconciler) Run(ctx context.Context, every time.Duration) {
 	var running errgroup.Group
 	running.SetLimit(maxConcurrentAuto)
@@ -27,7 +27,7 @@ func (r *Reconciler) Run(ctx context.Context, every time.Duration) {
 			return
 		case <-tick.C:
 		}
-		for id := r.due(); id != "" && ctx.Err() == nil; id = r.due() {
+		for id := r.nextDueEffect(); id != "" && ctx.Err() == nil; id = r.nextDueEffect() {
 			o, err := r.ledger.Do(ctx, events.SystemActor, aggregate.AutoAttempt{EffectID: id, Dispatcher: r.cfg.Self})
 			if err != nil || o.AttemptID == "" {
 				break // retry on the next tick
@@ -41,8 +41,8 @@ func (r *Reconciler) Run(ctx context.Context, every time.Duration) {
 	}
 }
 
-// due returns an effect whose automatic attempt is due, or "" if there is none.
-func (r *Reconciler) due() events.EffectID {
+// nextDueEffect returns an effect whose automatic attempt is due, or "" if there is none.
+func (r *Reconciler) nextDueEffect() events.EffectID {
 	id, at := r.ledger.State().NextAuto()
 	if now, trusted := r.ledger.Now(); !trusted || at == 0 || at > now {
 		return ""

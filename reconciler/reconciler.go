@@ -30,10 +30,11 @@ type Config struct {
 	// ResultSealer returns the function that seals the result of a protected effect. If nil, such
 	// results are dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
-	// KeepResponse is called for the response to a resubmission if the contract keeps it, before
-	// the attempt ends. The outcome is empty if it is unknown, and size is the length of the body.
-	// scrub returns the response without secrets, and is slow for a large body. KeepResponse must
-	// not block, so it calls scrub in the background. If nil, no response is kept.
+	// KeepResponse is called for the response to a resubmission if the contract retains it, before
+	// the attempt ends. The outcome is empty if it is unknown, and `size` is the length of the
+	// body. The `scrub` callback returns the response without secrets. It is slow for a large body,
+	// and KeepResponse must not block, so call it in the background. If KeepResponse is nil, no
+	// response is stored.
 	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
 	// Tracer creates the spans of attempts. If nil, there are no spans.
 	Tracer trace.Tracer
@@ -96,8 +97,9 @@ func (r *Reconciler) Credential(id events.EffectID) events.Digest {
 	return ""
 }
 
-// secrets returns the values that the effect was sent with or, without a claim, permitted with.
-// They are the previous values during a rotation. If they are gone, it returns the current values.
+// secrets returns the secret values that the effect was sent with or, if it was never claimed,
+// permitted with. During a rotation these may be the previous values. If they are no longer
+// available, it returns the current values.
 func (r *Reconciler) secrets(e *aggregate.Effect, c *operation.Contract) operation.Held {
 	var bound events.Digest
 	if e.Claim != nil {

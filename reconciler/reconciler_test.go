@@ -380,7 +380,7 @@ func TestAutomaticAttemptRunsWhenDue(t *testing.T) {
 	b.respondWith(200, `{"id":"1"}`)
 	_, at := b.ledger.State().NextAuto()
 	b.elapsed.Store(int64(at.Sub(b.start)) - 1)
-	if id := b.due(); id != "" {
+	if id := b.nextDueEffect(); id != "" {
 		t.Fatal("the attempt is due too early")
 	}
 	ctx, stop := context.WithCancel(t.Context())

@@ -82,7 +82,7 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 		out.file = c.fileWrite(n, l, out.Exposes)
 	default:
 		keys := []string{"kind", "method", "url", "headers", "body", "argv", "sha256", "guarantees", "root", "path", "content", "mode"}
-		c.section(n, c.since3(c.since3(keys, requestKeys3...), "keep_alive", "secrets_in")...)
+		c.section(n, c.withFormat3Keys(c.withFormat3Keys(keys, format3RequestKeys...), "keep_alive", "secrets_in")...)
 	}
 	out.Precondition = c.precondition(out.Kind, s.get("precondition"), l, out.send, &headers)
 	out.Idempotency = c.idempotency(out.Kind, s.get("idempotency"), &headers)
@@ -105,7 +105,7 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 func (c *compiler) need(n *node, name string) *node { return section{n, c}.need(name) }
 
 func (c *compiler) exec(n *node) *Exec {
-	s := c.section(n, c.since3(c.since2([]string{"kind", "argv", "sha256"}, "guarantees"), "secrets_in")...)
+	s := c.section(n, c.withFormat3Keys(c.withFormat2Keys([]string{"kind", "argv", "sha256"}, "guarantees"), "secrets_in")...)
 	out := &Exec{SecretsInEnv: c.oneOf(s.get("secrets_in"), "env") != ""}
 	if why := s.get("guarantees"); why != nil {
 		out.Guarantees = c.explanation(why)
@@ -150,10 +150,10 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 	if n == nil {
 		return nil
 	}
-	keys := c.since3([]string{"scope", "retention", "concurrent", "mismatch_rejected"}, "mismatch")
+	keys := c.withFormat3Keys([]string{"scope", "retention", "concurrent", "mismatch_rejected"}, "mismatch")
 	switch kind {
 	case KindHTTP, "":
-		keys = append(keys, c.since2([]string{"header"}, "format")...)
+		keys = append(keys, c.withFormat2Keys([]string{"header"}, "format")...)
 	case KindFile:
 		c.errorf(n, "the file adapter does not support idempotency; use a precondition instead")
 		return nil

@@ -9,8 +9,9 @@ import (
 
 var (
 	leadingZero = regexp.MustCompile(`^[+-]?0[0-9_]`)
-	// grouped matches 20.000 and 1.500, but not 1.125, which has no other spelling as a fraction.
-	grouped = regexp.MustCompile(`^[+-]?[1-9][0-9]{0,2}\.[0-9]{2}0$`)
+	// thousandsPattern matches numbers that appear to use a dot as a thousands separator, such as 20.000 and
+	// 1.500. It does not match 1.125, because that is the only way to write this fraction.
+	thousandsPattern = regexp.MustCompile(`^[+-]?[1-9][0-9]{0,2}\.[0-9]{2}0$`)
 )
 
 // Ambiguity explains why YAML may read a scalar differently from the person who wrote it, or
@@ -21,7 +22,7 @@ func Ambiguity(t *token.Token) string {
 		if leadingZero.MatchString(t.Value) {
 			return t.Value + " is ambiguous in YAML: write it without leading zeros or separators, or quote it if it is a string"
 		}
-		if grouped.MatchString(t.Value) {
+		if thousandsPattern.MatchString(t.Value) {
 			return t.Value + " is ambiguous in YAML: write " + strings.ReplaceAll(t.Value, ".", "") + " or " +
 				strings.TrimSuffix(strings.TrimRight(t.Value, "0"), ".")
 		}

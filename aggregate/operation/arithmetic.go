@@ -20,8 +20,9 @@ import (
 // operations that standard CEL supports keep their original results, so arithmetic on two doubles
 // is binary floating point.
 
-// An operator is an arithmetic operator of the CEL standard library. It has the trait that its left
-// operand needs, and implementations for same-typed, floating-point and exact operands.
+// An operator is an arithmetic operator of the CEL standard library. It specifies the trait that
+// the left operand must have, and provides implementations for same-typed, floating-point and exact
+// operands.
 type operator struct {
 	trait    int
 	sameType func(a, b ref.Val) ref.Val
@@ -29,7 +30,7 @@ type operator struct {
 	exact    func(z, a, b *big.Rat) *big.Rat
 }
 
-var arithmetic = map[string]operator{
+var operatorsByName = map[string]operator{
 	operators.Add: {traits.AdderType, func(a, b ref.Val) ref.Val { return a.(traits.Adder).Add(b) },
 		func(a, b float64) float64 { return a + b }, (*big.Rat).Add},
 	operators.Subtract: {traits.SubtractorType, func(a, b ref.Val) ref.Val { return a.(traits.Subtractor).Subtract(b) },
@@ -55,7 +56,7 @@ var mixedOperands = [][]*cel.Type{
 func arithmeticOperators(exact bool) cel.EnvOption {
 	var out []*decls.FunctionDecl
 	for _, f := range stdlib.Functions() {
-		op, ok := arithmetic[f.Name()]
+		op, ok := operatorsByName[f.Name()]
 		if !ok {
 			continue
 		}
@@ -81,8 +82,8 @@ func arithmeticOperators(exact bool) cel.EnvOption {
 	return cel.FunctionDecls(out...)
 }
 
-// calculate applies the operator. It delegates to CEL for two integers and, if binary is set, for
-// two doubles.
+// calculate applies the operator. It delegates to CEL for two integers, and also for two doubles if
+// binary floating point is requested.
 func (o operator) calculate(a, b ref.Val, binary bool) ref.Val {
 	_, left := a.(types.Double)
 	_, right := b.(types.Double)

@@ -121,8 +121,9 @@ func (c *compiler) basicAuth(out *Auth, n *node, l *language) {
 	out.Password = c.secret(s.get("password"), l, nil)
 }
 
-// oauthParams are the parameters of a token request that have their own keys.
-var oauthParams = []string{"grant_type", "scope", "client_id", "client_secret"}
+// reservedOAuthParams are the token request parameters that a contract must set through dedicated
+// keys.
+var reservedOAuthParams = []string{"grant_type", "scope", "client_id", "client_secret"}
 
 func (c *compiler) oauth(out *Auth, n *node, l *language) {
 	out.Grant = GrantClientCredentials
@@ -143,7 +144,7 @@ func (c *compiler) oauth(out *Auth, n *node, l *language) {
 		out.ClientSecret = c.secret(s.need("client_secret"), l, nil)
 		out.ClientAuth = cmp.Or(c.oneOf(s.get("client_auth"), ClientAuthBasic, ClientAuthBody), ClientAuthBasic)
 		for _, f := range c.mapFields(s.get("params"), maxNames) {
-			if slices.Contains(oauthParams, f.name) {
+			if slices.Contains(reservedOAuthParams, f.name) {
 				c.errorf(f.value, "this parameter is reserved, because effectd sets it")
 			}
 			out.Params = append(out.Params, [2]string{f.name, c.literal(f.value)})
@@ -168,7 +169,8 @@ func (c *compiler) oauth(out *Auth, n *node, l *language) {
 // oauthScope matches a scope-token of RFC 6749, section 3.3.
 var oauthScope = regexp.MustCompile(`^[!#-\[\]-~]+$`)
 
-// identity parses a value that names a secret if one has that name, and is literal otherwise.
+// identity parses a user name or client ID. If the value is the name of a declared secret, it
+// refers to that secret. Otherwise it is a literal.
 func (c *compiler) identity(n *node, l *language) Identity {
 	value := c.literal(n)
 	if slices.Contains(l.secrets, value) {

@@ -9,7 +9,7 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// The values of the key encoding.
+// The values of the `encoding` key.
 const (
 	encodingJSON = "json"
 	encodingForm = "form"
@@ -30,7 +30,7 @@ var bodyKinds = map[string][]types.Kind{
 	encodingRaw:  {types.StringKind, types.BytesKind},
 }
 
-// noBody is the value of body for a request without one. It is not a valid expression.
+// noBody is the value of the `body` key for a request without a body. It is not a valid expression.
 const noBody = "none"
 
 // maxBody limits the size of a body, in bytes.
@@ -70,7 +70,7 @@ func (c *compiler) body(r *request, s section, l *language, vars varSet, sendsPa
 	}
 }
 
-// checkContentType warns if a JSON body is labeled as something else.
+// checkContentType warns if a JSON body has a non-JSON Content-Type.
 func (c *compiler) checkContentType(headers *node) {
 	for _, f := range headers.members() {
 		mediaType, _, _ := strings.Cut(strings.ToLower(f.value.text), ";")

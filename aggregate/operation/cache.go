@@ -11,7 +11,7 @@ import (
 // needs the same contracts and the operation files are proposed again at each start.
 
 // contractCache indexes contracts by source and log format.
-var contractCache sync.Map // cacheKey to cacheEntry
+var contractCache sync.Map // maps cacheKey to cacheEntry
 
 type cacheKey struct {
 	format int

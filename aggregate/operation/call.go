@@ -69,7 +69,7 @@ func (c *Contract) HTTPQuery(in Input) (Call, error) {
 	v := c.scope(in)
 	call, err := c.Reconcile.query.build(v)
 	// If nothing identifies the effect, the response could describe any other effect.
-	if v.byRef && !v.byKey && in.ProviderRef == "" && (err == nil || errors.Is(err, errSegment)) {
+	if v.byRef && !v.byKey && in.ProviderRef == "" && (err == nil || errors.Is(err, errInvalidPathSegment)) {
 		return Call{}, ErrNameless
 	}
 	if err != nil {

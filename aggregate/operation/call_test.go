@@ -74,7 +74,7 @@ func TestUnsendable(t *testing.T) {
 		{`{"a":"hunter2","b":"x","c":1}`, "", "adapter.headers: request cannot be built: secret missing: TOKEN"},
 		{`{"a":"..","b":"x","c":1}`, "tok", `adapter.url: request cannot be built: a path segment is empty, "." or ".."`},
 		{`{"b":"x","c":1}`, "tok", "adapter.url: request cannot be built: an expression cannot be computed"},
-		{`{"a":"` + strings.Repeat("a", maxRendered+1) + `","b":"x","c":1}`, "tok", "adapter.url: request cannot be built: longer than 8192 bytes"},
+		{`{"a":"` + strings.Repeat("a", maxRenderedBytes+1) + `","b":"x","c":1}`, "tok", "adapter.url: request cannot be built: longer than 8192 bytes"},
 		{`{"a":"a","b":"hunter2\n","c":1}`, "tok", "adapter.headers.X-A: request cannot be built: a control character, which is not allowed in a header"},
 		{`{"a":"a","b":"x","c":1}`, "tok\n", "adapter.headers.Authorization: request cannot be built: a control character, which is not allowed in a header"},
 		{`{"a":"a","b":"x"}`, "tok", "adapter.body: request cannot be built: cannot be computed"},
@@ -137,7 +137,7 @@ func TestCheckPrecondition(t *testing.T) {
 	}{
 		{charge, ``, true}, {charge, `null`, true}, {charge, `{"etag":"v1"}`, true},
 		{charge, `{"etag":""}`, false}, {charge, `{"etag":null}`, false}, {charge, `{}`, false}, {charge, `"v1"`, false},
-		{charge, `{"etag":"a\r\nX: b"}`, false}, {charge, `{"etag":"` + strings.Repeat("v", maxRendered+1) + `"}`, false},
+		{charge, `{"etag":"a\r\nX: b"}`, false}, {charge, `{"etag":"` + strings.Repeat("v", maxRenderedBytes+1) + `"}`, false},
 		{file, ``, true}, {file, `{"sha256":"` + sum + `"}`, true}, {file, `{"sha256":"` + strings.ToUpper(sum) + `"}`, false}, {file, `{"sha256":"abc"}`, false},
 		{none, ``, true}, {none, `null`, true}, {none, `{"etag":"v1"}`, false},
 	}

@@ -34,12 +34,13 @@ type Verdict struct {
 	CostInvalid bool           // some reported cost is not an integer in range
 	// values that the rule extracted, such as provider_ref and cost; nil if there are none
 	Named events.Raw
-	// first rule whose condition is true but which could not extract a required value
+	// Nameless is the name of the first rule whose condition was true but that could not extract a
+	// required value.
 	Nameless string
 	Lacks    string // why that rule failed, such as an invalid provider_ref
 	// the rules expect JSON or XML, but a successful response could not be parsed
 	Garbled bool
-	// Retry is true if the rule sets retry: true. The outcome is then no_effect.
+	// Retry is true if the rule sets `retry: true`. The outcome is then no_effect.
 	Retry bool
 	// Result is the scrubbed value of the rule's result, as canonical JSON of at most
 	// [events.MaxResult] bytes. It is nil if the rule has none, if the value is null, or if
@@ -127,7 +128,8 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 		v.response.aborted = r.name
 	}
 	if err != nil && v.response.isSuccess() && r.when.reads("response", "xml") {
-		// One child and several have different shapes, so the rule may have missed the effect (O9).
+		// In XML, a single child and repeated children parse to different types, so the rule may
+		// have missed the effect (O9).
 		return Verdict{Nameless: r.name, Lacks: "when cannot be evaluated on the XML of the response"}, false
 	}
 	if err != nil || match != types.True {
@@ -139,7 +141,7 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 	if r.providerRef != nil {
 		ref, err := r.providerRef.eval(v)
 		if err == nil {
-			out.ProviderRef, err = refOf(ref, scrub)
+			out.ProviderRef, err = providerRefOf(ref, scrub)
 		}
 		if err != nil {
 			return Verdict{Nameless: r.name, Lacks: "provider_ref is not a valid reference"}, false

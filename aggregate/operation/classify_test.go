@@ -43,7 +43,7 @@ func TestClassify(t *testing.T) {
 		{200, "\uFEFF" + `{"id":"ch_1","amount":1500}`, `outcomes[0] succeeded completed ch_1 map[usd_cents:1500] invalid=false {"cost":{"usd_cents":1500},"provider_ref":"ch_1"}`},
 		{200, `{"amount":1500}`, `unknown`},
 		{200, `{"id":["ch_1"],"amount":1500}`, `unknown`},
-		{200, `{"id":"` + strings.Repeat("r", maxRef+1) + `","amount":1500}`, `unknown`},
+		{200, `{"id":"` + strings.Repeat("r", maxProviderRefLen+1) + `","amount":1500}`, `unknown`},
 		{200, `not json`, `unknown`},
 		{200, ``, `unknown`},
 		// An out-of-range number is an invalid cost, but the rest of the response still counts.
@@ -185,9 +185,9 @@ func TestExtractedValuesAreBounded(t *testing.T) {
 		costs = append(costs, fmt.Sprintf("unit%d: response.json.x", i))
 	}
 	c := mustCompile(t, minimal("outcomes:\n  - {when: true, outcome: succeeded, provider_ref: response.json.r, cost: {"+strings.Join(costs, ", ")+"}}\n"))
-	body := fmt.Sprintf(`{"x":%q,"r":%q}`, strings.Repeat("\u0001", maxInvalid), "r"+strings.Repeat("\u0001", maxRef-1))
+	body := fmt.Sprintf(`{"x":%q,"r":%q}`, strings.Repeat("\u0001", maxInvalidCostLen), "r"+strings.Repeat("\u0001", maxProviderRefLen-1))
 	v, ok := c.Classify(Response{Body: []byte(strings.ReplaceAll(body, `\x01`, `\u0001`))}, Input{})
-	if !ok || !v.CostInvalid || len(v.Named) > maxNamed {
+	if !ok || !v.CostInvalid || len(v.Named) > maxExtractedBytes {
 		t.Errorf("got %v, %d bytes", ok, len(v.Named))
 	}
 }

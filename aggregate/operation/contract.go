@@ -40,9 +40,9 @@ const (
 	maxUnits       = 16
 )
 
-// build is the version of this package's rendering and classification. Every binding includes it,
-// so it must change whenever the same input would produce a different request.
-const build = "1"
+// adapterBuild is the version of this package's rendering and classification. Every binding
+// includes it, so it must change whenever the same input would produce a different request.
+const adapterBuild = "1"
 
 // A Contract is one compiled version of an operation. It is immutable and safe for concurrent use.
 // Sections that the contract does not declare are nil.
@@ -88,7 +88,7 @@ type Contract struct {
 
 	schema        *jsonschema.Schema
 	graph         *schemaGraph
-	fields        fields
+	fields        schemaFields
 	refs          []string // payload fields that refer to other effects
 	resource      *template
 	cost          []costTerm // sorted by unit
@@ -102,14 +102,14 @@ type Contract struct {
 	warnings      []Doubt
 
 	guarantees []events.Guarantee
-	decimals   bool // the schema uses the type number; see [Contract.scope]
+	decimals   bool // the schema uses the type "number"; see [Contract.scope]
 	// cached contract whose compiled parts this copy shares; nil if this is not a copy
 	original *Contract
 }
 
 // Adapter returns the kind and build of the adapter that sends this operation's effects.
 func (c *Contract) Adapter() events.Adapter {
-	return events.Adapter{Kind: c.Kind, Build: c.Kind + "/" + build}
+	return events.Adapter{Kind: c.Kind, Build: c.Kind + "/" + adapterBuild}
 }
 
 // Exposed returns the payload fields that policy and approvers see.
@@ -204,7 +204,7 @@ func CompileIn(format int, file string, source []byte) (*Contract, error) {
 	if c := loadCached(format, file, source, false); c != nil {
 		return c, nil
 	}
-	// succeeds for almost every registered contract
+	// Try the stricter rules first, because almost every registered contract passes them.
 	if c, err := propose(format, file, source); err == nil {
 		return c, nil
 	}
@@ -258,9 +258,9 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 }
 
 func (c *compiler) contract(root *node) *Contract {
-	keys := c.since2([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
+	keys := c.withFormat2Keys([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
-	s := c.section(root, c.since3(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "response_keep", "return_response")...)
+	s := c.section(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "response_keep", "return_response")...)
 	c.integer(s.get("format"), 1, 1, 1) // file format; 1 is the only version
 	out := &Contract{
 		Format:      c.format,
@@ -284,7 +284,7 @@ func (c *compiler) contract(root *node) *Contract {
 		out.schema = out.graph.root
 	}
 	c.inputSchema = s.get("input")
-	out.fields = fieldsOf(s.get("input"))
+	out.fields = schemaFieldsOf(s.get("input"))
 	c.checkExposes(s.get("exposes"), s.get("input"))
 	out.refs = c.references(s.get("input"), s.get("exposes"))
 	out.decimals = c.decimals && c.format >= 2
@@ -314,7 +314,7 @@ func segmentEscape(string) func(string) (string, error) { return escapeSegment }
 // checkExposes rejects an exposed field that no payload can have, because a misspelled name would
 // hide the real field from policy.
 func (c *compiler) checkExposes(exposes, input *node) {
-	declared := fieldsOf(input)
+	declared := schemaFieldsOf(input)
 	if exposes == nil || !declared.closed {
 		return
 	}
@@ -325,15 +325,15 @@ func (c *compiler) checkExposes(exposes, input *node) {
 	}
 }
 
-// fields summarizes the top-level payload members that a schema declares.
-type fields struct {
+// schemaFields summarizes the top-level payload members that a schema declares.
+type schemaFields struct {
 	closed   bool              // no other members are allowed
 	types    map[string]string // schema type by member name
 	required []string
 }
 
-func fieldsOf(input *node) fields {
-	out := fields{types: map[string]string{}}
+func schemaFieldsOf(input *node) schemaFields {
+	out := schemaFields{types: map[string]string{}}
 	if input == nil {
 		return out
 	}
@@ -387,11 +387,11 @@ func (c *Contract) Resource(p Payload) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("resource: %w", err)
 	}
-	if len(out) > maxResource {
-		return "", fmt.Errorf("resource: longer than %d bytes", maxResource)
+	if len(out) > maxResourceLen {
+		return "", fmt.Errorf("resource: longer than %d bytes", maxResourceLen)
 	}
 	return out, nil
 }
 
-// maxResource is the maximum length of a resource, in bytes.
-const maxResource = 1024
+// maxResourceLen is the maximum length of a resource, in bytes.
+const maxResourceLen = 1024

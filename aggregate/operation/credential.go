@@ -27,8 +27,8 @@ func (c *Contract) sentSecrets() []string {
 	}
 }
 
-// ExecEnv returns the NAME=value pairs that a program of kind exec receives. There are none without
-// secrets_in: env. The error wraps [ErrUnsendable].
+// ExecEnv returns the NAME=value pairs that an exec program receives. The result is empty unless
+// the contract sets `secrets_in: env`. The error wraps [ErrUnsendable].
 func (c *Contract) ExecEnv(secret func(name string) (string, bool)) (env []string, err error) {
 	if c.Exec == nil {
 		return nil, nil

@@ -12,9 +12,9 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// decimals returns a copy of a JSON value in which every integer whose schema type is number is a
-// float64, so that arithmetic treats 20 and 20.5 alike (O10).
-func decimals(v any, schemas ...*jsonschema.Schema) any {
+// coerceNumbers returns a copy of a JSON value in which every integer with the schema type "number"
+// is converted to float64, so that arithmetic treats 20 and 20.5 alike (O10).
+func coerceNumbers(v any, schemas ...*jsonschema.Schema) any {
 	switch v := v.(type) {
 	case int64:
 		if hasNumberType(appliedSchemas(schemas)) {
@@ -23,13 +23,13 @@ func decimals(v any, schemas ...*jsonschema.Schema) any {
 	case []any:
 		all, out := appliedSchemas(schemas), make([]any, len(v))
 		for i, item := range v {
-			out[i] = decimals(item, itemSchemas(all, i)...)
+			out[i] = coerceNumbers(item, itemSchemas(all, i)...)
 		}
 		return out
 	case map[string]any:
 		all, out := appliedSchemas(schemas), make(map[string]any, len(v))
 		for name, member := range v {
-			out[name] = decimals(member, memberSchemas(all, name)...)
+			out[name] = coerceNumbers(member, memberSchemas(all, name)...)
 		}
 		return out
 	}
@@ -56,7 +56,7 @@ func appliedSchemas(schemas []*jsonschema.Schema) (all []*jsonschema.Schema) {
 	return all
 }
 
-// hasNumberType reports whether some schema has the type number and none requires an integer.
+// hasNumberType reports whether some schema has the type "number" and none requires an integer.
 func hasNumberType(schemas []*jsonschema.Schema) (number bool) {
 	for _, s := range schemas {
 		if s.Types == nil {
@@ -83,8 +83,8 @@ func itemSchemas(of []*jsonschema.Schema, i int) (out []*jsonschema.Schema) {
 	return orUnevaluated(out, of, func(s *jsonschema.Schema) *jsonschema.Schema { return s.UnevaluatedItems })
 }
 
-// orUnevaluated returns about if it contains a schema. Otherwise it adds the schemas for
-// unevaluated values, which rest selects.
+// orUnevaluated returns the given subschemas if there are any. Otherwise it falls back to the
+// schemas for unevaluated items or properties, which the callback selects.
 func orUnevaluated(about, of []*jsonschema.Schema, rest func(*jsonschema.Schema) *jsonschema.Schema) []*jsonschema.Schema {
 	if slices.ContainsFunc(about, func(s *jsonschema.Schema) bool { return s != nil }) {
 		return about

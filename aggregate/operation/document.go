@@ -102,11 +102,11 @@ func (c *compiler) parse(source []byte) *node {
 		return nil
 	}
 	tokens := lexer.Tokenize(string(source))
-	if line, column, deeper := nested(tokens, maxDepth+1); deeper {
+	if line, column, deeper := findExcessNesting(tokens, maxDepth+1); deeper {
 		c.errorAt(line, column, "", "nested more than %d levels deep", maxDepth)
 		return nil
 	}
-	if line, by := comments(tokens); by != "" && c.proposed {
+	if line, by := findFalseCommentBreak(tokens); by != "" && c.proposed {
 		c.errorAt(line, 1, "", "%s", falseLineBreakMessage(by))
 		return nil
 	}
@@ -177,8 +177,8 @@ func (c *compiler) document(file *ast.File) *node {
 	return root
 }
 
-// falseLineBreakMessage describes a comment that continues past a character that editors display as
-// a line break but YAML and CEL do not treat as one.
+// falseLineBreakMessage returns the error message for a comment that contains a false line break: a
+// character that editors display as a line break but that does not end a YAML or CEL comment.
 func falseLineBreakMessage(by string) string {
 	return by + " is not a line break in YAML, so it does not end this comment; save the file with LF or CRLF line endings"
 }
@@ -231,10 +231,10 @@ func (c *compiler) mapping(out *node, values []*ast.MappingValueNode, depth int)
 		}
 		c.checkAmbiguity(out.key, name)
 		if out.get(name.Value) != nil {
-			c.errorAt(line, column, join(out.key, name.Value), "duplicate key")
+			c.errorAt(line, column, joinKey(out.key, name.Value), "duplicate key")
 			continue
 		}
-		child := c.node(v.Value, join(out.key, name.Value), depth+1)
+		child := c.node(v.Value, joinKey(out.key, name.Value), depth+1)
 		if child.shape == object || child.shape == list || child.shape == null {
 			child.line, child.column = line, column
 		}
@@ -242,15 +242,15 @@ func (c *compiler) mapping(out *node, values []*ast.MappingValueNode, depth int)
 	}
 }
 
-func join(key, name string) string {
+func joinKey(key, name string) string {
 	if key == "" {
 		return name
 	}
 	return key + "." + name
 }
 
-// checkAmbiguity refuses an ambiguous scalar in a new contract. A registered contract keeps the
-// meaning that it had. A file mode is always octal.
+// checkAmbiguity rejects an ambiguous scalar in a new contract. Registered contracts are exempt,
+// because their meaning must not change. File modes are also exempt, because they are always octal.
 func (c *compiler) checkAmbiguity(key string, n ast.Node) {
 	if !c.proposed || key == "adapter.mode" || n.GetToken() == nil {
 		return

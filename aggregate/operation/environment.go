@@ -11,8 +11,8 @@ import (
 	"cel.dev/cel-go/ext"
 )
 
-// CEL environments differ between contracts only in the names of secrets. Building an environment
-// costs more time than compiling all expressions of a contract, and as much memory, so each is
+// CEL environments differ between contracts only in the names of secrets. Building one takes longer
+// than compiling all of a contract's expressions and uses as much memory, so each environment is
 // built once per process.
 
 // environments caches a *cel.Env for each [envKey].
@@ -30,22 +30,22 @@ var timeZoneFunctions = []string{"getFullYear", "getMonth", "getDayOfYear", "get
 
 // libraries has the functions and expression limits for each log format, starting at format 1.
 var libraries = [...]func() *cel.Env{
-	sync.OnceValue(func() *cel.Env { return functions(1) }),
-	sync.OnceValue(func() *cel.Env { return functions(2) }),
-	sync.OnceValue(func() *cel.Env { return functions(3) }),
+	sync.OnceValue(func() *cel.Env { return newBaseEnv(1) }),
+	sync.OnceValue(func() *cel.Env { return newBaseEnv(2) }),
+	sync.OnceValue(func() *cel.Env { return newBaseEnv(3) }),
 }
 
-func functions(format int) *cel.Env {
+func newBaseEnv(format int) *cel.Env {
 	exact := format >= 2 // decimal arithmetic is exact
 	subset := env.NewLibrarySubset()
 	for _, name := range timeZoneFunctions {
 		subset.AddExcludedFunctions(env.NewFunction(name))
 	}
-	for name := range arithmetic {
+	for name := range operatorsByName {
 		subset.AddExcludedFunctions(env.NewFunction(name))
 	}
 	opts := []cel.EnvOption{
-		cel.CustomTypeAdapter(adapter{}),
+		cel.CustomTypeAdapter(orderedMapAdapter{}),
 		cel.StdLib(cel.StdLibSubset(subset)),
 		arithmeticOperators(exact),
 		ext.Strings(ext.StringsVersion(4)),

@@ -106,7 +106,7 @@ func (p *segmentChecker) end(out []byte) error {
 	return p.close(out)
 }
 
-var errSegment = errors.New(`a path segment is empty, "." or ".."`)
+var errInvalidPathSegment = errors.New(`a path segment is empty, "." or ".."`)
 
 func (p *segmentChecker) close(out []byte) error {
 	if !p.hasValue {
@@ -117,7 +117,7 @@ func (p *segmentChecker) close(out []byte) error {
 		segment = string(out[p.start:])
 	}
 	if segment == "" || segment == "." || segment == ".." {
-		return errSegment
+		return errInvalidPathSegment
 	}
 	return nil
 }

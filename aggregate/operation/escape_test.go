@@ -118,8 +118,8 @@ func TestResourceValues(t *testing.T) {
 		`{}`:               "resource: an expression cannot be computed",
 		`[]`:               "resource: an expression cannot be computed",
 		`{"value": "a b"}`: "account/a b/x",
-		`{"value": "` + strings.Repeat("a", maxResource) + `"}`:   "resource: longer than 1024 bytes",
-		`{"value": "` + strings.Repeat("a", maxRendered+1) + `"}`: "resource: longer than 8192 bytes",
+		`{"value": "` + strings.Repeat("a", maxResourceLen) + `"}`:     "resource: longer than 1024 bytes",
+		`{"value": "` + strings.Repeat("a", maxRenderedBytes+1) + `"}`: "resource: longer than 8192 bytes",
 	}
 	for payload, want := range cases {
 		if got := resource(payload); got != want {

@@ -52,7 +52,7 @@ func Examine(c *Contract) Examination {
 	}
 	x.out.Payloads = len(samples)
 	if len(samples) == 0 {
-		x.doubt("input", "cannot generate a payload that satisfies this schema, so no expression was tested", "add a valid payload to \"examples\" at the "+
+		x.reportDoubt("input", "cannot generate a payload that satisfies this schema, so no expression was tested", "add a valid payload to \"examples\" at the "+
 			"top level of the input schema", true)
 		x.out.Doubts = append(x.out.Doubts, c.warnings...)
 		return x.out
@@ -62,16 +62,16 @@ func Examine(c *Contract) Examination {
 		x.checkTarget(s)
 		x.checkRequests(s)
 	}
-	x.rules("outcomes", c.outcomes, samples)
+	x.checkRules("outcomes", c.outcomes, samples)
 	x.checkAmbiguousStatuses(samples[0])
 	x.checkRepeatedMethod(samples[0])
 	if r := c.Reconcile; r != nil {
-		x.rules("reconcile.rules", r.rules, samples)
+		x.checkRules("reconcile.rules", r.rules, samples)
 		if x.find("reconcile.resubmit_rules") != nil {
-			x.rules("reconcile.resubmit_rules", c.resubmitRules, samples)
+			x.checkRules("reconcile.resubmit_rules", c.resubmitRules, samples)
 		}
 		if next := x.find("reconcile.query.next"); next != nil {
-			x.term(next.key, r.query.next, x.sampleResponses(next, samples[0]), samples)
+			x.checkExpression(next.key, r.query.next, x.sampleResponses(next, samples[0]), samples)
 		}
 		for i := range r.rules {
 			x.checkListRule(&r.rules[i])
@@ -82,8 +82,9 @@ func Examine(c *Contract) Examination {
 	return x.out
 }
 
-// doubt records a problem at key, unless the key already has one that is at least as severe.
-func (x *examiner) doubt(key, message, next string, warning bool) {
+// reportDoubt records a problem at a contract key, unless an equally or more severe problem is
+// already recorded there.
+func (x *examiner) reportDoubt(key, message, next string, warning bool) {
 	if slices.ContainsFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key && (!d.Warning || warning) }) {
 		return
 	}
@@ -97,7 +98,7 @@ func (x *examiner) doubt(key, message, next string, warning bool) {
 
 var readsResult = regexp.MustCompile(`\breferences\b\S*\bresult\b`)
 
-// add records a doubt even if the key already has one.
+// add records a doubt unconditionally.
 func (x *examiner) add(key, message, next string, warning bool) {
 	d := Doubt{Line: 1, Column: 1, Key: key, Says: message, Next: next, Warning: warning}
 	if at := x.find(key); at != nil {
@@ -150,9 +151,9 @@ func (x *examiner) checkTarget(s sample) {
 		key := "cost." + string(term.unit)
 		value, err := term.program.eval(v)
 		if err != nil {
-			x.doubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
+			x.reportDoubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
 		} else if _, ok := amountOf(value); !ok {
-			x.doubt(key, "not an integer from 0 to 2^53−1 "+s.describe(), "round it up, as in int(payload.amount * 100 + "+
+			x.reportDoubt(key, "not an integer from 0 to 2^53−1 "+s.describe(), "round it up, as in int(payload.amount * 100 + "+
 				"0.999), or make the input schema stricter", false)
 		}
 	}
@@ -162,14 +163,14 @@ func (x *examiner) checkTarget(s sample) {
 // value that is deliberately rejected because it is invalid in its position.
 func (x *examiner) reportRenderError(key string, err error, s sample) {
 	if errors.Is(err, errExpression) || errors.Is(err, errBody) {
-		x.doubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
+		x.reportDoubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
 		return
 	}
 	message := err.Error()
 	if i := strings.LastIndex(message, ": "); i >= 0 {
 		message = message[i+2:]
 	}
-	x.doubt(key, "refused "+s.describe()+": "+message, "add a constraint such as \"minLength: 1\" to the input schema, so "+
+	x.reportDoubt(key, "refused "+s.describe()+": "+message, "add a constraint such as \"minLength: 1\" to the input schema, so "+
 		"that callers get the error earlier", true)
 }
 
@@ -180,8 +181,9 @@ func (x *examiner) input(s sample) Input {
 		ProviderRef: "ref-1", SentAt: time.Unix(1_700_000_000, 0), Secret: func(string) (string, bool) { return "secret", true }}
 }
 
-// choosePrecondition returns a valid precondition that has every member that the contract reads.
-// A precondition has no schema, so it prefers the filler with which the requests can be built.
+// choosePrecondition returns a valid sample precondition with every member that the contract reads.
+// Preconditions have no schema, so it prefers placeholder values with which the requests can be
+// built.
 func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
 	if x.Precondition == nil {
 		return nil
@@ -233,13 +235,13 @@ func (x *examiner) checkRequests(s sample) {
 		without.Precondition = nil
 		for key := range x.buildErrors(without) {
 			if len(failed) == 0 {
-				x.doubt(key, "cannot be evaluated for a request without a precondition, so such a request settles as no_effect", "set precondition.required: true", true)
+				x.reportDoubt(key, "cannot be evaluated for a request without a precondition, so such a request settles as no_effect", "set precondition.required: true", true)
 			}
 		}
 	}
 	in.ProviderRef = ""
 	if _, err := x.HTTPQuery(in); errors.Is(err, ErrNameless) && x.Reconcile.AutoFor == 0 {
-		x.doubt("reconcile.query", "identifies the effect only by provider_ref, which is not known if the response is lost, "+
+		x.reportDoubt("reconcile.query", "identifies the effect only by provider_ref, which is not known if the response is lost, "+
 			"so such an effect stays unknown", "query by idempotency_key", true)
 	}
 }
@@ -252,8 +254,8 @@ func readsOf(sources ...string) *readSet {
 	return r
 }
 
-// rules evaluates each rule on sample responses that contain the members that it reads.
-func (x *examiner) rules(key string, rules []rule, samples []sample) {
+// checkRules evaluates each rule on sample responses that contain the members that it reads.
+func (x *examiner) checkRules(key string, rules []rule, samples []sample) {
 	for i := range rules {
 		r := &rules[i]
 		at := x.find(r.name)
@@ -272,16 +274,16 @@ func (x *examiner) rules(key string, rules []rule, samples []sample) {
 		x.out.Rules++
 		for _, s := range samples {
 			if _, err := r.when.eval(x.scopeFor(s, matching[0])); err != nil {
-				x.doubt(r.name+".when", "cannot be evaluated "+s.describe()+", so the rule does not match", s.hint(), false)
+				x.reportDoubt(r.name+".when", "cannot be evaluated "+s.describe()+", so the rule does not match", s.hint(), false)
 			}
 		}
 		for name, p := range r.terms() {
-			x.term(r.name+"."+name, p, matching, samples)
+			x.checkExpression(r.name+"."+name, p, matching, samples)
 		}
 	}
 }
 
-// terms returns the rule's expressions other than when, by key.
+// terms returns all of the rule's expressions except `when`, indexed by contract key.
 func (r *rule) terms() map[string]*program {
 	out := map[string]*program{}
 	if r.providerRef != nil {
@@ -302,19 +304,19 @@ func (r *rule) terms() map[string]*program {
 	return out
 }
 
-// term checks one expression of a rule. Some response must let it succeed for every payload, and it
-// must handle integers and fractions alike.
-func (x *examiner) term(key string, p *program, responses []Response, samples []sample) {
+// checkExpression checks one expression of a rule. For every sample payload, it must evaluate on at
+// least one sample response. It must also accept both integers and fractions.
+func (x *examiner) checkExpression(key string, p *program, responses []Response, samples []sample) {
 	fails := func(s sample, a Response) bool { _, err := p.eval(x.scopeFor(s, a)); return err != nil }
 	good := slices.IndexFunc(responses, func(a Response) bool { return !fails(samples[0], a) })
 	if good < 0 {
-		x.doubt(key, "cannot be evaluated for any sample response that the rule matches", "check the expression against a real response "+
+		x.reportDoubt(key, "cannot be evaluated for any sample response that the rule matches", "check the expression against a real response "+
 			"of the service", true)
 		return
 	}
 	for _, s := range samples {
 		if fails(s, responses[good]) {
-			x.doubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
+			x.reportDoubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
 		}
 	}
 	var whole, fraction *Response
@@ -327,7 +329,7 @@ func (x *examiner) term(key string, p *program, responses []Response, samples []
 		}
 	}
 	if whole != nil && fraction != nil && fails(samples[0], *whole) != fails(samples[0], *fraction) {
-		x.doubt(key, "cannot be evaluated for both an integer (20) and a fraction (20.5) in the response", "wrap the number in double(…)", false)
+		x.reportDoubt(key, "cannot be evaluated for both an integer (20) and a fraction (20.5) in the response", "wrap the number in double(…)", false)
 	}
 }
 
@@ -340,7 +342,7 @@ func (x *examiner) reportUnmatched(r *rule, responses []Response, s sample) {
 			return
 		}
 	}
-	x.doubt(r.name+".when", "cannot be evaluated for any sample response, so the rule does not match", "check the expression against a real "+
+	x.reportDoubt(r.name+".when", "cannot be evaluated for any sample response, so the rule does not match", "check the expression against a real "+
 		"response of the service, and test optional members with has(…)", true)
 }
 

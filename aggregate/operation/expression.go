@@ -16,12 +16,12 @@ import (
 
 // Limits of one expression and of one evaluation (O7).
 const (
-	maxExpression = 4096    // code points
-	maxNesting    = 64      // nesting depth
-	maxEvalCost   = 100_000 // CEL cost units
-	maxEvalMemory = 8 << 20 // bytes
-	maxRegexp     = 2000    // size of a compiled regular expression
-	maxFiller     = 64      // bytes in a constant that replace or join repeats
+	maxExpression       = 4096    // code points
+	maxNesting          = 64      // nesting depth
+	maxEvalCost         = 100_000 // CEL cost units
+	maxEvalMemory       = 8 << 20 // bytes
+	maxRegexp           = 2000    // size of a compiled regular expression
+	maxRepeatedConstant = 64      // bytes in a constant that `replace` or `join` repeats
 )
 
 // A varSet is the set of variables that an expression may use.
@@ -57,8 +57,8 @@ type language struct {
 	format        int            // format of the log in which the contract is or will be registered
 	refs          []string       // payload fields that refer to effects
 	referenceUses []referenceUse // collected from all expressions compiled so far
-	// sampled lists the expressions that use precondition or references. Samples of those variables
-	// are built from them.
+	// sampled lists the expressions that use the `precondition` or `references` variable. Sample
+	// values for those variables are derived from them.
 	sampled []string
 }
 
@@ -67,11 +67,11 @@ type program struct {
 	cel.Program
 	secrets          []string // names of the secrets that it uses
 	fields           []string // top-level payload fields that it uses
-	usesWholePayload bool     // it uses payload without selecting a field
+	usesWholePayload bool     // uses `payload` without selecting a field
 	canBlowUp        bool     // it repeats a string that is not a short constant
 	uses             []variableUse
-	// convert is set since format 3, where the result may be an optional or a timestamp. If
-	// convertDeep is set, a list or map in the result may contain one.
+	// convert is set if the result may be an optional or a timestamp, which is possible since
+	// format 3. convertDeep is set if such values may also be nested in lists or maps.
 	convert, convertDeep bool
 }
 
@@ -93,7 +93,7 @@ func (l *language) check(source string, s varSet) (*program, *cel.Ast, *cel.Env,
 	}
 	if p.canBlowUp {
 		return nil, nil, nil, fmt.Errorf("CEL: the replacement in replace() and the separator in join() must be constants of "+
-			"at most %d bytes", maxFiller)
+			"at most %d bytes", maxRepeatedConstant)
 	}
 	if len(p.secrets) > 0 {
 		e = withSecrets(e, p.secrets)
@@ -141,7 +141,7 @@ func (l *language) compile(source string, s varSet, results ...types.Kind) (*pro
 func findFalseLineBreak(source string) (by string) {
 	for i := 0; i < len(source); i++ {
 		if c := source[i]; c == '"' || c == '\'' {
-			i += max(0, stringLength(source[i:], isRaw(source[:i]))-1)
+			i += max(0, stringLength(source[i:], hasRawPrefix(source[:i]))-1)
 		} else if strings.HasPrefix(source[i:], "//") {
 			comment, _, _ := strings.Cut(source[i:], "\n")
 			if by := events.Swallowed(comment); by != "" {
@@ -223,7 +223,7 @@ func (p *program) walk(e ast.Expr) {
 		}
 		if call.IsMemberFunction() {
 			p.walk(call.Target())
-			p.canBlowUp = p.canBlowUp || canBlowUp(call)
+			p.canBlowUp = p.canBlowUp || mayExpandQuadratically(call)
 		}
 		p.walkAll(call.Args()...)
 	case ast.ListKind:
@@ -242,9 +242,9 @@ func (p *program) walk(e ast.Expr) {
 	}
 }
 
-// canBlowUp reports whether a call's result can be as large as the product of its input sizes. CEL
+// mayExpandQuadratically reports whether a call's result can be as large as the product of its input sizes. CEL
 // would allocate such a result before it checks any limit.
-func canBlowUp(call ast.CallExpr) bool {
+func mayExpandQuadratically(call ast.CallExpr) bool {
 	args := call.Args()
 	filler := map[string]int{"replace": 1, "join": 0}
 	i, repeats := filler[call.FunctionName()]
@@ -255,7 +255,7 @@ func canBlowUp(call ast.CallExpr) bool {
 		return true
 	}
 	s, ok := args[i].AsLiteral().(types.String)
-	return !ok || len(s) > maxFiller
+	return !ok || len(s) > maxRepeatedConstant
 }
 
 func (p *program) walkAll(es ...ast.Expr) {

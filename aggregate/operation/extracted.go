@@ -15,10 +15,10 @@ import (
 
 // Size limits for values that evidence retains from a response, in bytes.
 const (
-	maxRef     = 512     // provider reference
-	maxInvalid = 128     // text of an invalid cost
-	maxNamed   = 8 << 10 // all extracted values, encoded
-	minSecret  = 4       // shorter secrets are not scrubbed, because they occur everywhere
+	maxProviderRefLen = 512     // provider reference
+	maxInvalidCostLen = 128     // text of an invalid cost
+	maxExtractedBytes = 8 << 10 // all extracted values, encoded
+	minSecretLen      = 4       // shorter secrets are not scrubbed, because they occur everywhere
 )
 
 // extractedValues collects the values that a rule extracts from a response.
@@ -39,7 +39,7 @@ func (n *extractedValues) cost(unit events.Unit, value any) {
 // invalidCost records an invalid cost value as a string.
 func (n *extractedValues) invalidCost(unit events.Unit, value ref.Val, scrub func(string) string) {
 	text, err := textOf(value)
-	if text = scrub(text); err != nil || len(text) > maxInvalid {
+	if text = scrub(text); err != nil || len(text) > maxInvalidCostLen {
 		n.cost(unit, nil)
 		return
 	}
@@ -47,24 +47,24 @@ func (n *extractedValues) invalidCost(unit events.Unit, value ref.Val, scrub fun
 }
 
 // raw returns the values as canonical JSON. It returns nil if there are none or if they exceed
-// [maxNamed] bytes.
+// [maxExtractedBytes] bytes.
 func (n *extractedValues) raw() events.Raw {
 	if n.ProviderRef == "" && n.Cost == nil && n.Audit == nil && n.Cleanup == nil {
 		return nil
 	}
 	out := events.CanonicalOf(n)
-	if len(out) > maxNamed {
+	if len(out) > maxExtractedBytes {
 		return nil
 	}
 	return out
 }
 
-var errRef = errors.New("not a reference")
+var errInvalidProviderRef = errors.New("not a reference")
 
-// refOf converts v to the service's identifier for the effect. A valid identifier is a string that
+// providerRefOf converts v to the service's identifier for the effect. A valid identifier is a string that
 // contains a letter or digit, or a positive integer that is represented exactly. Placeholders such
 // as null, "", 0 and false are invalid. An identifier is never truncated.
-func refOf(v ref.Val, scrub func(string) string) (string, error) {
+func providerRefOf(v ref.Val, scrub func(string) string) (string, error) {
 	out := ""
 	switch v := v.(type) {
 	case types.String:
@@ -79,7 +79,7 @@ func refOf(v ref.Val, scrub func(string) string) (string, error) {
 		}
 	}
 	if !isRecordable(out) {
-		return "", errRef
+		return "", errInvalidProviderRef
 	}
 	return scrub(out), nil
 }
@@ -87,5 +87,5 @@ func refOf(v ref.Val, scrub func(string) string) (string, error) {
 // isRecordable reports whether s contains a letter or digit and is short enough for evidence.
 func isRecordable(s string) bool {
 	isAlphanumeric := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsNumber(r) }
-	return len(s) <= maxRef && utf8.ValidString(s) && strings.ContainsFunc(s, isAlphanumeric)
+	return len(s) <= maxProviderRefLen && utf8.ValidString(s) && strings.ContainsFunc(s, isAlphanumeric)
 }

@@ -40,9 +40,9 @@ type compiler struct {
 	file     string
 	proposed bool // the contract is not registered yet
 	format   int  // format of the log in which the contract is or will be registered
-	decimals bool // the schema uses the type number
+	decimals bool // the schema uses the type "number"
 	required requirements
-	refs     []*node // format keywords with the value effect-ref
+	refs     []*node // `format` keywords with the value "effect-ref"
 	// acceptedOnly is true for kind exec without adapter.guarantees. The program's output then
 	// cannot prove that the effect is completed.
 	acceptedOnly bool

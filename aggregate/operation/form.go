@@ -103,8 +103,8 @@ func (f *formEncoder) addMap(name string, members map[string]any, inList bool) e
 	return nil
 }
 
-// checkForm reports a body that cannot be form-encoded, as far as the expression and the payload's
-// schema show it. encodeForm rejects the remaining cases when it renders the request.
+// checkForm reports a body that cannot be form-encoded, if that is evident from the expression and
+// the payload schema. encodeForm rejects the remaining cases when the request is rendered.
 func (c *compiler) checkForm(r *request, at *node, l *language, vars varSet) {
 	source := "payload"
 	if r.body != nil {

@@ -36,7 +36,7 @@ func TestFormats(t *testing.T) {
 		"regex":                 {"^a+$", "a( ["},
 		"effect-ref":            {"01JZ8M6B7C8D9E0F1G2H3J4K5M", "01jz8m6b7c8d9e0f1g2h3j4k5m 01JZ8M6B7C8D9E0F1G2H3J4K5 8ZZZZZZZZZZZZZZZZZZZZZZZZZ last"},
 	}
-	for _, format := range formats {
+	for _, format := range validatedFormats {
 		c, err := Propose("x.yaml", contractWithField("{type: string, format: "+format+"}"))
 		if err != nil {
 			t.Fatal(err)
@@ -118,7 +118,7 @@ func TestIneffectiveKeywords(t *testing.T) {
 			t.Errorf("%s does not compile from the log: %v", schema, err)
 		}
 	}
-	if !slices.IsSorted(formats) {
+	if !slices.IsSorted(validatedFormats) {
 		t.Error("formats are not sorted")
 	}
 }

@@ -18,7 +18,7 @@ func (c *Contract) Supports() map[string]bool {
 		"finite_cost":        c.Priced,
 		"key_enforced":       i != nil && i.coversResubmission,
 		"conclusive_absence": r != nil && r.NotFoundIsConclusive && slices.ContainsFunc(r.rules, func(r rule) bool { return r.notFound }),
-		// kind file never overwrites without a precondition
+		// the file adapter never overwrites without a precondition
 		"conditional_write":     p != nil || c.Kind == KindFile,
 		"precondition_required": p != nil && p.Required,
 		"completion":            c.canProveCompletion(),

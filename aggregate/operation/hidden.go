@@ -31,7 +31,7 @@ func (c *Contract) Hidden(p Payload) []string {
 func appendHiddenValues(out []string, v any) []string {
 	switch v := v.(type) {
 	case string:
-		if len(v) >= minSecret {
+		if len(v) >= minSecretLen {
 			out = append(out, v)
 		}
 	case int64:

@@ -18,19 +18,20 @@ var keyForms = map[string]func(hex string) string{
 	"key":   func(hex string) string { return "ek_" + hex },
 	"hex32": func(hex string) string { return hex[:32] },
 	"hex40": func(hex string) string { return hex[:40] },
-	"uuid":  uuid,
-	"uuid4": uuid4,
+	"uuid":  formatUUIDv8,
+	"uuid4": formatUUIDv4,
 }
 
-// uuid formats the key as a version 8 UUID (RFC 9562), whose bits are implementation-defined.
-func uuid(hex string) string {
+// formatUUIDv8 formats the key as a version 8 UUID (RFC 9562), whose bits are implementation-defined.
+func formatUUIDv8(hex string) string {
 	variant := "89ab"[strings.IndexByte("0123456789abcdef", hex[16])%4]
 	return hex[:8] + "-" + hex[8:12] + "-8" + hex[13:16] + "-" + string(variant) + hex[17:20] + "-" + hex[20:32]
 }
 
-// uuid4 is [uuid] with the version bits of a random UUID, for services that accept no other.
-func uuid4(hex string) string {
-	id := uuid(hex)
+// formatUUIDv4 is like [formatUUIDv8], but sets the version bits of a random UUID, for services
+// that accept only version 4.
+func formatUUIDv4(hex string) string {
+	id := formatUUIDv8(hex)
 	return id[:14] + "4" + id[15:]
 }
 
@@ -40,8 +41,8 @@ type keyForm struct {
 	form          func(hex string) string
 }
 
-// maxKeyText limits the literal text around a key, in bytes.
-const maxKeyText = 64
+// maxKeyAffixLen limits the literal text around a key, in bytes.
+const maxKeyAffixLen = 64
 
 func (c *compiler) keyForm(n *node) *keyForm {
 	source := c.str(n)
@@ -66,9 +67,9 @@ func (c *compiler) keyForm(n *node) *keyForm {
 		}
 	}
 	around := out.before + out.after
-	if err != nil || out.form == nil || len(around) > maxKeyText || strings.ContainsFunc(around, func(r rune) bool { return r < ' ' || r > '~' }) {
+	if err != nil || out.form == nil || len(around) > maxKeyAffixLen || strings.ContainsFunc(around, func(r rune) bool { return r < ' ' || r > '~' }) {
 		names := slices.Sorted(maps.Keys(forms))
-		c.errorf(n, "must be one of ${%s}, with at most %d characters of ASCII around it", strings.Join(names, "}, ${"), maxKeyText)
+		c.errorf(n, "must be one of ${%s}, with at most %d characters of ASCII around it", strings.Join(names, "}, ${"), maxKeyAffixLen)
 		return nil
 	}
 	return out
@@ -93,7 +94,7 @@ func (c *Contract) KeyHeader() string {
 // KeyIn reports whether text, such as a line from a service's log, contains the key in any form.
 func KeyIn(text string, key events.IdempotencyKey) bool {
 	hex, ok := strings.CutPrefix(string(key), "ek_")
-	return ok && isDigest(hex) && (strings.Contains(text, hex[:32]) || strings.Contains(text, uuid(hex)) || strings.Contains(text, uuid4(hex)))
+	return ok && isDigest(hex) && (strings.Contains(text, hex[:32]) || strings.Contains(text, formatUUIDv8(hex)) || strings.Contains(text, formatUUIDv4(hex)))
 }
 
 // keyPrefixLen is the number of leading hex digits that all forms of a key preserve.

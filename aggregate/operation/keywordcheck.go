@@ -8,13 +8,13 @@ import (
 // JSON Schema allows keywords that have no effect, such as an unknown format or maxLength on a
 // number. A proposed contract must not contain them, because its author relies on the check (O2).
 
-// formats lists the values of format that are validated.
-var formats = []string{"date", "date-time", "duration", effectRef, "email", "hostname", "ipv4", "ipv6", "iri", "iri-reference", "json-pointer",
+// validatedFormats lists the values of the `format` keyword that are validated.
+var validatedFormats = []string{"date", "date-time", "duration", effectRef, "email", "hostname", "ipv4", "ipv6", "iri", "iri-reference", "json-pointer",
 	"regex", "relative-json-pointer", "time", "uri", "uri-reference", "uri-template", "uuid"}
 
 // checkedValues lists, for each keyword, the values that are validated.
 var checkedValues = map[string][]string{
-	"format": formats, "contentEncoding": {"base64"}, "contentMediaType": {"application/json"},
+	"format": validatedFormats, "contentEncoding": {"base64"}, "contentMediaType": {"application/json"},
 }
 
 // keywordTypes lists the types that each keyword applies to. Other keywords apply to all types.
@@ -34,8 +34,8 @@ var keywordTypes = func() map[string][]string {
 	return out
 }()
 
-// companionKeywords lists, for each keyword, the siblings without which it has no effect. One of
-// them is enough.
+// companionKeywords maps each keyword to the sibling keywords that it depends on. A keyword has no
+// effect unless at least one of them is present.
 var companionKeywords = map[string][]string{
 	"if": {"then", "else"}, "then": {"if"}, "else": {"if"}, "minContains": {"contains"}, "maxContains": {"contains"},
 	"contentSchema": {"contentMediaType"},
@@ -46,7 +46,7 @@ func (c *compiler) checkIneffectiveKeywords(schema *node) {
 	types := schema.get("type").stringValues()
 	for _, f := range schema.fields {
 		fault := func(format string, args ...any) {
-			c.errorAt(f.line, f.column, join(schema.key, f.name), format, args...)
+			c.errorAt(f.line, f.column, joinKey(schema.key, f.name), format, args...)
 		}
 		if can, known := checkedValues[f.name]; known && f.value.shape == text && !slices.Contains(can, f.value.text) {
 			fault("%q is not supported; expected one of %s", f.value.text, strings.Join(can, ", "))

@@ -77,7 +77,7 @@ func xmlChildren(element, name ref.Val) ref.Val {
 	default:
 		return types.NewErr("not an XML element")
 	}
-	return types.NewRefValList(adapter{}, children)
+	return types.NewRefValList(orderedMapAdapter{}, children)
 }
 
 // allowNull rewrites `c ? "text" : null` and `o.orValue(null)` to use dyn(null). CEL's type checker
@@ -105,9 +105,9 @@ func allowNull(tree *ast.AST) {
 	}))
 }
 
-// plainValue converts the values of format 3 that JSON lacks. An optional becomes its value or
-// null, and a timestamp becomes an RFC 3339 string in UTC. If deep is false, plainValue does not
-// descend into lists and maps.
+// plainValue converts optionals and timestamps, which JSON cannot represent. An optional becomes
+// its value or null, and a timestamp becomes an RFC 3339 string in UTC. Lists and maps are
+// converted only if `deep` is true.
 func plainValue(v ref.Val, deep bool) ref.Val {
 	switch v := v.(type) {
 	case *types.Optional:
@@ -123,7 +123,7 @@ func plainValue(v ref.Val, deep bool) ref.Val {
 			for it := v.Iterator(); it.HasNext() == types.True; {
 				items = append(items, plainValue(it.Next(), true))
 			}
-			return types.NewRefValList(adapter{}, items)
+			return types.NewRefValList(orderedMapAdapter{}, items)
 		}
 	case traits.Mapper:
 		if deep {
@@ -132,10 +132,10 @@ func plainValue(v ref.Val, deep bool) ref.Val {
 				if key := it.Next(); key.Type() == types.StringType {
 					members[key] = plainValue(v.Get(key), true)
 				} else {
-					return v // not JSON in any case
+					return v // cannot be encoded as JSON anyway
 				}
 			}
-			return types.NewRefValMap(adapter{}, members)
+			return types.NewRefValMap(orderedMapAdapter{}, members)
 		}
 	}
 	return v

@@ -7,19 +7,19 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Nested returns the position at which a YAML source first nests more than levels deep, if any.
-// Call it before parsing, because the parser's time and memory are quadratic in the depth.
+// Nested returns the position at which a YAML source first exceeds the given nesting depth, if it
+// does. Call it before parsing, because the parser's time and memory are quadratic in the depth.
 func Nested(source string, levels int) (line, column int, deeper bool) {
-	return nested(lexer.Tokenize(source), levels)
+	return findExcessNesting(lexer.Tokenize(source), levels)
 }
 
 // Comments finds a YAML comment that continues past a character that editors display as a line
 // break. It returns the line and a description of the character, or 0 and "".
 func Comments(source string) (line int, by string) {
-	return comments(lexer.Tokenize(source))
+	return findFalseCommentBreak(lexer.Tokenize(source))
 }
 
-func comments(tokens token.Tokens) (line int, by string) {
+func findFalseCommentBreak(tokens token.Tokens) (line int, by string) {
 	for _, t := range tokens {
 		if t.Type == token.CommentType && t.Position != nil {
 			if by := events.Swallowed(t.Value); by != "" {
@@ -30,7 +30,7 @@ func comments(tokens token.Tokens) (line int, by string) {
 	return 0, ""
 }
 
-func nested(tokens token.Tokens, levels int) (line, column int, deeper bool) {
+func findExcessNesting(tokens token.Tokens, levels int) (line, column int, deeper bool) {
 	var lists []int // columns of the block lists that enclose the token
 	flow, last := 0, 0
 	for _, t := range tokens {

@@ -9,11 +9,11 @@ import (
 	"cel.dev/cel-go/interpreter"
 )
 
-// adapter converts native JSON values to CEL values whose maps iterate in key order. Go's map order
+// orderedMapAdapter converts native JSON values to CEL values whose maps iterate in key order. Go's map order
 // is random, and a decision must not depend on it (O7).
-type adapter struct{}
+type orderedMapAdapter struct{}
 
-func (a adapter) NativeToValue(value any) ref.Val {
+func (a orderedMapAdapter) NativeToValue(value any) ref.Val {
 	switch v := value.(type) {
 	case map[string]any:
 		return orderedMap{types.NewStringInterfaceMap(a, v)}
@@ -35,7 +35,7 @@ func (o orderedMap) Iterator() traits.Iterator {
 		keys = append(keys, it.Next())
 	}
 	slices.SortFunc(keys, compareKeys)
-	return types.NewRefValList(adapter{}, keys).Iterator()
+	return types.NewRefValList(orderedMapAdapter{}, keys).Iterator()
 }
 
 // FindStringKey preserves the underlying map's fast path for field names.

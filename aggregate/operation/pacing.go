@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A Rate limits the sends of an operation to Count in each Per. The zero Rate sets no limit.
+// A Rate limits an operation to Count sends per period. The zero Rate means no limit.
 type Rate struct {
 	Count int64
 	Per   time.Duration // a second, a minute or an hour

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// MaxPages is the number of pages that one reconciliation attempt reads at most.
+// MaxPages is the maximum number of pages that one reconciliation attempt reads.
 const MaxPages = 20
 
 // A Finding is the result of [Contract.RunQuery].
@@ -23,9 +23,10 @@ type Finding struct {
 	Pages    int  // the number of pages that were read
 }
 
-// RunQuery sends the reconciling query through send, and follows reconcile.query.next until a rule
-// finds the effect or no pages remain. It concludes that the effect is absent only if every page
-// shows that (O13). An error from [Contract.HTTPQuery] or from send is returned unchanged.
+// RunQuery sends the reconciling query using the given function, and follows reconcile.query.next
+// until a rule finds the effect or no pages remain. It concludes that the effect is absent only if
+// every page shows that (O13). Errors from [Contract.HTTPQuery] and from sending are returned
+// unchanged.
 func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Finding, error) {
 	call, err := c.HTTPQuery(in)
 	if err != nil {
@@ -56,7 +57,7 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		case next == "":
 			for _, page := range inconclusivePages {
 				if page.Pages == f.Pages || !c.showsAbsenceAsLastPage(page.Response, v) {
-					return f.inconclusive(page.doubt()), nil
+					return f.inconclusive(page.describeUncertainPage()), nil
 				}
 			}
 			return f, nil
@@ -67,8 +68,8 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 	}
 }
 
-// doubt explains that the page in f may contain the effect.
-func (f Finding) doubt() string {
+// describeUncertainPage explains that the page in f may contain the effect.
+func (f Finding) describeUncertainPage() string {
 	doubt := fmt.Sprintf("page %d (status %d) does not show that the effect is absent", f.Pages, f.Response.Status)
 	if f.Verdict.Nameless != "" || f.Verdict.Incomplete != "" {
 		doubt += ": " + f.Verdict.NoMatch()
@@ -76,10 +77,11 @@ func (f Finding) doubt() string {
 	return doubt
 }
 
-// showsAbsenceAsLastPage reports whether the rules would conclude from an earlier page that the
-// effect is absent, if no page followed it. This lets a not_found rule also test a member such as
-// has_more. The headers and scalar members that reconcile.query.next reads get the values of the
-// last page. Everything else stays, so the rules still examine the items of the earlier page.
+// showsAbsenceAsLastPage reports whether the rules would conclude that the effect is absent if an
+// earlier page were the last one. This lets a not_found rule also test a field such as `has_more`.
+//
+// The headers and scalar fields that reconcile.query.next reads are copied from the last page. The
+// rest is unchanged, so the rules still examine the earlier page's items.
 func (c *Contract) showsAbsenceAsLastPage(page Response, last *scope) bool {
 	headers := map[string]string{}
 	maps.Copy(headers, page.Headers)
@@ -122,7 +124,7 @@ func copyScalar(to, from any, path []string) {
 	}
 }
 
-// copyEntry copies an entry, or deletes it if from does not have it.
+// copyEntry copies one map entry, or deletes it from the destination if the source has none.
 func copyEntry[V any](to, from map[string]V, key string) {
 	if value, ok := from[key]; ok {
 		to[key] = value
@@ -131,7 +133,8 @@ func copyEntry[V any](to, from map[string]V, key string) {
 	}
 }
 
-// inconclusive withdraws the verdict. A single page that no rule matches needs no other reason.
+// inconclusive clears the verdict and records the reason. No reason is recorded for a single page
+// that matched no rule.
 func (f Finding) inconclusive(reason string) Finding {
 	if f.Matched || f.Pages > 1 {
 		f.Verdict, f.Matched = Verdict{Incomplete: reason}, false
@@ -139,16 +142,16 @@ func (f Finding) inconclusive(reason string) Finding {
 	return f
 }
 
-// claimsAbsence reports whether the verdict may rest on not seeing the effect. A no_effect rule
-// with a provider_ref has found the service's record of it.
+// claimsAbsence reports whether the verdict may be based on the effect not being found. That is not
+// the case for a no_effect rule with a provider_ref, which has found the service's record.
 func (v Verdict) claimsAbsence() bool {
 	return v.NotFound || v.Outcome == events.OutcomeNoEffect && v.ProviderRef == ""
 }
 
 var errPagesRemain = errors.New("the effect is not on this page, and more pages remain")
 
-// nextPage returns the URL of the page after the one that was read from current, or "" if that was
-// the last. After an error, more pages may remain. Errors never quote the response.
+// nextPage returns the URL of the next page, or "" if the current page is the last. After an error,
+// more pages may remain. Errors never quote the response.
 func (c *Contract) nextPage(current string, v *scope) (string, error) {
 	q := c.Reconcile.query
 	if q.next == nil {
@@ -170,7 +173,7 @@ func (c *Contract) nextPage(current string, v *scope) (string, error) {
 	text, _ := value.(types.String)
 	base, baseErr := url.Parse(current)
 	next, err := url.Parse(string(text))
-	if text == "" || len(text) > maxRendered || err != nil || baseErr != nil ||
+	if text == "" || len(text) > maxRenderedBytes || err != nil || baseErr != nil ||
 		strings.ContainsFunc(string(text), func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
 		return "", errors.New("reconcile.query.next evaluates to neither a URL nor null, so more pages may remain")
 	}

@@ -27,7 +27,7 @@ func (c *compiler) precondition(kind string, n *node, l *language, send *request
 	if n == nil {
 		return nil
 	}
-	keys := c.since2([]string{"from", "validity"}, "required")
+	keys := c.withFormat2Keys([]string{"from", "validity"}, "required")
 	switch kind {
 	case KindHTTP, "":
 		keys = append(keys, "header")
@@ -74,8 +74,8 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	if err := p.checkValue("the precondition's value", state); err != nil || c.send == nil || p.Header != "" {
 		return err
 	}
-	// Without a header, the service compares the members that the request reads, which need not be
-	// the ones that from reads.
+	// Without a header, the service compares the members that the request includes. These may
+	// differ from the members that the `from` expression reads.
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if text, ok := members[name].(string); ok && c.send.reads("precondition", name) {
 			if err := p.checkValue("the precondition's member "+name, text); err != nil {
@@ -95,7 +95,7 @@ func (e incompleteError) Error() string {
 
 func (incompleteError) Unwrap() error { return ErrNoPrecondition }
 
-// checkValue checks a string that the service may compare. The error refers to it as label.
+// checkValue checks a string that the service may compare. The label identifies it in errors.
 func (p *Precondition) checkValue(label, value string) error {
 	tags := entityTags(value)
 	// If-None-Match: * is not a wildcard in this sense: it forbids changing anything that exists.
@@ -123,8 +123,8 @@ func (c *Contract) neededMembers() (names []string) {
 	return names
 }
 
-// entityTags returns the non-blank items of a comma-separated list. It strips what lenient servers
-// strip: spaces, quotes and the weak prefix. It also strips invisible characters.
+// entityTags returns the non-blank items of a comma-separated list. Like a lenient server, it
+// strips spaces, quotes and the weak prefix. It also strips invisible characters.
 func entityTags(list string) (tags []string) {
 	ignored := func(r rune) bool { return r == '"' || unicode.IsSpace(r) || r != '/' && r != '%' && isDeceptive(r) }
 	for tag := range strings.SplitSeq(list, ",") {
@@ -150,7 +150,7 @@ func (c *Contract) precondition(raw events.Raw) (string, error) {
 	}
 	state, err := textOf(value)
 	switch {
-	case err != nil || state == "" || len(state) > maxRendered:
+	case err != nil || state == "" || len(state) > maxRenderedBytes:
 		return "", fmt.Errorf("%w: precondition.from does not evaluate to a usable string", ErrPrecondition)
 	case c.Kind == KindFile && !isDigest(state):
 		return "", fmt.Errorf("%w: precondition.from does not evaluate to a SHA-256 in lower-case hex", ErrPrecondition)
@@ -161,9 +161,9 @@ func (c *Contract) precondition(raw events.Raw) (string, error) {
 	return state, nil
 }
 
-// SamplePrecondition returns a precondition that has every member that an expression reads. Each
-// has the value filler, unless an expression compares it with a constant. The result is nil if the
-// contract takes no precondition.
+// SamplePrecondition returns a precondition with every member that an expression reads. A member
+// that is compared with a constant gets that constant, and the others get the given placeholder.
+// The result is nil if the contract accepts no precondition.
 func (c *Contract) SamplePrecondition(filler string) events.Raw {
 	return c.samplePrecondition(filler)
 }

@@ -32,7 +32,8 @@ func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
 		return nil
 	}
 	vars, methods := previewVars, []string{"GET", "HEAD"}
-	// earlier versions registered previews that a proposal may not have; a POST is never sent
+	// Earlier versions accepted previews that a new contract may not declare. They still compile,
+	// but a POST is never sent.
 	if !c.proposed {
 		vars |= varBinding // there is no binding yet, so these variables are empty
 		methods = append(methods, "POST")

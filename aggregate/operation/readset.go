@@ -69,8 +69,8 @@ func (r *readSet) path(e ast.Expr) []any {
 	return nil
 }
 
-// isFilter reports whether c is the expansion of the macro filter, whose step is
-// `condition ? result + [item] : result`.
+// isFilter reports whether c is the expansion of the `filter` macro, whose loop step is `condition
+// ? result + [item] : result`.
 func isFilter(c ast.ComprehensionExpr) bool {
 	step := c.LoopStep().AsCall()
 	if step.FunctionName() != operators.Conditional {
@@ -221,8 +221,8 @@ func keyOf(path []any) string {
 	return string(b)
 }
 
-// sampleValue builds a JSON value that contains every recorded path under the prefix below. A path
-// that is compared with a constant gets that constant, and any other path gets filler.
+// sampleValue builds a JSON value that contains every recorded path under the given prefix. A path
+// that is compared with a constant gets that constant, and any other path gets the filler value.
 func (r *readSet) sampleValue(filler any, below ...any) any {
 	var root any
 	for _, p := range r.paths {

@@ -33,7 +33,7 @@ type referenceUse struct {
 	guarded       bool // the expression handles an absent member
 }
 
-// ReadsReferences reports whether any expression uses the variable references.
+// ReadsReferences reports whether any expression uses the `references` variable.
 func (c *Contract) ReadsReferences() bool { return len(c.referenceUses) > 0 }
 
 // ReadsReference reports which values of the referenced effect the expressions read. Only those
@@ -48,8 +48,8 @@ func (c *Contract) ReadsReference(field string) (providerRef, result bool) {
 	return providerRef, result
 }
 
-// CheckReferences returns an error if an effect that p refers to lacks a value that the contract
-// needs. A value is not needed if an expression tests for it with has() or selects it with .?.
+// CheckReferences returns an error if a referenced effect is missing a value that the contract
+// needs. A value is optional if an expression tests for it with `has()` or selects it with `.?`.
 func (c *Contract) CheckReferences(p Payload) error {
 	fields, _ := p.value.(map[string]any)
 	for _, use := range c.referenceUses {
@@ -67,7 +67,7 @@ func (c *Contract) CheckReferences(p Payload) error {
 
 var referenceMembers = []string{"provider_ref", "result"}
 
-// noteReferences validates and records how an expression uses the variable references.
+// noteReferences validates and records an expression's uses of the `references` variable.
 func (l *language) noteReferences(uses []variableUse) error {
 	for _, use := range uses {
 		switch path := use.path; {

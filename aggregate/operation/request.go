@@ -30,12 +30,12 @@ type header struct {
 	value *template
 }
 
-// requestKeys3 are the keys that every request has since log format 3.
-var requestKeys3 = append([]string{"encoding", "form_lists"}, transportKeys...)
+// format3RequestKeys are the keys that every request has since log format 3.
+var format3RequestKeys = append([]string{"encoding", "form_lists"}, transportKeys...)
 
 // httpSend parses the adapter of kind http.
 func (c *compiler) httpSend(n *node, l *language, exposes []string, taken *headerNames) *request {
-	s := c.section(n, c.since3(c.since3([]string{"kind", "method", "url", "headers", "body"}, requestKeys3...), "keep_alive")...)
+	s := c.section(n, c.withFormat3Keys(c.withFormat3Keys([]string{"kind", "method", "url", "headers", "body"}, format3RequestKeys...), "keep_alive")...)
 	out := &request{method: c.oneOf(s.need("method"), "POST", "PUT", "PATCH", "DELETE", "GET")}
 	c.body(out, s, l, contentVars|varSecrets, out.method != "GET")
 	c.request(out, s, l, contentVars, exposes, taken)
@@ -43,12 +43,12 @@ func (c *compiler) httpSend(n *node, l *language, exposes []string, taken *heade
 	return out
 }
 
-// httpRead parses a query or a preview, which must use one of the methods. If paged is true, it may
-// have the key next.
+// httpRead parses a query or a preview, which must use one of the given methods. A paged request
+// may also have a `next` key.
 func (c *compiler) httpRead(n *node, l *language, vars varSet, exposes []string, paged bool, methods ...string) *request {
-	keys := c.since3([]string{"method", "url", "headers", "body"}, requestKeys3...)
+	keys := c.withFormat3Keys([]string{"method", "url", "headers", "body"}, format3RequestKeys...)
 	if paged {
-		keys = c.since3(keys, "next")
+		keys = c.withFormat3Keys(keys, "next")
 	}
 	s := c.section(n, keys...)
 	out := &request{method: "GET"}
@@ -66,7 +66,7 @@ func (c *compiler) httpRead(n *node, l *language, vars varSet, exposes []string,
 // isSafeMethod reports whether the method is read-only (RFC 9110, section 9.2.1).
 func isSafeMethod(method string) bool { return method == "GET" || method == "HEAD" }
 
-// request parses the URL, the headers and the transport of out, whose body is already parsed.
+// request parses the URL, headers and transport into a request whose body has already been parsed.
 func (c *compiler) request(out *request, s section, l *language, vars varSet, exposes []string, taken *headerNames) {
 	inURL, inContent := vars, vars|varSecrets
 	if c.format < 3 {
@@ -102,7 +102,7 @@ func (r *request) hasHeader(name string) bool {
 	return slices.ContainsFunc(r.headers, func(h header) bool { return strings.EqualFold(h.name, name) })
 }
 
-// requests returns the send, the query and the preview, as far as the contract has them.
+// requests returns whichever of the send, query and preview requests the contract declares.
 func (c *Contract) requests() []*request {
 	all := []*request{c.send}
 	if c.Reconcile != nil {
@@ -221,7 +221,7 @@ func (c *compiler) headerName(n *node, taken *headerNames) string {
 // isToken reports whether s is a token of RFC 9110, section 5.6.2.
 func isToken(s string) bool {
 	for i := range len(s) {
-		if !isWord(s[i]) && strings.IndexByte("!#$%&'*+-.^`|~", s[i]) < 0 {
+		if !isWordChar(s[i]) && strings.IndexByte("!#$%&'*+-.^`|~", s[i]) < 0 {
 			return false
 		}
 	}

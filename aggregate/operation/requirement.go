@@ -61,7 +61,7 @@ func (c *compiler) ruleRequirements(r *rule, s section, l *language, vars varSet
 		}
 		for _, name := range names {
 			if needed && !slices.ContainsFunc(out, func(d requirement) bool { return d.name == name }) {
-				c.errorAt(s.line, s.column, join(join(s.key, key), name), "missing; the contract requires it for every success")
+				c.errorAt(s.line, s.column, joinKey(joinKey(s.key, key), name), "missing; the contract requires it for every success")
 			}
 		}
 		return out
@@ -70,8 +70,8 @@ func (c *compiler) ruleRequirements(r *rule, s section, l *language, vars varSet
 	r.cleanup = read("cleanup", c.required.cleanup, success && r.means != events.MeansAccepted, boolKinds)
 }
 
-// extractRequired evaluates the rule's audit and cleanup expressions into named. It returns a
-// description of the first unmet requirement, or "".
+// extractRequired evaluates the rule's audit and cleanup expressions and collects their values. It
+// returns a description of the first unmet requirement, or "".
 func (r *rule) extractRequired(v *scope, named *extractedValues, scrub func(string) string) (lacks string) {
 	for _, d := range r.audit {
 		value, err := d.program.eval(v)
@@ -102,8 +102,8 @@ func (r *rule) extractRequired(v *scope, named *extractedValues, scrub func(stri
 	return ""
 }
 
-// Lacking returns the first requirement that the evidence of a success does not meet, such as
-// "audit.receipt", or "" if it meets all. Cleanup is not required if means is accepted.
+// Lacking returns the first requirement that a successful outcome's evidence does not meet, such as
+// "audit.receipt", or "" if all are met. Cleanup is not required for a job that was only accepted.
 func (c *Contract) Lacking(means events.Means, named events.Raw) string {
 	if len(c.Audit)+len(c.Cleanup) == 0 {
 		return ""

@@ -28,8 +28,8 @@ func (c *compiler) responseRetention(out *Contract, s section) {
 	}
 }
 
-// ResponseLimit returns how many bytes of the body to keep of a response with the given outcome,
-// which is empty if it is unknown. Zero means that the response is not kept at all.
+// ResponseLimit returns how many bytes of a response body to store for the given outcome. Pass an
+// empty outcome if it is unknown. Zero means that the response is not stored at all.
 func (c *Contract) ResponseLimit(outcome events.Outcome) int {
 	switch {
 	case c.ReturnResponse:

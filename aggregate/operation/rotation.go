@@ -7,19 +7,19 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxRotating limits the number of rotating secrets for which every combination of current and
+// maxRotatingSecrets limits the number of rotating secrets for which every combination of current and
 // previous values is tried.
-const maxRotating = 10
+const maxRotatingSecrets = 10
 
-// HoldBound returns the secret values that match the fingerprint bound, which comes from a permit
-// or a claim. Each secret has either its current value or its previous value, which secret returns
-// for NAME.previous or NAME_PREVIOUS. A secret that the fingerprint does not cover has its current
-// value. If bound is empty, all secrets do.
+// HoldBound returns the secret values that match the fingerprint in a permit or a claim. It tries
+// each secret's current value and its previous value, which it looks up as NAME.previous or
+// NAME_PREVIOUS. Secrets that the fingerprint does not cover keep their current values, as do all
+// secrets if the fingerprint is empty.
 //
 // If no combination matches, HoldBound returns the current values and false.
 //
-// NAME_PREVIOUS is not a previous value if it is itself a declared secret, either in this contract
-// or, according to declared, in another contract. The function declared may be nil.
+// NAME_PREVIOUS is not treated as a previous value if it is itself a declared secret. The optional
+// `declared` callback reports whether another contract declares it.
 func (c *Contract) HoldBound(key []byte, bound events.Digest, secret func(name string) (string, bool), declared func(name string) bool) (Held, bool) {
 	matches := func(h Held) bool { return c.Fingerprint(key, h.Value) == bound || c.Credential(h.Value) == bound }
 	current := c.Hold(secret)
@@ -37,7 +37,7 @@ func (c *Contract) HoldBound(key []byte, bound events.Digest, secret func(name s
 		}
 	}
 	// Subsets come in ascending order, so the first match changes no secret unnecessarily.
-	for _, subset := range subsets(len(rotating)) {
+	for _, subset := range nonEmptySubsets(len(rotating)) {
 		held := maps.Clone(current)
 		for i, previous := range rotating {
 			if subset&(1<<i) != 0 {
@@ -51,10 +51,10 @@ func (c *Contract) HoldBound(key []byte, bound events.Digest, secret func(name s
 	return current, false
 }
 
-// subsets returns the non-empty subsets of n items as bit masks. For more than maxRotating items it
+// nonEmptySubsets returns the non-empty subsets of n items as bit masks. For more than maxRotatingSecrets items it
 // returns only each single item and the whole set.
-func subsets(n int) (masks []uint64) {
-	if n > maxRotating {
+func nonEmptySubsets(n int) (masks []uint64) {
+	if n > maxRotatingSecrets {
 		for i := range n {
 			masks = append(masks, 1<<i)
 		}

@@ -41,7 +41,7 @@ func (c *compiler) rules(n *node, l *language, set ruleSet) []rule {
 }
 
 func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
-	keys := c.since3(c.since2([]string{"when", "outcome", "means", "provider_ref", "cost"}, "audit", "cleanup"), "retry", "result")
+	keys := c.withFormat3Keys(c.withFormat2Keys([]string{"when", "outcome", "means", "provider_ref", "cost"}, "audit", "cleanup"), "retry", "result")
 	vars := ruleVars
 	if set == ruleQuery {
 		keys, vars = append(keys, "not_found"), vars|queryVars
@@ -63,7 +63,7 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 	out.means = c.means(s.get("means"), out.outcome)
 	if set == ruleOutcome && c.acceptedOnly && out.means == events.MeansCompleted {
 		out.means = events.MeansAccepted
-		// a registered contract is silently downgraded to accepted
+		// In a contract that is already registered, the value is silently downgraded to "accepted".
 		if means := s.get("means"); means != nil && c.proposed {
 			c.errorf(means, "a program's output alone does not prove \"completed\"; explain in adapter.guarantees why the "+
 				"output is reliable, or use \"accepted\"")
@@ -124,7 +124,7 @@ func (c *compiler) reconcile(out *Contract, n *node, l *language) {
 		return
 	}
 	keys := []string{"query", "rules", "not_found_is_conclusive", "settling_window", "resubmit_same_key", "resubmit_rules", "auto"}
-	s := c.section(n, c.since3(keys, "auto_for")...)
+	s := c.section(n, c.withFormat3Keys(keys, "auto_for")...)
 	r := &Reconcile{
 		NotFoundIsConclusive: c.boolean(s.get("not_found_is_conclusive")),
 		SettlingWindow:       c.duration(s.get("settling_window"), 0, maxSettling, 0),
@@ -201,7 +201,7 @@ func (c *Contract) allRules() []rule {
 	return rules
 }
 
-// RuleRetries reports whether the rule with this name, such as "outcomes[2]", sets retry: true.
+// RuleRetries reports whether the named rule, such as "outcomes[2]", sets `retry: true`.
 func (c *Contract) RuleRetries(name string) bool {
 	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.name == name && r.retry })
 }

@@ -14,12 +14,12 @@ import (
 
 // This file contains the warnings of [Examine] about rules that may record a false outcome.
 
-// checkAmbiguousStatuses warns about no_effect for a status that services also return while or
-// after they act.
+// checkAmbiguousStatuses warns about a rule that concludes no_effect from a status that a service
+// may also return during or after the action.
 func (x *examiner) checkAmbiguousStatuses(s sample) {
 	for _, status := range []int64{408, 409, 500, 502, 503, 504} {
 		if rule := x.noEffectRule(status, s); rule != "" {
-			x.doubt(rule+".when", fmt.Sprintf("matches status %d, which services also return during or after the action; "+
+			x.reportDoubt(rule+".when", fmt.Sprintf("matches status %d, which services also return during or after the action; "+
 				"recording no_effect would allow the action to be repeated", status),
 				"remove that status unless the service guarantees that it did nothing; the effect then stays unknown until "+
 					"it is reconciled", true)
@@ -54,8 +54,8 @@ func (x *examiner) noEffectRule(status int64, s sample) string {
 	return ""
 }
 
-// checkListRule warns about a query rule that may conclude from another effect's item of a list.
-// A service that ignores the query's filter returns such items.
+// checkListRule warns about a query rule that may match a list item belonging to another effect. A
+// service that ignores the query's filter returns such items.
 func (x *examiner) checkListRule(r *rule) {
 	if r.notFound {
 		return

@@ -68,8 +68,8 @@ func (c *Contract) samples() []sample {
 	return out
 }
 
-// A sampleBuilder builds values for schemas. For anyOf and oneOf, it picks the alternative at
-// branch.
+// A sampleBuilder builds values that satisfy schemas. The `branch` field selects the alternative
+// for anyOf and oneOf.
 type sampleBuilder struct {
 	branch int
 	// size of the values so far: one for each value, plus one for every 64 bytes of strings
@@ -308,8 +308,8 @@ func (m sampleBuilder) vary(v any, path string, depth int, schemas []*jsonschema
 			}
 			less := maps.Clone(v)
 			delete(less, name)
-			emit(less, "without "+join(path, name))
-			if more = more && m.vary(v[name], join(path, name), depth+1, memberSchemas(all, name), with); !more {
+			emit(less, "without "+joinKey(path, name))
+			if more = more && m.vary(v[name], joinKey(path, name), depth+1, memberSchemas(all, name), with); !more {
 				return false
 			}
 		}

@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// fillers are the values to try for response members whose type is unknown. The integer and the
+// placeholderValues are the values to try for response members whose type is unknown. The integer and the
 // fraction come first.
-var fillers = []any{json.Number("20"), json.Number("20.5"), "x1", true, emptyList{}}
+var placeholderValues = []any{json.Number("20"), json.Number("20.5"), "x1", true, emptyList{}}
 
 // emptyList encodes as an empty search result. Unlike a slice, it is comparable.
 type emptyList struct{}
@@ -47,7 +47,7 @@ func (x *examiner) sampleResponses(rule *node, s sample) (out []Response) {
 	for _, usual := range []int64{200, 201, 404, 400, 0, 1, 500} {
 		statuses = append(statuses, usual)
 	}
-	for _, filler := range fillers {
+	for _, filler := range placeholderValues {
 		body, err := json.Marshal(r.sampleValue(filler, "response", "json"))
 		if err != nil {
 			continue

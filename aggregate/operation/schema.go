@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// dialect is the one JSON Schema version that contracts use.
-const dialect = "https://json-schema.org/draft/2020-12/schema"
+// schemaDialect is the one JSON Schema version that contracts use.
+const schemaDialect = "https://json-schema.org/draft/2020-12/schema"
 
 // A keyword classifies a schema keyword by the subschemas in its value.
 type keyword uint8
@@ -127,7 +127,7 @@ func (c *compiler) keywords(n *node) {
 	for _, f := range n.fields {
 		kind, known := keywords[f.name]
 		if !known {
-			c.errorAt(f.line, f.column, join(n.key, f.name), "unknown JSON Schema keyword")
+			c.errorAt(f.line, f.column, joinKey(n.key, f.name), "unknown JSON Schema keyword")
 			continue
 		}
 		c.keyword(f, kind)
@@ -161,8 +161,8 @@ func (c *compiler) keyword(f field, kind keyword) {
 			c.refs = append(c.refs, v)
 		case f.name == "pattern" && v.shape == text:
 			c.pattern(v, v.text)
-		case f.name == "$schema" && v.text != dialect:
-			c.errorf(v, "must be %s", dialect)
+		case f.name == "$schema" && v.text != schemaDialect:
+			c.errorf(v, "must be %s", schemaDialect)
 		case (f.name == "$ref" || f.name == "$dynamicRef") && !strings.HasPrefix(v.text, "#"):
 			c.errorf(v, "must be a reference into this schema, such as #/$defs/name")
 		}
@@ -184,7 +184,7 @@ func (c *compiler) reportSchemaError(n *node, err error) {
 		return
 	}
 	seen := map[*node]bool{}
-	for _, leaf := range leaves(detail, nil) {
+	for _, leaf := range leafErrors(detail, nil) {
 		at := n.descend(leaf.InstanceLocation)
 		if !seen[at] {
 			c.errorf(at, "bad JSON Schema: %s", describeViolation(leaf))
@@ -219,16 +219,17 @@ func (v *Violation) Error() string { return fmt.Sprintf("%s: %s", v.Field, v.Mes
 
 // Validate checks a payload against the schema. The error is a *[Violation] or [ErrTooComplex].
 func (c *Contract) Validate(p Payload) error {
-	return c.validate(p, baseSteps+stepsPerByte*int64(len(p.raw)), maxApplied)
+	return c.validate(p, baseSteps+stepsPerByte*int64(len(p.raw)), maxApplyDepth)
 }
 
-// ValidateLogged is [Contract.Validate] without a limit, for a payload that a ledger has accepted.
-// The version that accepted it may have had another limit, or none.
+// ValidateLogged is like [Contract.Validate], but without a complexity limit. Use it for a payload
+// that is already in the log, because the version that accepted it may have had a different limit.
 func (c *Contract) ValidateLogged(p Payload) error {
 	return c.validate(p, math.MaxInt64, math.MaxInt)
 }
 
-// maxViolations bounds the violations from which the reported one is chosen.
+// maxViolations is the maximum number of violations that are considered when choosing which one to
+// report.
 const maxViolations = 256
 
 func (c *Contract) validate(p Payload, steps int64, depth int) error {
@@ -260,31 +261,31 @@ func (c *Contract) violation(e *jsonschema.ValidationError) Violation {
 			path = path[:i]
 		}
 	}
-	return Violation{Field: pointer(path), Message: message}
+	return Violation{Field: jsonPointer(path), Message: message}
 }
 
-func leaves(e *jsonschema.ValidationError, out []*jsonschema.ValidationError) []*jsonschema.ValidationError {
+func leafErrors(e *jsonschema.ValidationError, out []*jsonschema.ValidationError) []*jsonschema.ValidationError {
 	if len(e.Causes) == 0 {
 		return append(out, e)
 	}
 	for _, cause := range e.Causes {
-		out = leaves(cause, out)
+		out = leafErrors(cause, out)
 	}
 	return out
 }
 
-// maxPointer limits the length of a reported field, because the sender chooses member names.
-const maxPointer = 256
+// maxPointerLen limits the length of a reported field, because the sender chooses member names.
+const maxPointerLen = 256
 
-func pointer(path []string) string {
+func jsonPointer(path []string) string {
 	out := "payload"
 	for _, step := range path {
-		if out += "/" + pointerEscaper.Replace(step[:min(len(step), maxPointer)]); len(out) > maxPointer {
+		if out += "/" + pointerEscaper.Replace(step[:min(len(step), maxPointerLen)]); len(out) > maxPointerLen {
 			break
 		}
 	}
-	if len(out) > maxPointer {
-		out = strings.ToValidUTF8(out[:maxPointer], "") + "…"
+	if len(out) > maxPointerLen {
+		out = strings.ToValidUTF8(out[:maxPointerLen], "") + "…"
 	}
 	return out
 }

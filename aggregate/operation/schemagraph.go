@@ -18,7 +18,7 @@ type subschema struct {
 	assertions *jsonschema.Schema // a copy without the keywords that apply other schemas
 	uses       int                // number of keywords that apply this schema
 	steps      int64              // cost of one visit, without the part that depends on the value
-	patternLen int64              // size of the program of the keyword pattern
+	patternLen int64              // size of the compiled `pattern` regular expression
 	patterns   []patternProperty  // sorted by expression
 	dependents []string           // keys of dependentSchemas, sorted
 	resource   *schemaResource    // nil if the resource has no dynamic anchor
@@ -172,9 +172,9 @@ func programSize(expression string) int64 {
 	return size
 }
 
-// anchoredSize is programSize for the parts that follow ^. While a part can start at only one
-// offset, a repeated character such as [a-z]{1,255} has few active instructions, whatever its
-// count.
+// anchoredSize is like programSize for the parts of an expression that follow ^. As long as a part
+// can start at only one offset, a repeated character such as [a-z]{1,255} has few active
+// instructions, regardless of the repeat count.
 func anchoredSize(parts []*syntax.Regexp) (size int64) {
 	oneOffset := true
 	for i, part := range parts {

@@ -43,7 +43,7 @@ func (c *Contract) scope(in Input) *scope {
 	in.IdempotencyKey = c.KeySent(in.IdempotencyKey)
 	s := &scope{Input: in, payload: in.Payload.value}
 	if c.decimals {
-		s.payload = decimals(s.payload, c.schema)
+		s.payload = coerceNumbers(s.payload, c.schema)
 	}
 	if len(in.Precondition) > 0 {
 		s.precondition, _ = decode(in.Precondition)

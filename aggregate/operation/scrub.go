@@ -12,16 +12,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Scrubber removes secrets from text that is going to be stored or shown (O12).
+// A Scrubber removes secrets from text before it is stored or shown (O12).
 //
-// It finds a secret as it is and in base64 (standard or URL-safe, at any offset of a longer encoded
-// string). It finds both through up to two layers of URL, JSON or XML escaping or line wrapping.
-// Values shorter than four bytes are ignored, because they occur everywhere.
+// It finds secrets in plain text and in base64 (standard or URL-safe, at any offset of a longer
+// encoded string), under up to two layers of URL, JSON or XML escaping or line wrapping. Values
+// shorter than four bytes are ignored, because they occur everywhere.
 //
-// The zero Scrubber changes nothing. Once nothing more is added, it is safe for concurrent use.
+// The zero Scrubber changes nothing. After the last secret is added, it is safe for concurrent use.
 type Scrubber struct {
 	needles map[string]needle
-	lengths map[string][]int // lengths of the needles by their first minSecret bytes, longest first
+	lengths map[string][]int // lengths of the needles by their first minSecretLen bytes, longest first
 	filter  [64]uint64       // bit set over prefixHash, which saves most lookups in lengths
 	limit   int              // see scrubberWithin
 }
@@ -83,12 +83,12 @@ func (s *Scrubber) AddNamed(name, value string) { s.add(value, "[secret "+name+"
 var urlSafe = strings.NewReplacer("+", "-", "/", "_")
 
 func (s *Scrubber) add(value, placeholder string) {
-	if len(value) < minSecret {
+	if len(value) < minSecretLen {
 		return
 	}
 	// No needle is shorter than this. The factor allows for the few entities that grow when
 	// decoded.
-	if shortest := min(len(strings.TrimSpace(value)), maxNeedle); s.limit > 0 && shortest > s.limit*3/2 {
+	if shortest := min(len(strings.TrimSpace(value)), maxNeedleLen); s.limit > 0 && shortest > s.limit*3/2 {
 		return
 	}
 	// A server trims a header value, and a form has + for a space.
@@ -109,25 +109,25 @@ func (s *Scrubber) add(value, placeholder string) {
 	}
 }
 
-// maxNeedle limits the work at each position of a text, because a producer chooses the hidden
+// maxNeedleLen limits the work at each position of a text, because a producer chooses the hidden
 // fields of a payload. A longer value is searched in overlapping pieces, whose matches merge.
-const maxNeedle = 128
+const maxNeedleLen = 128
 
 func (s *Scrubber) addNeedle(text string, n needle) {
-	if len(text) > maxNeedle {
-		for i := 0; i+maxNeedle < len(text); i += maxNeedle * 3 / 4 {
-			s.addNeedle(text[i:i+maxNeedle], n)
+	if len(text) > maxNeedleLen {
+		for i := 0; i+maxNeedleLen < len(text); i += maxNeedleLen * 3 / 4 {
+			s.addNeedle(text[i:i+maxNeedleLen], n)
 		}
-		text = text[len(text)-maxNeedle:]
+		text = text[len(text)-maxNeedleLen:]
 	}
-	if _, known := s.needles[text]; known || len(text) < minSecret {
+	if _, known := s.needles[text]; known || len(text) < minSecretLen {
 		return
 	}
 	if s.needles == nil {
 		s.needles, s.lengths = map[string]needle{}, map[string][]int{}
 	}
 	s.needles[text] = n
-	prefix := text[:minSecret]
+	prefix := text[:minSecretLen]
 	if i, found := slices.BinarySearchFunc(s.lengths[prefix], len(text), func(a, b int) int { return b - a }); !found {
 		s.lengths[prefix] = slices.Insert(s.lengths[prefix], i, len(text))
 	}
@@ -146,8 +146,8 @@ type match struct {
 	placeholder string
 }
 
-// maxLayers is the number of nested encodings that a Scrubber undoes.
-const maxLayers = 2
+// maxEncodingLayers is the number of nested encodings that a Scrubber undoes.
+const maxEncodingLayers = 2
 
 // find returns the matches in text and in its decoded forms, up to the given number of layers.
 func (s *Scrubber) find(text string, layers int) []match {
@@ -167,11 +167,11 @@ func (s *Scrubber) find(text string, layers int) []match {
 
 func (s *Scrubber) findLiteral(text string) (matches []match) {
 	covered := 0 // end of the last match
-	for i := 0; i+minSecret <= len(text); i++ {
+	for i := 0; i+minSecretLen <= len(text); i++ {
 		if h := prefixHash(text[i:]); s.filter[h/64]&(1<<(h%64)) == 0 {
 			continue
 		}
-		for _, length := range s.lengths[text[i:i+minSecret]] {
+		for _, length := range s.lengths[text[i:i+minSecretLen]] {
 			if i+length <= covered {
 				break
 			}
@@ -202,7 +202,7 @@ func (s *Scrubber) findLiteral(text string) (matches []match) {
 	return matches
 }
 
-func isBase64(c byte) bool { return isWord(c) || c == '+' || c == '/' || c == '-' }
+func isBase64(c byte) bool { return isWordChar(c) || c == '+' || c == '/' || c == '-' }
 
 // Text returns text with a placeholder for each secret. Scrub before you truncate, because a short
 // part of a secret is not recognized.
@@ -210,7 +210,7 @@ func (s *Scrubber) Text(text string) string {
 	if len(s.needles) == 0 {
 		return text
 	}
-	matches := s.find(text, maxLayers)
+	matches := s.find(text, maxEncodingLayers)
 	if len(matches) == 0 {
 		return text
 	}

@@ -128,7 +128,7 @@ func TestScrubLongSecrets(t *testing.T) {
 	}
 	for i := range 200 {
 		part := string([]rune(long)[i : i+400])
-		if got := s.Text(part); !utf8.ValidString(got) || len(got) > 2*maxNeedle {
+		if got := s.Text(part); !utf8.ValidString(got) || len(got) > 2*maxNeedleLen {
 			t.Fatalf("a part of the secret: got %q", got)
 		}
 	}
@@ -189,10 +189,10 @@ outcomes:
 // Classify skips secrets that are longer than the text, but scrubs every secret that fits.
 func TestClassifyScrubsSecretsOfAnyLength(t *testing.T) {
 	c := mustPropose(t, post("", "secrets: [S]\noutcomes: [{when: 'true', outcome: failed, provider_ref: response.text, result: response.text}]"))
-	for _, length := range []int{minSecret, 40, maxNeedle, 2000} {
+	for _, length := range []int{minSecretLen, 40, maxNeedleLen, 2000} {
 		secret := strings.Repeat("k", length)
 		in := Input{Secret: Held{"S": secret + strings.Repeat(" ", 50)}.Value}
-		v, _ := c.Classify(Response{Body: []byte(secret[:min(length, maxNeedle)])}, in)
+		v, _ := c.Classify(Response{Body: []byte(secret[:min(length, maxNeedleLen)])}, in)
 		if v.ProviderRef != "[secret S]" || string(v.Result) != `"[secret S]"` {
 			t.Errorf("%d bytes: got %q, %s", length, v.ProviderRef, v.Result)
 		}
@@ -203,7 +203,7 @@ func FuzzScrub(f *testing.F) {
 	f.Add("before %4", "s3cret/+", `\u00 &#x after`)
 	f.Add("\\", "\n\n\nab", "\r")
 	f.Fuzz(func(t *testing.T, before, secret, after string) {
-		if len(secret) < minSecret || strings.ContainsAny(secret, "[]") || strings.Contains("[secret]", secret) {
+		if len(secret) < minSecretLen || strings.ContainsAny(secret, "[]") || strings.Contains("[secret]", secret) {
 			return
 		}
 		var s Scrubber

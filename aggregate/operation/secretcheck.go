@@ -11,7 +11,7 @@ import (
 )
 
 // A secretCheck validates the value of a secret. Its error completes the sentence "secret NAME …"
-// and never quotes the value. It can read related secrets through secret.
+// and never quotes the value. The callback looks up related secrets.
 type secretCheck func(value string, secret func(name string) (string, bool)) error
 
 // A secretUse is a setting that needs a secret in a particular form.
@@ -21,10 +21,10 @@ type secretUse struct {
 	check secretCheck
 }
 
-// CheckSecrets validates the values of the secrets that auth, tls and proxy_auth name: that
-// certificates and keys can be parsed, that a key belongs to its certificate, and so on. Each fault
-// has the position of the setting. A secret without a value is skipped, because another node may
-// have it. The result is nil if there is no fault.
+// CheckSecrets validates the secrets that the `auth`, `tls` and `proxy_auth` settings refer to. For
+// example, certificates and keys must parse, and a key must match its certificate. Each error has
+// the position of its setting. A secret without a value is skipped, because another node may have
+// it. The result is nil if there are no errors.
 func (c *Contract) CheckSecrets(secret func(name string) (string, bool)) Faults {
 	report := compiler{file: c.File}
 	for _, use := range c.secretUses {
@@ -64,7 +64,7 @@ func checkKeyOf(certName string) secretCheck {
 		if _, err := parsePrivateKey(value); err != nil {
 			return err
 		}
-		// A missing or unreadable certificate is not a fault of the key.
+		// A missing or unreadable certificate is not an error in the key.
 		if cert, ok := secret(certName); ok && checkCertificates(cert, nil) == nil {
 			if _, err := tls.X509KeyPair([]byte(cert), []byte(value)); err != nil {
 				return fmt.Errorf("is not the private key of the first certificate in %s", certName)

@@ -24,22 +24,22 @@ func (c *compiler) section(n *node, keys ...string) section {
 	}
 	for _, f := range n.fields {
 		if !slices.Contains(keys, f.name) {
-			c.errorAt(f.line, f.column, join(n.key, f.name), "%s", events.WithLookalike("unknown key; known here: "+strings.Join(keys, ", "), f.name, 1))
+			c.errorAt(f.line, f.column, joinKey(n.key, f.name), "%s", events.WithLookalike("unknown key; known here: "+strings.Join(keys, ", "), f.name, 1))
 		}
 	}
 	return section{n, c}
 }
 
-// since2 adds the keys that exist since log format 2.
-func (c *compiler) since2(keys []string, since2 ...string) []string {
+// withFormat2Keys adds the keys that exist since log format 2.
+func (c *compiler) withFormat2Keys(keys []string, since2 ...string) []string {
 	if c.format < 2 {
 		return keys
 	}
 	return append(keys, since2...)
 }
 
-// since3 adds the keys that exist since log format 3.
-func (c *compiler) since3(keys []string, added ...string) []string {
+// withFormat3Keys adds the keys that exist since log format 3.
+func (c *compiler) withFormat3Keys(keys []string, added ...string) []string {
 	if c.format < 3 {
 		return keys
 	}
@@ -50,7 +50,7 @@ func (c *compiler) since3(keys []string, added ...string) []string {
 func (s section) need(name string) *node {
 	n := s.get(name)
 	if n == nil && s.shape == object {
-		s.c.errorAt(s.line, s.column, join(s.key, name), "missing")
+		s.c.errorAt(s.line, s.column, joinKey(s.key, name), "missing")
 	}
 	return n
 }

@@ -17,13 +17,13 @@ var ErrTooComplex = errors.New("the payload is too complex to validate; send few
 // Validation is metered in steps (O15). A step is roughly 100 ns of work, but the count depends
 // only on the schema and the payload.
 const (
-	baseSteps    = 1_000_000 // limit for any payload
-	stepsPerByte = 32        // added to the limit for each byte of the payload
-	maxApplied   = 10_000    // schemas that are being applied at once; bounds the stack
+	baseSteps     = 1_000_000 // limit for any payload
+	stepsPerByte  = 32        // added to the limit for each byte of the payload
+	maxApplyDepth = 10_000    // schemas that are being applied at once; bounds the stack
 
 	visitSteps    = 4  // applying one schema to one value
 	retainedSteps = 8  // a violation or a memoized result, which stays in memory
-	numberSteps   = 10 // converting a number to a fraction
+	numberSteps   = 10 // converting a number to a rational
 	bytesPerStep  = 16 // scanning a string
 	matchPerStep  = 8  // instructions of a regular expression, times bytes of input
 )

@@ -61,7 +61,7 @@ func expressionEnd(s string) int {
 	for i := 0; i < len(s); {
 		switch c := s[i]; {
 		case c == '"' || c == '\'':
-			n := stringLength(s[i:], i > 0 && isRaw(s[:i]))
+			n := stringLength(s[i:], i > 0 && hasRawPrefix(s[:i]))
 			if n < 0 {
 				return -1
 			}
@@ -85,19 +85,20 @@ func expressionEnd(s string) int {
 	return -1
 }
 
-// isRaw reports whether a string that follows before is raw: r"…", rb"…", br"…".
-func isRaw(before string) bool {
+// hasRawPrefix reports whether the text before a string literal ends with a raw-string prefix: r, rb or
+// br.
+func hasRawPrefix(before string) bool {
 	i := len(before)
 	for i > 0 && strings.IndexByte("rRbB", before[i-1]) >= 0 {
 		i--
 	}
-	if i > 0 && isWord(before[i-1]) { // the tail of an identifier, not a prefix
+	if i > 0 && isWordChar(before[i-1]) { // the tail of an identifier, not a prefix
 		return false
 	}
 	return strings.ContainsAny(before[i:], "rR")
 }
 
-func isWord(c byte) bool {
+func isWordChar(c byte) bool {
 	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
@@ -189,12 +190,12 @@ func (t *template) render(v *scope, path *segmentChecker) (string, error) {
 		}
 		out = append(out, s...)
 		path.markValue()
-		if len(out) > maxRendered {
-			return "", fmt.Errorf("longer than %d bytes", maxRendered)
+		if len(out) > maxRenderedBytes {
+			return "", fmt.Errorf("longer than %d bytes", maxRenderedBytes)
 		}
 	}
 	return string(out), path.end(out)
 }
 
-// maxRendered is the maximum size of a rendered template, in bytes.
-const maxRendered = 8 << 10
+// maxRenderedBytes is the maximum size of a rendered template, in bytes.
+const maxRenderedBytes = 8 << 10

@@ -16,8 +16,8 @@ const (
 	clockTime     = `\d\d:\d\d:\d\d(\.\d+)?([Zz]|[+-]\d\d:\d\d)$`
 )
 
-// formatSyntax has the characters of the formats that the schema library checks too leniently. It
-// accepts a sign in each number, and almost any character in a URI.
+// formatSyntax defines the allowed characters for the formats that the schema library checks too
+// leniently. The library accepts a sign before each number, and almost any character in a URI.
 var formatSyntax = map[string]string{
 	"ipv4":          `^[0-9.]+$`,
 	"time":          `^` + clockTime,

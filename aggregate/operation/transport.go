@@ -40,13 +40,14 @@ func (t *Transport) Secrets() []string {
 // transportKeys are the keys that the adapter, a query and a preview have in common.
 var transportKeys = []string{"auth", "tls", "proxy", "proxy_auth"}
 
-// disabled is the value of auth, tls or proxy that prevents inheritance.
-const disabled = "none"
+// settingDisabled is the value of `auth`, `tls` or `proxy` that prevents the setting from being inherited.
+const settingDisabled = "none"
 
 const maxKeepAlive = 10 * time.Minute
 
-// transport parses the transport settings of r. If r has the origin of parent, it inherits each
-// setting that it does not declare. The result is nil if there is no setting.
+// transport parses the transport settings of a request. If the request has the same origin as its
+// parent, it inherits each setting that it does not declare. The result is nil if there are no
+// settings.
 func (c *compiler) transport(s section, r, parent *request, l *language) *Transport {
 	if c.format < 3 {
 		return nil
@@ -92,7 +93,7 @@ func (c *compiler) transport(s section, r, parent *request, l *language) *Transp
 	return &out
 }
 
-func (n *node) isDisabled() bool { return n.shape == text && n.text == disabled }
+func (n *node) isDisabled() bool { return n.shape == text && n.text == settingDisabled }
 
 // members returns the fields of a mapping, or nil if n is absent.
 func (n *node) members() []field {

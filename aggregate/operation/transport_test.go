@@ -149,7 +149,7 @@ func TestHoldBound(t *testing.T) {
 	if got, ok := c.HoldBound(fingerprintKey, bound, source.Value, nil); !ok || got["A"] != "a1" {
 		t.Errorf("without a current value: got %v, %t", got, ok)
 	}
-	if masks := subsets(maxNames); len(masks) != maxNames+1 || masks[maxNames] != 1<<maxNames-1 {
+	if masks := nonEmptySubsets(maxNames); len(masks) != maxNames+1 || masks[maxNames] != 1<<maxNames-1 {
 		t.Errorf("subsets of all secrets: %x", masks)
 	}
 }

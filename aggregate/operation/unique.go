@@ -67,7 +67,7 @@ func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
 // escapeSeparator returns the escape function for a value that ends at separator and is followed by
 // another value. Without it, the values ("a/b", "c") and ("a", "b/c") would have the same key.
 func escapeSeparator(separator byte) func(string) (string, error) {
-	if separator >= utf8.RuneSelf || separator == '%' || separator != '_' && isWord(separator) {
+	if separator >= utf8.RuneSelf || separator == '%' || separator != '_' && isWordChar(separator) {
 		return normalizeKeyPart
 	}
 	escaper := strings.NewReplacer("%", "%25", string(rune(separator)), fmt.Sprintf("%%%02x", separator))

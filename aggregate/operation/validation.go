@@ -17,8 +17,8 @@ type validation struct {
 	graph     *schemaGraph
 	left      int64 // steps; negative once the limit is exceeded
 	depthLeft int
-	memo      map[application]*finding // a nil result marks an application in progress
-	cycles    int                      // number of reference cycles found so far
+	memo      map[application]*schemaResult // a nil result marks an application in progress
+	cycles    int                           // number of reference cycles found so far
 }
 
 type application struct {
@@ -31,11 +31,11 @@ type application struct {
 type instance struct {
 	value  any
 	parent *instance
-	name   string // in the parent, if that is an object
-	index  int    // in the parent, if that is an array
+	name   string // member name, if the parent is an object
+	index  int    // item index, if the parent is an array
 
-	children []instance // members sorted by name, or items; nil until expand
-	cost     int64      // zero until weight
+	children []instance // members sorted by name, or items; computed lazily by expand
+	cost     int64      // computed lazily by weight
 }
 
 // expand returns the members or items of v.
@@ -119,21 +119,22 @@ func (d *dynamicScope) resolve(ref *jsonschema.DynamicRef) *jsonschema.Schema {
 	return target
 }
 
-// A finding is the result of applying a schema to a value.
-type finding struct {
+// A schemaResult is the result of applying a schema to a value.
+type schemaResult struct {
 	value      *instance
 	violations []jsonschema.ErrorKind // of the schema's own keywords
-	causes     []*finding             // failed subschemas
-	evaluated  []bool                 // by child; nil unless the graph tracks it
+	causes     []*schemaResult        // failed subschemas
+	// indexed by child; nil unless the graph tracks evaluated children
+	evaluated []bool
 }
 
-func (f *finding) isValid() bool { return len(f.violations)+len(f.causes) == 0 }
+func (f *schemaResult) isValid() bool { return len(f.violations)+len(f.causes) == 0 }
 
 // errors returns at most limit violations of f and its causes, in a deterministic order.
-func (f *finding) errors(limit int) (all []*jsonschema.ValidationError) {
-	seen := map[*finding]bool{}
-	var walk func(*finding)
-	walk = func(f *finding) {
+func (f *schemaResult) errors(limit int) (all []*jsonschema.ValidationError) {
+	seen := map[*schemaResult]bool{}
+	var walk func(*schemaResult)
+	walk = func(f *schemaResult) {
 		if seen[f] || len(all) >= limit {
 			return
 		}
@@ -150,7 +151,7 @@ func (f *finding) errors(limit int) (all []*jsonschema.ValidationError) {
 }
 
 // validate applies the root schema to value. It returns nil if that exceeds a limit.
-func (g *schemaGraph) validate(value any, steps int64, depth int) *finding {
+func (g *schemaGraph) validate(value any, steps int64, depth int) *schemaResult {
 	x := &validation{graph: g, left: steps, depthLeft: depth}
 	f := x.apply(g.root, &instance{value: value}, &dynamicScope{})
 	if x.left < 0 {
@@ -165,21 +166,21 @@ func (x *validation) spend(steps int64) bool {
 	return x.left >= 0
 }
 
-// abandoned is the placeholder for every result after the limit is exceeded. It is never reported.
-var abandoned = &finding{}
+// limitExceededResult is the placeholder for every result after the limit is exceeded. It is never reported.
+var limitExceededResult = &schemaResult{}
 
-func (x *validation) apply(schema *jsonschema.Schema, v *instance, scope *dynamicScope) *finding {
+func (x *validation) apply(schema *jsonschema.Schema, v *instance, scope *dynamicScope) *schemaResult {
 	if x.depthLeft == 0 {
 		x.left = -1
 	}
 	if !x.spend(1) {
-		return abandoned
+		return limitExceededResult
 	}
 	a := application{x.graph.nodes[schema], v, scope}
 	if r := a.schema.resource; r != nil {
 		a.scope = scope.enter(r)
 	}
-	if a.schema.uses == 1 { // only its one parent can lead here
+	if a.schema.uses == 1 { // a schema with a single parent cannot be reached twice
 		return x.evaluate(a)
 	}
 	if f, known := x.memo[a]; f != nil {
@@ -187,10 +188,10 @@ func (x *validation) apply(schema *jsonschema.Schema, v *instance, scope *dynami
 	} else if known {
 		x.cycles++
 		x.spend(retainedSteps)
-		return &finding{value: v, violations: []jsonschema.ErrorKind{&kind.RefCycle{}}}
+		return &schemaResult{value: v, violations: []jsonschema.ErrorKind{&kind.RefCycle{}}}
 	}
 	if x.memo == nil {
-		x.memo = map[application]*finding{}
+		x.memo = map[application]*schemaResult{}
 	}
 	x.spend(retainedSteps)
 	x.memo[a] = nil
@@ -206,18 +207,18 @@ func (x *validation) apply(schema *jsonschema.Schema, v *instance, scope *dynami
 type visit struct {
 	*validation
 	application
-	*finding
+	*schemaResult
 }
 
-func (x *validation) evaluate(a application) *finding {
+func (x *validation) evaluate(a application) *schemaResult {
 	if !x.spend(a.schema.assertionSteps(a.value)) {
-		return abandoned
+		return limitExceededResult
 	}
 	x.depthLeft--
 	defer func() { x.depthLeft++ }()
-	t := visit{x, a, &finding{value: a.value}}
+	t := visit{x, a, &schemaResult{value: a.value}}
 	if !t.checkAssertions() {
-		return t.finding
+		return t.schemaResult
 	}
 	children := a.value.expand()
 	if x.graph.tracksEvaluated && x.spend(int64(len(children))/8) {
@@ -240,12 +241,12 @@ func (x *validation) evaluate(a application) *finding {
 			t.checkChild(unevaluated, children, i)
 		}
 	}
-	return t.finding
+	return t.schemaResult
 }
 
 // checkAssertions reports false if the value fails in a way that makes the other keywords moot.
 func (t visit) checkAssertions() bool {
-	err := t.schema.assertions.Validate(t.finding.value.value)
+	err := t.schema.assertions.Validate(t.schemaResult.value.value)
 	if err == nil {
 		return true
 	}
@@ -253,7 +254,7 @@ func (t visit) checkAssertions() bool {
 	if !errors.As(err, &detail) {
 		detail = &jsonschema.ValidationError{ErrorKind: &kind.Group{}}
 	}
-	for _, leaf := range leaves(detail, nil) {
+	for _, leaf := range leafErrors(detail, nil) {
 		t.fail(leaf.ErrorKind)
 	}
 	switch t.violations[0].(type) {
@@ -269,7 +270,7 @@ func (t visit) fail(k jsonschema.ErrorKind) {
 }
 
 // require makes the failure of a subschema a failure of this schema.
-func (t visit) require(f *finding) {
+func (t visit) require(f *schemaResult) {
 	if !f.isValid() {
 		t.causes = append(t.causes, f)
 	}
@@ -286,9 +287,10 @@ func (t visit) checkChild(s *jsonschema.Schema, children []instance, i int) {
 	t.markEvaluated(i)
 }
 
-// inPlace applies s to the same value. If s matches, the children that it evaluated count here too.
-func (t visit) inPlace(s *jsonschema.Schema) *finding {
-	f := t.apply(s, t.finding.value, t.scope)
+// applyInPlace applies a subschema to the same value. If the subschema matches, the children that
+// it evaluated count as evaluated here too.
+func (t visit) applyInPlace(s *jsonschema.Schema) *schemaResult {
+	f := t.apply(s, t.schemaResult.value, t.scope)
 	if f.isValid() && t.spend(int64(len(f.evaluated))/32) {
 		for i, evaluated := range f.evaluated {
 			if evaluated {
@@ -328,7 +330,7 @@ func (t visit) checkMembers(object map[string]any, members []instance) {
 			}
 		}
 		if s.PropertyNames != nil {
-			t.require(t.apply(s.PropertyNames, t.finding.value.derived(name), &dynamicScope{}))
+			t.require(t.apply(s.PropertyNames, t.schemaResult.value.derived(name), &dynamicScope{}))
 		}
 	}
 	if unknown != nil {
@@ -336,7 +338,7 @@ func (t visit) checkMembers(object map[string]any, members []instance) {
 	}
 	for _, name := range s.dependents {
 		if _, present := object[name]; present {
-			t.require(t.inPlace(s.DependentSchemas[name]))
+			t.require(t.applyInPlace(s.DependentSchemas[name]))
 		}
 	}
 }
@@ -355,7 +357,7 @@ func (t visit) checkItems(items []instance) {
 	if s.Contains == nil {
 		return
 	}
-	var failed []*finding
+	var failed []*schemaResult
 	for i := 0; i < len(items) && t.left >= 0; i++ {
 		if f := t.apply(s.Contains, &items[i], t.scope); f.isValid() {
 			t.markEvaluated(i)
@@ -391,7 +393,7 @@ func (t visit) checkContent(text string) {
 		}
 	}
 	if value, err := s.ContentMediaType.UnmarshalJSON(content); err == nil {
-		t.require(t.apply(s.ContentSchema, t.finding.value.derived(value), &dynamicScope{}))
+		t.require(t.apply(s.ContentSchema, t.schemaResult.value.derived(value), &dynamicScope{}))
 	}
 }
 
@@ -399,16 +401,16 @@ func (t visit) checkContent(text string) {
 func (t visit) checkInPlace() {
 	s := t.schema
 	if s.Ref != nil {
-		t.require(t.inPlace(s.Ref))
+		t.require(t.applyInPlace(s.Ref))
 	}
 	if s.DynamicRef != nil {
-		t.require(t.inPlace(t.scope.resolve(s.DynamicRef)))
+		t.require(t.applyInPlace(t.scope.resolve(s.DynamicRef)))
 	}
-	if s.Not != nil && t.inPlace(s.Not).isValid() {
+	if s.Not != nil && t.applyInPlace(s.Not).isValid() {
 		t.fail(&kind.Not{})
 	}
 	for _, part := range s.AllOf {
-		t.require(t.inPlace(part))
+		t.require(t.applyInPlace(part))
 	}
 	enough := 1
 	if len(t.evaluated) > 0 { // every matching alternative contributes evaluated children
@@ -420,20 +422,20 @@ func (t visit) checkInPlace() {
 	}
 	if s.If != nil {
 		branch := s.Else
-		if t.inPlace(s.If).isValid() {
+		if t.applyInPlace(s.If).isValid() {
 			branch = s.Then
 		}
 		if branch != nil {
-			t.require(t.inPlace(branch))
+			t.require(t.applyInPlace(branch))
 		}
 	}
 }
 
 // countMatches applies alternatives until enough of them match. If none does, the schema fails.
 func (t visit) countMatches(alternatives []*jsonschema.Schema, enough int) (matched int) {
-	var failed []*finding
+	var failed []*schemaResult
 	for _, s := range alternatives {
-		if f := t.inPlace(s); !f.isValid() {
+		if f := t.applyInPlace(s); !f.isValid() {
 			failed = append(failed, f)
 		} else if matched++; matched == enough {
 			break

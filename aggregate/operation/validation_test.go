@@ -54,7 +54,7 @@ func TestValidationIsNotExponential(t *testing.T) {
 		"anyOf, invalid": {doubling("anyOf", 40, `{"type": "object"}`), `1`, false},
 	} {
 		contract := mustPropose(t, withInput(c.schema))
-		err := contract.validate(mustPayload(t, c.payload), 20_000, maxApplied)
+		err := contract.validate(mustPayload(t, c.payload), 20_000, maxApplyDepth)
 		var violation *Violation
 		if c.valid && err != nil || !c.valid && !errors.As(err, &violation) {
 			t.Errorf("%s: %v", name, err)
@@ -205,7 +205,7 @@ func TestValidationAgreesWithLibrary(t *testing.T) {
 		for range 20 {
 			p := mustPayload(t, string(events.CanonicalOf([]any{g.value(2)})))
 			value := p.value.([]any)[0]
-			got := graph.validate(value, 50_000, maxApplied)
+			got := graph.validate(value, 50_000, maxApplyDepth)
 			if got == nil {
 				continue
 			}
@@ -241,12 +241,12 @@ func FuzzSlowInput(f *testing.F) {
 		const steps, allowance = 10_000, 4096 // bytes for each step or byte of the payload
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		first := c.validate(p, steps, maxApplied)
+		first := c.validate(p, steps, maxApplyDepth)
 		runtime.ReadMemStats(&after)
 		if used := after.TotalAlloc - before.TotalAlloc; used > uint64(steps+len(raw))*allowance {
 			t.Errorf("%d steps allocated %d MiB", steps, used>>20)
 		}
-		if second := c.validate(p, steps, maxApplied); fmt.Sprint(first) != fmt.Sprint(second) {
+		if second := c.validate(p, steps, maxApplyDepth); fmt.Sprint(first) != fmt.Sprint(second) {
 			t.Errorf("results differ: %v, then %v", first, second)
 		}
 	})

@@ -103,8 +103,8 @@ func selection(e ast.Expr) (operand ast.Expr, name string, optional bool) {
 	return nil, "", false
 }
 
-// reads reports whether the expression uses the variable, or the member of it, that path names. A
-// nil program reads nothing.
+// reads reports whether the expression uses the variable or member at the given path. A nil program
+// reads nothing.
 func (p *program) reads(path ...string) bool {
 	if p == nil {
 		return false

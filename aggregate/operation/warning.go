@@ -21,7 +21,7 @@ func (c *Contract) Warnings() []Fault {
 	return report.faults
 }
 
-// checkSecretsUsed warns about declared secrets that nothing receives.
+// checkSecretsUsed warns about secrets that are declared but never used.
 func (c *compiler) checkSecretsUsed(out *Contract, n *node) {
 	unused := slices.DeleteFunc(slices.Clone(out.Secrets), func(name string) bool {
 		return slices.Contains(out.sentSecrets(), name) ||

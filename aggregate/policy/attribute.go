@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The request attributes that a proposed policy may use. Any other attribute is a mistake: a permit
-// that uses it would never permit and, worse, a forbid would never forbid.
+// The request attributes that a proposed policy may use. Any other attribute is an error, because a
+// policy that uses it would never match. That is especially dangerous for a `forbid`.
 
 var (
 	contextNames = []string{"target", "task", "version", "max_cost", "auth", "subject", "payload", "supports"}
@@ -123,8 +123,8 @@ func (v *nameChecker) checkAccess(p policySpan, n ast.StrOpNode) {
 	v.faults.add(line, "unknown attribute %s of %s; %s", name, owner, hint)
 }
 
-// attributesOf returns the attributes that a path can have. They are not decidable inside a payload
-// field, or for payload and max_cost when no operations exist.
+// attributesOf returns the attributes that a path can have. It returns false if they cannot be
+// determined: inside a payload field, or for `payload` and `max_cost` when no operations exist.
 func (v *nameChecker) attributesOf(of []string) (names []string, decidable bool) {
 	if of[0] != "context" {
 		return nil, true

@@ -30,13 +30,13 @@ func (b Batch) Text() string { return string(events.CanonicalOf(b)) }
 func ParseBatch(text string) (Batch, error) {
 	b, err := parse[Batch](text)
 	if err == nil && b.Text() != text {
-		err = errCanonical
+		err = errNotCanonical
 	}
 	return b, err
 }
 
-// check verifies that the batch matches want, the expected statement for one of its effects, and
-// that it lists the digest of text. IssuedAt is checked as in [Statement.Check].
+// check verifies that the batch matches the expected statement for one of its effects, and that it
+// lists the digest of the given text. IssuedAt is checked as in [Statement.Check].
 func (b Batch) check(text string, want Statement, since events.Instant) error {
 	var d mismatches
 	d.field("v", b.V == BatchVersion)

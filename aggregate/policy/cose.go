@@ -28,13 +28,13 @@ const (
 	cborMap      = 5
 )
 
-// isCOSEKey reports whether data begins with the COSE encoding of key. WebAuthn allows no optional
-// parameters in it. Extensions may follow it.
+// isCOSEKey reports whether data begins with the COSE encoding of the key. WebAuthn allows no
+// optional parameters in that encoding, but extensions may follow it.
 func isCOSEKey(data []byte, key crypto.PublicKey) bool {
 	var want map[int64]any
 	switch k := key.(type) {
 	case *ecdsa.PublicKey:
-		point, err := k.Bytes() // 4, x, y
+		point, err := k.Bytes() // uncompressed form: 0x04, x, y
 		if err != nil {
 			return false
 		}

@@ -19,14 +19,14 @@ type Request struct {
 	Context   Context
 }
 
-// Context contains the attributes that a policy can read from the variable context.
+// Context contains the attributes that a policy can read from the `context` variable.
 type Context struct {
 	Target  string         // the effect's resource
 	Task    events.TaskID  // the task that pays for the effect
 	Version int64          // the operation's version
 	MaxCost events.Amounts // the amounts to reserve
 	Auth    events.Auth
-	Subject string         // on whose behalf the producer reports acting; may be empty
+	Subject string         // the party on whose behalf the producer claims to act; may be empty
 	Payload map[string]any // the exposed fields, as JSON values
 	// Exposed computes the exposed fields lazily, because few decisions need them. If it is nil,
 	// Payload is used.
@@ -127,14 +127,14 @@ func Loggable(errors []events.PolicyError) []events.PolicyError {
 	return out
 }
 
-// appliesTo reports whether a policy applies. A forbid applies if it matches either the literal or
-// the normalized strings, and a permit only if it matches both (P8).
+// appliesTo reports whether a policy applies. A `forbid` applies if it matches either the literal
+// or the normalized strings. A `permit` applies only if it matches both (P8).
 func (n *namedPolicy) appliesTo(r *requestViews, forbid bool) (applies bool, f *evalError) {
 	decided := false
 	r.each(func(q *requestEnv) bool {
 		holds, failed := (&evaluation{q, forbid, forbid && n.singleOperation}).evalBool(n.condition)
 		decided = failed == nil && holds == forbid
-		f = worse(f, failed)
+		f = moreSevere(f, failed)
 		return !decided
 	})
 	if decided {

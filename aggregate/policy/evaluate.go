@@ -16,7 +16,7 @@ import (
 type evaluation struct {
 	*requestEnv
 	forbid bool
-	// the policy's scope specifies the operation, so the policy is not meant for another
+	// singleOperation is true if the policy's scope specifies this operation.
 	singleOperation bool
 }
 
@@ -34,9 +34,9 @@ type evalError struct {
 
 func newEvalError(words ...string) *evalError { return &evalError{message: strings.Join(words, "")} }
 
-// worse returns the more significant of two errors. An open error has the highest priority and a
-// foreign error the lowest. Otherwise the first error wins.
-func worse(a, b *evalError) *evalError {
+// moreSevere returns the more significant of two errors. Errors with `open` set rank highest, and
+// errors with `foreign` set rank lowest. In a tie, the first error wins.
+func moreSevere(a, b *evalError) *evalError {
 	if a == nil || b != nil && (a.foreign || b.open) {
 		return b
 	}
@@ -66,9 +66,9 @@ func (x *evaluation) evalBool(n ast.IsNode) (bool, *evalError) {
 	return bool(b), nil
 }
 
-// evalLogical evaluates && (if decides is false) or || (if decides is true). A permit is evaluated
-// from left to right, as in Cedar. In a forbid, an error in one operand is ignored if the other
-// operand determines the result.
+// evalLogical evaluates && or ||. `decides` is the operand value that short-circuits: false for &&
+// and true for ||. A `permit` is evaluated from left to right, as in Cedar. In a `forbid`, an error
+// in one operand is ignored if the other operand determines the result.
 func (x *evaluation) evalLogical(n ast.BinaryNode, decides bool) (bool, *evalError) {
 	left, f := x.evalBool(n.Left)
 	if f == nil && left == decides || f != nil && !x.forbid {
@@ -78,7 +78,7 @@ func (x *evaluation) evalLogical(n ast.BinaryNode, decides bool) (bool, *evalErr
 	if g == nil && (f == nil || right == decides) {
 		return right, nil
 	}
-	return false, worse(f, g)
+	return false, moreSevere(f, g)
 }
 
 // value evaluates any expression.
@@ -86,7 +86,7 @@ func (x *evaluation) value(n ast.IsNode) (types.Value, *evalError) {
 	switch n := n.(type) {
 	case ast.NodeValue:
 		if s, ok := n.Value.(types.String); ok && x.folded {
-			return types.String(fold(string(s))), nil
+			return types.String(normalizeText(string(s))), nil
 		}
 		return n.Value, nil
 	case ast.NodeTypeVariable:
@@ -154,7 +154,7 @@ func (x *evaluation) binary(n ast.IsNode) (types.Value, *evalError) {
 		return nil, f
 	}
 	b, g := x.value(sides.Right)
-	if f = worse(f, g); f != nil {
+	if f = moreSevere(f, g); f != nil {
 		return nil, f
 	}
 	switch operator {

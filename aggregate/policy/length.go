@@ -2,9 +2,9 @@ package policy
 
 import "strings"
 
-// longStatement returns the first line of a policy that is longer than maxStatementText, or 0 if
+// findLongStatement returns the first line of a policy that is longer than maxStatementText, or 0 if
 // there is none. Comments and white space do not count.
-func longStatement(text string) (line int) {
+func findLongStatement(text string) (line int) {
 	start, size := 0, 0
 	for i := 0; i < len(text); {
 		from := i

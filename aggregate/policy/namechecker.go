@@ -126,8 +126,8 @@ func (v *nameChecker) checkEntity(p policySpan, uid types.EntityUID) {
 	}
 }
 
-// lineOf returns the line of the first of words that occurs in the policy. If none occurs, it
-// returns the policy's first line.
+// lineOf tries the given words in order, and returns the line of the first one that occurs in the
+// policy. If none occurs, it returns the policy's first line.
 func (v *nameChecker) lineOf(p policySpan, words ...string) int {
 	begin := p.Position()
 	if begin.Offset > p.end || p.end > len(v.text) {

@@ -54,22 +54,22 @@ func isVisible(r rune) bool {
 	return r == ' ' || !events.IsInvisible(r) && unicode.In(r, unicode.L, unicode.M, unicode.N, unicode.P, unicode.S)
 }
 
-// isPlainASCII is a fast check for strings that [fold] leaves unchanged.
+// isPlainASCII is a fast check for strings that [normalizeText] leaves unchanged.
 func isPlainASCII(s string) bool {
 	return isPrintableASCII(s) && !strings.HasPrefix(s, " ") && !strings.HasSuffix(s, " ") && !strings.Contains(s, "  ")
 }
 
-// fold normalizes s to its visible content. It composes characters (NFC), removes invisible
+// normalizeText normalizes s to its visible content. It composes characters (NFC), removes invisible
 // characters, and trims and collapses spaces.
-func fold(s string) string {
+func normalizeText(s string) string {
 	if isPlainASCII(s) {
 		return s
 	}
-	return strings.Join(strings.Fields(foldFragment(s)), " ")
+	return strings.Join(strings.Fields(normalizeFragment(s)), " ")
 }
 
-// foldFragment is like [fold] for a substring, so it neither trims nor collapses spaces.
-func foldFragment(s string) string {
+// normalizeFragment is like [normalizeText] for a substring, so it neither trims nor collapses spaces.
+func normalizeFragment(s string) string {
 	if isPrintableASCII(s) {
 		return s
 	}
@@ -85,13 +85,13 @@ func foldFragment(s string) string {
 	}, s))
 }
 
-// foldTarget normalizes a resource, in which misleading characters are percent-encoded (see
+// normalizeTarget normalizes a resource, in which misleading characters are percent-encoded (see
 // operation.Contract.Resource).
-func foldTarget(s string) string {
+func normalizeTarget(s string) string {
 	var out strings.Builder
 	for i := 0; i < len(s); {
 		encoded := decodeLeadingRune(s[i:])
-		if text := foldFragment(encoded); encoded != "" && text != encoded {
+		if text := normalizeFragment(encoded); encoded != "" && text != encoded {
 			out.WriteString(text)
 			i += 3 * len(encoded)
 			continue
@@ -99,7 +99,7 @@ func foldTarget(s string) string {
 		out.WriteByte(s[i])
 		i++
 	}
-	return fold(out.String())
+	return normalizeText(out.String())
 }
 
 // decodeLeadingRune decodes the percent-encoded character at the start of s, or returns "".
@@ -118,12 +118,12 @@ func decodeLeadingRune(s string) string {
 	return ""
 }
 
-// foldPattern normalizes the literal parts of a pattern.
-func foldPattern(p types.Pattern) types.Pattern {
+// normalizePattern normalizes the literal parts of a pattern.
+func normalizePattern(p types.Pattern) types.Pattern {
 	parts := partsOf(p)
 	for i, part := range parts {
 		if literal, ok := part.(string); ok {
-			for literal = foldFragment(literal); strings.Contains(literal, "  "); {
+			for literal = normalizeFragment(literal); strings.Contains(literal, "  "); {
 				literal = strings.ReplaceAll(literal, "  ", " ")
 			}
 			parts[i] = literal

@@ -30,7 +30,7 @@ func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *evalError) {
 	if isContext(n.Arg) {
 		v, ok := x.requestEnv.member(n.Value)
 		if _, depends := v.(unknownValue); depends {
-			return nil, undecided()
+			return nil, newUndecidedError()
 		}
 		if !ok {
 			return nil, &evalError{message: "context." + string(n.Value) + " is absent"}
@@ -44,7 +44,7 @@ func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *evalError) {
 	if r, ok := of.(types.Record); ok {
 		v, ok := r.Get(n.Value)
 		if _, depends := v.(unknownValue); depends {
-			return nil, undecided()
+			return nil, newUndecidedError()
 		}
 		if ok {
 			return v, nil
@@ -70,7 +70,7 @@ func (x *evaluation) isForeign(of, name string) bool {
 	}
 }
 
-// isContext reports whether n is the variable context.
+// isContext reports whether n is the `context` variable.
 func isContext(n ast.IsNode) bool {
 	v, ok := n.(ast.NodeTypeVariable)
 	return ok && v.Name == "context"
@@ -80,7 +80,7 @@ func (x *evaluation) has(n ast.NodeTypeHas) (types.Value, *evalError) {
 	if isContext(n.Arg) {
 		v, ok := x.requestEnv.member(n.Value)
 		if v, depends := v.(unknownValue); depends && v.optional {
-			return nil, undecided()
+			return nil, newUndecidedError()
 		}
 		return types.Boolean(ok), nil
 	}
@@ -92,7 +92,7 @@ func (x *evaluation) has(n ast.NodeTypeHas) (types.Value, *evalError) {
 	case types.Record:
 		v, ok := of.Get(n.Value)
 		if v, depends := v.(unknownValue); depends && v.optional {
-			return nil, undecided()
+			return nil, newUndecidedError()
 		}
 		return types.Boolean(ok), nil
 	case types.EntityUID:
@@ -161,7 +161,7 @@ func (x *evaluation) like(n ast.NodeTypeLike) (types.Value, *evalError) {
 	}
 	pattern := n.Value
 	if x.folded {
-		pattern = foldPattern(pattern)
+		pattern = normalizePattern(pattern)
 	}
 	return types.Boolean(pattern.Match(s)), nil
 }
@@ -171,7 +171,7 @@ func (x *evaluation) values(nodes []ast.IsNode) ([]types.Value, *evalError) {
 	var worst *evalError
 	for i, n := range nodes {
 		v, f := x.value(n)
-		out[i], worst = v, worse(worst, f)
+		out[i], worst = v, moreSevere(worst, f)
 	}
 	return out, worst
 }
@@ -225,8 +225,8 @@ func setContains(set types.Set, item types.Value) bool {
 	return set.Contains(item) || isText && set.Contains(bigNumber{text: s})
 }
 
-// comparisons maps Cedar's decimal methods to operators, so that they work on any number.
-var comparisons = map[types.Path]string{"lessThan": "<", "lessThanOrEqual": "<=", "greaterThan": ">", "greaterThanOrEqual": ">="}
+// decimalComparisons maps Cedar's decimal methods to operators, so that they work on any number.
+var decimalComparisons = map[types.Path]string{"lessThan": "<", "lessThanOrEqual": "<=", "greaterThan": ">", "greaterThanOrEqual": ">="}
 
 // call evaluates an extension function, using Cedar for all but the comparisons.
 func (x *evaluation) call(n ast.NodeTypeExtensionCall) (types.Value, *evalError) {
@@ -234,7 +234,7 @@ func (x *evaluation) call(n ast.NodeTypeExtensionCall) (types.Value, *evalError)
 	if f != nil {
 		return nil, f
 	}
-	if operator := comparisons[n.Name]; operator != "" && len(args) == 2 {
+	if operator := decimalComparisons[n.Name]; operator != "" && len(args) == 2 {
 		return compare(operator, args[0], args[1])
 	}
 	given := make([]ast.IsNode, len(args))

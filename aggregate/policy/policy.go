@@ -41,7 +41,7 @@ const (
 
 // Limits of a policy file, in bytes.
 const (
-	maxText = 1 << 20 // the source is stored in a single log entry
+	maxPolicyBytes = 1 << 20 // the source is stored in a single log entry
 	// maxStatementText limits one permit or forbid, which also bounds the parser's recursion.
 	maxStatementText = 48 << 10
 	// MaxTextBeforeFormat3 is the longest policy that readers of log formats 1 and 2 accept.
@@ -87,10 +87,10 @@ type Operation struct {
 // from the log and is not checked against any operations, so that every reader gets the same
 // result. Otherwise it is a proposal, and every name in it must exist (P4).
 func Parse(text []byte, operations []Operation) (*Policy, error) {
-	if len(text) > maxText {
-		return nil, Faults{{Says: fmt.Sprintf("the policy file is longer than %d bytes (1 MiB); combine similar policies", maxText)}}
+	if len(text) > maxPolicyBytes {
+		return nil, Faults{{Says: fmt.Sprintf("the policy file is longer than %d bytes (1 MiB); combine similar policies", maxPolicyBytes)}}
 	}
-	if line := longStatement(string(text)); line > 0 {
+	if line := findLongStatement(string(text)); line > 0 {
 		return nil, Faults{{line, fmt.Sprintf("this policy is longer than %d bytes (48 KiB); split it into several", maxStatementText)}}
 	}
 	text = events.WithoutMark(text)
@@ -102,7 +102,8 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		return nil, faults
 	}
 	if len(list) == 0 && operations != nil {
-		// An editor may empty the file while it saves, and that must not cancel pending effects.
+		// An editor may briefly empty the file while saving, and that must not cancel pending
+		// effects.
 		return nil, Faults{{Says: "the file contains no policy; to deny everything, write an explicit \"forbid\" policy"}}
 	}
 	out := &Policy{policies: make(sortedPolicies, len(list))}
@@ -142,8 +143,8 @@ func (p *Policy) Line(id string) int {
 	return 0
 }
 
-// ReadsGuarantees reports whether any policy reads context.supports. Log format 1 lacks that
-// attribute, so Cedar would skip such a policy, even a forbid.
+// ReadsGuarantees reports whether any policy reads context.supports. That attribute does not exist
+// in log format 1, so Cedar would skip such a policy, even a `forbid`.
 func (p *Policy) ReadsGuarantees() bool { return p.readsGuarantees }
 
 // Len returns the number of policies.

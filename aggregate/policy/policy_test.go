@@ -202,7 +202,7 @@ func TestParseErrors(t *testing.T) {
 		{"@id(\"a\") permit (principal, action, resource);\n@id(\"a\") forbid (principal, action, resource);", `line 2: duplicate policy id "a"`},
 		{"@id(\"policy1\") permit (principal, action, resource);\nforbid (principal, action, resource);", `line 2: duplicate policy id "policy1"`},
 		{"@id(\"\") permit (principal, action, resource);", "line 1: @id must be"},
-		{strings.Repeat(" ", maxText+1), "longer than"},
+		{strings.Repeat(" ", maxPolicyBytes+1), "longer than"},
 		{"permit (principal, action, resource)\nwhen {\n  context.amount > 1 };", `line 3: unknown attribute amount of context; expected one of target, task, version, max_cost, auth, subject, payload, supports`},
 		{"permit (principal, action, resource)\nwhen { context.supports.contains(\"qeury\") };", `line 2: unknown guarantee "qeury"; expected one of audit, cleanup`},
 		{"permit (principal, action, resource) when { context.supports.containsAll([\"query\", \"all\"]) };", `unknown guarantee "all"`},

@@ -11,8 +11,10 @@ type unknownValue struct {
 	optional bool // the attribute may be absent
 }
 
-// undecided returns the error for a condition that depends on an unknownValue.
-func undecided() *evalError { return &evalError{message: "it depends on the request", open: true} }
+// newUndecidedError returns the error for a condition that depends on an unknownValue.
+func newUndecidedError() *evalError {
+	return &evalError{message: "it depends on the request", open: true}
+}
 
 // Possible reports whether the policy might allow some request for an operation. It ignores the
 // target, task, payload and subject of r, and uses only the unit names of its cost. The result is

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// requestViews has a request with its literal strings and, if normalization changes any string in
-// the policy or the request, with normalized strings.
+// requestViews contains a request with its literal strings. If normalization changes any string in
+// the policy or the request, it also contains a normalized copy.
 type requestViews struct {
 	literal, folded *requestEnv
 	hasUnnormalized bool // the policy contains a string that normalization changes
@@ -21,8 +21,8 @@ func (r *Request) views(folds bool) *requestViews {
 	return &requestViews{literal: r.newEnv(&converter{}), hasUnnormalized: folds}
 }
 
-// each calls f for each view until f returns false. It skips the normalized view if no string that
-// was read differs in it.
+// each calls f for each view until f returns false. It skips the normalized view if normalization
+// changes none of the strings that were read.
 func (r *requestViews) each(f func(*requestEnv) bool) {
 	if f(r.literal) && (r.hasUnnormalized || r.literal.conv.differs) {
 		if r.folded == nil {
@@ -83,12 +83,12 @@ func (q *requestEnv) member(name types.String) (types.Value, bool) {
 	return v, v != nil
 }
 
-// members lists the members of the context.
-var members = [...]types.String{"target", "task", "version", "max_cost", "auth", "payload", "supports", "subject"}
+// contextMembers lists the members of the context.
+var contextMembers = [...]types.String{"target", "task", "version", "max_cost", "auth", "payload", "supports", "subject"}
 
 func (as *converter) context(c *Context) types.Record {
-	all := make(types.RecordMap, len(members))
-	for _, name := range members {
+	all := make(types.RecordMap, len(contextMembers))
+	for _, name := range contextMembers {
 		if v := as.member(c, name); v != nil {
 			all[name] = v
 		}
@@ -131,7 +131,7 @@ func (as *converter) member(c *Context, name types.String) types.Value {
 
 func (as *converter) target(s string) types.String {
 	seen := as.text(s)
-	if folded := foldTarget(s); folded != s {
+	if folded := normalizeTarget(s); folded != s {
 		if as.differs = true; as.folded {
 			return types.String(folded)
 		}
@@ -149,7 +149,7 @@ func (as *converter) text(s string) types.String {
 	if isPlainASCII(s) {
 		return types.String(s)
 	}
-	folded := fold(s)
+	folded := normalizeText(s)
 	as.differs = as.differs || folded != s
 	if as.folded {
 		return types.String(folded)
@@ -212,7 +212,7 @@ func numberOfFloat(f float64) (types.Value, bool) {
 // hasUnnormalizedString reports whether normalization changes any string in a policy.
 func hasUnnormalizedString(tree *ast.Policy) bool {
 	found := false
-	eachString(tree, func(s string) { found = found || fold(s) != s })
+	eachString(tree, func(s string) { found = found || normalizeText(s) != s })
 	return found
 }
 

@@ -2,9 +2,9 @@ package policy
 
 import "slices"
 
-// ShowsPayload reports whether one of the permits with these ids shows whole payloads. A permit
-// with the annotation @shows("exposes") shows only the exposed fields. Any other value has the same
-// meaning, so that a misspelled value reveals nothing.
+// ShowsPayload reports whether any of the given `permit` policies reveals whole payloads. A policy
+// annotated with @shows("exposes") reveals only the exposed fields. Any other annotation value is
+// treated the same way, so that a typo cannot reveal more.
 func (p *Policy) ShowsPayload(ids []string) bool {
 	for _, n := range p.policies {
 		if !slices.Contains(ids, string(n.id)) {

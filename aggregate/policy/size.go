@@ -19,9 +19,9 @@ func CheckFields(fields map[string]any) error {
 	if !hasArray(fields) {
 		return nil
 	}
-	m := &meter{left: maxComparisons}
+	m := &comparisonMeter{left: maxComparisons}
 	if m.value(fields); m.differs && m.left >= 0 {
-		m = &meter{converter: converter{folded: true}, left: maxComparisons}
+		m = &comparisonMeter{converter: converter{folded: true}, left: maxComparisons}
 		m.value(fields)
 	}
 	if m.left < 0 {
@@ -41,21 +41,21 @@ func hasArray(v any) bool {
 	return isArray
 }
 
-// A meter converts values like a converter, and counts the comparisons.
-type meter struct {
+// A comparisonMeter converts values like a converter, and counts the comparisons.
+type comparisonMeter struct {
 	converter
 	left int
 }
 
 // value returns the Cedar value of v, or nil if it has none, and the number of values in v.
-func (m *meter) value(v any) (types.Value, int) {
+func (m *comparisonMeter) value(v any) (types.Value, int) {
 	size := 1
 	switch v := v.(type) {
 	case []any:
 		var items, counted []types.Value
 		for _, item := range v {
 			if value, n := m.value(item); value != nil {
-				items, counted = append(items, value), append(counted, metered{value, 1 + n/4, m})
+				items, counted = append(items, value), append(counted, meteredValue{value, 1 + n/4, m})
 				size += n
 			}
 		}
@@ -79,18 +79,19 @@ func (m *meter) value(v any) (types.Value, int) {
 	return nil, size
 }
 
-// A metered value has the hash of the value that it wraps, and charges for each comparison.
-type metered struct {
+// A meteredValue wraps a value, keeps its hash, and counts each comparison.
+type meteredValue struct {
 	types.Value
 	cost  int
-	meter *meter
+	meter *comparisonMeter
 }
 
-// Equal implements [types.Value]. Beyond the limit all values are equal, which ends the search.
-func (v metered) Equal(other types.Value) bool {
+// Equal implements [types.Value]. Once the limit is exceeded it always returns true, which ends the
+// search.
+func (v meteredValue) Equal(other types.Value) bool {
 	if v.meter.left -= v.cost; v.meter.left < 0 {
 		return true
 	}
-	o, ok := other.(metered)
+	o, ok := other.(meteredValue)
 	return ok && v.Value.Equal(o.Value)
 }

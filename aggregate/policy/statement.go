@@ -69,7 +69,7 @@ func (s Settlement) SHA256() events.Digest { return events.DigestBytes([]byte(s.
 func ParseStatement(text string) (Statement, error) {
 	s, err := parse[Statement](text)
 	if err == nil && s.Text() != text {
-		err = errCanonical
+		err = errNotCanonical
 	}
 	return s, err
 }
@@ -78,12 +78,12 @@ func ParseStatement(text string) (Statement, error) {
 func ParseSettlement(text string) (Settlement, error) {
 	s, err := parse[Settlement](text)
 	if err == nil && s.Text() != text {
-		err = errCanonical
+		err = errNotCanonical
 	}
 	return s, err
 }
 
-var errCanonical = errors.New("the statement is not in canonical form")
+var errNotCanonical = errors.New("the statement is not in canonical form")
 
 // maxStatement is the maximum size of a statement, in bytes.
 const maxStatement = 16 << 10

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// isSupports reports whether an expression is context.supports.
-func isSupports(n ast.IsNode) bool {
+// isContextSupports reports whether an expression is context.supports.
+func isContextSupports(n ast.IsNode) bool {
 	path, ok := pathOf(n)
 	return ok && strings.Join(path, ".") == "context.supports"
 }
@@ -20,7 +20,7 @@ func readsSupports(tree *ast.Policy) (reads bool) {
 	for _, c := range tree.Conditions {
 		ast.Inspect(ast.NewNode(c.Body), func(n ast.IsNode) bool {
 			has, isHas := n.(ast.NodeTypeHas)
-			reads = reads || isSupports(n) || isHas && has.Value == "supports"
+			reads = reads || isContextSupports(n) || isHas && has.Value == "supports"
 			return true
 		})
 	}
@@ -30,7 +30,7 @@ func readsSupports(tree *ast.Policy) (reads bool) {
 // checkGuarantee rejects a test for an unknown guarantee, because no contract could provide it.
 func (v *nameChecker) checkGuarantee(p policySpan, n ast.IsNode) {
 	sides, operator := operands(n)
-	if !strings.HasPrefix(operator, "contains") || !isSupports(sides.Left) {
+	if !strings.HasPrefix(operator, "contains") || !isContextSupports(sides.Left) {
 		return
 	}
 	for _, name := range stringLiterals(sides.Right) {

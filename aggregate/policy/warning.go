@@ -78,7 +78,7 @@ func isSingleOperation(scope ast.IsScopeNode) bool {
 	}
 }
 
-// unsafeReads describes the payload fields that a policy reads without a has test, and the
+// unsafeReads describes the payload fields that a policy reads without a `has` test, and the
 // non-numeric fields that it compares as numbers.
 func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field string) bool) []string {
 	var tested, out []string

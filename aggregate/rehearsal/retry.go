@@ -26,7 +26,8 @@ reconcile:
 	return Contract(text)
 }
 
-// RateLimited reports that the service rejected the claimed send by [RetryRule].
+// RateLimited returns a report that the service rejected the claimed send, as classified by
+// [RetryRule].
 func (w *World) RateLimited(id events.EffectID) aggregate.Report {
 	cmd := w.Report(id, events.OutcomeNoEffect, nil)
 	cmd.Result.Evidence.Status, cmd.Result.Evidence.Rule = 429, RetryRule
@@ -45,7 +46,7 @@ func Retry(e *aggregate.Effect, task events.TaskID) aggregate.Prepare {
 }
 
 // Restore discards all but the first n entries, as restoring a backup does. It then confirms that
-// history is missing, and makes the effects unknown that were open.
+// history is missing, and marks the open effects as unknown.
 func (w *World) Restore(n int) {
 	w.State, w.Entries = aggregate.New(), slices.Clip(w.Entries[:n])
 	for i := range w.Entries {

@@ -21,8 +21,8 @@ var (
 	Foreman  = aggregate.Caller{Tenant: "side", Principal: "operator"}
 )
 
-// Policy is the policy of a new world. charge and note need no approval, wire needs one, and the
-// account "forbidden" is off limits.
+// Policy is the policy of a new world. The operations "charge" and "note" need no approval, "wire"
+// needs one, and the account "forbidden" is denied.
 const Policy = `
 permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"charge");
 permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"note");
@@ -114,7 +114,7 @@ func Contracts() []*operation.Contract {
 	return []*operation.Contract{Charge(1), Contract(note), Contract(wireTransfer)}
 }
 
-// Charge returns the given version of the operation charge.
+// Charge returns the given version of the "charge" operation.
 func Charge(version int64) *operation.Contract { return Contract(fmt.Sprintf(charge, version)) }
 
 // Contract compiles a contract, and panics if it is invalid.

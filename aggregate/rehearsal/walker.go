@@ -50,7 +50,8 @@ func (w *Walker) advanceClock() {
 		w.Tick(time.Duration(w.Pick(10)) * time.Minute)
 	case 4:
 		if due := w.State.NextDue(); due > w.At && due < w.At.Add(time.Hour) {
-			w.At = due - events.Instant(time.Millisecond) // the next command is decided at due
+			// so that the next command is decided exactly at the due time
+			w.At = due - events.Instant(time.Millisecond)
 		}
 	case 5:
 		if !w.Calm && w.Pick(20) == 0 {
@@ -243,7 +244,7 @@ func (w *Walker) attempt() aggregate.Command {
 		if id == "" || due > w.At.Add(time.Minute) {
 			id = w.pickEffect(wire.StateUnknown)
 		} else if w.Pick(4) > 0 {
-			// the next command is decided at due
+			// Decide the next command exactly at the due time.
 			w.At = max(w.At, due-events.Instant(time.Millisecond))
 		}
 		return aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()}

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Compare returns the changes in a part of the ledger between two moments. An effect or task that
-// the part specifies must exist at the later moment.
+// Compare returns the changes between two moments, filtered by a [Part]. If the filter specifies an
+// effect or task, it must exist at the later moment.
 func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	is, refusal := to.Show(part)
 	if refusal != nil {
@@ -19,14 +19,14 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	if was.Policy != is.Policy {
 		d.Policy = &wire.Change[events.PolicyChanged]{Was: &was.Policy, Is: &is.Policy}
 	}
-	d.Users = changes(was.Users, is.Users, func(u *events.User) string { return string(events.ActorOf(u.Tenant, u.Principal)) }, nil)
-	d.Operations = changes(was.Operations, is.Operations, func(o *wire.Operation) events.Digest { return o.Digest }, nil)
-	d.Tasks = changes(was.Tasks, is.Tasks, func(t *wire.TenantTask) [2]string { return [2]string{string(t.Tenant), string(t.TaskID)} },
+	d.Users = diffLists(was.Users, is.Users, func(u *events.User) string { return string(events.ActorOf(u.Tenant, u.Principal)) }, nil)
+	d.Operations = diffLists(was.Operations, is.Operations, func(o *wire.Operation) events.Digest { return o.Digest }, nil)
+	d.Tasks = diffLists(was.Tasks, is.Tasks, func(t *wire.TenantTask) [2]string { return [2]string{string(t.Tenant), string(t.TaskID)} },
 		func(t *wire.TenantTask) { t.Position = events.Position{} })
-	d.Pauses = changes(was.Pauses, is.Pauses, func(p *wire.Pause) wire.Pause { return *p }, nil)
-	d.Runs = changes(was.Runs, is.Runs, func(r *wire.TenantRun) [2]string { return [2]string{string(r.Tenant), string(r.RunID)} },
+	d.Pauses = diffLists(was.Pauses, is.Pauses, func(p *wire.Pause) wire.Pause { return *p }, nil)
+	d.Runs = diffLists(was.Runs, is.Runs, func(r *wire.TenantRun) [2]string { return [2]string{string(r.Tenant), string(r.RunID)} },
 		func(r *wire.TenantRun) { r.Position = events.Position{} })
-	d.Effects = changes(values(was.Effects), values(is.Effects), func(x *wire.Effect) events.EffectID { return x.EffectID },
+	d.Effects = diffLists(derefAll(was.Effects), derefAll(is.Effects), func(x *wire.Effect) events.EffectID { return x.EffectID },
 		clearVolatile)
 	for i := range d.Effects {
 		if c := &d.Effects[i]; c.Is == nil { // it was collected
@@ -51,9 +51,9 @@ func instance(r *wire.Replay) wire.Instance {
 	return wire.Instance{Position: r.Position, Time: r.Time, Digest: r.Digest}
 }
 
-// changes returns the differences between two lists, in the order of the newer list and followed by
-// the removed items. If blank is not nil, it clears the fields that the comparison must ignore.
-func changes[T any, K comparable](was, is []T, key func(*T) K, blank func(*T)) []wire.Change[T] {
+// diffLists returns the differences between two lists, in the order of the newer list and followed
+// by the removed items. The optional callback clears the fields that the comparison must ignore.
+func diffLists[T any, K comparable](was, is []T, key func(*T) K, blank func(*T)) []wire.Change[T] {
 	before := make(map[K]*T, len(was))
 	for i := range was {
 		before[key(&was[i])] = &was[i]
@@ -63,7 +63,7 @@ func changes[T any, K comparable](was, is []T, key func(*T) K, blank func(*T)) [
 		k := key(&is[i])
 		old := before[k]
 		delete(before, k)
-		if old == nil || !same(*old, is[i], blank) {
+		if old == nil || !equalIgnoring(*old, is[i], blank) {
 			out = append(out, wire.Change[T]{Was: old, Is: &is[i]})
 		}
 	}
@@ -75,7 +75,7 @@ func changes[T any, K comparable](was, is []T, key func(*T) K, blank func(*T)) [
 	return out
 }
 
-func same[T any](a, b T, blank func(*T)) bool {
+func equalIgnoring[T any](a, b T, blank func(*T)) bool {
 	if blank != nil {
 		blank(&a)
 		blank(&b)
@@ -83,7 +83,7 @@ func same[T any](a, b T, blank func(*T)) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-func values[T any](items []*T) []T {
+func derefAll[T any](items []*T) []T {
 	out := make([]T, len(items))
 	for i, x := range items {
 		out[i] = *x

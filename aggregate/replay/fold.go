@@ -37,7 +37,7 @@ func New(points ...Point) *Fold {
 	f := &Fold{state: aggregate.New(), points: points, moments: make([]Moment, len(points)), remaining: len(points)}
 	for i, p := range points {
 		if p.kind == position && p.seq == 0 {
-			f.reach(i)
+			f.captureMoment(i)
 		}
 	}
 	return f
@@ -58,7 +58,7 @@ func (f *Fold) Entry(e *events.Stored) error {
 		}
 		for i, p := range f.points {
 			if m, reached := p.within(e); reached && m == n && f.moments[i].State == nil {
-				f.reach(i)
+				f.captureMoment(i)
 			}
 		}
 		if f.Done() {
@@ -103,7 +103,7 @@ type BeyondError struct{ text string }
 
 func (b *BeyondError) Error() string { return b.text }
 
-func (f *Fold) reach(i int) {
+func (f *Fold) captureMoment(i int) {
 	m := Moment{State: f.state.Branch(), Time: f.time}
 	if p := f.points[i]; p.kind == instant {
 		m.Time = p.at
@@ -128,7 +128,7 @@ func (f *Fold) Moments() ([]Moment, error) {
 func (f *Fold) Cut() []Moment {
 	for i := range f.points {
 		if f.moments[i].State == nil {
-			f.reach(i)
+			f.captureMoment(i)
 		}
 	}
 	return f.moments

@@ -54,8 +54,8 @@ func (m Moment) show(part Part) *wire.Replay {
 	return out
 }
 
-// Tasks returns a tenant's tasks in id order. If under is set, it returns only that task and its
-// descendants.
+// Tasks returns a tenant's tasks in id order. If a task id is given, it returns only that task and
+// its descendants.
 func (m Moment) Tasks(tenant events.Tenant, under events.TaskID) (*wire.List[*wire.Task], *wire.Error) {
 	if under != "" && m.State.Task(tenant, under) == nil {
 		return nil, wire.NoSuchTask("under")

@@ -18,7 +18,8 @@ type Trial struct {
 	found wire.Retrial
 }
 
-// Try starts a trial of a different policy on a log's effects up to a point.
+// Try returns a [Trial] that evaluates a different policy on a log's effects, up to the given
+// point.
 func Try(other *policy.Policy, until Point, part Part) *Trial {
 	t := &Trial{Fold: New(until), part: part, other: other}
 	t.Fold.onEvent = t.onEvent
@@ -45,7 +46,7 @@ func (t *Trial) onEvent(s *aggregate.State, ev *events.Event) {
 		Effect: s.View(e, ev.Time)})
 }
 
-// Result returns the trial's findings, with each effect as it is at end.
+// Result returns the trial's findings, showing each effect as of the given moment.
 func (t *Trial) Result(end Moment) *wire.Retrial {
 	t.found.Position, t.found.Time = end.Position(), end.Time
 	for i := range t.found.Otherwise {

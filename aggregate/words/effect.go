@@ -42,12 +42,12 @@ func State(x *wire.Effect) string {
 		if c := x.Completion; c != nil {
 			return "settled: " + string(x.Outcome) + " (accepted), completion: " + string(c.Outcome)
 		}
-		return "settled: " + outcome(x.Outcome, x.Means)
+		return "settled: " + describeOutcome(x.Outcome, x.Means)
 	}
 	return string(x.State)
 }
 
-func outcome(o events.Outcome, m events.Means) string {
+func describeOutcome(o events.Outcome, m events.Means) string {
 	if m == events.MeansAccepted {
 		return string(o) + " (accepted, not yet done)"
 	}
@@ -66,15 +66,15 @@ func Evidence(e *events.Evidence) string {
 	if e.Who != "" {
 		text += ", by " + string(e.Who)
 	}
-	text += document(e)
+	text += describeDocument(e)
 	if e.Detail != "" {
 		text += ": " + e.Detail
 	}
-	return joinNonEmpty(text, cleanup(e.Cleanup))
+	return joinNonEmpty(text, describeCleanup(e.Cleanup))
 }
 
-// cleanup describes the fate of the processes that a program started.
-func cleanup(c *events.Cleanup) string {
+// describeCleanup describes how the processes that a program started were terminated.
+func describeCleanup(c *events.Cleanup) string {
 	switch {
 	case c == nil:
 		return ""
@@ -86,8 +86,8 @@ func cleanup(c *events.Cleanup) string {
 	return "all of its processes have exited"
 }
 
-// document describes an operator's evidence document by its source, reference and observer.
-func document(e *events.Evidence) string {
+// describeDocument describes an operator's evidence document by its source, reference and observer.
+func describeDocument(e *events.Evidence) string {
 	if e.Reference == "" {
 		return ""
 	}

@@ -14,9 +14,9 @@ import (
 func Event(ev *events.Event) string {
 	switch d := ev.Data.(type) {
 	case events.Prepared:
-		return string(ev.Operation) + " → " + d.Binding.Resource + upTo(d.Binding.MaxCost) + required(d.Require) + retry(d.Binding.Retry)
+		return string(ev.Operation) + " → " + d.Binding.Resource + describeMaxCost(d.Binding.MaxCost) + describeRequired(d.Require) + describeRetry(d.Binding.Retry)
 	case events.Permitted:
-		return permitted(d.Permit.Authorization)
+		return describeAuthorization(d.Permit.Authorization)
 	case events.Refused:
 		return joinNonEmpty(string(d.Reason), d.Detail, aggregate.ErrorWords(d.PolicyErrors()))
 	case events.Admitted:
@@ -28,10 +28,10 @@ func Event(ev *events.Event) string {
 		if d.Reason == events.ReasonClassified { // the usual case, so omit it
 			reason = ""
 		}
-		return joinNonEmpty(string(d.Outcome)+cost(d.Cost), reason, status(d.Evidence.Status), d.Evidence.Detail, cleanup(d.Evidence.Cleanup)) + document(&d.Evidence)
+		return joinNonEmpty(string(d.Outcome)+describeCost(d.Cost), reason, describeStatus(d.Evidence.Status), d.Evidence.Detail, describeCleanup(d.Evidence.Cleanup)) + describeDocument(&d.Evidence)
 	case events.Unknown:
 		if d.Evidence != nil {
-			return joinNonEmpty(string(d.Reason), d.Evidence.Detail, cleanup(d.Evidence.Cleanup))
+			return joinNonEmpty(string(d.Reason), d.Evidence.Detail, describeCleanup(d.Evidence.Cleanup))
 		}
 		return string(d.Reason)
 	case events.ReconcileStarted:
@@ -45,20 +45,20 @@ func Event(ev *events.Event) string {
 	case events.AdmissionRefused:
 		return joinNonEmpty(d.Code, d.Field) + ": " + d.Message
 	case events.Completed:
-		return joinNonEmpty(string(d.Outcome)+cost(d.Cost), status(d.Evidence.Status), d.Evidence.Detail) + document(&d.Evidence)
+		return joinNonEmpty(string(d.Outcome)+describeCost(d.Cost), describeStatus(d.Evidence.Status), d.Evidence.Detail) + describeDocument(&d.Evidence)
 	case events.Spooled:
-		return joinNonEmpty(cmp.Or(string(d.Outcome), "nothing proven")+", reported late from the spool", status(d.Evidence.Status), d.Evidence.Detail)
+		return joinNonEmpty(cmp.Or(string(d.Outcome), "nothing proven")+", reported late from the spool", describeStatus(d.Evidence.Status), d.Evidence.Detail)
 	case events.Acknowledged:
 		return joinNonEmpty("by "+string(d.By), d.Reason)
 	case events.Contradicted:
 		return string(d.Outcome)
 	default:
-		return ledgerEvent(ev)
+		return describeLedgerEvent(ev)
 	}
 }
 
-// ledgerEvent summarizes an event that is not about a single effect.
-func ledgerEvent(ev *events.Event) string {
+// describeLedgerEvent summarizes an event that is not about a single effect.
+func describeLedgerEvent(ev *events.Event) string {
 	switch d := ev.Data.(type) {
 	case events.LedgerOpened:
 		if d.Standby {
@@ -86,7 +86,7 @@ func ledgerEvent(ev *events.Event) string {
 	case events.TokenRemoved:
 		return joinNonEmpty(string(d.User), d.ID)
 	case events.TaskOpened:
-		return Amounts(d.Budgets) + required(d.Require)
+		return Amounts(d.Budgets) + describeRequired(d.Require)
 	case events.TaskClosed:
 		return d.Reason
 	case events.Paused:
@@ -104,21 +104,21 @@ func ledgerEvent(ev *events.Event) string {
 	}
 }
 
-func retry(r *events.Retry) string {
+func describeRetry(r *events.Retry) string {
 	if r == nil {
 		return ""
 	}
 	return ", attempt " + strconv.Itoa(r.Number) + " after " + string(r.Previous)
 }
 
-func required(all []events.Guarantee) string {
+func describeRequired(all []events.Guarantee) string {
 	if len(all) == 0 {
 		return ""
 	}
 	return ", requires " + Guarantees(all)
 }
 
-func permitted(a events.Authorization) string {
+func describeAuthorization(a events.Authorization) string {
 	if a.Kind == events.AuthorizationPolicy {
 		return "by policy revision " + Number(a.PolicyRevision)
 	}
@@ -136,21 +136,21 @@ func OwnLines(task events.TaskID, lines []events.ReservationLine) events.Amounts
 	return out
 }
 
-func upTo(a events.Amounts) string {
+func describeMaxCost(a events.Amounts) string {
 	if len(a) == 0 {
 		return ""
 	}
 	return ", at most " + Amounts(a)
 }
 
-func cost(a events.Amounts) string {
+func describeCost(a events.Amounts) string {
 	if len(a) == 0 {
 		return ""
 	}
 	return ", cost " + Amounts(a)
 }
 
-func status(status int64) string {
+func describeStatus(status int64) string {
 	if status == 0 {
 		return ""
 	}

@@ -24,7 +24,7 @@ var (
 // deadline or the cancellation of ctx, at the latest.
 func Do(ctx context.Context, call Call, opts Options) Answer { return do(ctx, call, opts, start) }
 
-// A starter starts a program inside a cgroup or under a keeper.
+// A starter starts a program inside a cgroup or under a supervisor process.
 type starter func(runSpec) (run, error)
 
 func do(ctx context.Context, call Call, opts Options, start starter) Answer {
@@ -65,7 +65,7 @@ func answerFor(ctx context.Context, e runResult, io pipes, opts Options) (a Answ
 	case e.lostErr != nil:
 		return adapterError(e.lostErr)
 	case e.status.Signaled():
-		return lost(ctx, fmt.Errorf("the program was terminated by %s", unix.SignalName(e.status.Signal())), opts)
+		return lostAnswer(ctx, fmt.Errorf("the program was terminated by %s", unix.SignalName(e.status.Signal())), opts)
 	case !e.allExited:
 		return adapterError(errProcessSurvived)
 	case errors.Is(e.outputErr, exec.ErrWaitDelay):
@@ -86,8 +86,8 @@ func adapterError(err error) Answer {
 	return Answer{Sent: Lost, Reason: events.ReasonAdapterError, Detail: err.Error()}
 }
 
-// lost returns the result for a program that was terminated by a signal.
-func lost(ctx context.Context, err error, opts Options) Answer {
+// lostAnswer returns the result for a program that was terminated by a signal.
+func lostAnswer(ctx context.Context, err error, opts Options) Answer {
 	a := adapterError(err)
 	switch cause := context.Cause(ctx); {
 	case ctx.Err() == nil:

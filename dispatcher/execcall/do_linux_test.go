@@ -25,12 +25,12 @@ var errStop = errors.New("stop")
 
 type doFunc func(context.Context, Call, Options) Answer
 
-// forEachContainment runs a test under a keeper and, if this system allows it, in a cgroup.
+// forEachContainment runs a test under a supervisor and, if this system allows it, in a cgroup.
 func forEachContainment(t *testing.T, test func(*testing.T, doFunc)) {
 	with := func(start starter) doFunc {
 		return func(ctx context.Context, c Call, o Options) Answer { return do(ctx, c, o, start) }
 	}
-	t.Run(HeldBySubreaper, func(t *testing.T) { test(t, with(startUnderKeeper)) })
+	t.Run(HeldBySubreaper, func(t *testing.T) { test(t, with(startSupervised)) })
 	t.Run(HeldByCgroup, func(t *testing.T) {
 		if by, err := Holder(); err != nil || by != HeldByCgroup {
 			t.Skip("cannot create a cgroup on this system")
@@ -342,22 +342,22 @@ func wantDead(t *testing.T, file string) {
 	}
 }
 
-// X5: if the keeper is killed, the program dies too and the result is Lost.
+// X5: if the supervisor is killed, the program dies too and the result is Lost.
 func TestKeeperIsKilled(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "program")
-	text := `grep -q ` + keeperName + ` /proc/$PPID/cmdline || exit 9; echo $$ >` + file + `; kill -KILL $PPID; exec sleep 100`
-	a := do(t.Context(), script(t, text), defaultOptions(), startUnderKeeper)
+	text := `grep -q ` + supervisorName + ` /proc/$PPID/cmdline || exit 9; echo $$ >` + file + `; kill -KILL $PPID; exec sleep 100`
+	a := do(t.Context(), script(t, text), defaultOptions(), startSupervised)
 	if wantResult(t, a, Lost, events.ReasonAdapterError, "supervisor"); a.Over {
 		t.Fatalf("%+v", a)
 	}
 	wantDead(t, file)
 }
 
-// X6: the keeper kills its processes when the calling process dies, even by SIGKILL.
+// X6: the supervisor kills its processes when the calling process dies, even by SIGKILL.
 func TestKeeperKillsRunWhenParentDies(t *testing.T) {
 	const variable = "EXECCALL_TEST_FILE"
 	if file := os.Getenv(variable); file != "" { // this is the subprocess that gets killed
-		do(t.Context(), script(t, "setsid sleep 100 & echo $! >"+file+".new; mv "+file+".new "+file+"; wait"), defaultOptions(), startUnderKeeper)
+		do(t.Context(), script(t, "setsid sleep 100 & echo $! >"+file+".new; mv "+file+".new "+file+"; wait"), defaultOptions(), startSupervised)
 		return
 	}
 	file := filepath.Join(t.TempDir(), "child")

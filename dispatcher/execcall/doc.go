@@ -16,7 +16,7 @@
 //	    remains, and the output is complete and within its limit. Any other result after
 //	    the start is Lost.
 //	X6  A run is the program and all its descendants, even if they change their process
-//	    group or session. A cgroup or a keeper contains them (see run_linux.go). Remaining
+//	    group or session. A cgroup or a supervisor contains them (see run_linux.go). Remaining
 //	    processes are killed at the deadline, on cancellation and when the program exits.
 //	    Over is true only if all of them have provably exited.
 //	X7  Output beyond the limit is read and discarded, so that a full pipe does not block

@@ -9,40 +9,40 @@ import (
 	"syscall"
 )
 
-// A keeper is a second process of this binary (see keeperMain) that starts the contract's program.
-// It is a subreaper: orphaned descendants are reparented to it, so it knows when none remain. It
-// needs no privileges, and it kills all of them if this process dies.
+// The supervisor is a helper process that starts the contract's program. It runs this same binary
+// (see supervisorMain) as a subreaper: orphaned descendants are reparented to it, so it knows when
+// none remain. It needs no privileges, and it kills all descendants if this process dies.
 
-// keeperName is the argv[0] that identifies a keeper.
-const keeperName = "effectd-keeper"
+// supervisorName is the argv[0] that identifies the supervisor process.
+const supervisorName = "effectd-keeper"
 
-func keeperCommand(args ...string) *exec.Cmd {
-	return &exec.Cmd{Path: "/proc/self/exe", Args: append([]string{keeperName}, args...), Dir: "/", Env: []string{},
+func supervisorCommand(args ...string) *exec.Cmd {
+	return &exec.Cmd{Path: "/proc/self/exe", Args: append([]string{supervisorName}, args...), Dir: "/", Env: []string{},
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true}}
 }
 
-// File descriptors that a keeper inherits.
+// File descriptors that the supervisor process inherits.
 const (
 	programFD = 3 + iota
-	reportFD  // the keeper writes a [report] at each state change
+	reportFD  // the supervisor writes a status line at each state change
 	controlFD // a byte starts the program, and EOF kills all processes
 )
 
-// A report is a status line from the keeper. The keeper writes one when it is ready, one when the
-// program has started or failed to start, and one at the end.
-type report struct {
+// A supervisorStatus is a status line from the supervisor process. One is written when the
+// supervisor is ready, when the program has started or failed to start, and when the run ends.
+type supervisorStatus struct {
 	errno     syscall.Errno // why the program was not started
 	status    syscall.WaitStatus
 	killed    int
 	allExited bool
 }
 
-func (r report) write(f *os.File) {
+func (r supervisorStatus) write(f *os.File) {
 	// fails only if the parent has exited
 	_, _ = fmt.Fprintln(f, uint(r.errno), uint32(r.status), r.killed, r.allExited)
 }
 
-func readReport(f *os.File) (r report, err error) {
+func readSupervisorStatus(f *os.File) (r supervisorStatus, err error) {
 	var errno uint
 	var status uint32
 	_, err = fmt.Fscanln(f, &errno, &status, &r.killed, &r.allExited)
@@ -50,8 +50,8 @@ func readReport(f *os.File) (r report, err error) {
 	return r, err
 }
 
-// A keeperRun is a run that a keeper supervises.
-type keeperRun struct {
+// A supervisedRun is a run that a supervisor process contains.
+type supervisedRun struct {
 	cmd     *exec.Cmd
 	reports *os.File
 	control *os.File
@@ -63,7 +63,7 @@ var (
 	errKeeperExited = errors.New("the supervisor process exited before the program did")
 )
 
-func startUnderKeeper(o runSpec) (run, error) {
+func startSupervised(o runSpec) (run, error) {
 	reports, reporting, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func startUnderKeeper(o runSpec) (run, error) {
 	if err != nil {
 		return nil, errors.Join(err, reports.Close(), reporting.Close())
 	}
-	k := &keeperRun{cmd: keeperCommand(append([]string{"run"}, o.call.Argv...)...), reports: reports, control: controlWriter}
+	k := &supervisedRun{cmd: supervisorCommand(append([]string{"run"}, o.call.Argv...)...), reports: reports, control: controlWriter}
 	k.cmd.Env, k.cmd.ExtraFiles = o.call.Env, []*os.File{o.program.File, reporting, controlReader}
 	o.io.connect(k.cmd)
 	err = k.cmd.Start()
@@ -83,15 +83,16 @@ func startUnderKeeper(o runSpec) (run, error) {
 	}
 	if err := k.start(o.finalCheck); err != nil {
 		k.close()
-		_ = k.cmd.Wait() // the keeper has exited or is about to
+		_ = k.cmd.Wait() // the supervisor has exited or is about to
 		return nil, err
 	}
 	return k, nil
 }
 
-// start signals the keeper to start the program. If it returns nil, the program may have started.
-func (k *keeperRun) start(finalCheck func() error) error {
-	if _, err := readReport(k.reports); err != nil {
+// start signals the supervisor to start the program. If it returns nil, the program may have
+// started.
+func (k *supervisedRun) start(finalCheck func() error) error {
+	if _, err := readSupervisorStatus(k.reports); err != nil {
 		return errKeeperStart
 	}
 	if err := finalCheck(); err != nil {
@@ -100,28 +101,28 @@ func (k *keeperRun) start(finalCheck func() error) error {
 	if _, err := k.control.Write([]byte{0}); err != nil {
 		return errKeeperStart
 	}
-	if r, err := readReport(k.reports); err == nil && r.errno != 0 {
+	if r, err := readSupervisorStatus(k.reports); err == nil && r.errno != 0 {
 		return r.errno
 	}
 	return nil
 }
 
-func (k *keeperRun) kill() { k.once.Do(func() { _ = k.control.Close() }) }
+func (k *supervisedRun) kill() { k.once.Do(func() { _ = k.control.Close() }) }
 
-func (k *keeperRun) close() {
+func (k *supervisedRun) close() {
 	k.kill()
 	_ = k.reports.Close()
 }
 
-func (k *keeperRun) wait() runResult {
+func (k *supervisedRun) wait() runResult {
 	defer k.close()
-	r, err := readReport(k.reports)
+	r, err := readSupervisorStatus(k.reports)
 	out := runResult{containedBy: HeldBySubreaper, status: r.status, killed: r.killed, allExited: r.allExited}
 	if err != nil {
 		out.lostErr = errKeeperExited
 	}
 	if out.outputErr = k.cmd.Wait(); !errors.Is(out.outputErr, exec.ErrWaitDelay) {
-		out.outputErr = nil // ignore the keeper's own exit status
+		out.outputErr = nil // ignore the supervisor's own exit status
 	}
 	return out
 }

@@ -12,16 +12,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// init turns this process into a keeper if it was started as one, so any binary that imports this
-// package can act as its own keeper.
+// init runs the supervisor if this process was started as one, so any binary that imports this
+// package can supervise its own programs.
 func init() {
-	if len(os.Args) > 1 && os.Args[0] == keeperName {
-		os.Exit(keeperMain(os.Args[1] == "check", os.Args[2:]))
+	if len(os.Args) > 1 && os.Args[0] == supervisorName {
+		os.Exit(supervisorMain(os.Args[1] == "check", os.Args[2:]))
 	}
 }
 
-// keeperMain is the main function of a keeper. It returns the exit code.
-func keeperMain(check bool, argv []string) int {
+// supervisorMain is the main function of the supervisor process. It returns the exit code.
+func supervisorMain(check bool, argv []string) int {
 	err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 	if err != nil {
 		return 1
@@ -34,7 +34,7 @@ func keeperMain(check bool, argv []string) int {
 	reports, control := os.NewFile(reportFD, "reports"), os.NewFile(controlFD, "leave")
 	family := processTree{changed: make(chan os.Signal, 1), canceled: make(chan struct{})}
 	signal.Notify(family.changed, syscall.SIGCHLD)
-	report{}.write(reports)
+	supervisorStatus{}.write(reports)
 	if _, err := control.Read(make([]byte, 1)); err != nil {
 		return 0 // the start was canceled
 	}
@@ -42,12 +42,12 @@ func keeperMain(check bool, argv []string) int {
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr, os.NewFile(programFD, "program")},
 		Sys:   &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}})
 	if err != nil {
-		refused := report{errno: syscall.EINVAL}
+		refused := supervisorStatus{errno: syscall.EINVAL}
 		errors.As(err, &refused.errno)
 		refused.write(reports)
 		return 0
 	}
-	report{}.write(reports)
+	supervisorStatus{}.write(reports)
 	go func() {
 		_, _ = control.Read(make([]byte, 1)) // returns when the parent cancels the run or dies
 		close(family.canceled)
@@ -64,8 +64,8 @@ type processTree struct {
 
 // supervise waits for the program to exit and then kills the remaining processes. Children are
 // killed and reaped in the same goroutine, so that a reused PID is never signaled. The children of
-// killed processes are reparented to the keeper and killed in the next round.
-func (f *processTree) supervise(program int) (out report) {
+// killed processes are reparented to the supervisor and killed in the next round.
+func (f *processTree) supervise(program int) (out supervisorStatus) {
 	var killTick <-chan time.Time
 	var timeout <-chan time.Time
 	startKilling := func() {
@@ -84,7 +84,7 @@ func (f *processTree) supervise(program int) (out report) {
 			return out
 		}
 		if killTick != nil {
-			for _, pid := range children(os.Getpid(), parents()) {
+			for _, pid := range children(os.Getpid(), parentPIDs()) {
 				_ = syscall.Kill(pid, syscall.SIGKILL)
 			}
 		}
@@ -118,8 +118,8 @@ func reap(program int, status *syscall.WaitStatus) (ended, none bool) {
 	}
 }
 
-// parents maps the PID of each visible live process to the PID of its parent.
-func parents() map[int]int {
+// parentPIDs maps the PID of each visible live process to the PID of its parent.
+func parentPIDs() map[int]int {
 	out := map[int]int{}
 	entries, _ := os.ReadDir("/proc")
 	for _, e := range entries {
@@ -148,7 +148,7 @@ func children(of int, parents map[int]int) (out []int) {
 
 // descendants returns the PIDs of all descendants of this process.
 func descendants() []int {
-	known := parents()
+	known := parentPIDs()
 	out := children(os.Getpid(), known)
 	for i := 0; i < len(out); i++ {
 		out = append(out, children(out[i], known)...)

@@ -10,7 +10,7 @@ import (
 // Mechanisms that contain the processes of a run, so that none escapes unnoticed (X6).
 const (
 	HeldByCgroup    = "cgroup"    // a dedicated cgroup
-	HeldBySubreaper = "subreaper" // a keeper process that adopts orphans
+	HeldBySubreaper = "subreaper" // a supervisor process that adopts orphans
 )
 
 // A run is a started program and all its descendants.

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// start starts the program in a cgroup if possible, and otherwise under a keeper. An error means
+// start starts the program in a cgroup if possible, and otherwise under a supervisor. An error means
 // that none of the program's code ran, because the final check or the system call failed.
 //
 // The program is killed when this process dies. The kernel ties that signal to the thread that
@@ -23,9 +23,9 @@ func start(o runSpec) (run, error) {
 		if g.start(o.command()) == nil {
 			return g, nil
 		}
-		g.remove() // the keeper will show whether the cgroup or the program caused the failure
+		g.remove() // the supervisor will show whether the cgroup or the program caused the failure
 	}
-	return startUnderKeeper(o)
+	return startSupervised(o)
 }
 
 // command returns a command that executes the hashed file through the child's descriptor 3.
@@ -46,9 +46,9 @@ func waitExited(pid int) {
 func Holder() (string, error) {
 	if g, err := newCgroup(""); err == nil {
 		defer g.remove()
-		if g.start(keeperCommand("check")) == nil && g.cmd.Wait() == nil {
+		if g.start(supervisorCommand("check")) == nil && g.cmd.Wait() == nil {
 			return HeldByCgroup, nil
 		}
 	}
-	return HeldBySubreaper, keeperCommand("check").Run()
+	return HeldBySubreaper, supervisorCommand("check").Run()
 }

@@ -29,7 +29,7 @@ func (e *notWrittenError) Error() string {
 
 func (e *notWrittenError) Unwrap() error { return e.err }
 
-func refuse(fault Fault, message string) error {
+func newNotWrittenError(fault Fault, message string) error {
 	return &notWrittenError{fault: fault, message: message}
 }
 
@@ -60,13 +60,13 @@ func Do(ctx context.Context, w Write, opts Options) Answer {
 // do takes the directory's fsync as a parameter, so that tests can make it fail.
 func do(ctx context.Context, w Write, opts Options, sync func(*target) error) Answer {
 	if err := w.Validate(); err != nil {
-		return answerFor(refuse(FaultInvalid, err.Error()), "")
+		return answerFor(newNotWrittenError(FaultInvalid, err.Error()), "")
 	}
 	if opts.Now == nil {
-		return answerFor(refuse(FaultInvalid, "now: a clock is required"), "")
+		return answerFor(newNotWrittenError(FaultInvalid, "now: a clock is required"), "")
 	}
 	if !filepath.IsLocal(w.Path) {
-		return answerFor(refuse(FaultEscape, "path: leads outside the root"), "")
+		return answerFor(newNotWrittenError(FaultEscape, "path: leads outside the root"), "")
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()
@@ -125,7 +125,7 @@ func checkDeadline(ctx context.Context, opts Options) error {
 		return &notWrittenError{fault: FaultDeadline, message: "canceled before the file was written", err: err}
 	}
 	if !opts.Now().Before(opts.Deadline) {
-		return refuse(FaultDeadline, "the deadline passed before the file was written")
+		return newNotWrittenError(FaultDeadline, "the deadline passed before the file was written")
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (p *target) finish(moveErr error, sync func(*target) error) error {
 		if inPlace, err := p.isStagedFile(); err != nil || !inPlace && isAmbiguous(moveErr) {
 			return errors.Join(fmt.Errorf("move the file into place: %w", withoutPath(moveErr)), err)
 		} else if !inPlace && errors.Is(moveErr, fs.ErrExist) {
-			return refuse(FaultExists, "the file already exists")
+			return newNotWrittenError(FaultExists, "the file already exists")
 		} else if !inPlace {
 			return ioError("move the file into place", moveErr)
 		}

@@ -79,7 +79,7 @@ func (p *target) isCurrentLockFile(file *os.File) (bool, error) {
 	case err != nil:
 		return false, ioError("stat "+lockName, err)
 	case !now.Mode().IsRegular():
-		return false, refuse(FaultIO, lockName+" is not a regular file; remove it, and it will be recreated")
+		return false, newNotWrittenError(FaultIO, lockName+" is not a regular file; remove it, and it will be recreated")
 	}
 	return os.SameFile(now, opened), nil
 }
@@ -104,7 +104,7 @@ func acquire(ctx context.Context, try func() error) error {
 func classifyLockError(err error) error {
 	var errno unix.Errno
 	if !errors.As(err, &errno) {
-		return refuse(FaultDeadline, "canceled while another writer held the directory lock")
+		return newNotWrittenError(FaultDeadline, "canceled while another writer held the directory lock")
 	}
 	return ioError("lock the directory (mount its file system with lock support, or store the file elsewhere)", err)
 }

@@ -30,9 +30,9 @@ var networkFileSystems = map[uint32]bool{
 	0x786f4256: true, // VirtualBox shared folders
 }
 
-// onNetwork reports whether other machines can write to a directory. It returns an error if they
+// isOnNetworkFS reports whether other machines can write to a directory. It returns an error if they
 // can and the mount hides their locks or changes from this machine.
-func onNetwork(dir *os.File) (bool, error) {
+func isOnNetworkFS(dir *os.File) (bool, error) {
 	var system unix.Statfs_t
 	if err := unix.Fstatfs(int(dir.Fd()), &system); err != nil {
 		return false, ioError("stat the file system", err)
@@ -49,7 +49,7 @@ func onNetwork(dir *os.File) (bool, error) {
 		return false, ioError("read the mount table", err)
 	}
 	if option := unsafeMountOption(string(mounts), unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))); option != "" { //nolint:unconvert // Dev has 32 bits on some machines
-		return false, refuse(FaultIO, "the directory is mounted with "+option+", so locks do not protect it from other machines; remount it without that option, or store the file elsewhere")
+		return false, newNotWrittenError(FaultIO, "the directory is mounted with "+option+", so locks do not protect it from other machines; remount it without that option, or store the file elsewhere")
 	}
 	return true, nil
 }

@@ -42,7 +42,7 @@ func open(w Write) (*target, error) {
 		parent.Close()
 		return nil, ioError("open the directory", err)
 	}
-	return &target{parent: parent, dir: dir, name: filepath.Base(w.Path), network: onNetwork}, nil
+	return &target{parent: parent, dir: dir, name: filepath.Base(w.Path), network: isOnNetworkFS}, nil
 }
 
 // classifyOpenError distinguishes a path that escapes the root from other errors. os.Root does not
@@ -65,7 +65,7 @@ func (p *target) checkAbsent() error {
 	_, err := p.parent.Lstat(p.name)
 	switch {
 	case err == nil:
-		return refuse(FaultExists, "the file already exists")
+		return newNotWrittenError(FaultExists, "the file already exists")
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	default:
@@ -78,11 +78,11 @@ func (p *target) checkContent(ctx context.Context, digest string) (fs.FileInfo, 
 	seen, err := p.parent.Lstat(p.name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, refuse(FaultAbsent, "the file does not exist")
+		return nil, newNotWrittenError(FaultAbsent, "the file does not exist")
 	case err != nil:
 		return nil, ioError("stat the file", err)
 	case !seen.Mode().IsRegular():
-		return nil, refuse(FaultNotRegular, "the path is not a regular file")
+		return nil, newNotWrittenError(FaultNotRegular, "the path is not a regular file")
 	}
 	// Without O_NONBLOCK, the open would block if a FIFO had replaced the file in the meantime.
 	file, err := p.parent.OpenFile(p.name, os.O_RDONLY|unix.O_NONBLOCK, 0)
@@ -95,17 +95,17 @@ func (p *target) checkContent(ctx context.Context, digest string) (fs.FileInfo, 
 		return nil, ioError("stat the file", err)
 	}
 	if !os.SameFile(seen, opened) {
-		return nil, refuse(FaultMismatch, "the file is being replaced by another writer")
+		return nil, newNotWrittenError(FaultMismatch, "the file is being replaced by another writer")
 	}
 	hash := sha256.New()
 	if _, err := io.Copy(hash, &contextReader{ctx, file}); err != nil {
 		if ctx.Err() != nil {
-			return nil, refuse(FaultDeadline, "canceled while reading the file")
+			return nil, newNotWrittenError(FaultDeadline, "canceled while reading the file")
 		}
 		return nil, ioError("read the file", err)
 	}
 	if hex.EncodeToString(hash.Sum(nil)) != digest {
-		return nil, refuse(FaultMismatch, "the file's content does not match the precondition")
+		return nil, newNotWrittenError(FaultMismatch, "the file's content does not match the precondition")
 	}
 	return opened, nil
 }

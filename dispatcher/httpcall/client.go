@@ -31,9 +31,9 @@ type Client struct {
 	origins map[origin]*originState
 }
 
-// maxIdle bounds the idle connections to one origin. It equals the largest concurrency of an
+// maxIdleConns bounds the idle connections to one origin. It equals the largest concurrency of an
 // operation.
-const maxIdle = 1024
+const maxIdleConns = 1024
 
 // originState is the part of a Client that belongs to one origin.
 type originState struct {
@@ -83,7 +83,7 @@ func (s *originState) takeIdle(opts Options) *connection {
 func (s *originState) putIdle(conn *connection, now time.Time, keepAlive time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.idle) >= maxIdle {
+	if len(s.idle) >= maxIdleConns {
 		conn.close(true)
 		return
 	}

@@ -76,7 +76,7 @@ func connect(ctx context.Context, to origin, opts Options) (*connection, error) 
 	return dial(ctx, to, opts)
 }
 
-// minAlertWait is the shortest time that a server gets to reject a client certificate.
+// minAlertWait is the minimum time to wait for a server to reject a client certificate.
 const minAlertWait = 250 * time.Millisecond
 
 // awaitCertificateAlert gives the server time to reject the client's certificate, which in TLS 1.3

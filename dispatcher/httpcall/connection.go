@@ -38,7 +38,7 @@ func (c *countingConn) Read(b []byte) (int, error) {
 // A connection carries one request at a time.
 type connection struct {
 	tcp           *countingConn
-	stream        net.Conn // tcp, or TLS over it
+	stream        net.Conn // the TCP connection, or a TLS connection on top of it
 	origin        *originState
 	writtenBefore int64 // bytes that the kernel accepted before the request
 	// certificateRequested is set if a TLS 1.3 server requested a client certificate and has not
@@ -79,9 +79,9 @@ func (c *connection) send(ctx context.Context, wire []byte, opts Options) error 
 	return err
 }
 
-// began reports whether the kernel accepted any byte since send started. Call it after send has
+// hasStartedWriting reports whether the kernel accepted any byte since send started. Call it after send has
 // returned.
-func (c *connection) began() bool { return c.tcp.written.Load() > c.writtenBefore }
+func (c *connection) hasStartedWriting() bool { return c.tcp.written.Load() > c.writtenBefore }
 
 func (c *connection) interrupt()      { _ = c.tcp.SetDeadline(pastDeadline) }
 func (c *connection) interruptWrite() { _ = c.tcp.SetWriteDeadline(pastDeadline) }

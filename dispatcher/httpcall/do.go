@@ -13,7 +13,7 @@ import (
 // deadline, or soon after ctx is canceled.
 func Do(ctx context.Context, call Call, opts Options) Answer { return send(ctx, nil, call, opts) }
 
-// send uses the connection that was opened ahead, if there is one and it is still usable.
+// send uses the pre-opened connection if there is one and it is still usable.
 func send(ctx context.Context, ahead *Conn, call Call, opts Options) Answer {
 	if err := opts.Validate(); err != nil {
 		return notSent(err)
@@ -60,7 +60,7 @@ func exchange(ctx context.Context, conn *connection, r *request, opts Options) (
 	written := make(chan error, 1)
 	go func() {
 		err := conn.send(ctx, r.wire, opts)
-		if !conn.began() {
+		if !conn.hasStartedWriting() {
 			conn.interrupt() // there is nothing to wait for
 		}
 		written <- err
@@ -72,13 +72,13 @@ func exchange(ctx context.Context, conn *connection, r *request, opts Options) (
 	case conn.certificateRequested && isCertificateRejection(err):
 		conn.origin.certificateAccepted.Store(false)
 		return notSent(certificateError(opts.Client)), broken
-	case !conn.began():
+	case !conn.hasStartedWriting():
 		if errors.Is(writeErr, os.ErrDeadlineExceeded) && ctx.Err() == nil {
 			writeErr = errClosedEarly // the timeout came from interruptWrite
 		}
 		return notSent(writeErr), broken
 	case err != nil:
-		failed := lost(ctx, answer.Status, err, writeErr, opts)
+		failed := lostAnswer(ctx, answer.Status, err, writeErr, opts)
 		failed.Partial = answer.Partial
 		return failed, broken
 	}
@@ -97,7 +97,7 @@ func notSent(err error) Answer {
 	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: truncateDetail(err.Error())}
 }
 
-func lost(ctx context.Context, status int, err, writeErr error, opts Options) Answer {
+func lostAnswer(ctx context.Context, status int, err, writeErr error, opts Options) Answer {
 	a := Answer{Sent: Lost, Status: status, Reason: events.ReasonResponseLost, Detail: err.Error()}
 	var f responseError
 	switch {

@@ -29,7 +29,7 @@ var errTruncated = errors.New("the connection closed before the response was com
 // errClosedEarly is returned when the service responds or disconnects before the request is sent.
 var errClosedEarly = errors.New("the service responded or disconnected before the first byte was sent")
 
-// A limitedReader reads at most left bytes and records the connection's error.
+// A limitedReader reads a limited number of bytes and records the connection's error.
 type limitedReader struct {
 	r     io.Reader
 	left  int64
@@ -82,10 +82,10 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 		err = errTrailingBytes
 	}
 	if err != nil {
-		answer.Partial = &Partial{Headers: headers(response.Header), Body: body}
+		answer.Partial = &Partial{Headers: flattenHeaders(response.Header), Body: body}
 		return answer, true, err
 	}
-	answer.Sent, answer.Headers, answer.Body = Answered, headers(response.Header), body
+	answer.Sent, answer.Headers, answer.Body = Answered, flattenHeaders(response.Header), body
 	return answer, response.Close, nil
 }
 
@@ -125,7 +125,7 @@ func classifyReadError(in *limitedReader, err error) error {
 	return err
 }
 
-func headers(h http.Header) map[string]string {
+func flattenHeaders(h http.Header) map[string]string {
 	out := make(map[string]string, len(h))
 	for name, values := range h {
 		out[strings.ToLower(name)] = strings.ToValidUTF8(strings.Join(values, ", "), "\uFFFD")

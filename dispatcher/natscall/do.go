@@ -107,7 +107,7 @@ func (s *session) request(ctx context.Context, call Call, opts Options) Answer {
 		if s.socket.written.Load() == before {
 			return notSent(err)
 		}
-		return lost(ctx, err, 0, opts)
+		return lostAnswer(ctx, err, 0, opts)
 	}
 	return s.wait(ctx, call.EffectID, opts)
 }
@@ -120,7 +120,7 @@ func (s *session) wait(ctx context.Context, id events.EffectID, opts Options) An
 			return notSent(errNoExecutor)
 		}
 		if err != nil {
-			return lost(ctx, err, foreign, opts)
+			return lostAnswer(ctx, err, foreign, opts)
 		}
 		if len(m.Data) > opts.MaxBody {
 			return invalidReply("the reply exceeds the size limit")
@@ -132,7 +132,7 @@ func (s *session) wait(ctx context.Context, id events.EffectID, opts Options) An
 		if !r.hasStatus {
 			return invalidReply("the reply has no status")
 		}
-		return Answer{Sent: Answered, Status: r.status, Headers: headers(m.Header), Body: m.Data}
+		return Answer{Sent: Answered, Status: r.status, Headers: flattenHeaders(m.Header), Body: m.Data}
 	}
 }
 
@@ -144,8 +144,8 @@ func invalidReply(why string) Answer {
 	return Answer{Sent: Lost, Reason: events.ReasonAdapterError, Detail: why}
 }
 
-// lost returns the result for a request that may have been published and has no reply.
-func lost(ctx context.Context, err error, foreign int, opts Options) Answer {
+// lostAnswer returns the result for a request that may have been published and has no reply.
+func lostAnswer(ctx context.Context, err error, foreign int, opts Options) Answer {
 	a := Answer{Sent: Lost, Reason: events.ReasonResponseLost, Detail: err.Error()}
 	switch cause := context.Cause(ctx); {
 	case ctx.Err() == nil:

@@ -34,7 +34,7 @@ func parseReply(body []byte) reply {
 	return out
 }
 
-func headers(h nats.Header) map[string]string {
+func flattenHeaders(h nats.Header) map[string]string {
 	out := make(map[string]string, len(h))
 	for name, values := range h {
 		out[strings.ToLower(name)] = strings.ToValidUTF8(strings.Join(values, ", "), "\uFFFD")

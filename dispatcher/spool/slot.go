@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// growBy is the number of slots allocated at a time, so that concurrent claims share one fsync.
-const growBy = 16
+// slotsPerGrow is the number of slots allocated at a time, so that concurrent claims share one fsync.
+const slotsPerGrow = 16
 
 // A Slot is disk space that is reserved for one record (S4). Call Release to return it.
 type Slot struct {
@@ -91,7 +91,7 @@ func (l *Slot) Put(r Record) error {
 
 // grow allocates more slots. The caller holds s.space.
 func (s *Spool) grow() error {
-	n := min(growBy, (s.max-s.used)/slotSize-int64(s.slots.len))
+	n := min(slotsPerGrow, (s.max-s.used)/slotSize-int64(s.slots.len))
 	if n < 1 {
 		return errors.New("the size limit has been reached")
 	}

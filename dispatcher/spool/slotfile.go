@@ -75,11 +75,11 @@ func openSlotFile(fs vfs.FS, path string) (r *slotFile, headers []*slotHeader, e
 		return nil, nil, err
 	}
 	if info.Size() == 0 {
-		writeInPlace(file)
+		disableCopyOnWrite(file)
 	}
 	// A crash during grow leaves slots without headers. Their blocks are allocated if a later slot
 	// has a header.
-	headerless := append(make([]byte, headerSize), filler)
+	headerless := append(make([]byte, headerSize), paddingByte)
 	block := make([]byte, len(headerless))
 	for i := range int(info.Size() / slotSize) {
 		if _, err := file.ReadAt(block, int64(i)*slotSize); err != nil {
@@ -111,13 +111,13 @@ func openSlotFile(fs vfs.FS, path string) (r *slotFile, headers []*slotHeader, e
 	return r, headers, file.Sync()
 }
 
-// filler pads unused record space. It is not zero, because a copy or a file system might turn zeros
+// paddingByte pads unused record space. It is not zero, because a copy or a file system might turn zeros
 // into holes.
-const filler = ' '
+const paddingByte = ' '
 
 // grow allocates n more slots. It makes their blocks durable before it writes their headers.
 func (r *slotFile) grow(n int) error {
-	record := bytes.Repeat([]byte{filler}, slotSize)
+	record := bytes.Repeat([]byte{paddingByte}, slotSize)
 	clear(record[:headerSize])
 	if _, err := r.file.WriteAt(bytes.Repeat(record, n), int64(r.len)*slotSize); err != nil {
 		return err

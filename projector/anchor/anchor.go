@@ -31,7 +31,7 @@ type Anchor struct {
 
 	mu        sync.Mutex
 	durable   record
-	slot      int    // the slot that contains durable
+	slot      int    // the slot that contains the durable mark
 	nextRound *round // the round that new callers join
 }
 

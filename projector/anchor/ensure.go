@@ -74,8 +74,8 @@ func (a *Anchor) Replace(ctx context.Context, m Mark) error {
 	}
 }
 
-// commitRound completes a round whose token the caller holds. It writes the round's mark, or
-// instead if that is not nil, and passes the token to the next round.
+// commitRound writes the round's mark, or the override if one is given, and passes the write token
+// to the next round. The caller must hold the token.
 func (a *Anchor) commitRound(r *round, instead *Mark) error {
 	a.mu.Lock()
 	a.nextRound = newRound()

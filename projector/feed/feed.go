@@ -64,7 +64,7 @@ const (
 	defaultWait = 5 * time.Second
 	// The feed pauses after each batch so that new events are published together. Up to 5,000
 	// events per second, the pause is minimal to keep latency low. Above that it grows to the
-	// maximum, because large batches cost a quarter less per event.
+	// maximum, because large batches cost about 25% less per event.
 	minPause      = 5 * time.Millisecond
 	maxPause      = 40 * time.Millisecond
 	pausePerEvent = time.Second / 5000
@@ -158,7 +158,7 @@ func (f *Feed) follow(ctx context.Context) error {
 		}
 		f.stallReason.Store(nil)
 		// a full batch is already waiting (F5)
-		if f.cfg.End().Events >= at.number+window && at.number > first {
+		if f.cfg.End().Events >= at.number+publishWindow && at.number > first {
 			continue
 		}
 		select {
@@ -217,8 +217,8 @@ type cursor struct {
 	index  int
 }
 
-// publish publishes the remaining events of an entry and returns the next cursor. If last is set,
-// it waits until all are stored.
+// publish publishes the remaining events of an entry and returns the next cursor. If `last` is
+// true, it waits until all of them are stored.
 func (f *Feed) publish(ctx context.Context, p *publisher, e *events.Stored, at cursor, last bool) (cursor, error) {
 	for ; at.index < len(e.Events); at.index++ {
 		if err := p.put(ctx, e, at.index, at.number, last && at.index == len(e.Events)-1); err != nil {

@@ -20,7 +20,7 @@ const (
 // A messageBuilder builds feed messages in a reused buffer, so each result is valid only until the
 // next call. Allocating headers would otherwise be half of the feed's cost.
 type messageBuilder struct {
-	// its headers are filled in only by message
+	// The headers of msg are set only by [messageBuilder.message].
 	msg nats.Msg
 	// in wire order
 	headers []header
@@ -85,9 +85,9 @@ func (l *messageBuilder) message() *nats.Msg {
 // frame appends the current message as a NATS protocol frame. No header contains a line break,
 // because ids, names and digests cannot, and ce-subject is escaped.
 func (l *messageBuilder) frame(b []byte) []byte {
-	// The first header stops the server's search for a trace header, which saves a seventh of an
-	// event's cost. Only the embedded server receives frames. Older servers treat the value as a
-	// subject, and reject the message as a permissions violation.
+	// The first header stops the server from searching for a trace header, which saves about 15% of
+	// the cost per event. Older servers would treat its value as a subject and reject the message,
+	// but only the embedded server receives frames.
 	const version = "NATS/1.0\r\nNats-Trace-Dest: trace disabled\r\n"
 	size := len(version) + len("\r\n")
 	for _, h := range l.headers {

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// window is the maximum number of unacknowledged messages.
-const window = 256
+// publishWindow is the maximum number of unacknowledged messages.
+const publishWindow = 256
 
 // A publisher publishes one window at a time. The first message of a window carries an expected
 // sequence.
@@ -43,7 +43,7 @@ type publisher struct {
 }
 
 func (f *Feed) publisher(stream jetstream.Stream) (*publisher, error) {
-	p := &publisher{f: f, ackEach: stream.CachedInfo().Config.Replicas > 1, inbox: f.nc.NewInbox(), acks: make(chan *nats.Msg, 2*window),
+	p := &publisher{f: f, ackEach: stream.CachedInfo().Config.Replicas > 1, inbox: f.nc.NewInbox(), acks: make(chan *nats.Msg, 2*publishWindow),
 		builder: newMessageBuilder()}
 	if err := p.open(); err != nil {
 		p.close()
@@ -78,8 +78,8 @@ func (p *publisher) close() {
 	}
 }
 
-// put publishes event i of e as message number, which must be the next number. If last is set or
-// the window is full, it waits until all messages are stored.
+// put publishes event i of an entry under the given feed number, which must be the next one. If
+// `last` is true or the window is full, it waits until all messages are stored.
 func (p *publisher) put(ctx context.Context, e *events.Stored, i int, number uint64, last bool) error {
 	p.builder.write(e, i)
 	p.builder.lastSeq[0], p.builder.lastID[0] = "", p.prevID
@@ -88,7 +88,7 @@ func (p *publisher) put(ctx context.Context, e *events.Stored, i int, number uin
 	}
 	p.builder.trace[0] = p.f.cfg.Traces.parent(&e.Events[i])
 	p.inFlight++
-	last = last || p.inFlight == window
+	last = last || p.inFlight == publishWindow
 	if last || p.ackEach {
 		p.builder.msg.Reply = p.inbox
 		p.pendingAcks++
@@ -106,7 +106,7 @@ func (p *publisher) put(ctx context.Context, e *events.Stored, i int, number uin
 // flushBytes is the size of one write, which matches the server's read buffer.
 const flushBytes = 60 << 10
 
-// send sends the builder's message. Frames are buffered until last is set or the buffer is full.
+// send sends the builder's message. Frames are buffered until `last` is true or the buffer is full.
 func (p *publisher) send(last bool) error {
 	if p.frames == nil {
 		return p.f.nc.PublishMsg(p.builder.message())
@@ -119,7 +119,7 @@ func (p *publisher) send(last bool) error {
 	return err
 }
 
-// awaitAcks waits until the window that ends with message last is stored.
+// awaitAcks waits until every message up to the given feed number is stored.
 func (p *publisher) awaitAcks(ctx context.Context, last uint64) error {
 	first := last - uint64(p.pendingAcks) + 1
 	ctx, cancel := context.WithTimeoutCause(ctx, p.f.cfg.Wait, errors.New("timed out waiting for an acknowledgement from stream "+wire.FeedStream))
@@ -140,7 +140,7 @@ func (p *publisher) awaitAcks(ctx context.Context, last uint64) error {
 	return nil
 }
 
-// checkAck verifies an acknowledgement for a message in the range first to last.
+// checkAck verifies that an acknowledgement is for a message in the given range.
 func checkAck(m *nats.Msg, first, last uint64) error {
 	if m.Header.Get("Status") == "503" {
 		return errResync // the stream is gone

@@ -22,7 +22,7 @@ var errShortRead = errors.New("the log did not return all of its entries")
 
 // compareCount is the number of trailing messages that are compared with the log. It covers all
 // messages that a crashed writer may have had in flight, plus a margin.
-const compareCount = 2 * window
+const compareCount = 2 * publishWindow
 
 // resume verifies the last messages of the stream and returns the cursor after them (F2, F3).
 func (f *Feed) resume(ctx context.Context, stream jetstream.Stream) (cursor, error) {
@@ -137,8 +137,8 @@ func (f *Feed) eventCounts(ctx context.Context, from, to uint64) (sizes []uint64
 	return sizes, nil
 }
 
-// compare verifies the stream against the log, from the cursor to message last. It returns the
-// cursor after that message.
+// compare verifies the stream against the log, from the cursor up to the given feed number. It
+// returns the cursor after that message.
 func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, last uint64) (cursor, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*f.cfg.Wait)
 	defer cancel()

@@ -28,7 +28,7 @@ func (c Config) StreamConfig(epoch string) jetstream.StreamConfig {
 		Subjects: []string{wire.FeedPrefix + "*.*.*"},
 		Storage:  jetstream.FileStorage, Replicas: max(c.Replicas, 1), Retention: jetstream.LimitsPolicy,
 		Discard: jetstream.DiscardOld, MaxBytes: c.MaxBytes, MaxAge: c.MaxAge, MaxMsgs: -1, MaxMsgSize: -1,
-		Duplicates: shortestWindow, // the expected sequence already prevents duplicates
+		Duplicates: minDuplicateWindow, // the expected sequence already prevents duplicates
 		DenyDelete: true, DenyPurge: true, AllowDirect: true,
 		Metadata: map[string]string{MadeFor: string(c.LedgerID), Epoch: epoch},
 	}
@@ -40,7 +40,7 @@ func (c Config) StreamConfig(epoch string) jetstream.StreamConfig {
 	return s
 }
 
-const shortestWindow = 100 * time.Millisecond
+const minDuplicateWindow = 100 * time.Millisecond
 
 // errMismatch is returned when the stream does not contain this log's events.
 var errMismatch = errors.New("the stream's contents do not match the log")

@@ -21,8 +21,8 @@ type step struct {
 }
 
 // Traces caches the trace context with which each effect was requested. Log format 1 does not store
-// it, so there an event has no trace after an eviction or a restart. The zero value is ready to
-// use, and it is safe for concurrent use.
+// trace contexts, so in that format they are lost after an eviction or a restart. The zero value is
+// ready to use and safe for concurrent use.
 type Traces struct {
 	// Asked, if not nil, returns the logged traceparent of an effect that is not cached.
 	Asked func(events.EffectID) string
@@ -67,7 +67,7 @@ func (t *Traces) parent(ev *events.Event) string {
 	return known
 }
 
-// cached returns the cached traceparent for an event. sure is false on a cache miss.
+// cached returns the cached traceparent for an event. It returns false on a cache miss.
 func (t *Traces) cached(ev *events.Event) (parent string, sure bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -60,7 +60,7 @@ func NewSigner(key *checkpoint.Key, fs vfs.FS, dir string) (*Signer, error) {
 	s := &Signer{fs: fs, dir: dir}
 	s.key.Store(key)
 	if note != "" {
-		h, err := Read(note) // a head signed by an earlier key is binding too
+		h, err := Read(note) // a head signed with an earlier key must not be contradicted either
 		if err != nil || h.LedgerID != key.Verifier.Ledger {
 			return nil, fmt.Errorf("last signed head: %w", anchor.ErrDamaged)
 		}
@@ -98,7 +98,7 @@ func (s *Signer) Own() bool {
 }
 
 // Sign signs the tree's current head if the tree has grown or the key has changed (J1). It first
-// calls seen, which must durably record that the log contained the head's entry.
+// calls the callback, which must durably record that the log contained the head's entry.
 func (s *Signer) Sign(t tree, seen func(checkpoint.Head) error) error {
 	s.signing.Lock()
 	defer s.signing.Unlock()

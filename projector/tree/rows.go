@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	chunk = 256 // hashes per row
+	hashesPerChunk = 256 // hashes per row
 	// flushLeaves is the number of leaves between flushes. Leaves lost in a crash are recomputed
 	// from the log.
 	flushLeaves = 64 << 10
@@ -23,9 +23,9 @@ const (
 
 var tipKey = []byte("p")
 
-func hashKey(chunk int64) []byte       { return numbered('h', uint64(chunk)) }
-func entryKey(seq uint64) []byte       { return numbered('e', seq) }
-func numbered(t byte, n uint64) []byte { return binary.BigEndian.AppendUint64([]byte{t}, n) }
+func hashKey(chunk int64) []byte          { return numberedKey('h', uint64(chunk)) }
+func entryKey(seq uint64) []byte          { return numberedKey('e', seq) }
+func numberedKey(t byte, n uint64) []byte { return binary.BigEndian.AppendUint64([]byte{t}, n) }
 
 // load reads the position and the frontier. An empty store is the empty tree.
 func (t *Tree) load() error {
@@ -44,11 +44,11 @@ func (t *Tree) load() error {
 	if t.frontier, err = checkpoint.Resume(at.Size, tlog.HashReaderFunc(t.read)); err != nil {
 		return err
 	}
-	if count := tlog.StoredHashCount(at.Size); count%chunk != 0 {
-		if t.partial, err = t.get(hashKey(count / chunk)); err != nil {
+	if count := tlog.StoredHashCount(at.Size); count%hashesPerChunk != 0 {
+		if t.partial, err = t.get(hashKey(count / hashesPerChunk)); err != nil {
 			return err
 		}
-		if int64(len(t.partial)) != count%chunk*tlog.HashSize {
+		if int64(len(t.partial)) != count%hashesPerChunk*tlog.HashSize {
 			return errors.New("hashes are missing")
 		}
 	}
@@ -59,7 +59,7 @@ func (t *Tree) load() error {
 // add appends entries in one batch (G2). The caller must hold t.growing.
 func (t *Tree) add(entries []events.Stored) error {
 	frontier, at := t.frontier.Clone(), t.at()
-	last := tlog.StoredHashCount(at.Size) / chunk
+	last := tlog.StoredHashCount(at.Size) / hashesPerChunk
 	flush := at.Size / flushLeaves
 	leaves := 0
 	for i := range entries {
@@ -83,11 +83,11 @@ func (t *Tree) add(entries []events.Stored) error {
 			at = tip{V: events.Format, Size: frontier.Size(), Position: events.Position{Seq: e.Seq, Index: len(e.Events) - 1}, Entry: e.SHA256, Time: e.Time}
 		}
 		for ; len(hashes) > 0; last++ {
-			full := min(len(hashes), chunk*tlog.HashSize)
+			full := min(len(hashes), hashesPerChunk*tlog.HashSize)
 			if err := b.Set(hashKey(last), hashes[:full], nil); err != nil {
 				return err
 			}
-			if full < chunk*tlog.HashSize {
+			if full < hashesPerChunk*tlog.HashSize {
 				break
 			}
 			hashes = hashes[full:]
@@ -138,14 +138,14 @@ func (t *Tree) read(indexes []int64) ([]tlog.Hash, error) {
 	var row []byte
 	at := int64(-1)
 	for i, index := range indexes {
-		if index/chunk != at {
+		if index/hashesPerChunk != at {
 			var err error
-			at = index / chunk
+			at = index / hashesPerChunk
 			if row, err = t.get(hashKey(at)); err != nil {
 				return nil, fmt.Errorf("read tree hashes: %w", err)
 			}
 		}
-		from := index % chunk * tlog.HashSize
+		from := index % hashesPerChunk * tlog.HashSize
 		if int64(len(row)) < from+tlog.HashSize {
 			return nil, errors.New("tree hashes are missing")
 		}

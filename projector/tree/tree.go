@@ -112,9 +112,9 @@ type reader interface {
 	Recent(events.Digest) (events.Stored, bool)
 }
 
-// Follow extends the tree up to entry end, whose digest is sha. It reopens a failed store. If the
-// tree does not match the log, or still cannot be written, Follow rebuilds it once. Any remaining
-// error comes from the log or from an unwritable disk.
+// Follow extends the tree up to the entry with the given sequence number and digest. It reopens a
+// failed store. If the tree does not match the log, or still cannot be written, Follow rebuilds it
+// once. Any remaining error comes from the log or from an unwritable disk.
 func (t *Tree) Follow(ctx context.Context, log reader, end uint64, sha events.Digest) error {
 	err := t.follow(ctx, log, end, sha)
 	if err == nil || errors.Is(err, errLog) {

@@ -27,8 +27,8 @@ type response struct {
 	Truncated bool              `json:"truncated"`
 }
 
-// A keptResponse is the plaintext of one message in the stream of responses.
-type keptResponse struct {
+// A storedResponse is the plaintext of one message in the stream of responses.
+type storedResponse struct {
 	Response response `json:"response"`
 	// Returned reports whether the producer of the effect may read the response.
 	Returned bool `json:"returned"`
@@ -69,7 +69,7 @@ func trimPartialRune(body []byte) []byte {
 
 // reply returns the reply to effect.response. The body is base64 if it is not text, or if JSON
 // escaping would make the reply too large for one NATS message.
-func (k keptResponse) reply() *wire.Response {
+func (k storedResponse) reply() *wire.Response {
 	r := k.Response
 	reply := &wire.Response{EffectID: k.EffectID, Status: r.Status, Headers: r.Headers, Body: string(r.Body), Truncated: r.Truncated}
 	if !utf8.Valid(r.Body) || escapedLen(r.Body) > maxEscapedBody {

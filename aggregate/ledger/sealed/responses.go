@@ -87,7 +87,7 @@ func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome eve
 		ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
 		defer cancel()
 		got := scrub()
-		kept := keptResponse{Response: response{got.Status, got.Headers, got.Body, truncated}.truncated(limit), Returned: c.ReturnResponse, EffectID: e.ID}
+		kept := storedResponse{Response: response{got.Status, got.Headers, got.Body, truncated}.truncated(limit), Returned: c.ReturnResponse, EffectID: e.ID}
 		if earlier != nil {
 			<-earlier
 		}
@@ -113,7 +113,7 @@ func (r *Responses) Close() {
 }
 
 // write appends a response to its subject, unless the subject ends with a tombstone.
-func (r *Responses) write(ctx context.Context, subject string, kept keptResponse, keep time.Duration) error {
+func (r *Responses) write(ctx context.Context, subject string, kept storedResponse, keep time.Duration) error {
 	at, err := r.store.attach(ctx)
 	if err != nil {
 		return err
@@ -218,10 +218,10 @@ func (r *Responses) awaitWrites(ctx context.Context, id events.EffectID) error {
 
 // read returns the newest stored response for an effect, or [errNoResponse] if there is none. After
 // any other error, a response may still exist.
-func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.EffectID) (keptResponse, error) {
+func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.EffectID) (storedResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
-	var kept keptResponse
+	var kept storedResponse
 	if err := r.awaitWrites(ctx, id); err != nil {
 		return kept, err
 	}
@@ -241,7 +241,7 @@ func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.Ef
 		err = json.Unmarshal(plaintext, &kept)
 	}
 	if err != nil || kept.EffectID != id {
-		return keptResponse{}, errors.New("the stored response cannot be decrypted with the payload key, or was altered")
+		return storedResponse{}, errors.New("the stored response cannot be decrypted with the payload key, or was altered")
 	}
 	return kept, nil
 }

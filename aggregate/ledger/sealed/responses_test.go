@@ -39,7 +39,7 @@ func (b *fixture) keep(e *aggregate.Effect, returned bool, outcome events.Outcom
 	}, false)
 }
 
-func (b *fixture) kept(e *aggregate.Effect) (keptResponse, bool) {
+func (b *fixture) kept(e *aggregate.Effect) (storedResponse, bool) {
 	b.t.Helper()
 	kept, err := b.responses.read(b.t.Context(), e.Tenant, e.ID)
 	if err != nil && !errors.Is(err, errNoResponse) {
@@ -192,7 +192,7 @@ func TestScrubbingDelaysNoOutcome(t *testing.T) {
 func TestResponseReply(t *testing.T) {
 	for text, encoding := range map[string]string{"a": "", `a"`: "", `"`: "base64", "\x00": "base64", "\xff": "base64"} {
 		body := bytes.Repeat([]byte(text), maxReturnedBody/len(text))
-		reply := keptResponse{Response: response{Body: body}}.reply()
+		reply := storedResponse{Response: response{Body: body}}.reply()
 		got := []byte(reply.Body)
 		if reply.Encoding == "base64" {
 			got, _ = base64.StdEncoding.DecodeString(reply.Body)

@@ -21,9 +21,9 @@ type Reader struct {
 }
 
 const (
-	// otherNodeLag is how long after an effect's last event another node may still be storing its
+	// maxResponseWriteLag is how long after an effect's last event another node may still be storing its
 	// response.
-	otherNodeLag = 2 * time.Second
+	maxResponseWriteLag = 2 * time.Second
 	// resultTimeout limits how long opening a result can delay a reply.
 	resultTimeout = 2 * time.Second
 )
@@ -34,8 +34,8 @@ func (r Reader) role(c endpoint.Caller) (events.Role, bool) {
 	return user.Role, user.Role == events.RoleOperator || user.Role == events.RoleProducer
 }
 
-// ServeResponse returns the handler of effect.response. The handler of effect.get, get, finds the
-// effect and decides whether the caller may see it.
+// ServeResponse returns the handler for effect.response. It delegates to the given effect.get
+// handler to find the effect and to check that the caller may see it.
 func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, request endpoint.Request) (any, *wire.Error) {
 		role, allowed := r.role(request.Caller)
@@ -65,18 +65,19 @@ func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// read returns the kept response of an effect, and allows for a write by another node.
-func (r Reader) read(ctx context.Context, tenant events.Tenant, e *wire.Effect) (keptResponse, error) {
-	for deadline := min(e.UpdatedAt, r.Now()).Add(otherNodeLag); ; {
+// read returns an effect's stored response. It allows for another node that may still be writing
+// the response.
+func (r Reader) read(ctx context.Context, tenant events.Tenant, e *wire.Effect) (storedResponse, error) {
+	for deadline := min(e.UpdatedAt, r.Now()).Add(maxResponseWriteLag); ; {
 		kept, err := r.Store.responses.read(ctx, tenant, e.EffectID)
-		if !errors.Is(err, errNoResponse) || len(r.State().Head().Nodes) < 2 || r.Now() > deadline || !wait.For(ctx, otherNodeLag/20) {
+		if !errors.Is(err, errNoResponse) || len(r.State().Head().Nodes) < 2 || r.Now() > deadline || !wait.For(ctx, maxResponseWriteLag/20) {
 			return kept, err
 		}
 	}
 }
 
-// OpenResults returns a handler that adds the decrypted result to the effect that next replies
-// with. If the result cannot be decrypted, the reply has none, and its outcome is unchanged.
+// OpenResults wraps a handler so that the effect in its reply includes the decrypted result. If
+// decryption fails, the reply omits the result and is otherwise unchanged.
 func (r Reader) OpenResults(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, request endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, request)

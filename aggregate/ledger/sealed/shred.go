@@ -19,9 +19,9 @@ import (
 // has long since completed or been abandoned.
 const orphanAge = time.Hour
 
-// Shred overwrites the kept responses of an effect and its payload, if that is protected. It
-// reports whether there was anything to overwrite. The caller must check that the effect no
-// longer needs its payload (S5).
+// Shred overwrites an effect's stored responses and its protected payload, if any. It reports
+// whether there was anything to overwrite. The caller must check that the effect no longer needs
+// its payload (S5).
 func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
@@ -50,19 +50,19 @@ func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor,
 	return true, nil
 }
 
-// Tidy removes the payloads of effects that have been finished for at least keep, of collected
-// effects, and of requests that never produced an event. The state that now returns must include
-// every entry in the log at the time of the call.
+// Tidy removes the payloads of effects that finished at least `keep` ago, of collected effects, and
+// of requests that never produced an event. The `now` callback must return a state that includes
+// every entry that is in the log when it is called.
 func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.Context) (*aggregate.State, events.Instant, error)) (gone int, err error) {
 	at, err := s.attach(ctx)
 	if err != nil {
 		return 0, err
 	}
-	refs, err := s.refs(ctx)
+	refs, err := s.listSubjects(ctx)
 	if err != nil || len(refs) == 0 {
 		return 0, err
 	}
-	// after listing, so that each listed payload is either referenced or recent
+	// Read the state after listing, so that each listed payload is either referenced or recent.
 	state, instant, err := now(ctx)
 	if err != nil {
 		return 0, err
@@ -130,11 +130,11 @@ func (s *orphanGuard) remove(ref string, f func() error) (bool, error) {
 	return true, f()
 }
 
-// refs lists the subjects of all payloads.
-func (s *Store) refs(ctx context.Context) (map[string]bool, error) {
+// listSubjects lists the subjects of all payloads.
+func (s *Store) listSubjects(ctx context.Context) (map[string]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
-	// a separate handle, because Info modifies it without a lock
+	// Use a separate stream handle, because Info modifies the handle without a lock.
 	stream, err := s.js.Stream(ctx, wire.PayloadStream)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrAway, err)

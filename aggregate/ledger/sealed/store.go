@@ -73,12 +73,13 @@ func (s *Store) attach(ctx context.Context) (*attachment, error) {
 	if err != nil {
 		return nil, err
 	}
-	if by := stream.CachedInfo().Config.Metadata[sealedBy]; by != "" && !key.hasPublicKey(by) {
+	if by := stream.CachedInfo().Config.Metadata[payloadKeyMetadata]; by != "" && !key.hasPublicKey(by) {
 		return nil, errors.New("the payload key does not match the key that this ledger's payloads were sealed with")
-	} else if by != "" && by != key.public { // this tells other nodes that they lack the new key
+	} else if by != "" && by != key.public {
+		// record the new key, so that other nodes notice if they do not have it
 		config := stream.CachedInfo().Config
 		config.Metadata = maps.Clone(config.Metadata)
-		config.Metadata[sealedBy] = key.public
+		config.Metadata[payloadKeyMetadata] = key.public
 		if _, err := s.js.UpdateStream(ctx, config); err != nil {
 			return nil, fmt.Errorf("%w: cannot record the new key in the stream: %w", ErrAway, err)
 		}
@@ -147,7 +148,7 @@ func (s *Store) put(ctx context.Context, at *attachment, subject string, payload
 			break
 		}
 	}
-	if isFull(err) {
+	if isStorageFull(err) {
 		return wire.NewError(wire.CapacityExhausted, "the store of protected payloads is full")
 	}
 	return wire.NewError(wire.LedgerUnavailable, "the payload could not be stored; nothing was prepared")
@@ -162,7 +163,7 @@ const (
 	codeStoreFailed  = 10077
 )
 
-func isFull(err error) bool {
+func isStorageFull(err error) bool {
 	var refused *jetstream.APIError
 	if !errors.As(err, &refused) {
 		return false
@@ -193,45 +194,45 @@ func (s *Store) Open(ctx context.Context, e *aggregate.Effect) (operation.Payloa
 	return payload, nil
 }
 
-// unsealed is a stored payload that matches the binding of its effect.
-type unsealed struct {
+// unsealedPayload is a stored payload that matches the binding of its effect.
+type unsealedPayload struct {
 	plaintext  events.Raw
 	ciphertext []byte
 	key        *Key // the key that computed the digest in the binding
 }
 
 // unseal reads and decrypts the protected payload of an effect.
-func (s *Store) unseal(ctx context.Context, e *aggregate.Effect) (unsealed, error) {
+func (s *Store) unseal(ctx context.Context, e *aggregate.Effect) (unsealedPayload, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout+beside.Looks*beside.Interval)
 	defer cancel()
 	at, err := s.attach(ctx)
 	if err != nil {
-		return unsealed{}, fmt.Errorf("the protected payload cannot be opened: %w", err)
+		return unsealedPayload{}, fmt.Errorf("the protected payload cannot be opened: %w", err)
 	}
 	stored, err := at.find(ctx, e.Prepared.PayloadRef, at.stream.CachedInfo().Config.Replicas)
 	if err != nil {
-		return unsealed{}, err
+		return unsealedPayload{}, err
 	}
 	return s.decrypt(ctx, at, e, stored.Data)
 }
 
 // decrypt opens a stored payload, and verifies it against the binding of e (S3).
-func (s *Store) decrypt(ctx context.Context, at *attachment, e *aggregate.Effect, ciphertext []byte) (unsealed, error) {
+func (s *Store) decrypt(ctx context.Context, at *attachment, e *aggregate.Effect, ciphertext []byte) (unsealedPayload, error) {
 	raw, key, err := s.openWithCurrentKeys(ctx, at, ciphertext)
 	if errors.Is(err, ErrAway) {
-		return unsealed{}, err
+		return unsealedPayload{}, err
 	}
 	if err != nil {
-		return unsealed{}, errors.New("the protected payload was altered: it cannot be decrypted")
+		return unsealedPayload{}, errors.New("the protected payload was altered: it cannot be decrypted")
 	}
 	c := &e.Prepared.Context
 	for key != nil && key.digest(aggregate.Caller{Tenant: e.Tenant}, c.RunID, e.FirstCausalID(), raw) != e.Prepared.Binding.PayloadSHA256 {
 		key = key.former
 	}
 	if key == nil {
-		return unsealed{}, errors.New("the protected payload was altered: its digest does not match the binding")
+		return unsealedPayload{}, errors.New("the protected payload was altered: its digest does not match the binding")
 	}
-	return unsealed{plaintext: raw, ciphertext: ciphertext, key: key}, nil
+	return unsealedPayload{plaintext: raw, ciphertext: ciphertext, key: key}, nil
 }
 
 // openWithCurrentKeys decrypts a message and returns the keys that it used. If the loaded keys
@@ -254,8 +255,8 @@ func (a *attachment) read(ctx context.Context, subject string) (*jetstream.RawSt
 	return a.find(ctx, subject, 1)
 }
 
-// find is like read for a message that is known to have been stored. It returns errGone only if the
-// absence is proven.
+// find is like [attachment.read], for a message that is known to have been stored. It returns
+// errGone only if the message is provably absent.
 func (a *attachment) find(ctx context.Context, subject string, replicas int) (*jetstream.RawStreamMsg, error) {
 	m, err := beside.Find(ctx, a.js, wire.PayloadStream, replicas, beside.Request{LastFor: subject})
 	if errors.Is(err, jetstream.ErrMsgNotFound) {

@@ -24,8 +24,8 @@ type Config struct {
 	ResponseKeep time.Duration
 }
 
-// sealedBy is the stream metadata entry that contains the public payload key.
-const sealedBy = "effectd_payload_key"
+// payloadKeyMetadata is the stream metadata entry that contains the public payload key.
+const payloadKeyMetadata = "effectd_payload_key"
 
 // Stream returns the configuration of the payload stream, which stores each payload once and
 // rejects new ones when it is full.
@@ -36,7 +36,7 @@ func (c Config) Stream(public string) jetstream.StreamConfig {
 		Storage: jetstream.FileStorage, Replicas: max(1, c.Replicas), Retention: jetstream.LimitsPolicy,
 		Discard: jetstream.DiscardNew, MaxBytes: c.Bytes, MaxMsgsPerSubject: 1, DiscardNewPerSubject: true,
 		DenyPurge: true, // deletes stay allowed for shredding
-		Metadata:  map[string]string{sealedBy: public},
+		Metadata:  map[string]string{payloadKeyMetadata: public},
 	}
 }
 

@@ -14,8 +14,8 @@ const (
 	// renewalMargin is how long before its expiry a token is renewed. For a short-lived token the
 	// margin is half of its lifetime.
 	renewalMargin = time.Minute
-	// maxRecent is how many tokens are remembered for scrubbing.
-	maxRecent = 8
+	// maxRecentTokens is how many tokens are remembered for scrubbing.
+	maxRecentTokens = 8
 )
 
 // A TokenSource fetches and caches the access tokens of one credential (A3). It is safe for
@@ -23,7 +23,7 @@ const (
 type TokenSource struct {
 	grant    OAuth
 	client   *httpcall.Client
-	fetching chan struct{} // a lock that can be awaited with a context
+	fetching chan struct{} // a mutex whose acquisition can be canceled
 
 	mu      sync.Mutex
 	recent  []string  // the cached token is last
@@ -60,7 +60,7 @@ func (s *TokenSource) Token(ctx context.Context, opts httpcall.Options) (string,
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.recent = append(s.recent[max(0, len(s.recent)+1-maxRecent):], token)
+	s.recent = append(s.recent[max(0, len(s.recent)+1-maxRecentTokens):], token)
 	s.renewAt = began.Add(lifetime - min(renewalMargin, lifetime/2))
 	return token, nil
 }
@@ -74,7 +74,7 @@ func (s *TokenSource) cached(now time.Time) (string, bool) {
 	return s.recent[len(s.recent)-1], true
 }
 
-// Drop removes a token that the service rejected from the cache. A newer token stays.
+// Drop evicts a token that the service rejected. It does nothing if a newer token is cached.
 func (s *TokenSource) Drop(token string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
