@@ -103,6 +103,9 @@ func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Er
 	if refusal != nil {
 		return admitted, refusal
 	}
+	if refusal := t.checkLimits(e, chain); refusal != nil {
+		return admitted, refusal
+	}
 	reservation := events.Reservation{ReservationID: events.ReservationID(t.id()), Lines: lines}
 	admitted = events.Admitted{
 		PermitID: e.Permit.ID,
@@ -173,7 +176,7 @@ func (s *State) lapseReason(e *Effect, at events.Instant) events.Reason {
 // or "". It ignores the effect's own expiry.
 func (s *State) closeReason(e *Effect, at events.Instant) events.Reason {
 	chain := s.ancestry(e.Tenant, e.TaskID())
-	if len(chain) == 0 || !chain[0].Holds(e.Actor()) {
+	if len(chain) == 0 || !chain[0].Holds(e.Actor()) || isRemovedAfter(chain, e.Actor(), e.PreparedIn) {
 		return events.ReasonTaskClosed
 	}
 	if reason := s.taskEndReason(chain, at); reason != "" {

@@ -37,13 +37,18 @@ func (c Collect) decide(t *draft) *wire.Error {
 
 // horizon returns the time after which nothing can refer to a terminal record, because its binding
 // and task have expired and the service has forgotten its key. It returns zero for other records.
-// The horizon changes only when the record does, because a task's expiry is fixed.
+// It uses the task's expiry as of the binding, so that an amendment does not invalidate the index.
 func (s *State) horizon(e *Effect) events.Instant {
 	if e == nil || !e.isFinished() {
 		return 0
 	}
 	at := max(e.Prepared.Binding.ExpiresAt, e.UpdatedAt)
-	if task := s.Task(e.Tenant, e.TaskID()); task != nil {
+	switch task := s.Task(e.Tenant, e.TaskID()); {
+	case e.TaskExpiresAt != 0:
+		at = max(at, e.TaskExpiresAt)
+	case task != nil && task.Amended != nil:
+		at = max(at, task.Amended.Original.ExpiresAt)
+	case task != nil:
 		at = max(at, task.ExpiresAt)
 	}
 	if e.Claim != nil {

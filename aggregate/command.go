@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"time"
+
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
@@ -120,6 +122,7 @@ type (
 		Caller
 		Request   wire.TaskOpenRequest
 		ExpiresAt events.Instant
+		Location  *time.Location // the request's time zone; nil if it has none
 	}
 	// CloseTask ends the authority of a task and its descendants.
 	CloseTask struct {

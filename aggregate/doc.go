@@ -37,6 +37,10 @@
 //	A11 An effect is admitted only if no other effect holds its business key, or if an
 //	    approver's signed statement names one that does. Every effect that may have
 //	    happened holds its key until the contract releases it. (Since log format 3.)
+//	A12 At every admission, the effect's maximum cost plus the use of each limit of its
+//	    task and ancestors is at most the limit's maximum, unless the limit is soft and
+//	    the approval lifts it. The use is the maximum cost of all unsettled effects plus
+//	    the settled cost of those admitted within the window. (Since log format 3.)
 //	A14 While a pause covers an effect, it is not prepared, claimed or resubmitted.
 //	    (Since log format 3.)
 package aggregate

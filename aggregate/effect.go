@@ -36,6 +36,8 @@ type Effect struct {
 
 	// PreparedIn is the position of the prepared event. It is zero before log format 3.
 	PreparedIn events.Position `json:"prepared_in,omitzero"`
+	// TaskExpiresAt is the task's expiry when the effect was prepared, if it had been amended.
+	TaskExpiresAt events.Instant `json:"task_expires_at,omitzero"`
 	// ExpectsResult reports that the contract records results, for which space is reserved.
 	ExpectsResult bool       `json:"expects_result,omitzero"`
 	Polling       *Polling   `json:"polling,omitzero"`

@@ -79,6 +79,8 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		s.setRules(s.rules.withoutTokens(func(t events.Token) bool { return t.ID == d.ID }))
 	case events.TaskOpened:
 		s.openTask(ev, pos, d)
+	case events.TaskAmended:
+		s.amendTask(ev, pos, d)
 	case events.TaskClosed:
 		s.changeTask(ev.Tenant, ev.TaskID, func(t *Task) {
 			t.Closed = &wire.TaskClosure{At: ev.Time, By: ev.Actor, Reason: d.Reason}
@@ -105,9 +107,13 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 
 func (s *State) openTask(ev *events.Event, pos events.Position, d events.TaskOpened) {
 	t := &Task{Tenant: ev.Tenant, ID: ev.TaskID, Parent: d.Parent, OpenedBy: ev.Actor, Holders: d.Holders, ExpiresAt: d.ExpiresAt, LivesMS: d.ExpiresInMS,
-		Exposure: d.Exposure, Accounts: map[events.Unit]Account{}, Opened: s.identityPosition(pos), Position: pos, Depth: 1, Require: d.Require}
+		Exposure: d.Exposure, Accounts: map[events.Unit]Account{}, Opened: s.identityPosition(pos), Position: pos, Depth: 1, Require: d.Require, Zone: d.Zone}
+	t.setLimits(d.Limits)
 	if parent := s.Task(ev.Tenant, d.Parent); parent != nil {
 		t.Depth = parent.Depth + 1
+		if parent.Amended != nil {
+			t.Caps = parent.childCaps()
+		}
 	}
 	for u, limit := range d.Budgets {
 		t.Accounts[u] = Account{Max: limit}
@@ -135,6 +141,9 @@ func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared
 	if s.Format() >= 3 {
 		op := s.contract(&d.Binding)
 		e.PreparedIn, e.ExpectsResult = pos, op != nil && op.Contract.HasResult()
+	}
+	if task := s.Task(e.Tenant, e.TaskID()); task != nil && task.Amended != nil {
+		e.TaskExpiresAt = task.ExpiresAt
 	}
 	s.causal.Set(e.causalKey(), e.causal())
 	if old := s.Run(ev.Tenant, d.Context.RunID); old == nil {
@@ -206,6 +215,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 		return
 	}
 	s.foldBusinessKey(&e, ev, pos)
+	s.countEvent(old, &e, ev.Data)
 	s.replace(old, &e, size)
 }
 

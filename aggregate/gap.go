@@ -92,15 +92,14 @@ func (s *State) gapSince(from events.Instant) *Gap {
 
 // mayBeSentByCopy reports whether an open effect may have been sent by another copy of the ledger.
 func (s *State) mayBeSentByCopy(e *Effect) bool {
-	return s.head.Gap != nil && (e.beforeClaim() || e.State == wire.StateDispatched) && e.Position.Less(s.head.Gap.Position) &&
-		!s.IsInadmissible(e)
+	return s.head.Gap != nil && (e.beforeClaim() || e.State == wire.StateDispatched) && e.Position.Less(s.head.Gap.Position)
 }
 
-// IsInadmissible reports whether an effect exceeds a budget or exposure cap even if every
-// reservation is released. Budgets never grow and spending never shrinks, so no copy of the ledger
-// can have admitted the effect, and a gap does not make it unknown. Before format 3 it is false.
-func (s *State) IsInadmissible(e *Effect) bool {
-	if s.Format() < 3 || !e.beforeAdmission() {
+// needsAmendment reports whether an effect exceeds a budget or exposure cap even if every
+// reservation is released, so that only an amendment can have let another copy of the ledger admit
+// it. Before format 3 it is false.
+func (s *State) needsAmendment(e *Effect) bool {
+	if s.Format() < 3 {
 		return false
 	}
 	amounts := requiredAmounts(e)
@@ -133,14 +132,19 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 // decide marks an effect as unknown if another copy of the ledger may have sent it. Each such
 // effect reserves its maximum cost, even beyond the budget, because the other copy may have spent
 // that amount.
+//
+// An effect that needs an amendment reserves nothing. If it was sent, a lost top-up paid for it, so
+// holding its cost against the old budget would block the task for no reason.
 func (c LoseTrack) decide(t *draft) *wire.Error {
 	for _, id := range t.s.Astray(c.Limit) {
 		e := t.s.Effect(id)
 		unknown := events.Unknown{Reason: events.ReasonHistoryMissing, Evidence: &events.Evidence{Source: "ledger", At: t.in.At,
 			Detail: "the effect was open when a gap in the ledger's history began, so it may have been sent"}}
 		if e.Admission == nil {
-			unknown.Reservation = &events.Reservation{ReservationID: events.ReservationID(t.id()),
-				Lines: reservationLines(e, t.s.ancestry(e.Tenant, e.TaskID()))}
+			unknown.Reservation = &events.Reservation{ReservationID: events.ReservationID(t.id())}
+			if !t.s.needsAmendment(e) {
+				unknown.Reservation.Lines = reservationLines(e, t.s.ancestry(e.Tenant, e.TaskID()))
+			}
 		}
 		t.emitFor(e, events.SystemActor, unknown)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// After a gap, an effect that no copy of the ledger can have admitted holds nothing. Each charge
-// may cost 100.
+// After a gap, an effect that only a lost amendment can have admitted is unknown but holds nothing,
+// and a new top-up does not send it. Each charge may cost 100.
 func TestGapHoldsOnlyAdmissibleEffects(t *testing.T) {
 	t.Parallel()
 	cents := func(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }
@@ -20,14 +20,14 @@ func TestGapHoldsOnlyAdmissibleEffects(t *testing.T) {
 		format           int
 		budget, exposure events.Amounts
 		earlier          string // the outcome of an earlier charge, if there is one
-		want             wire.State
+		holds            bool
 	}{
-		"fits exactly":         {3, cents(100), nil, "", wire.StateUnknown},
-		"above the budget":     {3, cents(99), nil, "", wire.StatePermitted},
-		"above the exposure":   {3, cents(500), cents(99), "", wire.StatePermitted},
-		"budget is spent":      {3, cents(150), nil, "spent", wire.StatePermitted},
-		"budget only reserved": {3, cents(150), nil, "reserved", wire.StateUnknown},
-		"format 2":             {2, cents(99), nil, "", wire.StateUnknown},
+		"fits exactly":         {3, cents(100), nil, "", true},
+		"above the budget":     {3, cents(99), nil, "", false},
+		"above the exposure":   {3, cents(500), cents(99), "", false},
+		"budget is spent":      {3, cents(150), nil, "spent", false},
+		"budget only reserved": {3, cents(150), nil, "reserved", true},
+		"format 2":             {2, cents(99), nil, "", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := rehearsal.NewInFormat(c.format)
@@ -49,16 +49,18 @@ func TestGapHoldsOnlyAdmissibleEffects(t *testing.T) {
 			id := prepare("open")
 			mustSucceed(t, w.Do(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere"}, HistoryMissing: true, Since: w.At}))
 			mustSucceed(t, w.Do(aggregate.LoseTrack{Limit: 8}))
-			if got := w.State.Effect(id).State; got != c.want {
-				t.Errorf("the effect is %s, want %s", got, c.want)
+			if x := w.State.View(w.State.Effect(id), w.At); x.State != wire.StateUnknown || len(x.Reservation) > 0 != c.holds {
+				t.Errorf("the effect is %s and holds %v", x.State, x.Reservation)
 			}
-			if c.want == wire.StatePermitted {
+			if !c.holds {
 				if held := w.State.Task("main", "small").Accounts["usd_cents"].Reserved; held != 0 {
 					t.Errorf("the task holds %d", held)
 				}
-				if w.Do(w.Admit(rehearsal.Producer, id)).Refusal == nil {
-					t.Error("the effect is admitted after the gap")
+				mustSucceed(t, w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "small", Budgets: cents(9000), Exposure: cents(9000)})))
+				if d := w.Do(w.Admit(rehearsal.Producer, id)); len(d.Events) > 0 {
+					t.Errorf("the effect is admitted after the gap: %+v", d.Events)
 				}
+				mustSucceed(t, w.Do(w.Settle(rehearsal.Operator, id, events.OutcomeSucceeded)))
 			}
 			w.Tick(48 * time.Hour)
 			mustSucceed(t, w.Do(aggregate.Sweep{Limit: 8}))

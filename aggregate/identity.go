@@ -69,12 +69,13 @@ func (e *Effect) ownedBy(u events.User) bool {
 
 // Holds reports whether the name's current user may use a task.
 func (s *State) Holds(t *Task, name events.Actor) bool {
-	return t.Holds(name) && s.isOwnerSince(name, t.Opened)
+	granted := t.grantedAt(name)
+	return t.Holds(name) && s.isOwnerSince(name, granted) && !isRemovedAfter(s.ancestry(t.Tenant, t.Parent), name, granted)
 }
 
 // holders returns the names whose current users may use a task.
 func (s *State) holders(t *Task) []events.Actor {
-	return slices.DeleteFunc(slices.Clone(t.Holders), func(h events.Actor) bool { return !s.isOwnerSince(h, t.Opened) })
+	return slices.DeleteFunc(slices.Clone(t.Holders), func(h events.Actor) bool { return !s.Holds(t, h) })
 }
 
 // isOpener reports whether the name's current user opened a task.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -21,7 +22,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.Forbidden, "parent", "a producer can only open subtasks of a task that it holds")
 	}
 	opened := events.TaskOpened{Parent: r.Parent, Budgets: maps.Clone(r.Budgets), Exposure: r.Exposure,
-		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require}
+		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require, Limits: r.Limits}
 	if t.s.Format() >= 2 {
 		opened.ExpiresInMS = r.ExpiresInMS
 	}
@@ -34,20 +35,25 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	if opened.Budgets == nil {
 		opened.Budgets = events.Amounts{}
 	}
-	for i, h := range opened.Holders {
-		if tenant, principal, _ := strings.Cut(string(h), "/"); tenant != string(c.Tenant) || !events.ValidToken(principal) {
-			return wire.FieldError(wire.InvalidRequest, "holders", "entry "+strconv.Itoa(i)+" must be <tenant>/<principal> with the caller's tenant")
-		}
-	}
-	if _, named := opened.Budgets[UnitEffects]; !named {
-		opened.Budgets[UnitEffects] = c.defaultEffects(t)
-	}
-	if parent := t.s.Task(c.Tenant, r.Parent); parent != nil {
-		opened.ExpiresAt = min(opened.ExpiresAt, parent.ExpiresAt)
+	if refusal := checkHolderTenants(c.Tenant, opened.Holders); refusal != nil {
+		return refusal
 	}
 	known := t.s.Task(c.Tenant, r.TaskID)
-	if known != nil && known.equals(&opened) && (user.Role == events.RoleOperator || t.s.isOpener(known, c.Actor()) || t.s.Holds(known, c.Actor())) {
-		if current := t.s.holders(known); len(current) < len(known.Holders) {
+	caps := capsFor(t.s.Task(c.Tenant, r.Parent), known)
+	if _, named := opened.Budgets[UnitEffects]; !named {
+		opened.Budgets[UnitEffects] = min(DefaultEffects, caps.Effects)
+	}
+	opened.ExpiresAt = min(opened.ExpiresAt, caps.ExpiresAt)
+	if c.Location != nil && c.Location != time.UTC {
+		opened.Zone = zoneOf(c.Location, t.in.At, opened.ExpiresAt)
+	}
+	if len(opened.Limits) > 0 || opened.Zone != nil {
+		if refusal := t.requireFormat3("limits"); refusal != nil {
+			return refusal
+		}
+	}
+	if known != nil && known.wasOpenedAs(&opened) && (user.Role == events.RoleOperator || t.s.isOpener(known, c.Actor()) || t.s.Holds(known, c.Actor())) {
+		if slices.ContainsFunc(known.Holders, func(h events.Actor) bool { return !t.s.isOwnerSince(h, known.grantedAt(h)) }) {
 			return wire.FieldError(wire.TaskExists, "holders", "the task was opened for a former user with the same name; "+
 				"open a task with a different task_id for the current user")
 		}
@@ -88,13 +94,17 @@ func (c OpenTask) checkParent(t *draft, user events.User, opened *events.TaskOpe
 	if refusal := t.checkTaskOpen(chain, "parent"); refusal != nil {
 		return refusal
 	}
-	parent := chain[0]
-	for _, u := range sortedUnits(opened.Budgets) {
-		if opened.Budgets[u] > parent.Accounts[u].Max {
+	return t.checkWithinParent(user, chain[0], opened.Budgets, opened.Holders)
+}
+
+// checkWithinParent checks that a child's budgets and holders do not exceed its parent's.
+func (t *draft) checkWithinParent(user events.User, parent *Task, budgets events.Amounts, holders []events.Actor) *wire.Error {
+	for _, u := range sortedUnits(budgets) {
+		if budgets[u] > parent.Accounts[u].Max {
 			return wire.FieldError(wire.BudgetExceeded, "budgets."+string(u), "a child task's budget cannot exceed its parent's")
 		}
 	}
-	for _, h := range opened.Holders {
+	for _, h := range holders {
 		if user.Role == events.RoleProducer && !t.s.Holds(parent, h) {
 			return wire.FieldError(wire.InvalidRequest, "holders", "every holder of a child task must also hold its parent")
 		}
@@ -102,30 +112,47 @@ func (c OpenTask) checkParent(t *draft, user events.User, opened *events.TaskOpe
 	return nil
 }
 
-func (c OpenTask) defaultEffects(t *draft) int64 {
-	if parent := t.s.Task(c.Tenant, c.Request.Parent); parent != nil {
-		return min(DefaultEffects, parent.Accounts[UnitEffects].Max)
+func checkHolderTenants(want events.Tenant, holders []events.Actor) *wire.Error {
+	for i, h := range holders {
+		if tenant, principal, _ := strings.Cut(string(h), "/"); tenant != string(want) || !events.ValidToken(principal) {
+			return wire.FieldError(wire.InvalidRequest, "holders", "entry "+strconv.Itoa(i)+" must be <tenant>/<principal> with the caller's tenant")
+		}
 	}
-	return DefaultEffects
+	return nil
 }
 
-// equals reports whether opening the task again would change nothing.
-func (t *Task) equals(o *events.TaskOpened) bool {
-	same := t.ExpiresAt == o.ExpiresAt
-	if o.ExpiresInMS != 0 {
-		same = t.LivesMS == o.ExpiresInMS
+// capsFor returns the caps that a parent, which may be nil, puts on a child. For an existing child
+// they are those of the time when it was opened, so that a repeated request still matches it.
+func capsFor(parent, child *Task) *ChildCaps {
+	switch {
+	case parent == nil:
+		return &ChildCaps{Never, DefaultEffects}
+	case child == nil || parent.Amended == nil:
+		return parent.childCaps()
+	case child.Caps != nil:
+		return child.Caps
 	}
-	if t.Parent != o.Parent || !same || !slices.Equal(t.Holders, o.Holders) ||
-		!maps.Equal(t.Exposure, o.Exposure) && len(t.Exposure)+len(o.Exposure) > 0 || !slices.Equal(t.Require, o.Require) {
+	return &ChildCaps{parent.Amended.Original.ExpiresAt, parent.Amended.Original.Budgets[UnitEffects]}
+}
+
+// wasOpenedAs reports whether o repeats the terms with which the task was opened.
+func (t *Task) wasOpenedAs(o *events.TaskOpened) bool {
+	was := t.original()
+	same := was.ExpiresAt == o.ExpiresAt
+	if o.ExpiresInMS != 0 {
+		same = was.ExpiresInMS == o.ExpiresInMS
+	}
+	if was.Parent != o.Parent || !same || !slices.Equal(was.Holders, o.Holders) || !maps.Equal(was.Exposure, o.Exposure) ||
+		!slices.Equal(was.Require, o.Require) || !slices.Equal(was.Limits, o.Limits) || was.Zone.String() != o.Zone.String() {
 		return false
 	}
 	for u, limit := range o.Budgets {
-		if t.Accounts[u].Max != limit {
+		if was.Budgets[u] != limit {
 			return false
 		}
 	}
-	for u, a := range t.Accounts {
-		if a.Max != o.Budgets[u] {
+	for u, limit := range was.Budgets {
+		if o.Budgets[u] != limit {
 			return false
 		}
 	}

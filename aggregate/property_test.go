@@ -214,7 +214,7 @@ func checkCollection(t *rapid.T, before, after *aggregate.State, d aggregate.Dec
 			if e == nil || !e.State.Terminal() || e.Prepared.Binding.ExpiresAt >= ev.Time || after.Effect(id) != nil {
 				t.Fatalf("%s is collected: %+v", id, e)
 			}
-			if task := before.Task(e.Tenant, e.TaskID()); task.ExpiresAt >= ev.Time {
+			if task := before.Task(e.Tenant, e.TaskID()); task.Amended == nil && task.ExpiresAt >= ev.Time {
 				t.Fatalf("%s is collected before its task expires", id)
 			}
 			if e.Claim != nil && e.Claim.IdempotencyUntil >= ev.Time {

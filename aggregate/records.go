@@ -32,6 +32,8 @@ const (
 	// KindTotal and KindTally can be derived from the log, but not from the other records
 	KindTotal Kind = 's'
 	KindTally Kind = 'y'
+	// KindCounter is the use of one limit of a task.
+	KindCounter Kind = 'm'
 )
 
 // The kinds of index rows, which locate records that are not in memory.
@@ -45,7 +47,7 @@ const (
 
 // Kinds lists every kind of record in loading order.
 func Kinds() []Kind {
-	return []Kind{KindHead, KindRules, KindTotal, KindTally, KindTask, KindRun, KindCausal, KindEffect, KindBusinessKey}
+	return []Kind{KindHead, KindRules, KindTotal, KindTally, KindTask, KindCounter, KindRun, KindCausal, KindEffect, KindBusinessKey}
 }
 
 // Key identifies one record of the state.
@@ -105,6 +107,8 @@ func (s *State) UseRecord(k Key, use func([]byte)) bool {
 		return useRecord(&rules, use)
 	case KindTask:
 		return useRecord(findRecord(s, s.tasks, k.Kind, k.ID), use)
+	case KindCounter:
+		return useRecord(findRecord(s, s.counters, k.Kind, k.ID), use)
 	case KindRun:
 		return useRecord(findRecord(s, s.runs, k.Kind, k.ID), use)
 	case KindCausal:
@@ -181,6 +185,11 @@ func (s *State) Load(k Key, value []byte) error {
 		err = s.loadRules(value)
 	case KindTask:
 		err = load(value, func(t *Task) { s.tasks.Set(k.ID, t) })
+	case KindCounter:
+		err = load(value, func(c *counter) {
+			c.key = k.ID
+			s.counters.Set(k.ID, c)
+		})
 	case KindRun:
 		err = load(value, func(r *Run) { s.runs.Set(k.ID, r) })
 	case KindCausal:
@@ -270,6 +279,7 @@ func (s *State) eachRecord(f func(Key, []byte)) {
 	s.totals.Scan(func(id string, _ *Total) bool { visit(Key{KindTotal, id}); return true })
 	recordsOf(s, s.tallies, KindTally, visit, f)
 	recordsOf(s, s.tasks, KindTask, visit, f)
+	recordsOf(s, s.counters, KindCounter, visit, f)
 	recordsOf(s, s.runs, KindRun, visit, f)
 	recordsOf(s, s.causal, KindCausal, visit, f)
 	recordsOf(s, s.effects, KindEffect, visit, f)

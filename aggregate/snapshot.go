@@ -81,6 +81,9 @@ func (s *State) Evict(to Snapshot, limit int) {
 	for _, t := range selectRecords(s.tallies, func(t *Tally) bool { return t.changed <= idleSince }) {
 		s.tallies.Delete(runKey(t.Tenant, t.RunID))
 	}
+	for _, c := range selectRecords(s.counters, func(c *counter) bool { return c.changed <= idleSince }) {
+		s.counters.Delete(c.key)
+	}
 	for _, t := range selectRecords(s.tasks, func(t *Task) bool { return (t.Closed != nil || t.ExpiresAt <= s.head.Time) && t.changed <= seq }) {
 		s.tasks.Delete(taskKey(t.Tenant, t.ID))
 	}
@@ -133,7 +136,7 @@ func (s *State) loadForUpdate(id events.EffectID) *Effect {
 
 // resident returns the number of evictable records in memory.
 func (s *State) resident() int {
-	return s.effects.Len() + s.runs.Len() + s.tallies.Len() + s.tasks.Len() + s.causal.Len() + s.keys.Len()
+	return s.effects.Len() + s.runs.Len() + s.tallies.Len() + s.tasks.Len() + s.causal.Len() + s.keys.Len() + s.counters.Len()
 }
 
 func selectRecords[T any](of *btree.Map[string, *T], evict func(*T) bool) (all []*T) {

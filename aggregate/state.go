@@ -31,6 +31,7 @@ type State struct {
 	totals        *btree.Map[string, *Total]
 	tallies       *btree.Map[string, *Tally]
 	keys          *btree.Map[string, *businessKey]
+	counters      *btree.Map[string, *counter]
 	records       int64            // number of effect records
 	holding       int              // number of effects that hold a reservation
 	reservedSpace int64            // bytes reserved for future events
@@ -154,6 +155,7 @@ func New() *State {
 		totals:   btree.NewMap[string, *Total](btreeDegree),
 		tallies:  btree.NewMap[string, *Tally](btreeDegree),
 		keys:     btree.NewMap[string, *businessKey](btreeDegree),
+		counters: btree.NewMap[string, *counter](btreeDegree),
 		touched:  map[Key]struct{}{},
 		readErr:  new(readFailure),
 
@@ -170,7 +172,7 @@ func (s *State) Branch() *State {
 	b.tasks, b.effects, b.causal, b.runs = s.tasks.Copy(), s.effects.Copy(), s.causal.Copy(), s.runs.Copy()
 	b.due, b.horizons, b.auto, b.open, b.prepared = s.due.Copy(), s.horizons.Copy(), s.auto.Copy(), s.open.Copy(), s.prepared.Copy()
 	b.since, b.totals, b.tallies = s.since.Copy(), s.totals.Copy(), s.tallies.Copy()
-	b.backlog, b.keys = s.backlog.Copy(), s.keys.Copy()
+	b.backlog, b.keys, b.counters = s.backlog.Copy(), s.keys.Copy(), s.counters.Copy()
 	b.touched, b.readErr = map[Key]struct{}{}, new(readFailure)
 	return &b
 }

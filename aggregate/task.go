@@ -35,8 +35,24 @@ type Task struct {
 	Depth    int                     `json:"depth"`
 	// guarantees required in this task and its descendants
 	Require []events.Guarantee `json:"require,omitempty"`
-	changed uint64             // sequence number of the last change
+
+	// The remaining members exist since log format 3.
+	Limits  []Limit      `json:"limits,omitempty"`
+	Zone    *events.Zone `json:"zone,omitzero"`
+	Amended *Amendments  `json:"amended,omitzero"`
+	// Caps is set if the parent had been amended when the task was opened.
+	Caps *ChildCaps `json:"caps,omitzero"`
+
+	changed uint64 // sequence number of the last change
 }
+
+// ChildCaps are the terms of a parent that shape a request for a child.
+type ChildCaps struct {
+	ExpiresAt events.Instant `json:"expires_at"`
+	Effects   int64          `json:"effects"`
+}
+
+func (t *Task) childCaps() *ChildCaps { return &ChildCaps{t.ExpiresAt, t.Accounts[UnitEffects].Max} }
 
 // Account is the budget of one unit. Reserved includes Unknown, the part that
 // unknown effects hold. Overrun is the part of Spent that no reservation

@@ -112,11 +112,28 @@ func (s *State) CollectedView(c *Causal) *wire.Effect {
 	return v
 }
 
-// TaskView returns the reply for a task.
-func (s *State) TaskView(t *Task) *wire.Task {
+// TaskView returns the reply for a task at the time of the last entry.
+func (s *State) TaskView(t *Task) *wire.Task { return s.TaskViewAt(t, s.head.Time, LimitScope{}) }
+
+// ScopeOf returns the scope in which a caller sees limits by default. A producer sees its own use.
+func (s *State) ScopeOf(c Caller) LimitScope {
+	if user, _ := s.User(c.Actor()); user.Role == events.RoleProducer {
+		return LimitScope{Principal: c.Principal}
+	}
+	return LimitScope{}
+}
+
+// TaskViewAt returns the reply for a task, with the use of its limits at the given ledger time.
+func (s *State) TaskViewAt(t *Task, at events.Instant, of LimitScope) *wire.Task {
 	v := &wire.Task{TaskID: t.ID, Parent: t.Parent, Holders: s.holders(t), ExpiresAt: t.ExpiresAt, Closed: t.Closed, Exposure: t.Exposure, Require: t.Require,
-		Budgets: map[events.Unit]wire.Budget{}, Position: s.head.Last}
+		Budgets: map[events.Unit]wire.Budget{}, Revision: t.Revision(), Limits: s.LimitStatuses(t, at, of), Position: s.head.Last}
+	if t.Zone != nil {
+		v.Timezone = t.Zone.Name
+	}
 	chain := s.ancestry(t.Tenant, t.ID)
+	for _, ancestor := range chain[min(1, len(chain)):] {
+		v.InheritedLimits = append(v.InheritedLimits, s.LimitStatuses(ancestor, at, of)...)
+	}
 	for u, a := range t.Accounts {
 		v.Budgets[u] = wire.Budget{Max: a.Max, Reserved: a.Reserved, Spent: a.Spent, Unknown: a.Unknown, Available: availableBudget(chain, u)}
 	}

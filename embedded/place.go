@@ -272,7 +272,7 @@ func describeConfirmation(current home.Place, mismatch string, confirmation home
 		return r
 	}
 	end.EachEffect(func(e *aggregate.Effect) bool {
-		if !e.State.Terminal() && e.State != wire.StateUnknown && !end.IsInadmissible(e) {
+		if !e.State.Terminal() && e.State != wire.StateUnknown {
 			r.Unknown++
 		}
 		return true

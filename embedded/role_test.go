@@ -27,7 +27,7 @@ func (r *rig) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]any {
 	below := taskRequest("below", 5)
 	below.Parent = "shop"
 	return map[wire.Verb]any{
-		wire.TaskOpen: below, wire.TaskCloseVerb: wire.TaskCloseRequest{TaskID: "below"}, wire.TaskGet: wire.TaskGetRequest{TaskID: "shop"}, wire.TaskList: wire.TaskListRequest{},
+		wire.TaskOpen: below, wire.TaskAmend: wire.TaskAmendRequest{TaskID: "below"}, wire.TaskCloseVerb: wire.TaskCloseRequest{TaskID: "below"}, wire.TaskGet: wire.TaskGetRequest{TaskID: "shop"}, wire.TaskList: wire.TaskListRequest{},
 		wire.EffectPrepare: charge("r", "held", 5), wire.EffectSubmit: wire.SubmitRequest{PrepareRequest: charge("r", "lost", 6)},
 		wire.EffectAdmit:    wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: sealed("r", "held")},
 		wire.EffectGet:      wire.GetRequest{EffectID: held.EffectID},

@@ -201,7 +201,7 @@ func corrupt(err error) error {
 func Types() []Data {
 	return []Data{
 		LedgerOpened{}, LedgerRecovered{}, OperationRegistered{}, OperationRetired{}, PolicyChanged{}, AccessChanged{},
-		TaskOpened{}, TaskClosed{}, Prepared{}, Permitted{}, Refused{}, Admitted{}, Dispatched{}, Settled{}, Unknown{},
+		TaskOpened{}, TaskAmended{}, TaskClosed{}, Prepared{}, Permitted{}, Refused{}, Admitted{}, Dispatched{}, Settled{}, Unknown{},
 		ReconcileStarted{}, ReconcileEnded{}, Acknowledged{}, Contradicted{}, RunCancelled{}, RunFinished{}, Collected{},
 		AdmissionRefused{}, Completed{}, LimitsChanged{}, Spooled{}, KeyChanged{}, PasskeysChanged{},
 		TokenAdded{}, TokenRemoved{},
@@ -226,6 +226,7 @@ var dataDecoders = map[Type]dataDecoder{
 	TypePolicyChanged:       newDataDecoder[PolicyChanged](),
 	TypeAccessChanged:       newDataDecoder[AccessChanged](),
 	TypeTaskOpened:          newDataDecoder[TaskOpened](),
+	TypeTaskAmended:         newDataDecoder[TaskAmended](),
 	TypeTaskClosed:          newDataDecoder[TaskClosed](),
 	TypePrepared:            newDataDecoder[Prepared](),
 	TypePermitted:           newDataDecoder[Permitted](),

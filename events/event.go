@@ -51,6 +51,7 @@ const (
 	TypeKeyChanged          Type = "key-changed"       // since format 2
 	TypeSpooled             Type = "spooled"           // since format 2
 	TypePasskeysChanged     Type = "passkeys-changed"  // since format 2
+	TypeTaskAmended         Type = "task-amended"      // since format 3
 
 	TypeTokenAdded   Type = "token-added"   // since format 3
 	TypeTokenRemoved Type = "token-removed" // since format 3

@@ -211,6 +211,9 @@ type TaskOpened struct {
 	Parent      TaskID  `json:"parent,omitzero"`
 	// required of every contract used in the task or its descendants; since log format 2
 	Require []Guarantee `json:"require,omitempty"`
+	// Limits and Zone exist since log format 3.
+	Limits []TaskLimit `json:"limits,omitempty"`
+	Zone   *Zone       `json:"zone,omitzero"`
 }
 
 // TaskClosed ends the authority of the task and its descendants.

@@ -128,6 +128,8 @@ var laterData = []Data{
 	LimitsChanged{Revision: 2, Limits: Limits{Profile: "local", EffectRecords: 20_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, LogBytes: 8 << 30,
 		PreparedPerPrincipal: 1000, RequestsInFlight: 1024, PermitTTLMS: 600_000}},
 	Spooled{Outcome: OutcomeSucceeded, Evidence: sampleEvidence},
+	TaskAmended{Revision: 2, Budgets: Amounts{"usd_cents": 90_000}, Exposure: Amounts{"usd_cents": 5000}, Holders: []Actor{"main/producer"},
+		ExpiresAt: at("2026-04-13T09:26:53Z"), Limits: &sampleLimits, Zone: sampleZone},
 	KeyChanged{Key: KeyOfHeads, Former: "effectd/L+00000001+A", PublicKey: "effectd/L+00000002+B", Statement: "signed"},
 	PasskeysChanged{User: "main/approver", Passkeys: []Passkey{{AddedAt: at("2026-03-14T09:26:53Z"), ID: "Y3JlZGVudGlhbA", InvitedBy: "root",
 		Origin: "https://ledger.example.org", PublicKey: "a2V5", RPID: "ledger.example.org"}}},
@@ -138,11 +140,19 @@ var laterData = []Data{
 	Approved{Batch: `{"v":2}`, PublicKey: sampleUser, Signature: sampleSign, Statement: `{"v":1}`, UserID: sampleUser, WebAuthn: sampleWebAuthn},
 }
 
+var (
+	sampleLimits = []TaskLimit{{Unit: "usd_cents", Max: 5000, Window: WindowDay}, {Unit: "usd_cents", Max: 500, Window: "24h", Per: PerResource, Over: OverApproval}}
+	sampleZone   = &Zone{Name: "Europe/Berlin", Offsets: []ZoneOffset{{From: at("2026-02-10T09:26:53Z"), Seconds: 3600}, {From: at("2026-03-29T01:00:00Z"), Seconds: 7200}}}
+)
+
 var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30", CredentialID: "Y3JlZGVudGlhbA", Signature: "c2ln"}
 
 // extendedData contains samples of members that were added to existing event types, keyed by golden
 // file name. The golden files of sampleData never change.
 var extendedData = map[string]Data{
+	"task-opened.limits": TaskOpened{Budgets: Amounts{"usd_cents": 90_000}, Holders: []Actor{"main/producer"}, ExpiresAt: at("2026-04-13T09:26:53Z"),
+		Limits: sampleLimits, Zone: sampleZone},
+	"task-amended.no-limits": TaskAmended{Revision: 3, Limits: new([]TaskLimit)},
 	"settled.cleanup": Settled{Outcome: OutcomeSucceeded, Means: MeansAccepted, Reason: ReasonClassified, Cost: Amounts{},
 		Evidence: Evidence{Source: "adapter", Cleanup: &Cleanup{By: "cgroup", Killed: 2, Over: true}}},
 	"unknown.cleanup": Unknown{Reason: ReasonAdapterError, Evidence: &Evidence{Source: "adapter", Cleanup: &Cleanup{By: "subreaper"}}},

@@ -1,6 +1,7 @@
 package projector
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/effectd/effectd/aggregate"
@@ -18,7 +19,9 @@ func (q *Queries) task(ctx context.Context, c aggregate.Caller, r wire.TaskGetRe
 	if !state.MaySeeTask(c, t) {
 		return nil, wire.NoSuchTask("task_id")
 	}
-	return state.TaskView(t), nil
+	scope := state.ScopeOf(c)
+	scope.Resource, scope.Principal = r.Resource, cmp.Or(scope.Principal, r.Principal)
+	return state.TaskViewAt(t, q.projection.now(state), scope), nil
 }
 
 // tasks serves task.list. It returns the tasks that the caller may read, ordered by id.
@@ -42,7 +45,7 @@ func (q *Queries) tasks(ctx context.Context, c aggregate.Caller, r wire.TaskList
 		if !state.MaySeeTask(c, t) || r.Under != "" && !state.Under(t, r.Under) {
 			return true
 		}
-		v := state.TaskView(t)
+		v := state.TaskViewAt(t, q.projection.now(state), state.ScopeOf(c))
 		bytes += len(events.CanonicalOf(v))
 		if n := len(list.Items); n == limit || n > 0 && bytes > pageBytes {
 			// a visible task, so the cursor reveals no other id

@@ -19,6 +19,7 @@ type Audit struct {
 	runs      records[run]
 	effects   records[effectRecord]
 	keys      records[keyRecord]
+	usages    records[usage]
 	store     *spillStore
 	isPartial bool // the log does not begin at entry 1
 	want      expectedHead
@@ -38,6 +39,7 @@ func New() *Audit {
 	a := &Audit{state: aggregate.New(), head: newHead(), rules: newRules(), books: books{}, store: store,
 		runs: newRecords(store, "run ", (*run).isIdle), effects: newRecords(store, "effect ", (*effectRecord).isIdle)}
 	a.keys = newRecords(store, "key ", func(*keyRecord) bool { return true })
+	a.usages = newRecords(store, "usage ", func(*usage) bool { return true })
 	a.effects.compact, a.effects.restore = a.compact, a.restore
 	a.report.Rules = make([]Rule, ruleCount)
 	for i := range a.report.Rules {
@@ -135,6 +137,7 @@ func (a *Audit) Next(d Digested) {
 	a.effects.evict()
 	a.runs.evict()
 	a.keys.evict()
+	a.usages.evict()
 	a.store.evict(a.state)
 }
 
@@ -147,6 +150,8 @@ func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 		a.applyRuleChange(ev)
 	case events.TaskOpened:
 		a.checkTaskOpened(ev, d)
+	case events.TaskAmended:
+		a.checkTaskAmended(ev, d)
 	case events.TaskClosed:
 		a.checkTaskClosed(ev)
 	case events.Paused:

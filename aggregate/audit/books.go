@@ -31,6 +31,17 @@ type task struct {
 	// have spent it.
 	Beyond  events.Amounts     `json:"beyond,omitzero"`
 	Require []events.Guarantee `json:"require,omitempty"`
+
+	Tenant  events.Tenant       `json:"tenant"`
+	Limits  []limit             `json:"limits,omitempty"`
+	Offsets []events.ZoneOffset `json:"offsets,omitempty"` // of the time zone; none for UTC
+
+	Amendments int64           `json:"amendments,omitzero"`
+	Locked     bool            `json:"locked,omitzero"` // an operator has amended the task
+	Opened     events.Position `json:"opened"`
+	// where an amendment last added or removed each holder
+	Granted map[events.Actor]events.Position `json:"granted,omitempty"`
+	Removed map[events.Actor]events.Position `json:"removed,omitempty"`
 }
 
 type account struct {
@@ -83,7 +94,8 @@ func (a *Audit) checkReservation(e *effectRecord, lines []events.ReservationLine
 	for i, l := range a.expectedLines(e) {
 		a.checkBudget(tasks[i/(len(e.Prepared.Binding.MaxCost)+1)], l.TaskID, l.Unit, l.Amount)
 	}
-	a.reserve(e, lines)
+	a.checkLimits(e)
+	a.reserve(e, a.expectedLines(e), lines)
 }
 
 // expectedLines returns the reservation that an effect needs, ordered from its own task up to the
@@ -102,14 +114,14 @@ func (a *Audit) expectedLines(e *effectRecord) (want []events.ReservationLine) {
 
 // reserve checks that lines are exactly the effect's expected reservation, and adds them to the
 // books.
-func (a *Audit) reserve(e *effectRecord, lines []events.ReservationLine) {
-	want := a.expectedLines(e)
+func (a *Audit) reserve(e *effectRecord, want, lines []events.ReservationLine) {
 	slices.SortFunc(want, func(x, y events.ReservationLine) int {
 		return cmp.Or(cmp.Compare(x.TaskID, y.TaskID), cmp.Compare(x.Unit, y.Unit))
 	})
 	a.check(ruleReservations, len(want) > 0 && slices.Equal(want, lines), ReservationWrong,
 		"the reservation does not equal the maximum cost in the task and every ancestor")
-	e.Lines = lines
+	e.Lines, e.Reserved = lines, a.now
+	a.holdLimits(e, +1)
 	a.books.add(e.Tenant, lines, func(c *account, n int64) { c.Reserved += n })
 }
 
@@ -137,6 +149,7 @@ func (b books) add(tenant events.Tenant, lines []events.ReservationLine, f func(
 
 // charge spends a cost in the task and every ancestor.
 func (a *Audit) charge(e *effectRecord, cost, overrun events.Amounts) {
+	a.chargeLimits(e, cost)
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	for _, t := range tasks {
 		for u, amount := range cost {
@@ -178,7 +191,7 @@ func (a *Audit) compareAccounts(e *events.Stored) {
 
 func (a *Audit) compareTask(key taskKey) {
 	folded, own := a.state.Task(key.tenant, key.id), a.books[key]
-	same := folded != nil && folded.Parent == own.Parent && (folded.Closed != nil) == own.Closed
+	same := folded != nil && folded.Parent == own.Parent && folded.ExpiresAt == own.Expires && (folded.Closed != nil) == own.Closed
 	if same {
 		for u, f := range folded.Accounts {
 			c := own.account(u)

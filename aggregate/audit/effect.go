@@ -36,6 +36,10 @@ type effectRecord struct {
 	Since    events.Instant           `json:"since"` // when it was prepared
 	Permit   *events.Permit           `json:"permit,omitzero"`
 	Lines    []events.ReservationLine `json:"lines,omitempty"`
+	Reserved events.Instant           `json:"reserved,omitzero"` // when its cost counts against limits
+
+	At          events.Position `json:"at"`                    // of the prepared event
+	TaskExpires events.Instant  `json:"task_expires,omitzero"` // when it was prepared
 
 	Admitted bool               `json:"admitted,omitzero"`
 	Intent   events.Digest      `json:"intent,omitzero"`
@@ -213,7 +217,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 
 // checkTransition checks that an event is allowed in the effect's stage and is not a duplicate.
 func (a *Audit) checkTransition(ev *events.Event, e *effectRecord) {
-	a.check(ruleTransitions, !e.Astray || isGapUnknown(ev) || a.isInadmissible(e), IllegalTransition, "another copy of the ledger may have sent "+
+	a.check(ruleTransitions, !e.Astray || isGapUnknown(ev), IllegalTransition, "another copy of the ledger may have sent "+
 		"the effect, but it was not marked unknown")
 	rule, happened := transitions[ev.Type], e.hasEvent(ev.Type)
 	if rule.once != "" {
@@ -258,10 +262,7 @@ func (a *Audit) checkCollected(d events.Collected) {
 			"before it was settled")
 		a.check(ruleCollected, e.Stage == settled || e.Stage == refused, IllegalTransition, "an effect was garbage-collected before it "+
 			"reached a terminal state")
-		horizon := e.Prepared.Binding.ExpiresAt
-		if t := a.books[taskKey{e.Tenant, e.Prepared.Binding.TaskID}]; t != nil {
-			horizon = max(horizon, t.Expires)
-		}
+		horizon := max(e.Prepared.Binding.ExpiresAt, e.TaskExpires)
 		if e.Claim != nil {
 			horizon = max(horizon, e.Claim.IdempotencyUntil, e.Claimed.Add(time.Duration(e.Claim.DeadlineMS)*time.Millisecond))
 		}
@@ -298,6 +299,7 @@ func (a *Audit) closeReason(e *effectRecord) events.Reason {
 	held := false
 	if len(tasks) > 0 {
 		_, held = tasks[0].Holders[e.actor()]
+		held = held && !a.isRemovedAfter(tasks[0], e.actor(), e.At)
 	}
 	c := a.rules.contractOf(b)
 	r := a.runOf(e)

@@ -1,6 +1,10 @@
 package audit
 
-import "github.com/effectd/effectd/events"
+import (
+	"math"
+
+	"github.com/effectd/effectd/events"
+)
 
 // markOpenAtGap marks the effects that are open at a gap in the history. They can only become unknown.
 // Terminal effects are unaffected, whether or not they are in memory.
@@ -11,10 +15,10 @@ func (a *Audit) markOpenAtGap() {
 	}
 }
 
-// isInadmissible reports whether no copy of the ledger can have admitted an effect. From format 3
-// on, such an effect stays as it is after a gap.
-func (a *Audit) isInadmissible(e *effectRecord) bool {
-	if a.head.Format < 3 || e.Admitted {
+// needsAmendment reports whether only an amendment can have let another copy of the ledger admit an
+// effect. From format 3 on, such an effect reserves nothing after a gap.
+func (a *Audit) needsAmendment(e *effectRecord) bool {
+	if a.head.Format < 3 {
 		return false
 	}
 	for _, l := range a.expectedLines(e) {
@@ -58,13 +62,20 @@ func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 		"effect, but it has no reservation") {
 		return
 	}
-	a.reserve(e, d.Reservation.Lines)
-	for _, l := range d.Reservation.Lines {
+	want := a.expectedLines(e)
+	if a.needsAmendment(e) {
+		e.Reserved = a.now
+		a.check(ruleReservations, len(d.Reservation.Lines) == 0, ReservationWrong, "the effect has a reservation, although the logged "+
+			"budgets could never have covered it")
+	} else {
+		a.reserve(e, want, d.Reservation.Lines)
+	}
+	for _, l := range want {
 		if t := a.books[taskKey{e.Tenant, l.TaskID}]; t != nil {
 			if t.Beyond == nil {
 				t.Beyond = events.Amounts{}
 			}
-			t.Beyond[l.Unit] += l.Amount
+			t.Beyond[l.Unit] = min(t.Beyond[l.Unit]+l.Amount, math.MaxInt64/2)
 		}
 	}
 }

@@ -14,7 +14,10 @@ import (
 // checkPrepared checks a binding against its digests, its contract and its producer.
 func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDigests) {
 	e := &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Owner: a.rules.generation(events.ActorOf(ev.Tenant, d.Context.Principal)), Stage: prepared, Prepared: d, Since: ev.Time,
-		Format: a.head.Format, Gaps: a.head.Gaps}
+		Format: a.head.Format, Gaps: a.head.Gaps, At: a.at}
+	if t := a.books[taskKey{ev.Tenant, d.Binding.TaskID}]; t != nil {
+		e.TaskExpires = t.Expires
+	}
 	a.checkFreshID(string(ev.EffectID), "effect_id")
 	a.check(ruleUnique, a.effects.get(string(ev.EffectID)) == nil, DuplicateEffect, "the effect id has already been prepared")
 	a.check(ruleUnique, !a.before.useName(ev.Tenant, d.Context.RunID, d.Context.CausalID), DuplicateCausalID, "run_id and causal_id are already used by another effect")

@@ -51,6 +51,7 @@ const (
 	ReservationWrong   Code = "reservation_mismatch" // wrong tasks, units or amounts
 	BudgetOverdrawn    Code = "budget_overdrawn"     //
 	ExposureOverdrawn  Code = "exposure_overdrawn"   //
+	LimitOverdrawn     Code = "limit_overdrawn"      // a limit over time is exceeded or malformed
 	// the charge contradicts the bound or the outcome
 	CostMismatch   Code = "cost_mismatch"
 	BooksDiffer    Code = "books_differ"    // the folded accounts differ from the log

@@ -15,7 +15,7 @@ import (
 
 // savedFormat is the version of the saved progress. Increment it when the checks or the saved data
 // change, so that logs are verified from the start again.
-const savedFormat = 3
+const savedFormat = 4
 
 // savedAudit is the part of an audit's progress that is not in its store.
 type savedAudit struct {
@@ -48,6 +48,7 @@ func (a *Audit) Save() ([]byte, error) {
 	a.effects.evict()
 	a.runs.evict()
 	a.keys.evict()
+	a.usages.evict()
 	s := savedAudit{V: savedFormat, Report: a.report, Head: a.head, Tree: a.want.tree, Rules: a.ruleChanges, Tasks: map[string]*task{}, Lives: a.effects.inMemory, Runs: a.runs.inMemory}
 	for k, t := range a.books {
 		s.Tasks[string(k.tenant)+"\x00"+string(k.id)] = t
@@ -89,7 +90,8 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 	a.report.Rules[ruleHead] = Rule{Name: ruleNames[ruleHead]}
 	a.effects.resume(s.Lives)
 	a.runs.resume(s.Runs)
-	a.keys.resume(nil) // all are in the store
+	a.keys.resume(nil)   // all are in the store
+	a.usages.resume(nil) // all of them are in the store
 	a.resumeSeq, a.report.Before = s.Head.Seq, s.Head.Seq
 	return a, nil
 }

@@ -23,6 +23,7 @@ func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled
 		a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown -= n })
 	}
 	a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Reserved -= n })
+	a.holdLimits(e, -1)
 	e.Charged = spentAmounts(d.Outcome, d.Cost)
 	a.charge(e, e.Charged, d.Overrun)
 	e.Settled, e.Conclusive, e.Attempts = &d, "", 0

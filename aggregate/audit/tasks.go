@@ -31,13 +31,19 @@ func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 	if len(d.Require) > 0 {
 		a.requireFormat2("a task with required guarantees")
 	}
-	t := &task{Require: d.Require, Parent: d.Parent, Holders: map[events.Actor]int{}, By: ev.Actor, Opener: a.rules.generation(ev.Actor), Expires: d.ExpiresAt, Exposure: d.Exposure, Accounts: map[events.Unit]*account{}}
+	t := &task{Tenant: ev.Tenant, Opened: a.at, Require: d.Require, Parent: d.Parent, Holders: map[events.Actor]int{}, By: ev.Actor, Opener: a.rules.generation(ev.Actor), Expires: d.ExpiresAt, Exposure: d.Exposure, Accounts: map[events.Unit]*account{}}
 	for _, h := range d.Holders {
 		t.Holders[h] = a.rules.generation(h)
 	}
 	for unit, limit := range d.Budgets {
 		a.check(ruleBudget, limit >= 0 && limit <= events.MaxAmount, BudgetOverdrawn, "a budget is not a valid amount")
 		t.account(unit).Max = limit
+	}
+	if d.Zone != nil {
+		a.setZone(t, d.Zone)
+	}
+	if len(d.Limits) > 0 {
+		a.setLimits(key, t, d.Limits)
 	}
 	a.books[key] = t
 }
@@ -51,14 +57,21 @@ func (a *Audit) checkChildTask(ev *events.Event, d events.TaskOpened, opener eve
 	}
 	parent := tasks[0]
 	a.check(ruleAuthority, taskEndReason(tasks, ev.Time) == "", Unauthorized, "the parent or one of its ancestors is closed or has expired")
-	a.check(ruleBudget, d.ExpiresAt <= parent.Expires, BudgetOverdrawn, "the child task expires later than its parent")
-	for unit, limit := range d.Budgets {
+	if opener.Role == events.RoleProducer {
+		a.check(ruleAuthority, a.mayUse(parent, ev.Actor), Unauthorized, "the producer is not a holder of the parent task")
+	}
+	a.checkWithinParent(parent, opener, d.Budgets, d.Holders, d.ExpiresAt)
+}
+
+// checkWithinParent checks the terms that a user gives to a child against its parent's.
+func (a *Audit) checkWithinParent(parent *task, by events.User, budgets events.Amounts, holders []events.Actor, expires events.Instant) {
+	a.check(ruleBudget, expires <= parent.Expires, BudgetOverdrawn, "the child task expires later than its parent")
+	for unit, limit := range budgets {
 		c := parent.Accounts[unit]
 		a.check(ruleBudget, limit == 0 || c != nil && limit <= c.Max, BudgetOverdrawn, "the child's budget exceeds its parent's")
 	}
-	if opener.Role == events.RoleProducer {
-		a.check(ruleAuthority, a.mayUse(parent, ev.Actor), Unauthorized, "the producer is not a holder of the parent task")
-		for _, h := range d.Holders {
+	if by.Role == events.RoleProducer {
+		for _, h := range holders {
 			a.check(ruleAuthority, a.mayUse(parent, h), Unauthorized, "a holder of the child task is not a holder of the parent task")
 		}
 	}

@@ -1,6 +1,10 @@
 package audit
 
-import "github.com/effectd/effectd/events"
+import (
+	"cmp"
+
+	"github.com/effectd/effectd/events"
+)
 
 // A name can belong to several users in succession, who are numbered by generation. A user does not
 // inherit anything from an earlier generation. Log format 1 does not distinguish them.
@@ -69,7 +73,8 @@ func (a *Audit) isOwned(e *effectRecord) bool { return a.rules.isCurrent(e.actor
 // mayUse reports whether the name's current user may use a task.
 func (a *Audit) mayUse(t *task, name events.Actor) bool {
 	generation, named := t.Holders[name]
-	return named && a.rules.isCurrent(name, generation)
+	granted := cmp.Or(t.Granted[name], t.Opened)
+	return named && a.rules.isCurrent(name, generation) && !a.isRemovedAfter(t, name, granted)
 }
 
 // openedBy reports whether the name's current user opened a task.

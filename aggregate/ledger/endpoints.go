@@ -64,6 +64,7 @@ func NewEndpoints(l decider, w watcher, a reconciler, p payloadStore, d events.D
 func (e *Endpoints) Serve() map[wire.Verb]endpoint.Serve {
 	return map[wire.Verb]endpoint.Serve{
 		wire.TaskOpen:          endpoint.Decoded(e.taskOpen),
+		wire.TaskAmend:         endpoint.Decoded(e.taskAmend),
 		wire.TaskCloseVerb:     endpoint.Decoded(e.taskClose),
 		wire.EffectPrepare:     endpoint.Decoded(e.prepare),
 		wire.EffectAdmit:       endpoint.Decoded(e.admit),
@@ -152,15 +153,6 @@ func reply(v *wire.Effect, refusal *wire.Error) (any, *wire.Error) {
 	return v, nil
 }
 
-func (e *Endpoints) taskOpen(ctx context.Context, c aggregate.Caller, r wire.TaskOpenRequest) (any, *wire.Error) {
-	now, _ := e.ledger.Now()
-	at, refusal := expiry(r.ExpiresAt, r.ExpiresInMS, now)
-	if refusal != nil {
-		return nil, refusal
-	}
-	return e.task(ctx, c, aggregate.OpenTask{Caller: c, Request: r, ExpiresAt: at})
-}
-
 // expiry returns the expiry that a request specifies, or zero if it specifies none.
 func expiry(at string, inMS int64, since events.Instant) (events.Instant, *wire.Error) {
 	switch {
@@ -174,24 +166,6 @@ func expiry(at string, inMS int64, since events.Instant) (events.Instant, *wire.
 		return 0, wire.FieldError(wire.InvalidRequest, "expires_at", err.Error())
 	}
 	return end, nil
-}
-
-func (e *Endpoints) taskClose(ctx context.Context, c aggregate.Caller, r wire.TaskCloseRequest) (any, *wire.Error) {
-	return e.task(ctx, c, aggregate.CloseTask{Caller: c, TaskID: r.TaskID, Reason: r.Reason})
-}
-
-func (e *Endpoints) task(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (any, *wire.Error) {
-	o, refusal := e.do(ctx, c, cmd)
-	if refusal != nil {
-		return nil, refusal
-	}
-	t := o.State.Task(c.Tenant, o.TaskID)
-	if t == nil {
-		return nil, unreadableOutcomeError()
-	}
-	v := o.State.TaskView(t)
-	v.Repeat = o.Repeat
-	return v, nil
 }
 
 func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.PrepareRequest) (any, *wire.Error) {

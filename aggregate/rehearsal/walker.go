@@ -27,6 +27,7 @@ func (w *Walker) Random() aggregate.Command {
 		w.report, w.report, w.report, w.sweep, w.attempt, w.attempt, w.endAttempt, w.endAttempt, w.byOperator, w.withdrawOrRevoke, w.run, w.task, w.ledger,
 		w.Retrying, w.Retrying, w.Retrying, w.Retrying,
 		w.Billing, w.Billing, w.Billing,
+		w.Amending,
 	}
 	return makers[w.Pick(len(makers))]()
 }

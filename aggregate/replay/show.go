@@ -43,7 +43,7 @@ func (m Moment) show(part Part) *wire.Replay {
 	}
 	s.EachTask(func(t *aggregate.Task) bool {
 		if part.includesTask(s, t) {
-			out.Tasks = append(out.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *s.TaskView(t)})
+			out.Tasks = append(out.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *s.TaskViewAt(t, m.Time, aggregate.LimitScope{})})
 		}
 		return true
 	})
@@ -63,7 +63,7 @@ func (m Moment) Tasks(tenant events.Tenant, under events.TaskID) (*wire.List[*wi
 	out := &wire.List[*wire.Task]{Position: m.Position()}
 	m.State.TasksAfter(tenant, "", func(t *aggregate.Task) bool {
 		if under == "" || m.State.Under(t, under) {
-			out.Items = append(out.Items, m.State.TaskView(t))
+			out.Items = append(out.Items, m.State.TaskViewAt(t, m.Time, aggregate.LimitScope{}))
 		}
 		return true
 	})

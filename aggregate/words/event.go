@@ -86,7 +86,9 @@ func describeLedgerEvent(ev *events.Event) string {
 	case events.TokenRemoved:
 		return joinNonEmpty(string(d.User), d.ID)
 	case events.TaskOpened:
-		return Amounts(d.Budgets) + describeRequired(d.Require)
+		return joinNonEmpty(Amounts(d.Budgets), describeLimits(d.Limits)) + describeRequired(d.Require)
+	case events.TaskAmended:
+		return describeAmendment(d)
 	case events.TaskClosed:
 		return d.Reason
 	case events.Paused:

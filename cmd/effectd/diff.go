@@ -156,6 +156,8 @@ func budgetChangeRows(p *page, tasks []wire.Change[wire.TenantTask]) {
 			name += " (new)"
 		case c.Is.Closed != nil && c.Was.Closed == nil:
 			name += " (closed)"
+		case c.Is.Revision != c.Was.Revision:
+			name += " (amended)"
 		}
 		for _, u := range slices.Sorted(maps.Keys(c.Is.Budgets)) {
 			was, is := c.Was.Budgets[u], c.Is.Budgets[u]

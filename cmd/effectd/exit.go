@@ -173,7 +173,11 @@ var advice = map[wire.Code]string{
 	wire.RunCancelled:     "first check the outcomes of the run's effects: effectd run get RUN; use another run only for new work",
 	wire.OperationRetired: "list the available operations: effectd operation list",
 	wire.RecordTooLarge:   "reduce the payload's size, for example by referring to a file instead of including its content",
-	wire.BudgetExceeded:   "check the remaining budget: effectd task get TASK",
+	wire.BudgetExceeded: "check the remaining budget: effectd task get TASK; an operator can raise it: effectd task amend TASK " +
+		"--budget UNIT=N",
+	wire.LimitExceeded: "see when the limit resets: effectd task get TASK; an operator can raise it: effectd task amend TASK " +
+		"--limit UNIT=N/WINDOW",
+	wire.RevisionMismatch: "review the task's current terms: effectd task get TASK; then repeat the command",
 	wire.ExposureExceeded: "resolve the task's outstanding effects first: effectd list --state unknown",
 	wire.CostUnbounded: "the operation's cost expression gives no valid amount for this payload; fix the " +
 		"expression or the payload",
@@ -208,7 +212,12 @@ var authorityEnded = map[wire.Code]bool{
 // adviceForRefusal returns the next step for a refusal, adapted to its effect if it has one.
 func adviceForRefusal(refusal *wire.Error) string {
 	x := refusal.Effect
-	if x == nil {
+	switch {
+	case refusal.Limit != nil:
+		return adviceForLimit(refusal.Limit)
+	case refusal.Code == wire.BudgetExceeded && strings.HasPrefix(refusal.Field, "max_cost."):
+		return "raise or omit --max-cost"
+	case x == nil:
 		return advice[refusal.Code]
 	}
 	code := refusal.Code
@@ -220,6 +229,17 @@ func adviceForRefusal(refusal *wire.Error) string {
 		next = hintAfterAuthorityEnded(x)
 	}
 	return next
+}
+
+// adviceForLimit returns the next step for an exceeded limit, which may be an ancestor's.
+func adviceForLimit(l *wire.LimitStatus) string {
+	flag := "--limit "
+	if l.IsSoft() {
+		flag = "--approve-above "
+	}
+	_, window, _ := strings.Cut(l.TaskLimit.String(), "/")
+	return "repeat the command later with the same ids, and add --retry if the effect has expired by then; an operator can raise " +
+		"the limit: effectd task amend " + shellWord(string(l.TaskID)) + " " + flag + string(l.Unit) + "=N/" + window
 }
 
 func adviceFor(err error, refusal *wire.Error) string {

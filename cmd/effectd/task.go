@@ -4,9 +4,11 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -17,6 +19,7 @@ import (
 // taskCmd groups the commands for tasks and their budgets.
 type taskCmd struct {
 	Open  taskOpenCmd  `cmd:"" help:"Open a task with budgets that its holders can spend."`
+	Amend taskAmendCmd `cmd:"" help:"Change the budgets, limits, holders or expiry of an open task."`
 	Get   taskGetCmd   `cmd:"" help:"Show a task with its spent, held and free budget."`
 	Tree  taskTreeCmd  `cmd:"" help:"Show the task hierarchy with spent, held and free budgets."`
 	Close taskCloseCmd `cmd:"" help:"Close a task and its subtasks, so that they authorize no more effects."`
@@ -29,10 +32,11 @@ type taskOpenCmd struct {
 	Task     string         `arg:"" help:"ID of the new task."`
 	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"Spending limit for each unit. Units that are not listed have no budget."`
 	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"Maximum amount of each unit that unresolved effects may hold at one time."`
-	Holder   []string       `placeholder:"TENANT/NAME" help:"User who may use the task (default: the user who opens it)."`
-	Parent   string         `placeholder:"ID" help:"Open the task as a child of this task."`
-	Require  []string       `placeholder:"GUARANTEE" help:"Allow only operations with this guarantee in the task and its subtasks. See effectd operation list."`
-	Expires  string         `default:"24h" placeholder:"TIME|24h" help:"When the task expires, as a time or a duration (default: ${default})."`
+	limitFlags
+	Holder  []string `placeholder:"TENANT/NAME" help:"User who may use the task (default: the user who opens it)."`
+	Parent  string   `placeholder:"ID" help:"Open the task as a child of this task."`
+	Require []string `placeholder:"GUARANTEE" help:"Allow only operations with this guarantee in the task and its subtasks. See effectd operation list."`
+	Expires string   `default:"24h" placeholder:"TIME|24h" help:"When the task expires, as a time or a duration (default: ${default})."`
 }
 
 // Run implements the command.
@@ -42,22 +46,34 @@ func (c *taskOpenCmd) Run(e *env) error {
 		return err
 	}
 	r := wire.TaskOpenRequest{TaskID: events.TaskID(c.Task), Parent: events.TaskID(c.Parent), Budgets: c.Budget, Exposure: c.Exposure, ExpiresAt: at, ExpiresInMS: inMS, Require: guarantees(c.Require)}
-	for _, h := range c.Holder {
-		r.Holders = append(r.Holders, events.Actor(h))
+	r.Holders, r.Timezone = holdersOf(c.Holder, c.tenant()), c.Timezone
+	if r.Limits, err = c.limits(); err != nil {
+		return err
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		t, err := l.TaskOpen(ctx, r)
 		if err == nil {
-			defer e.warnUnusedUnits(ctx, l, &t)
-			defer c.warnIfNoProducer(e, &t)
+			defer e.warnAboutTask(ctx, l, &c.target, &t)
 		}
 		return e.showTask(&t, markMayBeDone(err))
 	})
 }
 
+// warnAboutTask warns about terms that are probably mistakes.
+func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t *wire.Task) {
+	c.warnIfNoProducer(e, t)
+	e.warnUnusedUnits(ctx, l, t)
+	for _, limit := range t.Limits {
+		if _, budgeted := t.Budgets[limit.Unit]; !budgeted {
+			e.note("warning: the task has a limit but no budget in %s, so every effect that costs it is refused; add a budget: "+
+				"effectd task amend %s --budget %[1]s=N", limit.Unit, shellWord(string(t.TaskID)))
+		}
+	}
+}
+
 // warnIfNoProducer warns if no holder of the task is a producer, which often means that a holder is
 // misspelled. It needs the local user list, and does nothing without it.
-func (c *taskOpenCmd) warnIfNoProducer(e *env, t *wire.Task) {
+func (c *target) warnIfNoProducer(e *env, t *wire.Task) {
 	if c.resolver().IsRemote() {
 		return
 	}
@@ -108,6 +124,8 @@ type taskGetCmd struct {
 	target
 	Task        string `arg:"" help:"Task ID."`
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
+	Resource    string `placeholder:"NAME" help:"Show how much of each limit per resource this resource has used."`
+	Principal   string `placeholder:"NAME" help:"Show how much of each limit per principal this user has used."`
 	asOf
 }
 
@@ -117,9 +135,15 @@ func (c *taskGetCmd) Run(e *env) error {
 		return c.runAsOf(e)
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		t, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: events.TaskID(c.Task), MinPosition: c.MinPosition})
+		t, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: events.TaskID(c.Task), MinPosition: c.MinPosition,
+			Resource: c.Resource, Principal: c.scope().Principal})
 		return e.showTask(&t, err)
 	})
+}
+
+// scope returns the resource and the principal whose use of the limits is shown.
+func (c *taskGetCmd) scope() aggregate.LimitScope {
+	return aggregate.LimitScope{Resource: c.Resource, Principal: events.Principal(strings.TrimPrefix(c.Principal, string(c.tenant())+"/"))}
 }
 
 // runAsOf shows the task as it was at a point of the log.
@@ -132,7 +156,7 @@ func (c *taskGetCmd) runAsOf(e *env) error {
 	if task == nil {
 		return wire.NoSuchTask("task_id")
 	}
-	v := snapshot.State.TaskView(task)
+	v := snapshot.State.TaskViewAt(task, snapshot.Time, c.scope())
 	e.show(v, func(p *page) { taskPage(p, v, snapshot.Time.Time()) })
 	return e.reportDamage(damage)
 }
@@ -176,6 +200,10 @@ func taskPage(p *page, t *wire.Task, now time.Time) {
 	}
 	p.field("requires", formatGuarantees(t.Require))
 	p.field("expires", formatTime(t.ExpiresAt, now))
+	p.field("time zone", t.Timezone)
+	if t.Revision > 1 {
+		p.field("revision", strconv.FormatInt(t.Revision, 10))
+	}
 	if c := t.Closed; c != nil {
 		text := formatTime(c.At, now) + ", by " + string(c.By)
 		if c.Reason != "" {
@@ -189,6 +217,7 @@ func taskPage(p *page, t *wire.Task, now time.Time) {
 		b := t.Budgets[u]
 		p.row(string(u), number(b.Max), number(b.Spent), number(b.Reserved), number(b.Unknown), number(b.Available))
 	}
+	limitsTable(p, t, now)
 	if len(t.Exposure) > 0 {
 		p.line("")
 		p.line("unresolved effects may hold at most: " + formatAmounts(t.Exposure))

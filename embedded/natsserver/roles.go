@@ -14,13 +14,13 @@ var commonVerbs = []wire.Verb{wire.OperationList, wire.LedgerStatus}
 // individual request.
 var verbs = map[events.Role][]wire.Verb{
 	events.RoleProducer: {
-		wire.TaskOpen, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,
+		wire.TaskOpen, wire.TaskAmend, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,
 		wire.EffectPrepare, wire.EffectAdmit, wire.EffectSubmit, wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.EffectWithdraw,
 		wire.EffectResponse, wire.ProofInclusion,
 		wire.RunCancel, wire.RunFinish, wire.RunGet,
 	},
 	events.RoleOperator: {
-		wire.TaskOpen, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,
+		wire.TaskOpen, wire.TaskAmend, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,
 		wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.RunGet, wire.PermitRevoke, wire.LedgerConfirm,
 		wire.LedgerPause, wire.LedgerResume,
 		wire.EffectResponse, wire.EffectReconcile, wire.EffectSettle, wire.EffectAcknowledge, wire.DenialsRead, wire.PayloadShred,

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"time"
+
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -42,8 +44,10 @@ var nextSteps = map[wire.Code]string{
 
 	wire.Paused:       "this request had no effect; retry the same step after an operator has lifted the pause",
 	wire.PolicyDenied: "the owner's policy does not allow this request",
-	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost; raise the limit or wait for " +
-		"budget to be released, then retry the same step",
+	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost; raise it (effectd task " +
+		"amend) or wait for budget to be released, then retry the same step",
+	wire.LimitExceeded: "the cost exceeds a limit of the task; retry the same step when the limit has reset or has been raised " +
+		"(effectd task amend), with Retry in case the effect has expired by then",
 	wire.ExposureExceeded:  "too much of the task's budget is held by unknown effects; retry the same step after they are settled",
 	wire.CapacityExhausted: "the ledger is full; retry the same step after an operator has freed space",
 	wire.QuotaExceeded: "this user has too many open requests or effects; retry the same step later. An earlier request " +
@@ -68,6 +72,7 @@ var usedUp = map[wire.Code]bool{wire.BindingMismatch: true, wire.UnknownRun: tru
 // refused converts a refusal by the ledger into a result that includes the next step.
 func refused(e *wire.Error) Refused {
 	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: nextSteps[e.Code], Again: !usedUp[e.Code], Effect: e.Effect}
+	r.Limit, r.RetryAfter = e.Limit, time.Duration(e.RetryAfterMS)*time.Millisecond
 	if r.Next == "" {
 		r.Next = "follow the advice in the message, and keep using the same step"
 	}

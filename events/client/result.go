@@ -64,6 +64,10 @@ type (
 		// corrected request. If it is false, Next explains what to check first.
 		Again  bool
 		Effect *wire.Effect // nil if no effect was created
+		// Limit is the exceeded limit if Code is limit_exceeded. RetryAfter is the time until the
+		// effect fits, or zero if waiting alone is not enough.
+		Limit      *wire.LimitStatus
+		RetryAfter time.Duration
 	}
 )
 

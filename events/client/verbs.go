@@ -13,6 +13,20 @@ func (c *Client) TaskOpen(ctx context.Context, r wire.TaskOpenRequest) (wire.Tas
 	return Call[wire.TaskOpenRequest, wire.Task](ctx, c, wire.TaskOpen, r)
 }
 
+// TaskAmend changes the terms of an open task. Set the request's Revision to that of the task on
+// which the change is based. If it is zero, TaskAmend reads the task and sends its current revision,
+// so that a delayed request cannot undo a later amendment.
+func (c *Client) TaskAmend(ctx context.Context, r wire.TaskAmendRequest) (wire.Task, error) {
+	if r.Revision == 0 {
+		t, err := c.TaskGet(ctx, wire.TaskGetRequest{TaskID: r.TaskID})
+		if err != nil {
+			return wire.Task{}, err
+		}
+		r.Revision = t.Revision
+	}
+	return Call[wire.TaskAmendRequest, wire.Task](ctx, c, wire.TaskAmend, r)
+}
+
 // TaskClose closes a task and its descendants, which revokes their authority.
 func (c *Client) TaskClose(ctx context.Context, r wire.TaskCloseRequest) (wire.Task, error) {
 	return Call[wire.TaskCloseRequest, wire.Task](ctx, c, wire.TaskCloseVerb, r)

@@ -11,6 +11,7 @@ import (
 // requests maps each verb to its request type.
 var requests = map[wire.Verb]reflect.Type{
 	wire.TaskOpen:          reflect.TypeFor[wire.TaskOpenRequest](),
+	wire.TaskAmend:         reflect.TypeFor[wire.TaskAmendRequest](),
 	wire.TaskCloseVerb:     reflect.TypeFor[wire.TaskCloseRequest](),
 	wire.TaskGet:           reflect.TypeFor[wire.TaskGetRequest](),
 	wire.TaskList:          reflect.TypeFor[wire.TaskListRequest](),
@@ -83,7 +84,7 @@ var replies = map[string]reflect.Type{
 
 // replyOf maps each verb to the name of its success reply.
 var replyOf = map[wire.Verb]string{
-	wire.TaskOpen: "task", wire.TaskCloseVerb: "task", wire.TaskGet: "task", wire.TaskList: "task.list",
+	wire.TaskOpen: "task", wire.TaskAmend: "task", wire.TaskCloseVerb: "task", wire.TaskGet: "task", wire.TaskList: "task.list",
 	wire.EffectPrepare: "effect", wire.EffectAdmit: "effect", wire.EffectSubmit: "effect", wire.EffectGet: "effect",
 	wire.EffectList: "effect.list", wire.EffectHistory: "effect.history", wire.EffectWithdraw: "effect",
 	wire.PermitPending: "permit.pending", wire.PermitApprove: "effect", wire.PermitDeny: "effect", wire.PermitRevoke: "effect",
@@ -112,6 +113,7 @@ func RepliesOf(v wire.Verb) []string {
 // summaries describes each verb in one sentence.
 var summaries = map[wire.Verb]string{
 	wire.TaskOpen:          "Open a root task or a child task with budgets.",
+	wire.TaskAmend:         "Change the budgets, limits, holders or expiry of an open task.",
 	wire.TaskCloseVerb:     "Close a task and its descendants, which revokes their authority.",
 	wire.TaskGet:           "Show a task and its remaining budgets.",
 	wire.TaskList:          "List tasks in the order of their ids.",

@@ -29,6 +29,8 @@ var customSchemas = map[reflect.Type]object{
 
 	reflect.TypeFor[events.OnPermit]():      enum(events.OnPermitHold, events.OnPermitAdmit),
 	reflect.TypeFor[events.Outcome]():       enum(events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect),
+	reflect.TypeFor[events.LimitOver]():     enum(events.OverApproval),
+	reflect.TypeFor[events.LimitScope]():    enum(events.PerResource, events.PerPrincipal),
 	reflect.TypeFor[events.Means]():         enum(events.MeansAccepted, events.MeansCompleted),
 	reflect.TypeFor[events.Method]():        enum(events.MethodQuery, events.MethodResubmitSameKey),
 	reflect.TypeFor[events.Guarantee]():     enum(events.Guarantees()...),

@@ -104,7 +104,8 @@ func fieldOf(p jsontext.Pointer) string {
 // rejectExplicitZero rejects members that are sent with their Go zero value, because they would be
 // hashed as if they were absent.
 func rejectExplicitZero(body []byte) *Error {
-	for _, m := range [...]struct{ text, field string }{{`"expires_at":""`, "expires_at"}, {`"expires_in_ms":0`, "expires_in_ms"}, {`"version":0`, "version"}} {
+	for _, m := range [...]struct{ text, field string }{{`"expires_at":""`, "expires_at"}, {`"expires_in_ms":0`, "expires_in_ms"}, {`"version":0`, "version"},
+		{`"revision":0`, "revision"}} {
 		if bytes.Contains(body, []byte(m.text)) && hasMember(body, m.text) {
 			return FieldError(InvalidRequest, m.field, "must not be empty if present")
 		}

@@ -31,6 +31,7 @@ const (
 	OutcomeMismatch           Code = "outcome_mismatch"
 	TaskExists                Code = "task_exists"
 	DuplicateEffect           Code = "duplicate_effect"
+	RevisionMismatch          Code = "revision_mismatch"
 	AttemptInProgress         Code = "attempt_in_progress"
 	Expired                   Code = "expired"
 	TaskClosed                Code = "task_closed"
@@ -41,6 +42,7 @@ const (
 	RecordTooLarge            Code = "record_too_large"
 	BudgetExceeded            Code = "budget_exceeded"
 	ExposureExceeded          Code = "exposure_exceeded"
+	LimitExceeded             Code = "limit_exceeded"
 	CostUnbounded             Code = "cost_unbounded"
 	ReconciliationUnsupported Code = "reconciliation_unsupported"
 	CapacityExhausted         Code = "capacity_exhausted"
@@ -74,11 +76,11 @@ var statuses = map[Code]int{
 	PolicyDenied:    403, EffectContextMismatch: 403, Forbidden: 403, SelfApproval: 403,
 	UnknownEffect: 404, UnknownTask: 404, UnknownOperation: 404, UnknownRun: 404, NoResponse: 404,
 	BindingMismatch: 409, PermitRequired: 409, TooLate: 409, IllegalTransition: 409, RunUnresolved: 409, RunFinished: 409, OutcomeMismatch: 409,
-	TaskExists: 409, DuplicateEffect: 409, AttemptInProgress: 409,
+	TaskExists: 409, RevisionMismatch: 409, DuplicateEffect: 409, AttemptInProgress: 409,
 	Expired: 410, TaskClosed: 410, Revoked: 410, RunCancelled: 410, OperationRetired: 410, IdempotencyWindowExpired: 410,
 	RecordTooLarge:       413,
 	PreconditionRequired: 428,
-	BudgetExceeded:       422, ExposureExceeded: 422, CostUnbounded: 422, ReconciliationUnsupported: 422,
+	BudgetExceeded:       422, ExposureExceeded: 422, LimitExceeded: 422, CostUnbounded: 422, ReconciliationUnsupported: 422,
 	CapacityExhausted: 429, QuotaExceeded: 429,
 	Unsupported:   501,
 	CommitUnknown: 503, LedgerUnavailable: 503, LedgerUntrusted: 503, ClockUntrusted: 503, NotDispatching: 503, Paused: 503,
@@ -111,6 +113,10 @@ type Error struct {
 	Message string  `json:"message"`
 	Field   string  `json:"field,omitzero"`
 	Effect  *Effect `json:"effect,omitzero"`
+	// Limit is the limit that a [LimitExceeded] refers to. RetryAfterMS is the time until the effect
+	// fits, or zero if waiting alone is not enough.
+	Limit        *LimitStatus `json:"limit,omitzero"`
+	RetryAfterMS int64        `json:"retry_after_ms,omitzero"`
 }
 
 func (e *Error) Error() string {

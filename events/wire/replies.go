@@ -200,9 +200,15 @@ type Task struct {
 	Budgets   map[events.Unit]Budget `json:"budgets"`
 	Exposure  events.Amounts         `json:"exposure,omitempty"`
 	// required of every contract used in the task or its descendants
-	Require  []events.Guarantee `json:"require,omitempty"`
-	Position events.Position    `json:"position"`
-	Repeat   bool               `json:"repeat"`
+	Require []events.Guarantee `json:"require,omitempty"`
+	// Revision is 1 plus the number of amendments.
+	Revision int64         `json:"revision"`
+	Limits   []LimitStatus `json:"limits,omitempty"`
+	// the limits of the task's ancestors, which also apply
+	InheritedLimits []LimitStatus   `json:"inherited_limits,omitempty"`
+	Timezone        string          `json:"timezone,omitzero"` // of the calendar windows; absent means UTC
+	Position        events.Position `json:"position"`
+	Repeat          bool            `json:"repeat"`
 }
 
 // TaskClosure records when, why and by whom a task was closed.

@@ -57,7 +57,7 @@ const ExecutorAuthority Verb = "executor.authority"
 // Verbs lists every verb.
 func Verbs() []Verb {
 	return []Verb{
-		TaskOpen, TaskCloseVerb, TaskGet, EffectPrepare, EffectAdmit, EffectSubmit, EffectGet, EffectList, EffectWithdraw,
+		TaskOpen, TaskAmend, TaskCloseVerb, TaskGet, EffectPrepare, EffectAdmit, EffectSubmit, EffectGet, EffectList, EffectWithdraw,
 		PermitPending, PermitApprove, PermitDeny, PermitRevoke, EffectReconcile, EffectSettle, EffectAcknowledge,
 		RunCancel, RunFinish, RunGet, OperationList, LedgerStatus, EffectHistory, LedgerConfirm, DenialsRead,
 		TaskList, PayloadShred, ProofInclusion, ProofConsistency, LedgerUsage, LedgerUpgrade, EffectResponse,
@@ -82,6 +82,9 @@ type (
 		// Require lists the guarantees required of every contract used in the task or its
 		// descendants.
 		Require []events.Guarantee `json:"require,omitempty"`
+		Limits  []events.TaskLimit `json:"limits,omitempty"`
+		// Timezone is the IANA name of the zone of the calendar windows. It defaults to UTC.
+		Timezone string `json:"timezone,omitzero"`
 	}
 	// TaskCloseRequest closes a task and ends its descendants' authority.
 	TaskCloseRequest struct {
@@ -92,6 +95,10 @@ type (
 	TaskGetRequest struct {
 		TaskID      events.TaskID `json:"task_id"`
 		MinPosition string        `json:"min_position,omitzero"`
+		// Resource and Principal select the use that limits per resource and per principal report.
+		// A producer always gets its own use as the principal's.
+		Resource  string           `json:"resource,omitzero"`
+		Principal events.Principal `json:"principal,omitzero"`
 	}
 	// TaskListRequest lists tasks ordered by id, optionally only the subtree rooted at Under.
 	// Cursor is the last id of the previous page.

@@ -30,19 +30,15 @@ func checkWait(wait string, timeoutMS int64) *Error {
 }
 
 func (r *TaskOpenRequest) check() *Error {
-	for i, h := range r.Holders {
-		if refusal := CheckActor("holders."+strconv.Itoa(i), h); refusal != nil {
-			return refusal
-		}
-	}
-	return firstError(CheckID("task_id", r.TaskID), CheckOptionalID("parent", r.Parent), CheckAmounts("budgets", r.Budgets),
-		CheckAmounts("exposure", r.Exposure), checkExpiry(r.ExpiresAt, r.ExpiresInMS, true), checkRequired(&r.Require))
+	return firstError(checkHolders(r.Holders), CheckID("task_id", r.TaskID), CheckOptionalID("parent", r.Parent), CheckAmounts("budgets", r.Budgets),
+		CheckAmounts("exposure", r.Exposure), checkExpiry(r.ExpiresAt, r.ExpiresInMS, true), checkRequired(&r.Require),
+		CheckLimits(r.Limits), CheckOptionalID("timezone", r.Timezone))
 }
 
 func (r *TaskCloseRequest) check() *Error { return CheckID("task_id", r.TaskID) }
 
 func (r *TaskGetRequest) check() *Error {
-	return firstError(CheckID("task_id", r.TaskID), CheckPosition("min_position", r.MinPosition))
+	return firstError(CheckID("task_id", r.TaskID), CheckPosition("min_position", r.MinPosition), CheckOptionalToken("principal", r.Principal))
 }
 
 func (r *TaskListRequest) check() *Error {

@@ -54,7 +54,7 @@ var authorityCodes = []wire.Code{wire.Forbidden, wire.PolicyDenied, wire.SelfApp
 
 // capacityCodes are the denials caused by insufficient budget or capacity. They explain why an
 // effect expired or was never created.
-var capacityCodes = []wire.Code{wire.BudgetExceeded, wire.ExposureExceeded, wire.CapacityExhausted, wire.QuotaExceeded}
+var capacityCodes = []wire.Code{wire.BudgetExceeded, wire.ExposureExceeded, wire.LimitExceeded, wire.CapacityExhausted, wire.QuotaExceeded}
 
 // shouldRecord reports whether a denial should be stored. Repeated requests for the same effect are
 // recorded only once.

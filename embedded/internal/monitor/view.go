@@ -70,7 +70,9 @@ var (
 	descApproval = desc("approval_oldest_seconds", "Longest time that an effect has been awaiting approval; 0 if there is none.")
 	descAdmitted = desc("admitted_oldest_seconds", "Longest time that an admitted effect has been waiting to be sent, unless it is paused; 0 "+
 		"if there is none.")
-	descBudget      = desc("budget_ratio", "Fraction of the budget that is reserved or spent, for the root tasks with the highest usage.", "task", "unit")
+	descBudget    = desc("budget_ratio", "Fraction of the budget that is reserved or spent, for the root tasks with the highest usage.", "task", "unit")
+	descTaskLimit = desc("task_limit_ratio", "Used fraction of each limit over time that counts a whole root task, for the limits "+
+		"with the highest usage.", "task", "unit", "window", "over")
 	descLimit       = desc("limit_ratio", "Used fraction of each limit in effectd.yaml; at 1, requests are refused.", "limit")
 	descLog         = desc("log_bytes", "Size of the log.")
 	descSilent      = desc("log_silent_seconds", "Time since this node last received a reply from the log.")
@@ -89,7 +91,7 @@ var (
 	descCertificate = desc("certificate_expiry_seconds", "Time until this node's certificate expires; absent if it has none.")
 	descLedger      = desc("ledger_info", "Always 1; the label identifies the ledger of this node.", "ledger")
 	descProblem     = desc("problem", "1 while a check of this node fails; effectd ledger status reports the cause.", "check", "level")
-	descriptions    = []*prometheus.Desc{descEffects, descUnknown, descWaiting, descApproval, descAdmitted, descBudget, descLimit, descLog, descSilent, descTrusted,
+	descriptions    = []*prometheus.Desc{descEffects, descUnknown, descWaiting, descApproval, descAdmitted, descBudget, descTaskLimit, descLimit, descLog, descSilent, descTrusted,
 		descClock, descDispatching, descHeld, descLeader, descReady, descFeed, descFeedLate, descBackup, descFailing, descPaused, descCertificate, descProblem, descLedger}
 )
 
@@ -120,6 +122,9 @@ func (s viewCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descAdmitted, v.oldest(wire.StateAdmitted).Seconds())
 	for _, b := range v.budgets() {
 		gauge(descBudget, b.ratio, b.task, string(b.unit))
+	}
+	for _, l := range v.taskLimits() {
+		gauge(descTaskLimit, l.ratio, l.task, string(l.Unit), string(l.Window), cmp.Or(string(l.Over), "refuse"))
 	}
 	for _, l := range v.Limits {
 		gauge(descLimit, l.Ratio(), l.Name)

@@ -113,7 +113,7 @@ func resultFrom(step events.CausalID, answer client.Result, err error) Result {
 	case client.Waiting:
 		return waiting(r)
 	case client.Refused:
-		return refused(step, &wire.Error{Code: r.Code, Field: r.Field, Message: r.Message, Effect: r.Effect})
+		return refused(step, &wire.Error{Code: r.Code, Field: r.Field, Message: r.Message, Limit: r.Limit, RetryAfterMS: r.RetryAfter.Milliseconds(), Effect: r.Effect})
 	}
 	switch {
 	case errors.Is(err, client.ErrInvalid) && errors.As(err, &refusal):

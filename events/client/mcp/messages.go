@@ -16,6 +16,9 @@ const (
 	tellUser     = "Tell your user."
 	newStep      = "If the action is still needed, call the tool with a new step name."
 
+	// The effect may have expired in the meantime, and without retry a repeat would only report that.
+	sameStepLater = " After that, call the tool again with the same step, the same payload and retry: true."
+
 	// The run id must stay the same, because steps are recognized only within their run.
 	continueElsewhere = " To continue, an operator must open another task and restart this server with it and the same run " +
 		"id (effectd mcp --run-id)."
@@ -165,7 +168,11 @@ func advice(c wire.Code) string {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:
 		return "Correct the reported problem, and call the tool again with the same step."
 	case wire.BudgetExceeded:
-		return "Check the budget tool. Splitting the action into more steps or using another tool does not help, because all are paid from the same budget. " + tellUser + continueElsewhere
+		return "Check the budget tool. Splitting the action into more steps or using another tool does not help, because all are paid from the same budget. " + tellUser +
+			" An operator can raise the budget with effectd task amend." + sameStepLater
+	case wire.LimitExceeded:
+		return "The budget tool shows when the limit resets. Splitting the action or using another tool does not help, because " +
+			"all count against the same limit. " + tellUser + " Wait, or an operator can raise the limit with effectd task amend." + sameStepLater
 	case wire.ExposureExceeded:
 		return "Too much of the budget is held by effects whose outcome is not known. " + tellUser + " Once their outcomes are known, call again with the same step."
 	case wire.Paused:

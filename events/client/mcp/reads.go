@@ -21,13 +21,15 @@ type Budget struct {
 	Open      bool                        `json:"open"`
 	ExpiresAt events.Instant              `json:"expires_at,omitzero"`
 	Budgets   map[events.Unit]wire.Budget `json:"budgets"`
+	// the limits of the task and of its ancestors
+	Limits []wire.LimitStatus `json:"limits,omitempty"`
 }
 
 // addReadOnlyTools registers the budget and effect_status tools.
 func (s *Server) addReadOnlyTools() {
 	closed := false
 	reads := &sdk.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true, OpenWorldHint: &closed}
-	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget, which pays for every tool of this server.", Annotations: reads,
+	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget, which pays for every tool of this server, and the limits on how fast it may be spent.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "properties": {}, "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.budget)
 	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Call it after a result said " +
 		"that something is being sent, is waiting for a person or is unknown. Without arguments it lists the " +
@@ -95,7 +97,7 @@ func (s *Server) budget(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 		r.StructuredContent, r.IsError = nil, true // the content would not match the budget schema
 		return r, err
 	}
-	b := Budget{Task: t.TaskID, Open: t.Closed == nil, ExpiresAt: t.ExpiresAt, Budgets: t.Budgets}
+	b := Budget{Task: t.TaskID, Open: t.Closed == nil, ExpiresAt: t.ExpiresAt, Budgets: t.Budgets, Limits: slices.Concat(t.Limits, t.InheritedLimits)}
 	words := "Budget of task " + string(t.TaskID) + ", valid until " + t.ExpiresAt.Time().UTC().Format(time.RFC3339) + ":"
 	if !b.Open {
 		words = "The task " + string(t.TaskID) + " is closed and accepts no new requests. Its budget was:"
@@ -107,5 +109,30 @@ func (s *Server) budget(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 			words += fmt.Sprintf(", %d of it for effects that may have happened", v.Unknown)
 		}
 	}
+	for _, l := range b.Limits {
+		words += "\n" + limitText(l)
+	}
 	return newToolResult(b, words, false)
+}
+
+// limitText describes a limit and its use.
+func limitText(l wire.LimitStatus) string {
+	text := fmt.Sprintf("Limit: %d %s per %s", l.Max, l.Unit, l.Window)
+	if l.Per != "" {
+		text += " for each " + string(l.Per)
+	}
+	if l.IsSoft() {
+		text += ", beyond which a person must approve"
+	}
+	if l.LimitUse == nil {
+		return text
+	}
+	text += fmt.Sprintf("; %d used, %d left", l.Used, l.Available)
+	switch resets := l.ResetsAt.Add(time.Second - 1).Time().Format(time.RFC3339); {
+	case l.Window.IsCalendar():
+		text += "; resets at " + resets
+	case l.ResetsAt != 0:
+		text += "; begins to reset at " + resets
+	}
+	return text
 }

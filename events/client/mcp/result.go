@@ -165,6 +165,10 @@ func refused(step events.CausalID, e *wire.Error) Result {
 		if e.Effect == nil || e.Effect.State != wire.StateRefused {
 			r.Next = advice(e.Code)
 		}
+		if e.RetryAfterMS > 0 {
+			r.RetryAfterMS = e.RetryAfterMS
+			r.summary += " That is in " + strconv.FormatInt((e.RetryAfterMS+999)/1000, 10) + " s."
+		}
 		if e.Effect != nil {
 			r.summary += identify(e.Effect)
 		}

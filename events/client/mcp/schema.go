@@ -88,6 +88,19 @@ const budgetSchema = `{
         "spent": {"type": "integer"},
         "reserved": {"type": "integer", "description": "Held for effects that have not finished."},
         "unknown": {"type": "integer", "description": "The part of reserved that is held for effects that may have happened."}
+      }}},
+    "limits": {"type": "array", "items": {"type": "object", "required": ["unit", "max", "window"],
+      "properties": {
+        "unit": {"type": "string"},
+        "max": {"type": "integer"},
+        "window": {"type": "string", "description": "A calendar period, or the length of a rolling window."},
+        "per": {"type": "string", "description": "Counted separately for each resource or principal."},
+        "over": {"type": "string", "description": "approval: beyond max, a person must approve. Otherwise calls are refused."},
+        "task_id": {"type": "string"},
+        "used": {"type": "integer"},
+        "held": {"type": "integer", "description": "The part of used that is held for effects that have not finished."},
+        "available": {"type": "integer"},
+        "resets_at": {"type": "string"}
       }}}
   }
 }`

@@ -75,6 +75,14 @@ export interface Client {
   call<V extends keyof Verbs>(verb: V, request: Verbs[V]["request"], options?: Options): Promise<Verbs[V]["reply"]>;
 
   /**
+   * Changes the budgets, limits, holders or expiry of an open task. Without a `revision`, it reads
+   * the task and sends the current one, so that a delayed request cannot undo a later amendment.
+   *
+   * @throws {Refusal} with `revision_mismatch` if the task has been amended since that revision
+   */
+  amendTask(request: Verbs["task.amend"]["request"], options?: Options): Promise<Verbs["task.amend"]["reply"]>;
+
+  /**
    * Runs an executor for an operation that uses the `nats` adapter. The return value of `work` is
    * the result. `work` throws {@link NothingDone} or {@link Declined} to report a definite outcome.
    * Any other error leaves the effect unknown.
@@ -177,6 +185,10 @@ export interface Refused {
   again: boolean;
   /** Human-readable advice on the next step. */
   next: string;
+  /** With `limit_exceeded`: the limit and its use. */
+  limit?: WireError["limit"];
+  /** With `limit_exceeded`: the time until the effect fits, if waiting is enough. */
+  retryAfterMs?: number;
   effect?: Effect;
 }
 

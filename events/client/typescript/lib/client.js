@@ -82,6 +82,15 @@ export class Client {
   }
 
   /**
+   * @param {import("../wire.js").TaskAmendRequest} request
+   * @param {import("../index.js").Options} [options]
+   */
+  async amendTask(request, options) {
+    const revision = request.revision ?? (await this.call("task.get", { task_id: request.task_id }, options)).revision;
+    return this.call("task.amend", { ...request, revision }, options);
+  }
+
+  /**
    * @template P
    * @param {string} operation
    * @param {(job: import("../index.js").Job<P>) => unknown} work

@@ -59,9 +59,10 @@ export function resultOf(effect) {
  * @param {import("../wire.js").Error} error
  * @returns {import("../index.js").Refused}
  */
-export function refusedBy({ code, message, field, effect }) {
+export function refusedBy({ code, message, field, limit, retry_after_ms, effect }) {
+  const exceeded = { ...(limit && { limit }), ...(retry_after_ms && { retryAfterMs: retry_after_ms }) };
   /** @param {boolean} again @param {string} next */
-  const refused = (again, next) => /** @type {const} */ ({ kind: "refused", code, message, field, again, next, effect });
+  const refused = (again, next) => /** @type {const} */ ({ kind: "refused", code, message, field, again, next, ...exceeded, effect });
   switch (effect?.state) {
     case undefined:
       if (code === "paused") return refused(true, next.paused);

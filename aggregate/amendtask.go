@@ -1,0 +1,239 @@
+package aggregate
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// AmendTask changes the terms of an open task.
+type AmendTask struct {
+	Caller
+	Request   wire.TaskAmendRequest
+	ExpiresAt events.Instant // zero if the request keeps the expiry
+	// Location is the time zone of the request or, if it has none, of the task. It is nil if the
+	// task has none either.
+	Location *time.Location
+}
+
+// Amendments summarizes the amendments of a task. It is replaced, never modified.
+type Amendments struct {
+	Revision   int64 `json:"revision"`
+	ByOperator bool  `json:"by_operator,omitzero"` // an operator has amended the task
+	// Original contains the terms with which the task was opened.
+	Original events.TaskOpened `json:"original"`
+	// Granted and Removed record where each name last became a holder, and last ceased to be one.
+	Granted map[events.Actor]events.Position `json:"granted,omitempty"`
+	Removed map[events.Actor]events.Position `json:"removed,omitempty"`
+}
+
+// Revision returns 1 plus the number of the task's amendments.
+func (t *Task) Revision() int64 {
+	if t.Amended == nil {
+		return 1
+	}
+	return t.Amended.Revision
+}
+
+// decide amends a task. A request that changes nothing is a repeat, whatever its revision.
+func (c AmendTask) decide(t *draft) *wire.Error {
+	user, refusal := t.user(c.Caller, events.RoleOperator, events.RoleProducer)
+	if refusal != nil {
+		return refusal
+	}
+	if refusal := t.requireFormat3(""); refusal != nil {
+		return refusal
+	}
+	chain := t.s.ancestry(c.Tenant, c.Request.TaskID)
+	if len(chain) == 0 || !t.s.MaySeeTask(c.Caller, chain[0]) {
+		return wire.NoSuchTask("task_id")
+	}
+	task := chain[0]
+	if user.Role == events.RoleProducer {
+		if refusal := c.checkProducer(t, chain); refusal != nil {
+			return refusal
+		}
+	}
+	if refusal := t.checkTaskOpen(chain, "task_id"); refusal != nil {
+		return refusal
+	}
+	amended, changes := c.changes(t, chain)
+	t.d.TaskID = task.ID
+	if !changes {
+		t.d.Repeat = true
+		return nil
+	}
+	staleZone := task.Zone != nil && (c.Location == nil || c.Request.Timezone == "" && c.Location.String() != task.Zone.Name)
+	if r := c.Request.Revision; r != 0 && r != task.Revision() || staleZone {
+		return wire.FieldError(wire.RevisionMismatch, "revision", fmt.Sprintf("the task is at revision %d; read it again, and "+
+			"retry if the amendment is still wanted", task.Revision()))
+	}
+	if refusal := c.check(t, user, chain, &amended); refusal != nil {
+		return refusal
+	}
+	about := subject{tenant: c.Tenant, actor: c.Actor(), task: task.ID}
+	if t.exceeds(t.size(about, amended) + int64(sizeOf(task.Accounts)+sizeOf(task.Exposure))) {
+		return wire.NewError(wire.RecordTooLarge, "the amended task exceeds the ledger's record size limit")
+	}
+	t.emit(about, amended)
+	return nil
+}
+
+// checkProducer checks that a producer may amend the first task of a chain.
+func (c AmendTask) checkProducer(t *draft, chain []*Task) *wire.Error {
+	switch task := chain[0]; {
+	case len(chain) == 1 || !t.s.isOpener(task, c.Actor()):
+		return wire.FieldError(wire.Forbidden, "task_id", "only an operator or the producer that opened the task can amend it")
+	case task.Amended != nil && task.Amended.ByOperator:
+		return wire.FieldError(wire.Forbidden, "task_id", "an operator has amended the task, so only an operator can amend it again")
+	case !t.s.Holds(chain[1], c.Actor()):
+		return wire.FieldError(wire.Forbidden, "task_id", "a producer can amend a task only while it holds the task's parent")
+	}
+	return nil
+}
+
+// changes returns the requested terms that differ from the task's, and whether there are any.
+func (c AmendTask) changes(t *draft, chain []*Task) (d events.TaskAmended, changes bool) {
+	r, task := &c.Request, chain[0]
+	d.Revision, d.Budgets, d.Exposure = task.Revision()+1, maps.Clone(r.Budgets), maps.Clone(r.Exposure)
+	maps.DeleteFunc(d.Budgets, func(u events.Unit, n int64) bool { return n == task.Accounts[u].Max })
+	maps.DeleteFunc(d.Exposure, func(u events.Unit, n int64) bool {
+		limit, capped := task.Exposure[u]
+		return capped && n == limit
+	})
+	if r.Limits != nil && !slices.Equal(*r.Limits, task.limitTerms()) {
+		d.Limits = r.Limits
+	}
+	holders := slices.Compact(slices.Sorted(slices.Values(r.Holders)))
+	if len(holders) > 0 && (!slices.Equal(holders, task.Holders) || !slices.Equal(holders, t.s.holders(task))) {
+		d.Holders = holders
+	}
+	expires := c.ExpiresAt
+	if len(chain) > 1 {
+		expires = min(expires, chain[1].ExpiresAt)
+	}
+	if expires == 0 || expires == task.ExpiresAt {
+		expires = task.ExpiresAt
+	} else {
+		d.ExpiresAt = expires
+	}
+	if c.Location != nil && (r.Timezone != "" || d.ExpiresAt != 0) {
+		if zone := zoneOf(c.Location, t.in.At, expires); !sameZone(zone, task.Zone, t.in.At) {
+			d.Zone = zone
+		}
+	}
+	return d, len(d.Budgets)+len(d.Exposure)+len(d.Holders) > 0 || d.Limits != nil || d.ExpiresAt != 0 || d.Zone != nil
+}
+
+// sameZone reports whether two zones have the same name, and the same offsets from an instant on.
+func sameZone(a, b *events.Zone, at events.Instant) bool {
+	x, y := offsetsFrom(a, at), offsetsFrom(b, at)
+	return a.String() == b.String() && x[0].Seconds == y[0].Seconds && slices.Equal(x[1:], y[1:])
+}
+
+// check checks the new terms against the task's accounts and its parent.
+func (c AmendTask) check(t *draft, user events.User, chain []*Task, d *events.TaskAmended) *wire.Error {
+	if refusal := checkHolderTenants(c.Tenant, d.Holders); refusal != nil {
+		return refusal
+	}
+	if d.ExpiresAt != 0 && d.ExpiresAt <= t.in.At {
+		return wire.FieldError(wire.InvalidRequest, "expires_at", "must be later than the current ledger time; to end a task, close it")
+	}
+	for _, u := range sortedUnits(d.Budgets) {
+		if a := chain[0].Accounts[u]; d.Budgets[u] < a.Spent+a.Reserved {
+			return wire.FieldError(wire.BudgetExceeded, "budgets."+string(u), fmt.Sprintf("the maximum cannot be less than %d, "+
+				"because the task has spent %d and holds %d", a.Spent+a.Reserved, a.Spent, a.Reserved))
+		}
+	}
+	if len(chain) == 1 {
+		return nil
+	}
+	return t.checkWithinParent(user, chain[1], d.Budgets, d.Holders)
+}
+
+// amendTask folds an amendment.
+func (s *State) amendTask(ev *events.Event, pos events.Position, d events.TaskAmended) {
+	var added []Limit
+	s.changeTask(ev.Tenant, ev.TaskID, func(t *Task) {
+		a := Amendments{Original: t.original()}
+		if t.Amended != nil {
+			a = *t.Amended
+		}
+		user, _ := s.User(ev.Actor)
+		a.Revision, a.ByOperator = t.Revision()+1, a.ByOperator || user.Role == events.RoleOperator
+		if len(d.Holders) > 0 {
+			a.Granted = mark(a.Granted, d.Holders, pos, func(h events.Actor) bool { return !s.Holds(t, h) })
+			a.Removed = mark(a.Removed, t.Holders, pos, func(h events.Actor) bool { return !slices.Contains(d.Holders, h) })
+			t.Holders = d.Holders
+			s.head.Retractions++
+		}
+		t.Amended, t.Position = &a, pos
+		for u, limit := range d.Budgets {
+			account := t.Accounts[u]
+			account.Max = limit
+			t.Accounts[u] = account
+		}
+		if len(d.Exposure) > 0 {
+			exposure := events.Amounts{}
+			maps.Copy(exposure, t.Exposure)
+			maps.Copy(exposure, d.Exposure)
+			t.Exposure = exposure
+		}
+		if d.ExpiresAt != 0 {
+			t.ExpiresAt = d.ExpiresAt
+		}
+		if d.Zone != nil {
+			t.Zone = d.Zone
+		}
+		if d.Limits != nil {
+			added = t.setLimits(*d.Limits)
+		}
+	})
+	s.countUnsettled(s.Task(ev.Tenant, ev.TaskID), added)
+}
+
+// mark returns a copy of positions in which the selected names are at pos.
+func mark(positions map[events.Actor]events.Position, names []events.Actor, pos events.Position, selects func(events.Actor) bool) map[events.Actor]events.Position {
+	next := map[events.Actor]events.Position{}
+	maps.Copy(next, positions)
+	for _, name := range names {
+		if selects(name) {
+			next[name] = pos
+		}
+	}
+	return next
+}
+
+// original returns the terms with which the task was opened.
+func (t *Task) original() events.TaskOpened {
+	if t.Amended != nil {
+		return t.Amended.Original
+	}
+	budgets := events.Amounts{}
+	for u, a := range t.Accounts {
+		budgets[u] = a.Max
+	}
+	return events.TaskOpened{Budgets: budgets, ExpiresAt: t.ExpiresAt, ExpiresInMS: t.LivesMS, Exposure: t.Exposure, Holders: t.Holders,
+		Limits: t.limitTerms(), Parent: t.Parent, Require: t.Require, Zone: t.Zone}
+}
+
+// grantedAt returns the position at which a holder was given the task.
+func (t *Task) grantedAt(name events.Actor) events.Position {
+	if t.Amended != nil {
+		if pos, ok := t.Amended.Granted[name]; ok {
+			return pos
+		}
+	}
+	return t.Opened
+}
+
+// isRemovedAfter reports whether a name was removed from the holders of any task in a chain after a
+// position. A removal reaches the descendants, because a producer could otherwise keep spending
+// through a child that it had opened.
+func isRemovedAfter(chain []*Task, name events.Actor, pos events.Position) bool {
+	return slices.ContainsFunc(chain, func(t *Task) bool { return t.Amended != nil && pos.Less(t.Amended.Removed[name]) })
+}

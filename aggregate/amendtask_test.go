@@ -1,0 +1,136 @@
+package aggregate_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+func TestAmendBudget(t *testing.T) {
+	s := newShop(t)
+	s.pay("t", 6000)
+	mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 3000))
+	short := s.submit(rehearsal.Producer, "t", "a", 2000)
+	wantRefusal(t, short, wire.BudgetExceeded)
+	set := func(cents, revision int64) aggregate.Decision {
+		return s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: usd(cents), Revision: revision})
+	}
+	wantRefusal(t, set(8999, 1), wire.BudgetExceeded)
+	mustSucceed(t, set(9000, 1))
+	if d := mustSucceed(t, set(9000, 1)); !d.Repeat || len(d.Events) > 0 {
+		t.Errorf("a repeat changed the task: %+v", d)
+	}
+	wantRefusal(t, set(11_000, 1), wire.RevisionMismatch)
+	mustSucceed(t, set(11_000, 2))
+	mustSucceed(t, s.Do(s.Admit(rehearsal.Producer, short.EffectID)))
+	if v := s.State.TaskView(s.State.Task("main", "t")); v.Revision != 3 || v.Budgets["wires"].Max != 20 {
+		t.Errorf("%+v", v)
+	}
+}
+
+func TestWhoMayAmend(t *testing.T) {
+	s := newShop(t)
+	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usd(100), rehearsal.Producer, rehearsal.Other)))
+	set := func(who aggregate.Caller, task events.TaskID, cents int64) aggregate.Decision {
+		return s.amend(who, wire.TaskAmendRequest{TaskID: task, Budgets: usd(cents)})
+	}
+	wantRefusal(t, set(rehearsal.Producer, "t", 20_000), wire.Forbidden)
+	wantRefusal(t, set(rehearsal.Other, "child", 200), wire.Forbidden)
+	wantRefusal(t, set(rehearsal.Auditor, "child", 200), wire.Forbidden)
+	wantRefusal(t, set(rehearsal.Foreman, "child", 200), wire.UnknownTask)
+	wantRefusal(t, set(rehearsal.Producer, "child", 10_001), wire.BudgetExceeded)
+	mustSucceed(t, set(rehearsal.Producer, "child", 200))
+	mustSucceed(t, set(rehearsal.Operator, "child", 50))
+	wantRefusal(t, set(rehearsal.Producer, "child", 200), wire.Forbidden)
+	mustSucceed(t, s.Do(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t"}))
+	wantRefusal(t, set(rehearsal.Operator, "child", 200), wire.TaskClosed)
+}
+
+// A repeated open matches the original request, although the task and its parent have changed.
+func TestOpenIsRepeatedAfterAmendments(t *testing.T) {
+	s := newShop(t)
+	opens := []aggregate.OpenTask{s.OpenTask(rehearsal.Operator, "root", "", events.Amounts{"usd_cents": 100, "effects": 5}, rehearsal.Producer)}
+	mustSucceed(t, s.Do(opens[0]))
+	for i, id := range []events.TaskID{"first", "second"} {
+		child := s.OpenTask(rehearsal.Producer, id, "root", usd(10))
+		child.ExpiresAt = s.At.Add(1000 * time.Hour) // capped by the parent
+		mustSucceed(t, s.Do(child))
+		opens = append(opens, child)
+		for _, task := range []events.TaskID{"root", id} {
+			mustSucceed(t, s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: task, Budgets: events.Amounts{"effects": int64(6 + i)},
+				ExpiresAt: s.At.Add(time.Duration(48+i) * time.Hour).String()}))
+		}
+	}
+	for _, open := range opens {
+		if d := s.Do(open); d.Refusal != nil || !d.Repeat {
+			t.Errorf("%s: %+v", open.Request.TaskID, d)
+		}
+	}
+	opens[0].Request.Budgets["effects"] = 7
+	wantRefusal(t, s.Do(opens[0]), wire.TaskExists)
+}
+
+func TestAmendExpiry(t *testing.T) {
+	s := newShop(t)
+	s.pay("t", 1)
+	expire := func(in time.Duration) aggregate.Decision {
+		return s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", ExpiresAt: s.At.Add(in).String()})
+	}
+	s.Tick(24*time.Hour - time.Minute)
+	bound := mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 1)).EffectID
+	mustSucceed(t, expire(48*time.Hour))
+	s.Tick(2 * time.Minute)
+	if s.Do(s.Claim(bound)).Claimed {
+		t.Error("the amendment extended an effect that was already bound")
+	}
+
+	// The index of open tasks has the new expiry, so a restart loads the task.
+	stored := map[aggregate.Key]string{}
+	store(s.State, keysOf(s.State), stored)
+	back, err := aggregate.Restore(snapshotOf(s.State, stored), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	open := 0
+	back.EachOpenTask(s.At, func(*aggregate.Task) bool { open++; return true })
+	if open != 1 || back.NextCollectable() != s.State.NextCollectable() {
+		t.Errorf("%d open tasks, or another horizon, after a restart", open)
+	}
+
+	s.Tick(time.Hour)
+	s.pay("t", 1)
+	if d := mustSucceed(t, s.Do(aggregate.Collect{Limit: 10})); len(d.Events) != 1 || s.State.EffectCount() != 1 {
+		t.Errorf("%d effects remain", s.State.EffectCount())
+	}
+	wantRefusal(t, expire(0), wire.InvalidRequest)
+	mustSucceed(t, expire(time.Second))
+	s.Tick(time.Second)
+	wantRefusal(t, expire(time.Hour), wire.Expired)
+}
+
+// A removed holder cannot continue in a child, and its effects stay ended if it is added again.
+func TestRemovedHolder(t *testing.T) {
+	s := newShop(t)
+	hold := func(who aggregate.Caller, task events.TaskID, holders ...events.Actor) aggregate.Decision {
+		return s.amend(who, wire.TaskAmendRequest{TaskID: task, Holders: holders})
+	}
+	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usd(100))))
+	admitted := mustSucceed(t, s.submit(rehearsal.Producer, "child", "a", 1)).EffectID
+	mustSucceed(t, hold(rehearsal.Operator, "t", "main/other"))
+	wantRefusal(t, s.submit(rehearsal.Producer, "t", "a", 1), wire.UnknownTask)
+	wantRefusal(t, s.submit(rehearsal.Producer, "child", "a", 1), wire.UnknownTask)
+	wantRefusal(t, s.Do(s.OpenTask(rehearsal.Producer, "grandchild", "child", usd(1))), wire.UnknownTask)
+	wantRefusal(t, hold(rehearsal.Producer, "child", "main/producer"), wire.Forbidden)
+	wantRefusal(t, hold(rehearsal.Operator, "t", "side/producer"), wire.InvalidRequest)
+
+	mustSucceed(t, hold(rehearsal.Operator, "t", "main/other", "main/producer"))
+	mustSucceed(t, hold(rehearsal.Producer, "child", "main/producer"))
+	if s.Do(s.Claim(admitted)).Claimed {
+		t.Error("an effect of the removed holder was sent")
+	}
+	s.pay("child", 1)
+}

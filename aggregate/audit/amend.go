@@ -1,0 +1,80 @@
+package audit
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
+
+// checkTaskAmended checks an amendment against its actor, the task's accounts and the task's parent.
+func (a *Audit) checkTaskAmended(ev *events.Event, d events.TaskAmended) {
+	a.requireFormat3("an amendment")
+	_, chain := a.books.chain(ev.Tenant, ev.TaskID)
+	if !a.check(ruleTransitions, len(chain) > 0 && taskEndReason(chain, ev.Time) == "", IllegalTransition, "the amended task does not exist, or has ended") {
+		return
+	}
+	t := chain[0]
+	u, _ := a.role(ev.Actor, ev.Tenant, events.RoleOperator, events.RoleProducer)
+	a.check(ruleAuthority, u.Role == events.RoleOperator || len(chain) > 1 && a.openedBy(t, ev.Actor) && !t.Locked && a.mayUse(chain[1], ev.Actor),
+		Unauthorized, "the actor is not allowed to amend the task")
+	t.Amendments, t.Locked = t.Amendments+1, t.Locked || u.Role == events.RoleOperator
+	a.check(ruleChanges, d.Revision == t.Amendments+1, RevisionGap, "the amendment does not have the task's next revision")
+	if len(chain) > 1 {
+		a.checkWithinParent(chain[1], u, d.Budgets, d.Holders, d.ExpiresAt)
+	}
+	for unit, limit := range d.Budgets {
+		c := t.account(unit)
+		a.check(ruleBudget, limit >= c.Spent+c.Reserved && limit <= events.MaxAmount, BudgetOverdrawn, "the new budget is less than the "+
+			"spent and reserved amounts, or is not a valid amount")
+		c.Max = limit
+	}
+	if len(d.Exposure) > 0 {
+		exposure := events.Amounts{}
+		maps.Copy(exposure, t.Exposure)
+		maps.Copy(exposure, d.Exposure)
+		t.Exposure = exposure
+	}
+	if d.ExpiresAt != 0 {
+		a.check(ruleTransitions, d.ExpiresAt > ev.Time, IllegalTransition, "the new expiry is in the past")
+		t.Expires = d.ExpiresAt
+	}
+	if len(d.Holders) > 0 {
+		a.setHolders(ev.Tenant, t, d.Holders)
+	}
+	if d.Zone != nil {
+		a.setZone(t, d.Zone)
+	}
+	if d.Limits != nil {
+		a.setLimits(taskKey{ev.Tenant, ev.TaskID}, t, *d.Limits)
+	}
+}
+
+// setHolders replaces the holders of a task. A name that is listed again goes to its current user.
+func (a *Audit) setHolders(tenant events.Tenant, t *task, holders []events.Actor) {
+	if t.Granted == nil {
+		t.Granted = map[events.Actor]events.Position{}
+	}
+	if t.Removed == nil {
+		t.Removed = map[events.Actor]events.Position{}
+	}
+	for name := range t.Holders {
+		if !slices.Contains(holders, name) {
+			delete(t.Holders, name)
+			t.Removed[name] = a.at
+		}
+	}
+	for _, name := range holders {
+		a.check(ruleAuthority, strings.HasPrefix(string(name), string(tenant)+"/"), Unauthorized, "a holder belongs to a different tenant")
+		if !a.mayUse(t, name) {
+			t.Holders[name], t.Granted[name] = a.rules.generation(name), a.at
+		}
+	}
+}
+
+// isRemovedAfter reports whether a task or one of its ancestors lost a holder after a position.
+func (a *Audit) isRemovedAfter(t *task, name events.Actor, pos events.Position) bool {
+	_, ancestors := a.books.chain(t.Tenant, t.Parent)
+	return pos.Less(t.Removed[name]) || slices.ContainsFunc(ancestors, func(t *task) bool { return pos.Less(t.Removed[name]) })
+}

@@ -1,0 +1,195 @@
+package audit
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// limit is a limit of a task. Since is the position at which it began to count.
+type limit struct {
+	Terms events.TaskLimit `json:"terms"`
+	Since events.Position  `json:"since"`
+	Index int              `json:"index"` // distinguishes the limits of one event
+}
+
+// usage is the use of one limit by one resource, one principal or all effects.
+type usage struct {
+	Held  int64    `json:"held"`
+	Costs []expiry `json:"costs,omitempty"`
+}
+
+// expiry is a settled amount that counts until an instant.
+type expiry struct {
+	Amount int64          `json:"amount"`
+	Until  events.Instant `json:"until"`
+}
+
+// setLimits checks and replaces the limits of a task. A limit whose maximum alone changes keeps its
+// usage. A new limit starts with the unsettled effects.
+func (a *Audit) setLimits(key taskKey, t *task, terms []events.TaskLimit) {
+	a.requireFormat3("a limit on a task")
+	if !a.check(ruleBudget, wire.CheckLimits(terms) == nil, LimitOverdrawn, "a limit is malformed") {
+		return
+	}
+	var next, added []limit
+	for i, term := range terms {
+		l := limit{Terms: term, Since: a.at, Index: i}
+		if kept := slices.IndexFunc(t.Limits, func(l limit) bool { return l.Terms.SameCounter(term) }); kept >= 0 {
+			l.Since, l.Index = t.Limits[kept].Since, t.Limits[kept].Index
+		} else {
+			added = append(added, l)
+		}
+		next = append(next, l)
+	}
+	t.Limits = next
+	if c := t.Accounts[aggregate.UnitEffects]; len(added) == 0 || c == nil || c.Reserved == 0 {
+		return
+	}
+	for _, e := range a.effects.inMemory { // unsettled effects are never evicted
+		for _, l := range added {
+			if !e.isIdle() && e.Settled == nil && e.Tenant == key.tenant {
+				a.usageOf(l, e).Held += lineAmount(e.Lines, key.id, l.Terms.Unit)
+			}
+		}
+	}
+}
+
+// setZone checks and replaces the time zone of a task. Only the log's offsets are used.
+func (a *Audit) setZone(t *task, zone *events.Zone) {
+	const maxOffset = 15 * 60 * 60
+	a.requireFormat3("a time zone")
+	ok := len(zone.Offsets) > 0
+	for i, o := range zone.Offsets {
+		ok = ok && -maxOffset <= o.Seconds && o.Seconds <= maxOffset && (i == 0 || zone.Offsets[i-1].From < o.From)
+	}
+	if a.check(ruleBudget, ok, LimitOverdrawn, "the time zone's offsets are missing, out of order or out of range") {
+		t.Offsets = zone.Offsets
+	}
+}
+
+func lineAmount(lines []events.ReservationLine, id events.TaskID, u events.Unit) int64 {
+	for _, l := range lines {
+		if l.TaskID == id && l.Unit == u {
+			return l.Amount
+		}
+	}
+	return 0
+}
+
+// usageOf returns the usage that an effect counts against. The caller may modify it.
+func (a *Audit) usageOf(l limit, e *effectRecord) *usage {
+	name := fmt.Sprintf("%s/%d/", l.Since, l.Index)
+	switch l.Terms.Per {
+	case events.PerResource:
+		name += e.Prepared.Binding.Resource
+	case events.PerPrincipal:
+		name += string(e.Prepared.Context.Principal)
+	}
+	u := a.usages.get(name)
+	if u == nil {
+		u = new(usage)
+		a.usages.set(name, u)
+		a.usages.markChanged(name, u)
+	}
+	u.Costs = slices.DeleteFunc(u.Costs, func(c expiry) bool { return c.Until <= a.now })
+	return u
+}
+
+// eachLimit calls f for every limit of an effect's task and its ancestors.
+func (a *Audit) eachLimit(e *effectRecord, f func(events.TaskID, *task, limit)) {
+	ids, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
+	for i, t := range tasks {
+		for _, l := range t.Limits {
+			f(ids[i], t, l)
+		}
+	}
+}
+
+// exceeds reports whether admitting an effect now would exceed a limit.
+func (a *Audit) exceeds(e *effectRecord, l limit) bool {
+	want := e.Prepared.Binding.MaxCost[l.Terms.Unit]
+	if l.Terms.Unit == aggregate.UnitEffects {
+		want = 1
+	}
+	if want <= 0 {
+		return false
+	}
+	u := a.usageOf(l, e)
+	left := l.Terms.Max - u.Held - want
+	for _, c := range u.Costs {
+		left = max(left-c.Amount, -1)
+	}
+	return left < 0
+}
+
+// checkLimits checks that an admission stays within every limit.
+func (a *Audit) checkLimits(e *effectRecord) {
+	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
+		a.checkLazy(ruleBudget, !a.exceeds(e, l), LimitOverdrawn,
+			func() string { return fmt.Sprintf("the admission exceeds the limit %s of task %s", l.Terms, id) })
+	})
+}
+
+// holdLimits counts an effect's reservation against the limits, or releases it if sign is -1.
+func (a *Audit) holdLimits(e *effectRecord, sign int64) {
+	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
+		if amount := lineAmount(e.Lines, id, l.Terms.Unit); amount != 0 {
+			a.usageOf(l, e).Held += sign * amount
+		}
+	})
+}
+
+// chargeLimits counts a cost in the windows that contain the effect's admission.
+func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
+	a.eachLimit(e, func(_ events.TaskID, t *task, l limit) {
+		amount := min(cost[l.Terms.Unit], events.MaxAmount)
+		if amount <= 0 {
+			return
+		}
+		u, until := a.usageOf(l, e), windowEnd(l.Terms.Window, t.Offsets, e.Reserved)
+		if i := slices.IndexFunc(u.Costs, func(c expiry) bool { return c.Until == until }); i >= 0 {
+			u.Costs[i].Amount = min(u.Costs[i].Amount+amount, events.MaxAmount)
+		} else {
+			u.Costs = append(u.Costs, expiry{amount, until})
+		}
+	})
+}
+
+// windowEnd returns the time from which a cost that was admitted at an instant no longer counts.
+func windowEnd(w events.Window, offsets []events.ZoneOffset, at events.Instant) events.Instant {
+	if length, rolls := w.Rolling(); rolls {
+		width := int64(length) / events.WindowBuckets
+		return events.Instant((int64(at)/width+1)*width + int64(length))
+	}
+	wall, changes := wallClock(offsets, at)
+	if w == events.WindowHour {
+		return at.Add(wall.Truncate(time.Hour).Add(time.Hour).Sub(wall))
+	}
+	next := wall.Truncate(24*time.Hour).AddDate(0, 0, 1)
+	for w == events.WindowWeek && next.Weekday() != time.Monday || w == events.WindowMonth && next.Day() != 1 {
+		next = next.AddDate(0, 0, 1)
+	}
+	for wall.Before(next) { // advance to the boundary, and read the clock again at each change
+		at = min(at.Add(next.Sub(wall)), changes)
+		wall, changes = wallClock(offsets, at)
+	}
+	return at
+}
+
+// wallClock returns the local time at an instant, expressed as UTC, and the time at which the offset
+// changes next.
+func wallClock(offsets []events.ZoneOffset, at events.Instant) (wall time.Time, changes events.Instant) {
+	wall = at.Time()
+	for i, o := range offsets {
+		if i > 0 && o.From > at {
+			return wall, o.From
+		}
+		wall = at.Time().Add(time.Duration(o.Seconds) * time.Second)
+	}
+	return wall, aggregate.Never
+}

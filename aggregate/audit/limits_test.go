@@ -1,0 +1,85 @@
+package audit_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// limitedStory is a log in which a task with a limit of 200 a day pays 100 at 00:10 UTC, twice at
+// 00:30, after the day has ended in its zone, and is then amended again.
+func limitedStory(t *testing.T) (d *damaged, paid []events.EffectID) {
+	w := rehearsal.New()
+	limits := []events.TaskLimit{{Unit: "usd_cents", Max: 200, Window: events.WindowDay, Per: events.PerResource}}
+	w.Do(w.OpenTask(rehearsal.Producer, "child", "t", events.Amounts{"usd_cents": 500}))
+	w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Limits: &limits, Timezone: "Odd"}))
+	for i, step := range []events.CausalID{"1", "2", "3"} {
+		w.Tick([]time.Duration{10 * time.Minute, 20 * time.Minute, 0}[i])
+		id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", step)).EffectID
+		w.Do(w.Claim(id))
+		w.Do(w.Report(id, events.OutcomeSucceeded, nil))
+		paid = append(paid, id)
+	}
+	w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "child", Budgets: events.Amounts{"usd_cents": 400}}))
+	w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "child", Budgets: events.Amounts{"usd_cents": 600}}))
+	if r := runAudit(w.Entries); r.First != nil || w.State.Task("main", "t").Accounts["usd_cents"].Spent != 300 {
+		t.Fatalf("the story is not as intended: %+v", r.First)
+	}
+	return damagedOf(&story{World: w}), paid
+}
+
+func TestExceededLimitIsFound(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit   func(*events.TaskAmended)
+		effect int
+	}{
+		"a lower maximum":  {func(a *events.TaskAmended) { (*a.Limits)[0].Max = 199 }, 2},
+		"another boundary": {func(a *events.TaskAmended) { a.Zone = nil }, 2},
+		"a rolling window": {func(a *events.TaskAmended) { (*a.Limits)[0].Window = "21m" }, 2},
+		"a soft limit":     {func(a *events.TaskAmended) { (*a.Limits)[0].Max, (*a.Limits)[0].Over = 99, events.OverApproval }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d, paid := limitedStory(t)
+			edit(d, "", func(_ *event, a *events.TaskAmended) { c.edit(a) })
+			wantFinding(t, runAudit(d.chained()).First, audit.LimitOverdrawn, position(locate[events.Admitted](d, paid[c.effect], 0)))
+		})
+	}
+}
+
+func TestForgedAmendmentIsFound(t *testing.T) {
+	cents := func(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }
+	for name, c := range map[string]struct {
+		n    int
+		code audit.Code
+		edit func(*event, *events.TaskAmended)
+	}{
+		"by a holder of a root":  {0, audit.Unauthorized, func(ev *event, _ *events.TaskAmended) { ev.Actor = "main/producer" }},
+		"by another producer":    {1, audit.Unauthorized, func(ev *event, _ *events.TaskAmended) { ev.Actor = "main/other" }},
+		"after an operator":      {2, audit.Unauthorized, func(ev *event, _ *events.TaskAmended) { ev.Actor = "main/producer" }},
+		"by another tenant":      {2, audit.Unauthorized, func(ev *event, _ *events.TaskAmended) { ev.Actor = "side/operator" }},
+		"a foreign holder":       {2, audit.Unauthorized, func(_ *event, a *events.TaskAmended) { a.Holders = []events.Actor{"side/producer"} }},
+		"a skipped revision":     {2, audit.RevisionGap, func(_ *event, a *events.TaskAmended) { a.Revision++ }},
+		"an unknown task":        {2, audit.IllegalTransition, func(ev *event, _ *events.TaskAmended) { ev.TaskID = "none" }},
+		"an expiry in the past":  {2, audit.IllegalTransition, func(ev *event, a *events.TaskAmended) { a.ExpiresAt = ev.Time }},
+		"more than the parent":   {2, audit.BudgetOverdrawn, func(_ *event, a *events.TaskAmended) { a.Budgets = cents(10_001) }},
+		"longer than the parent": {2, audit.BudgetOverdrawn, func(ev *event, a *events.TaskAmended) { a.ExpiresAt = ev.Time.Add(48 * time.Hour) }},
+		"less than is spent":     {2, audit.BudgetOverdrawn, func(ev *event, a *events.TaskAmended) { ev.TaskID, a.Budgets = "t", cents(299) }},
+		"a malformed limit":      {0, audit.LimitOverdrawn, func(_ *event, a *events.TaskAmended) { (*a.Limits)[0].Window = "fortnight" }},
+		"a zone without offsets": {0, audit.LimitOverdrawn, func(_ *event, a *events.TaskAmended) { a.Zone = &events.Zone{Name: "Odd"} }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d, _ := limitedStory(t)
+			want := editNth(d, "", c.n, c.edit)
+			wantFinding(t, runAudit(d.chained()).First, c.code, want)
+		})
+	}
+	t.Run("in format 2", func(t *testing.T) {
+		d := damagedOf(&story{World: rehearsal.NewInFormat(2)})
+		want := d.insert(len(d.log)-1, event{Tenant: "main", Actor: "main/operator", TaskID: "t", Data: events.TaskAmended{Revision: 2, Budgets: cents(1)}})
+		wantFinding(t, runAudit(d.chained()).First, audit.UnknownVersion, want)
+	})
+}

@@ -1,0 +1,210 @@
+package aggregate
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A Limit is a limit of a task. Its ID selects its counters. An amendment keeps the ID if it changes
+// only the maximum, and IDs are never reused, so a new limit starts with empty counters.
+type Limit struct {
+	events.TaskLimit
+	ID int64 `json:"id"`
+}
+
+// A LimitScope selects the counter of a limit per resource or per principal.
+type LimitScope struct {
+	Resource  string
+	Principal events.Principal
+}
+
+func (e *Effect) limitScope() LimitScope { return LimitScope{e.Prepared.Binding.Resource, e.Principal} }
+
+// subject returns the resource or principal whose counter applies, or "" if the limit has only one.
+func (l *Limit) subject(of LimitScope) string {
+	switch l.Per {
+	case events.PerResource:
+		return of.Resource
+	case events.PerPrincipal:
+		return string(of.Principal)
+	}
+	return ""
+}
+
+// A counter records the use of one limit, for one resource or principal if the limit has a scope.
+// It can be evicted at any time.
+type counter struct {
+	Held    int64    `json:"held,omitzero"`     // the maximum cost of the unsettled effects
+	Buckets []bucket `json:"buckets,omitempty"` // settled costs, in ascending order of Until
+	key     string   // set while the counter is in memory
+	changed uint64   // sequence number of the last change
+}
+
+// A bucket is the settled cost that counts until one instant.
+type bucket struct {
+	Until  events.Instant `json:"until"`
+	Amount int64          `json:"amount"`
+}
+
+// current returns the buckets that count at an instant.
+func (c *counter) current(at events.Instant) []bucket {
+	buckets := c.Buckets
+	for len(buckets) > 0 && buckets[0].Until <= at {
+		buckets = buckets[1:]
+	}
+	return buckets
+}
+
+// used returns the amount that counts at an instant.
+func (c *counter) used(at events.Instant) int64 {
+	sum := c.Held
+	for _, b := range c.current(at) {
+		sum = saturated(sum + b.Amount)
+	}
+	return saturated(sum)
+}
+
+// fallsTo returns the time from which at most the given amount counts, unless an effect is admitted
+// or settled first. It returns zero if the unsettled effects alone hold more.
+func (c *counter) fallsTo(amount int64, at events.Instant) events.Instant {
+	if amount -= c.Held; amount < 0 {
+		return 0
+	}
+	for _, b := range slices.Backward(c.current(at)) {
+		if amount -= b.Amount; amount < 0 {
+			return b.Until
+		}
+	}
+	return at
+}
+
+// add adds a settled cost, and drops the buckets that have left the window.
+func (c *counter) add(cost bucket, at events.Instant) {
+	c.Buckets = slices.Clone(c.current(at))
+	if cost.Amount <= 0 || cost.Until <= at {
+		return
+	}
+	i := len(c.Buckets)
+	for i > 0 && c.Buckets[i-1].Until >= cost.Until {
+		i--
+	}
+	if i < len(c.Buckets) && c.Buckets[i].Until == cost.Until {
+		c.Buckets[i].Amount = saturated(c.Buckets[i].Amount + cost.Amount)
+		return
+	}
+	c.Buckets = slices.Insert(c.Buckets, i, cost)
+}
+
+func counterKey(t *Task, l *Limit, of LimitScope) string {
+	return taskKey(t.Tenant, t.ID) + "\x00" + strconv.FormatInt(l.ID, 10) + "\x00" + l.subject(of)
+}
+
+// counter returns a copy of a counter, which is empty if nothing has been counted.
+func (s *State) counter(key string) counter {
+	if c := findRecord(s, s.counters, KindCounter, key); c != nil {
+		return *c
+	}
+	return counter{}
+}
+
+// changeCounter replaces a counter with a copy modified by f.
+func (s *State) changeCounter(key string, f func(*counter)) {
+	c := s.counter(key)
+	f(&c)
+	c.key, c.changed = key, s.head.Last.Seq
+	s.counters.Set(key, &c)
+	s.touch(KindCounter, key)
+}
+
+// maxAmount returns the amount of a unit that admitting the effect reserves.
+func (e *Effect) maxAmount(u events.Unit) int64 {
+	if u == UnitEffects {
+		return 1
+	}
+	return e.Prepared.Binding.MaxCost[u]
+}
+
+// heldAmount returns the amount of a unit that the effect holds until it is settled.
+func (e *Effect) heldAmount(u events.Unit) int64 {
+	if !e.holdsReservation() || len(e.lines()) == 0 {
+		return 0
+	}
+	return e.maxAmount(u)
+}
+
+// admittedAt returns the time at which the effect's cost counts. If this log has no admission,
+// because another copy of the ledger may have admitted the effect, that is when it became unknown.
+func (e *Effect) admittedAt() events.Instant {
+	switch {
+	case e.Admission != nil:
+		return e.Admission.Receipt.CommittedAt
+	case e.Unknown != nil:
+		return e.Unknown.Since
+	}
+	return e.CreatedAt
+}
+
+// countEvent updates the counters of an effect's task and its ancestors for an event that changed
+// the effect from old to e.
+func (s *State) countEvent(old, e *Effect, data events.Data) {
+	var cost events.Amounts
+	switch d := data.(type) {
+	case events.Admitted, events.Unknown:
+	case events.Settled:
+		cost = d.Cost
+	case events.Completed:
+		cost = d.Cost
+	case events.Contradicted:
+		cost = d.Cost
+	default: // holds and costs nothing more
+		return
+	}
+	happened := old.Settled == nil && e.Settled != nil && e.Settled.Outcome != events.OutcomeNoEffect
+	// The depth is bounded because a forged log can contain a cycle.
+	for id, depth := e.TaskID(), 0; id != "" && depth < MaxTaskDepth; depth++ {
+		task := s.Task(e.Tenant, id)
+		if task == nil {
+			return
+		}
+		id = task.Parent
+		for i := range task.Limits {
+			l := &task.Limits[i]
+			held, spent := e.heldAmount(l.Unit)-old.heldAmount(l.Unit), cost[l.Unit]
+			if happened && l.Unit == UnitEffects {
+				spent = 1
+			}
+			if held == 0 && spent == 0 {
+				continue
+			}
+			s.changeCounter(counterKey(task, l, e.limitScope()), func(c *counter) {
+				if c.Held += held; held <= 0 {
+					c.add(bucket{countsUntil(l.Window, task.Zone, e.admittedAt()), spent}, e.UpdatedAt)
+				}
+			})
+		}
+	}
+}
+
+// countUnsettled adds the unsettled effects of a task and its descendants to new limits.
+func (s *State) countUnsettled(task *Task, added []Limit) {
+	if len(added) == 0 || task.Accounts[UnitEffects].Reserved == 0 {
+		return
+	}
+	for _, state := range []wire.State{wire.StateAdmitted, wire.StateDispatched, wire.StateUnknown} {
+		s.Longest(state, func(e *Effect, _ events.Instant) bool {
+			inTask := func(l events.ReservationLine) bool { return l.TaskID == task.ID }
+			if e.Tenant != task.Tenant || !slices.ContainsFunc(e.lines(), inTask) {
+				return true
+			}
+			for i := range added {
+				if held := e.heldAmount(added[i].Unit); held > 0 {
+					s.changeCounter(counterKey(task, &added[i], e.limitScope()), func(c *counter) { c.Held += held })
+				}
+			}
+			return true
+		})
+	}
+}

@@ -1,0 +1,77 @@
+package ledger
+
+import (
+	"context"
+	"strconv"
+	"time"
+	_ "time/tzdata" // the writer must know every zone, also on a machine without a database
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events/wire"
+)
+
+func (e *Endpoints) taskOpen(ctx context.Context, c aggregate.Caller, r wire.TaskOpenRequest) (any, *wire.Error) {
+	now, _ := e.ledger.Now()
+	at, refusal := expiry(r.ExpiresAt, r.ExpiresInMS, now)
+	if refusal != nil {
+		return nil, refusal
+	}
+	location, refusal := loadLocation(r.Timezone)
+	if refusal != nil {
+		return nil, refusal
+	}
+	return e.task(ctx, c, aggregate.OpenTask{Caller: c, Request: r, ExpiresAt: at, Location: location})
+}
+
+func (e *Endpoints) taskAmend(ctx context.Context, c aggregate.Caller, r wire.TaskAmendRequest) (any, *wire.Error) {
+	at, refusal := expiry(r.ExpiresAt, 0, 0)
+	if refusal != nil {
+		return nil, refusal
+	}
+	zone := r.Timezone
+	if t := e.ledger.State().Reading().Task(c.Tenant, r.TaskID); zone == "" && t != nil && t.Zone != nil {
+		zone = t.Zone.Name // a later expiry needs more of the zone's offsets
+	}
+	location, refusal := loadLocation(zone)
+	if refusal != nil {
+		return nil, refusal
+	}
+	return e.task(ctx, c, aggregate.AmendTask{Caller: c, Request: r, ExpiresAt: at, Location: location})
+}
+
+// loadLocation returns the time zone with an IANA name, or nil if the name is empty. It refuses the
+// names for the machine's own zone, whose meaning would depend on which node is the leader.
+func loadLocation(name string) (*time.Location, *wire.Error) {
+	if name == "" {
+		return nil, nil
+	}
+	location, err := time.LoadLocation(name)
+	if err != nil || name == "Local" || name[0] < 'A' || name[0] > 'Z' {
+		return nil, wire.FieldError(wire.InvalidRequest, "timezone", "unknown time zone "+strconv.Quote(name)+"; use an IANA name "+
+			"such as Europe/Berlin, America/New_York or UTC")
+	}
+	return location, nil
+}
+
+func (e *Endpoints) taskClose(ctx context.Context, c aggregate.Caller, r wire.TaskCloseRequest) (any, *wire.Error) {
+	return e.task(ctx, c, aggregate.CloseTask{Caller: c, TaskID: r.TaskID, Reason: r.Reason})
+}
+
+// task submits a command and replies with its task.
+func (e *Endpoints) task(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (any, *wire.Error) {
+	o, refusal := e.do(ctx, c, cmd)
+	if refusal != nil {
+		return nil, refusal
+	}
+	state := o.State.Reading()
+	t := state.Task(c.Tenant, o.TaskID)
+	if t == nil {
+		return nil, unreadableOutcomeError()
+	}
+	v := state.TaskViewAt(t, o.At, state.ScopeOf(c))
+	if state.Unread() != nil {
+		return nil, unreadableOutcomeError()
+	}
+	v.Repeat = o.Repeat
+	return v, nil
+}

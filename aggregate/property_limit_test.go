@@ -1,0 +1,255 @@
+package aggregate_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A12 holds under random commands with many amendments, takeovers, crashes, missing history, clock
+// steps and a cache of one record. The fold and the audit agree with the writer.
+func TestLimitsHoldUnderRandomCommands(t *testing.T) {
+	t.Parallel()
+	var tight, refused int
+	base := tiertest.Seed(t)
+	for n := range tiertest.Pick[uint64](10, 40, 1000) {
+		w := rehearsal.Walker{World: rehearsal.New(), Calm: n%4 > 0, Pick: rand.New(rand.NewPCG(base, n)).IntN}
+		stored := map[aggregate.Key]string{}
+		store(w.State, keysOf(w.State), stored)
+		for range 300 {
+			known := len(w.Entries)
+			disturb(t, &w, stored)
+			if len(w.Entries) > known {
+				store(w.State, w.Touched, stored)
+			}
+		}
+		oracle := limitOracle{tasks: map[events.TaskID]*oracleTask{}, effects: map[events.EffectID]*oracleEffect{}}
+		verifier := audit.New()
+		for _, entry := range w.Entries {
+			verifier.Entry(entry)
+			for i := range entry.Events {
+				if err := oracle.event(&entry.Events[i]); err != nil {
+					t.Fatalf("walk %d, entry %d: %v", n, entry.Seq, err)
+				}
+			}
+		}
+		if r := verifier.Report(); r.First != nil || r.Digest != w.State.Digest() {
+			t.Fatalf("walk %d: finding %+v, or the fold differs from the writer's state", n, r.First)
+		}
+		tight, refused = tight+oracle.tight, refused+oracle.refused
+	}
+	if tight == 0 || refused == 0 {
+		t.Errorf("the walks never reach a limit: %d admissions near one, %d refusals", tight, refused)
+	}
+}
+
+// disturb takes one step of a walk, which appends at most one entry.
+func disturb(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]string) {
+	switch pick := w.Pick(200); {
+	case len(w.State.Astray(1)) > 0:
+		w.Do(aggregate.LoseTrack{Limit: 3})
+	case pick == 0:
+		w.Do(aggregate.ConfirmPlace{HistoryMissing: true, Since: w.State.Head().Time,
+			Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"charge", "note", "wire"}}})
+	case pick < 4: // a crash: the next incarnation starts from the stored records
+		var err error
+		if w.State, err = aggregate.Restore(snapshotOf(w.State, stored), 1); err != nil {
+			t.Fatal(err)
+		}
+		w.Restart()
+	case pick < 12:
+		snapshot := snapshotOf(w.State, stored)
+		w.State = w.State.Branch()
+		w.State.Evict(snapshot, w.Pick(2))
+	case pick < 14:
+		w.Tick(time.Duration(w.Pick(3600)) * time.Second)
+	case pick < 30:
+		w.Do(w.Amending())
+	default:
+		w.Step()
+	}
+}
+
+// limitOracle checks limits from the log alone. It has no buckets and no counters: at each
+// admission it sums the effects in the exact window.
+type limitOracle struct {
+	tasks   map[events.TaskID]*oracleTask
+	effects map[events.EffectID]*oracleEffect
+	events  int // the number of the current event
+
+	tight, refused int // admissions that use more than half of a limit, and checked refusals
+}
+
+type oracleTask struct {
+	parent    events.TaskID
+	limits    []oracleLimit
+	zone      *time.Location
+	zoneSince int
+}
+
+type oracleLimit struct {
+	events.TaskLimit
+	since int
+}
+
+type oracleEffect struct {
+	prepared events.Prepared
+	lifted   bool           // approved, so soft limits may not apply
+	admitted events.Instant // zero until then
+	holds    bool
+	costs    []oracleCost
+}
+
+type oracleCost struct {
+	event   int
+	amounts events.Amounts
+}
+
+func (o *limitOracle) event(ev *events.Event) error {
+	o.events++
+	e, task := o.effects[ev.EffectID], o.tasks[ev.TaskID]
+	switch d := ev.Data.(type) {
+	case events.TaskOpened:
+		o.tasks[ev.TaskID] = &oracleTask{parent: d.Parent, zone: time.UTC}
+	case events.TaskAmended:
+		o.amend(task, d)
+	case events.Prepared:
+		o.effects[ev.EffectID] = &oracleEffect{prepared: d}
+	case events.Permitted:
+		e.lifted = d.Permit.Authorization.Kind == events.AuthorizationApproval
+	case events.Admitted:
+		e.admitted, e.holds = ev.Time, true
+		return o.checkAdmission(e, ev.Time)
+	case events.AdmissionRefused:
+		if d.Code == string(wire.LimitExceeded) {
+			return o.checkRefusal(e, ev.Time)
+		}
+	case events.Unknown:
+		if d.Reservation != nil {
+			e.admitted, e.holds = ev.Time, len(d.Reservation.Lines) > 0
+		}
+	case events.Settled:
+		if e.holds = false; d.Outcome != events.OutcomeNoEffect {
+			e.costs = append(e.costs, oracleCost{o.events, d.Cost}, oracleCost{o.events, events.Amounts{"effects": 1}})
+		}
+	case events.Completed:
+		e.costs = append(e.costs, oracleCost{o.events, d.Cost})
+	case events.Contradicted:
+		e.costs = append(e.costs, oracleCost{o.events, d.Cost})
+	}
+	return nil
+}
+
+func (o *limitOracle) amend(task *oracleTask, d events.TaskAmended) {
+	if d.Zone != nil && d.Zone.Name != task.zone.String() {
+		task.zone, task.zoneSince = rehearsal.Zones[d.Zone.Name], o.events
+	}
+	if d.Limits == nil {
+		return
+	}
+	before := task.limits
+	task.limits = nil
+	for _, l := range *d.Limits {
+		next := oracleLimit{l, o.events}
+		for _, old := range before {
+			if old.Max = l.Max; old.TaskLimit == l {
+				next.since = old.since
+			}
+		}
+		task.limits = append(task.limits, next)
+	}
+}
+
+func (e *oracleEffect) maximum(u events.Unit) int64 {
+	if u == "effects" {
+		return 1
+	}
+	return e.prepared.Binding.MaxCost[u]
+}
+
+// chain returns the ids of an effect's task and its ancestors.
+func (o *limitOracle) chain(e *oracleEffect) (ids []events.TaskID) {
+	for id := e.prepared.Binding.TaskID; id != ""; id = o.tasks[id].parent {
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// use sums the effects that share a counter with e: the maximum of the unsettled ones, and the costs
+// that counts selects.
+func (o *limitOracle) use(id events.TaskID, l oracleLimit, e *oracleEffect, counts func(*oracleEffect, oracleCost) bool) (sum int64) {
+	for _, other := range o.effects {
+		if !slices.Contains(o.chain(other), id) ||
+			l.Per == events.PerResource && other.prepared.Binding.Resource != e.prepared.Binding.Resource ||
+			l.Per == events.PerPrincipal && other.prepared.Context.Principal != e.prepared.Context.Principal {
+			continue
+		}
+		if other.holds {
+			sum += other.maximum(l.Unit)
+		}
+		for _, cost := range other.costs {
+			if cost.event > l.since && counts(other, cost) {
+				sum += cost.amounts[l.Unit]
+			}
+		}
+	}
+	return sum
+}
+
+// inWindow reports whether two times are in one window of a limit. A rolling window is lengthened
+// by the given number of buckets.
+func (t *oracleTask) inWindow(l oracleLimit, earlier, now events.Instant, buckets time.Duration) bool {
+	if length, err := time.ParseDuration(string(l.Window)); err == nil {
+		return now.Sub(earlier) <= length+buckets*length/60
+	}
+	layout := map[events.Window]string{"hour": "2006-01-02 15", "day": "2006-01-02"}[l.Window]
+	return earlier.Time().In(t.zone).Format(layout) == now.Time().In(t.zone).Format(layout)
+}
+
+func (o *limitOracle) checkAdmission(e *oracleEffect, now events.Instant) error {
+	for _, id := range o.chain(e) {
+		task := o.tasks[id]
+		for _, l := range task.limits {
+			if e.maximum(l.Unit) == 0 || l.IsSoft() && e.lifted {
+				continue
+			}
+			used := o.use(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
+				// a cost keeps the calendar boundary of the zone in which it was counted
+				return task.inWindow(l, other.admitted, now, 0) && (cost.event > task.zoneSince || !l.Window.IsCalendar())
+			})
+			if used > l.Max {
+				return fmt.Errorf("task %s has used %d of the limit %s", id, used, l.TaskLimit)
+			}
+			if used > l.Max/2 {
+				o.tight++
+			}
+		}
+	}
+	return nil
+}
+
+// checkRefusal checks that some limit justifies a refusal.
+func (o *limitOracle) checkRefusal(e *oracleEffect, now events.Instant) error {
+	o.refused++
+	for _, id := range o.chain(e) {
+		task := o.tasks[id]
+		for _, l := range task.limits {
+			used := o.use(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
+				return task.inWindow(l, other.admitted, now, 1) || cost.event < task.zoneSince && l.Window.IsCalendar()
+			})
+			if want := e.maximum(l.Unit); want > 0 && used+want > l.Max {
+				return nil
+			}
+		}
+	}
+	return fmt.Errorf("effect %s was refused although it fits every limit", e.prepared.Binding.EffectID)
+}

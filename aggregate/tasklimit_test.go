@@ -1,0 +1,190 @@
+package aggregate_test
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+	_ "time/tzdata"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// shop is a world for tests of task terms. Its log is verified when the test ends.
+type shop struct {
+	*rehearsal.World
+	t     *testing.T
+	steps int
+}
+
+func newShop(t *testing.T) *shop {
+	s := &shop{World: rehearsal.New(), t: t}
+	t.Cleanup(func() {
+		a := audit.New()
+		for _, e := range s.Entries {
+			a.Entry(e)
+		}
+		if first := a.Report().First; first != nil {
+			t.Errorf("verify: %+v", first)
+		}
+	})
+	return s
+}
+
+func usd(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }
+
+func (s *shop) amend(who aggregate.Caller, r wire.TaskAmendRequest) aggregate.Decision {
+	return s.Do(rehearsal.Amend(who, r))
+}
+
+func (s *shop) limit(task events.TaskID, limits ...events.TaskLimit) {
+	s.t.Helper()
+	mustSucceed(s.t, s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: task, Limits: &limits}))
+}
+
+// submit submits a charge under a new step.
+func (s *shop) submit(who aggregate.Caller, task events.TaskID, account string, cents int64) aggregate.Decision {
+	s.steps++
+	cmd := rehearsal.PrepareAs(who, wire.PrepareRequest{TaskID: task, Operation: "charge", Payload: events.Raw(fmt.Sprintf(`{"account":%q,"amount":%d}`, account, cents)),
+		SealedContext: rehearsal.Sealed(events.RunID(who.Principal), events.CausalID(strconv.Itoa(s.steps)))})
+	cmd.Admit = true
+	return s.Do(cmd)
+}
+
+// send claims an admitted effect and reports its outcome.
+func (s *shop) send(d aggregate.Decision, o events.Outcome, cost events.Amounts) events.EffectID {
+	s.t.Helper()
+	id := mustSucceed(s.t, d).EffectID
+	mustSucceed(s.t, s.Do(s.Claim(id)))
+	mustSucceed(s.t, s.Do(s.Report(id, o, cost)))
+	return id
+}
+
+func (s *shop) pay(task events.TaskID, cents int64) {
+	s.t.Helper()
+	s.send(s.submit(rehearsal.Producer, task, "a", cents), events.OutcomeSucceeded, nil)
+}
+
+func (s *shop) wantUse(task events.TaskID, used, held int64) {
+	s.t.Helper()
+	l := s.State.TaskViewAt(s.State.Task("main", task), s.At, aggregate.LimitScope{Resource: "account/a"}).Limits[0]
+	if l.Used != used || l.Held != held {
+		s.t.Errorf("%s: %+v, want %d used and %d held", l.TaskLimit, *l.LimitUse, used, held)
+	}
+}
+
+func TestLimitCountsCostsAndReservations(t *testing.T) {
+	s := newShop(t)
+	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 1000, Window: "60s"})
+	s.send(s.submit(rehearsal.Producer, "t", "a", 900), events.OutcomeNoEffect, nil)
+	s.send(s.submit(rehearsal.Producer, "t", "a", 900), events.OutcomeSucceeded, usd(300))
+	lost := s.send(s.submit(rehearsal.Producer, "t", "a", 400), events.OutcomeUnknown, nil)
+	s.wantUse("t", 700, 400)
+
+	d := s.submit(rehearsal.Producer, "t", "a", 301)
+	wantRefusal(t, d, wire.LimitExceeded)
+	wait := time.Duration(d.Refusal.RetryAfterMS) * time.Millisecond
+	if wait < time.Minute-time.Second || wait > time.Minute+time.Second || d.Refusal.Limit.Available != 300 {
+		t.Errorf("%+v", d.Refusal)
+	}
+	if never := s.submit(rehearsal.Producer, "t", "a", 601).Refusal; never.RetryAfterMS != 0 {
+		t.Errorf("waiting does not release an unknown effect: %+v", never)
+	}
+	s.Tick(wait - 3*time.Millisecond) // every command takes a millisecond
+	wantRefusal(t, s.Do(s.Admit(rehearsal.Producer, d.EffectID)), wire.LimitExceeded)
+	s.send(s.Do(s.Admit(rehearsal.Producer, d.EffectID)), events.OutcomeSucceeded, nil)
+
+	s.Tick(time.Hour)
+	s.wantUse("t", 400, 400)
+	mustSucceed(t, s.Do(s.Settle(rehearsal.Operator, lost, events.OutcomeSucceeded)))
+	s.wantUse("t", 0, 0) // it counts at the time of its admission
+}
+
+func TestLimitScopesAndAncestors(t *testing.T) {
+	s := newShop(t)
+	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usd(5000))))
+	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 500, Window: "day", Per: events.PerResource},
+		events.TaskLimit{Unit: "effects", Max: 2, Window: "day", Per: events.PerPrincipal})
+	s.pay("child", 500)
+	wantRefusal(t, s.submit(rehearsal.Other, "t", "a", 1), wire.LimitExceeded)
+	mustSucceed(t, s.submit(rehearsal.Producer, "child", "b", 500))
+	if d := s.submit(rehearsal.Producer, "child", "c", 1); d.Refusal == nil || d.Refusal.Limit.Unit != "effects" || d.Refusal.Limit.TaskID != "t" {
+		t.Errorf("%+v", d.Refusal)
+	}
+	mustSucceed(t, s.submit(rehearsal.Other, "t", "c", 1))
+}
+
+func TestAmendedLimitsKeepOrStartTheirCount(t *testing.T) {
+	s := newShop(t)
+	s.pay("t", 700)
+	open := s.submit(rehearsal.Producer, "t", "a", 200)
+	daily := events.TaskLimit{Unit: "usd_cents", Max: 500, Window: "24h", Per: events.PerResource}
+	s.limit("t", daily)
+	s.wantUse("t", 200, 200)
+	s.send(open, events.OutcomeSucceeded, usd(150))
+	daily.Max, daily.Window = 100, "1d"
+	s.limit("t", daily)
+	s.wantUse("t", 150, 0)
+	mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 0)) // costs nothing in the unit
+	s.limit("t")
+	s.limit("t", daily)
+	s.wantUse("t", 0, 0)
+}
+
+// A window ends exactly at the local boundary, for the writer and for verify.
+func TestCalendarWindows(t *testing.T) {
+	for _, c := range []struct{ zone, window, at, end string }{
+		{"UTC", "month", "2028-02-01T00:00:00Z", "2028-03-01T00:00:00Z"},
+		{"UTC", "week", "2026-01-04T23:59:00Z", "2026-01-05T00:00:00Z"},
+		{"Europe/Berlin", "day", "2026-03-29T00:00:00+01:00", "2026-03-30T00:00:00+02:00"}, // 23 hours
+		{"Europe/Berlin", "day", "2026-10-25T00:00:00+02:00", "2026-10-26T00:00:00+01:00"}, // 25 hours
+		{"Europe/Berlin", "hour", "2026-10-25T02:30:00+02:00", "2026-10-25T02:00:00+01:00"},
+		{"Europe/Berlin", "hour", "2026-03-29T01:30:00+01:00", "2026-03-29T03:00:00+02:00"},
+		{"Europe/Berlin", "week", "2026-03-23T00:00:00+01:00", "2026-03-30T00:00:00+02:00"},
+		{"Europe/Berlin", "month", "2026-03-01T00:00:00+01:00", "2026-04-01T00:00:00+02:00"},
+		{"Europe/Berlin", "month", "2044-12-31T12:00:00+01:00", "2045-01-01T00:00:00+01:00"},
+		{"Europe/Berlin", "month", "2045-07-31T12:00:00+02:00", "2045-08-01T00:00:00+02:00"},
+		{"America/Havana", "day", "2026-03-07T12:00:00-05:00", "2026-03-08T01:00:00-04:00"},   // midnight is skipped
+		{"America/Havana", "day", "2026-11-01T00:30:00-04:00", "2026-11-02T00:00:00-05:00"},   // midnight occurs twice
+		{"America/Santiago", "day", "2026-04-04T23:30:00-03:00", "2026-04-05T00:00:00-04:00"}, // 24:00 becomes 23:00
+		{"Asia/Kathmandu", "hour", "2026-05-31T23:10:00+05:45", "2026-06-01T00:00:00+05:45"},
+		{"Pacific/Kiritimati", "month", "2026-01-31T00:00:00+14:00", "2026-02-01T00:00:00+14:00"},
+	} {
+		t.Run(c.zone+" "+c.window+" "+c.at, func(t *testing.T) {
+			at, _ := events.ParseInstant(c.at)
+			end, _ := events.ParseInstant(c.end)
+			s := newShop(t)
+			open := s.OpenTask(rehearsal.Operator, "z", "", usd(1000), rehearsal.Producer)
+			open.Request.Limits = []events.TaskLimit{{Unit: "usd_cents", Max: 100, Window: events.Window(c.window)}}
+			var err error
+			if open.Location, err = time.LoadLocation(c.zone); err != nil {
+				t.Fatal(err)
+			}
+			mustSucceed(t, s.Do(open))
+			extend := rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "z", ExpiresAt: "2200-12-31T00:00:00Z"})
+			extend.Location = open.Location
+			mustSucceed(t, s.Do(extend))
+			s.At = at.Add(-time.Millisecond)
+			s.pay("z", 100)
+			s.At = end.Add(-2 * time.Millisecond)
+			d := s.submit(rehearsal.Producer, "z", "a", 100)
+			wantRefusal(t, d, wire.LimitExceeded)
+			if d.Refusal.RetryAfterMS != 1 || d.Refusal.Limit.ResetsAt != end {
+				t.Errorf("%+v, %+v", d.Refusal, d.Refusal.Limit.LimitUse)
+			}
+			mustSucceed(t, s.Do(s.Admit(rehearsal.Producer, d.EffectID)))
+		})
+	}
+}
+
+func TestTaskTermsNeedFormat3(t *testing.T) {
+	w := rehearsal.NewInFormat(2)
+	wantRefusal(t, w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: usd(1)})), wire.Unsupported)
+	open := w.OpenTask(rehearsal.Operator, "new", "", usd(1))
+	open.Request.Limits = []events.TaskLimit{{Unit: "effects", Max: 1, Window: "day"}}
+	wantRefusal(t, w.Do(open), wire.Unsupported)
+}

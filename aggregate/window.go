@@ -1,0 +1,87 @@
+package aggregate
+
+import (
+	"sort"
+	"time"
+
+	"github.com/effectd/effectd/events"
+)
+
+// countsUntil returns the time until which the cost of an effect counts against a limit, given the
+// time of its admission. That is the end of the calendar period or, for a rolling window, one window
+// length after the end of the admission's bucket.
+func countsUntil(w events.Window, zone *events.Zone, admitted events.Instant) events.Instant {
+	if length, rolls := w.Rolling(); rolls {
+		bucket := events.Instant(length / events.WindowBuckets)
+		return (admitted - admitted%bucket + bucket).Add(length)
+	}
+	offsets := offsetsFrom(zone, admitted)
+	next := nextWallBoundary(w, admitted.Add(offsetOf(offsets[0])).Time())
+	if w == events.WindowHour { // an hour that the clock repeats is two windows
+		return next.Add(-offsetOf(offsets[0]))
+	}
+	// The period ends when the clock first shows the boundary, or jumps past it.
+	for len(offsets) > 1 && next.Add(-offsetOf(offsets[0])) >= offsets[1].From {
+		offsets = offsets[1:]
+		if next.Add(-offsetOf(offsets[0])) < offsets[0].From {
+			return offsets[0].From
+		}
+	}
+	return next.Add(-offsetOf(offsets[0]))
+}
+
+// nextWallBoundary returns the start of the next calendar period. Both times are readings of a wall
+// clock, expressed as UTC.
+func nextWallBoundary(w events.Window, wall time.Time) events.Instant {
+	year, month, day := wall.Date()
+	hour := 0
+	switch w {
+	case events.WindowHour:
+		hour = wall.Hour() + 1
+	case events.WindowWeek:
+		day += 7 - (int(wall.Weekday())+6)%7
+	case events.WindowMonth:
+		month, day = month+1, 1
+	default:
+		day++
+	}
+	return events.InstantOf(time.Date(year, month, day, hour, 0, 0, 0, time.UTC))
+}
+
+func offsetOf(o events.ZoneOffset) time.Duration { return time.Duration(o.Seconds) * time.Second }
+
+var utcOffsets = []events.ZoneOffset{{}}
+
+// offsetsFrom returns the offset that applies at an instant, followed by all later offsets.
+func offsetsFrom(zone *events.Zone, at events.Instant) []events.ZoneOffset {
+	if zone == nil || len(zone.Offsets) == 0 {
+		return utcOffsets
+	}
+	later := sort.Search(len(zone.Offsets), func(i int) bool { return zone.Offsets[i].From > at })
+	return zone.Offsets[max(later-1, 0):]
+}
+
+// zoneMargin is longer than every calendar window. A zone's offsets extend that far beyond both
+// ends of the task's lifetime, so that the first and the last window are complete.
+const zoneMargin = 32 * 24 * time.Hour
+
+// zoneOf returns the offsets of a location for a task that is open between two instants.
+func zoneOf(location *time.Location, from, until events.Instant) *events.Zone {
+	const lastYear = 2200 // the log cannot store later times
+	zone := &events.Zone{Name: location.String()}
+	for at := max(from.Add(-zoneMargin), 1).Time().In(location); at.Before(until.Add(zoneMargin).Time()) && at.UTC().Year() <= lastYear; {
+		_, seconds := at.Zone()
+		if n := len(zone.Offsets); n == 0 || zone.Offsets[n-1].Seconds != int64(seconds) {
+			zone.Offsets = append(zone.Offsets, events.ZoneOffset{From: events.InstantOf(at), Seconds: int64(seconds)})
+		}
+		_, end := at.ZoneBounds()
+		if end.IsZero() {
+			break
+		}
+		if !end.After(at) { // on the last day of a leap year, ZoneBounds can return the start of that day
+			end = at.Add(time.Hour)
+		}
+		at = end
+	}
+	return zone
+}

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// taskAmendCmd changes the terms of an open task.
+type taskAmendCmd struct {
+	target
+	Task     string         `arg:"" help:"Task ID."`
+	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"New total budget of a unit, including what is already spent. Other units keep their budgets."`
+	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"New maximum amount of a unit that unresolved effects may hold at one time."`
+	limitFlags
+	RemoveLimit        []string `placeholder:"UNIT/WINDOW" help:"Remove a limit, such as usd_cents/day. Other limits stay."`
+	RemoveApproveAbove []string `placeholder:"UNIT/WINDOW" help:"Remove a threshold that --approve-above set."`
+	Holder             []string `placeholder:"USER" help:"User who may use the task. The given users replace all current holders."`
+	Expires            string   `placeholder:"TIME|24h" help:"When the task expires, as a time or a duration from now."`
+	Revision           int64    `placeholder:"N" help:"Refuse if the task has been amended since this revision (default: the current revision)."`
+}
+
+// Run implements the command.
+func (c *taskAmendCmd) Run(e *env) error {
+	expires, err := parseTime("expires", c.Expires, e.now(), 1)
+	if err != nil {
+		return err
+	}
+	limits, err := c.limits()
+	if err != nil {
+		return err
+	}
+	changesLimits := len(limits)+len(c.RemoveLimit)+len(c.RemoveApproveAbove) > 0
+	if !changesLimits && len(c.Budget)+len(c.Exposure)+len(c.Holder) == 0 && expires == "" && c.Timezone == "" {
+		return clierr.Usage("nothing to amend", "for example: effectd task amend "+shellWord(c.Task)+" --budget usd_cents=5000")
+	}
+	r := wire.TaskAmendRequest{TaskID: events.TaskID(c.Task), Budgets: c.Budget, Exposure: c.Exposure, Holders: holdersOf(c.Holder, c.tenant()),
+		ExpiresAt: expires, Timezone: c.Timezone, Revision: c.Revision}
+	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		before, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: r.TaskID})
+		if err != nil {
+			return err
+		}
+		if r.Revision == 0 {
+			r.Revision = before.Revision
+		}
+		if changesLimits {
+			if limits, err = c.mergeLimits(e, &before, limits); err != nil {
+				return err
+			}
+			r.Limits = &limits
+		}
+		t, err := l.TaskAmend(ctx, r)
+		if err == nil {
+			defer e.warnAboutAmendment(&before, &t, expires)
+			defer e.warnAboutTask(ctx, l, &c.target, &t)
+		}
+		return e.showTask(&t, markMayBeDone(err))
+	})
+}
+
+// mergeLimits returns a task's limits without the removed ones, and with the given ones added or
+// updated.
+func (c *taskAmendCmd) mergeLimits(e *env, t *wire.Task, given []events.TaskLimit) ([]events.TaskLimit, error) {
+	var all []events.TaskLimit
+	for _, l := range t.Limits {
+		all = append(all, l.TaskLimit)
+	}
+	for _, flag := range []limitFlag{{"remove-limit", c.RemoveLimit, ""}, {"remove-approve-above", c.RemoveApproveAbove, events.OverApproval}} {
+		for _, text := range flag.values {
+			removed, err := flag.parseRemoval(text)
+			if err != nil {
+				return nil, err
+			}
+			if !slices.ContainsFunc(all, removed.SameCounter) {
+				e.note("warning: --%s %s: the task has no such limit", flag.name, sanitize(text))
+			}
+			all = slices.DeleteFunc(all, removed.SameCounter)
+		}
+	}
+	for _, l := range given {
+		if i := slices.IndexFunc(all, l.SameCounter); i >= 0 {
+			all[i] = l
+		} else {
+			all = append(all, l)
+		}
+	}
+	return all, nil
+}
+
+// warnAboutAmendment reports the consequences of an amendment that the user may not expect.
+func (e *env) warnAboutAmendment(before, after *wire.Task, expires string) {
+	for _, h := range before.Holders {
+		if !slices.Contains(after.Holders, h) {
+			e.note("%s was removed from the holders, so its unsent effects in this task and its subtasks have ended", h)
+		}
+	}
+	if wanted, err := events.ParseTime(expires); err == nil && after.ExpiresAt < wanted {
+		e.note("warning: the task expires with its parent; to extend it further, amend %s first", sanitize(string(after.Parent)))
+	}
+}
+
+// holdersOf converts user names into holders. A name without a tenant is in the given tenant.
+func holdersOf(names []string, tenant events.Tenant) (holders []events.Actor) {
+	for _, name := range names {
+		if !strings.Contains(name, "/") {
+			name = string(tenant) + "/" + name
+		}
+		holders = append(holders, events.Actor(name))
+	}
+	return holders
+}

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// limitFlags are the flags for limits over time.
+type limitFlags struct {
+	Limit        []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Refuse effects beyond N within a window: hour, day, week, month, or a rolling duration from 1s to 90d. Append /resource or /principal to count each separately."`
+	ApproveAbove []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Like --limit, but an effect beyond N needs approval."`
+	Timezone     string   `placeholder:"ZONE" help:"Time zone of the calendar windows, such as Europe/Berlin (a new task's default: UTC)."`
+}
+
+// limits parses the flags.
+func (f *limitFlags) limits() (all []events.TaskLimit, err error) {
+	for _, flag := range []limitFlag{{"limit", f.Limit, ""}, {"approve-above", f.ApproveAbove, events.OverApproval}} {
+		for _, value := range flag.values {
+			for _, text := range splitLimits(value) {
+				l, err := flag.parse(text)
+				if err != nil {
+					return nil, err
+				}
+				if slices.ContainsFunc(all, l.SameCounter) {
+					return nil, clierr.Usage("--"+flag.name+" "+sanitize(text)+": this unit and window already have a limit", "keep only one of them")
+				}
+				all = append(all, l)
+			}
+		}
+	}
+	return all, nil
+}
+
+// splitLimits splits a list of limits at its commas. It keeps text such as "usd_cents=5,000/day"
+// whole, so that the error can quote it.
+func splitLimits(text string) []string {
+	parts := strings.Split(text, ",")
+	if slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(p, "=") }) {
+		return []string{text}
+	}
+	return parts
+}
+
+// A limitFlag is the values of one flag for hard or soft limits.
+type limitFlag struct {
+	name   string
+	values []string
+	over   events.LimitOver
+}
+
+// parse parses UNIT=N/WINDOW, with an optional /resource or /principal.
+func (f limitFlag) parse(text string) (events.TaskLimit, error) {
+	l, problem := parseLimit(text)
+	if l.Over = f.over; problem != "" {
+		return l, clierr.Usage("--"+f.name+" "+sanitize(text)+": "+problem,
+			"for example --"+f.name+" usd_cents=5000/day, or --"+f.name+" usd_cents=500/24h/resource")
+	}
+	return l, nil
+}
+
+// parseRemoval is like parse, but the maximum is optional.
+func (f limitFlag) parseRemoval(text string) (events.TaskLimit, error) {
+	full := text
+	if !strings.Contains(text, "=") {
+		full = strings.Replace(text, "/", "=0/", 1)
+	}
+	l, problem := parseLimit(full)
+	if l.Over = f.over; problem != "" {
+		return l, clierr.Usage("--"+f.name+" "+sanitize(text)+": "+problem, "for example --"+f.name+" usd_cents/day")
+	}
+	return l, nil
+}
+
+func parseLimit(text string) (l events.TaskLimit, problem string) {
+	unit, rest, hasUnit := strings.Cut(text, "=")
+	amount, rest, hasWindow := strings.Cut(rest, "/")
+	window, per, hasPer := strings.Cut(rest, "/")
+	n, err := strconv.ParseUint(amount, 10, 53)
+	l = events.TaskLimit{Unit: events.Unit(unit), Max: int64(n), Window: events.Window(window), Per: events.LimitScope(per)}
+	_, rolls := l.Window.Rolling()
+	switch {
+	case !hasUnit || !hasWindow:
+		return l, "a limit needs a unit, an amount and a window"
+	case !events.ValidToken(unit):
+		return l, "the unit must be 1 to 64 characters of a-z 0-9 - _"
+	case err != nil || len(amount) > 1 && amount[0] == '0':
+		return l, "the amount must be a whole number below 2^53, without separators or leading zeros"
+	case !rolls && !l.Window.IsCalendar():
+		return l, "the window must be hour, day, week, month, or a duration from 1s to 90d"
+	case hasPer && l.Per != events.PerResource && l.Per != events.PerPrincipal:
+		return l, "only /resource or /principal may follow the window"
+	}
+	return l, ""
+}
+
+// limitsTable shows the limits that apply to a task, with their use.
+func limitsTable(p *page, t *wire.Task, now time.Time) {
+	all := slices.Concat(t.Limits, t.InheritedLimits)
+	if len(all) == 0 {
+		return
+	}
+	p.line("")
+	p.row("LIMIT", "BEYOND IT", "USED", "(HELD)", "FREE", "RESETS")
+	var unselected []events.LimitScope
+	for _, l := range all {
+		name, beyond := l.TaskLimit.String(), "refused"
+		if l.TaskID != t.TaskID {
+			name += " of " + string(l.TaskID)
+		}
+		if l.IsSoft() {
+			beyond = "approval"
+		}
+		switch {
+		case l.LimitUse == nil:
+			p.row(name, beyond, "-", "-", "-", "-")
+			unselected = append(unselected, l.Per)
+		case l.ResetsAt == 0:
+			p.row(name, beyond, number(l.Used), number(l.Held), number(l.Available), "-")
+		default:
+			p.row(name, beyond, number(l.Used), number(l.Held), number(l.Available), formatTime(l.ResetsAt, now))
+		}
+	}
+	slices.Sort(unselected)
+	for _, per := range slices.Compact(unselected) {
+		p.line("for the use of one " + string(per) + ": effectd task get " + shellWord(string(t.TaskID)) + " --" + string(per) + " NAME")
+	}
+}

@@ -1,0 +1,41 @@
+package monitor
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+)
+
+// maxTaskLimits bounds the number of series for limits over time.
+const maxTaskLimits = 200
+
+// taskLimit is a task's usage of one limit over time.
+type taskLimit struct {
+	events.TaskLimit
+	task  string
+	ratio float64
+}
+
+// taskLimits returns the limits of the open root tasks with the highest usage. It omits limits per
+// resource or principal, which would need a series for each.
+func (v *View) taskLimits() (all []taskLimit) {
+	state := v.State.Reading()
+	state.EachOpenTask(v.Now, func(t *aggregate.Task) bool {
+		if t.Parent != "" {
+			return true
+		}
+		for _, l := range state.LimitStatuses(t, v.Now, aggregate.LimitScope{}) {
+			if l.LimitUse != nil && l.Max > 0 {
+				all = append(all, taskLimit{l.TaskLimit, string(t.Tenant) + "/" + string(t.ID), float64(l.Used) / float64(l.Max)})
+			}
+		}
+		return true
+	})
+	if state.Unread() != nil { // an unreadable counter would appear unused
+		return nil
+	}
+	slices.SortStableFunc(all, func(a, b taskLimit) int { return cmp.Compare(b.ratio, a.ratio) })
+	return all[:min(len(all), maxTaskLimits)]
+}

@@ -1,0 +1,142 @@
+package events
+
+import (
+	"strconv"
+	"strings"
+	"time"
+)
+
+// MaxTaskLimits is the maximum number of limits on one task.
+const MaxTaskLimits = 16
+
+// A TaskLimit bounds the amount of one unit that a task and its descendants use within a window.
+// Since log format 3.
+type TaskLimit struct {
+	Max    int64      `json:"max"`
+	Over   LimitOver  `json:"over,omitzero"`
+	Per    LimitScope `json:"per,omitzero"`
+	Unit   Unit       `json:"unit"`
+	Window Window     `json:"window"`
+}
+
+// LimitOver specifies what happens to an effect beyond a limit. By default it is refused.
+type LimitOver string
+
+// OverApproval makes a limit soft: an effect beyond it needs approval.
+const OverApproval LimitOver = "approval"
+
+// LimitScope specifies what a limit counts separately. By default it counts all effects together.
+type LimitScope string
+
+// Values of [LimitScope].
+const (
+	PerResource  LimitScope = "resource"
+	PerPrincipal LimitScope = "principal"
+)
+
+// IsSoft reports whether an approval can lift the limit.
+func (l TaskLimit) IsSoft() bool { return l.Over == OverApproval }
+
+// SameCounter reports whether two limits differ at most in their maximum.
+func (l TaskLimit) SameCounter(other TaskLimit) bool {
+	length, rolls := l.Window.Rolling()
+	otherLength, _ := other.Window.Rolling()
+	return l.Unit == other.Unit && l.Per == other.Per && l.Over == other.Over && (l.Window == other.Window || rolls && length == otherLength)
+}
+
+// String returns the limit as the command line takes it, such as "usd_cents=500/24h/resource".
+func (l TaskLimit) String() string {
+	text := string(l.Unit) + "=" + strconv.FormatInt(l.Max, 10) + "/" + string(l.Window)
+	if l.Per != "" {
+		text += "/" + string(l.Per)
+	}
+	return text
+}
+
+// A Window is a calendar period, or the length of a rolling window such as "90s" or "30d".
+type Window string
+
+// The calendar windows. A week starts on Monday.
+const (
+	WindowHour  Window = "hour"
+	WindowDay   Window = "day"
+	WindowWeek  Window = "week"
+	WindowMonth Window = "month"
+)
+
+// The bounds on the length of a rolling window, and the number of its buckets.
+const (
+	MinRollingWindow = time.Second
+	MaxRollingWindow = 90 * 24 * time.Hour
+	WindowBuckets    = 60
+)
+
+// IsCalendar reports whether w is a calendar period.
+func (w Window) IsCalendar() bool {
+	return w == WindowHour || w == WindowDay || w == WindowWeek || w == WindowMonth
+}
+
+// Rolling returns the length of a rolling window. It returns 0 and false for a calendar period or
+// an invalid window.
+func (w Window) Rolling() (length time.Duration, ok bool) {
+	const maxText = 32
+	if w == "" || len(w) > maxText || w[0] < '0' || w[0] > '9' || strings.ContainsAny(string(w), "+-") {
+		return 0, false
+	}
+	rest := string(w)
+	if number, after, hasDays := strings.Cut(rest, "d"); hasDays {
+		days, err := strconv.ParseUint(number, 10, 8)
+		if err != nil {
+			return 0, false
+		}
+		length, rest = time.Duration(days)*24*time.Hour, after
+	}
+	if rest != "" {
+		d, err := time.ParseDuration(rest)
+		if err != nil || d > MaxRollingWindow {
+			return 0, false
+		}
+		length += d
+	}
+	if length < MinRollingWindow || length > MaxRollingWindow {
+		return 0, false
+	}
+	return length, true
+}
+
+// A Zone is a time zone with its UTC offsets for the lifetime of a task. The offsets determine
+// every calendar boundary, so readers of the log need no time-zone database. A nil Zone is UTC.
+type Zone struct {
+	Name string `json:"name"`
+	// Offsets are in ascending order of time. The first also applies to earlier times.
+	Offsets []ZoneOffset `json:"offsets"`
+}
+
+// A ZoneOffset is the difference between local time and UTC from an instant on.
+type ZoneOffset struct {
+	From    Instant `json:"from"`
+	Seconds int64   `json:"seconds"`
+}
+
+// String returns the zone's name.
+func (z *Zone) String() string {
+	if z == nil {
+		return "UTC"
+	}
+	return z.Name
+}
+
+// TaskAmended records a change to a task's terms. It contains only the terms that changed. Since
+// log format 3.
+type TaskAmended struct {
+	Budgets   Amounts      `json:"budgets,omitempty"` // other units keep their maximum
+	ExpiresAt Instant      `json:"expires_at,omitzero"`
+	Exposure  Amounts      `json:"exposure,omitempty"` // other units keep their cap
+	Holders   []Actor      `json:"holders,omitempty"`  // the complete new list
+	Limits    *[]TaskLimit `json:"limits,omitzero"`    // the complete new list
+	Revision  int64        `json:"revision"`           // a task is opened at revision 1
+	Zone      *Zone        `json:"zone,omitzero"`
+}
+
+func (TaskAmended) Type() Type { return TypeTaskAmended }
+func (TaskAmended) isData()    {}

@@ -1,0 +1,97 @@
+package wire
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/effectd/effectd/events"
+)
+
+// TaskAmend changes the terms of an open task.
+const TaskAmend Verb = "task.amend"
+
+// TaskAmendRequest changes a task. Values are absolute, and an absent member changes nothing.
+type TaskAmendRequest struct {
+	TaskID events.TaskID `json:"task_id"`
+	// Budgets and Exposure set the listed units. Other units keep their values.
+	Budgets  events.Amounts `json:"budgets,omitempty"`
+	Exposure events.Amounts `json:"exposure,omitempty"`
+	// Limits replaces all limits of the task, so an empty list removes them. A limit keeps its
+	// count if only its maximum changes.
+	Limits *[]events.TaskLimit `json:"limits,omitzero"`
+	// Holders replaces all holders.
+	Holders   []events.Actor `json:"holders,omitempty"`
+	ExpiresAt string         `json:"expires_at,omitzero"`
+	Timezone  string         `json:"timezone,omitzero"`
+	// Revision is the revision that the request is based on. If the task has been amended since,
+	// a request that would change it is refused.
+	Revision int64 `json:"revision,omitzero"`
+}
+
+// LimitStatus describes a limit of a task and its current use.
+type LimitStatus struct {
+	events.TaskLimit
+	TaskID events.TaskID `json:"task_id"`
+	// Use is nil for a limit per resource or principal, unless the request selects one.
+	*LimitUse
+}
+
+// LimitUse is the amount that counts against a limit at one time.
+type LimitUse struct {
+	Used int64 `json:"used"`
+	// Held is the part of Used that unsettled effects hold. It counts in every window.
+	Held      int64 `json:"held"`
+	Available int64 `json:"available"`
+	// ResetsAt is the end of a calendar window. For a rolling window it is the time at which the
+	// oldest settled amount leaves the window, or zero if there is none.
+	ResetsAt events.Instant `json:"resets_at,omitzero"`
+}
+
+func (r *TaskAmendRequest) check() *Error {
+	if r.Holders != nil && len(r.Holders) == 0 {
+		return FieldError(InvalidRequest, "holders", "it must not be empty if it is present; to end a task, close it")
+	}
+	var limits []events.TaskLimit
+	if r.Limits != nil {
+		limits = *r.Limits
+	}
+	return firstError(CheckID("task_id", r.TaskID), CheckAmounts("budgets", r.Budgets), CheckAmounts("exposure", r.Exposure),
+		CheckLimits(limits), checkHolders(r.Holders), CheckOptionalTime("expires_at", r.ExpiresAt),
+		CheckOptionalID("timezone", r.Timezone), CheckAmount("revision", r.Revision))
+}
+
+func checkHolders(holders []events.Actor) *Error {
+	for i, h := range holders {
+		if refusal := CheckActor("holders."+strconv.Itoa(i), h); refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}
+
+// CheckLimits requires at most [events.MaxTaskLimits] valid limits, no two of which differ only in
+// their maximum.
+func CheckLimits(limits []events.TaskLimit) *Error {
+	if len(limits) > events.MaxTaskLimits {
+		return FieldError(InvalidRequest, "limits", fmt.Sprintf("a task can have at most %d limits", events.MaxTaskLimits))
+	}
+	for i, l := range limits {
+		field := "limits." + strconv.Itoa(i)
+		if refusal := firstError(CheckToken(field+".unit", l.Unit), CheckAmount(field+".max", l.Max)); refusal != nil {
+			return refusal
+		}
+		_, rolls := l.Window.Rolling()
+		switch {
+		case !rolls && !l.Window.IsCalendar():
+			return FieldError(InvalidRequest, field+".window", "want hour, day, week, month, or a duration from 1s to 90d such as 24h")
+		case l.Per != "" && l.Per != events.PerResource && l.Per != events.PerPrincipal:
+			return FieldError(InvalidRequest, field+".per", "want resource or principal; omit it to count all effects together")
+		case l.Over != "" && !l.IsSoft():
+			return FieldError(InvalidRequest, field+".over", "want approval; omit it to refuse effects beyond the limit")
+		case slices.ContainsFunc(limits[:i], l.SameCounter):
+			return FieldError(InvalidRequest, field, "an earlier limit has the same unit, window, per and over; keep only one of them")
+		}
+	}
+	return nil
+}
