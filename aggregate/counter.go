@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A Limit is a limit of a task. Its ID selects its counters. An amendment keeps the ID if it changes
-// only the maximum, and IDs are never reused, so a new limit starts with empty counters.
+// A Limit is a limit of a task. Its ID selects its counters. An amendment keeps the ID if it
+// changes only the maximum, and IDs are never reused, so a new limit starts with empty counters.
 type Limit struct {
 	events.TaskLimit
 	ID int64 `json:"id"`

@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"slices"
+
 	"github.com/oklog/ulid/v2"
 
 	"github.com/effectd/effectd/aggregate/policy"
@@ -24,7 +26,7 @@ type passage struct {
 // gate applies the owner's controls to a new effect.
 func (t *draft) gate(e *Effect, producer events.User) passage {
 	if len(t.s.otherHolders(e, t.in.At)) == 0 {
-		return passage{}
+		return passage{waits: len(t.s.liftableLimits(e, t.in.At)) > 0}
 	}
 	// The contract's declaration suffices to ask a person, unless a policy forbids that.
 	if asked, _ := t.s.requestApproval(e, producer); !t.s.allowsDuplicates(e) || !asked.Allow && len(asked.Determining) > 0 {
@@ -44,6 +46,7 @@ func (s *State) liftsFor(e *Effect, at events.Instant) (needed events.Lifts) {
 	if others := s.otherHolders(e, at); len(others) > 0 && s.allowsDuplicates(e) {
 		needed.DuplicateOf = others[0].EffectID
 	}
+	needed.Limits = s.liftableLimits(e, at)
 	return needed
 }
 
@@ -65,6 +68,9 @@ func (s *State) isLiftable(e *Effect, signed policy.Statement) bool {
 			return false
 		}
 	}
+	if slices.ContainsFunc(signed.Lifts.Limits, func(l events.LiftedLimit) bool { return !l.IsSoft() }) {
+		return false
+	}
 	return s.Format() >= 3 && signed.Decision == policy.DecisionApprove
 }
 
@@ -82,7 +88,7 @@ func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
 	return nil
 }
 
-// liftReason explains why the owner's controls need an approval for an effect, or returns "".
+// liftReason explains why a duplicate needs an approval, or returns "".
 func liftReason(p *wire.Pending) string {
 	d := p.Duplicate
 	if d == nil {

@@ -26,11 +26,11 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	approval.Lifts = s.liftsFor(e, at).OrNil()
 	p := &wire.Pending{EffectID: e.ID, Operation: e.Operation(), Resource: e.Prepared.Binding.Resource, Principal: e.Principal, Subject: e.Prepared.Context.Subject, Exposed: exposedFields(seen),
 		References: s.referenced(e, contract, at), Preview: e.Prepared.Preview, Previewed: e.Prepared.Previewed,
-		BusinessKey: e.BusinessKey(), Duplicate: s.pendingDuplicate(c, e, at), Lifts: approval.Lifts,
+		BusinessKey: e.BusinessKey(), Duplicate: s.pendingDuplicate(c, e, at), Lifts: approval.Lifts, Limits: s.exceededLimits(e, at),
 		Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
 		Statement:     approval.Text(),
 		DenyStatement: s.statementAbout(e, policy.DecisionDeny, c.Actor(), at).Text()}
-	reasons := slices.DeleteFunc([]string{liftReason(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
+	reasons := slices.DeleteFunc([]string{liftReason(p), limitReason(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
 	p.Reason = cmp.Or(strings.Join(reasons, "; "), "the current policy allows this effect without approval")
 	return p
 }

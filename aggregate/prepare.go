@@ -320,7 +320,11 @@ func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequ
 	// the approval will contain the policy request and an escaped statement
 	if approvalRequest != nil {
 		statement := t.s.statementAbout(e, policy.DecisionApprove, "", 0).Text()
-		largest = max(largest, int64(len(approvalRequest.JSON())+2*len(statement)+8192))
+		size := len(approvalRequest.JSON()) + 2*len(statement) + 8192
+		if limits := t.s.liftableLimits(e, t.in.At); len(limits) > 0 {
+			size += 3 * sizeOf(limits) // in the statement and in the authorization
+		}
+		largest = max(largest, int64(size))
 	}
 	switch {
 	case t.exceedsRecordLimit(largest):

@@ -23,6 +23,9 @@ func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 	base := tiertest.Seed(t)
 	for n := range tiertest.Pick[uint64](10, 40, 1000) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: n%4 > 0, Pick: rand.New(rand.NewPCG(base, n)).IntN}
+		if n%2 == 0 {
+			w.Do(aggregate.ChangePolicy{Text: mayAskPolicy})
+		}
 		stored := map[aggregate.Key]string{}
 		store(w.State, keysOf(w.State), stored)
 		for range 300 {
@@ -103,7 +106,7 @@ type oracleLimit struct {
 
 type oracleEffect struct {
 	prepared events.Prepared
-	lifted   bool           // approved, so soft limits may not apply
+	lifted   []events.LiftedLimit
 	admitted events.Instant // zero until then
 	holds    bool
 	costs    []oracleCost
@@ -125,7 +128,7 @@ func (o *limitOracle) event(ev *events.Event) error {
 	case events.Prepared:
 		o.effects[ev.EffectID] = &oracleEffect{prepared: d}
 	case events.Permitted:
-		e.lifted = d.Permit.Authorization.Kind == events.AuthorizationApproval
+		e.lifted = d.Permit.Authorization.Lifts.OrZero().Limits
 	case events.Admitted:
 		e.admitted, e.holds = ev.Time, true
 		return o.checkAdmission(e, ev.Time)
@@ -176,6 +179,13 @@ func (e *oracleEffect) maximum(u events.Unit) int64 {
 	return e.prepared.Binding.MaxCost[u]
 }
 
+func (e *oracleEffect) lifts(id events.TaskID, l oracleLimit) bool {
+	return l.Over == "approval" && slices.ContainsFunc(e.lifted, func(x events.LiftedLimit) bool {
+		x.Max = l.Max
+		return x.TaskID == id && x.TaskLimit == l.TaskLimit
+	})
+}
+
 // chain returns the ids of an effect's task and its ancestors.
 func (o *limitOracle) chain(e *oracleEffect) (ids []events.TaskID) {
 	for id := e.prepared.Binding.TaskID; id != ""; id = o.tasks[id].parent {
@@ -184,8 +194,8 @@ func (o *limitOracle) chain(e *oracleEffect) (ids []events.TaskID) {
 	return ids
 }
 
-// use sums the effects that share a counter with e: the maximum of the unsettled ones, and the costs
-// that counts selects.
+// use sums the effects that share a counter with e: the maximum of the unsettled ones, and the
+// costs that counts selects.
 func (o *limitOracle) use(id events.TaskID, l oracleLimit, e *oracleEffect, counts func(*oracleEffect, oracleCost) bool) (sum int64) {
 	for _, other := range o.effects {
 		if !slices.Contains(o.chain(other), id) ||
@@ -219,7 +229,7 @@ func (o *limitOracle) checkAdmission(e *oracleEffect, now events.Instant) error 
 	for _, id := range o.chain(e) {
 		task := o.tasks[id]
 		for _, l := range task.limits {
-			if e.maximum(l.Unit) == 0 || l.IsSoft() && e.lifted {
+			if e.maximum(l.Unit) == 0 || e.lifts(id, l) {
 				continue
 			}
 			used := o.use(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
@@ -246,7 +256,7 @@ func (o *limitOracle) checkRefusal(e *oracleEffect, now events.Instant) error {
 			used := o.use(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
 				return task.inWindow(l, other.admitted, now, 1) || cost.event < task.zoneSince && l.Window.IsCalendar()
 			})
-			if want := e.maximum(l.Unit); want > 0 && used+want > l.Max {
+			if want := e.maximum(l.Unit); want > 0 && !e.lifts(id, l) && used+want > l.Max {
 				return nil
 			}
 		}

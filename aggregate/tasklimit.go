@@ -1,8 +1,10 @@
 package aggregate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -34,28 +36,77 @@ func (s *State) excesses(e *Effect, chain []*Task, at events.Instant) (all []exc
 	return all
 }
 
-// checkLimits refuses an effect that would exceed a limit (A12). Of several, it reports the limit
-// that delays the effect longest, so that a retry after the reported delay can succeed.
-func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
-	var worst *excess
-	all := t.s.excesses(e, chain, t.in.At)
-	for i := range all {
-		if x := &all[i]; worst == nil || worst.fitsAt != 0 && (x.fitsAt == 0 || x.fitsAt > worst.fitsAt) {
-			worst = x
+// exceededLimits describes the limits that admitting an effect would exceed.
+func (s *State) exceededLimits(e *Effect, at events.Instant) (all []wire.LimitStatus) {
+	for _, x := range s.excesses(e, s.ancestry(e.Tenant, e.TaskID()), at) {
+		all = append(all, x.LimitStatus)
+	}
+	return all
+}
+
+// liftableLimits returns the soft limits that an effect would exceed. It returns none if the policy
+// does not let the producer request approval, because such an effect is refused at admission.
+func (s *State) liftableLimits(e *Effect, at events.Instant) (all []events.LiftedLimit) {
+	for _, l := range s.exceededLimits(e, at) {
+		if l.IsSoft() {
+			all = append(all, events.LiftedLimit{TaskLimit: l.TaskLimit, TaskID: l.TaskID})
 		}
 	}
-	if worst == nil {
+	if len(all) == 0 || !s.mayRequestApproval(e) {
 		return nil
 	}
-	return worst.refusal(t.in.At)
+	return all
+}
+
+func (s *State) mayRequestApproval(e *Effect) bool {
+	producer, _ := s.User(e.Actor())
+	asked, _ := s.requestApproval(e, producer)
+	return asked.Allow
+}
+
+// limitReason tells an approver which limits an effect exceeds, or returns "".
+func limitReason(p *wire.Pending) string {
+	var reasons []string
+	for _, l := range p.Limits {
+		text := fmt.Sprintf("it exceeds %s, of which %d is used", limitName(&l), l.Used)
+		if !p.Lifts.OrZero().HasLimit(l.TaskID, l.TaskLimit) {
+			text += ", and an approval does not lift that"
+		}
+		reasons = append(reasons, text)
+	}
+	return strings.Join(reasons, "; ")
+}
+
+func limitName(l *wire.LimitStatus) string {
+	kind := "limit"
+	if l.IsSoft() {
+		kind = "soft limit"
+	}
+	return fmt.Sprintf("the %s %s of task %s", kind, l.TaskLimit, l.TaskID)
+}
+
+// checkLimits refuses an effect that would exceed a limit that its permit does not lift (A12). Of
+// several, it reports the one that delays the effect longest, so that a retry after the reported
+// delay can succeed.
+func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
+	all := slices.DeleteFunc(t.s.excesses(e, chain, t.in.At), func(x excess) bool { return e.lifted().HasLimit(x.TaskID, x.TaskLimit) })
+	if len(all) == 0 {
+		return nil
+	}
+	worst := slices.MaxFunc(all, func(a, b excess) int { return cmp.Compare(cmp.Or(a.fitsAt, Never), cmp.Or(b.fitsAt, Never)) })
+	refusal := worst.refusal(t.in.At)
+	switch {
+	case !worst.IsSoft():
+	case t.s.mayRequestApproval(e):
+		refusal.Message += "; the effect already has its only permit, so it cannot wait for approval"
+	default:
+		refusal.Message += "; the policy does not permit request_approval for this effect, so it cannot wait for approval"
+	}
+	return refusal
 }
 
 func (x *excess) refusal(at events.Instant) *wire.Error {
-	kind := "limit"
-	if x.IsSoft() {
-		kind = "approval threshold"
-	}
-	text := fmt.Sprintf("the %s %s of task %s has %d left and the effect may cost %d", kind, x.TaskLimit, x.TaskID, x.Available, x.want)
+	text := fmt.Sprintf("%s has %d left and the effect may cost %d", limitName(&x.LimitStatus), x.Available, x.want)
 	refusal := &wire.Error{Code: wire.LimitExceeded, Field: string(x.Unit), Limit: &x.LimitStatus}
 	switch {
 	case x.fitsAt != 0:

@@ -3,6 +3,7 @@ package aggregate_test
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 	_ "time/tzdata"
@@ -140,17 +141,22 @@ func TestCalendarWindows(t *testing.T) {
 	for _, c := range []struct{ zone, window, at, end string }{
 		{"UTC", "month", "2028-02-01T00:00:00Z", "2028-03-01T00:00:00Z"},
 		{"UTC", "week", "2026-01-04T23:59:00Z", "2026-01-05T00:00:00Z"},
-		{"Europe/Berlin", "day", "2026-03-29T00:00:00+01:00", "2026-03-30T00:00:00+02:00"}, // 23 hours
-		{"Europe/Berlin", "day", "2026-10-25T00:00:00+02:00", "2026-10-26T00:00:00+01:00"}, // 25 hours
+		// 23 hours
+		{"Europe/Berlin", "day", "2026-03-29T00:00:00+01:00", "2026-03-30T00:00:00+02:00"},
+		// 25 hours
+		{"Europe/Berlin", "day", "2026-10-25T00:00:00+02:00", "2026-10-26T00:00:00+01:00"},
 		{"Europe/Berlin", "hour", "2026-10-25T02:30:00+02:00", "2026-10-25T02:00:00+01:00"},
 		{"Europe/Berlin", "hour", "2026-03-29T01:30:00+01:00", "2026-03-29T03:00:00+02:00"},
 		{"Europe/Berlin", "week", "2026-03-23T00:00:00+01:00", "2026-03-30T00:00:00+02:00"},
 		{"Europe/Berlin", "month", "2026-03-01T00:00:00+01:00", "2026-04-01T00:00:00+02:00"},
 		{"Europe/Berlin", "month", "2044-12-31T12:00:00+01:00", "2045-01-01T00:00:00+01:00"},
 		{"Europe/Berlin", "month", "2045-07-31T12:00:00+02:00", "2045-08-01T00:00:00+02:00"},
-		{"America/Havana", "day", "2026-03-07T12:00:00-05:00", "2026-03-08T01:00:00-04:00"},   // midnight is skipped
-		{"America/Havana", "day", "2026-11-01T00:30:00-04:00", "2026-11-02T00:00:00-05:00"},   // midnight occurs twice
-		{"America/Santiago", "day", "2026-04-04T23:30:00-03:00", "2026-04-05T00:00:00-04:00"}, // 24:00 becomes 23:00
+		// midnight is skipped
+		{"America/Havana", "day", "2026-03-07T12:00:00-05:00", "2026-03-08T01:00:00-04:00"},
+		// midnight occurs twice
+		{"America/Havana", "day", "2026-11-01T00:30:00-04:00", "2026-11-02T00:00:00-05:00"},
+		// 24:00 becomes 23:00
+		{"America/Santiago", "day", "2026-04-04T23:30:00-03:00", "2026-04-05T00:00:00-04:00"},
 		{"Asia/Kathmandu", "hour", "2026-05-31T23:10:00+05:45", "2026-06-01T00:00:00+05:45"},
 		{"Pacific/Kiritimati", "month", "2026-01-31T00:00:00+14:00", "2026-02-01T00:00:00+14:00"},
 	} {
@@ -178,6 +184,61 @@ func TestCalendarWindows(t *testing.T) {
 			}
 			mustSucceed(t, s.Do(s.Admit(rehearsal.Producer, d.EffectID)))
 		})
+	}
+}
+
+// mayAskPolicy also lets producers request approval for a charge.
+const mayAskPolicy = rehearsal.Policy + `permit(principal in Role::"producer", action == Action::"request_approval", resource == Operation::"charge");`
+
+func TestSoftLimit(t *testing.T) {
+	s := newShop(t)
+	soft := events.TaskLimit{Unit: "usd_cents", Max: 200, Window: "day", Over: events.OverApproval}
+	hard := events.TaskLimit{Unit: "usd_cents", Max: 1000, Window: "day"}
+	s.limit("t", soft, hard)
+	// the policy forbids asking
+	wantRefusal(t, s.submit(rehearsal.Producer, "t", "a", 201), wire.LimitExceeded)
+	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: mayAskPolicy}))
+	early := mustSucceed(t, s.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "early"))).EffectID
+	s.pay("t", 150)
+	// found only at admission
+	wantRefusal(t, s.Do(s.Admit(rehearsal.Producer, early)), wire.LimitExceeded)
+
+	wantState := func(id events.EffectID, want wire.State) {
+		t.Helper()
+		if got := s.State.Effect(id).State; got != want {
+			t.Fatalf("the effect is %s, want %s", got, want)
+		}
+	}
+	id := mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 100)).EffectID
+	wantState(id, wire.StatePrepared)
+	if p := s.State.Pending(rehearsal.Approver, s.State.Effect(id), s.At); !strings.Contains(p.Reason, "usd_cents=200/day of task t, of which 150 is used") {
+		t.Errorf("%+v", p)
+	}
+	lifting := func(limits ...events.TaskLimit) aggregate.Decision {
+		return s.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: s.Signed(rehearsal.Approver, id, "approve", func(text map[string]any) {
+			var lifts events.Lifts
+			for _, l := range limits {
+				lifts.Limits = append(lifts.Limits, events.LiftedLimit{TaskLimit: l, TaskID: "t"})
+			}
+			if delete(text, "lifts"); len(limits) > 0 {
+				text["lifts"] = lifts
+			}
+		})})
+	}
+	wantRefusal(t, lifting(), wire.ApprovalInvalid)
+	wantRefusal(t, lifting(soft, hard), wire.ApprovalInvalid)
+	count := events.TaskLimit{Unit: "effects", Max: 0, Window: "1h", Over: events.OverApproval}
+	s.limit("t", soft, hard, count)
+	wantRefusal(t, lifting(soft), wire.ApprovalInvalid) // the approver has not seen the new limit
+	mustSucceed(t, lifting(soft, count))
+	wantState(id, wire.StateAdmitted)
+	s.wantUse("t", 250, 100)
+
+	id = mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 751)).EffectID
+	mustSucceed(t, s.Do(s.Approve(rehearsal.Approver, id)))
+	wantState(id, wire.StatePermitted)
+	if d := s.Do(s.Admit(rehearsal.Producer, id)); d.Refusal == nil || d.Refusal.Limit.TaskLimit != hard {
+		t.Errorf("an approval lifted a hard limit: %+v", d.Refusal)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 )
 
 // countsUntil returns the time until which the cost of an effect counts against a limit, given the
-// time of its admission. That is the end of the calendar period or, for a rolling window, one window
-// length after the end of the admission's bucket.
+// time of its admission. That is the end of the calendar period or, for a rolling window, one
+// window length after the end of the admission's bucket.
 func countsUntil(w events.Window, zone *events.Zone, admitted events.Instant) events.Instant {
 	if length, rolls := w.Rolling(); rolls {
 		bucket := events.Instant(length / events.WindowBuckets)
@@ -78,7 +78,8 @@ func zoneOf(location *time.Location, from, until events.Instant) *events.Zone {
 		if end.IsZero() {
 			break
 		}
-		if !end.After(at) { // on the last day of a leap year, ZoneBounds can return the start of that day
+		// on the last day of a leap year, ZoneBounds can return the start of that day
+		if !end.After(at) {
 			end = at.Add(time.Hour)
 		}
 		at = end

@@ -1,5 +1,7 @@
 package events
 
+import "slices"
+
 // Lifts names the controls that an approval overrides for one effect. It is part of the signed
 // statement, so an approval never lifts a control that the approver was not shown. Since log
 // format 3.
@@ -7,13 +9,30 @@ type Lifts struct {
 	// DuplicateOf is an effect that holds the same business key. The approved effect may be
 	// admitted in addition to it.
 	DuplicateOf EffectID `json:"duplicate_of,omitzero"`
+	// Limits are the soft limits that the effect may exceed.
+	Limits []LiftedLimit `json:"limits,omitempty"`
+}
+
+// A LiftedLimit is a soft limit of one task, as the approver saw it.
+type LiftedLimit struct {
+	TaskLimit
+	TaskID TaskID `json:"task_id"`
+}
+
+// HasLimit reports whether l lifts a task's limit. A hard limit is never lifted. A soft limit stays
+// lifted if an amendment changes only its maximum.
+func (l Lifts) HasLimit(task TaskID, limit TaskLimit) bool {
+	return limit.IsSoft() && slices.ContainsFunc(l.Limits, func(x LiftedLimit) bool { return x.TaskID == task && x.SameCounter(limit) })
 }
 
 // IsZero reports whether l lifts nothing.
-func (l Lifts) IsZero() bool { return l.DuplicateOf == "" }
+func (l Lifts) IsZero() bool { return l.DuplicateOf == "" && len(l.Limits) == 0 }
 
 // Covers reports whether l lifts everything that needed names.
 func (l Lifts) Covers(needed Lifts) bool {
+	if slices.ContainsFunc(needed.Limits, func(x LiftedLimit) bool { return !l.HasLimit(x.TaskID, x.TaskLimit) }) {
+		return false
+	}
 	return needed.DuplicateOf == "" || l.DuplicateOf == needed.DuplicateOf
 }
 

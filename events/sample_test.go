@@ -128,8 +128,6 @@ var laterData = []Data{
 	LimitsChanged{Revision: 2, Limits: Limits{Profile: "local", EffectRecords: 20_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, LogBytes: 8 << 30,
 		PreparedPerPrincipal: 1000, RequestsInFlight: 1024, PermitTTLMS: 600_000}},
 	Spooled{Outcome: OutcomeSucceeded, Evidence: sampleEvidence},
-	TaskAmended{Revision: 2, Budgets: Amounts{"usd_cents": 90_000}, Exposure: Amounts{"usd_cents": 5000}, Holders: []Actor{"main/producer"},
-		ExpiresAt: at("2026-04-13T09:26:53Z"), Limits: &sampleLimits, Zone: sampleZone},
 	KeyChanged{Key: KeyOfHeads, Former: "effectd/L+00000001+A", PublicKey: "effectd/L+00000002+B", Statement: "signed"},
 	PasskeysChanged{User: "main/approver", Passkeys: []Passkey{{AddedAt: at("2026-03-14T09:26:53Z"), ID: "Y3JlZGVudGlhbA", InvitedBy: "root",
 		Origin: "https://ledger.example.org", PublicKey: "a2V5", RPID: "ledger.example.org"}}},
@@ -138,6 +136,8 @@ var laterData = []Data{
 	Paused{AfterUnknown: 3, Principal: "producer", Reason: "the provider is down"},
 	Resumed{Principal: "producer", Reason: "the provider is back"},
 	Approved{Batch: `{"v":2}`, PublicKey: sampleUser, Signature: sampleSign, Statement: `{"v":1}`, UserID: sampleUser, WebAuthn: sampleWebAuthn},
+	TaskAmended{Revision: 2, Budgets: Amounts{"usd_cents": 90_000}, Exposure: Amounts{"usd_cents": 5000}, Holders: []Actor{"main/producer"},
+		ExpiresAt: at("2026-04-13T09:26:53Z"), Limits: &sampleLimits, Zone: sampleZone},
 }
 
 var (
@@ -152,6 +152,8 @@ var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30
 var extendedData = map[string]Data{
 	"task-opened.limits": TaskOpened{Budgets: Amounts{"usd_cents": 90_000}, Holders: []Actor{"main/producer"}, ExpiresAt: at("2026-04-13T09:26:53Z"),
 		Limits: sampleLimits, Zone: sampleZone},
+	"permitted.lifts-limit": Permitted{Permit: Permit{V: 1, Authorization: Authorization{V: 1, Kind: AuthorizationApproval, CedarRequest: Raw(`{}`),
+		Lifts: &Lifts{Limits: []LiftedLimit{{TaskLimit: sampleLimits[1], TaskID: "invoices-march"}}}}}},
 	"task-amended.no-limits": TaskAmended{Revision: 3, Limits: new([]TaskLimit)},
 	"settled.cleanup": Settled{Outcome: OutcomeSucceeded, Means: MeansAccepted, Reason: ReasonClassified, Cost: Amounts{},
 		Evidence: Evidence{Source: "adapter", Cleanup: &Cleanup{By: "cgroup", Killed: 2, Over: true}}},

@@ -36,7 +36,8 @@ type effectRecord struct {
 	Since    events.Instant           `json:"since"` // when it was prepared
 	Permit   *events.Permit           `json:"permit,omitzero"`
 	Lines    []events.ReservationLine `json:"lines,omitempty"`
-	Reserved events.Instant           `json:"reserved,omitzero"` // when its cost counts against limits
+	// when its cost counts against limits
+	Reserved events.Instant `json:"reserved,omitzero"`
 
 	At          events.Position `json:"at"`                    // of the prepared event
 	TaskExpires events.Instant  `json:"task_expires,omitzero"` // when it was prepared

@@ -127,10 +127,12 @@ func (a *Audit) exceeds(e *effectRecord, l limit) bool {
 	return left < 0
 }
 
-// checkLimits checks that an admission stays within every limit.
+// checkLimits checks that an admission stays within every limit, except for the soft limits that
+// its signed approval lifts.
 func (a *Audit) checkLimits(e *effectRecord) {
 	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
-		a.checkLazy(ruleBudget, !a.exceeds(e, l), LimitOverdrawn,
+		lifted := e.Permit != nil && l.Terms.IsSoft() && e.Permit.Authorization.Lifts.OrZero().HasLimit(id, l.Terms)
+		a.checkLazy(ruleBudget, lifted || !a.exceeds(e, l), LimitOverdrawn,
 			func() string { return fmt.Sprintf("the admission exceeds the limit %s of task %s", l.Terms, id) })
 	})
 }
@@ -181,8 +183,8 @@ func windowEnd(w events.Window, offsets []events.ZoneOffset, at events.Instant) 
 	return at
 }
 
-// wallClock returns the local time at an instant, expressed as UTC, and the time at which the offset
-// changes next.
+// wallClock returns the local time at an instant, expressed as UTC, and the time at which the
+// offset changes next.
 func wallClock(offsets []events.ZoneOffset, at events.Instant) (wall time.Time, changes events.Instant) {
 	wall = at.Time()
 	for i, o := range offsets {

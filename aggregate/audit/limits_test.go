@@ -83,3 +83,25 @@ func TestForgedAmendmentIsFound(t *testing.T) {
 		wantFinding(t, runAudit(d.chained()).First, audit.UnknownVersion, want)
 	})
 }
+
+// An approval lifts only the soft limits that it names.
+func TestLimitThatNoApprovalLiftsIsFound(t *testing.T) {
+	for name, change := range map[string]func(*events.TaskLimit){
+		"it is hard":            func(l *events.TaskLimit) { l.Over = "" },
+		"it has another window": func(l *events.TaskLimit) { l.Window = events.WindowWeek },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := rehearsal.New()
+			w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t",
+				Limits: &[]events.TaskLimit{{Unit: "usd_cents", Max: 1, Window: events.WindowDay, Over: events.OverApproval}}}))
+			id := w.Do(rehearsal.Submit(rehearsal.Producer, "wire", `{"account":"a","amount":100}`, "run", "1")).EffectID
+			w.Do(w.Approve(rehearsal.Approver, id))
+			if first := runAudit(w.Entries).First; first != nil {
+				t.Fatal(first)
+			}
+			d := damagedOf(&story{World: w})
+			edit(d, "", func(_ *event, a *events.TaskAmended) { change(&(*a.Limits)[0]) })
+			wantFinding(t, runAudit(d.chained()).First, audit.LimitOverdrawn, position(locate[events.Admitted](d, id, 0)))
+		})
+	}
+}

@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Zones are the time zones of a random walk, by name. In "Odd", a day ends 20 minutes after [Start].
+// Zones are the time zones of a random walk, by name. In "Odd", a day ends 20 minutes after
+// [Start].
 var Zones = map[string]*time.Location{"UTC": time.UTC, "Odd": time.FixedZone("Odd", -20*60), "East": time.FixedZone("East", 5*3600+45*60)}
 
 // Amend converts a request into a command, as an endpoint does for a task without a time zone.

@@ -189,6 +189,9 @@ func statementPage(p *page, s *policy.Statement, x *wire.Pending, now time.Time)
 	p.field("maximum cost", formatAmounts(s.MaxCost))
 	if s.Decision == policy.DecisionApprove { // a denial costs nothing
 		p.field("budget", describeBudget(x.Budget))
+		for _, l := range s.Lifts.OrZero().Limits {
+			p.field("lifts", "the soft limit "+l.String()+" of task "+string(l.TaskID))
+		}
 	}
 	p.field("expires", formatTime(s.ExpiresAt, now))
 	p.field("effect", string(s.EffectID))

@@ -14,8 +14,8 @@ func (c *Client) TaskOpen(ctx context.Context, r wire.TaskOpenRequest) (wire.Tas
 }
 
 // TaskAmend changes the terms of an open task. Set the request's Revision to that of the task on
-// which the change is based. If it is zero, TaskAmend reads the task and sends its current revision,
-// so that a delayed request cannot undo a later amendment.
+// which the change is based. If it is zero, TaskAmend reads the task and sends its current
+// revision, so that a delayed request cannot undo a later amendment.
 func (c *Client) TaskAmend(ctx context.Context, r wire.TaskAmendRequest) (wire.Task, error) {
 	if r.Revision == 0 {
 		t, err := c.TaskGet(ctx, wire.TaskGetRequest{TaskID: r.TaskID})

@@ -205,10 +205,11 @@ type Task struct {
 	Revision int64         `json:"revision"`
 	Limits   []LimitStatus `json:"limits,omitempty"`
 	// the limits of the task's ancestors, which also apply
-	InheritedLimits []LimitStatus   `json:"inherited_limits,omitempty"`
-	Timezone        string          `json:"timezone,omitzero"` // of the calendar windows; absent means UTC
-	Position        events.Position `json:"position"`
-	Repeat          bool            `json:"repeat"`
+	InheritedLimits []LimitStatus `json:"inherited_limits,omitempty"`
+	// of the calendar windows; absent means UTC
+	Timezone string          `json:"timezone,omitzero"`
+	Position events.Position `json:"position"`
+	Repeat   bool            `json:"repeat"`
 }
 
 // TaskClosure records when, why and by whom a task was closed.
@@ -317,6 +318,8 @@ type Pending struct {
 	Duplicate *Duplicate `json:"duplicate,omitzero"`
 	// the controls that an approval overrides, as Statement names them
 	Lifts *events.Lifts `json:"lifts,omitzero"`
+	// the hard and soft limits that the effect would exceed now, with their use before it
+	Limits []LimitStatus `json:"limits,omitempty"`
 	// effects that the payload refers to
 	References    []Referenced                 `json:"references,omitempty"`
 	Preview       events.Raw                   `json:"preview,omitzero"`

@@ -16,7 +16,8 @@ const (
 	tellUser     = "Tell your user."
 	newStep      = "If the action is still needed, call the tool with a new step name."
 
-	// The effect may have expired in the meantime, and without retry a repeat would only report that.
+	// The effect may have expired in the meantime, and without retry a repeat would only report
+	// that.
 	sameStepLater = " After that, call the tool again with the same step, the same payload and retry: true."
 
 	// The run id must stay the same, because steps are recognized only within their run.

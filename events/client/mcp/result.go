@@ -167,7 +167,7 @@ func refused(step events.CausalID, e *wire.Error) Result {
 		}
 		if e.RetryAfterMS > 0 {
 			r.RetryAfterMS = e.RetryAfterMS
-			r.summary += " That is in " + strconv.FormatInt((e.RetryAfterMS+999)/1000, 10) + " s."
+			r.summary += " The effect fits the limit in " + strconv.FormatInt((e.RetryAfterMS+999)/1000, 10) + " s."
 		}
 		if e.Effect != nil {
 			r.summary += identify(e.Effect)

@@ -119,7 +119,7 @@ export interface ClockReply {
   clock_trusted: boolean;
 }
 
-export type Code = "approval_invalid" | "attempt_in_progress" | "binding_mismatch" | "budget_exceeded" | "capacity_exhausted" | "clock_untrusted" | "commit_unknown" | "cost_unbounded" | "duplicate_effect" | "effect_context_mismatch" | "expired" | "exposure_exceeded" | "forbidden" | "idempotency_window_expired" | "illegal_transition" | "input_schema_violation" | "invalid_payload" | "invalid_request" | "ledger_unavailable" | "ledger_untrusted" | "method_not_allowed" | "no_response" | "not_dispatching" | "operation_retired" | "outcome_mismatch" | "paused" | "permit_required" | "policy_denied" | "precondition_required" | "precondition_unsupported" | "quota_exceeded" | "reconciliation_unsupported" | "record_too_large" | "request_timeout" | "revoked" | "run_cancelled" | "run_finished" | "run_unresolved" | "self_approval" | "task_closed" | "task_exists" | "token_invalidated" | "too_late" | "unauthenticated" | "unknown_effect" | "unknown_operation" | "unknown_run" | "unknown_task" | "unknown_verb" | "unsupported" | "wait_timeout";
+export type Code = "approval_invalid" | "attempt_in_progress" | "binding_mismatch" | "budget_exceeded" | "capacity_exhausted" | "clock_untrusted" | "commit_unknown" | "cost_unbounded" | "duplicate_effect" | "effect_context_mismatch" | "expired" | "exposure_exceeded" | "forbidden" | "idempotency_window_expired" | "illegal_transition" | "input_schema_violation" | "invalid_payload" | "invalid_request" | "ledger_unavailable" | "ledger_untrusted" | "limit_exceeded" | "method_not_allowed" | "no_response" | "not_dispatching" | "operation_retired" | "outcome_mismatch" | "paused" | "permit_required" | "policy_denied" | "precondition_required" | "precondition_unsupported" | "quota_exceeded" | "reconciliation_unsupported" | "record_too_large" | "request_timeout" | "revision_mismatch" | "revoked" | "run_cancelled" | "run_finished" | "run_unresolved" | "self_approval" | "task_closed" | "task_exists" | "token_invalidated" | "too_late" | "unauthenticated" | "unknown_effect" | "unknown_operation" | "unknown_run" | "unknown_task" | "unknown_verb" | "unsupported" | "wait_timeout";
 
 export interface Collectable {
   by: string;
@@ -347,6 +347,8 @@ export interface Error {
   message: string;
   field?: string;
   effect?: Effect;
+  limit?: LimitStatus;
+  retry_after_ms?: number;
 }
 
 export interface ErrorReply {
@@ -485,8 +487,35 @@ export interface Intake {
   denials_dropped: number;
 }
 
+export interface LiftedLimit {
+  max: number;
+  over?: LimitOver;
+  per?: LimitScope;
+  unit: string;
+  window: string;
+  task_id: string;
+}
+
 export interface Lifts {
   duplicate_of?: string;
+  limits?: LiftedLimit[];
+}
+
+export type LimitOver = "approval";
+
+export type LimitScope = "resource" | "principal";
+
+export interface LimitStatus {
+  max: number;
+  over?: LimitOver;
+  per?: LimitScope;
+  unit: string;
+  window: string;
+  task_id: string;
+  used?: number;
+  held?: number;
+  available?: number;
+  resets_at?: string;
 }
 
 export interface Limits {
@@ -600,6 +629,7 @@ export interface Pending {
   business_key?: string;
   duplicate?: Duplicate;
   lifts?: Lifts;
+  limits?: LimitStatus[];
   references?: Referenced[];
   preview?: unknown;
   previewed?: Previewed;
@@ -856,8 +886,23 @@ export interface Task {
   budgets: Record<string, Budget>;
   exposure?: Amounts;
   require?: Guarantee[];
+  revision: number;
+  limits?: LimitStatus[];
+  inherited_limits?: LimitStatus[];
+  timezone?: string;
   position: string;
   repeat: boolean;
+}
+
+export interface TaskAmendRequest {
+  task_id: string;
+  budgets?: Amounts;
+  exposure?: Amounts;
+  limits?: TaskLimit[];
+  holders?: string[];
+  expires_at?: string;
+  timezone?: string;
+  revision?: number;
 }
 
 export interface TaskCloseRequest {
@@ -874,6 +919,16 @@ export interface TaskClosure {
 export interface TaskGetRequest {
   task_id: string;
   min_position?: string;
+  resource?: string;
+  principal?: string;
+}
+
+export interface TaskLimit {
+  max: number;
+  over?: LimitOver;
+  per?: LimitScope;
+  unit: string;
+  window: string;
 }
 
 export interface TaskList {
@@ -898,6 +953,8 @@ export interface TaskOpenRequest {
   expires_at?: string;
   expires_in_ms?: number;
   require?: Guarantee[];
+  limits?: TaskLimit[];
+  timezone?: string;
 }
 
 export interface Unique {
@@ -947,6 +1004,7 @@ export type With<T, K extends keyof T> = T & Required<Pick<T, K>>;
 /** Every verb, with its request and its reply. */
 export interface Verbs {
   "task.open": { request: TaskOpenRequest; reply: Task };
+  "task.amend": { request: TaskAmendRequest; reply: Task };
   "task.close": { request: TaskCloseRequest; reply: Task };
   "task.get": { request: TaskGetRequest; reply: Task };
   "effect.prepare": { request: With<PrepareRequest, "causal_id" | "run_id">; reply: Effect };

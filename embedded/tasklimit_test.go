@@ -1,0 +1,44 @@
+package embedded_test
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Of 200 concurrent requests to a ledger with two nodes, exactly as many as a limit allows are
+// admitted.
+func TestLimitUnderConcurrentRequests(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	_, leader, standby := newPair(t, s)
+	limits := []events.TaskLimit{{Unit: "effects", Max: 10, Window: "24h"}}
+	if _, err := leader.as("operator").TaskAmend(t.Context(), wire.TaskAmendRequest{TaskID: "shop", Limits: &limits}); err != nil {
+		t.Fatal(err)
+	}
+	producers := []*client.Client{leader.as("producer"), dial(t, standby.node.Ready().NATSURL, leader.dir, "producer")}
+	var admitted atomic.Int64
+	var requests errgroup.Group
+	for i := range 200 {
+		requests.Go(func() error {
+			_, err := producers[i%len(producers)].Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(i), 5), Wait: wire.WaitTerminal,
+				TimeoutMS: waitTimeout.Milliseconds()})
+			if err == nil {
+				admitted.Add(1)
+			} else if codeOf(err) != wire.LimitExceeded {
+				return err
+			}
+			return nil
+		})
+	}
+	if err := requests.Wait(); err != nil || admitted.Load() != 10 {
+		t.Fatalf("%d requests were admitted, %v", admitted.Load(), err)
+	}
+	s.wantSends(t, 10)
+}
