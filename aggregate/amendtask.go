@@ -76,7 +76,7 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	about := subject{tenant: c.Tenant, actor: c.Actor(), task: task.ID}
-	if t.exceeds(t.size(about, amended) + int64(sizeOf(task.Accounts)+sizeOf(task.Exposure))) {
+	if t.exceedsRecordLimit(t.size(about, amended) + int64(encodedSize(task.Accounts)+encodedSize(task.Exposure))) {
 		return wire.NewError(wire.RecordTooLarge, "the amended task exceeds the ledger's record size limit")
 	}
 	t.emit(about, amended)

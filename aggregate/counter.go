@@ -62,9 +62,9 @@ func (c *counter) current(at events.Instant) []bucket {
 func (c *counter) used(at events.Instant) int64 {
 	sum := c.Held
 	for _, b := range c.current(at) {
-		sum = saturated(sum + b.Amount)
+		sum = clampAmount(sum + b.Amount)
 	}
-	return saturated(sum)
+	return clampAmount(sum)
 }
 
 // fallsTo returns the time from which at most the given amount counts, unless an effect is admitted
@@ -92,7 +92,7 @@ func (c *counter) add(cost bucket, at events.Instant) {
 		i--
 	}
 	if i < len(c.Buckets) && c.Buckets[i].Until == cost.Until {
-		c.Buckets[i].Amount = saturated(c.Buckets[i].Amount + cost.Amount)
+		c.Buckets[i].Amount = clampAmount(c.Buckets[i].Amount + cost.Amount)
 		return
 	}
 	c.Buckets = slices.Insert(c.Buckets, i, cost)
@@ -129,7 +129,7 @@ func (e *Effect) maxAmount(u events.Unit) int64 {
 
 // heldAmount returns the amount of a unit that the effect holds until it is settled.
 func (e *Effect) heldAmount(u events.Unit) int64 {
-	if !e.holdsReservation() || len(e.lines()) == 0 {
+	if !e.holdsReservation() || len(e.reservation()) == 0 {
 		return 0
 	}
 	return e.maxAmount(u)
@@ -196,7 +196,7 @@ func (s *State) countUnsettled(task *Task, added []Limit) {
 	for _, state := range []wire.State{wire.StateAdmitted, wire.StateDispatched, wire.StateUnknown} {
 		s.Longest(state, func(e *Effect, _ events.Instant) bool {
 			inTask := func(l events.ReservationLine) bool { return l.TaskID == task.ID }
-			if e.Tenant != task.Tenant || !slices.ContainsFunc(e.lines(), inTask) {
+			if e.Tenant != task.Tenant || !slices.ContainsFunc(e.reservation(), inTask) {
 				return true
 			}
 			for i := range added {

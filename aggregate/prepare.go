@@ -322,7 +322,7 @@ func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequ
 		statement := t.s.statementAbout(e, policy.DecisionApprove, "", 0).Text()
 		size := len(approvalRequest.JSON()) + 2*len(statement) + 8192
 		if limits := t.s.liftableLimits(e, t.in.At); len(limits) > 0 {
-			size += 3 * sizeOf(limits) // in the statement and in the authorization
+			size += 3 * encodedSize(limits) // in the statement and in the authorization
 		}
 		largest = max(largest, int64(size))
 	}

@@ -128,7 +128,7 @@ func limitStatus(task *Task, l *Limit, c *counter, at events.Instant) wire.Limit
 		return status
 	}
 	used := c.used(at)
-	status.LimitUse = &wire.LimitUse{Used: used, Held: saturated(c.Held), Available: max(0, l.Max-used)}
+	status.LimitUse = &wire.LimitUse{Used: used, Held: clampAmount(c.Held), Available: max(0, l.Max-used)}
 	if buckets := c.current(at); len(buckets) > 0 {
 		status.ResetsAt = buckets[0].Until
 	} else if l.Window.IsCalendar() {
