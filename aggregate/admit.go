@@ -138,13 +138,15 @@ func (s *State) endReason(e *Effect, at events.Instant) events.Reason {
 }
 
 // isApprovalRevoked reports whether the effect's approver, or the passkey that signed the approval,
-// has been removed. Removing a stolen key thus stops every unsent effect that it approved.
+// has been removed, or whether too few approvals are left. Removing a stolen key thus stops every
+// unsent effect that depends on it.
 func (s *State) isApprovalRevoked(e *Effect, at events.Instant) bool {
 	if s.Format() < 2 || e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
 		return false
 	}
 	u, known := s.User(e.Permit.Authorization.Approver)
-	return !known || u.Role != events.RoleApprover || u.Expired(at) || !s.rules.signedBy(u, e.Permit)
+	return !known || u.Role != events.RoleApprover || u.Expired(at) || !s.rules.hasSigningKey(u, e.Permit.PublicKey, e.Permit.WebAuthn != nil) ||
+		s.lacksQuorum(e, u, at)
 }
 
 // isForbidden reports whether the current rules no longer allow an effect.

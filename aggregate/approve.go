@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide issues the permit for an effect that is waiting for approval. The signature must cover
-// exactly the effect's binding.
+// decide records an approval of a waiting effect, and issues the permit once the effect has all the
+// approvals that it needs. The signature must cover exactly the effect's binding.
 func (c Approve) decide(t *draft) *wire.Error {
 	e, user, refusal := t.approvableEffect(c.Caller, c.EffectID)
 	if refusal != nil {
@@ -23,7 +23,7 @@ func (c Approve) decide(t *draft) *wire.Error {
 	case e.State == wire.StateRefused:
 		return RefusalError(e.Refused.Reason)
 	case e.Permit != nil && e.Permit.Authorization.Kind == events.AuthorizationApproval:
-		// the first approval wins
+		// the permit is issued only once
 		t.d.Repeat = true
 		return nil
 	case e.State != wire.StatePrepared:
@@ -36,10 +36,20 @@ func (c Approve) decide(t *draft) *wire.Error {
 	if refusal := t.checkLifts(e, statement); refusal != nil {
 		return refusal
 	}
+	votes := t.s.ballot(e, t.in.At)
+	if refusal := votes.checkEligible(user); refusal != nil {
+		return refusal
+	}
+	if !votes.isCompleteWith(user) {
+		t.recordApproval(e, c, user, votes)
+		return nil
+	}
 	if t.requestCredential(c.Credential, t.s.contract(&e.Prepared.Binding).Contract) {
 		return nil
 	}
-	e = t.emitFor(e, c.Actor(), events.Permitted{Permit: *t.approvalPermit(e, c, statement)})
+	permit := t.approvalPermit(e, c, statement)
+	permit.Authorization.Approvals = votes.digestsBesides(user)
+	e = t.emitFor(e, c.Actor(), events.Permitted{Permit: *permit})
 	if e.Prepared.OnPermit == events.OnPermitAdmit {
 		_ = t.consumePermit(e) // a refusal is recorded in the log
 	}
@@ -101,6 +111,9 @@ func (c Deny) decide(t *draft) *wire.Error {
 	case e.State != wire.StatePrepared:
 		return notWaitingError()
 	}
+	if refusal := t.s.ballot(e, t.in.At).checkEligible(user); refusal != nil {
+		return refusal
+	}
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
@@ -113,10 +126,11 @@ func (c Deny) decide(t *draft) *wire.Error {
 // maxApprovers limits the number of approvers that a reply lists.
 const maxApprovers = 16
 
-// approvers returns up to maxApprovers users who may approve an effect.
-func (s *State) approvers(e *Effect, at events.Instant) (out []events.Actor) {
+// approvers returns up to maxApprovers users whose approval an effect is waiting for.
+func (s *State) approvers(e *Effect, b ballot, at events.Instant) (out []events.Actor) {
 	for _, u := range s.Users() {
-		if u.Role == events.RoleApprover && u.Tenant == e.Tenant && !u.Expired(at) && !e.ownedBy(u) && len(out) < maxApprovers {
+		if u.Role == events.RoleApprover && u.Tenant == e.Tenant && !u.Expired(at) && !e.ownedBy(u) && len(out) < maxApprovers &&
+			b.isEligible(u) && !b.waitsForOthers(u) {
 			out = append(out, events.ActorOf(u.Tenant, u.Principal))
 		}
 	}

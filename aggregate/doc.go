@@ -43,4 +43,6 @@
 //	    the settled cost of those admitted within the window. (Since log format 3.)
 //	A14 While a pause covers an effect, it is not prepared, claimed or resubmitted.
 //	    (Since log format 3.)
+//	A15 At the permit, the admission and the claim, an approved effect has as many
+//	    distinct approvers of each group as the policy then requires. (Since log format 3.)
 package aggregate

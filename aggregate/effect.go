@@ -16,6 +16,7 @@ type Effect struct {
 	State     wire.State       `json:"state"`
 	Prepared  *events.Prepared `json:"prepared"` // never changed once it is set
 
+	Approvals    []Approval     `json:"approvals,omitempty"` // one for each user
 	Permit       *events.Permit `json:"permit,omitzero"`
 	PermitSHA256 events.Digest  `json:"permit_sha256,omitzero"`
 	// why the approval did not admit the effect; log format 1 only

@@ -62,7 +62,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		s.setRules(s.rules.retire(ev.Operation, d.Version))
 		s.head.Retractions++
 	case events.PolicyChanged:
-		s.setRules(s.rules.withPolicy(d))
+		s.setRules(s.rules.withPolicy(d, s.Format() >= 3))
 		s.head.Retractions++
 	case events.AccessChanged:
 		if s.Format() >= 2 {
@@ -170,6 +170,8 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 		if s.Format() < 2 { // later formats record the refusal in an event
 			e.AdmitError = s.admitError(&e)
 		}
+	case events.Approved:
+		e.addApproval(ev.Actor, d)
 	case events.Refused:
 		e.State, e.Refused = wire.StateRefused, &d
 	case events.Admitted:

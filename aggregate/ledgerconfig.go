@@ -140,6 +140,9 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.Unsupported, "policy", "a policy that reads context.supports needs log format 2; run "+
 			"effectd ledger upgrade")
 	}
+	if refusal := t.s.checkQuorums(parsed); refusal != nil {
+		return refusal
+	}
 	if refusal := checkRevision(t.s.rules.revision, c.Replaces, "policy"); refusal != nil {
 		return refusal
 	}
@@ -181,6 +184,9 @@ func (c ChangeAccess) decide(t *draft) *wire.Error {
 		return nil
 	}
 	if refusal := checkUsers(users); refusal != nil {
+		return refusal
+	}
+	if refusal := t.s.checkGroups(users); refusal != nil {
 		return refusal
 	}
 	if refusal := t.s.checkIdentities(users); refusal != nil {

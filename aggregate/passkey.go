@@ -81,13 +81,13 @@ func (c RemovePasskey) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// signedBy reports whether a permit was signed with a current or former key of u, or with a passkey
-// that u still has.
-func (l *rules) signedBy(u events.User, p *events.Permit) bool {
-	if p.WebAuthn == nil {
-		return l.ownsKey(u, p.PublicKey)
+// hasSigningKey reports whether key is a current or former key of u or, if isPasskey is set, a
+// passkey that u still has.
+func (l *rules) hasSigningKey(u events.User, key string, isPasskey bool) bool {
+	if !isPasskey {
+		return l.ownsKey(u, key)
 	}
-	return slices.ContainsFunc(l.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == p.PublicKey })
+	return slices.ContainsFunc(l.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == key })
 }
 
 // withPasskeys returns rules in which the user has the passkeys listed in d.

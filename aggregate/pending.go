@@ -19,12 +19,17 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	if e == nil || e.State != wire.StatePrepared || e.Tenant != c.Tenant || !known || e.ownedBy(approver) || s.endReason(e, at) != "" {
 		return nil
 	}
+	votes := s.ballot(e, at)
+	if !votes.isEligible(approver) {
+		return nil
+	}
 	producer, _ := s.User(e.Actor())
 	contract := s.contract(&e.Prepared.Binding).Contract
 	seen := s.policyContext(e, contract)
 	approval := s.statementAbout(e, policy.DecisionApprove, c.Actor(), at)
 	approval.Lifts = s.liftsFor(e, at).OrNil()
 	p := &wire.Pending{EffectID: e.ID, Operation: e.Operation(), Resource: e.Prepared.Binding.Resource, Principal: e.Principal, Subject: e.Prepared.Context.Subject, Exposed: exposedFields(seen),
+		Approvals: approversOf(votes.approvals), Needed: votes.needed(), Quorums: votes.progress(), Signed: votes.waitsForOthers(approver),
 		References: s.referenced(e, contract, at), Preview: e.Prepared.Preview, Previewed: e.Prepared.Previewed,
 		BusinessKey: e.BusinessKey(), Duplicate: s.pendingDuplicate(c, e, at), Lifts: approval.Lifts, Limits: s.exceededLimits(e, at),
 		Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),

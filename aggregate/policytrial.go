@@ -17,6 +17,7 @@ func (s *State) JudgeBy(e *Effect, other *policy.Policy) (logged, otherwise wire
 		return logged, otherwise, failed
 	}
 	seen := s.policyContext(e, op.Contract)
+	var proposed []policy.Quorum
 	for _, action := range []string{policy.ActionCommit, policy.ActionRequestApproval} {
 		decision, request := s.authorize(action, user, op.Contract, seen)
 		mergeVerdict(&logged, action, decision)
@@ -25,7 +26,15 @@ func (s *State) JudgeBy(e *Effect, other *policy.Policy) (logged, otherwise wire
 		if otherwise.Decision == deny {
 			failed = append(failed, decision.Failed...)
 		}
-		mergeVerdict(&otherwise, action, decision)
+		if mergeVerdict(&otherwise, action, decision); action == policy.ActionCommit {
+			proposed = other.Quorums(decision)
+		}
+	}
+	if logged.Decision == policy.ActionRequestApproval {
+		logged.Quorums = ballot{quorums: s.quorums(e)}.progress()
+	}
+	if otherwise.Decision == policy.ActionRequestApproval {
+		otherwise.Quorums = ballot{quorums: proposed}.progress()
 	}
 	return logged, otherwise, failed
 }

@@ -80,6 +80,7 @@ type rulesRecord struct {
 	Tokens     map[string]events.Token     `json:"tokens,omitempty"`
 	Pauses     []wire.Pause                `json:"pauses,omitempty"`
 	Policy     events.PolicyChanged        `json:"policy"`
+	Quorums    bool                        `json:"quorums,omitzero"`
 	Operations []operationRecord           `json:"operations"`
 }
 
@@ -163,7 +164,7 @@ func (s *State) Leads(k Key) (all []Key) {
 
 func (s *State) rulesRecord() rulesRecord {
 	l := rulesRecord{Access: s.rules.access, Former: s.rules.former, Keys: s.rules.keys, Passkeys: s.rules.passkeys, Tokens: s.rules.tokens, Policy: events.PolicyChanged{Revision: s.rules.revision, PolicySHA256: s.rules.digest, Policy: s.rules.text}}
-	l.Pauses = s.AllPauses()
+	l.Pauses, l.Quorums = s.AllPauses(), s.rules.hasQuorums
 	for _, o := range s.Operations() {
 		format := o.Contract.Format
 		if format == 1 {
@@ -227,7 +228,7 @@ func (s *State) loadRules(value []byte) error {
 		s.rules.tokens = l.Tokens
 		s.rules = s.rules.withPauses(l.Pauses...)
 		if l.Policy.Revision > 0 {
-			s.rules = s.rules.withPolicy(l.Policy)
+			s.rules = s.rules.withPolicy(l.Policy, l.Quorums)
 		}
 		kept := compileAll(l.Operations)
 		defer runtime.KeepAlive(kept)

@@ -25,6 +25,8 @@ type rules struct {
 	digest   events.Digest // digest of the policy text
 	text     string
 	policy   *policy.Policy
+	// The policy has @approvals or @approvers, and was logged in a format that enforces them.
+	hasQuorums bool
 }
 
 // Operation is a registered contract version.
@@ -92,10 +94,11 @@ func (l *rules) withUsers(d events.AccessChanged) *rules {
 
 // withPolicy returns rules with a new policy. A policy that does not parse allows nothing, because
 // the log is authoritative even if this program cannot use its contents.
-func (l *rules) withPolicy(d events.PolicyChanged) *rules {
+func (l *rules) withPolicy(d events.PolicyChanged, enforceQuorums bool) *rules {
 	n := *l
 	n.revision, n.digest, n.text = d.Revision, d.PolicySHA256, d.Policy
 	n.policy, _ = policy.Parse([]byte(d.Policy), nil)
+	n.hasQuorums = enforceQuorums && n.policy.HasQuorums()
 	return &n
 }
 

@@ -146,6 +146,9 @@ func (b sketch) effect(e *Effect) sketch {
 	if p := e.Polling; p != nil {
 		b = b.text("polling").numbers(int64(p.Next), int64(p.Until), int64(p.Polls))
 	}
+	for _, a := range e.Approvals {
+		b = b.text("approval").text(string(a.StatementSHA256))
+	}
 	if e.Spooled {
 		b = b.text("spooled")
 	}

@@ -61,11 +61,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	s.addRetryFields(e, v, at)
 	v.AdmitError = e.admitErrorView(v.State)
 	v.Permit = permitView(e, v)
-	if v.Permit.State == wire.PermitPendingState {
-		if who := s.approvers(e, at); len(who) > 0 {
-			v.Permit.Approvers = &who
-		}
-	}
+	s.showApprovals(e, v.Permit, at)
 	return v
 }
 

@@ -33,7 +33,7 @@ func (q *Queries) pending(ctx context.Context, c aggregate.Caller, r wire.Pendin
 		at := q.projection.now(s)
 		out = newPage(s, &f, limit, func(e *aggregate.Effect) (*wire.Pending, int64) {
 			v := s.Pending(c, e, at)
-			if v == nil {
+			if v == nil || v.Signed && r.EffectID == "" {
 				return nil, 0
 			}
 			return v, int64(len(events.CanonicalOf(v)))

@@ -28,6 +28,10 @@ func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRe
 		Effects: map[wire.State]int64{}, Intake: standing.Intake, Heads: standing.Heads, Feed: standing.Feed, Troubles: linesOf(standing.Troubles), Warnings: linesOf(standing.Warnings), Time: q.projection.now(state),
 	}
 	out.Pauses, out.Held = state.PausesSeenBy(c), state.PausedBacklog(c.Tenant)
+	if state.IgnoresQuorums() {
+		out.Warnings = append(out.Warnings, "@approvals and @approvers have no effect, because the policy was logged before log format 3; "+
+			"to enforce them, change any line of the policy file and run effectd policy apply")
+	}
 	state.EachTotal(func(t *aggregate.Total) bool {
 		for _, s := range wire.States() {
 			if n := t.In(s); t.Tenant == c.Tenant && n > 0 {

@@ -49,6 +49,7 @@ func (a *Audit) checkIntent(ev *events.Event, e *effectRecord, d events.Admitted
 func (a *Audit) checkAuthority(e *effectRecord) {
 	reason := a.lapseReason(e)
 	a.check(ruleAuthority, reason == "", Unauthorized, "the effect was admitted after it had lost its authorization: "+string(reason))
+	a.checkQuorums(e, e.Permit)
 	a.check(ruleAuthority, !a.isDenied(e), Unauthorized, "the logged policy does not allow the effect")
 	if e.Prepared.Binding.Retry != nil {
 		a.check(ruleTransitions, !a.isStepContradicted(e), RetryUnfounded, "an earlier attempt of the step was contradicted")

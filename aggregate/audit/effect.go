@@ -42,6 +42,8 @@ type effectRecord struct {
 	At          events.Position `json:"at"`                    // of the prepared event
 	TaskExpires events.Instant  `json:"task_expires,omitzero"` // when it was prepared
 
+	Approvals []approval `json:"approvals,omitempty"`
+
 	Admitted bool               `json:"admitted,omitzero"`
 	Intent   events.Digest      `json:"intent,omitzero"`
 	Receipt  events.Receipt     `json:"receipt,omitzero"` // the admission's receipt, with its id
@@ -117,6 +119,7 @@ var transitions = map[events.Type]struct {
 	once Code // reported if the event occurs twice
 }{
 	events.TypePermitted:        {[]stage{prepared}, permitted, DuplicatePermit},
+	events.TypeApproved:         {[]stage{prepared}, prepared, ""},
 	events.TypeRefused:          {[]stage{prepared, permitted}, refused, ""},
 	events.TypeAdmitted:         {[]stage{permitted}, admitted, DuplicateAdmission},
 	events.TypeDispatched:       {[]stage{admitted}, dispatched, DuplicateClaim},
@@ -168,6 +171,8 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	case events.Permitted:
 		a.checkPermitted(ev, e, d)
 		e.permitSums = s.permitDigests
+	case events.Approved:
+		a.approvalRecorded(ev, e, d)
 	case events.Refused:
 		a.checkRefused(ev, e, d)
 		e.Refused = d.Reason
@@ -317,14 +322,15 @@ func (a *Audit) closeReason(e *effectRecord) events.Reason {
 	return ""
 }
 
-// isApprovalRevoked reports whether the effect's approver or approving passkey has been removed.
-// That is irrelevant after the claim, because the effect has been sent.
+// isApprovalRevoked reports whether the effect's approver or approving passkey has been removed, or
+// too few approvals are left. That is irrelevant after the claim, because the effect has been sent.
 func (a *Audit) isApprovalRevoked(e *effectRecord) bool {
 	if a.rules.format < 2 || e.Permit == nil || e.Claim != nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
 		return false
 	}
 	u, known := a.rules.users[e.Permit.Authorization.Approver]
-	return !known || u.Role != events.RoleApprover || u.Expired(a.now) || !a.rules.signedBy(u, e.Permit)
+	return !known || u.Role != events.RoleApprover || u.Expired(a.now) || !a.rules.hasSigningKey(u, e.Permit.PublicKey, e.Permit.WebAuthn != nil) ||
+		a.missingQuorum(e, u) != ""
 }
 
 // isDenied reports whether the logged policy no longer allows an effect, or its user has been

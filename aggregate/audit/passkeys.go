@@ -33,13 +33,13 @@ func (l *rules) retainPasskeys(left map[string]bool) {
 	maps.DeleteFunc(l.passkeys, func(whose string, _ []events.Passkey) bool { return !left[whose] })
 }
 
-// signedBy reports whether a permit was signed with a current or former key of u, or with a passkey
-// that u still has.
-func (l *rules) signedBy(u events.User, p *events.Permit) bool {
-	if p.WebAuthn == nil {
-		return l.keys[p.PublicKey] == u.Identity()
+// hasSigningKey reports whether key is a current or former key of u or, if isPasskey is set, a
+// passkey that u still has.
+func (l *rules) hasSigningKey(u events.User, key string, isPasskey bool) bool {
+	if !isPasskey {
+		return l.keys[key] == u.Identity()
 	}
-	return slices.ContainsFunc(l.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == p.PublicKey })
+	return slices.ContainsFunc(l.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == key })
 }
 
 // signingKeys returns the keys that a user may currently sign with, given the public key that the

@@ -141,6 +141,10 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 	case events.Permitted:
 		a.checkPassportPermit(e, &d.Permit)
 		e.permitSums = s.permitDigests
+	case events.Approved:
+		a.checkPassportApproval(ev, e, d)
+	case events.Refused:
+		a.checkPassportDenial(ev, e, d)
 	case events.Admitted:
 		a.checkIntent(ev, e, d, &s)
 		e.Admitted, e.Intent, e.Receipt = true, ev.IntentSHA256, a.expectedReceipt(ev)
@@ -178,6 +182,7 @@ func (a *Audit) checkPassportPermit(e *effectRecord, p *events.Permit) {
 			"match this effect")
 	}
 	a.checkLifts(p)
+	a.checkEarlierApprovals(ruleDigests, e, p)
 	e.Permit = p
 }
 

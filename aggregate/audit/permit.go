@@ -38,6 +38,8 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 	default:
 		a.check(ruleAuthority, false, Unauthorized, "the authorization has an unknown kind")
 	}
+	a.checkQuorums(e, &p)
+	a.checkEarlierApprovals(ruleAuthority, e, &p)
 	e.Permit, e.fields = &p, nil
 }
 
@@ -92,6 +94,7 @@ func (a *Audit) checkApproval(ev *events.Event, e *effectRecord, p *events.Permi
 		"producer, or the event's actor is not the approver")
 	a.check(ruleDigests, p.Authorization.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "statement_sha256 does not match the statement")
 	if ok {
+		a.checkEligible(e, u)
 		a.verifyStatement(e, u, approvalOf(p), policy.DecisionApprove)
 	}
 }
@@ -124,6 +127,7 @@ func (a *Audit) checkRefused(ev *events.Event, e *effectRecord, d events.Refused
 	switch d.Reason {
 	case events.ReasonApprovalDenied:
 		if u, ok := a.role(ev.Actor, e.Tenant, events.RoleApprover); ok {
+			a.checkEligible(e, u)
 			a.verifyStatement(e, u, policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn, Batch: d.Batch}, policy.DecisionDeny)
 		}
 	case events.ReasonContextMismatch:

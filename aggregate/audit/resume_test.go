@@ -45,6 +45,9 @@ func saveAndResume(t *testing.T, first, then []events.Stored) audit.Report {
 func TestResume(t *testing.T) {
 	for seed := range uint64(20) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: seed%2 == 0}
+		if w.Controls = seed%4 < 2; w.Controls {
+			w.AddControls()
+		}
 		w.Pick = rand.New(rand.NewPCG(seed, 2)).IntN
 		for range 150 {
 			w.Step()

@@ -17,16 +17,18 @@ type rules struct {
 	users          map[events.Actor]events.User
 	generations    map[events.Actor][]string // the successive users of each name; since format 2
 	// the user of each current or former key; since format 2
-	keys      map[string]string
-	passkeys  map[string][]events.Passkey // by user identity; since format 2
-	tokens    map[string]events.Token     // bearer tokens by id; since format 3
-	access    int64                       // revision of the user list
-	revision  int64                       // revision of the policy
-	digest    events.Digest
-	policy    *policy.Policy
-	contracts map[version]*contract
-	versions  map[events.OperationName]operation.Versions
-	commits   map[events.EffectID]bool // cached commit decisions for open effects
+	keys     map[string]string
+	passkeys map[string][]events.Passkey // by user identity; since format 2
+	tokens   map[string]events.Token     // bearer tokens by id; since format 3
+	access   int64                       // revision of the user list
+	revision int64                       // revision of the policy
+	digest   events.Digest
+	policy   *policy.Policy
+	// The policy has @approvals or @approvers, and was logged in a format that enforces them.
+	hasQuorums bool
+	contracts  map[version]*contract
+	versions   map[events.OperationName]operation.Versions
+	commits    map[events.EffectID]bool // cached commit decisions for open effects
 }
 
 type version struct {
@@ -145,6 +147,9 @@ func (a *Audit) checkPolicyChanged(d events.PolicyChanged) {
 	p, err := policy.Parse([]byte(d.Policy), nil)
 	a.check(ruleChanges, err == nil, RulesInvalid, "the policy does not parse")
 	a.rules.revision, a.rules.digest, a.rules.policy = d.Revision, d.PolicySHA256, p
+	if a.rules.hasQuorums = a.head.Format >= 3 && p.HasQuorums(); a.rules.hasQuorums {
+		a.check(ruleChanges, p.CheckQuorums() == nil, RulesInvalid, "the policy has an invalid @approvals or @approvers")
+	}
 }
 
 func (a *Audit) checkAccessChanged(d events.AccessChanged) {
@@ -162,6 +167,9 @@ func (a *Audit) checkAccessChanged(d events.AccessChanged) {
 			a.requireFormat2("a user with user_id, expires_at or log")
 		}
 		a.check(ruleChanges, a.rules.format < 2 || !who[u.Identity()], RulesInvalid, "two names share one user identity")
+		if len(u.Groups) > 0 {
+			a.requireFormat3("a user with groups")
+		}
 		who[u.Identity()] = true
 		a.check(ruleChanges, a.rules.claimKeys(u), RulesInvalid, "a key was moved from one user to another")
 	}

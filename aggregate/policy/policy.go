@@ -54,6 +54,9 @@ type Policy struct {
 	policies        sortedPolicies
 	hasUnnormalized bool // it contains strings that normalization changes (P8)
 	readsGuarantees bool // it reads context.supports
+
+	quorums      map[string]Quorum // by policy ID
+	quorumFaults Faults
 }
 
 // sortedPolicies lists policies by ID, because Cedar's policy set iterates in random order.
@@ -118,6 +121,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		out.policies[i] = namedPolicy{id: id, policy: p, condition: eval.PolicyToNode(tree).AsIsNode(), singleOperation: isSingleOperation(tree.Resource)}
 		out.hasUnnormalized, out.readsGuarantees = out.hasUnnormalized || hasUnnormalizedString(tree), out.readsGuarantees || readsSupports(tree)
 		v.check(p, endOf(list, i, len(text)))
+		out.addQuorum(string(id), p)
 		if ids[id] {
 			v.faults.add(p.Position().Line, "duplicate policy id %q", id)
 		}

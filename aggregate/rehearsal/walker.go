@@ -16,6 +16,8 @@ type Walker struct {
 	// Calm omits the commands that end most effects, such as denying policies, removed users and
 	// closed root tasks. Effects then reach later states more often.
 	Calm bool
+	// Controls adds pauses and several approvers. It needs [World.AddControls].
+	Controls bool
 
 	requests []aggregate.Prepare // earlier requests, for repeating
 }
@@ -28,6 +30,9 @@ func (w *Walker) Random() aggregate.Command {
 		w.Retrying, w.Retrying, w.Retrying, w.Retrying,
 		w.Billing, w.Billing, w.Billing,
 		w.Amending,
+	}
+	if w.Controls {
+		return w.withControls(makers[w.Pick(len(makers))]())
 	}
 	return makers[w.Pick(len(makers))]()
 }

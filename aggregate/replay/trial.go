@@ -38,7 +38,7 @@ func (t *Trial) onEvent(s *aggregate.State, ev *events.Event) {
 			t.found.Errors = append(t.found.Errors, f)
 		}
 	}
-	if logged.Decision == other.Decision {
+	if logged.Decision == other.Decision && aggregate.QuorumWords(logged.Quorums) == aggregate.QuorumWords(other.Quorums) {
 		return
 	}
 	_, _, revision := s.Policy()

@@ -17,6 +17,8 @@ func Event(ev *events.Event) string {
 		return string(ev.Operation) + " → " + d.Binding.Resource + describeMaxCost(d.Binding.MaxCost) + describeRequired(d.Require) + describeRetry(d.Binding.Retry)
 	case events.Permitted:
 		return describeAuthorization(d.Permit.Authorization)
+	case events.Approved:
+		return "by " + string(ev.Actor) + ", more approvals are needed"
 	case events.Refused:
 		return joinNonEmpty(string(d.Reason), d.Detail, aggregate.ErrorWords(d.PolicyErrors()))
 	case events.Admitted:
@@ -123,6 +125,9 @@ func describeRequired(all []events.Guarantee) string {
 func describeAuthorization(a events.Authorization) string {
 	if a.Kind == events.AuthorizationPolicy {
 		return "by policy revision " + Number(a.PolicyRevision)
+	}
+	if n := len(a.Approvals); n > 0 {
+		return "by " + string(a.Approver) + ", after " + Count(n, "other approval", "other approvals")
 	}
 	return "by " + string(a.Approver)
 }

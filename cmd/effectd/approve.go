@@ -186,6 +186,7 @@ func statementPage(p *page, s *policy.Statement, x *wire.Pending, now time.Time)
 	}
 	previewFields(p, x.Preview, x.Previewed, now)
 	p.field("reason", x.Reason)
+	p.field("approvals", describeApprovals(x.Approvals, x.Needed, x.Quorums))
 	p.field("maximum cost", formatAmounts(s.MaxCost))
 	if s.Decision == policy.DecisionApprove { // a denial costs nothing
 		p.field("budget", describeBudget(x.Budget))
@@ -214,6 +215,9 @@ func (e *env) reportDecided(l *client.Client, id events.EffectID, decision strin
 		return e.showEffect(&x, nil, false)
 	}
 	refusal := wire.NewError(wire.IllegalTransition, "the effect is not waiting for approval")
+	if x.Permit != nil && x.Permit.Quorums != nil { // it waits, but was not offered to this approver
+		refusal = wire.NotEligible(*x.Permit.Quorums)
+	}
 	if x.State == wire.StateRefused {
 		refusal = aggregate.RefusalError(x.Reason)
 	}

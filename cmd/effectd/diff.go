@@ -81,7 +81,7 @@ func differencePage(p *page, d *wire.Difference) {
 	}
 	for _, c := range d.Users {
 		p.field("user", describeChange(c, func(u *events.User) string {
-			return string(events.ActorOf(u.Tenant, u.Principal)) + ", " + string(u.Role)
+			return string(events.ActorOf(u.Tenant, u.Principal)) + ", " + describeRole(*u)
 		}))
 	}
 	for _, c := range d.Operations {

@@ -37,6 +37,7 @@ func effectPage(p *page, x *wire.Effect, now time.Time) {
 	p.field("on behalf of", x.Subject)
 	p.field("requires", formatGuarantees(x.Require))
 	p.field("permit", describePermit(x.Permit))
+	p.field("approvals", permitApprovals(x.Permit))
 	previewFields(p, x.Preview, x.Previewed, now)
 	costFields(p, x)
 	proofFields(p, x, now)

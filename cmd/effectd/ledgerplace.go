@@ -107,7 +107,7 @@ func placePage(p *page, r *confirmedPlace, now time.Time) {
 	p.field("place", r.Place)
 	p.field("log ends", r.Position.String()+", "+now.UTC().Format(time.RFC3339))
 	for i, u := range r.Users {
-		p.row(map[bool]string{true: "users"}[i == 0], string(events.ActorOf(u.Tenant, u.Principal))+", "+string(u.Role))
+		p.row(map[bool]string{true: "users"}[i == 0], string(events.ActorOf(u.Tenant, u.Principal))+", "+describeRole(u))
 	}
 	for _, tenant := range groupByTenant(r.Tasks) {
 		p.line("")

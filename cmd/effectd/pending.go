@@ -47,7 +47,7 @@ func pendingRows(p *page, items []wire.Pending, now time.Time) {
 	p.row("EFFECT", "WHAT", "PREVIEW", "WHY", "BUDGET", "LEFT")
 	for i := range items {
 		x := &items[i]
-		p.row(string(x.EffectID), truncate(display.Request(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(x.Reason), describeBudget(x.Budget),
+		p.row(string(x.EffectID), truncate(display.Request(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(pendingReason(x)), describeBudget(x.Budget),
 			duration(max(0, x.ExpiresAt.Time().Sub(now))))
 	}
 }

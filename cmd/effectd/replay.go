@@ -58,7 +58,7 @@ func replayPage(p *page, r *wire.Replay) {
 		if i == 0 {
 			name = "users"
 		}
-		p.row(name, string(events.ActorOf(u.Tenant, u.Principal))+", "+string(u.Role))
+		p.row(name, string(events.ActorOf(u.Tenant, u.Principal))+", "+describeRole(u))
 	}
 	for _, tenant := range groupByTenant(r.Tasks) {
 		p.line("")

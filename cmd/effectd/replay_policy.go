@@ -50,6 +50,9 @@ func parseProposedPolicy(file string, text []byte, registered []*aggregate.Opera
 		known = append(known, policy.Operation{Name: o.Contract.Name, Exposes: o.Contract.Exposes, Units: o.Contract.Units})
 	}
 	p, err := policy.Parse(text, known)
+	if err == nil {
+		err = p.CheckQuorums()
+	}
 	var faults policy.Faults
 	if errors.As(err, &faults) {
 		err = faults.In(file)
@@ -79,6 +82,9 @@ func trialPage(p *page, r *wire.Retrial) {
 
 // describeDecision formats a decision, as in "deny, by no-charges".
 func describeDecision(v wire.Verdict) string {
+	if len(v.Quorums) > 0 {
+		v.Decision += " (" + aggregate.QuorumWords(v.Quorums) + ")"
+	}
 	if len(v.Determining) == 0 {
 		return v.Decision + ", no policy permits it"
 	}
@@ -91,6 +97,9 @@ func summarizeChanges(all []wire.Otherwise) string {
 	var order []string
 	for _, o := range all {
 		change := "from " + o.Logged.Decision + " to " + o.Other.Decision
+		if o.Logged.Decision == o.Other.Decision {
+			change = "with other required approvals"
+		}
 		if counts[change]++; counts[change] == 1 {
 			order = append(order, change)
 		}

@@ -31,6 +31,7 @@ type userAddCmd struct {
 	Role       string   `required:"" enum:"producer,approver,operator,auditor,executor" placeholder:"ROLE" help:"Role of the user: ${enum}."`
 	Tenant     string   `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 	Operations []string `placeholder:"NAME" help:"For an executor: the operations that it serves."`
+	Group      []string `placeholder:"NAME" help:"Group that the user belongs to, which a policy can require with @approvers. Repeat it for several groups."`
 	Expires    string   `placeholder:"TIME|720h" help:"When the user and their key expire, as a time or a duration (default: never)."`
 	NoLog      bool     `help:"For an auditor: allow only signed heads, proofs and histories without payloads, and deny access to the log and the feed."`
 }
@@ -46,7 +47,7 @@ func (c *userAddCmd) Run(e *env) error {
 		return err
 	}
 	expiresAt, _ := events.ParseInstant(at) // already validated; empty means never
-	u, file, err := h.AddUser(home.NewUser{ExpiresAt: expiresAt, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, NoLog: c.NoLog})
+	u, file, err := h.AddUser(home.NewUser{ExpiresAt: expiresAt, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, Groups: c.Group, NoLog: c.NoLog})
 	if err != nil {
 		return err
 	}
@@ -55,7 +56,7 @@ func (c *userAddCmd) Run(e *env) error {
 		return rolledBackError(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
 	// older log formats cannot record these settings
-	if err != nil && (c.NoLog || c.Expires != "") && node.Refused != "" {
+	if err != nil && (c.NoLog || c.Expires != "" || len(c.Group) > 0) && node.Refused != "" {
 		return errors.Join(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
 	if err != nil {
@@ -73,6 +74,7 @@ func (c *userAddCmd) Run(e *env) error {
 	}{u, file, known}, func(p *page) {
 		p.field("user", string(events.ActorOf(u.Tenant, u.Principal)))
 		p.field("role", string(u.Role))
+		p.field("groups", strings.Join(u.Groups, ", "))
 		p.field("key", file)
 		p.field("status", describeUserStatus(known))
 	})
@@ -196,8 +198,16 @@ func (c *userListCmd) Run(e *env) error {
 			if p.width > 0 { // the full key is too wide for a terminal
 				key = key[:min(len(key), 12)] + "…"
 			}
-			p.row(string(events.ActorOf(u.Tenant, u.Principal)), string(u.Role), expires, strings.Join(u.Operations, ", "), key)
+			p.row(string(events.ActorOf(u.Tenant, u.Principal)), describeRole(u), expires, strings.Join(u.Operations, ", "), key)
 		}
 	})
 	return nil
+}
+
+// describeRole returns a user's role with any groups, as in "approver (finance)".
+func describeRole(u events.User) string {
+	if len(u.Groups) == 0 {
+		return string(u.Role)
+	}
+	return string(u.Role) + " (" + strings.Join(u.Groups, ", ") + ")"
 }

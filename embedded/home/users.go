@@ -47,6 +47,7 @@ type NewUser struct {
 	ID         string         // stable identity, if the key is not the user's original key
 	NoLog      bool           // deny an auditor access to the log
 	ExpiresAt  events.Instant // if 0, the user never expires
+	Groups     []string       // groups that a policy's @approvers can require
 }
 
 type usersFile struct {
@@ -60,6 +61,7 @@ type userRow struct {
 	Role        string   `yaml:"role"`
 	PublicKey   string   `yaml:"public_key"`
 	Operations  []string `yaml:"operations,omitempty,flow"`
+	Groups      []string `yaml:"groups,omitempty,flow"`
 	Log         *bool    `yaml:"log,omitempty"`
 	ID          string   `yaml:"user_id,omitempty"`
 	ExpiresAt   string   `yaml:"expires_at,omitempty"`
@@ -83,7 +85,7 @@ func (h *Home) Users() ([]events.User, error) {
 	users := make([]events.User, len(file.Users))
 	for i, r := range file.Users {
 		users[i] = events.User{Tenant: events.Tenant(r.Tenant), Principal: events.Principal(r.Principal), Role: events.Role(r.Role),
-			PublicKey: r.PublicKey, Operations: r.Operations, FormerKey: r.FormerKey}
+			PublicKey: r.PublicKey, Operations: r.Operations, Groups: r.Groups, FormerKey: r.FormerKey}
 		if r.ID != r.PublicKey {
 			users[i].ID = r.ID
 		}
@@ -130,7 +132,7 @@ func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 	if n.Tenant == "" {
 		n.Tenant = DefaultTenant
 	}
-	u = events.User{Tenant: n.Tenant, Principal: n.Principal, Role: n.Role, PublicKey: n.PublicKey, Operations: n.Operations, ID: n.ID, ExpiresAt: n.ExpiresAt}
+	u = events.User{Tenant: n.Tenant, Principal: n.Principal, Role: n.Role, PublicKey: n.PublicKey, Operations: n.Operations, Groups: n.Groups, ID: n.ID, ExpiresAt: n.ExpiresAt}
 	if n.NoLog {
 		u.Log = new(bool)
 	}
@@ -270,7 +272,7 @@ func (h *Home) writeUsers(users []events.User) error {
 	file := usersFile{Users: make([]userRow, len(users))}
 	for i, u := range users {
 		file.Users[i] = userRow{Tenant: string(u.Tenant), Principal: string(u.Principal), Role: string(u.Role), PublicKey: u.PublicKey, Operations: u.Operations,
-			Log: u.Log, ID: u.ID, FormerKey: u.FormerKey}
+			Groups: u.Groups, Log: u.Log, ID: u.ID, FormerKey: u.FormerKey}
 		if u.FormerKey != "" {
 			file.Users[i].FormerUntil = u.FormerUntil.String()
 		}

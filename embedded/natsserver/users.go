@@ -55,6 +55,9 @@ func CheckUsers(users []events.User) error {
 		if len(u.Operations) > 0 && u.Role != events.RoleExecutor {
 			addError("operations: allowed only for an executor")
 		}
+		if err := events.CheckGroups(u.Groups); err != nil {
+			addError("groups: %v", err)
+		}
 		if u.Log != nil && u.Role != events.RoleAuditor {
 			addError("log: allowed only for an auditor")
 		}

@@ -177,6 +177,9 @@ func approvers(e *wire.Effect) string {
 		for i, a := range *e.Permit.Approvers {
 			names[i] = string(a)
 		}
+		if missing := missingApprovals(e.Permit); missing > 1 {
+			return fmt.Sprintf("%d of %s", missing, strings.Join(names, ", "))
+		}
 		return strings.Join(names, " or ")
 	}
 	who := "an approver"
@@ -184,4 +187,13 @@ func approvers(e *wire.Effect) string {
 		who += " of the tenant " + string(e.Tenant)
 	}
 	return who + " other than the requester"
+}
+
+// missingApprovals returns the number of approvals that a pending permit still needs. It returns 0
+// for older ledgers, which do not report it.
+func missingApprovals(p *wire.Permit) int {
+	if p.Approvals == nil {
+		return 0
+	}
+	return p.Needed - len(*p.Approvals)
 }

@@ -77,6 +77,8 @@ type Difference struct {
 type Verdict struct {
 	Decision    string   `json:"decision"`    // commit, request_approval or deny
 	Determining []string `json:"determining"` // ids of the policies; empty when nothing permits
+	// the approvals that the decision request_approval needs, if more than any one
+	Quorums []Quorum `json:"quorums,omitempty"`
 }
 
 // Retrial is the output of `effectd replay --policy FILE --json`: the decisions that an alternative

@@ -124,7 +124,12 @@ func ReadPolicy(contracts []*operation.Contract, file string) (*policy.Policy, e
 	if err != nil {
 		return nil, err
 	}
-	return policy.Parse(text, nil)
+	p, err := policy.Parse(text, nil)
+	var errs policy.Faults
+	if errors.As(p.CheckQuorums(), &errs) {
+		return nil, errs.In(file)
+	}
+	return p, err
 }
 
 // loadPolicy returns the source of a policy file after validating it against operations.

@@ -105,7 +105,11 @@ func stepOf(x *wire.Effect) events.CausalID {
 func waiting(w client.Waiting) Result {
 	r := describe(&w.Effect)
 	r.WaitingFor = &Decision{Who: w.Who, Until: w.ExpiresAt}
-	r.summary = "It is waiting for a person: " + w.Who + " can approve it until " + w.Until.UTC().Format(time.RFC3339) + ". If it is approved, it is sent automatically." + identify(&w.Effect)
+	lead := "It is waiting for a person: "
+	if p := w.Permit; p != nil && p.Needed > 1 && p.Approvals != nil {
+		lead = "It needs " + strconv.Itoa(p.Needed) + " approvals by different people, and has " + strconv.Itoa(len(*p.Approvals)) + ": "
+	}
+	r.summary = lead + w.Who + " can approve it until " + w.Until.UTC().Format(time.RFC3339) + ". If it is approved, it is sent automatically." + identify(&w.Effect)
 	return r
 }
 

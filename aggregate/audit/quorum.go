@@ -1,0 +1,144 @@
+package audit
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+)
+
+// approval is the audit's record of an approved event.
+type approval struct {
+	By        events.Actor  `json:"by"`
+	UserID    string        `json:"user_id"`
+	Key       string        `json:"key"`
+	Passkey   bool          `json:"passkey,omitzero"`
+	Statement events.Digest `json:"statement"`
+}
+
+// addApproval records an approval in place of any earlier one by the same user.
+func (e *effectRecord) addApproval(by events.Actor, d events.Approved) {
+	e.Approvals = append(slices.DeleteFunc(e.Approvals, func(x approval) bool { return x.UserID == d.UserID }),
+		approval{By: by, UserID: d.UserID, Key: d.PublicKey, Passkey: d.WebAuthn != nil, Statement: events.DigestBytes([]byte(d.Statement))})
+}
+
+func signatureOf(d events.Approved) policy.Signed {
+	return policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn, Batch: d.Batch}
+}
+
+// approvalRecorded checks an approval after which the effect still waits.
+func (a *Audit) approvalRecorded(ev *events.Event, e *effectRecord, d events.Approved) {
+	a.requireFormat3("an approval without a permit")
+	a.checkAuthority(e)
+	if u, ok := a.role(ev.Actor, e.Tenant, events.RoleApprover); ok {
+		a.check(ruleAuthority, d.UserID == u.Identity() && !e.ownedBy(u), Unauthorized, "the effect was approved by its own producer, "+
+			"or user_id is not the approver's")
+		a.checkEligible(e, u)
+		a.verifyStatement(e, u, signatureOf(d), policy.DecisionApprove)
+		_, again := a.signers(e)[u.Identity()]
+		a.check(ruleTransitions, !again && a.missingQuorum(e, u) != "", IllegalTransition, "the approver had already signed, or "+
+			"the approval completed the quorums and issued no permit")
+	}
+	e.addApproval(ev.Actor, d)
+}
+
+// quorums returns the quorums that the logged policy requires for an effect.
+func (l *rules) quorums(e *effectRecord) []policy.Quorum {
+	if !l.hasQuorums {
+		return nil
+	}
+	c := l.contractOf(&e.Prepared.Binding)
+	if c == nil {
+		return nil
+	}
+	return l.policy.Quorums(l.policy.DecideIn(l.format, l.request(policy.ActionCommit, e.actor(), e, c)))
+}
+
+// checkEligible checks that an approver is in a group that the effect needs, if it needs any.
+func (a *Audit) checkEligible(e *effectRecord, u events.User) {
+	if quorums := a.rules.quorums(e); len(quorums) > 0 {
+		a.check(ruleAuthority, slices.ContainsFunc(quorums, func(q policy.Quorum) bool { return isMember(u, q.Group) }), Unauthorized,
+			"the approver is in none of the groups that the policy requires")
+	}
+}
+
+func isMember(u events.User, group string) bool {
+	return group == "" || slices.Contains(u.Groups, group)
+}
+
+// signers returns the users whose recorded approvals are still valid, by identity.
+func (a *Audit) signers(e *effectRecord) map[string]events.User {
+	all := map[string]events.User{}
+	for _, x := range e.Approvals {
+		u := a.rules.users[x.By]
+		if u.Role == events.RoleApprover && u.Identity() == x.UserID && !u.Expired(a.now) && a.rules.hasSigningKey(u, x.Key, x.Passkey) {
+			all[x.UserID] = u
+		}
+	}
+	return all
+}
+
+// missingQuorum describes a quorum that the valid approvals and last together do not meet. It
+// returns "" if they meet all.
+func (a *Audit) missingQuorum(e *effectRecord, last events.User) string {
+	quorums := a.rules.quorums(e)
+	if len(quorums) == 0 {
+		return ""
+	}
+	signers := a.signers(e)
+	signers[last.Identity()] = last
+	for _, q := range quorums {
+		n := 0
+		for _, u := range signers {
+			if isMember(u, q.Group) {
+				n++
+			}
+		}
+		if n < q.Count {
+			return fmt.Sprintf("policy %s requires %d distinct eligible approvers, but the effect has %d", q.Policy, q.Count, n)
+		}
+	}
+	return ""
+}
+
+// checkQuorums checks that a permit by approval has enough distinct approvers. It applies when the
+// permit is issued, and again at the admission and the claim.
+func (a *Audit) checkQuorums(e *effectRecord, p *events.Permit) {
+	if a.rules.hasQuorums && p != nil && e.Claim == nil && p.Authorization.Kind == events.AuthorizationApproval {
+		missing := a.missingQuorum(e, a.rules.users[p.Authorization.Approver])
+		a.check(ruleAuthority, missing == "", TooFewApprovers, missing)
+	}
+}
+
+// checkEarlierApprovals checks that a permit lists only recorded approvals, each by a different
+// user. It needs only the effect's own events.
+func (a *Audit) checkEarlierApprovals(r ruleID, e *effectRecord, p *events.Permit) {
+	names, keys := map[events.Actor]bool{p.Authorization.Approver: true}, map[string]bool{p.PublicKey: true}
+	for _, digest := range p.Authorization.Approvals {
+		i := slices.IndexFunc(e.Approvals, func(x approval) bool { return x.Statement == digest })
+		ok := i >= 0 && p.Authorization.Kind == events.AuthorizationApproval && !names[e.Approvals[i].By] && !keys[e.Approvals[i].Key]
+		if a.check(r, ok, TooFewApprovers, "the permit lists an approval that is not recorded, or counts an approver twice") {
+			names[e.Approvals[i].By], keys[e.Approvals[i].Key] = true, true
+		}
+	}
+}
+
+// checkPassportApproval verifies an approval with the key that it specifies; see
+// [Audit.checkPassportPermit].
+func (a *Audit) checkPassportApproval(ev *events.Event, e *effectRecord, d events.Approved) {
+	signed := signatureOf(d)
+	_, err := policy.Verify(signed, signed.Named(), a.statement(e, ev.Actor, policy.DecisionApprove), e.Since)
+	a.check(ruleDigests, err == nil, SignatureInvalid, "an approval is not signed by the key that it specifies, or does not match this effect")
+	e.addApproval(ev.Actor, d)
+}
+
+// checkPassportDenial is like [Audit.checkPassportApproval] for a denial.
+func (a *Audit) checkPassportDenial(ev *events.Event, e *effectRecord, d events.Refused) {
+	if d.Reason != events.ReasonApprovalDenied {
+		return
+	}
+	signed := policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn, Batch: d.Batch}
+	_, err := policy.Verify(signed, signed.Named(), a.statement(e, ev.Actor, policy.DecisionDeny), e.Since)
+	a.check(ruleDigests, err == nil, SignatureInvalid, "the denial is not signed by the key that it specifies, or does not match this effect")
+}

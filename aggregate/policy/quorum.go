@@ -1,0 +1,95 @@
+package policy
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/cedar-policy/cedar-go"
+	"github.com/cedar-policy/cedar-go/types"
+	"github.com/cedar-policy/cedar-go/x/exp/ast"
+
+	"github.com/effectd/effectd/events"
+)
+
+// MaxApprovals is the largest value of @approvals.
+const MaxApprovals = 16
+
+// A Quorum is the requirement that a forbid states with @approvals and @approvers. Its effects are
+// permitted only after Count distinct members of Group have approved.
+type Quorum struct {
+	Policy string // the forbid's ID
+	Count  int
+	Group  string // if empty, every approver counts
+}
+
+// Includes reports whether a user's approval counts toward the quorum.
+func (q Quorum) Includes(u events.User) bool {
+	return q.Group == "" || slices.Contains(u.Groups, q.Group)
+}
+
+// HasQuorums reports whether any policy has @approvals or @approvers, valid or not.
+func (p *Policy) HasQuorums() bool { return p != nil && len(p.quorums)+len(p.quorumFaults) > 0 }
+
+// CheckQuorums returns [Faults] for the invalid uses of @approvals and @approvers, or nil. [Parse]
+// accepts them, because they were ordinary annotations before log format 3.
+func (p *Policy) CheckQuorums() error {
+	if p == nil || len(p.quorumFaults) == 0 {
+		return nil
+	}
+	return p.quorumFaults
+}
+
+// Quorums returns the quorums of the forbids that determined a decision on commit, sorted by policy
+// ID. That includes a forbid that could not be evaluated (P3).
+func (p *Policy) Quorums(commit Decision) (all []Quorum) {
+	if !p.HasQuorums() || commit.Allow {
+		return nil
+	}
+	for _, id := range commit.Determining {
+		if q, ok := p.quorums[id]; ok {
+			all = append(all, q)
+		}
+	}
+	return all
+}
+
+// addQuorum records the quorum that one policy states, or the reason why it is invalid.
+func (p *Policy) addQuorum(id string, one *cedar.Policy) {
+	count, hasCount := one.Annotations()["approvals"]
+	group, hasGroup := one.Annotations()["approvers"]
+	if !hasCount && !hasGroup {
+		return
+	}
+	q, line := Quorum{Policy: id, Count: 1, Group: string(group)}, one.Position().Line
+	if hasCount {
+		q.Count, _ = strconv.Atoi(string(count)) // the range check covers an error
+	}
+	switch {
+	case one.Effect() != cedar.Forbid || !coversCommit((*ast.Policy)(one.AST()).Action):
+		p.quorumFaults.add(line, `@approvals and @approvers apply only to a forbid of Action::"commit"; move them to the policy that makes the effect need approval`)
+	case q.Count < 1 || q.Count > MaxApprovals || hasCount && strconv.Itoa(q.Count) != string(count):
+		p.quorumFaults.add(line, `@approvals: want a whole number from 1 to %d, such as @approvals("2")`, MaxApprovals)
+	case hasGroup && !events.ValidToken(q.Group):
+		p.quorumFaults.add(line, `@approvers: want the name of one group, 1 to 64 characters of a-z 0-9 - _, such as @approvers("finance")`)
+	default:
+		if p.quorums == nil {
+			p.quorums = map[string]Quorum{}
+		}
+		p.quorums[id] = q
+	}
+}
+
+// coversCommit reports whether a policy's action scope includes commit.
+func coversCommit(scope ast.IsActionScopeNode) bool {
+	commit := types.NewEntityUID(typeAction, ActionCommit)
+	switch s := scope.(type) {
+	case ast.ScopeTypeEq:
+		return s.Entity == commit
+	case ast.ScopeTypeIn:
+		return s.Entity == commit
+	case ast.ScopeTypeInSet:
+		return slices.Contains(s.Entities, commit)
+	default:
+		return true
+	}
+}

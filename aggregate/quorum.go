@@ -1,0 +1,230 @@
+package aggregate
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// An Approval is a recorded signature after which the effect still needed other approvers.
+type Approval struct {
+	Approver        events.Actor  `json:"approver"`
+	UserID          string        `json:"user_id"`
+	PublicKey       string        `json:"public_key"`
+	Passkey         bool          `json:"passkey,omitzero"`
+	StatementSHA256 events.Digest `json:"statement_sha256"`
+}
+
+// addApproval folds an approval. It replaces an earlier one by the same user, which had lost its
+// validity.
+func (e *Effect) addApproval(by events.Actor, d events.Approved) {
+	others := slices.DeleteFunc(slices.Clone(e.Approvals), func(a Approval) bool { return a.UserID == d.UserID })
+	e.Approvals = append(others, Approval{Approver: by, UserID: d.UserID, PublicKey: d.PublicKey, Passkey: d.WebAuthn != nil,
+		StatementSHA256: events.DigestBytes([]byte(d.Statement))})
+}
+
+// quorums returns the quorums that the current policy requires for an effect.
+func (s *State) quorums(e *Effect) []policy.Quorum {
+	if !s.rules.hasQuorums {
+		return nil
+	}
+	op := s.contract(&e.Prepared.Binding)
+	if op == nil {
+		return nil
+	}
+	producer, _ := s.User(e.Actor())
+	commit, _ := s.authorize(policy.ActionCommit, producer, op.Contract, s.policyContext(e, op.Contract))
+	return s.rules.policy.Quorums(commit)
+}
+
+// IgnoresQuorums reports whether the policy has @approvals or @approvers that have no effect,
+// because it was logged before format 3.
+func (s *State) IgnoresQuorums() bool { return s.rules.policy.HasQuorums() && !s.rules.hasQuorums }
+
+// A ballot contains an effect's quorums and its valid approvals, under the current policy and user
+// list.
+type ballot struct {
+	quorums   []policy.Quorum
+	approvals []Approval
+	signers   []events.User // the user of each approval; distinct by identity
+}
+
+// ballot returns the ballot of an effect at the given time, without the approval in its permit.
+func (s *State) ballot(e *Effect, at events.Instant) ballot {
+	b := ballot{quorums: s.quorums(e)}
+	for _, a := range e.Approvals {
+		u, known := s.User(a.Approver)
+		if known && u.Identity() == a.UserID && u.Role == events.RoleApprover && !u.Expired(at) && b.isEligible(u) &&
+			s.rules.hasSigningKey(u, a.PublicKey, a.Passkey) {
+			b.approvals, b.signers = append(b.approvals, a), append(b.signers, u)
+		}
+	}
+	return b
+}
+
+// isEligible reports whether an approver may approve or deny the effect.
+func (b ballot) isEligible(u events.User) bool {
+	return len(b.quorums) == 0 || slices.ContainsFunc(b.quorums, func(q policy.Quorum) bool { return q.Includes(u) })
+}
+
+func (b ballot) hasSigned(u events.User) bool {
+	return slices.ContainsFunc(b.signers, func(o events.User) bool { return o.Identity() == u.Identity() })
+}
+
+// count returns the number of approvals that count toward a quorum.
+func (b ballot) count(q policy.Quorum) (n int) {
+	for _, u := range b.signers {
+		if q.Includes(u) {
+			n++
+		}
+	}
+	return n
+}
+
+// isCompleteWith reports whether every quorum is met once u has approved too. A user who has signed
+// before counts once.
+func (b ballot) isCompleteWith(u events.User) bool {
+	if !b.hasSigned(u) {
+		b.signers = append(slices.Clip(b.signers), u)
+	}
+	return !slices.ContainsFunc(b.quorums, func(q policy.Quorum) bool { return b.count(q) < q.Count })
+}
+
+// waitsForOthers reports whether u has approved, and signing again would not issue the permit.
+// Signing again does issue it if the quorums have been lowered since.
+func (b ballot) waitsForOthers(u events.User) bool { return b.hasSigned(u) && !b.isCompleteWith(u) }
+
+// needed returns the valid approvals plus the missing ones. It assumes that no future approver is in
+// two of the groups.
+func (b ballot) needed() int {
+	missing := map[string]int{}
+	for _, q := range b.quorums {
+		missing[q.Group] = max(missing[q.Group], q.Count-b.count(q))
+	}
+	inGroups := 0
+	for group, n := range missing {
+		if group != "" {
+			inGroups += n
+		}
+	}
+	return len(b.signers) + max(inGroups, missing[""], 1)
+}
+
+// digestsBesides returns the statement digests of the approvals by users other than u.
+func (b ballot) digestsBesides(u events.User) (all []events.Digest) {
+	for _, a := range b.approvals {
+		if a.UserID != u.Identity() {
+			all = append(all, a.StatementSHA256)
+		}
+	}
+	return all
+}
+
+func (b ballot) progress() (all []wire.Quorum) {
+	for _, q := range b.quorums {
+		all = append(all, wire.Quorum{Policy: q.Policy, Group: q.Group, Needed: q.Count, Signed: b.count(q)})
+	}
+	return all
+}
+
+func approversOf(approvals []Approval) []events.Actor {
+	names := make([]events.Actor, len(approvals))
+	for i, a := range approvals {
+		names[i] = a.Approver
+	}
+	return names
+}
+
+// checkEligible refuses an approver who is in none of the groups that the effect needs.
+func (b ballot) checkEligible(u events.User) *wire.Error {
+	if b.isEligible(u) {
+		return nil
+	}
+	return wire.NotEligible(b.progress())
+}
+
+// lacksQuorum reports whether an effect that was permitted by approval no longer has enough valid
+// approvals, because the policy or the users have changed.
+func (s *State) lacksQuorum(e *Effect, approver events.User, at events.Instant) bool {
+	return s.rules.hasQuorums && !s.ballot(e, at).isCompleteWith(approver)
+}
+
+// recordApproval records a verified approval that does not complete the quorums.
+func (t *draft) recordApproval(e *Effect, c Approve, u events.User, b ballot) {
+	if t.d.Repeat = b.hasSigned(u); !t.d.Repeat {
+		t.emitFor(e, c.Actor(), events.Approved{UserID: u.Identity(), Statement: c.Signed.Statement, Signature: c.Signed.Signature,
+			PublicKey: c.Signed.PublicKey, WebAuthn: c.Signed.WebAuthn, Batch: c.Signed.Batch})
+	}
+}
+
+// showApprovals adds to an effect's permit who has signed, and who still can.
+func (s *State) showApprovals(e *Effect, p *wire.Permit, at events.Instant) {
+	var signed []events.Actor
+	switch {
+	case p.State == wire.PermitPendingState:
+		b := s.ballot(e, at)
+		if who := s.approvers(e, b, at); len(who) > 0 {
+			p.Approvers = &who
+		}
+		if quorums := b.progress(); quorums != nil {
+			p.Quorums = &quorums
+		}
+		signed, p.Needed = approversOf(b.approvals), b.needed()
+	case p.Kind == events.AuthorizationApproval:
+		counted := slices.DeleteFunc(slices.Clone(e.Approvals), func(a Approval) bool {
+			return !slices.Contains(e.Permit.Authorization.Approvals, a.StatementSHA256)
+		})
+		signed, p.Needed = append(approversOf(counted), p.Approver), len(counted)+1
+	case len(e.Approvals) > 0:
+		signed = approversOf(e.Approvals)
+	default:
+		return
+	}
+	if p.Approvals = &signed; s.Format() < 3 {
+		p.Approvals, p.Needed = nil, 0
+	}
+}
+
+// checkQuorums refuses a proposed policy whose @approvals or @approvers the ledger cannot enforce.
+func (s *State) checkQuorums(p *policy.Policy) *wire.Error {
+	if p.HasQuorums() && s.Format() < 3 {
+		return wire.FieldError(wire.Unsupported, "policy", "@approvals and @approvers need log format 3; run effectd ledger upgrade")
+	}
+	if err := p.CheckQuorums(); err != nil {
+		return wire.FieldError(wire.InvalidRequest, "policy", err.Error())
+	}
+	return nil
+}
+
+// checkGroups refuses a user list with invalid groups, or with groups that the log cannot store.
+func (s *State) checkGroups(users []events.User) *wire.Error {
+	for _, u := range users {
+		if len(u.Groups) > 0 && s.Format() < 3 {
+			return wire.FieldError(wire.Unsupported, "users", "groups need log format 3; run effectd ledger upgrade")
+		}
+		if err := events.CheckGroups(u.Groups); err != nil {
+			return wire.FieldError(wire.InvalidRequest, "users", string(events.ActorOf(u.Tenant, u.Principal))+": groups: "+err.Error())
+		}
+	}
+	return nil
+}
+
+// QuorumWords describes quorums, as in "1 from legal and 2 from finance".
+func QuorumWords(all []wire.Quorum) string {
+	var parts []string
+	for _, q := range all {
+		part := strconv.Itoa(q.Needed) + " from " + q.Group
+		if q.Group == "" {
+			part += "any approvers"
+		}
+		if !slices.Contains(parts, part) {
+			parts = append(parts, part)
+		}
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, " and ")
+}

@@ -1,0 +1,127 @@
+package rehearsal
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// The approvers that [Committee] adds. Ann and Ben are in the group finance, Cal is in legal, and
+// Dee is in both.
+var (
+	Ann = aggregate.Caller{Tenant: "main", Principal: "ann"}
+	Ben = aggregate.Caller{Tenant: "main", Principal: "ben"}
+	Cal = aggregate.Caller{Tenant: "main", Principal: "cal"}
+	Dee = aggregate.Caller{Tenant: "main", Principal: "dee"}
+)
+
+// Committee returns the entries of Ann, Ben, Cal and Dee for a user list.
+func Committee() []events.User {
+	row := func(c aggregate.Caller, groups ...string) events.User {
+		public, _ := Key(c).PublicKey()
+		return events.User{Tenant: c.Tenant, Principal: c.Principal, Role: events.RoleApprover, PublicKey: public, Groups: groups}
+	}
+	return []events.User{row(Ann, "finance"), row(Ben, "finance"), row(Cal, "legal"), row(Dee, "finance", "legal")}
+}
+
+// Quorums returns policies under which every wire needs the given number of approvals from finance,
+// and a wire to the account "b" also needs one from legal.
+func Quorums(finance int) string {
+	return fmt.Sprintf(`
+@id("finance") @approvals("%d") @approvers("finance")
+forbid(principal, action == Action::"commit", resource == Operation::"wire");
+@id("legal") @approvers("legal")
+forbid(principal, action == Action::"commit", resource == Operation::"wire") when { context.payload.account == "b" };
+`, finance)
+}
+
+// FragileCharge returns version 9 of the operation charge, which is paused after two consecutive
+// unknown outcomes.
+func FragileCharge() *operation.Contract {
+	return Contract(strings.Replace(fmt.Sprintf(charge, 9), "timeout: 2s\n", "timeout: 2s\npause_after_unknown: 2\n", 1))
+}
+
+// AddControls adds the [Committee], a policy with [Quorums] and [FragileCharge] to a new world.
+func (w *World) AddControls() *World {
+	w.must(aggregate.ChangeAccess{Users: append(Users(), Committee()...)})
+	w.must(aggregate.ChangePolicy{Text: Policy + Quorums(2)})
+	w.must(aggregate.RegisterOperation{Contract: FragileCharge()})
+	return w
+}
+
+// annsPhone is Ann's device, which is registered and removed from time to time.
+var annsPhone = NewDevice("ann's phone", "https://ledger.example.org")
+
+// withControls returns a random command about pauses or several approvers, or else c. A change of
+// the users or the policy keeps the controls, with variations.
+func (w *Walker) withControls(c aggregate.Command) aggregate.Command {
+	switch c := c.(type) {
+	case aggregate.ChangeAccess:
+		c.Users = append(c.Users, w.committee()...)
+		return c
+	case aggregate.ChangePolicy:
+		c.Text += Quorums(1 + w.Pick(3))
+		return c
+	case aggregate.OpenLedger: // the world has already moved on to its incarnation
+		return c
+	default:
+	}
+	switch w.Pick(32) {
+	case 0:
+		return aggregate.Pause{Caller: w.pickOperator(), Scope: w.pauseScope(), Reason: "outage"}
+	case 1, 2:
+		if all := w.State.AllPauses(); len(all) > 0 && w.Pick(8) > 0 {
+			return aggregate.Resume{Caller: w.pickOperator(), Scope: all[w.Pick(len(all))].PauseScope}
+		}
+		return aggregate.Resume{Caller: w.pickOperator(), Scope: w.pauseScope()}
+	case 3:
+		return w.Report(w.pickEffect(wire.StateDispatched), events.OutcomeUnknown, nil)
+	case 4:
+		account := []string{"a", "b"}[w.Pick(2)]
+		return Submit(Producer, "wire", fmt.Sprintf(`{"account":%q,"amount":1}`, account), w.runID(), events.CausalID(fmt.Sprint("wire-", w.Pick(40))))
+	case 5, 6, 7, 8, 9:
+		return w.committeeDecision()
+	case 10:
+		return []aggregate.Command{w.AddPasskey(Ann, annsPhone), w.AddPasskey(Ann, annsPhone), aggregate.RemovePasskey{User: Ann.Actor(), ID: annsPhone.ID},
+			aggregate.ChangeAccess{Users: append(Users(), w.committee()...)}, aggregate.ChangePolicy{Text: Policy + Quorums(1+w.Pick(3))}}[w.Pick(5)]
+	}
+	return c
+}
+
+func (w *Walker) pauseScope() wire.PauseScope {
+	return []wire.PauseScope{{}, {Operation: "charge"}, {Operation: "wire"}, {TaskID: "t"}, {TaskID: "child"}, {Principal: "producer"},
+		{Principal: "other"}, {Operation: "none"}}[w.Pick(8)]
+}
+
+// renamedAnn is the name under which Ann occasionally appears, with the same identity.
+var renamedAnn = aggregate.Caller{Tenant: "main", Principal: "anne"}
+
+// committee returns the [Committee]. Occasionally a member has left a group, is removed or renamed.
+func (w *Walker) committee() []events.User {
+	users := Committee()
+	switch w.Pick(6) {
+	case 0:
+		users[w.Pick(len(users))].Groups = nil
+	case 1:
+		return users[1:]
+	case 2:
+		users[0].Principal, users[0].ID = renamedAnn.Principal, users[0].PublicKey
+		users[0].PublicKey, _ = Key(renamedAnn).PublicKey()
+	}
+	return users
+}
+
+func (w *Walker) committeeDecision() aggregate.Command {
+	id, who := w.pickEffect(wire.StatePrepared), []aggregate.Caller{Ann, Ann, renamedAnn, Ben, Ben, Cal, Dee}[w.Pick(7)]
+	switch {
+	case w.Pick(16) == 0:
+		return w.Deny(who, id)
+	case who == Ann && w.Pick(3) == 0:
+		return aggregate.Approve{Caller: who, EffectID: id, Signed: w.SignedTogether(annsPhone, who, "approve", id)[0]}
+	}
+	return w.Approve(who, id)
+}

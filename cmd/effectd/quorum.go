@@ -1,0 +1,50 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// describeApprovals describes the progress of an effect that needs more than any one approval, as
+// in "1 of 2, by main/ann; requires 2 from finance". For other effects it returns "".
+func describeApprovals(signed []events.Actor, needed int, quorums []wire.Quorum) string {
+	if needed <= 1 && len(quorums) == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("%d of %d", len(signed), needed)
+	if len(signed) > 0 {
+		names := make([]string, len(signed))
+		for i, a := range signed {
+			names[i] = string(a)
+		}
+		text += ", by " + strings.Join(names, ", ")
+	}
+	if len(quorums) > 0 {
+		text += "; requires " + aggregate.QuorumWords(quorums)
+	}
+	return text
+}
+
+// permitApprovals is like [describeApprovals] for an effect's permit, which may be nil.
+func permitApprovals(p *wire.Permit) string {
+	if p == nil || p.Approvals == nil {
+		return ""
+	}
+	var quorums []wire.Quorum
+	if p.Quorums != nil {
+		quorums = *p.Quorums
+	}
+	return describeApprovals(*p.Approvals, p.Needed, quorums)
+}
+
+// pendingReason returns why an effect waits, preceded by its approvals if it needs several.
+func pendingReason(x *wire.Pending) string {
+	if x.Needed <= 1 {
+		return x.Reason
+	}
+	return fmt.Sprintf("%d of %d approvals; %s", len(x.Approvals), x.Needed, x.Reason)
+}
