@@ -69,7 +69,7 @@ func TestNotify(t *testing.T) {
 	receiver, s := newNotifyReceiver(t), newService(t)
 	r := newRig(t, s)
 	r.write("policy.cedar", largePolicy)
-	r.write("effectd.yaml", "notify: {url: \""+receiver.URL+"/secret-token\", on: [approval, unknown, budget]}\n")
+	r.write("effectd.yaml", "notify: {url: \""+receiver.URL+"/secret-token\", on: [approval, unknown, budget, pause]}\n")
 	r.start()
 	r.openTask("shop", 3000)
 	submit := func(causal string, amount int) events.EffectID {
@@ -90,6 +90,10 @@ func TestNotify(t *testing.T) {
 		submit(fmt.Sprint("first-", n), 2000)
 		return false
 	})
+	if _, err := r.as("operator").Pause(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{Operation: "note"}, Reason: "maintenance"}); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the pause is notified", func() bool { return receiver.count("pause", "maintenance") == 1 })
 	receiver.refuse(true)
 	waits := submit("waits", 2000)
 	withdrawn := submit("withdrawn", 2000)

@@ -52,7 +52,7 @@ func (l *rules) quorums(e *effectRecord) []policy.Quorum {
 	if c == nil {
 		return nil
 	}
-	return l.policy.Quorums(l.policy.DecideIn(l.format, l.request(policy.ActionCommit, e.actor(), e, c)))
+	return l.policy.Quorums(l.policy.DecideIn(l.format, l.policyRequest(policy.ActionCommit, e.actor(), e, c)))
 }
 
 // checkEligible checks that an approver is in a group that the effect needs, if it needs any.
@@ -128,7 +128,7 @@ func (a *Audit) checkEarlierApprovals(r ruleID, e *effectRecord, p *events.Permi
 // [Audit.checkPassportPermit].
 func (a *Audit) checkPassportApproval(ev *events.Event, e *effectRecord, d events.Approved) {
 	signed := signatureOf(d)
-	_, err := policy.Verify(signed, signed.Named(), a.statement(e, ev.Actor, policy.DecisionApprove), e.Since)
+	_, err := policy.Verify(signed, signed.Named(), a.expectedStatement(e, ev.Actor, policy.DecisionApprove), e.Since)
 	a.check(ruleDigests, err == nil, SignatureInvalid, "an approval is not signed by the key that it specifies, or does not match this effect")
 	e.addApproval(ev.Actor, d)
 }
@@ -139,6 +139,6 @@ func (a *Audit) checkPassportDenial(ev *events.Event, e *effectRecord, d events.
 		return
 	}
 	signed := policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn, Batch: d.Batch}
-	_, err := policy.Verify(signed, signed.Named(), a.statement(e, ev.Actor, policy.DecisionDeny), e.Since)
+	_, err := policy.Verify(signed, signed.Named(), a.expectedStatement(e, ev.Actor, policy.DecisionDeny), e.Since)
 	a.check(ruleDigests, err == nil, SignatureInvalid, "the denial is not signed by the key that it specifies, or does not match this effect")
 }

@@ -78,8 +78,8 @@ func (w *Walker) withControls(c aggregate.Command) aggregate.Command {
 			return aggregate.Resume{Caller: w.pickOperator(), Scope: all[w.Pick(len(all))].PauseScope}
 		}
 		return aggregate.Resume{Caller: w.pickOperator(), Scope: w.pauseScope()}
-	case 3:
-		return w.Report(w.pickEffect(wire.StateDispatched), events.OutcomeUnknown, nil)
+	case 3, 11, 12, 13:
+		return w.failingSend()
 	case 4:
 		account := []string{"a", "b"}[w.Pick(2)]
 		return Submit(Producer, "wire", fmt.Sprintf(`{"account":%q,"amount":1}`, account), w.runID(), events.CausalID(fmt.Sprint("wire-", w.Pick(40))))
@@ -90,6 +90,16 @@ func (w *Walker) withControls(c aggregate.Command) aggregate.Command {
 			aggregate.ChangeAccess{Users: append(Users(), w.committee()...)}, aggregate.ChangePolicy{Text: Policy + Quorums(1+w.Pick(3))}}[w.Pick(5)]
 	}
 	return c
+}
+
+// failingSend returns the next command that leads a charge to an unknown outcome.
+func (w *Walker) failingSend() aggregate.Command {
+	if e := w.State.Effect(w.pickEffect(wire.StateDispatched, wire.StateAdmitted)); e != nil && e.State == wire.StateDispatched {
+		return w.Report(e.ID, events.OutcomeUnknown, nil)
+	} else if e != nil && e.State == wire.StateAdmitted {
+		return w.Claim(e.ID)
+	}
+	return Submit(Producer, "charge", `{"account":"a","amount":1}`, w.runID(), events.CausalID(fmt.Sprint("failing-", w.Pick(40))))
 }
 
 func (w *Walker) pauseScope() wire.PauseScope {

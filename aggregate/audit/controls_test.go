@@ -1,0 +1,199 @@
+package audit_test
+
+import (
+	"testing"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// newControlsStory returns a log with several approvers, pauses and an automatic pause. Each pause
+// and change of the users in it is harmless until a test edits it.
+func newControlsStory() *story {
+	s := &story{World: rehearsal.New().AddControls()}
+	do := func(c aggregate.Command) events.EffectID {
+		d := s.Do(c)
+		if d.Refusal != nil {
+			panic(d.Refusal)
+		}
+		return d.EffectID
+	}
+	p, op := rehearsal.Producer, rehearsal.Operator
+	pause := func(o events.OperationName) {
+		do(aggregate.Pause{Caller: op, Scope: wire.PauseScope{Operation: o}, Reason: "outage"})
+	}
+	resume := func(o events.OperationName) { do(aggregate.Resume{Caller: op, Scope: wire.PauseScope{Operation: o}}) }
+	addGroup := func(name string) {
+		users := rehearsal.Committee()
+		users[2].Groups = append(users[2].Groups, name)
+		do(aggregate.ChangeAccess{Users: append(rehearsal.Users(), users...)})
+	}
+
+	s.wired = do(rehearsal.Prepare(p, "wire", chargePayload, "run", "wired"))
+	do(s.Approve(rehearsal.Ann, s.wired))
+	addGroup("before-permit")
+	do(s.Approve(rehearsal.Ben, s.wired))
+	addGroup("before-admission")
+	do(s.Admit(p, s.wired))
+	addGroup("before-claim")
+	pause("note")
+	do(s.Claim(s.wired))
+	s.lost = do(rehearsal.Submit(p, "charge", chargePayload, "run", "lost"))
+	do(s.Claim(s.lost))
+	do(s.Report(s.lost, events.OutcomeUnknown, nil))
+	resume("note")
+	pause("wire")
+	do(s.Start(op, s.lost, events.MethodResubmitSameKey))
+	s.open = do(rehearsal.Submit(p, "charge", chargePayload, "run", "open"))
+	do(s.Claim(s.open))
+	do(s.Report(s.open, events.OutcomeUnknown, nil))
+	return s
+}
+
+func firstOf[T events.Data](d *damaged, id events.EffectID) events.Position {
+	return position(locate[T](d, id, 0))
+}
+
+// widenPause changes the scope of the n-th pause.
+func widenPause(d *damaged, n int, o events.OperationName, task events.TaskID, p events.Principal) {
+	editNth(d, "", n, func(ev *event, x *events.Paused) { ev.Operation, ev.TaskID, x.Principal = o, task, p })
+}
+
+// removeAnnFromFinance edits the n-th user list.
+func removeAnnFromFinance(d *damaged, n int) {
+	editNth(d, "", n, func(_ *event, x *events.AccessChanged) {
+		x.Users = append([]events.User(nil), x.Users...)
+		x.Users[0].Groups = nil
+	})
+}
+
+func TestIgnoredControlsAreFound(t *testing.T) {
+	s := newControlsStory()
+	if r := runAudit(s.Entries); r.First != nil {
+		t.Fatal(*r.First)
+	}
+	claimUnder := func(o events.OperationName, task events.TaskID, p events.Principal) func(*damaged) events.Position {
+		return func(d *damaged) events.Position {
+			widenPause(d, 0, o, task, p)
+			return firstOf[events.Dispatched](d, d.wired)
+		}
+	}
+	for _, c := range []damage{
+		{"a claim in a paused tenant", audit.PauseIgnored, claimUnder("", "", "")},
+		{"a claim of a paused operation", audit.PauseIgnored, claimUnder("wire", "", "")},
+		{"a claim in a paused task", audit.PauseIgnored, claimUnder("", "t", "")},
+		{"a claim of a paused principal", audit.PauseIgnored, claimUnder("", "", "producer")},
+		{"a new effect during a pause", audit.PauseIgnored, func(d *damaged) events.Position {
+			widenPause(d, 0, "charge", "", "")
+			return firstOf[events.Prepared](d, d.lost)
+		}},
+		{"a resubmission during a pause", audit.PauseIgnored, func(d *damaged) events.Position {
+			widenPause(d, 1, "charge", "", "")
+			return firstOf[events.ReconcileStarted](d, d.lost)
+		}},
+		{"the automatic pause is missing", audit.PauseIgnored, func(d *damaged) events.Position {
+			last := &d.log[len(d.log)-1]
+			last.Events = last.Events[:1]
+			return firstOf[events.Unknown](d, d.open)
+		}},
+		{"an automatic pause without unknown outcomes", audit.ReasonUnfounded, func(d *damaged) events.Position {
+			return edit(d, "", func(ev *event, x *events.Paused) { ev.Actor, x.AfterUnknown = events.SystemActor, 2 })
+		}},
+		{"a producer resumes", audit.Unauthorized, func(d *damaged) events.Position {
+			return edit(d, "", func(ev *event, _ *events.Resumed) { ev.Actor = rehearsal.Producer.Actor() })
+		}},
+		{"the first approval is missing", audit.TooFewApprovers, func(d *damaged) events.Position { return drop[events.Approved](d, d.wired) }},
+		{"one approver signs both approvals", audit.TooFewApprovers, func(d *damaged) events.Position {
+			i, j := locate[events.Approved](d, d.wired, 0)
+			first := d.log[i].Events[j].Data.(events.Approved)
+			return edit(d, d.wired, func(ev *event, x *events.Permitted) {
+				p := &x.Permit
+				ev.Actor, p.Statement, p.Signature, p.PublicKey = rehearsal.Ann.Actor(), first.Statement, first.Signature, first.PublicKey
+				p.Authorization.Approver, p.Authorization.StatementSHA256 = ev.Actor, events.DigestBytes([]byte(p.Statement))
+			})
+		}},
+		{"an approver left the group before the permit", audit.TooFewApprovers, func(d *damaged) events.Position {
+			removeAnnFromFinance(d, 2)
+			return firstOf[events.Permitted](d, d.wired)
+		}},
+		{"an approver left the group before the admission", audit.TooFewApprovers, func(d *damaged) events.Position {
+			removeAnnFromFinance(d, 3)
+			return firstOf[events.Admitted](d, d.wired)
+		}},
+		{"an approver left the group before the claim", audit.TooFewApprovers, func(d *damaged) events.Position {
+			removeAnnFromFinance(d, 4)
+			return firstOf[events.Dispatched](d, d.wired)
+		}},
+		{"the first approver is in no group", audit.Unauthorized, func(d *damaged) events.Position {
+			removeAnnFromFinance(d, 1)
+			return firstOf[events.Approved](d, d.wired)
+		}},
+		{"the first approval is forged", audit.SignatureInvalid, forgeApproval},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			d := damagedOf(s)
+			want := c.do(d)
+			wantFinding(t, runAudit(d.chained()).First, c.code, want)
+		})
+	}
+}
+
+// forgeApproval gives the first approval the signature of the last.
+func forgeApproval(d *damaged) events.Position {
+	return edit(d, d.wired, func(_ *event, x *events.Approved) { x.Signature = d.State.Effect(d.wired).Permit.Signature })
+}
+
+func TestPassportChecksEveryApproval(t *testing.T) {
+	s := newControlsStory()
+	check := func(log []events.Stored) *audit.Finding {
+		x := newIssuer(t, log)
+		return audit.Passport(x.passport(s.wired, false), x.key.Verifier).First
+	}
+	if f := check(s.Entries); f != nil {
+		t.Fatal(*f)
+	}
+	d := damagedOf(s)
+	at := forgeApproval(d)
+	wantFinding(t, check(d.chained()), audit.SignatureInvalid, at)
+	d = damagedOf(s)
+	at = drop[events.Approved](d, d.wired)
+	wantFinding(t, check(d.chained()), audit.TooFewApprovers, at)
+}
+
+// Annotations in a policy that was logged in format 2 have no effect, even after an upgrade, until
+// the policy is replaced.
+func TestEarlierPolicyKeepsItsMeaning(t *testing.T) {
+	for _, annotated := range []string{rehearsal.Quorums(2), `@approvals("see wiki") permit(principal, action == Action::"preview", resource);`} {
+		d := damagedOf(&story{World: rehearsal.NewInFormat(2)})
+		text := rehearsal.Policy + annotated
+		edit(d, "", func(_ *event, x *events.PolicyChanged) {
+			x.Policy, x.PolicySHA256 = text, events.DigestBytes([]byte(text))
+		})
+		w := d.World
+		w.State, w.Entries = aggregate.New(), nil
+		for _, sealed := range d.chained() {
+			e, err := events.Open(sealed.Body)
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.State.Apply(&e)
+			w.Entries = append(w.Entries, e)
+		}
+		for _, step := range []events.CausalID{"before", "after"} {
+			id := w.Do(rehearsal.Submit(rehearsal.Producer, "wire", chargePayload, "run", step)).EffectID
+			w.Do(w.Approve(rehearsal.Approver, id))
+			if !w.Do(w.Claim(id)).Claimed || !w.Do(aggregate.ChangePolicy{Text: text}).Repeat || !w.State.IgnoresQuorums() {
+				t.Fatalf("%s the upgrade, the annotations have an effect", step)
+			}
+			upgrade := w.Takeover().(aggregate.OpenLedger)
+			upgrade.Upgrade = true
+			w.Do(upgrade)
+		}
+		if r := runAudit(w.Entries); r.First != nil {
+			t.Fatal(*r.First)
+		}
+	}
+}

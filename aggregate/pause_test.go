@@ -1,0 +1,171 @@
+package aggregate_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// controlled is a world with pauses and several approvers.
+type controlled struct {
+	*testing.T
+	*rehearsal.World
+	steps int
+}
+
+func newControlled(t *testing.T) *controlled {
+	return &controlled{T: t, World: rehearsal.New().AddControls()}
+}
+
+// want decides a command, and expects the given refusal, or none if code is empty.
+func (w *controlled) want(code wire.Code, c aggregate.Command) aggregate.Decision {
+	w.Helper()
+	d := w.Do(c)
+	if d.Refusal == nil && code != "" || d.Refusal != nil && d.Refusal.Code != code {
+		w.Fatalf("%T: refusal %v, want %q", c, d.Refusal, code)
+	}
+	return d
+}
+
+// request returns a submit of a new step.
+func (w *controlled) request(c aggregate.Caller, o events.OperationName, task events.TaskID, account string) aggregate.Prepare {
+	w.steps++
+	cmd := rehearsal.PrepareAs(c, wire.PrepareRequest{TaskID: task, Operation: o, Payload: events.Raw(`{"account":"` + account + `","amount":1}`),
+		SealedContext: rehearsal.Sealed(events.RunID(c.Principal), events.CausalID(fmt.Sprint(w.steps)))})
+	cmd.Admit = true
+	return cmd
+}
+
+func (w *controlled) submit(o events.OperationName, account string) events.EffectID {
+	w.Helper()
+	return w.want("", w.request(rehearsal.Producer, o, "t", account)).EffectID
+}
+
+func (w *controlled) send(outcome events.Outcome) events.EffectID {
+	w.Helper()
+	id := w.submit("charge", "a")
+	w.want("", w.Claim(id))
+	w.want("", w.Report(id, outcome, nil))
+	return id
+}
+
+func (w *controlled) view(id events.EffectID) *wire.Effect {
+	return w.State.View(w.State.Effect(id), w.At)
+}
+
+func pauseOf(s wire.PauseScope) aggregate.Pause {
+	return aggregate.Pause{Caller: rehearsal.Operator, Scope: s, Reason: "outage"}
+}
+
+func resumeOf(s wire.PauseScope) aggregate.Resume {
+	return aggregate.Resume{Caller: rehearsal.Operator, Scope: s}
+}
+
+// A pause stops exactly the effects in its scope, until the same scope is resumed (A14).
+func TestPauseScopes(t *testing.T) {
+	for _, scope := range []wire.PauseScope{{}, {Operation: "charge"}, {TaskID: "child"}, {Principal: "producer"}, {Principal: "main/producer"}} {
+		w := newControlled(t)
+		w.want("", w.OpenTask(rehearsal.Operator, "child", "t", events.Amounts{"usd_cents": 100}, rehearsal.Producer))
+		w.want("", w.OpenTask(rehearsal.Producer, "grandchild", "child", events.Amounts{"usd_cents": 100}))
+		w.want("", w.OpenTask(rehearsal.Foreman, "child", "", events.Amounts{"usd_cents": 100}, rehearsal.Stranger))
+		first := w.request(rehearsal.Producer, "charge", "grandchild", "a")
+		id := w.want("", first).EffectID
+		w.want("", pauseOf(scope))
+
+		for _, c := range []aggregate.Command{w.Claim(id), w.request(rehearsal.Producer, "charge", "grandchild", "a")} {
+			if d := w.want(wire.Paused, c); len(d.Events) > 0 || !strings.Contains(d.Refusal.Message, "outage") {
+				t.Errorf("%+v: %T: %+v", scope, c, d)
+			}
+		}
+		if !w.want("", first).Repeat || !w.want("", pauseOf(scope)).Repeat || w.view(id).HeldBy != wire.HeldByPause {
+			t.Errorf("%+v: a repeat changed something, or the effect is not held: %+v", scope, w.view(id))
+		}
+		w.want("", w.request(rehearsal.Stranger, "charge", "child", "a"))
+		if scope != (wire.PauseScope{}) {
+			w.want("", w.request(rehearsal.Other, "note", "t", "a"))
+		}
+		if !w.want("", resumeOf(wire.PauseScope{TaskID: "grandchild"})).Repeat {
+			t.Errorf("%+v: resuming another scope changed something", scope)
+		}
+		w.want(wire.Paused, w.Claim(id))
+		w.want("", resumeOf(scope))
+		if !w.want("", w.Claim(id)).Claimed {
+			t.Errorf("%+v: the effect was not claimed after the resume", scope)
+		}
+	}
+}
+
+func TestPauseRefusals(t *testing.T) {
+	w := newControlled(t)
+	w.want(wire.Forbidden, aggregate.Pause{Caller: rehearsal.Producer, Reason: "why"})
+	w.want(wire.Forbidden, aggregate.Resume{Caller: rehearsal.Approver})
+	w.want(wire.InvalidRequest, aggregate.Pause{Caller: rehearsal.Operator, Reason: " "})
+	for scope, code := range map[wire.PauseScope]wire.Code{{Operation: "chrage"}: wire.UnknownOperation, {TaskID: "none"}: wire.UnknownTask,
+		{Principal: "approver"}: wire.InvalidRequest, {Principal: "side/producer"}: wire.InvalidRequest} {
+		w.want(code, pauseOf(scope))
+		w.want(code, resumeOf(scope))
+	}
+	w.World = rehearsal.NewInFormat(2)
+	w.want(wire.Unsupported, pauseOf(wire.PauseScope{}))
+}
+
+// During a pause, work that is in progress ends as usual, but nothing new reaches a service.
+func TestWorkDuringPause(t *testing.T) {
+	w := newControlled(t)
+	lost, sent, admitted, waiting := w.send(events.OutcomeUnknown), w.submit("charge", "a"), w.submit("charge", "a"), w.submit("wire", "a")
+	permitted := w.want("", rehearsal.Prepare(rehearsal.Producer, "note", `{}`, "run", "held")).EffectID
+	w.want("", w.Claim(sent))
+	w.want("", w.Start(rehearsal.Operator, lost, events.MethodResubmitSameKey))
+	w.want("", pauseOf(wire.PauseScope{}))
+
+	if w.State.Revoked(w.State.Effect(lost), w.At) == "" {
+		t.Error("a resubmission that was started before the pause may still be sent")
+	}
+	w.want("", w.End(lost, events.OutcomeUnknown, false))
+	w.want(wire.Paused, w.Start(rehearsal.Operator, lost, events.MethodResubmitSameKey))
+	w.want("", w.Start(rehearsal.Operator, lost, events.MethodQuery))
+	w.want("", w.End(lost, events.OutcomeSucceeded, false))
+	w.want("", w.Report(sent, events.OutcomeSucceeded, nil))
+	w.want(wire.Paused, w.Admit(rehearsal.Producer, permitted))
+	w.want("", w.Approve(rehearsal.Ann, waiting))
+	w.want("", w.Approve(rehearsal.Ben, waiting))
+	w.want(wire.Paused, w.Claim(waiting))
+
+	w.Tick(6 * time.Minute)
+	w.want("", aggregate.Sweep{Limit: 10})
+	if v := w.view(admitted); v.Outcome != events.OutcomeNoEffect || v.Reason != events.ReasonExpired || v.HeldBy != "" {
+		t.Errorf("%+v", v)
+	}
+}
+
+func TestPauseAfterUnknown(t *testing.T) {
+	w := newControlled(t)
+	wantPauses := func(n int) {
+		t.Helper()
+		if got := w.State.AllPauses(); len(got) != n || n == 1 && (got[0].AfterUnknown != 2 || got[0].Operation != "charge") {
+			t.Fatalf("pauses %+v, want %d", got, n)
+		}
+	}
+	w.send(events.OutcomeUnknown)
+	w.send(events.OutcomeFailed)
+	reconciled := w.send(events.OutcomeUnknown)
+	w.want("", w.Settle(rehearsal.Operator, reconciled, events.OutcomeSucceeded))
+	wantPauses(0)
+	w.send(events.OutcomeUnknown)
+	wantPauses(1)
+	w.want(wire.Paused, w.request(rehearsal.Producer, "charge", "t", "a"))
+
+	w.want("", resumeOf(wire.PauseScope{Operation: "charge"}))
+	w.send(events.OutcomeUnknown)
+	wantPauses(0)
+	w.want("", w.Claim(w.submit("charge", "a")))
+	w.Tick(time.Minute)
+	w.want("", aggregate.Sweep{Limit: 10}) // its dispatcher is lost
+	wantPauses(1)
+}

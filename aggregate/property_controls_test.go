@@ -1,0 +1,190 @@
+package aggregate_test
+
+import (
+	"bytes"
+	"regexp"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+)
+
+// TestPausesAndQuorumsHold runs random commands with pauses and several approvers, mixed with
+// crashes, takeovers, restores, clock steps and a cache of one record. It then checks A14 and A15
+// on the log, and that verify agrees.
+func TestPausesAndQuorumsHold(t *testing.T) {
+	seen := map[string]int{}
+	rapid.Check(t, func(t *rapid.T) {
+		w := rehearsal.Walker{World: rehearsal.New().AddControls(), Controls: true, Pick: picks(t)}
+		w.Calm = w.Pick(4) > 0
+		oldest, stored := len(w.Entries), map[aggregate.Key]string{}
+		store(w.State, keysOf(w.State), stored)
+		for range 300 {
+			known := len(w.Entries)
+			switch w.Pick(100) {
+			case 0:
+				newControlsChecker(seen).entries(t, w.Entries) // including the entries that are lost
+				w.Restore(max(oldest, known-w.Pick(20)))
+				oldest, stored = len(w.Entries), map[aggregate.Key]string{}
+				store(w.State, keysOf(w.State), stored)
+				continue
+			case 1, 2: // after a crash, only the stored records are left
+				var err error
+				if w.State, err = aggregate.Restore(snapshotOf(w.State, stored), 1); err != nil {
+					t.Fatal(err)
+				}
+				w.Restart()
+			case 3:
+				w.Tick(time.Duration(w.Pick(600)) * time.Second)
+			case 4, 5, 6, 7:
+				w.State = w.State.Branch()
+				w.State.Evict(snapshotOf(w.State, stored), 1)
+			default:
+				w.Step()
+			}
+			if len(w.Entries) > known {
+				store(w.State, w.Touched, stored)
+			}
+		}
+		newControlsChecker(seen).entries(t, w.Entries)
+		checkAuditAndDigest(t, w.World)
+	})
+	for _, name := range []string{"claim outside of a pause", "resume", "automatic pause", "claim with several approvers"} {
+		if seen[name] == 0 {
+			t.Errorf("no walk had any %s: %v", name, seen)
+		}
+	}
+}
+
+// controlsChecker checks A14 and A15 from the log only. It shares no code with the rules or the
+// audit, and knows the policies of [rehearsal.Quorums] by their text.
+type controlsChecker struct {
+	seen     map[string]int
+	pauses   map[[4]string]bool // tenant, operation, task, principal
+	unknowns map[events.Tenant]int
+	parents  map[events.TaskID]events.TaskID
+	users    []events.User
+	finance  int
+	prepared map[events.EffectID]events.Prepared
+	sending  map[events.EffectID]bool
+	signers  map[events.EffectID]map[string]bool // by user identity
+}
+
+func newControlsChecker(seen map[string]int) *controlsChecker {
+	return &controlsChecker{seen: seen, pauses: map[[4]string]bool{}, unknowns: map[events.Tenant]int{}, parents: map[events.TaskID]events.TaskID{},
+		prepared: map[events.EffectID]events.Prepared{}, sending: map[events.EffectID]bool{}, signers: map[events.EffectID]map[string]bool{}}
+}
+
+var approvalsAnnotation = regexp.MustCompile(`@approvals\("(\d)"\)`)
+
+func (c *controlsChecker) entries(t *rapid.T, entries []events.Stored) {
+	for i := range entries {
+		for j := range entries[i].Events {
+			c.event(t, &entries[i].Events[j])
+		}
+	}
+}
+
+func (c *controlsChecker) event(t *rapid.T, ev *events.Event) {
+	scope := func(p events.Principal) [4]string {
+		return [4]string{string(ev.Tenant), string(ev.Operation), string(ev.TaskID), string(p)}
+	}
+	switch d := ev.Data.(type) {
+	case events.AccessChanged:
+		c.users = d.Users
+	case events.PolicyChanged:
+		if m := approvalsAnnotation.FindStringSubmatch(d.Policy); m != nil {
+			c.finance, _ = strconv.Atoi(m[1])
+		}
+	case events.TaskOpened:
+		c.parents[ev.TaskID] = d.Parent
+	case events.Paused:
+		c.pauses[scope(d.Principal)] = true
+		c.seen["automatic pause"] += int(d.AfterUnknown)
+	case events.Resumed:
+		delete(c.pauses, scope(d.Principal))
+		if c.seen["resume"]++; ev.Operation == "charge" {
+			c.unknowns[ev.Tenant] = 0
+		}
+	case events.Prepared:
+		c.prepared[ev.EffectID], c.signers[ev.EffectID] = d, map[string]bool{}
+		c.wantNoPause(t, ev)
+	case events.Approved:
+		c.sign(ev)
+	case events.Permitted:
+		c.sign(ev)
+		c.wantQuorums(t, ev)
+	case events.Admitted:
+		c.wantQuorums(t, ev)
+	case events.Dispatched:
+		c.wantNoPause(t, ev)
+		c.wantQuorums(t, ev)
+		c.sending[ev.EffectID] = true
+		c.seen["claim outside of a pause"] += len(c.pauses)
+		c.seen["claim with several approvers"] += max(0, len(c.signers[ev.EffectID])-1)
+	case events.ReconcileStarted:
+		if d.Method == events.MethodResubmitSameKey {
+			c.wantNoPause(t, ev)
+		}
+	case events.Unknown:
+		if c.sending[ev.EffectID] && d.Reason != events.ReasonHistoryMissing && c.prepared[ev.EffectID].Binding.OperationVersion == 9 {
+			c.unknowns[ev.Tenant]++
+		}
+		delete(c.sending, ev.EffectID)
+		if c.unknowns[ev.Tenant] >= 2 { // whether or not the ledger records the pause
+			c.pauses[[4]string{string(ev.Tenant), "charge"}] = true
+		}
+	case events.Settled:
+		if c.sending[ev.EffectID] && ev.Operation == "charge" {
+			c.unknowns[ev.Tenant] = 0
+		}
+	default:
+	}
+}
+
+func (c *controlsChecker) sign(ev *events.Event) {
+	for _, u := range c.users {
+		if events.ActorOf(u.Tenant, u.Principal) == ev.Actor {
+			c.signers[ev.EffectID][u.Identity()] = true
+		}
+	}
+}
+
+func (c *controlsChecker) wantNoPause(t *rapid.T, ev *events.Event) {
+	tenant := string(ev.Tenant)
+	scopes := [][4]string{{tenant}, {tenant, string(ev.Operation)}, {tenant, "", "", string(c.prepared[ev.EffectID].Context.Principal)}}
+	for task := ev.TaskID; task != ""; task = c.parents[task] {
+		scopes = append(scopes, [4]string{tenant, "", string(task)})
+	}
+	for _, s := range scopes {
+		if c.pauses[s] {
+			t.Fatalf("%s of %s follows the pause %q", ev.Type, ev.EffectID, s)
+		}
+	}
+}
+
+func (c *controlsChecker) wantQuorums(t *rapid.T, ev *events.Event) {
+	if ev.Operation != "wire" {
+		return
+	}
+	want := map[string]int{"finance": c.finance}
+	if bytes.Contains(c.prepared[ev.EffectID].Payload, []byte(`"account":"b"`)) {
+		want["legal"] = 1
+	}
+	for group, missing := range want {
+		for _, u := range c.users {
+			if c.signers[ev.EffectID][u.Identity()] && slices.Contains(u.Groups, group) {
+				missing--
+			}
+		}
+		if missing > 0 {
+			t.Fatalf("%s of %s lacks %d approvers from %s", ev.Type, ev.EffectID, missing, group)
+		}
+	}
+}

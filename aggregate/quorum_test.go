@@ -1,0 +1,135 @@
+package aggregate_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+func (w *controlled) wantApprovals(id events.EffectID, state wire.State, needed int, signed ...aggregate.Caller) {
+	w.Helper()
+	v := w.view(id)
+	if v.State != state || v.Permit.Needed != needed ||
+		!slices.EqualFunc(*v.Permit.Approvals, signed, func(a events.Actor, c aggregate.Caller) bool { return a == c.Actor() }) {
+		w.Fatalf("%s with %s, want %s with %v of %d", v.State, events.CanonicalOf(v.Permit), state, signed, needed)
+	}
+}
+
+// changeCommittee replaces the user list. change receives Ann, Ben, Cal and Dee.
+func (w *controlled) changeCommittee(change func(users []events.User)) {
+	w.Helper()
+	users := rehearsal.Committee()
+	change(users)
+	w.want("", aggregate.ChangeAccess{Users: append(rehearsal.Users(), users...)})
+}
+
+// The permit needs distinct members of every group (A15), who may sign by key, passkey or batch.
+func TestSeveralApprovers(t *testing.T) {
+	ann, ben, cal, dee := rehearsal.Ann, rehearsal.Ben, rehearsal.Cal, rehearsal.Dee
+	w, phone := newControlled(t), rehearsal.NewDevice("phone", "https://ledger.example.org")
+	w.want("", w.AddPasskey(ann, phone))
+	id, other := w.submit("wire", "b"), w.submit("wire", "b")
+	w.wantApprovals(id, wire.StatePrepared, 3)
+	w.want(wire.Forbidden, w.Approve(rehearsal.Approver, id))
+	w.want(wire.Forbidden, w.Deny(rehearsal.Approver, id))
+	if w.State.Pending(rehearsal.Approver, w.State.Effect(id), w.At) != nil {
+		t.Error("the effect is offered to an approver without a group")
+	}
+	for i, signed := range w.SignedTogether(phone, ann, "approve", id, other) {
+		w.want("", aggregate.Approve{Caller: ann, EffectID: []events.EffectID{id, other}[i], Signed: signed})
+	}
+	if !w.want("", w.Approve(ann, id)).Repeat || !w.State.Pending(ann, w.State.Effect(id), w.At).Signed {
+		t.Error("a user's key and passkey count separately")
+	}
+	w.want("", w.Approve(ben, id))
+	w.wantApprovals(id, wire.StatePrepared, 3, ann, ben)
+	if who := *w.view(id).Permit.Approvers; !slices.Equal(who, []events.Actor{cal.Actor(), dee.Actor()}) {
+		t.Error(who)
+	}
+	w.want("", w.Approve(cal, id))
+	w.wantApprovals(id, wire.StateAdmitted, 3, ann, ben, cal)
+
+	w.want("", w.Approve(dee, other)) // a member of both groups
+	w.wantApprovals(other, wire.StateAdmitted, 2, ann, dee)
+
+	denied := w.submit("wire", "a")
+	w.want("", w.Approve(ann, denied))
+	w.want("", w.Deny(ben, denied))
+	w.want(wire.PolicyDenied, w.Approve(dee, denied))
+}
+
+func TestRenamedApproverCountsOnce(t *testing.T) {
+	w, anne := newControlled(t), aggregate.Caller{Tenant: "main", Principal: "anne"}
+	id := w.submit("wire", "a")
+	w.want("", w.Approve(rehearsal.Ann, id))
+	w.changeCommittee(func(u []events.User) {
+		u[0].Principal, u[0].ID = anne.Principal, u[0].PublicKey
+		u[0].PublicKey, _ = rehearsal.Key(anne).PublicKey()
+	})
+	w.want("", w.Approve(anne, id))
+	w.wantApprovals(id, wire.StatePrepared, 2, anne)
+}
+
+// Groups and counts are checked again at the admission and the claim.
+func TestQuorumIsCheckedAgain(t *testing.T) {
+	for name, change := range map[string]func(*controlled){
+		"the first approver leaves the group": func(w *controlled) { w.changeCommittee(func(u []events.User) { u[0].Groups = nil }) },
+		"the last approver leaves the group":  func(w *controlled) { w.changeCommittee(func(u []events.User) { u[1].Groups = nil }) },
+		"the first approver expires":          func(w *controlled) { w.changeCommittee(func(u []events.User) { u[0].ExpiresAt = w.At }) },
+		"the first approver is replaced": func(w *controlled) {
+			w.changeCommittee(func(u []events.User) {
+				u[0].PublicKey, _ = rehearsal.Key(aggregate.Caller{Principal: "new"}).PublicKey()
+			})
+		},
+		"the policy requires three": func(w *controlled) { w.want("", aggregate.ChangePolicy{Text: rehearsal.Policy + rehearsal.Quorums(3)}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newControlled(t)
+			admitted := w.submit("wire", "a")
+			permitted := w.want("", rehearsal.Prepare(rehearsal.Producer, "wire", `{"account":"a","amount":1}`, "run", "held")).EffectID
+			for _, id := range []events.EffectID{admitted, permitted} {
+				w.want("", w.Approve(rehearsal.Ann, id))
+				w.want("", w.Approve(rehearsal.Ben, id))
+			}
+			change(w)
+			w.want(wire.PolicyDenied, w.Admit(rehearsal.Producer, permitted))
+			if w.want("", w.Claim(admitted)).Claimed || w.view(admitted).Reason != events.ReasonPolicyDenied {
+				t.Errorf("%+v", w.view(admitted))
+			}
+		})
+	}
+}
+
+// After the policy has lowered the count, an approver who has signed can complete it.
+func TestLoweredQuorum(t *testing.T) {
+	w := newControlled(t)
+	id := w.submit("wire", "a")
+	w.want("", w.Approve(rehearsal.Ann, id))
+	w.want("", aggregate.ChangePolicy{Text: rehearsal.Policy + rehearsal.Quorums(1)})
+	if w.State.Pending(rehearsal.Ann, w.State.Effect(id), w.At).Signed {
+		t.Error("the effect is not offered again")
+	}
+	w.want("", w.Approve(rehearsal.Ann, id))
+	w.wantApprovals(id, wire.StateAdmitted, 1, rehearsal.Ann)
+}
+
+func TestInvalidQuorumsAreRefused(t *testing.T) {
+	const forbid = ` forbid(principal, action == Action::"commit", resource);`
+	w := newControlled(t)
+	for _, text := range []string{`@approvals("0")` + forbid, `@approvals("17")` + forbid, `@approvals("two")` + forbid, `@approvals("+2")` + forbid,
+		`@approvals("")` + forbid, `@approvers("")` + forbid, `@approvers("finance, legal")` + forbid,
+		`@approvals("2") permit(principal, action == Action::"request_approval", resource);`,
+		`@approvals("2") forbid(principal, action in [Action::"settle"], resource);`} {
+		if d := w.want(wire.InvalidRequest, aggregate.ChangePolicy{Text: "\n" + text}); !strings.HasPrefix(d.Refusal.Message, "line 2: @approv") {
+			t.Errorf("%s: %v", text, d.Refusal)
+		}
+	}
+	w.World = rehearsal.NewInFormat(2)
+	w.want(wire.Unsupported, aggregate.ChangePolicy{Text: `@approvals("2")` + forbid})
+	w.want(wire.Unsupported, aggregate.ChangeAccess{Users: rehearsal.Committee()})
+}

@@ -1,0 +1,55 @@
+package embedded_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A pause holds the backlog of both nodes and the queue, across a change of leader. After the
+// resume, each effect is sent once.
+func TestPauseOnTwoNodes(t *testing.T) {
+	t.Parallel()
+	const backlog = 8
+	s := newService(t)
+	x, writer, standby := newPair(t, s, "concurrency: 32", "concurrency: 1")
+	arrived, unblock := s.holdResponses()
+	var ids []events.EffectID
+	for _, step := range numbers(backlog) {
+		ids = append(ids, writer.submitNoWait("r", step).EffectID)
+	}
+	receive(t, "the first send arrives", arrived)
+	request := wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "shop"}, Reason: "outage"}
+	paused, err := writer.as("operator").Pause(t.Context(), request)
+	if err != nil || len(paused.Pauses) != 1 || paused.Repeat {
+		t.Fatal(paused, err)
+	}
+	close(unblock)
+	eventually(t, "the claimed sends have finished", func() bool { return writer.status().Effects[wire.StateDispatched] == 0 })
+	status := writer.status()
+	held := int(status.Effects[wire.StateAdmitted])
+	if held < backlog-2 || len(status.Pauses) != 1 || len(status.Troubles) > 0 {
+		t.Fatalf("%+v", status)
+	}
+	writer.awaitHeld(wire.HeldByPause, held)
+
+	result, err := writer.as("producer").Do(t.Context(), client.Request{Task: "shop", Run: "r", Step: "new", Operation: "charge",
+		Payload: map[string]any{"account": "a", "amount": 5}, Retry: true})
+	if refused, ok := result.(client.Refused); !ok || refused.Code != wire.Paused || !refused.Again || refused.Effect != nil {
+		t.Fatal(result, err)
+	}
+	writer.queue("producer", queuedCharge("queued", 0))
+	x.promote(standby)
+	s.wantSends(t, backlog-held)
+
+	operator := writer.as("operator")
+	acrossFailover(t, func(ctx context.Context) (wire.PauseReply, error) { return operator.Resume(ctx, request) })
+	for _, id := range append(ids, writer.awaitQueued("queued", "0").EffectID) {
+		wantSettled(t, writer.awaitOutcome(id), events.OutcomeSucceeded)
+	}
+	s.wantSends(t, backlog+1)
+	foldAndCheck(t, readAll(t, standby.log()))
+}
