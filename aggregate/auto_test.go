@@ -14,7 +14,7 @@ import (
 // window of 5 s.
 func unknownCharge(t *testing.T, w *rehearsal.World, causal string) events.EffectID {
 	t.Helper()
-	id := mustSucceed(t, w.Do(chargedCost(causal))).EffectID
+	id := mustSucceed(t, w.Do(charge(causal))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	mustSucceed(t, w.Do(w.Report(id, events.OutcomeUnknown, nil)))
 	return id

@@ -241,7 +241,7 @@ func TestKeysAfterMissingHistory(t *testing.T) {
 	w.must(w.bill(rehearsal.Producer, refusingBill, 101)) // the lost copy may have approved it
 	w.Restore(len(w.Entries))
 	wantRefusal(t, w.Do(w.bill(rehearsal.Producer, refusingBill, 5)), wire.Unsupported)
-	w.must(chargedCost("the service recognizes this one"))
+	w.must(charge("the service recognizes this one"))
 	w.must(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"bill"}}})
 	if !w.isHeld() {
 		t.Error("the history_missing effect does not hold its key")

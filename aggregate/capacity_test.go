@@ -157,7 +157,7 @@ func TestFullLedgerRefusesNewWork(t *testing.T) {
 // Oversized evidence is trimmed, but the outcome is kept.
 func TestOversizedEvidenceIsTrimmed(t *testing.T) {
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(chargedCost("1"))).EffectID
+	id := mustSucceed(t, w.Do(charge("1"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	report := w.Report(id, events.OutcomeSucceeded, events.Amounts{"usd_cents": 3})
 	escaped := strings.Repeat("\x01", 1000) // six times as long in JSON
@@ -187,7 +187,7 @@ func TestResultsAreRecordedOverTheLimit(t *testing.T) {
 		r.AuditIncomplete = true
 		return r
 	}
-	id := mustSucceed(t, w.Do(chargedCost("c"))).EffectID
+	id := mustSucceed(t, w.Do(charge("c"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	w.Tick(time.Minute)
 	mustSucceed(t, w.Do(aggregate.Sweep{Limit: 10}))
@@ -202,5 +202,5 @@ func TestResultsAreRecordedOverTheLimit(t *testing.T) {
 	if len(w.State.Effect(id).Contradicted) != 1 {
 		t.Error("the contradiction is not recorded")
 	}
-	wantRefusal(t, w.Do(chargedCost("d")), wire.CapacityExhausted)
+	wantRefusal(t, w.Do(charge("d")), wire.CapacityExhausted)
 }

@@ -57,7 +57,7 @@ adapter: {kind: nats}
 		pairs = append(pairs, fmt.Sprintf("[%d,%d]", i, 9000-i))
 	}
 	for i, payload := range []string{`{"text":"` + strings.Repeat("a", 60_000) + `"}`, `{"pairs":[` + strings.Join(pairs, ",") + `]}`} {
-		batch := w.Batch(rehearsal.Submit(rehearsal.Other, "search", payload, "other", "c"), chargedCost(fmt.Sprint("c", i)))
+		batch := w.Batch(rehearsal.Submit(rehearsal.Other, "search", payload, "other", "c"), charge(fmt.Sprint("c", i)))
 		wantRefusal(t, batch[0], wire.InvalidPayload)
 		mustSucceed(t, batch[1])
 	}

@@ -26,19 +26,19 @@ func withUserExpiry(who aggregate.Caller, at events.Instant) aggregate.ChangeAcc
 // was set after the request.
 func TestUserExpires(t *testing.T) {
 	w := rehearsal.New()
-	early := mustSucceed(t, w.Do(chargedCost("early"))).EffectID
+	early := mustSucceed(t, w.Do(charge("early"))).EffectID
 	ends := w.At.Add(30 * time.Second)
 	mustSucceed(t, w.Do(withUserExpiry(rehearsal.Producer, ends)))
-	hold := chargedCost("held")
+	hold := charge("held")
 	hold.Admit = false
-	held, late := mustSucceed(t, w.Do(hold)).EffectID, mustSucceed(t, w.Do(chargedCost("late"))).EffectID
+	held, late := mustSucceed(t, w.Do(hold)).EffectID, mustSucceed(t, w.Do(charge("late"))).EffectID
 	for _, id := range []events.EffectID{held, late} {
 		if e := w.State.Effect(id); e.ExpiresAt() > ends || e.Permit != nil && e.Permit.ExpiresAt > ends {
 			t.Errorf("%s expires at %s, after its user", id, e.ExpiresAt())
 		}
 	}
 	w.At = ends
-	wantRefusal(t, w.Do(chargedCost("after")), wire.Forbidden)
+	wantRefusal(t, w.Do(charge("after")), wire.Forbidden)
 	wantRefusal(t, w.Do(w.Admit(rehearsal.Producer, held)), wire.Forbidden)
 	for _, id := range []events.EffectID{early, late} {
 		if d := w.Do(w.Claim(id)); d.Claimed {
@@ -52,7 +52,7 @@ func TestUserExpires(t *testing.T) {
 		}
 	}
 	mustSucceed(t, w.Do(withUserExpiry(rehearsal.Producer, ends.Add(time.Hour))))
-	mustSucceed(t, w.Do(chargedCost("after")))
+	mustSucceed(t, w.Do(charge("after")))
 	a := audit.New()
 	for _, s := range w.Entries {
 		a.Entry(s)

@@ -28,7 +28,7 @@ func TestGapMakesOpenEffectsUnknown(t *testing.T) {
 	mustSucceed(t, w.Do(w.Claim(finished)))
 	mustSucceed(t, w.Do(w.Report(finished, events.OutcomeSucceeded, nil)))
 	waiting, admitted, sent := submit("wire", "waiting"), submit("charge", "admitted"), submit("charge", "sent")
-	hold := chargedCost("held")
+	hold := charge("held")
 	hold.Admit = false
 	held := mustSucceed(t, w.Do(hold)).EffectID
 	mustSucceed(t, w.Do(w.Claim(sent)))
@@ -106,11 +106,11 @@ func TestGapInFormat1BlocksNewEffects(t *testing.T) {
 	up.Upgrade = true
 	mustSucceed(t, w.Do(up))
 	mustSucceed(t, w.Do(confirmGap(since)))
-	wantRefusal(t, w.Do(chargedCost("c")), wire.Unsupported)
+	wantRefusal(t, w.Do(charge("c")), wire.Unsupported)
 	mustSucceed(t, w.Do(confirmGap(w.State.Head().Time)))
-	wantRefusal(t, w.Do(chargedCost("c")), wire.Unsupported)
+	wantRefusal(t, w.Do(charge("c")), wire.Unsupported)
 	mustSucceed(t, w.Do(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"charge"}}}))
-	mustSucceed(t, w.Do(chargedCost("c")))
+	mustSucceed(t, w.Do(charge("c")))
 	checkAuditAndDigest(t, w)
 
 	w = rehearsal.NewInFormat1()
@@ -119,7 +119,7 @@ func TestGapInFormat1BlocksNewEffects(t *testing.T) {
 	mustSucceed(t, w.Do(up))
 	w.Tick(time.Minute)
 	mustSucceed(t, w.Do(confirmGap(w.State.Head().Time)))
-	mustSucceed(t, w.Do(chargedCost("c"))) // the missing history used the current key format
+	mustSucceed(t, w.Do(charge("c"))) // the missing history used the current key format
 	checkAuditAndDigest(t, w)
 }
 

@@ -14,7 +14,7 @@ func TestIdempotencyKeyIsStableAcrossRestores(t *testing.T) {
 	submit := func(causal string, age time.Duration) *events.Binding {
 		w := rehearsal.New()
 		w.Tick(age)
-		return &w.State.Effect(mustSucceed(t, w.Do(chargedCost(causal))).EffectID).Prepared.Binding
+		return &w.State.Effect(mustSucceed(t, w.Do(charge(causal))).EffectID).Prepared.Binding
 	}
 	first, again, other := submit("1", 0), submit("1", time.Hour), submit("2", 0)
 	if first.EffectID == again.EffectID {

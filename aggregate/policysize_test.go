@@ -20,6 +20,6 @@ func TestManyPolicies(t *testing.T) {
 	wantRefusal(t, rehearsal.NewInFormat(2).Do(change), wire.Unsupported)
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(change))
-	mustSucceed(t, w.Do(chargedCost("c")))
+	mustSucceed(t, w.Do(charge("c")))
 	checkAudit(t, w)
 }

@@ -17,7 +17,7 @@ import (
 // 3).
 func TestCommandsRequireAdmittedIntent(t *testing.T) {
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(chargedCost("1"))).EffectID
+	id := mustSucceed(t, w.Do(charge("1"))).EffectID
 	unknown := func(c aggregate.Command) {
 		t.Helper()
 		d := w.Do(c)
@@ -40,7 +40,7 @@ func TestCommandsRequireAdmittedIntent(t *testing.T) {
 func TestSpooledUnknown(t *testing.T) {
 	for _, spooled := range []bool{true, false} {
 		w := rehearsal.New()
-		id := mustSucceed(t, w.Do(chargedCost("1"))).EffectID
+		id := mustSucceed(t, w.Do(charge("1"))).EffectID
 		mustSucceed(t, w.Do(w.Claim(id)))
 		report := w.Report(id, events.OutcomeUnknown, nil)
 		report.AuditIncomplete = spooled
@@ -56,7 +56,7 @@ func TestSpooledUnknown(t *testing.T) {
 func TestEvidenceIsBounded(t *testing.T) {
 	for _, outcome := range []events.Outcome{events.OutcomeSucceeded, events.OutcomeUnknown} {
 		w := rehearsal.New()
-		id := mustSucceed(t, w.Do(chargedCost("1"))).EffectID
+		id := mustSucceed(t, w.Do(charge("1"))).EffectID
 		mustSucceed(t, w.Do(w.Claim(id)))
 		report := w.Report(id, outcome, nil)
 		large := strings.Repeat("ä", 1<<20)
@@ -81,7 +81,7 @@ func TestEvidenceIsBounded(t *testing.T) {
 func TestFollows(t *testing.T) {
 	w := rehearsal.New()
 	before := w.State
-	mustSucceed(t, w.Do(chargedCost("1")))
+	mustSucceed(t, w.Do(charge("1")))
 	next := w.Entries[len(w.Entries)-1]
 	if err := aggregate.Follows(before, &next); err != nil {
 		t.Fatal(err)
@@ -107,7 +107,7 @@ func TestFollows(t *testing.T) {
 // 9).
 func TestOperatorCannotActOnOwnEffect(t *testing.T) {
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(chargedCost("1"))).EffectID
+	id := mustSucceed(t, w.Do(charge("1"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	mustSucceed(t, w.Do(w.Report(id, events.OutcomeUnknown, nil)))
 	users := rehearsal.Users()
@@ -141,7 +141,7 @@ func TestApproverCannotApproveOwnEffect(t *testing.T) {
 // A claim or attempt is orphaned only after a later incarnation of its node has opened the ledger.
 func TestOrphansRequireLaterIncarnation(t *testing.T) {
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(chargedCost("1"))).EffectID
+	id := mustSucceed(t, w.Do(charge("1"))).EffectID
 	nothing := func() {
 		t.Helper()
 		if d := mustSucceed(t, w.Do(aggregate.Orphaned{EffectID: id})); len(d.Events) > 0 || len(w.State.Orphans()) > 0 {
@@ -167,7 +167,7 @@ func TestOrphansRequireLaterIncarnation(t *testing.T) {
 func TestCollectWaitsForKeyRetention(t *testing.T) {
 	w := rehearsal.New()
 	w.Tick(time.Hour)
-	id := mustSucceed(t, w.Do(chargedCost("1"))).EffectID
+	id := mustSucceed(t, w.Do(charge("1"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	mustSucceed(t, w.Do(w.Report(id, events.OutcomeSucceeded, nil)))
 	until := w.State.Effect(id).Claim.IdempotencyUntil
@@ -188,7 +188,7 @@ func TestCollectWaitsForKeyRetention(t *testing.T) {
 func TestRecheckResumes(t *testing.T) {
 	w := rehearsal.New()
 	for _, causal := range []string{"1", "2", "3", "4", "5"} {
-		mustSucceed(t, w.Do(chargedCost(causal)))
+		mustSucceed(t, w.Do(charge(causal)))
 	}
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: rehearsal.DenyAll}))
 	var rounds int
@@ -212,7 +212,7 @@ func TestRecheckResumes(t *testing.T) {
 func TestRecheckIsBounded(t *testing.T) {
 	w := rehearsal.New()
 	for i := range 40 {
-		mustSucceed(t, w.Do(chargedCost(strconv.Itoa(i))))
+		mustSucceed(t, w.Do(charge(strconv.Itoa(i))))
 	}
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: rehearsal.Policy + "\n// as before"}))
 	rounds, next := 1, events.EffectID("")

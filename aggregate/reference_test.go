@@ -30,7 +30,7 @@ outcomes: [{when: response.status == 201, outcome: succeeded}]
 func TestReference(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(refund)}))
-	charged := mustSucceed(t, w.Do(chargedCost("paid"))).EffectID
+	charged := mustSucceed(t, w.Do(charge("paid"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(charged)))
 	mustSucceed(t, w.Do(w.Report(charged, events.OutcomeSucceeded, nil)))
 	prepareRefund := func(by aggregate.Caller, causal events.CausalID, id string) aggregate.Decision {

@@ -102,7 +102,7 @@ func TestSealedResultIsNotReferenced(t *testing.T) {
 	protected := strings.Replace(rehearsal.RetryingCharge().Text, "version: 3", "version: 4\npayload: protected", 1)
 	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(protected)})
 	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(refund, `refunds"}`, `refunds", body: references.charge.result}`, 1))})
-	pay, digest := chargedCost("pay"), events.DigestBytes([]byte("keyed"))
+	pay, digest := charge("pay"), events.DigestBytes([]byte("keyed"))
 	pay.Sealing = aggregate.Sealing{PayloadSHA256: digest, RequestSHA256: pay.Request.DigestWith(digest), Stored: true}
 	report := w.Report(w.must(w.Claim(w.must(pay))), events.OutcomeSucceeded, nil)
 	report.Result.Evidence.Result, report.Result.Evidence.ResultSealed = events.Raw(`{"card":"4242"}`), "c2VhbGVk"

@@ -37,7 +37,7 @@ func retrying(c aggregate.Prepare) aggregate.Prepare {
 // submit submits the step with retry.
 func (w retryWorld) submit() events.EffectID {
 	w.t.Helper()
-	return w.must(retrying(chargedCost("pay")))
+	return w.must(retrying(charge("pay")))
 }
 
 // claimed submits the step with retry, and claims the attempt.
@@ -74,7 +74,7 @@ func (w retryWorld) openTask(id events.TaskID, d time.Duration) {
 
 // changedRetry returns a retry of the step with a changed request.
 func changedRetry(change func(*wire.PrepareRequest)) aggregate.Prepare {
-	r := chargedCost("pay").Request
+	r := charge("pay").Request
 	change(&r)
 	c := rehearsal.PrepareAs(rehearsal.Producer, r)
 	c.Admit, c.Retry = true, true
@@ -91,8 +91,8 @@ func TestRetrySendsTheSameRequest(t *testing.T) {
 	if v := w.view(first); !v.Retryable || v.RetryAfterMS != 2000 || v.RetryNumber != 0 || v.LatestAttempt != "" {
 		t.Fatalf("first attempt: %+v", v)
 	}
-	w.wantRepeat(chargedCost("pay"), first)
-	decided := retrying(chargedCost("pay"))
+	w.wantRepeat(charge("pay"), first)
+	decided := retrying(charge("pay"))
 	decided.Decided = true
 	w.wantRepeat(decided, first)
 
@@ -118,7 +118,7 @@ func TestRetrySendsTheSameRequest(t *testing.T) {
 		}
 	}
 	w.must(w.Report(third, events.OutcomeSucceeded, nil))
-	for _, repeat := range []aggregate.Prepare{chargedCost("pay"), retrying(chargedCost("pay")), inTask("next"), inTask("other")} {
+	for _, repeat := range []aggregate.Prepare{charge("pay"), retrying(charge("pay")), inTask("next"), inTask("other")} {
 		w.wantRepeat(repeat, third)
 	}
 	if old, next := w.State.Task("main", "t").Accounts["usd_cents"], w.State.Task("main", "next").Accounts["usd_cents"]; old.Spent+old.Reserved != 0 || next.Spent != 100 {
@@ -139,7 +139,7 @@ func TestRetryableOutcomes(t *testing.T) {
 		w.must(aggregate.Sweep{Limit: 10})
 		return id
 	}
-	held := chargedCost("pay")
+	held := charge("pay")
 	held.Admit = false
 	for _, c := range []struct {
 		name string
@@ -207,7 +207,7 @@ func TestRetryableOutcomes(t *testing.T) {
 				t.Errorf("retryable is %v", got)
 			}
 			if !c.want {
-				w.wantRepeat(retrying(chargedCost("pay")), id)
+				w.wantRepeat(retrying(charge("pay")), id)
 			} else if v := w.view(w.submit()); v.RetryNumber != 2 || v.State != wire.StateAdmitted || !w.State.Effect(id).State.Terminal() {
 				t.Errorf("the retry returned %+v", v)
 			}
@@ -252,7 +252,7 @@ func TestAStepHasAtMostTenAttempts(t *testing.T) {
 	if v := w.view(last); v.RetryNumber != 10 || v.Retryable {
 		t.Errorf("%+v", v)
 	}
-	w.wantRepeat(retrying(chargedCost("pay")), last)
+	w.wantRepeat(retrying(charge("pay")), last)
 }
 
 func TestRetryMustRequestTheSameAction(t *testing.T) {
@@ -266,28 +266,28 @@ func TestRetryMustRequestTheSameAction(t *testing.T) {
 	} {
 		wantRefusal(t, w.Do(changedRetry(change)), wire.BindingMismatch)
 	}
-	other := retrying(chargedCost("pay"))
+	other := retrying(charge("pay"))
 	other.Caller = rehearsal.Other
 	wantRefusal(t, w.Do(other), wire.UnknownRun)
 	w.must(aggregate.RetireOperation{Name: "charge", Version: 3})
-	wantRefusal(t, w.Do(retrying(chargedCost("pay"))), wire.OperationRetired)
+	wantRefusal(t, w.Do(retrying(charge("pay"))), wire.OperationRetired)
 }
 
 func TestAttemptsAreLinkedByTheLog(t *testing.T) {
 	w := newRetryWorld(t)
 	w.rateLimited()
 	second := w.rateLimited()
-	wantRefusal(t, w.Do(chargedCost("pay#2")), wire.BindingMismatch)
-	wantRefusal(t, w.Do(retrying(chargedCost("pay#2"))), wire.BindingMismatch)
+	wantRefusal(t, w.Do(charge("pay#2")), wire.BindingMismatch)
+	wantRefusal(t, w.Do(retrying(charge("pay#2"))), wire.BindingMismatch)
 
-	unrelated := w.must(chargedCost("pay#3"))
+	unrelated := w.must(charge("pay#3"))
 	if v := w.view(unrelated); v.RetryNumber != 0 || v.IdempotencyKey == w.view(second).IdempotencyKey {
 		t.Errorf("a step with the name of an attempt: %+v", v)
 	}
-	wantRefusal(t, w.Do(retrying(chargedCost("pay"))), wire.BindingMismatch)
-	w.wantRepeat(chargedCost("pay"), second)
+	wantRefusal(t, w.Do(retrying(charge("pay"))), wire.BindingMismatch)
+	w.wantRepeat(charge("pay"), second)
 
-	long := retrying(chargedCost(strings.Repeat("x", events.MaxID-1)))
+	long := retrying(charge(strings.Repeat("x", events.MaxID-1)))
 	w.must(w.Abandon(w.must(long)))
 	wantRefusal(t, w.Do(long), wire.InvalidRequest)
 }
@@ -305,7 +305,7 @@ func TestContradictionEndsTheStep(t *testing.T) {
 		if w.Do(w.Claim(third)).Claimed {
 			t.Error("the attempt was claimed after the contradiction")
 		}
-		w.wantRepeat(retrying(chargedCost("pay")), third)
+		w.wantRepeat(retrying(charge("pay")), third)
 	})
 	t.Run("claimed attempt, and the contradicted one is collected", func(t *testing.T) {
 		w := newRetryWorld(t)
@@ -371,7 +371,7 @@ func TestRetryAndCollection(t *testing.T) {
 	if v := w.State.CollectedView(w.State.CausalOf(third)); v.Retryable || v.RetryNumber != 3 {
 		t.Errorf("%+v", v)
 	}
-	wantRefusal(t, w.Do(chargedCost("pay#3")), wire.BindingMismatch)
+	wantRefusal(t, w.Do(charge("pay#3")), wire.BindingMismatch)
 }
 
 // A retry reads the earlier attempts from the snapshot, and shares the first sealed payload even
@@ -385,7 +385,7 @@ func TestRetryOfAProtectedPayload(t *testing.T) {
 		c.Sealing = aggregate.Sealing{PayloadSHA256: digest, RequestSHA256: c.Request.DigestWith(digest), FormerPayloads: former, Stored: true}
 		return c
 	}
-	report := w.RateLimited(w.must(w.Claim(w.must(sealed(chargedCost("pay"), oldDigest)))))
+	report := w.RateLimited(w.must(w.Claim(w.must(sealed(charge("pay"), oldDigest)))))
 	report.Result.Evidence.Result, report.Result.Evidence.ResultSealed = events.Raw(`{"card":"4242"}`), "c2VhbGVk"
 	first := w.State.Effect(w.must(report))
 	if first.Settled.Evidence.Result != nil || first.SealedResult() != "c2VhbGVk" {
@@ -407,21 +407,21 @@ func TestRetryOfAProtectedPayload(t *testing.T) {
 
 func TestRetryNeedsFormat3(t *testing.T) {
 	w := retryWorld{rehearsal.NewInFormat(2), t}
-	for _, c := range []aggregate.Command{retrying(chargedCost("pay")), aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()}} {
+	for _, c := range []aggregate.Command{retrying(charge("pay")), aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()}} {
 		d := w.Do(c)
 		if wantRefusal(t, d, wire.Unsupported); !strings.Contains(d.Refusal.Message, "effectd ledger upgrade") {
 			t.Errorf("the message does not mention the command: %s", d.Refusal.Message)
 		}
 	}
-	old := w.must(w.Abandon(w.must(chargedCost("pay"))))
+	old := w.must(w.Abandon(w.must(charge("pay"))))
 	upgrade := w.Takeover().(aggregate.OpenLedger)
 	upgrade.Upgrade = true
 	w.must(upgrade)
 	if w.view(old).Retryable {
 		t.Error("an effect of format 2 is retryable")
 	}
-	w.wantRepeat(retrying(chargedCost("pay")), old)
-	if id := w.must(w.Abandon(w.must(chargedCost("new")))); !w.view(id).Retryable {
+	w.wantRepeat(retrying(charge("pay")), old)
+	if id := w.must(w.Abandon(w.must(charge("new")))); !w.view(id).Retryable {
 		t.Error("an effect of format 3 is not retryable")
 	}
 	checkAuditAndDigest(t, w.World)

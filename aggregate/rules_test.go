@@ -27,7 +27,7 @@ func mustSucceed(t *testing.T, d aggregate.Decision) aggregate.Decision {
 	return d
 }
 
-func chargedCost(causal string) aggregate.Prepare {
+func charge(causal string) aggregate.Prepare {
 	return rehearsal.Submit(rehearsal.Producer, "charge", plainPayload, "run", events.CausalID(causal))
 }
 
@@ -49,7 +49,7 @@ func TestLimits(t *testing.T) {
 			w := rehearsal.NewLimited(limits)
 			var last aggregate.Decision
 			for i := range 8 {
-				cmd := chargedCost(fmt.Sprint(i))
+				cmd := charge(fmt.Sprint(i))
 				cmd.Admit = false
 				if last = w.Do(cmd); last.Refusal != nil {
 					break
@@ -137,7 +137,7 @@ func TestDeepReservationFitsARecord(t *testing.T) {
 		parent = id
 	}
 	wantRefusal(t, w.Do(w.OpenTask(rehearsal.Producer, "deeper", parent, nil)), wire.InvalidRequest)
-	cmd := chargedCost("1")
+	cmd := charge("1")
 	cmd.Request.TaskID = parent
 	d := w.Do(cmd)
 	wantRefusal(t, d, wire.RecordTooLarge)
@@ -156,28 +156,28 @@ func TestPermitExpiresAtEarliestBound(t *testing.T) {
 		e := w.State.Effect(mustSucceed(t, w.Do(cmd)).EffectID)
 		return e.Permit.ExpiresAt.Sub(e.CreatedAt)
 	}
-	cmd := chargedCost("1")
+	cmd := charge("1")
 	if got := permitted(cmd); got != 90*time.Second {
 		t.Errorf("the permit is valid for %s, want the key retention of 90 s", got)
 	}
-	cmd = chargedCost("2")
+	cmd = charge("2")
 	cmd.Request.Version = 1
 	if got := permitted(cmd); got != 300*time.Second {
 		t.Errorf("the permit is valid for %s, want 300 s", got)
 	}
 	seen := rehearsal.Contract(strings.NewReplacer("version: 1", "version: 3", "from: precondition.etag}", "from: precondition.etag, validity: 20s}").Replace(rehearsal.Charge(1).Text))
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: seen}))
-	cmd = chargedCost("4")
+	cmd = charge("4")
 	cmd.Request.Version, cmd.Request.Precondition = 3, events.Raw(`{"etag":"x"}`)
 	if got := permitted(cmd); got != 20*time.Second {
 		t.Errorf("the permit is valid for %s, want the precondition's validity of 20 s", got)
 	}
-	cmd = chargedCost("5")
+	cmd = charge("5")
 	cmd.Request.Version = 3
 	if got := permitted(cmd); got != 300*time.Second {
 		t.Errorf("without a precondition the permit is valid for %s, want 300 s", got)
 	}
-	cmd = chargedCost("3")
+	cmd = charge("3")
 	cmd.Request.Version, cmd.ExpiresAt = 1, w.At.Add(10*time.Second)
 	if got := permitted(cmd); got > 10*time.Second {
 		t.Errorf("the permit is valid for %s, want at most the binding's 10 s", got)
@@ -201,7 +201,7 @@ func TestRefusalErrors(t *testing.T) {
 // Callers cannot see effects and tasks outside their scope (SPEC 12).
 func TestReadsAreScoped(t *testing.T) {
 	w := rehearsal.New()
-	id := mustSucceed(t, w.Do(chargedCost("1"))).EffectID
+	id := mustSucceed(t, w.Do(charge("1"))).EffectID
 	e, task := w.State.Effect(id), w.State.Task("main", "t")
 	for _, c := range []struct {
 		who          aggregate.Caller

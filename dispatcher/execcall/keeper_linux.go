@@ -59,8 +59,8 @@ type supervisedRun struct {
 }
 
 var (
-	errKeeperStart  = errors.New("cannot start the program's supervisor process")
-	errKeeperExited = errors.New("the supervisor process exited before the program did")
+	errSupervisorStart  = errors.New("cannot start the program's supervisor process")
+	errSupervisorExited = errors.New("the supervisor process exited before the program did")
 )
 
 func startSupervised(o runSpec) (run, error) {
@@ -93,13 +93,13 @@ func startSupervised(o runSpec) (run, error) {
 // started.
 func (k *supervisedRun) start(finalCheck func() error) error {
 	if _, err := readSupervisorStatus(k.reports); err != nil {
-		return errKeeperStart
+		return errSupervisorStart
 	}
 	if err := finalCheck(); err != nil {
 		return err
 	}
 	if _, err := k.control.Write([]byte{0}); err != nil {
-		return errKeeperStart
+		return errSupervisorStart
 	}
 	if r, err := readSupervisorStatus(k.reports); err == nil && r.errno != 0 {
 		return r.errno
@@ -119,7 +119,7 @@ func (k *supervisedRun) wait() runResult {
 	r, err := readSupervisorStatus(k.reports)
 	out := runResult{containedBy: HeldBySubreaper, status: r.status, killed: r.killed, allExited: r.allExited}
 	if err != nil {
-		out.lostErr = errKeeperExited
+		out.lostErr = errSupervisorExited
 	}
 	if out.outputErr = k.cmd.Wait(); !errors.Is(out.outputErr, exec.ErrWaitDelay) {
 		out.outputErr = nil // ignore the supervisor's own exit status

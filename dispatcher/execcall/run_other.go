@@ -4,13 +4,13 @@ package execcall
 
 import "errors"
 
-var errSystem = errors.New("running programs is supported only on Linux")
+var errUnsupportedOS = errors.New("running programs is supported only on Linux")
 
 // start always fails, because this system cannot execute an open file independently of its path.
-func start(order) (run, error) { return nil, errSystem }
+func start(runSpec) (run, error) { return nil, errUnsupportedOS }
 
 // EndLeft does nothing on this system, which runs no programs.
 func EndLeft(string) {}
 
 // Holder always fails on this system, which runs no programs.
-func Holder() (string, error) { return "", errSystem }
+func Holder() (string, error) { return "", errUnsupportedOS }

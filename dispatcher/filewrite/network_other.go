@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// onNetwork always returns false on this system, so locks apply only to this machine.
-func onNetwork(*os.File) (bool, error) { return false, nil }
+// isOnNetworkFS always returns false on this system, so locks apply only to this machine.
+func isOnNetworkFS(*os.File) (bool, error) { return false, nil }
 
 func lockRange(file *os.File) error {
 	return unix.FcntlFlock(file.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})

@@ -78,7 +78,7 @@ type Options struct {
 	// Now returns the current time. It is called immediately before the link or rename.
 	Now func() time.Time
 
-	network func(dir *os.File) (bool, error) // replaces onNetwork in tests
+	network func(dir *os.File) (bool, error) // replaces isOnNetworkFS in tests
 }
 
 // Validate returns an error if the write is malformed.

@@ -4,4 +4,4 @@ package spool
 
 import "github.com/cockroachdb/pebble/v2/vfs"
 
-func writeInPlace(vfs.File) {}
+func disableCopyOnWrite(vfs.File) {}
