@@ -16,5 +16,5 @@
 //	    after the whole request has arrived.
 //	H3  A boundary that no traffic reached is reported as not reached, never as survived.
 //	H4  The scratch ledger stays inside its directory, and accepts no outside connections.
-//	H5  The signed report lists the promises of the contract that the run did not test.
+//	H5  The signed report lists the guarantees of the contract that the run did not test.
 package chaos
