@@ -26,8 +26,9 @@ func Adopt(ctx context.Context, opts Options) (r Recovered, err error) {
 	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"})
 }
 
-// AdoptWithLoss is like [Adopt], but accepts a log that lacks entries that the ledger has seen.
-// Nothing is written until the owner confirms the loss, and all open effects then become unknown.
+// AdoptWithLoss is like [Adopt], but accepts a log that is missing entries that the ledger has
+// seen. Nothing is written until the owner confirms the loss, and all open effects then become
+// unknown.
 func AdoptWithLoss(ctx context.Context, opts Options) (r Recovered, err error) {
 	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true})
 }
@@ -163,7 +164,7 @@ func (f *recovery) checkNextBatch(ctx context.Context) error {
 			return err
 		}
 	}
-	if err == nil && len(entries) == 0 { // the stream's state includes the entry
+	if err == nil && len(entries) == 0 { // the stream's state shows that the entry exists
 		_, err = eventlog.Seen(ctx, f.log, f.last+1)
 	}
 	return err

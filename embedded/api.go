@@ -75,8 +75,8 @@ func (a apiNode) isStandby() bool {
 	return !a.node.ledger.HasWriter() && a.node.ledger.Distrusted() == ""
 }
 
-// serveAs calls serve with the token's user as the caller. If the token stops being valid before
-// serve returns, it cancels serve and withholds the reply.
+// serveAs calls a handler with the token's user as the caller. If the token becomes invalid before
+// the handler returns, it cancels the handler and withholds the reply.
 func (a apiNode) serveAs(ctx context.Context, token events.Digest, r endpoint.Request, serve endpoint.Serve) (any, *wire.Error) {
 	user, refusal := a.bearer(token)
 	if refusal != nil {

@@ -17,11 +17,11 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// nodeAPI forwards a request of the HTTP API to the leader. The message contains the request's body
+// verbAPI forwards a request of the HTTP API to the leader. The message contains the request's body
 // unchanged, so the leader refuses invalid JSON in the same way as it does over NATS. The leader
 // also checks the token again, because the standby may not have read its revocation yet.
 const (
-	nodeAPI         wire.NodeVerb = "api"
+	verbAPI         wire.NodeVerb = "api"
 	headerVerb                    = "Effectd-Verb"
 	headerTokenHash               = "Effectd-Token-Sha256"
 )
@@ -70,7 +70,7 @@ func (a apiNode) askLeader(ctx context.Context, token events.Digest, r endpoint.
 	for name, values := range tracecontext.Headers(tracecontext.Extract(context.Background(), r.Header)) {
 		header[name] = values
 	}
-	return n.connections.ledger.RequestMsgWithContext(ctx, &nats.Msg{Subject: wire.NodeSubject(n.dir.home.LedgerID(), nodeAPI), Header: header, Data: r.Body})
+	return n.connections.ledger.RequestMsgWithContext(ctx, &nats.Msg{Subject: wire.NodeSubject(n.dir.home.LedgerID(), verbAPI), Header: header, Data: r.Body})
 }
 
 func parseForwardedReply(m *nats.Msg) (any, *wire.Error) {
@@ -87,7 +87,7 @@ func parseForwardedReply(m *nats.Msg) (any, *wire.Error) {
 // serveStandbys serves the requests that standbys forward. Only the leader runs it.
 func (a apiNode) serveStandbys(ctx context.Context) {
 	n := a.node
-	sub, err := n.connections.ledger.Subscribe(wire.NodeSubject(n.dir.home.LedgerID(), nodeAPI), func(m *nats.Msg) {
+	sub, err := n.connections.ledger.Subscribe(wire.NodeSubject(n.dir.home.LedgerID(), verbAPI), func(m *nats.Msg) {
 		if strings.HasPrefix(m.Reply, wire.InboxPrefix) {
 			go a.serveStandby(context.WithoutCancel(ctx), m)
 		}

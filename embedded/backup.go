@@ -45,7 +45,7 @@ type backup struct {
 	log      logReader
 	js       jetstream.JetStream
 
-	scrubbed time.Time // when the stamps were last discarded
+	scrubbed time.Time // when the file stamps were last reset, to force a full check
 
 	// The positions below are valid only while the stamp of their file matches.
 	logStamp, payloadStamp, requestStamp fileStamp
@@ -94,7 +94,8 @@ func (b *backup) write(ctx context.Context) error {
 		b.logStamp, b.payloadStamp, b.requestStamp, b.scrubbed = fileStamp{}, fileStamp{}, fileStamp{}, time.Now()
 	}
 	log := filepath.Join(b.dir, backupLog)
-	if !b.logStamp.matches(log) { // first, because the directory may be another ledger's
+	// check the log first, because the directory may belong to another ledger
+	if !b.logStamp.matches(log) {
 		if err := b.checkLogFile(ctx, log); err != nil {
 			return err
 		}
@@ -109,7 +110,7 @@ func (b *backup) write(ctx context.Context) error {
 	return b.appendPayloads(ctx)
 }
 
-// appendLog appends the entries that an export lacks.
+// appendLog appends the entries that are missing from an export.
 func (b *backup) appendLog(ctx context.Context, path string) error {
 	file, err := archive.Append(path)
 	if err != nil {
@@ -193,8 +194,8 @@ func (b *backup) saveRequests(ctx context.Context) error {
 // maxBatchBytes limits how many bytes of messages are read before they are written to the backup.
 const maxBatchBytes = 16 << 20
 
-// readMessages returns a batch of a stream's messages, starting at sequence from. It reads the
-// request stream in full.
+// readMessages returns a batch of a stream's messages, starting at the given sequence number. The
+// request stream is always read in full.
 func (b *backup) readMessages(ctx context.Context, name string, from uint64) (all []archive.Message, err error) {
 	stream, err := b.js.Stream(ctx, name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {

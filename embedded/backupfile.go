@@ -16,7 +16,8 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// A fileStamp identifies a file of the backup as this node left it. The zero value matches no file.
+// A fileStamp records the identity of a backup file as this node last wrote it. The zero value
+// matches no file.
 type fileStamp struct{ info os.FileInfo }
 
 func stampOf(path string) fileStamp {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// largeRequest is the size above which a request counts against its principal's bandwidth.
-	largeRequest = 8 << 10
+	// largeRequestBytes is the size above which a request counts against its principal's bandwidth.
+	largeRequestBytes = 8 << 10
 	// principalBandwidth is the rate of large requests, in bytes per second, that a node decodes
 	// for one principal. It takes about a third of one processor.
 	principalBandwidth = 24 << 20
@@ -23,14 +23,14 @@ const (
 // bandwidth delays large requests before they are decoded, so that one principal cannot keep every
 // processor busy with them. The zero value is ready for use.
 type bandwidth struct {
-	limiters sync.Map // of endpoint.Caller to *rate.Limiter
+	limiters sync.Map // maps endpoint.Caller to *rate.Limiter
 }
 
-// limit is a step of the request path. It must follow the quota on requests in flight, which bounds
-// the delay.
+// limit is middleware that throttles large requests. It must run after the in-flight quota, which
+// bounds the delay.
 func (b *bandwidth) limit(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		if len(r.Body) > largeRequest {
+		if len(r.Body) > largeRequestBytes {
 			limiter, _ := b.limiters.LoadOrStore(r.Caller, rate.NewLimiter(principalBandwidth, bandwidthBurst))
 			if limiter.(*rate.Limiter).WaitN(ctx, min(len(r.Body), bandwidthBurst)) != nil {
 				return nil, wire.NewError(wire.QuotaExceeded, "the request was canceled while it waited for the principal's other large requests")

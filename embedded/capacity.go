@@ -111,8 +111,7 @@ func (c *capacity) measureOnce(ctx context.Context) {
 	c.logFree.Store(&ledger.Capacity{Free: maxBytes - int64(status.Bytes), Appended: appended})
 }
 
-// growLog raises the size limit of the log's stream to bytes, and applies the configured
-// compression.
+// growLog raises the size limit of the log's stream, and applies the configured compression.
 func (c *capacity) growLog(ctx context.Context, bytes int64) {
 	if !c.home.HoldsFiles() {
 		return
@@ -120,7 +119,7 @@ func (c *capacity) growLog(ctx context.Context, bytes int64) {
 	if err := c.log.Grow(ctx, bytes); err != nil {
 		c.logger.Warn("cannot raise the size limit of the log", "err", err)
 	}
-	how := compression(c.config.Compression)
+	how := storeCompression(c.config.Compression)
 	changed, err := c.log.Compress(ctx, how)
 	if own := c.server; changed && own != nil {
 		err = own.Compress(wire.LogStream, how == jetstream.S2Compression)
@@ -132,8 +131,8 @@ func (c *capacity) growLog(ctx context.Context, bytes int64) {
 	}
 }
 
-// compression converts the compression setting to its JetStream value.
-func compression(setting string) jetstream.StoreCompression {
+// storeCompression converts the compression setting to its JetStream value.
+func storeCompression(setting string) jetstream.StoreCompression {
 	if setting == home.CompressionS2 {
 		return jetstream.S2Compression
 	}
@@ -202,8 +201,8 @@ func (c *capacity) logBytes(ctx context.Context) int64 {
 	return int64(status.Bytes)
 }
 
-// horizons are the future offsets for which a usage report counts collectable records.
-var horizons = []time.Duration{0, time.Hour, 24 * time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour, 365 * 24 * time.Hour}
+// usageHorizons are the future offsets for which a usage report counts collectable records.
+var usageHorizons = []time.Duration{0, time.Hour, 24 * time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour, 365 * 24 * time.Hour}
 
 // usage serves the ledger's resource usage, as visible to the caller's tenant.
 func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
@@ -221,7 +220,7 @@ func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Er
 		LiveKept: state.Held() - head.LiveBytes}
 	u.LogFree = max(0, min(c.logCapacity().Free, u.Limits.LogBytes-u.Usage.LogBytes)-u.LogKept)
 	var by []events.Instant
-	for _, h := range horizons {
+	for _, h := range usageHorizons {
 		by = append(by, c.ledger.Instant().Add(h))
 	}
 	for i, n := range state.CollectableAt(by...) {

@@ -105,9 +105,9 @@ func openSigner(n *directory) (*heads.Signer, error) {
 	return heads.NewSigner(key, vfs.Default, dir)
 }
 
-// forgetHead discards the last head of the previous key if the ledger has a new key, because that
-// head may cover the missing part of the history. Every start repeats this until the log records
-// the new key.
+// forgetHead deletes the last head signed with the previous key if the ledger has a new key,
+// because that head may cover the missing history. This is repeated at every start until the log
+// records the new key.
 func forgetHead(n *directory, dir string) error {
 	_, current, _, err := n.home.Place(n.config)
 	if err != nil || current.Confirmed == nil || current.Confirmed.HeadKey == "" {
@@ -198,8 +198,8 @@ func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 	return c.stream.Publish(ctx, last.Note)
 }
 
-// sign signs the current end of the tree. If the tree contradicts a signed head, sign rebuilds the
-// tree once before it blames the log.
+// sign signs the current end of the tree. If the tree contradicts a signed head, it rebuilds the
+// tree once before concluding that the log is at fault.
 func (c *checkpoints) sign(ctx context.Context) error {
 	before := c.signer.Last().Note
 	seen := func(h checkpoint.Head) error {

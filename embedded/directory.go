@@ -26,8 +26,8 @@ type directory struct {
 	closers []func(context.Context) error // called by release, in reverse order
 
 	mismatch          string // why the directory appears to be moved or copied, or ""
-	canSetPlace       bool   // setting place in effectd.yaml would resolve the mismatch
-	needsConfirmation bool   // the owner must run confirm-place before anything is written
+	canSetPlace       bool   // setting `place` in effectd.yaml would resolve the mismatch
+	needsConfirmation bool   // the owner must run `confirm-place` before anything is written
 
 	announceMu sync.Mutex // guards node.json
 	released   bool       // node.json has been removed permanently

@@ -19,13 +19,14 @@ import (
 const (
 	// healthInterval is how often a node evaluates its health and reports it to the other nodes.
 	healthInterval = time.Second
-	// headsGrace is how long the leader may fail to sign heads before that is reported.
-	headsGrace = time.Minute
+	// headSigningGrace is how long the leader may fail to sign heads before that is reported.
+	headSigningGrace = time.Minute
 )
 
 // watchHealth keeps the node's problems current until ctx is canceled.
 func (n *Node) watchHealth(ctx context.Context) {
-	// Past failures prove nothing once the role, the limits or the connection have changed.
+	// conditions contains the node's role, limits and connection. Past failures are irrelevant once
+	// any of them changes.
 	type conditions struct {
 		leads      bool
 		limits     events.Limits
@@ -56,7 +57,7 @@ func (n *Node) checkHeads() {
 	problem := monitor.Problem{Check: "heads", Warning: true}
 	switch reason := n.checkpoints.reason(); {
 	case n.Writes() && reason != "":
-		problem.Message, problem.After = "log heads are not being signed: "+reason, headsGrace
+		problem.Message, problem.After = "log heads are not being signed: "+reason, headSigningGrace
 	case !n.ledger.HasWriter() && n.checkpoints.hasUnusedKey():
 		problem.Message = "the signing key was rotated on this standby, but the leader still signs with the previous key; " +
 			"stop the other nodes until this node becomes the leader"

@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// nodeHeld is the verb by which a standby asks the leader why effects are waiting.
-const nodeHeld wire.NodeVerb = "held"
+// verbHeld is the verb by which a standby asks the leader why effects are waiting.
+const verbHeld wire.NodeVerb = "held"
 
 // heldTimeout limits how long that request can delay a reply.
 const heldTimeout = 500 * time.Millisecond

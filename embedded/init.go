@@ -92,8 +92,8 @@ func initLedger(ctx context.Context, o Options, h *home.Home) error {
 	return errors.Join(err, conns.close(ctx))
 }
 
-// createLog creates the log's stream, or attaches to the stream that an interrupted init of this
-// ledger left.
+// createLog creates the log's stream, or attaches to one that an interrupted Init of this ledger
+// left behind.
 func createLog(ctx context.Context, js jetstream.JetStream, c eventlog.Config) (*eventlog.Stream, error) {
 	log, err := eventlog.Create(ctx, js, c)
 	if !errors.Is(err, eventlog.ErrExists) {
@@ -132,7 +132,7 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 			return err
 		}
 	}
-	log, err := createLog(ctx, js, eventlog.Config{LedgerID: h.LedgerID(), Replicas: conns.replicas(cfg), MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)})
+	log, err := createLog(ctx, js, eventlog.Config{LedgerID: h.LedgerID(), Replicas: conns.replicas(cfg), MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)})
 	if err != nil {
 		return fmt.Errorf("create the log: %w", err)
 	}

@@ -12,14 +12,14 @@ import (
 // reloadKeys switches to the current signing key, and loads the key changes that the log must
 // record.
 func (c *checkpoints) reloadKeys() {
-	// read first, because a rotation records its change before it writes the key
+	// Read the key first, because a rotation records its change before it writes the key.
 	key, keyErr := c.home.HeadKey()
 	changes, err := c.home.KeyChanges()
 	if err != nil {
 		c.logger.Error("cannot read the ledger's key changes, so they are not recorded in the log", "error", err)
 	}
 	c.mu.Lock()
-	// recorded by confirm-place
+	// The `confirm-place` command records this change.
 	c.pendingKeys = slices.DeleteFunc(changes, func(k events.KeyChanged) bool { return k.Key == events.KeyOfHeads && k.Statement == "" })
 	c.mu.Unlock()
 	if c.signer == nil {

@@ -61,7 +61,8 @@ func liveReserve(s *aggregate.State) int64 {
 	return max(s.Head().Limits.LiveBytes/16, s.BacklogReserve()) + livePerEffect
 }
 
-// withReserve counts bytes that must stay free as used, so that the ratio is 1 when refusals begin.
+// withReserve counts the reserved bytes as used, so that usage reaches 100% exactly when refusals
+// begin.
 func withReserve(l monitor.Limit, bytes int64) monitor.Limit {
 	if bytes > 0 {
 		l.Used += bytes
@@ -108,7 +109,7 @@ func (c *capacity) measureAux(ctx context.Context, js jetstream.JetStream) {
 	}
 }
 
-// checkReplicas raises a problem while a server of the cluster lacks a current copy of the log. If
+// checkReplicas raises a problem while a cluster server has no up-to-date replica of the log. If
 // the log does not respond, the previous result remains.
 func (c *capacity) checkReplicas(ctx context.Context, js jetstream.JetStream, replicas *monitor.Replicas) {
 	ctx, cancel := context.WithTimeout(ctx, auxInterval)
@@ -185,8 +186,8 @@ type lagSample struct {
 // maxLagSamples limits the memory that a stalled feed uses.
 const maxLagSamples = 1 << 12
 
-// observe records that the log has the given number of events and that the feed ends at last. It
-// returns how long the oldest unpublished event has been waiting.
+// observe records the number of events in the log and in the feed. It returns how long the oldest
+// unpublished event has been waiting.
 func (l *feedLag) observe(last, events uint64, now time.Time) time.Duration {
 	for len(*l) > 0 && (*l)[0].events <= last {
 		*l = (*l)[1:]

@@ -94,9 +94,9 @@ func (n *Node) metricsURL() string {
 	return n.web[len(n.web)-1].URL() + "/metrics"
 }
 
-// Live is the liveness check. It returns nil once every part on the request path has responded. If
-// a part hangs, Live blocks or fails after within, and only a restart helps. Readiness is separate,
-// and /readyz reports it.
+// Live is the liveness check. It returns nil once every component on the request path has
+// responded. If one hangs, Live blocks or times out, and only a restart helps. Readiness is
+// reported separately, by /readyz.
 func (n *Node) Live(within time.Duration) error {
 	n.unreadyReasons()
 	if n.connections.server == nil {

@@ -73,7 +73,7 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 	if err == nil {
 		err = os.Rename(next, dir)
 	}
-	// no node can start on a partial copy, which has the tombstone and a temporary name
+	// No node can start on a partial copy, because it has the tombstone and a temporary name.
 	if err != nil {
 		return r, errors.Join(fmt.Errorf("move: %w", err), os.RemoveAll(next), n.dir.home.Arrived())
 	}
@@ -135,8 +135,8 @@ func (n *offlineNode) requireConfirmedPlace() error {
 	return n.dir.home.Settle(n.dir.config, current.Confirmed)
 }
 
-// copyTo copies the data directory to next. It records dir as the copy's location, because the
-// caller then renames next to dir.
+// copyTo copies the data directory to a staging directory. It records the final path as the copy's
+// location, because the caller then renames the staging directory.
 func (n *offlineNode) copyTo(next, dir string) error {
 	if err := os.RemoveAll(next); err != nil {
 		return err

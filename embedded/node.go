@@ -212,7 +212,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 		tasks = append(tasks, n.notifier.Effects)
 	}
 	if n.connections.isShared() {
-		tasks = append(tasks, n.serveStandbys, apiNode{n}.serveStandbys, n.held.serveStandbys, n.sending.adoptUnclaimed, n.rules.FollowUsers, n.handOverIfUnhealthy)
+		tasks = append(tasks, n.serveStandbys, apiNode{n}.serveStandbys, n.held.serveStandbys, n.sending.dispatchUnclaimed, n.rules.FollowUsers, n.handOverIfUnhealthy)
 	}
 	return tasks
 }

@@ -131,8 +131,8 @@ func (n *offlineNode) connectToCopy(ctx context.Context, store string) (*connect
 	return conns, err
 }
 
-// withoutFeed hides the feed in a store directory. The feed may be larger than the log, and is not
-// needed to read the log.
+// withoutFeed is a file system that hides the feed in a store directory. The feed may be larger
+// than the log, and is not needed to read the log.
 type withoutFeed struct{ fs.FS }
 
 // ReadDir implements [fs.ReadDirFS].

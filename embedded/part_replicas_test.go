@@ -18,7 +18,7 @@ type fakeReplicas struct {
 }
 
 func (f *fakeReplicas) Status(context.Context) (eventlog.Status, error) {
-	return eventlog.Status{Replicas: 3, Bytes: 2 * smallLog}, nil
+	return eventlog.Status{Replicas: 3, Bytes: 2 * maxStartupScrubBytes}, nil
 }
 
 func (f *fakeReplicas) CheckReplicas(_ context.Context, c eventlog.ReplicaCheck) ([]eventlog.Replica, error) {

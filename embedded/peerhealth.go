@@ -18,14 +18,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// nodeHealth is the verb under which every node publishes its [nodeReport]. Each node also replies
+// verbHealth is the verb under which every node publishes its [nodeReport]. Each node also replies
 // with it on the same subject followed by "-" and its incarnation.
-const nodeHealth wire.NodeVerb = "health"
+const verbHealth wire.NodeVerb = "health"
 
 const (
 	// reportTimeout limits how long a silent node can delay the ledger's status.
 	reportTimeout = 500 * time.Millisecond
-	// reportLifetime is how long the last report of a silent node counts.
+	// reportLifetime is how long the last report of an unresponsive node remains valid.
 	reportLifetime = 5 * healthInterval
 )
 
@@ -129,7 +129,8 @@ func compareReports(a, b nodeReport) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Incarnation, b.Incarnation))
 }
 
-// withNodeNames returns each distinct line of the reports once, after the names of its nodes.
+// withNodeNames returns the distinct lines of the reports, each prefixed with the names of the
+// nodes that reported it.
 func withNodeNames(reports []nodeReport, linesOf func(nodeReport) []string) (lines []string) {
 	nodes := map[string][]string{}
 	for _, r := range reports {

@@ -52,8 +52,8 @@ func (d *directory) checkLocation() error {
 	return d.home.Settle(d.config, current.Confirmed)
 }
 
-// checkPlace compares the directory with the head of a trusted log. unconfirmed is the reason why
-// nothing may be written until the owner has run confirm-place, if there is one.
+// checkPlace compares the directory with the head of a trusted log. The first result is non-nil if
+// writes must wait for the owner to run `confirm-place`.
 func (d *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, err error) {
 	if err = d.detectRollback(head, shared); err == nil && shared {
 		err = d.home.NoteElsewhere()
@@ -66,8 +66,8 @@ func (d *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, e
 	return unconfirmed, nil
 }
 
-// detectRollback notices that an older copy was restored over the directory, because the log ends
-// before an entry that the directory has seen. Such a copy does not affect a shared log.
+// detectRollback detects that an older copy was restored over the directory: the log then ends
+// before an entry that the directory has seen. Restoring such a copy does not affect a shared log.
 func (d *directory) detectRollback(head aggregate.Head, shared bool) error {
 	reached, err := d.home.Reached()
 	if err != nil || reached <= head.Seq || shared {
@@ -137,8 +137,8 @@ func (d *directory) requireConfirmation() error {
 	return err
 }
 
-// lostBatchSize is the number of effects that one entry marks as unknown.
-const lostBatchSize = 50
+// markUnknownBatchSize is the number of effects that one entry marks as unknown.
+const markUnknownBatchSize = 50
 
 // recordConfirmation records the owner's confirmation of the location in the log, and marks the
 // effects that may have been sent elsewhere as unknown. It must finish before any request is
@@ -150,7 +150,8 @@ func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger
 	}
 	if confirmation := current.Confirmed; confirmation != nil {
 		if l.State().Format() < 2 && (confirmation.HistoryMissing || len(confirmation.Allowed) > 0) {
-			// format 1 cannot record this, so upgrade; Open calls this function again
+			// Format 1 cannot record the confirmation, so upgrade the log. Open calls this function
+			// again.
 			return inc.Open(ctx, l, true)
 		}
 		c := aggregate.ConfirmPlace{HistoryMissing: confirmation.HistoryMissing, Since: confirmation.Since,
@@ -163,7 +164,7 @@ func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger
 		}
 	}
 	for len(l.State().Astray(1)) > 0 {
-		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.LoseTrack{Limit: lostBatchSize})); err != nil {
+		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.LoseTrack{Limit: markUnknownBatchSize})); err != nil {
 			return err
 		}
 	}
@@ -192,16 +193,17 @@ type ConfirmedPlace struct {
 	Unknown int `json:"unknown"`
 	// operations that refuse new effects until they are explicitly allowed
 	Refused []events.OperationName `json:"refused,omitzero"`
-	// Until is the time at which each further operation starts to refuse new effects. Until then,
-	// its service still deduplicates the requests that are missing from the history.
+	// Until maps each of the other operations to the time at which it starts to refuse new effects.
+	// Before that time, its service still deduplicates the requests that are missing from the
+	// history.
 	Until map[events.OperationName]events.Instant `json:"until,omitempty"`
 	// HeadKey is the ledger's new public key. The previous key may have signed the missing history.
 	HeadKey string `json:"head_key,omitzero"`
 }
 
 // ConfirmPlace confirms that the ledger continues in this directory. The running node, or the next
-// node to start, records the confirmation in the log before anything else. end must be the state at
-// the end of the log.
+// node to start, records the confirmation in the log before anything else. The given state must be
+// the state at the end of the log.
 func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) {
 	h, err := home.Open(o.Data, o.Config)
 	if err != nil {

@@ -31,8 +31,8 @@ type RecoverOptions struct {
 	// AcceptLoss allows recovery even if entries or the anchor are missing. The owner must then
 	// confirm the loss, and all open effects become unknown.
 	AcceptLoss bool
-	// Entries calls use for each entry of the copy, in order from the first. It may be called
-	// several times.
+	// Entries passes each entry of the copy to the callback, in order from the first. It may be
+	// called several times.
 	Entries func(ctx context.Context, use func(events.Stored) error) error
 	// Beside is an optional backup directory from which missing payloads and queued requests are
 	// restored.
@@ -183,7 +183,7 @@ func (f *recovery) run(ctx context.Context, source func(context.Context, func(ev
 	if err != nil {
 		return m, err
 	}
-	if f.log, err = eventlog.Create(ctx, js, eventlog.Config{LedgerID: f.node.dir.home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)}); err != nil {
+	if f.log, err = eventlog.Create(ctx, js, eventlog.Config{LedgerID: f.node.dir.home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)}); err != nil {
 		return m, fmt.Errorf("recover: %w", err)
 	}
 	if err := f.createAuxStreams(ctx, js, 1); err != nil {
@@ -259,8 +259,8 @@ func (f *recovery) add(ctx context.Context, s events.Stored) error {
 	return nil
 }
 
-// salvage adds the entries after the end of the source that a copy of the damaged store still has.
-// It stops at the first damage, and [recovery.validate] decides whether the result is complete.
+// salvage appends any later entries that the damaged store has beyond the end of the source. It
+// stops at the first damage, and [recovery.validate] decides whether the result is complete.
 func (f *recovery) salvage(ctx context.Context) error {
 	n := f.node
 	conns, err := n.connectToCopy(ctx, f.dirs.damagedDir())
@@ -298,7 +298,7 @@ func (f *recovery) salvage(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// validate refuses a log that lacks entries that were seen, or that fails the audit after the
+// validate refuses a log that is missing previously seen entries, or that fails the audit after the
 // anchor's position. Entries up to the anchor are known to be this ledger's, so audit findings
 // there are ignored.
 func (f *recovery) validate() error {

@@ -36,8 +36,8 @@ func hasAnchoredEntry(ctx context.Context, js jetstream.JetStream, n *offlineNod
 	return err == nil && len(entries) > 0 && entries[0].SHA256 == anchored.SHA256
 }
 
-// ErrIncomplete is returned when a copy of the log lacks entries that the ledger has seen, or when
-// the anchor cannot be read. [RecoverOptions.AcceptLoss] overrides it.
+// ErrIncomplete is returned when a copy of the log is missing entries that the ledger has seen, or
+// when the anchor cannot be read. [RecoverOptions.AcceptLoss] overrides it.
 var ErrIncomplete = errors.New("the copy is not proven to be complete")
 
 // incompleteError adds [ErrIncomplete] to an error's chain without changing its text.
@@ -57,12 +57,13 @@ func (f *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint64
 	return trial.last, trial.validate()
 }
 
-// upload writes a copy that ends at last to the log of an external server. It creates the stream if
-// necessary, and continues one that contains a part of the same log.
+// upload writes a copy of the log, up to the given sequence number, to an external server. It
+// creates the stream if necessary, and appends to a stream that already contains a prefix of the
+// same log.
 func (f *recovery) upload(ctx context.Context, js jetstream.JetStream, o RecoverOptions, last uint64) (err error) {
 	cfg := f.node.dir.config
 	log, err := createLog(ctx, js, eventlog.Config{LedgerID: f.node.dir.home.LedgerID(), Replicas: cfg.Replicas,
-		MaxBytes: int64(cfg.Limits.LogBytes), Compression: compression(cfg.Compression)})
+		MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)})
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		return occupiedError(err)
 	}

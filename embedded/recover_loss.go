@@ -38,7 +38,7 @@ func restoreHome(ctx context.Context, o RecoverOptions) error {
 }
 
 // staleStreams returns the streams that must be rebuilt after a loss. They are derived from the
-// log, and may contain more than remains of it.
+// log, and may contain data from the lost entries.
 func (f *recovery) staleStreams() []string {
 	if !f.acceptLoss {
 		return nil
@@ -61,8 +61,8 @@ func (f *recovery) deleteStaleStreams(ctx context.Context, js jetstream.JetStrea
 	return nil
 }
 
-// hasRecordedLoss reports whether the log already records that it continues in store with part of
-// its history missing.
+// hasRecordedLoss reports whether the log already records a recovery into the given store with
+// missing history.
 func (f *recovery) hasRecordedLoss(store events.Digest) bool {
 	head := f.audit.State().Head()
 	return head.Fingerprint == store && head.Gap != nil && head.Gap.Store == store

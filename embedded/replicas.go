@@ -60,8 +60,8 @@ func (w *replicaWatcher) check(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	c := eventlog.ReplicaCheck{Contents: status.Bytes <= smallLog || len(w.damage) > 0 || time.Since(w.scrubbed) >= w.scrubInterval,
-		Pace: func() { // leaves most of the processor to requests
+	c := eventlog.ReplicaCheck{Contents: status.Bytes <= maxStartupScrubBytes || len(w.damage) > 0 || time.Since(w.scrubbed) >= w.scrubInterval,
+		Pace: func() { // leave most of the CPU time for requests
 			wait.For(ctx, min(4*time.Since(began), time.Second))
 			began = time.Now()
 		}}
@@ -76,7 +76,8 @@ func (w *replicaWatcher) check(ctx context.Context) error {
 	for _, r := range replicas {
 		if c.Contents {
 			w.unread[r.Server] = !r.Checked
-		} else if r.Checked && w.unread[r.Server] { // it is back, so the next check reads it
+		} else if r.Checked && w.unread[r.Server] {
+			// the server is back, so the next check reads it
 			w.scrubbed = time.Time{}
 		}
 		if !r.Checked { // going offline does not repair a server
@@ -111,8 +112,8 @@ type ServerReport struct {
 	Contents bool
 }
 
-// quickLog is the size, in bytes, up to which [CheckServers] always reads every entry.
-const quickLog = 256 << 20
+// maxFullCheckBytes is the largest log for which [CheckServers] always reads every entry.
+const maxFullCheckBytes = 256 << 20
 
 // CheckServers checks the external servers in o.NATSURL, whether or not a node runs. It reads the
 // entries of a large log only if contents is true.
@@ -149,7 +150,7 @@ func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport
 	if err != nil {
 		return r, err
 	}
-	r.Contents = contents || status.Bytes <= quickLog
+	r.Contents = contents || status.Bytes <= maxFullCheckBytes
 	r.Replicas, err = log.CheckReplicas(ctx, eventlog.ReplicaCheck{Contents: r.Contents})
 	return r, err
 }

@@ -57,7 +57,7 @@ type handlers struct {
 // A middleware wraps a request handler.
 type middleware func(next endpoint.Serve) endpoint.Serve
 
-// chain wraps serve in middleware. The first middleware runs first.
+// chain wraps a handler in middleware. The first middleware runs first.
 func chain(serve endpoint.Serve, steps ...middleware) endpoint.Serve {
 	for _, s := range slices.Backward(steps) {
 		serve = s(serve)
@@ -236,8 +236,8 @@ func (q *requests) serveLocalUntil(ctx context.Context, r endpoint.Request) (any
 	return q.askUntil(ctx, q.byVerb[r.Verb], r)
 }
 
-// askUntil calls serve under the service's limits. Its context is canceled when ctx is, or when the
-// node stops.
+// askUntil calls a handler under the service's limits. The handler's context is canceled when ctx
+// is canceled or the node stops.
 func (q *requests) askUntil(ctx context.Context, serve endpoint.Serve, r endpoint.Request) (any, *wire.Error) {
 	return q.service.Ask(func(serving context.Context, r endpoint.Request) (any, *wire.Error) {
 		serving, cancel := context.WithCancel(serving)

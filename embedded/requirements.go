@@ -52,7 +52,8 @@ func streamSizes(c home.Config) map[string]int64 {
 	}
 }
 
-// checkAccount returns [ErrAccountLimits] with every limit that would stop a part of the ledger.
+// checkAccount returns [ErrAccountLimits], listing every account limit that is too low for the
+// ledger.
 func checkAccount(ctx context.Context, js jetstream.JetStream, c home.Config) error {
 	account, err := js.AccountInfo(ctx)
 	if err != nil {
@@ -65,14 +66,14 @@ func checkAccount(ctx context.Context, js jetstream.JetStream, c home.Config) er
 	} else if len(account.Tiers) > 0 {
 		return nil // creating the log fails with the server's own explanation
 	}
-	if short := shortLimits(tier.Limits, streamSizes(c), copies); len(short) > 0 {
+	if short := insufficientLimits(tier.Limits, streamSizes(c), copies); len(short) > 0 {
 		return fmt.Errorf("%w: %s", ErrAccountLimits, strings.Join(short, "; "))
 	}
 	return nil
 }
 
-// shortLimits describes the limits that are too low for streams of the given sizes.
-func shortLimits(l jetstream.AccountLimits, sizes map[string]int64, copies int64) (short []string) {
+// insufficientLimits describes the limits that are too low for streams of the given sizes.
+func insufficientLimits(l jetstream.AccountLimits, sizes map[string]int64, copies int64) (short []string) {
 	var total int64
 	for _, size := range sizes {
 		total += size * copies

@@ -24,8 +24,8 @@ import (
 	"github.com/effectd/effectd/reconciler"
 )
 
-// unclaimedTimeout is how long an admitted effect may wait for the node that it was delivered to,
-// before the leader adopts it.
+// unclaimedTimeout is how long an admitted effect may stay unclaimed by the node that received it,
+// before the leader dispatches it instead.
 const unclaimedTimeout = 3 * time.Second
 
 // sender sends admitted effects to their services, and queries the services about them. It
@@ -76,9 +76,9 @@ func (s *sender) Enable() { s.enableOnce.Do(func() { close(s.enabled) }) }
 // reconcile runs the automatic queries of operations that have them.
 func (s *sender) reconcile(ctx context.Context) { s.reconciler.Run(ctx, time.Second/4) }
 
-// adoptUnclaimed dispatches the effects that another node received but did not claim, because that
+// dispatchUnclaimed dispatches the effects that another node received but did not claim, because that
 // node may have crashed. It also ends the claims of standbys that have restarted.
-func (s *sender) adoptUnclaimed(ctx context.Context) {
+func (s *sender) dispatchUnclaimed(ctx context.Context) {
 	for wait.For(ctx, time.Second) {
 		_ = s.endOrphans(ctx) // the next round retries
 		s.effects.LookAfter(s.ledger.Instant().Add(-unclaimedTimeout))

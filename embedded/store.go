@@ -39,7 +39,7 @@ type store struct {
 	anchor     *anchor.Anchor   // nil if it is missing
 	projection *projector.Projection
 	health     storeHealth
-	// the last entry that the directory has recorded as seen; only markEnd uses it
+	// reached is the last entry that the directory has recorded as seen. Only markEnd uses it.
 	reached uint64
 }
 
@@ -172,7 +172,7 @@ func (s *store) checkHistory(ctx context.Context, mark anchor.Mark) error {
 		return err
 	}
 	head := s.projection.State().Head()
-	if err := checkMark(ctx, s.log, status.LastSeq, "the projection", head.Seq, head.SHA256); err != nil || status.Bytes > smallLog {
+	if err := checkMark(ctx, s.log, status.LastSeq, "the projection", head.Seq, head.SHA256); err != nil || status.Bytes > maxStartupScrubBytes {
 		return err
 	}
 	return s.reread(ctx, status.LastSeq, func(time.Duration) {})
@@ -190,7 +190,7 @@ func checkAnchor(ctx context.Context, log eventlog.Log, mark anchor.Mark) (event
 	return status, checkMark(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256)
 }
 
-// checkMark verifies that a log that ends at last contains the entry that a component has seen.
+// checkMark verifies that the log contains an entry that a component has seen.
 func checkMark(ctx context.Context, log eventlog.Log, last uint64, who string, seq uint64, sha events.Digest) error {
 	if seq == 0 {
 		return nil
@@ -252,8 +252,8 @@ func (s *store) markEnd(ctx context.Context) {
 // messages.
 const streamCheckInterval = 10 * time.Second
 
-// smallLog is the size, in bytes, up to which a node quickly verifies the whole log at startup.
-const smallLog = 4 << 20
+// maxStartupScrubBytes is the size, in bytes, up to which a node quickly verifies the whole log at startup.
+const maxStartupScrubBytes = 4 << 20
 
 // watch distrusts the log if its stream silently gets a weaker configuration or loses messages.
 func (s *store) watch(ctx context.Context) {
@@ -286,8 +286,8 @@ func (s *store) pollForDamage(ctx context.Context, first, every time.Duration, c
 	}
 }
 
-// reread reads every entry up to end, which makes the log verify sequence numbers, hash chain and
-// encoding. It calls took with the duration of each batch.
+// reread reads every entry up to the given sequence number, which verifies sequence numbers, hash
+// chain and encoding. It passes the duration of each batch to the callback.
 func (s *store) reread(ctx context.Context, end uint64, took func(time.Duration)) error {
 	for seq := uint64(1); seq <= end && ctx.Err() == nil; {
 		began := time.Now()

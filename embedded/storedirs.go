@@ -30,17 +30,17 @@ type storeDirs struct {
 }
 
 // recoveryMarker is the file that marks a store under construction. It contains the store's
-// fingerprint once there is one, and applies until the anchor has that fingerprint.
+// fingerprint once that is known, and stays in effect until the anchor has the same fingerprint.
 const recoveryMarker = "recovering"
 
-// prepareStoreDirs creates the new store as a copy of the current store, without the log and the
-// streams in without.
+// prepareStoreDirs creates the new store as a copy of the current store, omitting the log and the
+// given streams.
 func prepareStoreDirs(h *home.Home, anchored events.Digest, without ...string) (s *storeDirs, err error) {
 	s = &storeDirs{current: h.NATSDir(), next: h.NATSDir() + ".new"}
 	filling := pathExists(filepath.Join(s.next, recoveryMarker))
 	switch {
 	case !pathExists(s.current) && filling:
-		err = os.Rename(s.next, s.current) // it has the remains of the other streams
+		err = os.Rename(s.next, s.current) // it contains what remains of the other streams
 	case filling:
 		err = os.RemoveAll(s.next)
 	case pathExists(s.next):
@@ -67,8 +67,8 @@ func pathExists(path string) bool {
 	return err == nil
 }
 
-// copyStore copies a store, except for the streams in without. That preserves the queued requests
-// and the denials.
+// copyStore copies a store, omitting the given streams. This preserves the queued requests and the
+// denials.
 func copyStore(to, from string, without []string) error {
 	return filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {

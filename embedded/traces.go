@@ -73,7 +73,7 @@ func newDecisionTracer(o Options) *decisionTracer {
 	return &decisionTracer{o.tracer()}
 }
 
-// record creates the spans for a command that was submitted to the writer at began.
+// record creates the spans for a command that was submitted to the writer at the given time.
 func (d *decisionTracer) record(ctx context.Context, began time.Time, o ledger.Outcome) {
 	for i := range o.Events {
 		ev := &o.Events[i]

@@ -121,7 +121,7 @@ func (e *env) reportErrors(errs []error) error {
 	return exit(worst)
 }
 
-// confirm shows the statement on standard error (M3) and prompts for confirmation, unless yes is
+// confirm shows the statement on standard error (M3) and prompts for confirmation, unless --yes is
 // set. Empty input that is not a terminal counts as consent, so that scripts can call the command.
 func (e *env) confirm(yes bool, show func(*page)) error {
 	if yes && e.json {

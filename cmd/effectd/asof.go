@@ -25,7 +25,7 @@ func (a *asOf) loadState(e *env, t target) (replay.Moment, *eventlog.Distrust, e
 }
 
 // statesAt returns the states at the given points of the log. If the log is damaged before a point,
-// it returns the state just before the damage, together with the damage.
+// it returns the last readable state and a description of the damage.
 func (s *source) statesAt(e *env, points ...replay.Point) ([]replay.Moment, *eventlog.Distrust, error) {
 	return s.fold(e, replay.New(points...))
 }

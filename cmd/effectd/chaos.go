@@ -90,7 +90,7 @@ func signReport(r chaos.Report, keyFile string) (chaos.Signed, error) {
 }
 
 func writeReport(s chaos.Signed, file string) error {
-	text, err := json.Marshal(s, oneLine)
+	text, err := json.Marshal(s, singleLineJSON)
 	if err == nil {
 		err = os.WriteFile(file, append(text, '\n'), 0o600)
 	}

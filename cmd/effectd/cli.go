@@ -100,7 +100,7 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 			"once, and records its outcome as proven or unknown."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, WrapUpperBound: 120}),
 		kong.ExplicitGroups(groups()),
-		kong.Vars{"data": defaultData},
+		kong.Vars{"data": defaultDataDir},
 		kong.KindMapper(reflect.Int, intMapper{}),
 		kong.KindMapper(reflect.Int64, intMapper{}),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), durationMapper{}),

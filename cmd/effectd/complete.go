@@ -52,9 +52,9 @@ func (c *completeCmd) Run(e *env) error {
 // A suggestion is a completion candidate.
 type suggestion struct{ word, help string }
 
-var anyFile = suggestion{word: ":files"}
+var fileSuggestion = suggestion{word: ":files"}
 
-// completions returns the candidates for the last of words.
+// completions returns the candidates for the last word of a command line.
 func completions(at *kong.Node, words []string) []suggestion {
 	if len(words) == 0 {
 		words = []string{""}
@@ -99,7 +99,7 @@ func completions(at *kong.Node, words []string) []suggestion {
 	case arguments < len(at.Positional):
 		all = valueSuggestions(at.Positional[arguments])
 	}
-	return slices.DeleteFunc(all, func(s suggestion) bool { return s != anyFile && !strings.HasPrefix(s.word, typed) })
+	return slices.DeleteFunc(all, func(s suggestion) bool { return s != fileSuggestion && !strings.HasPrefix(s.word, typed) })
 }
 
 func findChild(at *kong.Node, word string) *kong.Node {
@@ -111,7 +111,7 @@ func findChild(at *kong.Node, word string) *kong.Node {
 	return nil
 }
 
-// findFlag returns the flag that word refers to, in the command or its ancestors, or nil.
+// findFlag returns the named flag of the command or of one of its ancestors, or nil.
 func findFlag(at *kong.Node, word string) *kong.Flag {
 	name, _, _ := strings.Cut(word, "=")
 	for _, group := range at.AllFlags(true) {
@@ -143,7 +143,7 @@ func valueSuggestions(v *kong.Value) (all []suggestion) {
 		if v.Tag.Type == "" && !strings.Contains(cmp.Or(v.Tag.PlaceHolder, v.Name), "FILE") {
 			return nil
 		}
-		return []suggestion{anyFile}
+		return []suggestion{fileSuggestion}
 	}
 	for _, word := range v.EnumSlice() {
 		if word != "" {

@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/doctor"
 )
 
-// doctorCmd prints the diagnoses of package doctor.
+// doctorCmd runs the checks in package doctor and prints the results.
 type doctorCmd struct {
 	data
 	Config   string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`

@@ -55,7 +55,7 @@ func effectPage(p *page, x *wire.Effect, now time.Time) {
 	}
 }
 
-// attemptFields shows the effect's place among the attempts of its step.
+// attemptFields shows the effect's position among the attempts of its step.
 func attemptFields(p *page, x *wire.Effect) {
 	if x.RetryNumber > 0 {
 		p.field("retry number", strconv.Itoa(x.RetryNumber))
@@ -69,7 +69,8 @@ func attemptFields(p *page, x *wire.Effect) {
 	}
 }
 
-// describeHold describes why an admitted effect is waiting. It returns "" if by is empty.
+// describeHold describes why an admitted effect is waiting. It returns "" if the effect is not
+// waiting.
 func describeHold(by wire.HeldBy, until events.Instant, detail string, now time.Time) string {
 	text := string(by)
 	if detail != "" {
@@ -147,7 +148,8 @@ func proofFields(p *page, x *wire.Effect, now time.Time) {
 	}
 }
 
-// recordedFields shows the audit values and cleanups that the contract requires for a success.
+// recordedFields shows the audit values and cleanup conditions that the contract requires as
+// evidence of success.
 func recordedFields(p *page, e *events.Evidence) {
 	var recorded struct {
 		Audit   map[string]string `json:"audit"`

@@ -134,8 +134,8 @@ func (e *env) printError(refusal *wire.Error, isLocal bool, next string) {
 	}
 }
 
-// advice maps each error code to its default next step.
-var advice = map[wire.Code]string{
+// adviceByCode maps each error code to its default next step.
+var adviceByCode = map[wire.Code]string{
 	wire.InvalidRequest:          "check the arguments: effectd COMMAND --help",
 	wire.InvalidPayload:          "fix the JSON; in a shell, put it in single quotes or pass it as @FILE",
 	wire.InputSchemaViolation:    "fix the payload to match the input schema in the operation file",
@@ -204,8 +204,8 @@ var advice = map[wire.Code]string{
 	wire.ReconciliationUnsupported: "record the proven outcome: effectd settle EFFECT; or accept the risk: effectd acknowledge EFFECT",
 }
 
-// authorityEnded is the set of codes that mean that an effect's authority is no longer valid.
-var authorityEnded = map[wire.Code]bool{
+// authorityEndedCodes is the set of codes that mean that an effect's authority is no longer valid.
+var authorityEndedCodes = map[wire.Code]bool{
 	wire.Expired: true, wire.TaskClosed: true, wire.Revoked: true, wire.RunCancelled: true, wire.RunFinished: true, wire.OperationRetired: true,
 }
 
@@ -218,14 +218,14 @@ func adviceForRefusal(refusal *wire.Error) string {
 	case refusal.Code == wire.BudgetExceeded && strings.HasPrefix(refusal.Field, "max_cost."):
 		return "raise or omit --max-cost"
 	case x == nil:
-		return advice[refusal.Code]
+		return adviceByCode[refusal.Code]
 	}
 	code := refusal.Code
 	if code == wire.WaitTimeout && x.Permit != nil && x.Permit.State == wire.PermitPendingState {
 		code = wire.PermitRequired
 	}
-	next := advice[code]
-	if authorityEnded[code] {
+	next := adviceByCode[code]
+	if authorityEndedCodes[code] {
 		next = hintAfterAuthorityEnded(x)
 	}
 	return next
@@ -244,14 +244,14 @@ func adviceForLimit(l *wire.LimitStatus) string {
 
 func adviceFor(err error, refusal *wire.Error) string {
 	if refusal.Code == wire.Unauthenticated { // hints for a denial concern NATS
-		return advice[refusal.Code]
+		return adviceByCode[refusal.Code]
 	}
 	var h *clierr.HintError
 	if errors.As(err, &h) {
 		return h.Next
 	}
 	if errors.Is(err, home.ErrNotLedger) {
-		// serve already suggests init, because the ledger may not exist yet
+		// The `serve` command already suggests `init`, because the ledger may not exist yet.
 		if strings.Contains(refusal.Message, "effectd init") {
 			return "if the ledger already exists elsewhere, " + clierr.SpecifyDirectory
 		}

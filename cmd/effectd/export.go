@@ -92,7 +92,7 @@ func (l lineWriter) Write(body []byte) (int, error) {
 }
 
 // resumePoint checks that an existing export belongs to this log, and returns the first entry that
-// it lacks.
+// is missing from it.
 func (c *exportCmd) resumePoint(e *env, entries *logsource.Entries, file *archive.Writer) (uint64, error) {
 	last := file.Last()
 	if last.Seq == 0 {
@@ -119,7 +119,7 @@ func (c *exportCmd) resumePoint(e *env, entries *logsource.Entries, file *archiv
 	return file.Next(), nil
 }
 
-// write writes the selected entries, starting at the sequence number from.
+// write writes the selected entries, starting at the given sequence number.
 func (c *exportCmd) write(e *env, entries *logsource.Entries, from uint64, out io.Writer, done *exportResult) error {
 	bars := newProgress(e.err)
 	defer bars.end()

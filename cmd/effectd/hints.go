@@ -45,7 +45,7 @@ func (e *env) placeholders(x *wire.Effect) placeholders {
 		n.set("RUN", string(x.RunID))
 		n.set("ID", string(x.CausalID))
 	}
-	if e.producer != "" { // the requester, who may need to become a holder
+	if e.producer != "" { // the requester, who may have to be added as a holder of the task
 		n["TENANT/NAME"] = string(e.producer)
 	}
 	return n
@@ -109,8 +109,8 @@ func (e *env) refuse(err error, refusal *wire.Error) {
 	n := e.placeholders(refusal.Effect)
 	detailed := n.nameMissing(refusal)
 	next := adviceFor(err, refusal)
-	// If the user specified the directory, it is probably mistyped, and a new ledger would hide
-	// that.
+	// If the user specified the directory, it is probably mistyped, and creating a new ledger there
+	// would hide the mistake.
 	if next == clierr.SpecifyDirectory && !e.hasDataFlag() {
 		next += "; to create a new ledger: effectd init"
 	}
@@ -136,7 +136,7 @@ func (e *env) rememberProducer(role events.Role, who connect.Identity) {
 var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", "nkey", "tls-ca", "api-url", "api-token-file"}
 
 // inheritedFlags returns the connection flags that are set on the command line. It skips --data for
-// join, because that directory is unusable until join succeeds.
+// the `join` command, because that directory is unusable until the command succeeds.
 func inheritedFlags(path []*kong.Path) (given []*kong.Flag) {
 	joins := slices.ContainsFunc(path, func(p *kong.Path) bool { return p.Command != nil && p.Command.Name == "join" })
 	for _, p := range path {
@@ -248,7 +248,7 @@ func (e *env) role() events.Role {
 		default:
 			continue
 		}
-		switch role := events.Role(name); role { // init names each default user after its role
+		switch role := events.Role(name); role { // `init` names each default user after its role
 		case events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor:
 			return role
 		}

@@ -14,7 +14,7 @@ import (
 // No hint suggests a new step for an effect that may have happened or may still happen.
 func TestAdviceNeverRepeatsAnEffect(t *testing.T) {
 	t.Parallel()
-	for code := range advice {
+	for code := range adviceByCode {
 		for _, x := range []wire.Effect{
 			{State: wire.StateAdmitted},
 			{State: wire.StateDispatched},

@@ -19,11 +19,11 @@ const (
 	resubmitHint   = "an operator can resend it with the same key: effectd reconcile EFFECT --method resubmit_same_key"
 )
 
-// A recovery lists the reconciliation methods that are available for unknown effects.
-type recovery struct{ query, resubmit bool }
+// recoveryOptions lists the reconciliation methods that are available for unknown effects.
+type recoveryOptions struct{ query, resubmit bool }
 
 // hint returns the hint for one unknown effect.
-func (r recovery) hint() string {
+func (r recoveryOptions) hint() string {
 	var ways []string
 	if r.query {
 		ways = append(ways, queryHint)
@@ -36,9 +36,9 @@ func (r recovery) hint() string {
 
 // recoveryOf returns the methods that the contract of at least one of the effects declares. If a
 // contract cannot be read, it assumes a query, which is always safe to try.
-func (e *env) recoveryOf(effects ...wire.Effect) (r recovery) {
+func (e *env) recoveryOf(effects ...wire.Effect) (r recoveryOptions) {
 	if e.ledger == nil || len(effects) == 0 {
-		return recovery{query: true}
+		return recoveryOptions{query: true}
 	}
 	registered, _ := e.ledger.Operations(e.ctx) // a failed lookup only makes the hint less specific
 	for _, x := range effects {
@@ -113,7 +113,7 @@ func isContradicted(x *wire.Effect) bool {
 func hintAfterAuthorityEnded(x *wire.Effect) string {
 	switch {
 	case x.State == wire.StateUnknown:
-		return recovery{query: true}.hint() // a resubmission needs valid authority
+		return recoveryOptions{query: true}.hint() // a resubmission needs valid authority
 	case attemptHint(x) != "":
 		return attemptHint(x)
 	case isContradicted(x):

@@ -63,8 +63,8 @@ func (e *env) printHistory(pages []wire.History) error {
 	return nil
 }
 
-// unresolvedEffect returns the effect's id if its timeline ends unknown and unacknowledged, or else
-// "".
+// unresolvedEffect returns the effect's id if the effect is still unknown and unacknowledged at the
+// end of its timeline. Otherwise it returns "".
 func unresolvedEffect(steps []timelineEvent) (id events.EffectID) {
 	for _, s := range steps {
 		switch s.ev.Type {

@@ -68,7 +68,7 @@ func (c *initCmd) Run(e *env) error {
 	return nil
 }
 
-// hint adds the steps that prepare an external server for the ledger to err.
+// hint wraps an error with instructions for preparing an external server for the ledger.
 func (c *initCmd) hint(err error) error {
 	if c.NATS == "" {
 		return err

@@ -24,9 +24,11 @@ type keysShowCmd struct {
 
 // publicKeys is the command's JSON output.
 type publicKeys struct {
-	// verifies heads, receipts and passports; empty if this node lacks the key
-	Ledger string        `json:"ledger"`
-	Former []string      `json:"former,omitempty"` // verify signatures from before a rotation
+	// Ledger is the key that verifies heads, receipts and passports. It is empty if this node does
+	// not have the key.
+	Ledger string `json:"ledger"`
+	// keys that verify signatures from before a rotation
+	Former []string      `json:"former,omitempty"`
 	Users  []events.User `json:"users"`
 }
 

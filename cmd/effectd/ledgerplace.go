@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ledgerPlaceCmd enables writes to a ledger in its current location. It also shows the users, tasks
-// and policy, because a copy lacks any changes made after it was taken.
+// ledgerPlaceCmd enables writes to a ledger that was copied, moved or restored. It also shows the
+// users, tasks and policy, because a copy does not include any changes made after it was taken.
 type ledgerPlaceCmd struct {
 	target
 	Allow []string `placeholder:"OPERATION" help:"Accept new effects for this operation, even though its service may repeat effects that are missing from the log. Can be repeated."`

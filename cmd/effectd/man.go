@@ -79,9 +79,9 @@ func appendFlag(all []*kong.Flag, flag *kong.Flag) []*kong.Flag {
 	return append(all, flag)
 }
 
-// roff escapes text for a manual page. groff does not read UTF-8 by default, so non-ASCII
+// escapeRoff escapes text for a manual page. groff does not read UTF-8 by default, so non-ASCII
 // characters become escape sequences.
-func roff(text string) string {
+func escapeRoff(text string) string {
 	var escaped strings.Builder
 	for _, r := range roffSpecials.Replace(text) {
 		if r < utf8.RuneSelf {
@@ -98,13 +98,13 @@ var roffSpecials = strings.NewReplacer(`\`, `\e`, `-`, `\-`, `"`, `\(dq`, "\n", 
 func (m *manual) macro(name string, arguments ...string) {
 	m.WriteString("." + name)
 	for _, a := range arguments {
-		m.WriteString(` "` + roff(a) + `"`)
+		m.WriteString(` "` + escapeRoff(a) + `"`)
 	}
 	m.WriteString("\n")
 }
 
 // text writes one paragraph. A leading zero-width escape keeps roff from parsing it as a macro.
-func (m *manual) text(s string) { m.WriteString(`\&` + roff(s) + "\n") }
+func (m *manual) text(s string) { m.WriteString(`\&` + escapeRoff(s) + "\n") }
 
 func (m *manual) item(term, text string) {
 	m.macro("TP")

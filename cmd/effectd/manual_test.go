@@ -22,11 +22,11 @@ func TestManual(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, command := range parser.Model.Leaves(true) {
-		if !strings.Contains(page, roff(command.Help)) {
+		if !strings.Contains(page, escapeRoff(command.Help)) {
 			t.Errorf("%s is missing", command.Path())
 		}
 		for _, flag := range command.Flags {
-			if !strings.Contains(page, roff("--"+flag.Name)) {
+			if !strings.Contains(page, escapeRoff("--"+flag.Name)) {
 				t.Errorf("%s --%s is missing", command.Path(), flag.Name)
 			}
 		}
@@ -34,7 +34,7 @@ func TestManual(t *testing.T) {
 	table := docPage(t, "commands.md")
 	for code, means := range exitDescriptions {
 		row := fmt.Sprintf("| %d | %s |", code, means)
-		if !strings.Contains(strings.ReplaceAll(table, "`", ""), row) || !strings.Contains(page, roff(means)) {
+		if !strings.Contains(strings.ReplaceAll(table, "`", ""), row) || !strings.Contains(page, escapeRoff(means)) {
 			t.Errorf("the page of commands does not say %q", row)
 		}
 	}

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"encoding/json" // the types of the stream are written for it
+	"encoding/json" // the JetStream types are designed for this package
 	"fmt"
 	"strings"
 

@@ -132,7 +132,7 @@ func (c *operationRetireCmd) Run(e *env) error {
 }
 
 // applyRetirement makes the running node reload the list of retired versions. If no node is
-// running, it returns false and checks that an operation file has the version, because the next
+// running, it returns false and checks that an operation file defines the version, because the next
 // start would otherwise fail.
 func (c *operationRetireCmd) applyRetirement(e *env, h *home.Home, retired home.Retired) (known bool, err error) {
 	all, err := h.Retired()

@@ -22,15 +22,15 @@ type checkResult struct {
 	Operation events.OperationName `json:"operation,omitzero"`
 	Version   int64                `json:"version,omitzero"`
 	Good      bool                 `json:"good"`
-	Promises  []promise            `json:"promises"`
-	Lacks     []promise            `json:"lacks"`
+	Promises  []guaranteeReport    `json:"promises"`
+	Lacks     []guaranteeReport    `json:"lacks"`
 	Payloads  int                  `json:"payloads"` // the number of sample payloads tested
 	Rules     int                  `json:"rules"`    // the number of outcome rules tested
 	Untried   []string             `json:"untried,omitzero"`
 	Found     []finding            `json:"found"`
 }
 
-type promise struct {
+type guaranteeReport struct {
 	Guarantee events.Guarantee `json:"guarantee"`
 	Says      string           `json:"says"`
 }
@@ -97,9 +97,9 @@ func (c *operationCheckCmd) Run(e *env) error {
 	return nil
 }
 
-// checkOperationFile checks one file, including the certificates and keys that secret returns.
+// checkOperationFile checks one file, including the certificates and keys in its secrets.
 func checkOperationFile(file string, source []byte, secret func(name string) (string, bool)) checkResult {
-	out := checkResult{File: file, Good: true, Promises: []promise{}, Lacks: []promise{}, Found: []finding{}}
+	out := checkResult{File: file, Good: true, Promises: []guaranteeReport{}, Lacks: []guaranteeReport{}, Found: []finding{}}
 	c, err := operation.Propose(file, source)
 	var faults operation.Faults
 	if errors.As(err, &faults) {
@@ -114,9 +114,9 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 	supports := c.Supports()
 	for _, g := range events.Guarantees() {
 		if supports[string(g)] {
-			out.Promises = append(out.Promises, promise{g, guaranteeDescriptions[g][0]})
+			out.Promises = append(out.Promises, guaranteeReport{g, guaranteeDescriptions[g][0]})
 		} else {
-			out.Lacks = append(out.Lacks, promise{g, guaranteeDescriptions[g][1]})
+			out.Lacks = append(out.Lacks, guaranteeReport{g, guaranteeDescriptions[g][1]})
 		}
 	}
 	x := operation.Examine(c)
@@ -138,7 +138,7 @@ func (k *checkResult) show(p *page) {
 		p.line(string(k.Operation) + " v" + number(k.Version) + ", " + k.File)
 		for _, part := range []struct {
 			title string
-			all   []promise
+			all   []guaranteeReport
 		}{{"Guarantees", k.Promises}, {"Not guaranteed", k.Lacks}} {
 			if len(part.all) > 0 {
 				p.line("")

@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// secretSource has the flags that locate the secrets of an operation file without a node.
+// secretSource holds the flags that locate an operation file's secrets when no node is involved.
 type secretSource struct {
 	Secrets string `placeholder:"DIR" type:"existingdir" help:"Directory with a file for each secret that is not set in the environment."`
 	Data    string `env:"EFFECTD_DATA" placeholder:"DIR" help:"Use the secrets of this data directory (default: the data directory that contains the operation file)."`
@@ -43,15 +43,15 @@ func (s secretSource) lookup(file string) func(name string) (string, bool) {
 	}
 }
 
-// trialEffect has the arguments that describe an effect without a ledger.
-type trialEffect struct {
+// standaloneEffect holds the arguments that describe an effect outside of any ledger.
+type standaloneEffect struct {
 	File         string `arg:"" type:"existingfile" help:"Operation file."`
 	Payload      string `required:"" placeholder:"JSON|@FILE" help:"Payload of the effect."`
 	Precondition string `placeholder:"JSON|@FILE" help:"Precondition, if the operation supports one."`
 	References   string `placeholder:"JSON|@FILE" help:"Values of the effects that the payload refers to: {\"MEMBER\": {\"provider_ref\": \"…\"}}."`
 }
 
-func (t *trialEffect) load(e *env) (c *operation.Contract, references events.References, err error) {
+func (t *standaloneEffect) load(e *env) (c *operation.Contract, references events.References, err error) {
 	source, err := os.ReadFile(t.File)
 	if err != nil {
 		return nil, nil, err
@@ -69,8 +69,9 @@ func (t *trialEffect) load(e *env) (c *operation.Contract, references events.Ref
 	return c, references, nil
 }
 
-// input parses a payload argument together with the precondition. flag is its name in errors.
-func (t *trialEffect) input(e *env, c *operation.Contract, references events.References, flag, payload string) (in operation.Input, err error) {
+// input parses a payload argument together with the precondition. Errors refer to the argument by
+// the given flag name.
+func (t *standaloneEffect) input(e *env, c *operation.Contract, references events.References, flag, payload string) (in operation.Input, err error) {
 	raw, err := e.readJSON(flag, payload)
 	if err != nil {
 		return in, err
@@ -86,8 +87,8 @@ func (t *trialEffect) input(e *env, c *operation.Contract, references events.Ref
 
 // operationRenderCmd prints the request of an effect.
 type operationRenderCmd struct {
-	trialEffect
-	// Accepted so that render and probe take the same arguments. No secret is read.
+	standaloneEffect
+	// Data is accepted so that `render` and `probe` take the same arguments. No secret is read.
 	Data string `hidden:""`
 }
 
@@ -122,16 +123,16 @@ func (c *operationRenderCmd) Run(e *env) error {
 	return nil
 }
 
-// operationProbeCmd tests the promises of an operation file against its service.
+// operationProbeCmd tests the guarantees that an operation file declares against its service.
 type operationProbeCmd struct {
-	trialEffect
+	standaloneEffect
 	secretSource
 	OtherPayload string        `placeholder:"JSON|@FILE" help:"A second valid payload, to test reuse of an idempotency key with different content."`
 	Wait         time.Duration `default:"10s" help:"How long the query may take to find the effect (default: ${default})."`
 	Yes          bool          `help:"Send real requests. Use a sandbox of the service, because they take effect."`
 }
 
-// Run implements the command. The exit code is 1 if the service violates a promise.
+// Run implements the command. The exit code is 1 if the service violates a guarantee.
 func (c *operationProbeCmd) Run(e *env) error {
 	if !c.Yes {
 		return clierr.Usage(fmt.Sprintf("probe sends up to %d real requests to the service in %s, and they take effect; nothing was sent", probe.MaxSends, c.File),

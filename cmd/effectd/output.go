@@ -12,19 +12,19 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 )
 
-// oneLine encodes JSON deterministically on a single line, as the protocol does.
-var oneLine = json.JoinOptions(json.Deterministic(true), jsontext.Multiline(false))
+// singleLineJSON encodes JSON deterministically on a single line, as the protocol does.
+var singleLineJSON = json.JoinOptions(json.Deterministic(true), jsontext.Multiline(false))
 
 // printJSON prints a wire object on one line (M2).
 func (e *env) printJSON(v any) {
-	text, err := json.Marshal(v, oneLine)
+	text, err := json.Marshal(v, singleLineJSON)
 	if err != nil {
 		panic(fmt.Sprintf("encode %T: %v", v, err)) // a programming error
 	}
 	e.printf("%s", text)
 }
 
-// show prints v with --json, and otherwise calls table.
+// show prints v as JSON if --json is set. Otherwise it calls the given function to print a table.
 func (e *env) show(v any, table func(*page)) {
 	if e.json {
 		e.printJSON(v)

@@ -49,7 +49,7 @@ func (c *userInviteCmd) Run(e *env) error {
 		return clierr.Hint(errors.New("cannot register a passkey, because the console is disabled on this node"), "restart the node with --console 127.0.0.1:8222")
 	}
 	until := events.InstantOf(e.now().Add(home.InvitationLife))
-	secret, err := h.Invite(home.Invitation{User: who, PublicKey: u.PublicKey, InvitedBy: inviter(), Until: until})
+	secret, err := h.Invite(home.Invitation{User: who, PublicKey: u.PublicKey, InvitedBy: inviterName(), Until: until})
 	if err != nil {
 		return err
 	}
@@ -63,8 +63,8 @@ func (c *userInviteCmd) Run(e *env) error {
 	return nil
 }
 
-// inviter returns the name of the operating-system user who runs the command.
-func inviter() string {
+// inviterName returns the name of the operating-system user who runs the command.
+func inviterName() string {
 	u, err := user.Current()
 	if err != nil {
 		return "the owner of the data directory"

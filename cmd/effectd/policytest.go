@@ -31,7 +31,8 @@ type actionDecision struct {
 	Action    string     `json:"action"`
 	Allow     bool       `json:"allow"`
 	DecidedBy []citation `json:"decided_by"`
-	// policies that failed to evaluate; such a permit is ignored, and such a forbid applies
+	// Errors lists the policies that failed to evaluate. A failed `permit` is ignored, and a failed
+	// `forbid` applies.
 	Errors []citation `json:"errors,omitzero"`
 }
 

@@ -82,7 +82,8 @@ func (e *env) parserOptions() []kong.Option {
 	mappers := kong.NewRegistry().RegisterDefaults()
 	for _, name := range []string{"path", "existingfile", "existingdir"} {
 		mapper := e.pathMapper(mappers.ForNamedType(name, reflect.TypeFor[string]()))
-		mappers.RegisterName(name, mapper) // kong looks up the mapper of slice elements there
+		// kong uses this registry to find the mapper for slice elements
+		mappers.RegisterName(name, mapper)
 		options = append(options, kong.NamedMapper(name, mapper))
 	}
 	return options
@@ -97,7 +98,7 @@ func (e *env) resolveFlag(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, 
 	return cmp.Or(e.getenv(flag.Envs[0]), flag.Default), nil
 }
 
-// pathMapper resolves a relative path before next decodes it.
+// pathMapper wraps a mapper so that relative paths are resolved before they are decoded.
 func (e *env) pathMapper(next kong.Mapper) kong.MapperFunc {
 	return func(ctx *kong.DecodeContext, target reflect.Value) error {
 		token := ctx.Scan.Peek()

@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// recoverCmd restores the damaged store of a stopped node, or adopts a log that was restored on an
-// external server.
+// recoverCmd restores the damaged store of a stopped node, or makes the node trust a log that was
+// restored on an external server.
 type recoverCmd struct {
 	data
 	Config       string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`

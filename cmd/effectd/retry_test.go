@@ -94,7 +94,7 @@ func TestHintsAfterAnAttempt(t *testing.T) {
 		"do not submit it again":               {State: wire.StateRefused, Reason: events.ReasonContradicted},
 	} {
 		x.RunID = "r"
-		for code := range authorityEnded {
+		for code := range authorityEndedCodes {
 			if got := adviceForRefusal(&wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "new --causal-id") {
 				t.Errorf("%s: got %q, want %q", code, got, want)
 			}

@@ -67,7 +67,7 @@ func (c *serveCmd) Run(e *env) error {
 	default:
 		o.Console = c.Console
 	}
-	// before the start, so that SIGHUP never kills the node
+	// Register the handler before the node starts, so that SIGHUP never kills the process.
 	reloads, stop := e.reloadRequests(c.Data)
 	defer stop()
 	manager := &supervisor{log: log, notify: e.notify}
@@ -106,7 +106,7 @@ func (c *serveCmd) Run(e *env) error {
 			return err
 		}
 		log.Info("ledger location confirmed; restarting the node")
-		o.Listen = samePort(o.Listen, node.Ready().NATSURL)
+		o.Listen = withBoundPort(o.Listen, node.Ready().NATSURL)
 	}
 }
 
@@ -135,9 +135,9 @@ func (e *env) superviseNode(node *embedded.Node, reloads <-chan os.Signal, manag
 	}
 }
 
-// samePort returns the listen address with the port that the node bound, so that a restart reuses
+// withBoundPort returns the listen address with the port that the node bound, so that a restart reuses
 // it.
-func samePort(listen, served string) string {
+func withBoundPort(listen, served string) string {
 	host, _, err := net.SplitHostPort(listen)
 	if at, bad := url.Parse(served); err == nil && bad == nil && at.Port() != "" {
 		return net.JoinHostPort(host, at.Port())

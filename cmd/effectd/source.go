@@ -21,7 +21,8 @@ func (s *source) open(e *env) (*logsource.Entries, error) {
 	return logsource.Source{Ledger: s.resolver(), Backup: s.Backup, Export: s.Export}.Open(e.ctx)
 }
 
-// read calls use for each entry in order, and shows progress, until use returns false.
+// read passes each entry to the callback in order, showing progress, until the callback returns
+// false.
 func (s *source) read(e *env, what string, use func(*events.Stored) (more bool, err error)) error {
 	log, err := s.open(e)
 	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && (s.As != "" || s.NKey != "") {

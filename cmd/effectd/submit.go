@@ -78,17 +78,17 @@ func (w *effectFlags) request(e *env) (wire.PrepareRequest, error) {
 
 func newID(now time.Time) string { return ulid.MustNew(ulid.Timestamp(now), rand.Reader).String() }
 
-// maxDocument bounds JSON from a file or standard input. It is several times the largest request,
+// maxDocumentBytes bounds JSON from a file or standard input. It is several times the largest request,
 // because white space is removed before sending.
-const maxDocument = 16 << 20
+const maxDocumentBytes = 16 << 20
 
-var errLongDocument = errors.New("the input is larger than 16 MiB")
+var errDocumentTooLarge = errors.New("the input is larger than 16 MiB")
 
-// readDocument reads r to its end, or fails with errLongDocument.
+// readDocument reads r to its end, or fails with errDocumentTooLarge.
 func readDocument(r io.Reader) ([]byte, error) {
-	raw, err := io.ReadAll(io.LimitReader(r, maxDocument+1))
-	if len(raw) > maxDocument {
-		return nil, errLongDocument
+	raw, err := io.ReadAll(io.LimitReader(r, maxDocumentBytes+1))
+	if len(raw) > maxDocumentBytes {
+		return nil, errDocumentTooLarge
 	}
 	return raw, err
 }
@@ -108,7 +108,7 @@ func (e *env) readJSON(field, text string) (events.Raw, error) {
 			err = errors.Join(err, file.Close())
 		}
 	}
-	if errors.Is(err, errLongDocument) {
+	if errors.Is(err, errDocumentTooLarge) {
 		return nil, wire.FieldError(wire.RecordTooLarge, field, err.Error())
 	}
 	if err == nil {
@@ -189,7 +189,7 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 		e.note("the effect is waiting for approval: effectd pending, then effectd approve %s", x.EffectID)
 	}
 	repeat := x.Repeat
-	// The second request only waits. With Retry it could create a further attempt.
+	// The second request only waits. Omit Retry, which could create another attempt.
 	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: c.Wait, TimeoutMS: waitMS(c.Wait, c.Timeout)})
 	x.Repeat = repeat // the second request is always a repeat
 	return x, err
@@ -211,8 +211,8 @@ func (c *submitCmd) queue(ctx context.Context, e *env, l *client.Client, r wire.
 	return nil
 }
 
-// showEffect prints the effect from a reply. If awaited is true, the exit code reflects its
-// outcome.
+// showEffect prints the effect from a reply. If the caller waited for the effect, the exit code
+// reflects its outcome.
 func (e *env) showEffect(x *wire.Effect, err error, awaited bool) error {
 	if err != nil {
 		return err

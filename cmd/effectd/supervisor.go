@@ -51,8 +51,8 @@ func (s *supervisor) runWatchdog(ctx context.Context) {
 	s.feed(ctx, timeout/4, s.checkLive)
 }
 
-// feed pings the watchdog at each interval in which the liveness check passes. A kill turns the
-// effects in flight into unknown ones, so a node that is merely not ready still counts as live.
+// feed pings the watchdog at each interval while the liveness check passes. A node that is merely
+// not ready still counts as live, because killing it would make its in-flight effects unknown.
 func (s *supervisor) feed(ctx context.Context, interval time.Duration, live func(within time.Duration) error) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/client"
 )
 
-// defaultData is the default data directory.
-const defaultData = "effectd-data"
+// defaultDataDir is the default data directory.
+const defaultDataDir = "effectd-data"
 
 // data holds the --data flag.
 type data struct {

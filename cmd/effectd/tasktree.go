@@ -94,8 +94,8 @@ type tree struct {
 	now      time.Time
 }
 
-// draw writes one row for each unit of a task, and then its children. The first row is prefixed
-// with branch, and later rows with trunk.
+// draw writes one row for each budget unit of a task, and then draws its children. `branch` is the
+// prefix of the first row, and `trunk` is the prefix of later rows.
 func (t *tree) draw(x *wire.Task, branch, trunk string) {
 	children := t.children[x.TaskID]
 	name, continuation := branch+t.name(x, branch == ""), trunk

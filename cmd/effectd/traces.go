@@ -49,8 +49,8 @@ func (e *env) traces(log *slog.Logger) *trace.TracerProvider {
 	return trace.NewTracerProvider(trace.WithBatcher(out), trace.WithResource(res))
 }
 
-// wantsOTLP reports whether the list of exporters has otlp. If the list has no supported value, it
-// reports whether an endpoint is set.
+// wantsOTLP reports whether the configured exporters include "otlp". If no supported exporter is
+// configured, it reports whether an endpoint is set.
 func (e *env) wantsOTLP(log *slog.Logger) bool {
 	var otlp, none bool
 	for name := range strings.SplitSeq(e.getenv("OTEL_TRACES_EXPORTER"), ",") {

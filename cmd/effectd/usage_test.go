@@ -152,7 +152,7 @@ func TestInit(t *testing.T) {
 func TestWorkingDirectoryAndEnvironment(t *testing.T) {
 	t.Parallel()
 	here := invocation{dir: t.TempDir()}
-	here.run(t, "init").want(t, 0).wantStdout(t, filepath.Join(here.dir, defaultData))
+	here.run(t, "init").want(t, 0).wantStdout(t, filepath.Join(here.dir, defaultDataDir))
 	writeTo(t, here.dir, "note.yaml", plainNote)
 	writeTo(t, here.dir, "twice.json", `{"a":1,"a":2}`)
 	here.run(t, "operation", "check", "note.yaml").wantStdout(t, filepath.Join(here.dir, "note.yaml"))
@@ -160,7 +160,7 @@ func TestWorkingDirectoryAndEnvironment(t *testing.T) {
 
 	here.env = map[string]string{"EFFECTD_DATA": "other"}
 	here.run(t, "user", "list").want(t, 1).wantStderr(t, filepath.Join(here.dir, "other"))
-	here.run(t, "user", "list", "--data", defaultData).want(t, 0)
+	here.run(t, "user", "list", "--data", defaultDataDir).want(t, 0)
 }
 
 // A parser that is limited to one command has exactly that command.

@@ -107,7 +107,7 @@ func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool
 		}
 		return nil
 	}
-	// One reload may have been in progress already, without the change.
+	// A reload that does not include the change may already be in progress.
 	node, err := e.reloadNode(h, func(n nodefile.Info) bool { return result(n) != nil || n.Refused != "" })
 	if result(node) == nil && node.Refused != "" {
 		node, err = e.reloadNode(h, func(nodefile.Info) bool { return true })

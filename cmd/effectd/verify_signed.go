@@ -17,8 +17,8 @@ type signedFlags struct {
 	Key      string `placeholder:"KEY" help:"The ledger's public key, which its owner gets from effectd keys (default: the key in the data directory)."`
 }
 
-// latest is the value of --head that selects the last head that the ledger published.
-const latest = "latest"
+// latestHead is the value of --head that selects the last head that the ledger published.
+const latestHead = "latest"
 
 func passportReport(out *page, p *wire.Passport, r *audit.Report) {
 	out.row("RULE", "CHECKED", "RESULT")
@@ -75,7 +75,7 @@ func (c *verifyCmd) head(e *env, flag string) (head checkpoint.Head, err error) 
 		return head, err
 	}
 	var signed wire.Consistency
-	if c.Head == latest {
+	if c.Head == latestHead {
 		signed, err = verify.LatestHead(e.ctx, c.resolver(), c.Anchor)
 	} else {
 		signed, err = verify.ReadHead(e.path(c.Head))

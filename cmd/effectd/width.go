@@ -26,7 +26,7 @@ func terminalWidth(w io.Writer) int {
 	return int(size.Col)
 }
 
-const gap = 2 // spaces between columns
+const columnGap = 2 // spaces between columns
 
 // breakPatterns split a cell into the parts between which it may wrap: words first and, if that is
 // not enough, path segments. Ids are never split, so that users can copy them.
@@ -61,9 +61,9 @@ func fitColumns(rows [][]string, width int, parts *regexp.Regexp) (columns []int
 			}
 		}
 	}
-	excess := -width - gap
+	excess := -width - columnGap
 	for _, c := range columns {
-		excess += c + gap
+		excess += c + columnGap
 	}
 	for ; excess > 0; excess-- {
 		widest := -1

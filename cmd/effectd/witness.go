@@ -79,7 +79,8 @@ func (c *witnessCmd) load(key checkpoint.Verifier) (checkpoint.Witness, error) {
 	return w, nil
 }
 
-// poll requests the latest head, judges it, and stores it if it is accepted.
+// poll requests the latest head, verifies it against the last accepted head, and stores it if it is
+// consistent.
 func (c *witnessCmd) poll(e *env, key checkpoint.Verifier) error {
 	w, err := c.load(key)
 	if err != nil {

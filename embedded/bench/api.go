@@ -56,7 +56,7 @@ func RunAPI(ctx context.Context, o Options) (APIResult, error) {
 func (b *bench) apiRound(ctx context.Context, byHTTP bool, n int, sum *tally) error {
 	b.step("%d in flight: %s", n, map[bool]string{true: "HTTP", false: "NATS"}[byHTTP])
 	return b.withScratchDir(func(dir string) error {
-		r, err := openRealAs(ctx, dir, &real{service: &service{sent: b.sent}, api: "127.0.0.1:0"})
+		r, err := openRealAs(ctx, dir, &ledgerPipeline{service: &service{sent: b.sent}, api: "127.0.0.1:0"})
 		if err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func (b *bench) apiRound(ctx context.Context, byHTTP bool, n int, sum *tally) er
 }
 
 // switchToHTTP replaces the producer's NATS connections with clients of the HTTP API.
-func (r *real) switchToHTTP(ctx context.Context) error {
+func (r *ledgerPipeline) switchToHTTP(ctx context.Context) error {
 	h, err := home.Open(r.node.Ready().Data, "")
 	if err != nil {
 		return err

@@ -21,11 +21,11 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// bare is the baseline pipeline, without the ledger's rules. It writes each request as three events
-// in one entry. When the consumer delivers that entry, it records a claim, fsyncs the claim's
-// position to the anchor, records a result, and replies.
-type bare struct {
-	shape      shape
+// barePipeline is the baseline pipeline, without the ledger's rules. It writes each request as
+// three events in one entry. When the consumer delivers that entry, it records a claim, fsyncs the
+// claim's position to the anchor, records a result, and replies.
+type barePipeline struct {
+	shape      effectShape
 	server     *server
 	log        *eventlog.Stream
 	anchor     *anchor.Anchor
@@ -43,8 +43,8 @@ type bare struct {
 	waiting map[events.EffectID]chan struct{} // effects whose request awaits a reply
 }
 
-func openBare(ctx context.Context, dir string, s shape) (*bare, error) {
-	b := &bare{shape: s, waiting: map[events.EffectID]chan struct{}{}, queue: newQueue(),
+func openBare(ctx context.Context, dir string, s effectShape) (*barePipeline, error) {
+	b := &barePipeline{shape: s, waiting: map[events.EffectID]chan struct{}{}, queue: newQueue(),
 		last: events.Stored{SHA256: events.ZeroDigest}}
 	if err := b.open(ctx, dir); err != nil {
 		return nil, errors.Join(fmt.Errorf("bare pipeline: %w", err), b.close(ctx))
@@ -52,7 +52,7 @@ func openBare(ctx context.Context, dir string, s shape) (*bare, error) {
 	return b, nil
 }
 
-func (b *bare) open(ctx context.Context, dir string) error {
+func (b *barePipeline) open(ctx context.Context, dir string) error {
 	var err error
 	if b.server, err = openServer(ctx, dir); err != nil {
 		return err
@@ -97,13 +97,13 @@ const bareLedger events.LedgerID = "bare"
 var emptyMark = anchor.Mark{LedgerID: bareLedger, Fingerprint: events.ZeroDigest, SHA256: events.ZeroDigest}
 
 // fail stops the pipeline, which aborts the measurement.
-func (b *bare) fail(err error) {
+func (b *barePipeline) fail(err error) {
 	b.stop(err)
 	b.queue.fail()
 }
 
 // submit serves one request.
-func (b *bare) submit(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+func (b *barePipeline) submit(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	if _, refusal := wire.Decode[wire.SubmitRequest](r.Body); refusal != nil {
 		return nil, refusal
 	}
@@ -129,7 +129,7 @@ func stoppedError(ctx context.Context) *wire.Error {
 }
 
 // consume dispatches each admitted effect.
-func (b *bare) consume(ctx context.Context) {
+func (b *barePipeline) consume(ctx context.Context) {
 	for {
 		d, err := b.deliveries.Next(ctx)
 		if err != nil {
@@ -148,7 +148,7 @@ func (b *bare) consume(ctx context.Context) {
 }
 
 // dispatch writes the claim, fsyncs its position, records the result and releases the reply.
-func (b *bare) dispatch(effect events.EffectID) {
+func (b *barePipeline) dispatch(effect events.EffectID) {
 	claim := newCommand(effect, b.shape.claimed)
 	if !b.queue.do(claim) {
 		return
@@ -169,15 +169,15 @@ func (b *bare) dispatch(effect events.EffectID) {
 	close(settled)
 }
 
-func (b *bare) clients() []*client.Client { return b.producers }
+func (b *barePipeline) clients() []*client.Client { return b.producers }
 
-func (b *bare) usage(ctx context.Context) (logUsage, error) {
+func (b *barePipeline) usage(ctx context.Context) (logUsage, error) {
 	s, err := b.log.Status(ctx)
 	return logUsage{entries: int64(s.LastSeq), bytes: int64(s.Bytes)}, err
 }
 
 // checkSettled verifies that every request has received a reply.
-func (b *bare) checkSettled(_ context.Context, effects int) error {
+func (b *barePipeline) checkSettled(_ context.Context, effects int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if left, made := len(b.waiting), b.submitted.Load(); left > 0 || made != int64(effects) {
@@ -186,7 +186,7 @@ func (b *bare) checkSettled(_ context.Context, effects int) error {
 	return nil
 }
 
-func (b *bare) close(ctx context.Context) error {
+func (b *barePipeline) close(ctx context.Context) error {
 	closeAll(b.producers)
 	if b.stop != nil {
 		b.stop(nil)

@@ -24,7 +24,7 @@ type pipeline interface {
 // bench is the state of one benchmark run.
 type bench struct {
 	Options
-	shape shape
+	shape effectShape
 	done  int // completed steps
 	all   int
 }
@@ -44,22 +44,22 @@ func Run(ctx context.Context, o Options) (Result, error) {
 }
 
 func (b *bench) run(ctx context.Context) (Result, error) {
-	first, err := b.raw(ctx)
+	first, err := b.measureRawPublish(ctx)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := b.learn(ctx); err != nil {
+	if err := b.captureShape(ctx); err != nil {
 		return Result{}, err
 	}
 	var result Result
 	for _, n := range b.InFlight {
-		row, err := b.row(ctx, n)
+		row, err := b.measureRow(ctx, n)
 		if err != nil {
 			return Result{}, err
 		}
 		result.Rows = append(result.Rows, row)
 	}
-	last, err := b.raw(ctx)
+	last, err := b.measureRawPublish(ctx)
 	if err != nil {
 		return Result{}, err
 	}
@@ -84,15 +84,15 @@ func (b *bench) withScratchDir(f func(dir string) error) error {
 	return err
 }
 
-// learn settles one effect to capture its shape.
-func (b *bench) learn(ctx context.Context) error {
+// captureShape settles one effect to capture its shape.
+func (b *bench) captureShape(ctx context.Context) error {
 	b.step("sampling one effect")
 	return b.withScratchDir(func(dir string) (err error) {
 		r, err := openReal(ctx, dir, b.sent)
 		if err != nil {
 			return err
 		}
-		b.shape, err = learn(ctx, r)
+		b.shape, err = captureShape(ctx, r)
 		return errors.Join(err, r.close(ctx))
 	})
 }
@@ -119,8 +119,8 @@ func alternate(a, b func() error) error {
 	return nil
 }
 
-// row measures both pipelines with n requests in flight.
-func (b *bench) row(ctx context.Context, n int) (Row, error) {
+// measureRow measures both pipelines with n requests in flight.
+func (b *bench) measureRow(ctx context.Context, n int) (Row, error) {
 	var real, bare tally
 	err := alternate(func() error { return b.realRound(ctx, n, &real) }, func() error { return b.bareRound(ctx, n, &bare) })
 	if err != nil {
@@ -152,7 +152,7 @@ func (b *bench) realRound(ctx context.Context, n int, t *tally) error {
 }
 
 // realLoads measures effects until settlement, and then only until admission.
-func (b *bench) realLoads(ctx context.Context, r *real, n int, t *tally) error {
+func (b *bench) realLoads(ctx context.Context, r *ledgerPipeline, n int, t *tally) error {
 	served, err := b.settle(ctx, r, n, t)
 	if err != nil {
 		return err
@@ -202,14 +202,14 @@ func (b *bench) settle(ctx context.Context, s pipeline, n int, t *tally) (int, e
 	return sample.all, nil
 }
 
-// published is the result of a raw publish measurement.
-type published struct {
+// publishResult is the result of a raw publish measurement.
+type publishResult struct {
 	published int
 	elapsed   time.Duration
 }
 
-// raw measures sequential durable publishes of 1 KiB.
-func (b *bench) raw(ctx context.Context) (out published, err error) {
+// measureRawPublish measures sequential durable publishes of 1 KiB.
+func (b *bench) measureRawPublish(ctx context.Context) (out publishResult, err error) {
 	b.step("durable publishes")
 	err = b.withScratchDir(func(dir string) error {
 		server, err := openServer(ctx, dir)
@@ -222,18 +222,18 @@ func (b *bench) raw(ctx context.Context) (out published, err error) {
 	return out, err
 }
 
-func (b *bench) publish(ctx context.Context, server *server) (published, error) {
+func (b *bench) publish(ctx context.Context, server *server) (publishResult, error) {
 	s, err := openStream(ctx, server.ledger)
 	if err != nil {
-		return published{}, err
+		return publishResult{}, err
 	}
 	body := make([]byte, 1<<10)
 	begin := time.Now().Add(b.WarmUp / 4)
 	end := begin.Add(b.Duration / 4)
-	var out published
+	var out publishResult
 	for now := time.Now(); now.Before(end) || out.published == 0; now = time.Now() {
 		if err := s.append(ctx, body); err != nil {
-			return published{}, err
+			return publishResult{}, err
 		}
 		if !now.Before(begin) {
 			out.published++

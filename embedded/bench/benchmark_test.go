@@ -44,7 +44,7 @@ func BenchmarkTransport(b *testing.B) {
 				b.Fatal(err)
 			}
 			defer web.close()
-			r, err := openRealAs(b.Context(), b.TempDir(), &real{service: &web.service, web: web})
+			r, err := openRealAs(b.Context(), b.TempDir(), &ledgerPipeline{service: &web.service, web: web})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -58,7 +58,7 @@ func BenchmarkBare(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	s, err := learn(b.Context(), r)
+	s, err := captureShape(b.Context(), r)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -179,7 +179,7 @@ type round struct {
 
 // runRound measures one ledger after a warm-up.
 func runRound(b *testing.B, inFlight int, without embedded.Options) (out round) {
-	r, err := openRealAs(b.Context(), b.TempDir(), &real{service: &service{sent: func(events.EffectID) {}}, without: without})
+	r, err := openRealAs(b.Context(), b.TempDir(), &ledgerPipeline{service: &service{sent: func(events.EffectID) {}}, without: without})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -200,7 +200,7 @@ func runRound(b *testing.B, inFlight int, without embedded.Options) (out round) 
 }
 
 // waitForFeed waits until the feed, if enabled, has caught up. It returns the initial lag.
-func waitForFeed(b *testing.B, r *real, feed bool) (behind uint64) {
+func waitForFeed(b *testing.B, r *ledgerPipeline, feed bool) (behind uint64) {
 	for first := true; ; first = false {
 		s, err := r.operator.Status(b.Context())
 		if err != nil {

@@ -169,7 +169,7 @@ func (g *growthRun) open(ctx context.Context) error {
 	if err := g.start(ctx); err != nil {
 		return err
 	}
-	r := &real{}
+	r := &ledgerPipeline{}
 	defer func() { _ = r.close(ctx) }()
 	return r.connect(ctx, g.data, g.node.Ready.NATSURL)
 }
@@ -223,7 +223,7 @@ func (g *growthRun) grow(ctx context.Context, n int, fresh *sample) (t Tenth, er
 
 // restart measures the startup of the NATS server and of the node after a kill, and then verify.
 func (g *growthRun) restart(ctx context.Context, out *Growth) error {
-	for range 2 { // the first start warms the page cache, as it is warm for the node
+	for range 2 { // the first start warms the page cache, to match the node's conditions
 		if err := g.bareStart(ctx, out); err != nil {
 			return err
 		}
@@ -242,8 +242,8 @@ func (g *growthRun) restart(ctx context.Context, out *Growth) error {
 	return nil
 }
 
-// bareStart starts only the NATS server and then restores its index files. Otherwise its clean
-// shutdown would spare the next start most of the crash recovery.
+// bareStart starts only the NATS server, and afterwards restores the store's index files. Otherwise
+// the server's clean shutdown would let the next start skip most of the crash recovery.
 func (g *growthRun) bareStart(ctx context.Context, out *Growth) error {
 	store := filepath.Join(g.data, "nats")
 	before, err := readIndexFiles(store)

@@ -133,15 +133,15 @@ var payload = events.CanonicalOf(struct {
 
 const amount = 5
 
-var errReply = errors.New("unexpected reply")
+var errUnexpectedReply = errors.New("unexpected reply")
 
 // check validates a reply (B2).
 func (l load) check(e *wire.Effect) error {
 	switch {
 	case e.EffectID == "" || e.Repeat || e.Receipt == nil:
-		return fmt.Errorf("%w: expected a new effect with a receipt", errReply)
+		return fmt.Errorf("%w: expected a new effect with a receipt", errUnexpectedReply)
 	case l.wait == wire.WaitTerminal && (e.State != wire.StateSettled || e.Outcome != events.OutcomeSucceeded):
-		return fmt.Errorf("%w: the effect is %s %s", errReply, e.State, e.Outcome)
+		return fmt.Errorf("%w: the effect is %s %s", errUnexpectedReply, e.State, e.Outcome)
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ type command struct {
 	done    chan events.Stored // receives the durable entry, or a zero entry on failure
 }
 
-// newCommand returns a command that writes copies of the events in like for the given effect.
+// newCommand returns a command that writes copies of the template events for the given effect.
 func newCommand(effect events.EffectID, like []events.Event) *command {
 	c := &command{done: make(chan events.Stored, 1)}
 	for _, ev := range like {
@@ -96,7 +96,7 @@ func (q *queue) fail() {
 }
 
 // write appends one entry at a time, until ctx is canceled or an append fails.
-func (b *bare) write(ctx context.Context) {
+func (b *barePipeline) write(ctx context.Context) {
 	defer b.queue.fail()
 	for {
 		select {
@@ -123,7 +123,7 @@ func (b *bare) write(ctx context.Context) {
 }
 
 // entry builds the next entry from a batch.
-func (b *bare) entry(batch []*command) events.Stored {
+func (b *barePipeline) entry(batch []*command) events.Stored {
 	e := events.Entry{V: events.Format, LedgerID: bareLedger, Seq: b.last.Seq + 1, Prev: b.last.SHA256, Time: events.InstantOf(time.Now()), Writer: "bare"}
 	var encoded [][]byte
 	for _, c := range batch {

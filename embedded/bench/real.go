@@ -36,8 +36,8 @@ const (
 	pollInterval = 10 * time.Millisecond
 )
 
-// real is a scratch ledger with its node and client connections.
-type real struct {
+// ledgerPipeline is a scratch ledger with its node and client connections.
+type ledgerPipeline struct {
 	node      *embedded.Node
 	service   *service
 	web       *webService // if set, the real HTTP adapter sends to it
@@ -48,18 +48,18 @@ type real struct {
 }
 
 // openReal creates a ledger in an empty directory and starts its node.
-func openReal(ctx context.Context, dir string, sent func(events.EffectID)) (*real, error) {
-	return openRealAs(ctx, dir, &real{service: &service{sent: sent}})
+func openReal(ctx context.Context, dir string, sent func(events.EffectID)) (*ledgerPipeline, error) {
+	return openRealAs(ctx, dir, &ledgerPipeline{service: &service{sent: sent}})
 }
 
-func openRealAs(ctx context.Context, dir string, r *real) (*real, error) {
+func openRealAs(ctx context.Context, dir string, r *ledgerPipeline) (*ledgerPipeline, error) {
 	if err := r.open(ctx, filepath.Join(dir, "data")); err != nil {
 		return nil, errors.Join(fmt.Errorf("scratch ledger: %w", err), r.close(ctx))
 	}
 	return r, nil
 }
 
-func (r *real) open(ctx context.Context, data string) error {
+func (r *ledgerPipeline) open(ctx context.Context, data string) error {
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: data}); err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (r *real) open(ctx context.Context, data string) error {
 }
 
 // connect connects the clients and opens the task that funds the effects.
-func (r *real) connect(ctx context.Context, data, url string) (err error) {
+func (r *ledgerPipeline) connect(ctx context.Context, data, url string) (err error) {
 	seed := func(who events.Principal) string { return filepath.Join(data, "keys", string(who)+".nk") }
 	if r.operator, err = client.Dial(url, seed(operator), home.DefaultTenant, operator); err != nil {
 		return err
@@ -120,16 +120,16 @@ func closeAll(clients []*client.Client) {
 // logUsage is the size of the log.
 type logUsage struct{ entries, bytes int64 }
 
-func (r *real) clients() []*client.Client { return r.producers }
+func (r *ledgerPipeline) clients() []*client.Client { return r.producers }
 
-func (r *real) usage(ctx context.Context) (logUsage, error) {
+func (r *ledgerPipeline) usage(ctx context.Context) (logUsage, error) {
 	s, err := r.operator.Status(ctx)
 	return logUsage{entries: int64(s.Seq), bytes: s.Usage.LogBytes}, err
 }
 
 // checkSettled waits until the ledger has exactly the given number of effects, all settled. It then
 // verifies that each was sent once (B2).
-func (r *real) checkSettled(ctx context.Context, effects int) error {
+func (r *ledgerPipeline) checkSettled(ctx context.Context, effects int) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
@@ -154,7 +154,7 @@ func (r *real) checkSettled(ctx context.Context, effects int) error {
 	return nil
 }
 
-func (r *real) close(ctx context.Context) error {
+func (r *ledgerPipeline) close(ctx context.Context) error {
 	closeAll(r.producers)
 	if r.operator != nil {
 		r.operator.Close()

@@ -14,38 +14,38 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// shape contains the events and the reply that the ledger produced for one effect. The bare
+// effectShape contains the events and the reply that the ledger produced for one effect. The bare
 // pipeline reproduces them for every request.
-type shape struct {
+type effectShape struct {
 	submitted []events.Event // prepared, permitted and admitted, in one entry
 	claimed   []events.Event
 	settled   []events.Event
 	reply     events.Raw
 }
 
-// learn submits one effect to a ledger and captures its events and reply.
-func learn(ctx context.Context, r *real) (shape, error) {
+// captureShape submits one effect to a ledger and captures its events and reply.
+func captureShape(ctx context.Context, r *ledgerPipeline) (effectShape, error) {
 	one := load{wait: wire.WaitTerminal, name: "learn"}
 	effect, err := r.producers[0].Submit(ctx, one.request(0, 0))
 	if err == nil {
 		err = one.check(&effect)
 	}
 	if err != nil {
-		return shape{}, err
+		return effectShape{}, err
 	}
 	entries, err := r.entriesOf(ctx, effect.EffectID)
 	if err != nil {
-		return shape{}, err
+		return effectShape{}, err
 	}
 	if len(entries) != 3 || len(entries[0]) != 3 || len(entries[1]) != 1 || len(entries[2]) != 1 {
-		return shape{}, fmt.Errorf("expected a settled effect to have 5 events in 3 entries, got %d entries", len(entries))
+		return effectShape{}, fmt.Errorf("expected a settled effect to have 5 events in 3 entries, got %d entries", len(entries))
 	}
 	// Re-encoding the decoded effect yields the same members as the real reply.
-	return shape{entries[0], entries[1], entries[2], events.CanonicalOf(effect)}, nil
+	return effectShape{entries[0], entries[1], entries[2], events.CanonicalOf(effect)}, nil
 }
 
 // entriesOf reads an effect's events from the log, grouped by entry.
-func (r *real) entriesOf(ctx context.Context, id events.EffectID) (found [][]events.Event, err error) {
+func (r *ledgerPipeline) entriesOf(ctx context.Context, id events.EffectID) (found [][]events.Event, err error) {
 	ready := r.node.Ready()
 	auditor, err := client.Dial(ready.NATSURL, filepath.Join(ready.Data, "keys", "auditor.nk"), home.DefaultTenant, "auditor")
 	if err != nil {

@@ -81,7 +81,7 @@ func (b *bench) transportRound(ctx context.Context, t Transport, n int, sum *tra
 			return err
 		}
 		defer web.close()
-		r, err := openRealAs(ctx, dir, &real{service: &web.service, web: web})
+		r, err := openRealAs(ctx, dir, &ledgerPipeline{service: &web.service, web: web})
 		if err != nil {
 			return err
 		}

@@ -13,7 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A natsProxy sits between the node and the NATS server, and inspects the entries that pass.
+// A natsProxy sits between the node and the NATS server, and inspects the entries that pass through
+// it.
 type natsProxy struct {
 	*tcpServer
 	server string // address of the NATS server

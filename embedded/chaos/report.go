@@ -103,25 +103,26 @@ type Report struct {
 	Leaked     events.Amounts `json:"leaked"` // reserved budget that no unknown effect accounts for
 
 	Tried []Tried `json:"tried"`
-	// NotTried lists the promises of the contract about which the run proves nothing.
+	// NotTried lists the contract's guarantees that the run did not test.
 	NotTried []string `json:"not_tried,omitzero"`
 }
 
-// builtIn is the report's name for the built-in service.
-const builtIn = "built in"
+// builtInServiceName is the report's name for the built-in service.
+const builtInServiceName = "built in"
 
 func (w *harness) report(began time.Time) Report {
-	service := builtIn
+	service := builtInServiceName
 	if w.service == nil {
 		service = w.gateway.origin.String()
 	}
 	return Report{Format: ReportFormat, Version: w.opts.Version, Operation: w.contract.Name, ContractDigest: w.contract.Digest,
-		Service: service, BeganAt: events.InstantOf(began), Leaked: events.Amounts{}, NotTried: notTried(w.contract)}
+		Service: service, BeganAt: events.InstantOf(began), Leaked: events.Amounts{}, NotTried: untestedGuarantees(w.contract)}
 }
 
-// notTried describes what a run leaves untested. A run tests effectd against faults. It sends each
-// key once with one payload, so it cannot tell whether the service keeps the contract's promises.
-func notTried(c *operation.Contract) []string {
+// untestedGuarantees describes the guarantees that a run cannot verify. A run tests effectd against
+// faults. It sends each key once with one payload, so it does not test the service's own
+// guarantees.
+func untestedGuarantees(c *operation.Contract) []string {
 	const probe = "; test it with effectd operation probe"
 	supports := c.Supports()
 	all := []string{"idempotency: whether the service acts only once for a repeated key" + probe}

@@ -34,8 +34,8 @@ type Basis struct {
 	LostPasskeys []LostPasskey `json:"lost_passkeys,omitempty"`
 	// Tokens lists the changes of bearer tokens that have yet to be recorded in the log.
 	Tokens []wire.TokenChange `json:"tokens,omitempty"`
-	// Inherited has the digests of the files with ambiguous values that an earlier version left. It
-	// is nil until [Home.Inherit] has checked such a directory.
+	// Inherited contains the digests of the files with ambiguous values that were left by an
+	// earlier version. It is nil until [Home.Inherit] has checked such a directory.
 	Inherited *[]events.Digest `json:"inherited,omitzero"`
 }
 

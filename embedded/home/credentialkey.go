@@ -8,10 +8,10 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// CredentialKey derives the key for the secret fingerprints in the log from the ledger key, which
-// every node has. If file is empty, as with an embedded server, it uses the ledger key in the data
-// directory and creates it if necessary. A different ledger key yields different fingerprints, so
-// effects that are permitted but not yet sent would end unsent.
+// CredentialKey derives the key for secret fingerprints from the ledger key, which every node has.
+// If no file is given, as with an embedded server, it uses the ledger key in the data directory and
+// creates it if necessary. A different ledger key yields different fingerprints, so effects that
+// are already permitted would never be sent.
 func (h *Home) CredentialKey(file string) ([]byte, error) {
 	var err error
 	if file == "" {

@@ -14,11 +14,11 @@ import (
 // its format with the `format` key, which defaults to 1.
 const FileFormat = 1
 
-var namedFormat = regexp.MustCompile(`(?m)^format:[ \t]*([0-9]+)`)
+var formatKeyPattern = regexp.MustCompile(`(?m)^format:[ \t]*([0-9]+)`)
 
 // formatOf returns the format that a file declares, or 0.
 func formatOf(text []byte) int {
-	m := namedFormat.FindSubmatch(text)
+	m := formatKeyPattern.FindSubmatch(text)
 	if m == nil {
 		return 0
 	}

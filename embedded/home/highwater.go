@@ -9,16 +9,16 @@ import (
 	"strings"
 )
 
-// reachedPrefix starts the name of an empty marker file that records the log's high-water mark. The
+// highWaterPrefix starts the name of an empty marker file that records the log's high-water mark. The
 // marker survives when an older backup is copied over the directory, because the backup's marker
 // has a different name.
-const reachedPrefix = "reached-"
+const highWaterPrefix = "reached-"
 
 // Reached returns the highest sequence number recorded by a marker file, or 0 if there is none.
 func (h *Home) Reached() (last uint64, err error) {
 	names, err := h.markerFiles()
 	for _, name := range names {
-		if seq, err := strconv.ParseUint(strings.TrimPrefix(name, reachedPrefix), 10, 64); err == nil {
+		if seq, err := strconv.ParseUint(strings.TrimPrefix(name, highWaterPrefix), 10, 64); err == nil {
 			last = max(last, seq)
 		}
 	}
@@ -31,7 +31,7 @@ func (h *Home) Reach(seq uint64) error {
 	if err != nil {
 		return err
 	}
-	now := filepath.Join(h.dir, reachedPrefix+strconv.FormatUint(seq, 10))
+	now := filepath.Join(h.dir, highWaterPrefix+strconv.FormatUint(seq, 10))
 	if len(names) == 0 {
 		return os.WriteFile(now, nil, fileMode)
 	}
@@ -49,7 +49,7 @@ func (h *Home) Reach(seq uint64) error {
 func (h *Home) markerFiles() (names []string, err error) {
 	all, err := os.ReadDir(h.dir)
 	for _, entry := range all {
-		if strings.HasPrefix(entry.Name(), reachedPrefix) && entry.Type() == fs.FileMode(0) {
+		if strings.HasPrefix(entry.Name(), highWaterPrefix) && entry.Type() == fs.FileMode(0) {
 			names = append(names, entry.Name())
 		}
 	}

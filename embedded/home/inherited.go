@@ -30,8 +30,8 @@ func (h *Home) parseFile(file string, text []byte, into any) error {
 	return nil
 }
 
-// Inherit returns the errors that are tolerated in the files that an earlier version left. The
-// first call records those files, and from then on any other content is checked in full.
+// Inherit returns the errors that are tolerated in files left by an earlier version. The first call
+// records those files' contents. After that, any changed content is checked strictly.
 func (h *Home) Inherit() (tolerated []error, err error) {
 	digests := []events.Digest{}
 	for _, f := range []struct {

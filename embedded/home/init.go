@@ -36,10 +36,11 @@ const DefaultTenant events.Tenant = "main"
 // initialRoles lists the users that init creates. Each user is named after its role.
 var initialRoles = []events.Role{events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor}
 
-// Init creates a ledger in dir, creating dir if necessary. After writing the files, it calls
-// establish to create the stream and the anchor. The directory becomes a ledger only if establish
-// returns nil (H1). After an earlier crash or error, [Open] returns [ErrUnfinished] and Init
-// resumes (H2). Init returns [ErrExists] if dir contains a ledger or files that it would overwrite.
+// Init creates a ledger in dir, creating the directory if necessary. After writing the files, it
+// calls `establish` to create the stream and the anchor. The directory becomes a ledger only if
+// that call succeeds (H1). After an earlier crash or error, [Open] returns [ErrUnfinished] and Init
+// resumes (H2). Init returns [ErrExists] if the directory contains a ledger or files that would be
+// overwritten.
 func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error) {
 	o.Tenant = cmp.Or(o.Tenant, DefaultTenant)
 	o.Settings = cmp.Or(o.Settings, ConfigTemplate)

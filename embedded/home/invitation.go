@@ -60,7 +60,8 @@ func (h *Home) Invitation(secret string, at events.Instant) (i Invitation, ok bo
 	return i, true
 }
 
-// UseInvitation consumes an invitation and calls use. If use fails, the invitation is restored.
+// UseInvitation consumes an invitation and passes it to the callback. If the callback fails, the
+// invitation is restored.
 func (h *Home) UseInvitation(secret string, at events.Instant, use func(Invitation) error) error {
 	i, ok := h.Invitation(secret, at)
 	if !ok || os.Remove(h.invitationFile(secret)) != nil { // only one concurrent caller succeeds

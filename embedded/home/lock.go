@@ -54,7 +54,7 @@ func Unlocked(dir string) error {
 func tryLock(dir string, how int) (*os.File, error) {
 	f, err := flock(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, how|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		return nil, fmt.Errorf("lock %s: %w%s", dir, ErrLocked, holder(dir))
+		return nil, fmt.Errorf("lock %s: %w%s", dir, ErrLocked, lockHolder(dir))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", dir, err)
@@ -62,7 +62,7 @@ func tryLock(dir string, how int) (*os.File, error) {
 	return f, nil
 }
 
-func holder(dir string) string {
+func lockHolder(dir string) string {
 	b, err := os.ReadFile(filepath.Join(dir, "lock"))
 	if pid := strings.TrimSpace(string(b)); err == nil && pid != "" {
 		return " (process " + pid + ")"

@@ -6,8 +6,8 @@ import "reflect"
 // startup.
 var loggedSettings = map[string]bool{"limits": true, "permit_ttl": true}
 
-// FromNextStart returns the keys that differ between the running configuration c and file, and that
-// take effect only after a restart.
+// FromNextStart compares the running configuration with the one in the file, and returns the
+// changed keys that take effect only after a restart.
 func (c Config) FromNextStart(file Config) (keys []string) {
 	before, now := reflect.ValueOf(c), reflect.ValueOf(file)
 	for i := range before.NumField() {

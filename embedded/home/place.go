@@ -19,7 +19,7 @@ import (
 type Place struct {
 	V      int    `json:"v"`
 	NodeID string `json:"node_id"`
-	// Name is the place setting from effectd.yaml. If set, it overrides the other checks.
+	// Name is the `place` setting from effectd.yaml. If set, it overrides the other checks.
 	Name    string        `json:"name,omitzero"`
 	Host    string        `json:"host,omitzero"`    // informational, because host names change
 	Machine events.Digest `json:"machine,omitzero"` // digest of the machine ID, if there is one
@@ -63,8 +63,8 @@ func (p Place) String() string {
 // PlaceFile returns the path of place.json.
 func (h *Home) PlaceFile() string { return filepath.Join(h.dir, "place.json") }
 
-// Place returns the directory's recorded and current locations. If they differ detectably, apart
-// describes the difference. A directory with no recorded location is treated as unmoved.
+// Place returns the directory's recorded and current locations, and a description of any detectable
+// difference. A directory with no recorded location is treated as unmoved.
 func (h *Home) Place(c Config) (was, is Place, difference string, err error) {
 	if is, err = h.currentPlace(c); err != nil {
 		return was, is, "", err
@@ -134,7 +134,7 @@ func (p Place) Same(is Place) bool {
 	return p.Born != 0 && p == is
 }
 
-// Namable reports whether setting place in effectd.yaml would be enough to accept the current
+// Namable reports whether setting `place` in effectd.yaml would be enough to accept the current
 // location. That requires the original files, not copies.
 func (p Place) Namable(is Place) bool {
 	is.Name = "any"
@@ -167,8 +167,8 @@ func (h *Home) Settle(c Config, confirmed *Confirmation) error {
 	return h.writePlace(is)
 }
 
-// SettleBeside is like [Home.Settle] for a directory that is about to be renamed to name within the
-// same parent. The recorded location is valid only after the rename.
+// SettleBeside is like [Home.Settle], for a directory that is about to be renamed within the same
+// parent directory. The recorded location is valid only after the rename.
 func (h *Home) SettleBeside(c Config, name string, confirmed *Confirmation) error {
 	is, err := h.currentPlace(c)
 	if err != nil {
@@ -178,8 +178,8 @@ func (h *Home) SettleBeside(c Config, name string, confirmed *Confirmation) erro
 	return h.writePlace(is)
 }
 
-// Lose records that the history after since is missing. The node then writes nothing until the
-// owner confirms.
+// Lose records that the history after the given time is missing. The node then writes nothing until
+// the owner confirms the loss.
 func (h *Home) Lose(c Config, since events.Instant) error {
 	is, err := h.currentPlace(c)
 	if err != nil {

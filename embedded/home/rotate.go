@@ -30,8 +30,8 @@ func (h *Home) Rotate(t events.Tenant, p events.Principal, publicKey string) (*R
 	return h.RotateUntil(t, p, publicKey, 0)
 }
 
-// RotateUntil is like [Home.Rotate], but the previous key stays valid until the given time. If
-// until is 0, the previous key is rejected immediately.
+// RotateUntil is like [Home.Rotate], but the previous key stays valid until the given time. If that
+// time is zero, the previous key is rejected immediately.
 func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string, until events.Instant) (*Rotation, error) {
 	unlock, err := h.lockKeys()
 	if err != nil {

@@ -91,9 +91,9 @@ func Credential(name string) (string, error) {
 	return ReadSecret(filepath.Join(dir, name))
 }
 
-// Secret returns a secret of an operation from the environment, or else as a [Credential], or else
-// from a file in dir, unless dir is empty. An empty value counts as missing. Nothing is cached.
-// During a rotation, callers also look up NAME.previous and NAME_PREVIOUS.
+// Secret looks up an operation's secret in the environment, then as a [Credential], and then in the
+// given directory, if any. An empty value counts as missing. Nothing is cached. During a rotation,
+// callers also look up NAME.previous and NAME_PREVIOUS.
 func Secret(dir, name string) (string, error) {
 	if secret, err := parseSecret([]byte(os.Getenv(name))); err == nil {
 		return secret, nil

@@ -6,7 +6,7 @@ import (
 )
 
 // ServiceSettings returns an effectd.yaml for the service profile. It lets the log use half of the
-// free bytes. If free is 0, the log size keeps its default.
+// free disk space. If the free space is given as 0, the log size keeps its default.
 func ServiceSettings(free int64) string {
 	limits := "limits:\n  profile: service\n"
 	if size := min(free/2, 1*tib) / gib; size > 1 {

@@ -9,9 +9,10 @@ import (
 
 // Next steps that several commands suggest.
 const (
-	// StartNewer applies to data that a later version has written.
+	// StartNewer is the hint for data that was written by a later version.
 	StartNewer = "use that version or a later one; this program is version " + embedded.Version
-	// SpecifyDirectory applies to a directory without a ledger, which is most likely mistyped.
+	// SpecifyDirectory is the hint for a directory without a ledger, whose path is most likely
+	// mistyped.
 	SpecifyDirectory = "specify the ledger's directory with --data DIR or EFFECTD_DATA"
 )
 

@@ -32,8 +32,8 @@ type Identity struct {
 }
 
 // Dial connects to the ledger. The error matches [ErrNotRunning] if the connection fails and no
-// process has locked the data directory. The lock is reliable where a process id is not, because
-// the kernel releases it when a node is killed.
+// process has locked the data directory. The lock is more reliable than a PID, because the kernel
+// releases it when a node is killed.
 func (i Identity) Dial() (*client.Client, error) {
 	if i.API.URL != "" {
 		return i.dialAPI()
@@ -52,9 +52,9 @@ func (i Identity) Dial() (*client.Client, error) {
 	return nil, fmt.Errorf("connect to %s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
 }
 
-// DialPersistently is like [Identity.Dial] for a command that runs until it is stopped. The
-// connection is restored indefinitely, with the address, certificate and key that the files contain
-// at that time. If no node is reachable yet, it calls onUnreachable and keeps trying.
+// DialPersistently is like [Identity.Dial], for a long-running command. It reconnects indefinitely,
+// and rereads the address, certificate and key from their files each time. If no node is reachable
+// yet, it calls onUnreachable and keeps trying.
 func (i Identity) DialPersistently(onUnreachable func(error)) (*client.Client, error) {
 	if i.API.URL != "" {
 		return i.dialAPI()

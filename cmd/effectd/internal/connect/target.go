@@ -29,7 +29,7 @@ type Target struct {
 	API   API
 }
 
-// user splits As. Each part is empty if As omits it.
+// user splits [Target.As] into tenant and name. An omitted part is empty.
 func (t Target) user() (tenant events.Tenant, name string) {
 	if tenant, name, ok := strings.Cut(t.As, "/"); ok {
 		return events.Tenant(tenant), name
@@ -47,9 +47,9 @@ func (t Target) Tenant() events.Tenant {
 	return cmp.Or(tenant, home.DefaultTenant)
 }
 
-// Identity resolves the target. If it specifies no user, role selects one. The error matches
-// [ErrNotRunning] if no node has announced itself in the data directory. The identity then lacks
-// only the node's address and certificate.
+// Identity resolves the target. If the target specifies no user, the user is selected by role. The
+// error matches [ErrNotRunning] if no node has announced itself in the data directory. The returned
+// identity is then complete except for the node's address and certificate.
 func (t Target) Identity(role events.Role) (who Identity, err error) {
 	switch {
 	case t.API.URL != "" || t.API.TokenFile != "":
@@ -98,8 +98,8 @@ func (t Target) local(role events.Role) (Identity, error) {
 	return who, err
 }
 
-// ExplainDenial adds a hint to err if the NATS server denied a request that needs role to a user
-// whom the target specifies. It returns any other error unchanged.
+// ExplainDenial adds a hint to the error if the NATS server denied a request because the target's
+// user does not have the given role. It returns any other error unchanged.
 func (t Target) ExplainDenial(role events.Role, err error) error {
 	if t.API.URL != "" {
 		return t.explainAPIError(role, err)

@@ -27,14 +27,14 @@ func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error)
 	var known map[embedded.OperationVersion]events.Digest
 	return embedded.LoadKnownContracts(h, func(v embedded.OperationVersion) events.Digest {
 		if known == nil {
-			known = registered(ctx, h)
+			known = registeredVersions(ctx, h)
 		}
 		return known[v]
 	})
 }
 
-// registered returns the operation versions in the log, as far as it can be read.
-func registered(ctx context.Context, h *home.Home) map[embedded.OperationVersion]events.Digest {
+// registeredVersions returns the operation versions in the readable part of the log.
+func registeredVersions(ctx context.Context, h *home.Home) map[embedded.OperationVersion]events.Digest {
 	log, closeLog, err := connect.Target{Data: h.Dir()}.OpenLog(ctx)
 	if err != nil {
 		return map[embedded.OperationVersion]events.Digest{}
@@ -44,8 +44,8 @@ func registered(ctx context.Context, h *home.Home) map[embedded.OperationVersion
 	return found
 }
 
-// RegisteredIn returns the digest of each operation version in a log. On an error it also returns
-// those that it has read.
+// RegisteredIn returns the digest of each operation version in a log. On error, it also returns the
+// versions read so far.
 func RegisteredIn(ctx context.Context, log eventlog.Log) (map[embedded.OperationVersion]events.Digest, error) {
 	found := map[embedded.OperationVersion]events.Digest{}
 	return found, logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
@@ -68,10 +68,11 @@ func Warnings(contracts []*operation.Contract) (warnings []string) {
 	return warnings
 }
 
-// FixLegacy is the next step for [LegacyErrors].
+// FixLegacy is the hint that accompanies [LegacyErrors].
 const FixLegacy = "this version keeps working as registered; fix the error in a new version of the operation"
 
-// LegacyErrors returns the errors for which registered contracts would be rejected as new versions.
+// LegacyErrors returns the errors that would cause the registered contracts to be rejected if they
+// were proposed today.
 func LegacyErrors(contracts []*operation.Contract) (messages []string) {
 	for _, c := range contracts {
 		if _, err := operation.Propose(c.File, []byte(c.Text)); err != nil {
@@ -81,7 +82,7 @@ func LegacyErrors(contracts []*operation.Contract) (messages []string) {
 	return messages
 }
 
-// OutdatedFiles describes each configuration file of which the log has a newer revision.
+// OutdatedFiles describes each configuration file that is older than the revision in the log.
 func OutdatedFiles(h *home.Home, s *wire.Status) (older []string) {
 	b, err := h.Basis()
 	if err != nil {

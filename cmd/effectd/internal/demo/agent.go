@@ -20,10 +20,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file has the chapters with an agent, whose script imitates a language model.
+// This file contains the demo chapters in which a scripted agent imitates a language model.
 
-// bills is the task that the agent spends from. Its budget is billsCents.
-const bills events.TaskID = "bills"
+// billsTask is the task that the agent spends from. Its budget is billsCents.
+const billsTask events.TaskID = "bills"
 
 const billsCents = 2000
 
@@ -46,7 +46,7 @@ type scriptedAgent struct {
 
 // connectAgent starts the MCP server and connects to it, as an agent's host program does.
 func (s *story) connectAgent() error {
-	transport := &lossyTransport{Transport: &sdk.CommandTransport{Command: exec.Command(s.Program, "mcp", "--data", s.data, "--task", string(bills))}}
+	transport := &lossyTransport{Transport: &sdk.CommandTransport{Command: exec.Command(s.Program, "mcp", "--data", s.data, "--task", string(billsTask))}}
 	session, err := sdk.NewClient(&sdk.Implementation{Name: "demo", Version: embedded.Version}, nil).Connect(s.ctx, transport, nil)
 	if err != nil {
 		return fmt.Errorf("connect the agent: %w", err)
@@ -187,7 +187,7 @@ func (s *story) agentExceedsBudget() error {
 	if err != nil {
 		return err
 	}
-	task, err := s.operator.TaskGet(s.ctx, wire.TaskGetRequest{TaskID: bills})
+	task, err := s.operator.TaskGet(s.ctx, wire.TaskGetRequest{TaskID: billsTask})
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file has the chapters with a producer, in order.
+// This file contains the demo chapters for a producer, in order.
 
 // An order is a charge that the producer submits, together with the resulting effect.
 type order struct {
@@ -58,8 +58,8 @@ func (w *order) submitAs(s *story, as *client.Client) (err error) {
 }
 
 const (
-	shop events.TaskID = "shop" // the budget of the ordinary orders
-	sale events.TaskID = "sale" // a budget for five of them
+	shopTask events.TaskID = "shop" // the budget of the ordinary orders
+	saleTask events.TaskID = "sale" // a budget for five of them
 
 	shopCents        = 50000
 	orderCents       = 500
@@ -82,7 +82,7 @@ func (s *story) openTasks() error {
 // firstCharge follows one charge from submission to settlement.
 func (s *story) firstCharge() error {
 	s.begin("Alice pays 12.00, from a budget of 500.00")
-	s.first = order{task: shop, step: "order-1", account: "alice", amount: 1200}
+	s.first = order{task: shopTask, step: "order-1", account: "alice", amount: 1200}
 	if err := s.submit(&s.first); err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (s *story) firstCharge() error {
 	if err := s.timeline(x.EffectID); err != nil {
 		return err
 	}
-	task, err := s.task(shop, x.Position)
+	task, err := s.task(shopTask, x.Position)
 	if err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (s *story) raceForBudget() error {
 			s.printf("   unexpected reply: %s %v", words.State(&a.effect), a.err)
 		}
 	}
-	task, err := s.task(sale, last)
+	task, err := s.task(saleTask, last)
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (s *story) submitConcurrently() []reply {
 	var done sync.WaitGroup
 	for i := range replies {
 		done.Go(func() {
-			w := order{task: sale, step: events.CausalID(fmt.Sprintf("sale-%d", i+1)), account: "carol", amount: orderCents}
+			w := order{task: saleTask, step: events.CausalID(fmt.Sprintf("sale-%d", i+1)), account: "carol", amount: orderCents}
 			<-start
 			replies[i].err = s.submit(&w)
 			replies[i].effect = w.effect
@@ -189,7 +189,7 @@ func (s *story) submitConcurrently() []reply {
 // requireApproval shows a large charge that the policy sends to an approver.
 func (s *story) requireApproval() error {
 	s.begin("Erin's order is 250.00, which the policy does not allow without approval")
-	large := order{task: shop, step: "order-2", account: "erin", amount: 25000}
+	large := order{task: shopTask, step: "order-2", account: "erin", amount: 25000}
 	request := large.request()
 	request.Wait = wire.WaitNone
 	x, err := s.producer.Submit(s.ctx, request)
@@ -248,7 +248,7 @@ func (s *story) approve(x *wire.Effect) (events.Digest, error) {
 // crashDuringSend kills the node after the service has charged and before it responds.
 func (s *story) crashDuringSend() error {
 	s.begin("Bob pays 7.00. The service charges him, but before it responds, the node is killed with kill -9")
-	s.lost = order{task: shop, step: "order-3", account: "bob", amount: 700}
+	s.lost = order{task: shopTask, step: "order-3", account: "bob", amount: 700}
 	charged, answered := s.service.HoldNext(), make(chan error, 1)
 	asked, producer := s.lost, s.producer
 	go func() { answered <- asked.submitAs(s, producer) }()
@@ -281,9 +281,9 @@ func (s *story) retryAfterRestart() error {
 	if err := s.submit(&s.lost); err != nil {
 		return err
 	}
-	// Another order shows that the dispatcher is running again, so a second send would have
-	// happened by now.
-	next := order{task: shop, step: "order-4", account: "dave", amount: 300}
+	// Completing another order proves that the dispatcher is running again, so any duplicate send
+	// would have happened by then.
+	next := order{task: shopTask, step: "order-4", account: "dave", amount: 300}
 	if err := s.submit(&next); err != nil {
 		return err
 	}
@@ -291,7 +291,7 @@ func (s *story) retryAfterRestart() error {
 	if err != nil {
 		return err
 	}
-	task, err := s.task(shop, next.effect.Position)
+	task, err := s.task(shopTask, next.effect.Position)
 	if err != nil {
 		return err
 	}
@@ -313,7 +313,7 @@ func (s *story) reconcile() error {
 	if err := s.timeline(x.EffectID); err != nil {
 		return err
 	}
-	task, err := s.task(shop, x.Position)
+	task, err := s.task(shopTask, x.Position)
 	if err != nil {
 		return err
 	}
@@ -347,7 +347,7 @@ func (s *story) auditLog() error {
 	charges, again := s.service.Charges()
 	return checkAll(
 		expect(s, fmt.Sprintf("%s with %s: %s hold", words.Count(report.Entries, "entry", "entries"), words.Count(report.Events, "event", "events"), words.Count(rulesApplied(report), "rule", "rules")),
-			int64(0), violations(report)),
+			int64(0), countViolations(report)),
 		expect(s, fmt.Sprintf("the service recorded %s, and none was sent twice", words.Count(charges, "charge", "charges")), 0, again),
 	)
 }
@@ -392,18 +392,18 @@ func refusalCode(err error) wire.Code {
 // recordedCharges summarizes an account's charges in the service's own records.
 func (s *story) recordedCharges(account string) string {
 	n, sum := s.service.Charged(account)
-	return words.Count(n, "charge", "charges") + ", " + dollars(sum)
+	return words.Count(n, "charge", "charges") + ", " + formatDollars(sum)
 }
 
 func describeBudget(t wire.Task) string {
 	b := t.Budgets["usd_cents"]
-	return "spent " + dollars(b.Spent) + ", left " + dollars(b.Available)
+	return "spent " + formatDollars(b.Spent) + ", left " + formatDollars(b.Available)
 }
 
-func dollars(cents int64) string { return fmt.Sprintf("%d.%02d", cents/100, cents%100) }
+func formatDollars(cents int64) string { return fmt.Sprintf("%d.%02d", cents/100, cents%100) }
 
-// violations counts the violations of all rules.
-func violations(r audit.Report) (n int64) {
+// countViolations counts the violations of all rules.
+func countViolations(r audit.Report) (n int64) {
 	for _, rule := range r.Rules {
 		n += rule.Violations
 	}

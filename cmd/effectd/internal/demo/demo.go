@@ -43,10 +43,10 @@ func Run(ctx context.Context, o Options) (err error) {
 	if !o.Keep {
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	}
-	s := &story{Options: o, ctx: ctx, data: filepath.Join(dir, "data"), policy: demoPolicy, tasks: map[events.TaskID]int64{shop: shopCents, sale: saleOrders * orderCents}}
+	s := &story{Options: o, ctx: ctx, data: filepath.Join(dir, "data"), policy: demoPolicy, tasks: map[events.TaskID]int64{shopTask: shopCents, saleTask: saleOrders * orderCents}}
 	chapters := []func() error{s.firstCharge, s.repeatRequest, s.changePayload, s.raceForBudget, s.requireApproval, s.crashDuringSend, s.reconcile, s.auditLog}
 	if o.Agent {
-		s.policy, s.tasks = agentPolicy, map[events.TaskID]int64{bills: billsCents}
+		s.policy, s.tasks = agentPolicy, map[events.TaskID]int64{billsTask: billsCents}
 		chapters = []func() error{s.agentPays, s.agentRetries, s.agentNeedsApproval, s.agentExceedsBudget, s.auditLog}
 	}
 	defer func() { err = errors.Join(err, s.close()) }()

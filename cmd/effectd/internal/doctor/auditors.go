@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// checkAuditors warns of auditors who can read payloads in the log that the policy does not let
-// them observe.
+// checkAuditors warns about auditors who can read payloads from the log even though the policy
+// denies them the "observe" action.
 func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 	text, err := home.ReadPolicy(h.PolicyFile())
 	if err != nil {
@@ -29,7 +29,7 @@ func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 		if u.Role != events.RoleAuditor || !u.ReadsLog() {
 			continue
 		}
-		if unseen := unobservable(p, u, contracts); len(unseen) > 0 {
+		if unseen := unobservableOperations(p, u, contracts); len(unseen) > 0 {
 			out = append(out, warning("auditor", string(events.ActorOf(u.Tenant, u.Principal))+" can read every unprotected payload in the log, including operations that the policy does not let this user observe: "+strings.Join(unseen, ", "),
 				"set \"log: false\" for this user in "+h.UsersFile()+", or permit the \"observe\" action in the policy; then run effectd policy apply"))
 		}
@@ -37,8 +37,8 @@ func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 	return out
 }
 
-// unobservable returns the operations of which a user may not observe all effects.
-func unobservable(p *policy.Policy, u events.User, contracts []*operation.Contract) (names []string) {
+// unobservableOperations returns the operations that have effects which the user may not observe.
+func unobservableOperations(p *policy.Policy, u events.User, contracts []*operation.Contract) (names []string) {
 	for _, c := range contracts {
 		known := operation.VersionsOf(contracts, c.Name)
 		r := policy.Request{Action: policy.ActionObserve, Tenant: u.Tenant, Principal: u.Principal, Role: u.Role, Operation: c.Name,

@@ -60,7 +60,7 @@ func (c *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all := []Diagnosis{d}
 	cfg, d := checkConfig(h)
 	if !h.HoldsFiles() {
-		return slices.Concat(append(all, d, c.checkStore(h)), c.checkJoined(ctx, h, cfg), c.checkServers(ctx, h))
+		return slices.Concat(append(all, d, c.checkStore(h)), c.checkJoinedNode(ctx, h, cfg), c.checkServers(ctx, h))
 	}
 	all = append(all, d, checkKeys(h), checkUsers(h), c.checkStore(h), checkDisk(h, cfg))
 	all = append(all, checkTLS(h, cfg.TLS, c.Now())...)

@@ -74,7 +74,8 @@ func checkKeys(h *home.Home) Diagnosis {
 	return ok("keys", words.Count(len(files), "key", "keys")+", readable only by the owner")
 }
 
-// checkStore checks that the streams and the anchor exist. Comparing them is the job of verify.
+// checkStore checks that the streams and the anchor exist. The `verify` command compares their
+// contents.
 func (c *Doctor) checkStore(h *home.Home) Diagnosis {
 	if _, err := os.Stat(filepath.Join(h.NATSDir(), "jetstream")); err != nil && !h.Elsewhere() {
 		return fault("store", "the streams are missing: "+h.NATSDir(), "restore them from a backup; effectd never recreates "+

@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// checkJoined checks a node that joined a ledger. Its directory has no users, policy or operations,
+// checkJoinedNode checks a node that joined a ledger. Its directory has no users, policy or operations,
 // and therefore no key to query the ledger with.
-func (c *Doctor) checkJoined(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
+func (c *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
 	found := append([]Diagnosis{ok("law", filesElsewhere), checkHeadKey(h)}, checkTLS(h, cfg.TLS, c.Now())...)
 	node, err := connect.Node(h)
 	if err != nil || home.Unlocked(h.Dir()) == nil {
@@ -51,7 +51,7 @@ func checkReadiness(ctx context.Context, r nodefile.Info) []Diagnosis {
 	}
 	trust, err := r.TLS()
 	if err != nil {
-		return []Diagnosis{unresponsive(err)}
+		return []Diagnosis{unresponsiveDiagnosis(err)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -59,16 +59,16 @@ func checkReadiness(ctx context.Context, r nodefile.Info) []Diagnosis {
 	defer client.CloseIdleConnections()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.LocalURL+"/readyz", http.NoBody)
 	if err != nil {
-		return []Diagnosis{unresponsive(err)}
+		return []Diagnosis{unresponsiveDiagnosis(err)}
 	}
 	resp, err := client.Do(request)
 	if err != nil {
-		return []Diagnosis{unresponsive(err)}
+		return []Diagnosis{unresponsiveDiagnosis(err)}
 	}
 	defer func() { _ = resp.Body.Close() }()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<16))
 	if err != nil {
-		return []Diagnosis{unresponsive(err)}
+		return []Diagnosis{unresponsiveDiagnosis(err)}
 	}
 	if resp.StatusCode == http.StatusOK {
 		return []Diagnosis{ok("node", "ready, on "+r.NATSURL)}

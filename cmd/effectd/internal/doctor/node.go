@@ -37,7 +37,7 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 		return c.checkStopped(ctx, h, contracts, "not running; the previous node process was killed")
 	}
 	if err != nil {
-		return []Diagnosis{unresponsive(err)}
+		return []Diagnosis{unresponsiveDiagnosis(err)}
 	}
 	defer l.Close()
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -45,11 +45,11 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 	began := c.Now()
 	s, err := l.Status(ctx)
 	if err != nil {
-		return []Diagnosis{unresponsive(err)}
+		return []Diagnosis{unresponsiveDiagnosis(err)}
 	}
 	answered := ok("node", "replied on "+who.URL+" in "+words.Duration(c.Now().Sub(began)))
 	found := []Diagnosis{answered, checkClock(s.Time, c.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted), checkHeads(&s), checkFeed(&s.Feed)}
-	found = append(found, checkLoaded(h, &s))
+	found = append(found, checkLoadedConfig(h, &s))
 	if len(s.Nodes) > 1 {
 		var nodes []string
 		for _, n := range s.Nodes {
@@ -89,8 +89,8 @@ func checkHistoryGap(all []wire.Operation) (found []Diagnosis) {
 	return found
 }
 
-// checkLoaded compares the configuration files with the rules in the log.
-func checkLoaded(h *home.Home, s *wire.Status) Diagnosis {
+// checkLoadedConfig compares the configuration files with the rules in the log.
+func checkLoadedConfig(h *home.Home, s *wire.Status) Diagnosis {
 	if node, err := connect.Node(h); err == nil && node.Refused != "" {
 		return fault("law", "the node rejected the configuration files: "+strings.ReplaceAll(node.Refused, "\n", "; "), "fix the files, then run effectd policy apply")
 	}
@@ -100,7 +100,7 @@ func checkLoaded(h *home.Home, s *wire.Status) Diagnosis {
 	return ok("law", "the configuration files match the log")
 }
 
-// checkStopped checks a directory whose node does not serve. A process may still have locked it.
+// checkStopped checks a directory whose node is not serving. A process may still hold its lock.
 func (c *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*operation.Contract, message string) []Diagnosis {
 	err := home.Unlocked(h.Dir())
 	if errors.Is(err, home.ErrLocked) {
@@ -131,7 +131,7 @@ func (c *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*op
 	return append(found, checkVersions(h, contracts, registered))
 }
 
-// checkMoved reports whether the ledger or its log was moved away, in which case serve fails.
+// checkMoved reports whether the ledger or its log was moved away, in which case `serve` fails.
 func checkMoved(h *home.Home) (bool, Diagnosis) {
 	cfg, err := h.LoadConfig()
 	if err != nil {
@@ -158,8 +158,8 @@ func checkMoved(h *home.Home) (bool, Diagnosis) {
 	return false, Diagnosis{}
 }
 
-// registeredVersions reads the operation versions from a stopped node's log. The projection may
-// lack some if the node was killed.
+// registeredVersions reads the operation versions from a stopped node's log, because the projection
+// may be incomplete if the node was killed.
 func (c *Doctor) registeredVersions(ctx context.Context) (map[embedded.OperationVersion]events.Digest, error) {
 	log, closeLog, err := embedded.OpenLog(ctx, embedded.Options{Data: c.Data, Config: c.Config, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -169,7 +169,7 @@ func (c *Doctor) registeredVersions(ctx context.Context) (map[embedded.Operation
 	return datadir.RegisteredIn(ctx, log)
 }
 
-// checkVersions finds the errors for which serve would fail: an edited registered version, or a
+// checkVersions finds the errors that would make `serve` fail: an edited registered version, or a
 // retired version that was never registered.
 func checkVersions(h *home.Home, contracts []*operation.Contract, registered map[embedded.OperationVersion]events.Digest) Diagnosis {
 	logged := func(v embedded.OperationVersion) events.Digest { return registered[v] }
@@ -184,8 +184,8 @@ func checkVersions(h *home.Home, contracts []*operation.Contract, registered map
 	return ok("versions", "no registered contract was changed")
 }
 
-// unresponsive returns the diagnosis for a node that runs but does not reply.
-func unresponsive(cause error) Diagnosis {
+// unresponsiveDiagnosis returns the diagnosis for a node that runs but does not reply.
+func unresponsiveDiagnosis(cause error) Diagnosis {
 	d := fault("node", "running, but not responding: "+cause.Error(), "check the node's log")
 	d.Unavailable = true
 	return d

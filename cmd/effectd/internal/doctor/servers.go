@@ -13,8 +13,9 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 )
 
-// checkServers checks the account's limits and the replicas on external servers. It needs their
-// URL and the ledger's key, and is skipped without them unless the user has asked for it.
+// checkServers checks the account limits and the replicas on external servers. It needs the
+// servers' URL and the ledger's key. If either is missing, the check is skipped unless the user
+// requested it.
 func (c *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diagnosis) {
 	url, key := c.NATS, cmp.Or(c.NKey, filepath.Join(h.KeysDir(), "ledger.nk"))
 	if node, err := connect.Node(h); url == "" && err == nil && node.External {

@@ -32,8 +32,8 @@ type Entries struct {
 
 	reopen func() (*archive.Reader, error)
 	close  func()
-	// checkSeen fails if the log lacks entries that its anchor has seen. It is nil without an
-	// anchor.
+	// checkSeen fails if the log is missing entries that its anchor has recorded. It is nil if
+	// there is no anchor.
 	checkSeen func(context.Context) error
 }
 
@@ -72,7 +72,7 @@ func (s Source) openFile() (*archive.Reader, error) {
 // Close closes the log or file.
 func (s *Entries) Close() { s.close() }
 
-// EachAgain is like [Entries.Each], but opens a file again, so it can be called repeatedly.
+// EachAgain is like [Entries.Each], but reopens a file source, so it can be called repeatedly.
 func (s *Entries) EachAgain(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
 	fresh := *s
 	if s.File != nil {
@@ -85,8 +85,8 @@ func (s *Entries) EachAgain(ctx context.Context, from uint64, step func(done, to
 	return fresh.Each(ctx, from, step, use)
 }
 
-// Each calls use for each entry from the sequence number from to the current end, and reports
-// progress to step. If from is 0, it starts wherever a file begins. Damage is returned as an
+// Each passes every entry from the given sequence number to the current end to the callback, and
+// reports progress. Sequence number 0 means the first entry in the source. Damage is returned as an
 // *eventlog.Distrust, after the valid entries before it.
 func (s *Entries) Each(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
 	read := s.eachInLog
@@ -99,7 +99,8 @@ func (s *Entries) Each(ctx context.Context, from uint64, step func(done, total u
 	return nil
 }
 
-// At calls use with the entry seq, if it exists. If seq is 0, it uses the first entry.
+// At passes the entry with the given sequence number to the callback, if it exists. Sequence number
+// 0 means the first entry.
 func (s *Entries) At(ctx context.Context, seq uint64, use func(events.Stored)) error {
 	return s.EachAgain(ctx, seq, func(uint64, uint64) {}, func(found events.Stored) error {
 		if found.Seq == seq || seq == 0 {
@@ -132,7 +133,8 @@ func (s *Entries) eachInLog(ctx context.Context, from uint64, step func(done, to
 	}
 }
 
-// checkEnd fails if the log is cut off before the entry next. It succeeds if the log has grown.
+// checkEnd fails if the log is truncated before the next expected entry. It succeeds if the log has
+// grown.
 func (s *Entries) checkEnd(ctx context.Context, next uint64) error {
 	_, err := s.Log.Read(ctx, next, 1)
 	if err == nil && s.checkSeen != nil {

@@ -8,14 +8,14 @@ import (
 	"github.com/effectd/effectd/events/workers"
 )
 
-// ReadAll calls use for each entry from the sequence number from, in order, and reports progress to
-// step. Damage is returned as an *eventlog.Distrust, after the valid entries before it.
+// ReadAll passes each entry to the callback in order, starting at the given sequence number, and
+// reports progress. Damage is returned as an *eventlog.Distrust, after the valid entries before it.
 func ReadAll(ctx context.Context, log eventlog.Log, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
 	return ReadPrepared(ctx, log, from, step, func(e events.Stored) events.Stored { return e }, use)
 }
 
-// ReadPrepared is like [ReadAll], but passes each entry through prepare, which runs on all
-// processors ahead of use.
+// ReadPrepared is like [ReadAll], but first transforms the entries with `prepare`, which runs in
+// parallel ahead of the callback.
 func ReadPrepared[T any](ctx context.Context, log eventlog.Log, from uint64, step func(done, total uint64), prepare func(events.Stored) T, use func(T) error) error {
 	last, err := log.Last(ctx)
 	if err != nil {

@@ -18,7 +18,7 @@ type attempt struct {
 	excerpt  string // the start of the body, without secrets
 }
 
-const maxExcerpt = 160
+const maxExcerptLen = 160
 
 func (p *prober) exchange(in operation.Input) attempt {
 	a := attempt{in: in}
@@ -31,7 +31,7 @@ func (p *prober) exchange(in operation.Input) attempt {
 	}
 	a.verdict, _ = p.Contract.Classify(a.response, in)
 	text := strings.Join(strings.Fields(p.Contract.Scrubber(in, a.response.Tokens...).Text(string(a.response.Body))), " ")
-	a.excerpt = fmt.Sprintf("%.*s", maxExcerpt, text)
+	a.excerpt = fmt.Sprintf("%.*s", maxExcerptLen, text)
 	return a
 }
 
@@ -45,8 +45,8 @@ func (a attempt) ref() string {
 	return a.verdict.ProviderRef
 }
 
-// isRefused reports whether the service declined the request because of its content. An error about
-// credentials, a timeout and a rate limit are not such refusals.
+// isRefused reports whether the service rejected the request because of its content. Authentication
+// errors, timeouts and rate limits do not count.
 func (a attempt) isRefused() bool {
 	status := a.response.Status
 	if a.err != nil || a.succeeded() || a.verdict.Retry || slices.Contains([]int64{401, 403, 407, 408, 429}, status) {
@@ -55,7 +55,7 @@ func (a attempt) isRefused() bool {
 	return status >= 400 && status < 500 || a.verdict.Outcome == events.OutcomeNoEffect
 }
 
-// String completes a sentence whose subject is the request.
+// String describes the result as a verb phrase that can follow "the request".
 func (a attempt) String() string {
 	switch {
 	case a.err != nil:

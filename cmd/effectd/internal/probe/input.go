@@ -12,8 +12,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// NewInput validates a payload as the ledger would, and returns it with its resource. references
-// has the values of the effects that the payload names. The result has no key and no secrets yet.
+// NewInput validates a payload as the ledger would, and returns it with its resource. The caller
+// supplies the values of any effects that the payload refers to. The result has no key or secrets
+// yet.
 func NewInput(c *operation.Contract, raw events.Raw, references events.References) (in operation.Input, err error) {
 	if c.Kind != operation.KindHTTP {
 		return in, fmt.Errorf("operation %s has adapter kind %s; only kind http is supported", c.Name, c.Kind)
@@ -27,7 +28,8 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 	}
 	in.Payload = payload.WithReferences(references)
 	if c.CheckReferences(in.Payload) != nil {
-		// That error claims that the effect lacks the value, which is unknown without a ledger.
+		// Replace the error. It states that the referenced effect has no such value, which cannot
+		// be known without a ledger.
 		return in, fmt.Errorf("the operation reads values of another effect, and this command does not look them up in a ledger; "+
 			"pass them with --references '%s'", referencesTemplate(c))
 	}
@@ -58,7 +60,8 @@ func referencesTemplate(c *operation.Contract) string {
 	return "{" + strings.Join(fields, ", ") + "}"
 }
 
-// WithNewKey returns in as a new effect that is sent now, with a random id and idempotency key.
+// WithNewKey returns a copy of the input for a new effect that is sent now, with a random id and
+// idempotency key.
 func WithNewKey(in operation.Input) operation.Input {
 	in.SentAt = time.Now()
 	in.EffectID = events.EffectID(ulid.MustNew(ulid.Timestamp(in.SentAt), rand.Reader).String())

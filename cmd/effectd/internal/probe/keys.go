@@ -8,9 +8,9 @@ import (
 
 const concurrentSends = 4
 
-// doubtAboutRefs returns why equal references would not show that the service acted once, or "" if
-// they would.
-func (p *prober) doubtAboutRefs() string {
+// unreliableRefsReason explains why equal provider references would not prove that the service
+// acted only once. It returns "" if they would.
+func (p *prober) unreliableRefsReason() string {
 	first := p.first()
 	if first.ref() == "" {
 		return "the success rule has no provider_ref, so a duplicate action cannot be detected"
@@ -33,7 +33,7 @@ func actedAgain(first, second attempt) bool {
 	return first.ref() != "" && second.ref() != "" && first.ref() != second.ref()
 }
 
-func (p *prober) sameKey() (Verdict, string) {
+func (p *prober) checkSameKey() (Verdict, string) {
 	first := p.first()
 	if !first.succeeded() {
 		return p.firstFailed()
@@ -56,13 +56,13 @@ func (p *prober) sameKey() (Verdict, string) {
 	case !second.succeeded() || first.ref() != second.ref():
 		return CannotBeTold, fmt.Sprintf("the repeated request %s", second)
 	}
-	if doubt := p.doubtAboutRefs(); doubt != "" {
+	if doubt := p.unreliableRefsReason(); doubt != "" {
 		return CannotBeTold, doubt
 	}
 	return Holds, fmt.Sprintf("the repeated request returned the same reference, %s, and a different key returned a new reference", first.ref())
 }
 
-func (p *prober) concurrentKey() (Verdict, string) {
+func (p *prober) checkConcurrentKey() (Verdict, string) {
 	if !p.first().succeeded() {
 		return p.firstFailed()
 	}
@@ -84,7 +84,7 @@ func (p *prober) concurrentKey() (Verdict, string) {
 	if len(refs) > 1 {
 		return DoesNotHold, fmt.Sprintf("%d concurrent requests with the same key returned %d different references", concurrentSends, len(refs))
 	}
-	if doubt := p.doubtAboutRefs(); doubt != "" {
+	if doubt := p.unreliableRefsReason(); doubt != "" {
 		return CannotBeTold, doubt
 	}
 	for _, a := range attempts {
@@ -95,7 +95,7 @@ func (p *prober) concurrentKey() (Verdict, string) {
 	return Holds, fmt.Sprintf("%d concurrent requests with the same key returned only the reference %s", concurrentSends, refs[0])
 }
 
-func (p *prober) keyMismatch() (Verdict, string) {
+func (p *prober) checkKeyMismatch() (Verdict, string) {
 	if p.Other == nil {
 		return CannotBeTold, "this test requires --other-payload"
 	}
@@ -127,7 +127,7 @@ func (p *prober) keyMismatch() (Verdict, string) {
 	case first.ref() != second.ref():
 		return CannotBeTold, fmt.Sprintf("a different payload with a reused key %s", second)
 	}
-	if doubt := p.doubtAboutRefs(); doubt != "" {
+	if doubt := p.unreliableRefsReason(); doubt != "" {
 		return CannotBeTold, doubt
 	}
 	return Holds, fmt.Sprintf("a different payload with a reused key returned the first reference, %s", first.ref())

@@ -12,12 +12,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-func (p *prober) stalePrecondition() (Verdict, string) {
+func (p *prober) checkStalePrecondition() (Verdict, string) {
 	in, hasCurrent := WithNewKey(p.Input), p.Input.Precondition != nil
 	if hasCurrent {
 		in.Precondition = alterAll(in.Precondition)
 	} else {
-		in.Precondition = p.inventedPrecondition()
+		in.Precondition = p.fakePrecondition()
 	}
 	if bytes.Equal(in.Precondition, p.Input.Precondition) || p.Contract.CheckPrecondition(in.Precondition) != nil {
 		return CannotBeTold, "no stale precondition could be derived; pass --precondition with a string or a number that the service compares"
@@ -33,15 +33,15 @@ func (p *prober) stalePrecondition() (Verdict, string) {
 	case hasCurrent:
 		return CannotBeTold, fmt.Sprintf("a stale precondition was refused, but with --precondition the request %s", p.first())
 	case stale.response.Status == http.StatusPreconditionFailed:
-		// This status states the reason, so it needs no control.
+		// This status identifies the cause, so no control request is needed.
 		return Holds, "a stale precondition was refused with status 412"
 	}
 	return CannotBeTold, fmt.Sprintf("a stale precondition was refused with status %d, which may have another cause; pass the current one with --precondition",
 		stale.response.Status)
 }
 
-// inventedPrecondition returns a precondition that has the form of a digest or an entity tag.
-func (p *prober) inventedPrecondition() events.Raw {
+// fakePrecondition returns a precondition that has the form of a digest or an entity tag.
+func (p *prober) fakePrecondition() events.Raw {
 	filler := strings.Repeat("0123456789", 4)
 	if strings.EqualFold(p.Contract.Precondition.Header, "If-Match") {
 		filler = `"` + filler[:32] + `"`
@@ -80,8 +80,8 @@ func alterAll(raw events.Raw) events.Raw {
 	return altered
 }
 
-// alter changes one character of s and keeps its form. It lowers the last digit that is not zero,
-// if there is one, so that a version or a time becomes an earlier one.
+// alter changes one character of s while preserving its format. It decrements the last nonzero
+// digit, if there is one, so that a version or timestamp becomes an earlier one.
 func alter(s string) string {
 	replace := func(i int, c byte) string { return s[:i] + string(c) + s[i+1:] }
 	if i := strings.LastIndexAny(s, "123456789"); i >= 0 {

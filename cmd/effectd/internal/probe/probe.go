@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-// A Verdict is the result of testing one promise.
+// A Verdict is the result of testing one guarantee.
 type Verdict string
 
 // The verdicts.
@@ -20,14 +20,14 @@ const (
 	CannotBeTold Verdict = "cannot be told"
 )
 
-// A Result is the verdict on one promise of the file.
+// A Result is the verdict on one guarantee that the operation file declares.
 type Result struct {
 	Promise string  `json:"promise"`
 	Verdict Verdict `json:"verdict"`
 	Detail  string  `json:"detail"` // the evidence, or what is missing
 }
 
-// A Report has one result for each promise that the file makes.
+// A Report has one result for each guarantee that the operation file declares.
 type Report struct {
 	Operation string   `json:"operation"`
 	Promises  []Result `json:"promises"`
@@ -35,7 +35,7 @@ type Report struct {
 	Sends int `json:"sends"`
 }
 
-// IsBroken reports whether a promise does not hold.
+// IsBroken reports whether the service violates any guarantee.
 func (r Report) IsBroken() bool {
 	for _, p := range r.Promises {
 		if p.Verdict == DoesNotHold {
@@ -45,7 +45,7 @@ func (r Report) IsBroken() bool {
 	return false
 }
 
-// IsInconclusive reports whether the file makes promises, and none of them could be tested.
+// IsInconclusive reports whether the file declares guarantees and none of them could be tested.
 func (r Report) IsInconclusive() bool {
 	for _, p := range r.Promises {
 		if p.Verdict != CannotBeTold {
@@ -85,39 +85,39 @@ type prober struct {
 	control func() attempt // Input under another new key, after the first
 }
 
-// A check tests one promise.
+// A check tests one guarantee.
 type check struct {
 	promise  string
 	declared bool
 	run      func(*prober) (Verdict, string)
 }
 
-// checks returns the promises in the order in which they must be tested. The stale precondition
-// comes first, because a success changes the target. The queries come before any repeat, so that a
-// service that ignores keys has only one record to find.
+// checks returns the checks in the order in which they must run. The stale precondition comes
+// first, because a successful request changes the target. The queries come before any repeated
+// request, so that a service that ignores keys has only one record to find.
 func checks(c *operation.Contract) []check {
 	key := c.Idempotency
 	if key == nil {
 		key = &operation.Idempotency{}
 	}
 	hasQuery := c.Reconcile != nil && c.Reconcile.Query
-	// An idempotency section with only a header or a format promises nothing.
+	// An idempotency section with only a header or a format guarantees nothing.
 	promisesKey := key.Scope != "" || key.Retention > 0 || key.Concurrent || key.MismatchHarmless()
 	return []check{
-		{"precondition", c.Precondition != nil, (*prober).stalePrecondition},
+		{"precondition", c.Precondition != nil, (*prober).checkStalePrecondition},
 		{"query_finds_effect", hasQuery, (*prober).queryFindsEffect},
 		{"query_ignores_others", hasQuery, (*prober).queryIgnoresOthers},
-		{"same_key", promisesKey, (*prober).sameKey},
-		{"concurrent_key", key.Concurrent, (*prober).concurrentKey},
-		{"key_mismatch", key.MismatchHarmless(), (*prober).keyMismatch},
+		{"same_key", promisesKey, (*prober).checkSameKey},
+		{"concurrent_key", key.Concurrent, (*prober).checkConcurrentKey},
+		{"key_mismatch", key.MismatchHarmless(), (*prober).checkKeyMismatch},
 		{"key_retention", key.Retention > 0, func(*prober) (Verdict, string) {
 			return CannotBeTold, fmt.Sprintf("the probe does not wait for the retention period of %s", key.Retention)
 		}},
 	}
 }
 
-// Run tests every promise of the contract. It sends real requests. It returns an error before the
-// first of them if the options are invalid, and later only if ctx is canceled.
+// Run tests every guarantee of the contract by sending real requests. It validates the options
+// before sending anything. After that, it returns an error only if ctx is canceled.
 func Run(ctx context.Context, o Options) (Report, error) {
 	if err := o.validate(); err != nil {
 		return Report{}, err
@@ -144,7 +144,7 @@ func (o Options) validate() error {
 	if o.Other == nil {
 		return nil
 	}
-	// The comparison needs one key, and a precondition even if the caller has given none.
+	// Render both requests with the same key, and with a precondition even if the caller gave none.
 	bodyAndURL := func(in, like operation.Input) (string, error) {
 		in.EffectID, in.IdempotencyKey = like.EffectID, like.IdempotencyKey
 		in.Precondition = o.Contract.SamplePrecondition("x")

@@ -18,8 +18,8 @@ func isAbsent(f operation.Finding) bool {
 	return f.Matched && (f.Verdict.NotFound || f.Verdict.Outcome == events.OutcomeNoEffect)
 }
 
-// query runs the contract's query as the reconciler does after a lost response. A query that needs
-// the provider's reference is given ref.
+// query runs the contract's query as the reconciler does after a lost response. It supplies the
+// provider reference if the query needs one.
 func (p *prober) query(in operation.Input, ref string) (f operation.Finding, byRef bool, err error) {
 	if _, err := p.Contract.HTTPQuery(in); errors.Is(err, operation.ErrNameless) {
 		in.ProviderRef, byRef = ref, true

@@ -22,7 +22,7 @@ type Request struct {
 	order []string // the names in Headers, in the contract's order
 }
 
-// Render builds the request for in. It ignores in.Secret.
+// Render builds the request for an input. It ignores the input's secrets.
 func Render(c *operation.Contract, in operation.Input) (Request, error) {
 	in.Secret = dispatcher.MaskedSecret
 	call, err := c.HTTPSend(in)

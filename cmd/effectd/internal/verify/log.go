@@ -143,7 +143,7 @@ type record struct {
 	done, total    uint64
 }
 
-// batchBytes is how many bytes of a file one processor decodes at a time.
+// batchBytes is the number of bytes of a file that one goroutine decodes at a time.
 const batchBytes = 512 << 10
 
 // decodedRecords reads the file and decodes it on all processors, ahead of the caller. It stops

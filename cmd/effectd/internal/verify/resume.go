@@ -34,8 +34,8 @@ const (
 	programKey  = "program" // another version may check more rules
 )
 
-// OpenResumeDir creates and locks a directory. program identifies this build, because an audit
-// resumes only from its own state. The caller must close the result.
+// OpenResumeDir creates and locks a directory. `program` identifies this build, because an audit
+// resumes only from state that the same build saved. The caller must close the result.
 func OpenResumeDir(dir, program string) (*ResumeDir, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, clierr.Hint(fmt.Errorf("--verified: %w", err), "specify a directory that you can create and write to")
@@ -117,7 +117,7 @@ func (v *ResumeDir) begin() (*audit.Audit, *projector.Scratch) {
 	return a, scratch
 }
 
-// resume loads a saved state. It sets previous to the state's last entry even if it then fails.
+// resume loads a saved state. It sets *previous to that state's head even if loading then fails.
 func (v *ResumeDir) resume(from subdir, previous *aggregate.Head) (*audit.Audit, *projector.Scratch, error) {
 	if err := projector.CloneScratch(v.next().Dir(), from.Dir()); err != nil {
 		return nil, nil, err

@@ -26,8 +26,8 @@ import (
 	"github.com/effectd/effectd/projector/heads"
 )
 
-// Keys returns the ledger's public keys, oldest first: key if it is not empty, or else the keys in
-// the target's data directory.
+// Keys returns the given public key or, if it is empty, the ledger's public keys from the target's
+// data directory, oldest first.
 func Keys(key string, t connect.Target) ([]checkpoint.Verifier, error) {
 	const next = "get the key by running this on the ledger's machine: effectd keys --ledger"
 	if key != "" {
@@ -58,8 +58,9 @@ func IsPassport(file string) bool {
 	return strings.HasPrefix(strings.Join(strings.Fields(string(events.WithoutMark(begin[:n]))), ""), passportPrefix)
 }
 
-// Passport checks a passport or receipt with the key that it specifies, or else with the newest of
-// keys. Violations are in the report. An error means that the file could not be read or parsed.
+// Passport verifies a passport or receipt with the key that it specifies, or else with the newest
+// of the given keys. Violations are in the report. An error means that the file could not be read
+// or parsed.
 func Passport(file string, keys []checkpoint.Verifier) (*wire.Passport, audit.Report, error) {
 	text, err := readBounded(file, maxPassportBytes)
 	if err != nil {
@@ -80,13 +81,14 @@ func Passport(file string, keys []checkpoint.Verifier) (*wire.Passport, audit.Re
 
 const maxPassportBytes = 64 << 20
 
-// OpenHead checks that one of keys, or a successor of the newest, signed a head.
+// OpenHead verifies that a head was signed by one of the given keys, or by a successor of the
+// newest.
 func OpenHead(signed wire.Consistency, keys []checkpoint.Verifier) (checkpoint.Head, error) {
 	return checkpoint.OpenAny(slices.Concat(keys, keys[len(keys)-1].Follow(signed.Successors)), signed.Head)
 }
 
-// SaveHead stores a head for [ReadHead]. The successors are written first, so a crash leaves the
-// previous head, which they still verify.
+// SaveHead stores a head for [ReadHead]. It writes the chain of successor keys first, so that after
+// a crash the previous head can still be verified.
 func SaveHead(file string, signed wire.Consistency) error {
 	if len(signed.Successors) > 0 {
 		if err := atomicfile.Write(successorsFile(file), events.CanonicalOf(signed.Successors), 0o600); err != nil {
