@@ -7,10 +7,10 @@ import (
 	"strconv"
 )
 
-// outOfBounds returns the first violation of the nesting limit, or the first number that a double
+// findBoundsViolation returns the first violation of the nesting limit, or the first number that a double
 // cannot represent precisely enough to hash. It returns "" if there is none. It does not check
 // syntax, so its result for malformed input is meaningless; the parser rejects such input.
-func outOfBounds(raw []byte, depth int) (problem string, offset int) {
+func findBoundsViolation(raw []byte, depth int) (problem string, offset int) {
 	for i, level := 0, 0; i < len(raw); {
 		switch c := raw[i]; {
 		case c == '"':

@@ -46,9 +46,9 @@ func (e *InvalidJSON) Error() string {
 // Is reports whether target is [ErrInvalidJSON].
 func (e *InvalidJSON) Is(target error) bool { return target == ErrInvalidJSON }
 
-// canonicalText makes the encoder write RFC 8785: sorted members, shortest
+// canonicalOptions makes the encoder write RFC 8785: sorted members, shortest
 // strings, numbers as ECMAScript writes doubles.
-var canonicalText = json.JoinOptions(
+var canonicalOptions = json.JoinOptions(
 	jsontext.ReorderRawObjects(true), jsontext.CanonicalizeRawInts(true), jsontext.CanonicalizeRawFloats(true))
 
 // Canonicalize validates untrusted JSON and returns a copy in the canonical form of RFC 8785. It
@@ -58,19 +58,19 @@ func Canonicalize(raw []byte) (Raw, error) {
 	if isPlainJSON(raw) {
 		return bytes.Clone(raw), nil
 	}
-	if problem, offset := outOfBounds(raw, MaxDepth); problem != "" {
-		return nil, locate(raw, problem, offset)
+	if problem, offset := findBoundsViolation(raw, MaxDepth); problem != "" {
+		return nil, errorAtOffset(raw, problem, offset)
 	}
-	out, err := jsontext.AppendFormat(nil, raw, canonicalText)
+	out, err := jsontext.AppendFormat(nil, raw, canonicalOptions)
 	if err != nil {
 		return nil, syntaxError(raw, err)
 	}
 	return out, nil
 }
 
-// locate returns an error that points to the member at a byte offset. A syntax error before that
+// errorAtOffset returns an error that points to the member at a byte offset. A syntax error before that
 // offset takes precedence.
-func locate(raw []byte, problem string, offset int) error {
+func errorAtOffset(raw []byte, problem string, offset int) error {
 	dec := jsontext.NewDecoder(strings.NewReader(string(raw)))
 	for dec.InputOffset() <= int64(offset) && dec.StackDepth() <= MaxDepth {
 		if _, err := dec.ReadToken(); err != nil {
@@ -105,13 +105,13 @@ func syntaxError(raw []byte, err error) error {
 	return f
 }
 
-// canonicalValues contains the options for marshaling a Go value in canonical form. Invalid UTF-8,
+// canonicalValueOptions contains the options for marshaling a Go value in canonical form. Invalid UTF-8,
 // such as a service's broken header stored as evidence, becomes U+FFFD so that it cannot block the
 // writer.
-var canonicalValues = json.JoinOptions(exactText, json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
+var canonicalValueOptions = json.JoinOptions(exactIntOptions, json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 
-// exactText is like canonicalText, but does not round integers that a double cannot represent.
-var exactText = json.JoinOptions(canonicalText, jsontext.CanonicalizeRawInts(false))
+// exactIntOptions is like canonicalOptions, but does not round integers that a double cannot represent.
+var exactIntOptions = json.JoinOptions(canonicalOptions, jsontext.CanonicalizeRawInts(false))
 
 // appendCanonical appends the canonical form of a trusted value.
 func appendCanonical(dst []byte, v any) ([]byte, error) {
@@ -130,15 +130,15 @@ func appendCanonical(dst []byte, v any) ([]byte, error) {
 }
 
 func appendByLibrary(dst []byte, v any) ([]byte, error) {
-	b, err := json.Marshal(v, canonicalValues)
+	b, err := json.Marshal(v, canonicalValueOptions)
 	if err != nil {
 		return dst, err
 	}
-	return jsontext.AppendFormat(dst, b, exactText)
+	return jsontext.AppendFormat(dst, b, exactIntOptions)
 }
 
-// scratch pools encoding buffers.
-var scratch = sync.Pool{New: func() any { return new([]byte) }}
+// bufferPool pools encoding buffers.
+var bufferPool = sync.Pool{New: func() any { return new([]byte) }}
 
 // CanonicalOf returns the canonical form of a trusted value. It panics if the value cannot be
 // encoded as JSON, which indicates a bug. Integers in events must be within ±(2^53−1). Their sums
@@ -157,10 +157,10 @@ func AppendCanonical(dst []byte, v any) []byte {
 	return dst
 }
 
-// UseCanonical calls use with the canonical form of v. use must not retain the slice.
+// UseCanonical passes the canonical form of v to the callback, which must not retain the slice.
 func UseCanonical(v any, use func([]byte)) {
-	buffer := scratch.Get().(*[]byte)
-	defer scratch.Put(buffer)
+	buffer := bufferPool.Get().(*[]byte)
+	defer bufferPool.Put(buffer)
 	*buffer = AppendCanonical((*buffer)[:0], v)
 	use(*buffer)
 }

@@ -178,10 +178,10 @@ func TestIsPlainJSON(t *testing.T) {
 }
 
 func checkPlain(t rapid.TB, raw []byte) {
-	if invalid, _ := outOfBounds(raw, MaxDepth); invalid != "" {
+	if invalid, _ := findBoundsViolation(raw, MaxDepth); invalid != "" {
 		t.Fatalf("%s: %s", raw, invalid)
 	}
-	if want, err := jsontext.AppendFormat(nil, raw, canonicalText); err != nil || string(want) != string(raw) {
+	if want, err := jsontext.AppendFormat(nil, raw, canonicalOptions); err != nil || string(want) != string(raw) {
 		t.Fatalf("%s is %s, %v", raw, want, err)
 	}
 }

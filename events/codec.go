@@ -81,9 +81,9 @@ type storedEvent struct {
 	Data jsontext.Value `json:"data"`
 }
 
-// strict rejects unknown members. Duplicate members need no separate check, because re-encoding
+// strictOptions rejects unknown members. Duplicate members need no separate check, because re-encoding
 // would not reproduce the input.
-var strict = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
+var strictOptions = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
 
 // Open decodes a stored entry. It retains body, so the caller must not modify it. Open accepts only
 // the exact output of [Seal]. The error wraps [ErrNewer] for an unknown version or event type, and
@@ -140,8 +140,8 @@ func openGeneric(body []byte) (Stored, error) {
 		V        int           `json:"v"`
 		Writer   Incarnation   `json:"writer"`
 	}
-	if err := json.Unmarshal(body, &raw, strict); err != nil {
-		return Stored{}, corrupt(err)
+	if err := json.Unmarshal(body, &raw, strictOptions); err != nil {
+		return Stored{}, corruptError(err)
 	}
 	if raw.V < 1 || raw.V > NewestLogFormat {
 		return Stored{}, fmt.Errorf("%w: %w %d of an entry", ErrCorrupt, ErrUnknownVersion, raw.V)
@@ -158,11 +158,11 @@ func openGeneric(body []byte) (Stored, error) {
 			encoded[i], err = appendCanonical(nil, &e.Events[i])
 		}
 		if err != nil {
-			return Stored{}, fmt.Errorf("event %d: %w", i, corrupt(err))
+			return Stored{}, fmt.Errorf("event %d: %w", i, corruptError(err))
 		}
 	}
 	s := SealEncoded(e, encoded)
-	if problem, _ := outOfBounds(body, math.MaxInt); problem != "" || !bytes.Equal(s.Body, body) {
+	if problem, _ := findBoundsViolation(body, math.MaxInt); problem != "" || !bytes.Equal(s.Body, body) {
 		return Stored{}, fmt.Errorf("%w: not in canonical form", ErrCorrupt)
 	}
 	s.Body = body
@@ -183,8 +183,8 @@ func (s *storedEvent) open() (Event, error) {
 	return e, err
 }
 
-// corrupt converts a decoding error into an [ErrCorrupt] that omits the offending value.
-func corrupt(err error) error {
+// corruptError converts a decoding error into an [ErrCorrupt] that omits the offending value.
+func corruptError(err error) error {
 	var semantic *json.SemanticError
 	switch {
 	case errors.Is(err, ErrCorrupt):
@@ -261,6 +261,6 @@ func decodeAs[T Data](b jsontext.Value) (Data, error) {
 	if len(b) == 0 {
 		return d, fmt.Errorf("%w: no data", ErrCorrupt)
 	}
-	err := json.Unmarshal(b, &d, strict)
+	err := json.Unmarshal(b, &d, strictOptions)
 	return d, err
 }

@@ -39,7 +39,7 @@ const (
 	maxInternedLen = 128 // longer strings are not interned
 )
 
-var readers = sync.Pool{New: func() any { return new(reader) }}
+var readerPool = sync.Pool{New: func() any { return new(reader) }}
 
 // makeDecoder builds the decoder for t. It returns nil if t requires the JSON library.
 func makeDecoder(t reflect.Type, within layout) decoder {
@@ -360,7 +360,7 @@ func structDecoder(t reflect.Type, within layout) decoder {
 	}
 }
 
-// member consumes the delimiter before, followed by a member name and colon, if they come next.
+// member consumes the given delimiter, followed by a member name and a colon, if they come next.
 func (r *reader) member(before byte, opener string) bool {
 	n := 1 + len(opener)
 	if len(r.rest) < n || r.rest[0] != before || string(r.rest[1:n]) != opener {

@@ -10,8 +10,8 @@ import (
 // openFast decodes an entry in the exact form that [SealEncoded] writes. If it fails, the caller
 // falls back to [openGeneric]. sum is the digest of body.
 func openFast(body []byte, sum Digest) (Stored, bool) {
-	r := readers.Get().(*reader)
-	defer readers.Put(r)
+	r := readerPool.Get().(*reader)
+	defer readerPool.Put(r)
 	r.rest = body
 	s := Stored{Body: body, SHA256: sum}
 	ok := r.entry(&s)

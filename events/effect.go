@@ -48,9 +48,9 @@ type Binding struct {
 	PayloadSHA256    Digest         `json:"payload_sha256"`
 	PolicyRevision   int64          `json:"policy_revision"`
 	Precondition     Raw            `json:"precondition,omitzero"`
-	References       References     `json:"references,omitempty"` // log format 3
+	References       References     `json:"references,omitempty"` // since log format 3
 	Resource         string         `json:"resource"`
-	// nil in a step's first attempt; log format 3
+	// Retry is nil in a step's first attempt. It was added in log format 3.
 	Retry  *Retry `json:"retry,omitzero"`
 	TaskID TaskID `json:"task_id"`
 	V      int    `json:"v"`
@@ -126,8 +126,8 @@ type Previewed struct {
 	SHA256     Digest `json:"sha256,omitzero"` // digest of the service's response body
 }
 
-// PolicyError describes a policy that could not be evaluated. A forbid policy that fails counts as
-// a match.
+// PolicyError describes a policy that could not be evaluated. A `forbid` policy that fails counts
+// as a match.
 type PolicyError struct {
 	Policy string `json:"policy"` // the policy's @id
 	Says   string `json:"says"`   // the error message; mentions fields, never values

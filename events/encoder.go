@@ -138,7 +138,7 @@ func encodeRaw(dst []byte, p unsafe.Pointer) ([]byte, error) {
 	if isPlainJSON(raw) {
 		return append(dst, raw...), nil
 	}
-	return jsontext.AppendFormat(dst, raw, canonicalText, jsontext.AllowInvalidUTF8(true))
+	return jsontext.AppendFormat(dst, raw, canonicalOptions, jsontext.AllowInvalidUTF8(true))
 }
 
 // encodeAmounts is a reflection-free equivalent of the map encoder.

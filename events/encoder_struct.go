@@ -66,8 +66,8 @@ func orderedMembers(t reflect.Type, within layout) ([]member, bool) {
 	return sorted, ok
 }
 
-// membersOf returns the members of a struct that is embedded at offset at. It returns false if one
-// of them requires the JSON library.
+// membersOf returns the members of a struct that is embedded at the given offset. It returns false
+// if one of them requires the JSON library.
 func membersOf(t reflect.Type, at uintptr, within layout) (all []member, ok bool) {
 	for i := range t.NumField() {
 		f := t.Field(i)

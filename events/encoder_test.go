@@ -12,9 +12,9 @@ import (
 
 // byLibrary returns the canonical form that the JSON library writes in two passes.
 func byLibrary(t rapid.TB, v any) string {
-	b, err := json.Marshal(v, canonicalValues)
+	b, err := json.Marshal(v, canonicalValueOptions)
 	if err == nil {
-		b, err = jsontext.AppendFormat(nil, b, canonicalText)
+		b, err = jsontext.AppendFormat(nil, b, canonicalOptions)
 	}
 	if err != nil {
 		t.Fatal(err)

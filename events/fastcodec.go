@@ -60,8 +60,8 @@ func readWhole[T any](decode decoder, text []byte, v *T) bool {
 	if decode == nil {
 		return false
 	}
-	r := readers.Get().(*reader)
-	defer readers.Put(r)
+	r := readerPool.Get().(*reader)
+	defer readerPool.Put(r)
 	r.rest = text
 	ok := decode(r, unsafe.Pointer(v)) && len(r.rest) == 0
 	if r.rest = nil; !ok {

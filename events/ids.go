@@ -41,7 +41,7 @@ type (
 	Actor string
 )
 
-// ZeroDigest is the prev of the first entry.
+// ZeroDigest is the value of [Entry.Prev] in the first entry.
 const ZeroDigest Digest = "0000000000000000000000000000000000000000000000000000000000000000"
 
 // Names reserved for the ledger. Users cannot have them.

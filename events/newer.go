@@ -6,8 +6,8 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Newer returns an error that wraps [ErrNewer] if the member v of a JSON object is greater than
-// known, and nil otherwise. Call it after a decoding failure, before reporting damage.
+// Newer returns an error that wraps [ErrNewer] if the "v" member of a JSON object is greater than
+// the known version, and nil otherwise. Call it after a decoding failure, before reporting damage.
 func Newer(body []byte, known int) error {
 	var o struct {
 		V int `json:"v"`

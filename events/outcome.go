@@ -27,8 +27,8 @@ type Intent struct {
 	V                   int            `json:"v"`
 }
 
-// Admitted consumes the permit, declares the intent to dispatch and reserves
-// budget, in one record.
+// Admitted records, in a single event, that the permit was consumed, the budget was reserved and
+// the effect will be dispatched.
 type Admitted struct {
 	Intent        Intent            `json:"intent"`
 	PermitID      PermitID          `json:"permit_id"`
@@ -56,7 +56,7 @@ type Dispatcher struct {
 	Node        string      `json:"node"`
 }
 
-// Dispatched is the claim, appended before the send.
+// Dispatched records the claim. It is appended before the send.
 type Dispatched struct {
 	CredentialSHA256 Digest     `json:"credential_sha256,omitzero"`
 	DeadlineMS       int64      `json:"deadline_ms"`
@@ -116,7 +116,7 @@ const (
 	MaxSealedResult = 11 << 10
 )
 
-// Cleanup reports the fate of all processes started by one run of a program.
+// Cleanup reports how the processes started by one run of a program ended.
 type Cleanup struct {
 	By string `json:"by"` // the containment mechanism: "cgroup" or "subreaper"
 	// number of processes still running when the program exited
@@ -214,9 +214,9 @@ type Contradicted struct {
 	Outcome  Outcome  `json:"outcome"`
 }
 
-// AdmissionRefused records that a permitted effect was not admitted for lack of budget, exposure or
-// capacity. The effect stays permitted. A refusal is recorded only if its reason differs from the
-// previous one.
+// AdmissionRefused records that a permitted effect was not admitted because of a budget, exposure
+// or capacity limit. The effect stays permitted. A refusal is recorded only if its reason differs
+// from the previous one.
 type AdmissionRefused struct {
 	Code    string `json:"code"`           // as in the reply, such as "budget_exceeded"
 	Field   string `json:"field,omitzero"` // the unit that is insufficient

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Position is the place of one event in the log: entry sequence (from 1) and
-// index within the entry (from 0), written "1042.3". The zero Position is
-// before every event and is written "0.0".
+// Position locates one event in the log by its entry's sequence number (from 1) and its index
+// within the entry (from 0). It is written as "1042.3". The zero Position precedes every event and
+// is written as "0.0".
 type Position struct {
 	Seq   uint64
 	Index int

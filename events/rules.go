@@ -24,7 +24,7 @@ type LedgerOpened struct {
 // Store describes how a ledger's log is stored.
 type Store struct {
 	Kind     StoreKind `json:"kind"`
-	Replicas int       `json:"replicas"` // copies on different servers
+	Replicas int       `json:"replicas"` // number of replicas, each on a different server
 	Sync     Sync      `json:"sync"`
 }
 
@@ -172,8 +172,8 @@ type User struct {
 // Expired reports whether the user has expired at the given time.
 func (u User) Expired(at Instant) bool { return u.ExpiresAt != 0 && at >= u.ExpiresAt }
 
-// KeyNamed returns the key that must verify a signature that claims to be by the key name. That is
-// the former key if name matches it and it is still valid, and the current key otherwise.
+// KeyNamed returns the key with which to verify a signature that specifies the given public key.
+// That is the user's former key if it matches and is still valid, and the current key otherwise.
 func (u User) KeyNamed(name string, at Instant) string {
 	if u.FormerKey != "" && name == u.FormerKey && at < u.FormerUntil {
 		return name

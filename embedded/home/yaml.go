@@ -41,7 +41,7 @@ func parseYAML(file string, text []byte, into any, refuseAmbiguous bool) error {
 		strict = nil
 	} else if refuseAmbiguous {
 		if err := checkValues(text, reflect.TypeOf(into)); err != nil {
-			return locate(file, text, err)
+			return withYAMLPosition(file, text, err)
 		}
 	}
 	dec := yaml.NewDecoder(bytes.NewReader(text), strict...)
@@ -54,11 +54,11 @@ func parseYAML(file string, text []byte, into any, refuseAmbiguous bool) error {
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
-	return locate(file, text, err)
+	return withYAMLPosition(file, text, err)
 }
 
-// locate adds the file, and if possible the line and column, to an error of the YAML library.
-func locate(file string, text []byte, err error) error {
+// withYAMLPosition adds the file, and if possible the line and column, to an error of the YAML library.
+func withYAMLPosition(file string, text []byte, err error) error {
 	var at yaml.Error
 	if errors.As(err, &at) && at.GetToken() != nil && at.GetToken().Position != nil {
 		p := at.GetToken().Position

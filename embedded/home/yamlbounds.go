@@ -12,8 +12,8 @@ import (
 
 // Limits that keep a small document from expanding into a huge value.
 const (
-	maxNesting  = 100
-	maxRepeated = 1 << 20 // total bytes that aliases expand to
+	maxNesting        = 100
+	maxAliasExpansion = 1 << 20 // total bytes that aliases expand to
 )
 
 // checkExpansion rejects a document that is nested too deeply or whose aliases expand too far.
@@ -71,8 +71,8 @@ func (r *aliasCounter) Visit(n ast.Node) ast.Visitor {
 		switch {
 		case r.open[name]:
 			r.at, r.problem = n, "the alias refers to an anchor that contains it"
-		case r.repeated > maxRepeated:
-			r.at, r.problem = n, fmt.Sprintf("aliases expand to more than %d bytes; use fewer or smaller aliases", maxRepeated)
+		case r.repeated > maxAliasExpansion:
+			r.at, r.problem = n, fmt.Sprintf("aliases expand to more than %d bytes; use fewer or smaller aliases", maxAliasExpansion)
 		}
 		return nil
 	}

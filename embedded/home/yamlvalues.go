@@ -18,8 +18,8 @@ var (
 )
 
 // checkValues returns a [yaml.Error] for the first value that is ambiguous, or that the YAML
-// library would convert or refuse when it decodes text into a t. The decoder reports syntax errors
-// and unknown keys.
+// library would convert or reject when decoding into the given type. Syntax errors and unknown keys
+// are left to the decoder.
 func checkValues(text []byte, t reflect.Type) error {
 	file, _ := parser.ParseBytes(text, 0)
 	if file == nil {
@@ -52,7 +52,7 @@ func checkValue(n ast.Node, t reflect.Type, key string) error {
 	}
 	why := operation.Ambiguity(n.GetToken())
 	if why == "" {
-		why = mismatch(n, t)
+		why = describeTypeMismatch(n, t)
 	}
 	if why != "" {
 		return valueError(n, strings.TrimPrefix(key+": "+why, ": "))
@@ -84,8 +84,8 @@ func checkMapping(n *ast.MappingNode, t reflect.Type) error {
 		if pair.Key.IsMergeKey() && pair.Value.Type() != ast.SequenceType {
 			field = t
 		}
-		// effectd leaves out a key with omitempty when it has no value. An empty one comes from a
-		// person or a script that meant to set it, so it must not mean "never".
+		// effectd omits an `omitempty` key that has no value. An empty value therefore comes from a
+		// person or a script that meant to set it, and must not be read as "never".
 		text, isText := pair.Value.(*ast.StringNode)
 		if omitsEmpty && (pair.Value.Type() == ast.NullType || isText && text.Value == "") {
 			return valueError(pair.Key, key+" is empty; set a value or remove the key")
@@ -114,8 +114,8 @@ func fieldOf(t reflect.Type, key string) (field reflect.Type, omitsEmpty bool) {
 	return anyType, false
 }
 
-// mismatch explains why n is not a value of type t, or returns "".
-func mismatch(n ast.Node, t reflect.Type) string {
+// describeTypeMismatch explains why n is not a value of type t, or returns "".
+func describeTypeMismatch(n ast.Node, t reflect.Type) string {
 	if n.Type() == ast.NullType || reflect.PointerTo(t).Implements(unmarshalerType) {
 		return ""
 	}

@@ -189,7 +189,7 @@ func userText(comment, publicKey string, p Permissions) string {
 		fmt.Fprintf(&b, "        %s: {", side.name)
 		for _, list := range []string{"allow", "deny"} {
 			if len(side.lists[list]) > 0 {
-				fmt.Fprintf(&b, "%s: [%s] ", list, quoted(side.lists[list]))
+				fmt.Fprintf(&b, "%s: [%s] ", list, quoteSubjects(side.lists[list]))
 			}
 		}
 		b.WriteString("}\n")
@@ -198,7 +198,7 @@ func userText(comment, publicKey string, p Permissions) string {
 	return b.String()
 }
 
-func quoted(subjects []string) string {
+func quoteSubjects(subjects []string) string {
 	out := make([]string, len(subjects))
 	for i, s := range subjects {
 		out[i] = strconv.Quote(s)

@@ -85,9 +85,9 @@ func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 	return nil
 }
 
-// withLockedField calls f with the named field of the struct that owner points to, holding that
-// struct's mu. It returns false if the field or the mutex is missing. For a nil pointer it returns
-// true without calling f.
+// withLockedField calls f with the named field of the struct that `owner` points to, while holding
+// that struct's `mu`. It returns false if the field or the mutex is missing. For a nil pointer it
+// returns true without calling f.
 func withLockedField(owner any, name string, kind reflect.Kind, f func(reflect.Value)) bool {
 	v := reflect.ValueOf(owner)
 	if v.Kind() != reflect.Pointer || v.Type().Elem().Kind() != reflect.Struct {

@@ -10,9 +10,9 @@ import (
 // commonVerbs are the verbs that every role may use.
 var commonVerbs = []wire.Verb{wire.OperationList, wire.LedgerStatus}
 
-// verbs maps each role to the verbs that it may call (SPEC 6). The ledger still authorizes each
+// verbsByRole maps each role to the verbs that it may call (SPEC 6). The ledger still authorizes each
 // individual request.
-var verbs = map[events.Role][]wire.Verb{
+var verbsByRole = map[events.Role][]wire.Verb{
 	events.RoleProducer: {
 		wire.TaskOpen, wire.TaskAmend, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,
 		wire.EffectPrepare, wire.EffectAdmit, wire.EffectSubmit, wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.EffectWithdraw,
@@ -34,7 +34,7 @@ var verbs = map[events.Role][]wire.Verb{
 
 // Verbs returns the verbs that a role may call, or nil for an unknown role.
 func Verbs(role events.Role) []wire.Verb {
-	own, known := verbs[role]
+	own, known := verbsByRole[role]
 	if !known {
 		return nil
 	}

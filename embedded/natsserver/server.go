@@ -27,7 +27,8 @@ type Options struct {
 	MaxStore   int64         // total bytes of all streams; by default only per-stream limits apply
 	MaxMemory  int64         // total bytes of memory streams; default 64 MiB
 	Users      []events.User // initial user list
-	// delay connections until the first SetUsers, because clients treat a rejection as final
+	// UsersLater delays connections until the first call to SetUsers, because clients treat a
+	// rejection as final.
 	UsersLater bool
 	TLS        *tls.Config   // if nil, TLS is off
 	Logger     *slog.Logger  // default slog.Default()

@@ -321,7 +321,7 @@ func TestBackup(t *testing.T) {
 		"whole":                {backupOf(t, log, 5, true), 5, ""},
 		"no end marker":        {backupOf(t, log, 5, false), 5, "entry 6: cannot be read"},
 		"missing last entries": {backupOf(t, log[:3], 5, true), 3, "entry 4: missing"},
-		"oversized state":      {backupWith(t, `{"last_seq":5,"x":"`+strings.Repeat("x", maxLine)+`"}`, log, true), 0, "entry 1: cannot be read"},
+		"oversized state":      {backupWith(t, `{"last_seq":5,"x":"`+strings.Repeat("x", maxLineBytes)+`"}`, log, true), 0, "entry 1: cannot be read"},
 		"gap":                  {backupOf(t, append(log[:2:2], log[3:]...), 5, true), 2, "entry 3: missing"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -65,7 +65,7 @@ func (b *backup) next() ([]byte, error) {
 		case h.Sequence > 0:
 			return b.message(h)
 		case h.Name == "state.json":
-			if err := json.UnmarshalRead(io.LimitReader(b.in, maxLine), &b.state); err != nil {
+			if err := json.UnmarshalRead(io.LimitReader(b.in, maxLineBytes), &b.state); err != nil {
 				return nil, err
 			}
 		case h.Name == "" && b.last < b.state.LastSeq:
@@ -86,7 +86,7 @@ func (b *backup) message(h *natsarchive.Header) ([]byte, error) {
 		return nil, b.missing()
 	case h.Name != wire.LogSubject:
 		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "stored under the wrong subject"}
-	case h.HeaderSize > maxLine || h.PayloadSize > maxLine:
+	case h.HeaderSize > maxLineBytes || h.PayloadSize > maxLineBytes:
 		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "larger than the maximum entry size"}
 	}
 	body := make([]byte, h.HeaderSize+h.PayloadSize)

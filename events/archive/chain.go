@@ -20,7 +20,7 @@ func FindBreak(ctx context.Context, name string) (line uint64, err error) {
 		return 0, err
 	}
 	defer f.Close()
-	in := bufio.NewReaderSize(f, maxLine+1)
+	in := bufio.NewReaderSize(f, maxLineBytes+1)
 	for prev := events.ZeroDigest; ctx.Err() == nil; {
 		line++
 		text, err := in.ReadSlice('\n')

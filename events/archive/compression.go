@@ -8,7 +8,7 @@ import (
 	"io"
 	"path/filepath"
 
-	// for writing; its reader gives less of a file that is cut
+	// Used only for writing, because its reader recovers less data from a truncated file.
 	fastgzip "github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 )

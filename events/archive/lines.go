@@ -10,11 +10,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxLine exceeds the size of any entry. A file with a longer line is not an export.
-const maxLine = 16 << 20
+// maxLineBytes exceeds the size of any entry. A file with a longer line is not an export.
+const maxLineBytes = 16 << 20
 
-// errTorn is returned if the last line has no newline and is not a complete entry.
-var errTorn = errors.New("the last line is truncated")
+// errTornLine is returned if the last line has no newline and is not a complete entry.
+var errTornLine = errors.New("the last line is truncated")
 
 // errTornMember is returned if a compressed file ends inside a member.
 var errTornMember = errors.New("the compressed file is truncated")
@@ -52,8 +52,8 @@ func (l *lineReader) next() ([]byte, error) {
 			}
 		}
 		switch {
-		case len(line) > maxLine:
-			return nil, fmt.Errorf("a line exceeds %d bytes, so it is not a valid entry", maxLine)
+		case len(line) > maxLineBytes:
+			return nil, fmt.Errorf("a line exceeds %d bytes, so it is not a valid entry", maxLineBytes)
 		case err == nil:
 			switch {
 			case l.end == 0 && bytes.HasSuffix(line, []byte("}\r\n")):
@@ -70,7 +70,7 @@ func (l *lineReader) next() ([]byte, error) {
 			return nil, io.EOF
 		default:
 			if _, err := events.Open(line); err != nil && !errors.Is(err, events.ErrNewer) {
-				return nil, errTorn
+				return nil, errTornLine
 			}
 			return line, nil
 		}

@@ -25,8 +25,9 @@ type Message struct {
 // ErrDamaged is returned for a line that is not a message.
 var ErrDamaged = errors.New("the line is damaged")
 
-// ReadMessages calls use for each message in a file, in order, and returns the offset after the
-// last complete one. It ignores a truncated last line, and treats a missing file as empty.
+// ReadMessages passes each message in a file to the callback, in order, and returns the offset
+// after the last complete one. It ignores a truncated last line, and treats a missing file as
+// empty.
 func ReadMessages(name string, use func(Message) error) (end int64, err error) {
 	f, err := os.Open(name)
 	if errors.Is(err, os.ErrNotExist) {
@@ -58,8 +59,8 @@ func ReadMessages(name string, use func(Message) error) (end int64, err error) {
 	}
 }
 
-// AppendMessages writes messages at offset end, as returned by [ReadMessages], and syncs the file.
-// It returns the new end.
+// AppendMessages writes messages at the offset that [ReadMessages] returned, and syncs the file. It
+// returns the new end offset.
 func AppendMessages(name string, end int64, messages []Message) (int64, error) {
 	text, err := encodeMessages(messages)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// errNoExport prevents writing to an unrelated file.
-var errNoExport = errors.New("the file already exists and is not an export")
+// errNotExport prevents writing to an unrelated file.
+var errNotExport = errors.New("the file already exists and is not an export")
 
 // findResumePoint determines where to resume an existing export. It reads only the start and the
 // end of the file (R5).
@@ -44,7 +44,7 @@ func (w *Writer) checkHeader(size int64) error {
 		return nil
 	}
 	if detectCompression(in) != w.compression {
-		return fmt.Errorf("%w with the compression that its extension specifies", errNoExport)
+		return fmt.Errorf("%w with the compression that its extension specifies", errNotExport)
 	}
 	text, release, err := decompress(in, w.compression)
 	if err != nil {
@@ -58,7 +58,7 @@ func (w *Writer) checkHeader(size int64) error {
 		return converted
 	}
 	if !strings.HasPrefix(begins, string(head[:n])) {
-		return errNoExport
+		return errNotExport
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func tailOf(r io.Reader) (t tail) {
 	for {
 		next, err := in.next()
 		if err != nil {
-			t.end, t.torn = in.end, errors.Is(err, errTorn)
+			t.end, t.torn = in.end, errors.Is(err, errTornLine)
 			if !t.torn && !errors.Is(err, io.EOF) {
 				t.err = err
 			}
@@ -131,8 +131,8 @@ func tailOf(r io.Reader) (t tail) {
 	return t
 }
 
-// A readMember reads the compressed member at offset at. It returns the tail of its contents, its
-// end offset, and whether it is complete.
+// A readMember reads the compressed member at the given offset. It returns the tail of the member's
+// contents, its end offset, and whether it is complete.
 type readMember func(at, size int64) (t tail, end int64, whole bool)
 
 // resumeCompressed finds the resume point by reading from the last complete member with an entry.

@@ -124,8 +124,8 @@ func (w *Writer) endMember() {
 	}()
 }
 
-// writeMembers writes the oldest members until at most left remain. Each is durable before the next
-// is written, so a power loss can damage only the last one (R5).
+// writeMembers writes the oldest members until at most the given number remain. Each is durable
+// before the next is written, so a power loss can damage only the last one (R5).
 func (w *Writer) writeMembers(left int) {
 	for ; len(w.compressing) > left; w.compressing = w.compressing[1:] {
 		m := <-w.compressing[0]

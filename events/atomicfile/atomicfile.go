@@ -19,8 +19,8 @@ func Write(path string, content []byte, mode os.FileMode) error {
 	})
 }
 
-// Replace replaces the file at path with a new file that fill writes. If fill fails, the old file
-// is unchanged. fill must not close the file.
+// Replace replaces the file at path with a new file, which the callback writes. If the callback
+// fails, the old file is unchanged. The callback must not close the file.
 func Replace(path string, mode os.FileMode, fill func(*os.File) error) error {
 	temporary := path + ".tmp"
 	// A file left by a crash may have a wider mode, so it is not reused.

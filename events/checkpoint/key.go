@@ -49,7 +49,7 @@ func ParseKey(text string) (*Key, error) {
 	if err != nil {
 		return nil, bad
 	}
-	// "PRIVATE+KEY+name+hash+data", data being the algorithm and the seed.
+	// The format is "PRIVATE+KEY+name+hash+data", where data encodes the algorithm and the seed.
 	data, err := base64.StdEncoding.DecodeString(text[strings.LastIndex(text, "+"+fmt.Sprintf("%08x", signer.KeyHash())+"+")+10:])
 	if err != nil || len(data) != 1+ed25519.SeedSize {
 		return nil, bad
@@ -128,7 +128,7 @@ func documentText(id events.LedgerID, what string, digest events.Digest) string 
 	return Origin(id) + " " + what + "\n" + string(digest) + "\n"
 }
 
-// SignDocument signs the digest of a document. what specifies the kind of document.
+// SignDocument signs the digest of a document of the given kind.
 func (k *Key) SignDocument(what string, digest events.Digest) (string, error) {
 	return k.sign(documentText(k.Verifier.Ledger, what, digest))
 }
@@ -142,13 +142,14 @@ func (v Verifier) CheckDocument(signed, what string, digest events.Digest) error
 	return err
 }
 
-// successorText returns the signed text that declares next the successor of the signing key. It is
+// successorText returns the signed text that declares a key the successor of the signing key. It is
 // neither a valid head nor a document, because a public key is not a digest (T2).
 func successorText(next Verifier) string {
 	return Origin(next.Ledger) + " successor\n" + next.String() + "\n"
 }
 
-// Succeed signs a statement that next replaces k, so that anyone who trusts k can trust next.
+// Succeed signs a statement that the given key replaces k, so that anyone who trusts k can trust
+// the new key.
 func (k *Key) Succeed(next Verifier) (string, error) {
 	if next.Ledger != k.Verifier.Ledger {
 		return "", fmt.Errorf("sign successor: the key belongs to another ledger")

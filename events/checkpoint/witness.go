@@ -21,9 +21,9 @@ type Witness struct {
 // owner, not from the ledger.
 func NewWitness(key Verifier) Witness { return Witness{key: key} }
 
-// ResumeWitness returns the witness that has stored a reply. key is the key that the witness began
-// with, or a successor that it accepted later. ResumeWitness fails unless that key, or a successor
-// in the reply, signed the stored head.
+// ResumeWitness restores a witness from a stored reply. The key is the one that the witness began
+// with, or a successor that it accepted later. ResumeWitness fails unless the stored head was
+// signed by that key, or by a successor listed in the reply.
 func ResumeWitness(key Verifier, stored wire.Consistency) (Witness, error) {
 	keys := key.Follow(stored.Successors)
 	head, err := OpenAny(keys, stored.Head)
@@ -33,7 +33,7 @@ func ResumeWitness(key Verifier, stored wire.Consistency) (Witness, error) {
 	return Witness{key: keys[len(keys)-1], accepted: head}, nil
 }
 
-// Key returns the key that must sign the next head, unless it names a successor.
+// Key returns the key that must sign the next head, unless that key designates a successor.
 func (w Witness) Key() Verifier { return w.key }
 
 // Request returns the request for the ledger's latest head and its consistency proof.
@@ -62,8 +62,8 @@ type Decision struct {
 	Next       Witness // the witness for the next round; unchanged after a contradiction
 }
 
-// Check judges the reply to [Witness.Request]. Once a key has named a successor, heads that it
-// signs are contradictions.
+// Check verifies the reply to [Witness.Request]. Once a key has designated a successor, any head
+// that the old key signs counts as a contradiction.
 func (w Witness) Check(reply wire.Consistency) Decision {
 	keys := w.key.Follow(reply.Successors)
 	key := keys[len(keys)-1]

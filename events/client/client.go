@@ -71,7 +71,7 @@ func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nat
 	all := []nats.Option{nats.Name("effectd client " + string(events.ActorOf(t, p))), nats.CustomInboxPrefix(wire.Inbox(t, p)), nats.ReconnectBufSize(-1)}
 	var connected atomic.Pointer[nats.Conn]
 	if seedFile != "" {
-		key, err := signIn(seedFile, &connected)
+		key, err := nkeyOption(seedFile, &connected)
 		if err != nil {
 			return nil, err
 		}

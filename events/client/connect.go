@@ -12,8 +12,8 @@ import (
 // two seconds for the handshake, and a busy machine can stall for longer.
 const maxConnectAttempts = 5
 
-// Connect calls try and retries it if the handshake times out on either side. Any other error, such
-// as a rejected key or a refused connection, is returned immediately.
+// Connect calls the given function, and retries if the handshake times out on either side. Any
+// other error, such as a rejected key or a refused connection, is returned immediately.
 func Connect(try func() (*nats.Conn, error)) (nc *nats.Conn, err error) {
 	for range maxConnectAttempts {
 		if nc, err = try(); err == nil || !isHandshakeTimeout(err) {

@@ -21,8 +21,8 @@ import (
 //
 // Each request runs in its own goroutine, with a context that expires at the request's deadline and
 // continues the trace of the send. A request that arrives after its deadline is dropped. The ledger
-// sends each effect once, unless the contract allows resubmission. In that case do must deduplicate
-// by idempotency key.
+// sends each effect once, unless the contract allows resubmission. In that case the handler must
+// deduplicate by idempotency key.
 func (c *Client) Execute(ctx context.Context, o events.OperationName, do func(context.Context, wire.ExecRequest) wire.ExecReply) error {
 	return c.execute(ctx, o, func(ctx context.Context, r wire.ExecRequest) any {
 		reply := do(ctx, r)
@@ -77,8 +77,8 @@ func (c *Client) execute(ctx context.Context, o events.OperationName, do func(co
 // Authority checks whether a running effect is still authorized. Its task or run may have been
 // closed since the send, or the ledger may have stopped waiting. The check is cheap and undoes
 // nothing, so call it before each irreversible step. With an external NATS server, [ErrDenied]
-// means that the server's configuration predates this request; regenerate it with effectd
-// nats-config.
+// means that the server's configuration predates this request. Regenerate it with `effectd
+// nats-config`.
 func (c *Client) Authority(ctx context.Context, r wire.ExecRequest) (wire.Authority, error) {
 	a, err := callOn[wire.AuthorityRequest, wire.Authority](ctx, c, string(wire.ExecutorAuthority), wire.AuthoritySubject(r.Context.Tenant, r.Binding.Operation),
 		wire.AuthorityRequest{EffectID: r.EffectID, Claim: r.Claim})

@@ -33,8 +33,9 @@ type nodeDialer struct {
 	dir      string
 	firstURL string
 	attempts int
-	// tls is nil if the caller has its own configuration. nats.go locks the connection while it
-	// dials, and then clones tls for the handshake, so Dial may change it.
+	// tls is nil if the caller supplied a TLS configuration. Dial may modify it safely, because
+	// nats.go holds the connection's lock while dialing and clones the configuration for the
+	// handshake.
 	tls *tls.Config
 }
 

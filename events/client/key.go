@@ -42,10 +42,10 @@ func ReadKey(file string) (nkeys.KeyPair, error) {
 	return key, nil
 }
 
-// signIn returns an option that authenticates with the key in a file. The file is read for each
+// nkeyOption returns an option that authenticates with the key in a file. The file is read for each
 // connection attempt, so no seed stays in memory and a rotated key is picked up. conn must point to
 // the connection once that exists.
-func signIn(file string, conn *atomic.Pointer[nats.Conn]) (nats.Option, error) {
+func nkeyOption(file string, conn *atomic.Pointer[nats.Conn]) (nats.Option, error) {
 	public, err := publicKeyOf(file)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,8 @@ func signIn(file string, conn *atomic.Pointer[nats.Conn]) (nats.Option, error) {
 		}
 		defer key.Wipe()
 		// nats.go has no callback for the public key. It calls this function with the connection
-		// locked, after it has read the key, so this attempt fails and the next uses the new key.
+		// locked, after it has read the public key. After a rotation, this attempt therefore fails
+		// and the next one uses the new key.
 		if current, err := key.PublicKey(); err == nil && conn.Load() != nil {
 			conn.Load().Opts.Nkey = current
 		}

@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// beforeLookup lists the refusals that the ledger may issue before it looks up the step. They prove
-// nothing about earlier requests for that step.
-var beforeLookup = map[wire.Code]bool{
+// preLookupCodes lists the refusals that the ledger may issue before it looks up the step. They
+// prove nothing about earlier requests for that step.
+var preLookupCodes = map[wire.Code]bool{
 	wire.QuotaExceeded: true, wire.CapacityExhausted: true, wire.Forbidden: true, wire.LedgerUntrusted: true, wire.ClockUntrusted: true, wire.NotDispatching: true,
 	wire.UnknownVerb: true, wire.MethodNotAllowed: true,
 }
@@ -66,12 +66,12 @@ var nextSteps = map[wire.Code]string{
 		"was already submitted",
 }
 
-// usedUp lists the refusals that create no effect but still rule out reusing the run and step.
-var usedUp = map[wire.Code]bool{wire.BindingMismatch: true, wire.UnknownRun: true, wire.RunCancelled: true, wire.RunFinished: true}
+// stepConsumedCodes lists the refusals that create no effect but still rule out reusing the run and step.
+var stepConsumedCodes = map[wire.Code]bool{wire.BindingMismatch: true, wire.UnknownRun: true, wire.RunCancelled: true, wire.RunFinished: true}
 
-// refused converts a refusal by the ledger into a result that includes the next step.
-func refused(e *wire.Error) Refused {
-	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: nextSteps[e.Code], Again: !usedUp[e.Code], Effect: e.Effect}
+// refusedResult converts a refusal by the ledger into a result that includes the next step.
+func refusedResult(e *wire.Error) Refused {
+	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: nextSteps[e.Code], Again: !stepConsumedCodes[e.Code], Effect: e.Effect}
 	r.Limit, r.RetryAfter = e.Limit, time.Duration(e.RetryAfterMS)*time.Millisecond
 	if r.Next == "" {
 		r.Next = "follow the advice in the message, and keep using the same step"

@@ -18,22 +18,22 @@ func TestRefusedNeverRepeatsAnEffect(t *testing.T) {
 			{State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
 			{State: wire.StateSettled, Outcome: events.OutcomePartial},
 		} {
-			if r := refused(&wire.Error{Code: code, Effect: e}); r.Again || strings.Contains(r.Next, "new step") || !strings.Contains(r.Next, "do not submit it under another step") {
+			if r := refusedResult(&wire.Error{Code: code, Effect: e}); r.Again || strings.Contains(r.Next, "new step") || !strings.Contains(r.Next, "do not submit it under another step") {
 				t.Errorf("%s of an effect that is %s: %s", code, e.State, r.Next)
 			}
 		}
-		r := refused(&wire.Error{Code: code})
+		r := refusedResult(&wire.Error{Code: code})
 		if r.Next == "" || r.Again == strings.Contains(r.Next, "only for") {
 			t.Errorf("%s: again %v: %s", code, r.Again, r.Next)
 		}
-		if beforeLookup[code] && code != wire.CapacityExhausted && !strings.Contains(r.Next, "may still have taken effect") {
+		if preLookupCodes[code] && code != wire.CapacityExhausted && !strings.Contains(r.Next, "may still have taken effect") {
 			t.Errorf("%s does not mention earlier requests: %s", code, r.Next)
 		}
 	}
-	if r := refused(&wire.Error{Code: wire.PolicyDenied, Effect: &wire.Effect{State: wire.StateRefused}}); r.Again || !strings.Contains(r.Next, "new step") {
+	if r := refusedResult(&wire.Error{Code: wire.PolicyDenied, Effect: &wire.Effect{State: wire.StateRefused}}); r.Again || !strings.Contains(r.Next, "new step") {
 		t.Errorf("%+v", r)
 	}
-	if r := refused(&wire.Error{Code: wire.BudgetExceeded, Effect: &wire.Effect{State: wire.StatePermitted}}); !r.Again || !strings.Contains(r.Next, "same step") {
+	if r := refusedResult(&wire.Error{Code: wire.BudgetExceeded, Effect: &wire.Effect{State: wire.StatePermitted}}); !r.Again || !strings.Contains(r.Next, "same step") {
 		t.Errorf("%+v", r)
 	}
 }

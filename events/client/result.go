@@ -141,14 +141,14 @@ func resultOf(e *wire.Effect) Result {
 	case wire.StateUnknown:
 		return Unknown{*e}
 	case wire.StateRefused:
-		return refused(refusalOf(e))
+		return refusedResult(refusalOf(e))
 	case wire.StatePrepared:
 		if e.Permit != nil && e.Permit.State == wire.PermitPendingState {
-			return waiting(e)
+			return waitingResult(e)
 		}
 	case wire.StatePermitted:
 		if e.AdmitError != nil {
-			return refused(&wire.Error{Code: e.AdmitError.Code, Message: e.AdmitError.Message, Effect: e})
+			return refusedResult(&wire.Error{Code: e.AdmitError.Code, Message: e.AdmitError.Message, Effect: e})
 		}
 	case wire.StateAdmitted, wire.StateDispatched:
 	}
@@ -166,12 +166,12 @@ func refusalOf(e *wire.Effect) *wire.Error {
 	return refusal
 }
 
-func waiting(e *wire.Effect) Waiting {
-	return Waiting{Effect: *e, Who: approvers(e), Until: e.ExpiresAt.Time()}
+func waitingResult(e *wire.Effect) Waiting {
+	return Waiting{Effect: *e, Who: describeApprovers(e), Until: e.ExpiresAt.Time()}
 }
 
-// approvers describes who may approve e. Older ledgers do not list the approvers.
-func approvers(e *wire.Effect) string {
+// describeApprovers describes who may approve e. Older ledgers do not list the approvers.
+func describeApprovers(e *wire.Effect) string {
 	if e.Permit != nil && e.Permit.Approvers != nil {
 		names := make([]string, len(*e.Permit.Approvers))
 		for i, a := range *e.Permit.Approvers {

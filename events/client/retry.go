@@ -15,8 +15,8 @@ const (
 	maxRetryDelay   = 30 * time.Second
 )
 
-// withRetries calls submit until its result is not retryable, until it has done so maxAttempts
-// times (0 means no limit), or until ctx leaves no time for another attempt (C4).
+// withRetries calls submit until the result is not retryable, maxAttempts is reached (0 means no
+// limit), or ctx leaves no time for another attempt (C4).
 func withRetries(ctx context.Context, maxAttempts int, submit func() (Result, error)) (Result, error) {
 	var previous *wire.Effect
 	for attempt, backoff := 1, firstRetryDelay; ; attempt, backoff = attempt+1, min(2*backoff, maxRetryDelay) {
@@ -30,7 +30,7 @@ func withRetries(ctx context.Context, maxAttempts int, submit func() (Result, er
 		}
 		previous = e
 		delay := max(backoff, time.Duration(e.RetryAfterMS)*time.Millisecond) + rand.N(backoff/2)
-		if timeLeft(ctx)-margin < delay {
+		if timeLeft(ctx)-deadlineMargin < delay {
 			return result, nil
 		}
 		select {
@@ -41,8 +41,8 @@ func withRetries(ctx context.Context, maxAttempts int, submit func() (Result, er
 	}
 }
 
-// isRetryable reports whether a result is the end of an attempt that may be retried. A refusal of
-// the request itself is not, even if it carries such an attempt.
+// isRetryable reports whether a result is a finished attempt that may be retried. A refusal of the
+// request itself is never retryable, even if it includes such an attempt.
 func isRetryable(r Result) bool {
 	if refusal, ok := r.(Refused); ok && refusal.Code != wire.Expired {
 		return false

@@ -61,9 +61,9 @@ func (j Job) Authority(ctx context.Context) (wire.Authority, error) {
 // [Client.Execute], and returns after ctx is done and all started jobs have finished. Jobs run
 // concurrently, each until its deadline.
 //
-// The result of do can be any value that encoding/json can marshal. The contract's rules see it as
-// response.json.result. do returns [ErrNothingDone] if the job had no effect, and [ErrDeclined] if
-// the service declined it. Any other error leaves the effect unknown.
+// The handler's result can be any value that encoding/json can marshal. The contract's rules see it
+// as response.json.result. The handler returns [ErrNothingDone] if the job had no effect, and
+// [ErrDeclined] if the service declined it. Any other error leaves the effect unknown.
 func (c *Client) Serve(ctx context.Context, operation string, do func(context.Context, Job) (result any, err error)) error {
 	return c.execute(ctx, events.OperationName(operation), func(ctx context.Context, r wire.ExecRequest) any {
 		return runJob(r.EffectID, func() (any, error) { return do(ctx, Job{Key: string(r.IdempotencyKey), Request: r, client: c}) })
@@ -78,7 +78,7 @@ type jobReply struct {
 	Result   events.Raw      `json:"result,omitzero"`
 }
 
-// runJob calls do and converts its result into a reply.
+// runJob calls the handler and converts its result into a reply.
 func runJob(id events.EffectID, do func() (any, error)) jobReply {
 	result, err := do()
 	reply := jobReply{EffectID: id}

@@ -20,11 +20,11 @@ const (
 	firstWait = 2 * time.Second
 	maxWait   = 20 * time.Second
 	minWait   = 50 * time.Millisecond // no shorter poll is sent once the step's state is known
-	// grace is the time allowed for a reply beyond the requested wait. A node that leaves a request
-	// to another node does so within 5 s.
-	grace = 5500 * time.Millisecond
-	// margin is reserved before the caller's deadline so that the ledger's reply arrives in time.
-	margin = 500 * time.Millisecond
+	// replyGrace is the time allowed for a reply beyond the requested wait. A failover between
+	// nodes takes at most 5 s.
+	replyGrace = 5500 * time.Millisecond
+	// deadlineMargin is reserved before the caller's deadline so that the ledger's reply arrives in time.
+	deadlineMargin = 500 * time.Millisecond
 	// minResendTime is the remaining time required to resend a request, capped at a quarter of the
 	// caller's timeout. A later request would time out and turn "nothing happened" into "it may
 	// have happened".
@@ -52,7 +52,7 @@ type stepCall struct {
 	awaitApproval bool                      // keep waiting while the effect needs approval
 	retry         bool                      // the request can create an attempt
 
-	// attempt, if set, is read instead of sending body again.
+	// attempt, if set, is the request to poll with instead of resending the original request.
 	attempt        *wire.GetRequest
 	maybeProcessed bool         // an earlier request may have been processed
 	known          *wire.Effect // the effect in the most recent reply
@@ -113,7 +113,7 @@ func (q *stepCall) request(ctx context.Context, wait time.Duration) (*wire.Effec
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait+grace)
+	ctx, cancel := context.WithTimeout(ctx, wait+replyGrace)
 	defer cancel()
 	m, err := c.exchange(ctx, &call{subject: wire.APISubject(c.tenant, c.principal, verb), resendable: true}, body)
 	if err != nil {
@@ -206,9 +206,9 @@ func (q *stepCall) handleRefusal(e *wire.Error) Result {
 	case e.Code == wire.CommitUnknown, e.Code == wire.TokenInvalidated:
 		q.maybeProcessed = true
 	case e.Code == wire.LedgerUnavailable, e.Code == wire.RequestTimeout:
-	case beforeLookup[e.Code] && q.maybeProcessed:
+	case preLookupCodes[e.Code] && q.maybeProcessed:
 	default:
-		return refused(e)
+		return refusedResult(e)
 	}
 	q.lastErr = e
 	return nil
@@ -252,7 +252,7 @@ func wrapAs(class, err error) error {
 // capWait shortens wait so that the reply arrives before the caller's deadline.
 func capWait(ctx context.Context, wait time.Duration) time.Duration {
 	left := timeLeft(ctx)
-	return max(time.Millisecond, min(wait, left-min(margin, left/4)))
+	return max(time.Millisecond, min(wait, left-min(deadlineMargin, left/4)))
 }
 
 // timeLeft returns the time until the deadline of ctx, or the maximum duration if it has none.

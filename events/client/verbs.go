@@ -132,8 +132,8 @@ func (c *Client) Usage(ctx context.Context) (wire.UsageReply, error) {
 	return Call[wire.EmptyRequest, wire.UsageReply](ctx, c, wire.LedgerUsage, wire.EmptyRequest{})
 }
 
-// Shred overwrites the kept responses of an effect, and the protected payload of a terminal one.
-// The reply has Repeat set if a protected effect had nothing left to overwrite.
+// Shred overwrites an effect's stored responses and, if the effect is terminal, its protected
+// payload. The reply has Repeat set if a protected effect had nothing left to overwrite.
 func (c *Client) Shred(ctx context.Context, r wire.EffectReasonRequest) (wire.Effect, error) {
 	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.PayloadShred, r)
 }

@@ -158,7 +158,7 @@ func (a *appendOp) attempt(ctx context.Context) (resolved bool, err error) {
 	if answer == publishWrongSequence && free {
 		// The server reports a different last sequence, but reading shows that the log ends just
 		// before this entry.
-		return a.contradiction(a.entry.Seq, "the stream reports that the entry exists, but does not return it")
+		return a.countContradiction(a.entry.Seq, "the stream reports that the entry exists, but does not return it")
 	}
 	if free {
 		a.contradictions = 0
@@ -166,8 +166,8 @@ func (a *appendOp) attempt(ctx context.Context) (resolved bool, err error) {
 	return false, nil
 }
 
-// inspect reads the log to try to resolve the append. free reports that the log ends with the
-// previous entry, so the entry may be sent or resent.
+// inspect reads the log to try to resolve the append. The `free` result reports that the log ends
+// with the previous entry, so the entry may be sent or resent.
 func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error) {
 	found, err := a.s.checkSlot(ctx, a.entry)
 	var d *Distrust
@@ -186,16 +186,16 @@ func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error)
 	case slotPrevDiffers:
 		return true, false, distrust(a.entry.Seq-1, "the entry differs from the one previously stored at this sequence")
 	case slotPrevMissing:
-		resolved, err = a.contradiction(a.entry.Seq-1, "missing")
+		resolved, err = a.countContradiction(a.entry.Seq-1, "missing")
 		// The replica may just be lagging, so in a cluster the expected-sequence header decides.
 		return resolved, a.s.initial.Replicas > 1, err
 	}
 	return false, true, nil
 }
 
-// contradiction counts an inconsistency, which either damage or a leader election can explain. It
+// countContradiction counts an inconsistency, which either damage or a leader election can explain. It
 // reports damage once the tolerance is exceeded.
-func (a *appendOp) contradiction(seq uint64, reason string) (bool, error) {
+func (a *appendOp) countContradiction(seq uint64, reason string) (bool, error) {
 	if a.contradictions++; a.contradictions <= a.maxContradictions() {
 		return false, nil
 	}
@@ -226,7 +226,7 @@ func (s *Stream) checkSlot(ctx context.Context, e events.Stored) (slotState, err
 	}
 	msgs = nil
 	for seq := first; seq <= e.Seq; seq++ {
-		m, there, err := s.atLeader(ctx, seq)
+		m, there, err := s.getFromLeader(ctx, seq)
 		if err != nil {
 			return slotFree, err
 		}

@@ -153,7 +153,7 @@ func TestClusterLosesItsLeader(t *testing.T) {
 		}
 	}
 	await(t, "reply from the leader", func() bool {
-		_, there, err := writers[0].atLeader(testContext(t), last+1)
+		_, there, err := writers[0].getFromLeader(testContext(t), last+1)
 		if err == nil {
 			_, err = Seen(testContext(t), writers[0], last)
 		}

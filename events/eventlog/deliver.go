@@ -67,7 +67,7 @@ func (d *deliveries) open(ctx context.Context) error {
 		c.FilterSubject != "" || len(c.FilterSubjects) > 0 || c.HeadersOnly || c.InactiveThreshold > 0 {
 		return &Distrust{Reason: "the configuration of consumer " + d.durable + " could skip entries"}
 	}
-	messages, err := consumer.Messages(jetstream.PullMaxMessages(prefetch), jetstream.PullHeartbeat(heartbeat))
+	messages, err := consumer.Messages(jetstream.PullMaxMessages(prefetchMessages), jetstream.PullHeartbeat(heartbeatInterval))
 	if err != nil {
 		return d.s.connectionError(err)
 	}

@@ -19,11 +19,13 @@ const (
 
 var errGetTimeout = errors.New("direct get: timed out")
 
-// fetch reads up to limit messages starting at from, with one direct get. The server silently skips
-// messages that it cannot read, so the caller must check the sequences. A short or empty result
-// proves neither the end of the log nor a gap, because the reply is limited to fetchBytes and may
-// come from a lagging replica or mirror. fetch requests a batch even for one message, because only
-// then does the server limit its reply to committed messages.
+// fetch reads a batch of messages with one direct get, starting at the given sequence number. The
+// server silently skips messages that it cannot read, so the caller must check the sequence
+// numbers.
+//
+// A short or empty result proves neither the end of the log nor a gap, because the reply is limited
+// to fetchBytes and may come from a lagging replica or mirror. fetch requests a batch even for one
+// message, because only then does the server limit its reply to committed messages.
 func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, error) {
 	limit = min(limit, fetchMessages)
 	replies := make(chan *nats.Msg, limit+1)
@@ -64,7 +66,7 @@ func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, 
 func (s *Stream) collect(ctx context.Context, msgs *[]message, reply *nats.Msg) (bool, error) {
 	switch status := reply.Header.Get("Status"); status {
 	case "":
-	case "204", "404": // end of batch, nothing at or after from
+	case "204", "404": // end of batch, or no message at or after the requested sequence
 		return false, nil
 	case "503": // no responders
 		return false, s.explainNoReply(ctx, errors.New("direct get: no responders"))

@@ -18,11 +18,11 @@ type Log interface {
 	// ErrAppendUnknown.
 	Append(ctx context.Context, s events.Stored) error
 
-	// Read returns at most max consecutive entries starting at from. A from of 0 means 1, and a max
-	// of 0 selects a default. It may return fewer entries than exist, but returns none only if the
-	// stream leader reports that the log ends before from. It returns a *Distrust if the entry
-	// before from, or an entry that the log counts, is missing. Use [Seen] to read an entry that is
-	// known to exist.
+	// Read returns at most `max` consecutive entries, starting at the requested sequence number.
+	// Sequence 0 means 1, and a `max` of 0 selects a default. Read may return fewer entries than
+	// exist, but returns none only if the stream leader reports that the log ends before the
+	// requested sequence. It returns a *Distrust if the preceding entry, or an entry that the log
+	// counts, is missing. Use [Seen] to read an entry that is known to exist.
 	Read(ctx context.Context, from uint64, max int) ([]events.Stored, error)
 
 	// Last returns the sequence of the last entry, or 0 if the log is empty. In a cluster the
@@ -32,14 +32,15 @@ type Log interface {
 	// Status returns the log's status without validating it.
 	Status(ctx context.Context) (Status, error)
 
-	// Tail calls fn for each entry in order, starting at from, and continues with new entries as
-	// they are committed. prev is the digest of the entry before from, ZeroDigest for the first
-	// entry, or empty to skip that check. Tail survives lost connections and consumers. It returns
-	// fn's error, ctx's error, ErrClosed or a *Distrust, and never nil.
+	// Tail calls fn for each entry in order, starting at the requested sequence number, and
+	// continues with new entries as they are committed. `prev` is the digest of the preceding
+	// entry, ZeroDigest for the first entry, or empty to skip that check. Tail survives lost
+	// connections and consumers. It returns fn's error, ctx's error, ErrClosed or a *Distrust, and
+	// never nil.
 	Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error
 
-	// Deliveries opens the named durable consumer. If the consumer does not exist, it is created
-	// starting at from (0 means 1).
+	// Deliveries opens the named durable consumer. If the consumer does not exist, it is created at
+	// the given sequence number (0 means 1).
 	Deliveries(ctx context.Context, durable string, from uint64) (Deliveries, error)
 }
 

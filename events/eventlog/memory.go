@@ -98,7 +98,7 @@ func (m *Memory) Damage(seq uint64, body []byte) {
 	m.bodies[seq-1] = body
 }
 
-// Truncate removes all entries after last.
+// Truncate removes all entries after the given sequence number.
 func (m *Memory) Truncate(last uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -125,7 +125,8 @@ func (m *Memory) Read(ctx context.Context, from uint64, limit int) ([]events.Sto
 	return out, err
 }
 
-// messages returns the messages from sequence from−1 to last. Like a server, it skips missing ones.
+// messages returns a batch of messages, starting with the predecessor of the requested sequence.
+// Like a server, it skips missing messages.
 func (m *Memory) messages(from uint64, limit int) (msgs []message, last uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -62,10 +62,10 @@ func (o *opener) matchesLedger(ledger events.LedgerID) bool {
 	return o.ledger == ledger
 }
 
-// openChain decodes consecutive messages and verifies their chain. msgs starts at from−1, or at 1
-// if from is 1. gap is the first missing sequence, or 0; the caller determines its cause. The
-// entries before a gap or an error are valid. If parallel is set, bulk reads are decoded on all
-// CPUs.
+// openChain decodes consecutive messages and verifies their hash chain. The messages start with the
+// predecessor of the requested sequence, if it has one. The `gap` result is the first missing
+// sequence, or 0, and the caller determines its cause. The entries before a gap or an error are
+// valid. If `parallel` is true, bulk reads are decoded on all CPUs.
 func (o *opener) openChain(from uint64, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
 	next, prev := from, events.ZeroDigest
 	if from > 1 {

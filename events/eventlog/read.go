@@ -28,8 +28,8 @@ func (s *Stream) Read(ctx context.Context, from uint64, limit int) (out []events
 	return out, err
 }
 
-// readOnce starts reading at the entry before from. This verifies the chain, and distinguishes the
-// end of the log from a truncated log.
+// readOnce starts reading at the predecessor of the requested entry. This verifies the chain, and
+// distinguishes the end of the log from a truncated log.
 func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everything bool) ([]events.Stored, error) {
 	first := from
 	if from > 1 {
@@ -55,8 +55,8 @@ func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everythin
 const replicaReadInterval = 8
 
 // readAtLeader queries the stream leader after a direct get returned nothing usable. It returns the
-// entry at from, or nothing at the end of the log. before is the previous message, if the direct
-// get returned it. An entry that is provably missing yields a *Distrust.
+// requested entry, or nothing at the end of the log. The caller passes the preceding message if the
+// direct get returned it. An entry that is provably missing yields a *Distrust.
 func (s *Stream) readAtLeader(ctx context.Context, from uint64, before []message) ([]events.Stored, error) {
 	for n := 1; ; n++ {
 		msgs, ends, err := s.fetchFromLeader(ctx, from, before)
@@ -84,8 +84,8 @@ func (s *Stream) readAtLeader(ctx context.Context, from uint64, before []message
 	}
 }
 
-// fetchFromLeader reads the entry at from and its predecessor from the stream leader. ends reports
-// that the log ends just before from.
+// fetchFromLeader reads the requested entry and its predecessor from the stream leader. It also
+// reports whether the log ends with that predecessor.
 func (s *Stream) fetchFromLeader(ctx context.Context, from uint64, before []message) (msgs []message, ends bool, err error) {
 	last, err := s.Last(ctx)
 	if err != nil {
@@ -93,7 +93,7 @@ func (s *Stream) fetchFromLeader(ctx context.Context, from uint64, before []mess
 	}
 	msgs = before
 	if from > 1 && len(before) == 0 {
-		m, there, err := s.atLeader(ctx, from-1)
+		m, there, err := s.getFromLeader(ctx, from-1)
 		if err != nil || !there {
 			return nil, false, err
 		}
@@ -102,16 +102,16 @@ func (s *Stream) fetchFromLeader(ctx context.Context, from uint64, before []mess
 	if last < from { // entries appended in the meantime are left to the next read
 		return nil, true, nil
 	}
-	m, there, err := s.atLeader(ctx, from)
+	m, there, err := s.getFromLeader(ctx, from)
 	if there {
 		msgs = append(msgs[:len(msgs):len(msgs)], m)
 	}
 	return msgs, false, err
 }
 
-// atLeader reads the message at seq from the stream leader. It uses a next-by-subject request,
+// getFromLeader reads the message at seq from the stream leader. It uses a next-by-subject request,
 // because only that is limited to committed messages.
-func (s *Stream) atLeader(ctx context.Context, seq uint64) (m message, there bool, err error) {
+func (s *Stream) getFromLeader(ctx context.Context, seq uint64) (m message, there bool, err error) {
 	within, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
 	defer cancel()
 	found, err := beside.AtLeader(within, s.js, s.cfg.stream(), beside.Request{Seq: seq, NextFor: wire.LogSubject})

@@ -19,8 +19,8 @@ type Tip struct {
 	SHA256 events.Digest
 }
 
-// Since returns the entries in the range from to to.Seq, or a prefix of them, like Read. It avoids
-// the cost of reading cached entries by following the prev digests backward from to.
+// Since is like Read, but returns only entries up to the given tip. It avoids rereading cached
+// entries by following the hash chain backward from the tip.
 func Since(ctx context.Context, log interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 	Recent(events.Digest) (events.Stored, bool)

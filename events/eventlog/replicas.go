@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// placementTries is the number of consumers, for each replica, after which visitReplicas gives
-	// up on a server that was never chosen.
+	// placementTries is the number of consumers that visitReplicas creates per replica before it
+	// gives up on a server that was never chosen.
 	placementTries = 20
 	// replicaBatch is the number of messages in one pull from a replica.
 	replicaBatch = 32
 )
 
-// A Replica is the result of checking one server's copy of the log.
+// A Replica is the result of checking one server's replica of the log.
 type Replica struct {
 	Server string
 	// Checked is false if the server is offline, is catching up, or did not respond.
@@ -85,10 +85,10 @@ func currentServers(info *jetstream.StreamInfo) []string {
 	return servers
 }
 
-// visitReplicas calls visit with a consumer on each of servers, until visit returns false. The
-// consumers start at sequence from.
+// visitReplicas calls the callback with a consumer on each of the given servers, until the callback
+// returns false. The consumers start at the given sequence number.
 //
-// NATS has no request that addresses one replica. But it places an unreplicated consumer on a
+// NATS has no request that addresses one replica. However, it places an unreplicated consumer on a
 // random server of the stream, and that consumer reads the server's own files.
 func (s *Stream) visitReplicas(ctx context.Context, servers []string, from uint64, visit func(server string, c jetstream.Consumer) bool) error {
 	for tries := placementTries * len(servers); tries > 0 && len(servers) > 0; tries-- {
@@ -115,7 +115,8 @@ func (s *Stream) visitReplicas(ctx context.Context, servers []string, from uint6
 // nothing about the server's files.
 var errInTransit = errors.New("a message was lost in transit")
 
-// pull returns up to n messages from a consumer that has delivered the given number before.
+// pull returns up to n messages from a consumer. The caller passes the number of messages that the
+// consumer has already delivered.
 func (s *Stream) pull(ctx context.Context, consumer jetstream.Consumer, delivered, n uint64) ([]message, error) {
 	batch, err := consumer.Fetch(int(min(n, replicaBatch)), jetstream.FetchMaxWait(s.cfg.AckWait))
 	if err != nil {
@@ -135,7 +136,8 @@ func (s *Stream) pull(ctx context.Context, consumer jetstream.Consumer, delivere
 	return msgs, errors.Join(batch.Error(), ctx.Err())
 }
 
-// findDamage reads one server's entries up to end, and describes the first damaged one.
+// findDamage reads one server's entries up to the given sequence number, and describes the first
+// damaged one.
 func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstream.Consumer, end uint64, pace func()) (damage string, err error) {
 	last, prev := uint64(0), events.ZeroDigest
 	for empty := 0; last < end; {
@@ -168,7 +170,7 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 	return "", nil
 }
 
-// explainStall decides why a consumer delivers nothing after entry last. That is damage only if the
+// explainStall determines why a consumer has stopped delivering. It reports damage only if the
 // server responds, has sent nothing more, and is current according to the leader.
 func (s *Stream) explainStall(ctx context.Context, server string, consumer jetstream.Consumer, last uint64) (damage string, err error) {
 	within, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
@@ -190,8 +192,8 @@ func (s *Stream) explainStall(ctx context.Context, server string, consumer jetst
 	return fmt.Sprintf("cannot read entry %d", last+1), nil
 }
 
-// readFromReplicas returns entries starting at from, from any server that has them intact. It
-// returns nothing if no server does, or if this client may not create consumers.
+// readFromReplicas returns entries starting at the requested sequence, from any server that has
+// them intact. It returns nothing if no server does, or if this client may not create consumers.
 func (s *Stream) readFromReplicas(ctx context.Context, from uint64) (entries []events.Stored) {
 	if s.cfg.Poll > 0 || s.cfg.Copy != "" {
 		return nil

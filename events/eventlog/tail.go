@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	prefetch = 128 // number of messages that a consumer prefetches
+	prefetchMessages = 128 // number of messages that a consumer prefetches
 	// a consumer is dropped after two missed heartbeats
-	heartbeat = 500 * time.Millisecond
+	heartbeatInterval = 500 * time.Millisecond
 	// the server deletes a consumer that is idle for this long
 	consumerIdleTimeout = 30 * time.Second
 )
@@ -126,7 +126,7 @@ func (t *tailer) follow(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	defer t.s.remove(consumer)
-	messages, err := consumer.Messages(jetstream.PullMaxMessages(prefetch), jetstream.PullHeartbeat(heartbeat))
+	messages, err := consumer.Messages(jetstream.PullMaxMessages(prefetchMessages), jetstream.PullHeartbeat(heartbeatInterval))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
@@ -154,7 +154,8 @@ func (t *tailer) follow(ctx context.Context) error {
 	}
 }
 
-// transientConsumer returns the configuration of an unreplicated consumer that starts at from.
+// transientConsumer returns the configuration of an unreplicated consumer that starts at the given
+// sequence number.
 func transientConsumer(from uint64) jetstream.ConsumerConfig {
 	return jetstream.ConsumerConfig{
 		DeliverPolicy:     jetstream.DeliverByStartSequencePolicy,

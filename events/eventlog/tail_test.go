@@ -12,7 +12,7 @@ import (
 // L5: a consumer silently skips a missing entry, and Tail detects the gap.
 func TestGapWhileFollowing(t *testing.T) {
 	r := streamFixture(Config{})(t)
-	list := entries(1+3*prefetch, "a", 0)
+	list := entries(1+3*prefetchMessages, "a", 0)
 	var delivered []events.Stored
 	following, filled, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	go func() {
@@ -32,10 +32,10 @@ func TestGapWhileFollowing(t *testing.T) {
 	appendAll(t, r.log, list[:1])
 	<-following
 	appendAll(t, r.log, list[1:])
-	r.remove(2 * prefetch) // not prefetched yet
+	r.remove(2 * prefetchMessages) // not prefetched yet
 	close(filled)
-	wantDistrust(t, <-done, 2*prefetch)
-	sameEntries(t, delivered, list[:2*prefetch-1])
+	wantDistrust(t, <-done, 2*prefetchMessages)
+	sameEntries(t, delivered, list[:2*prefetchMessages-1])
 }
 
 // L5: a subscriber whose buffer overflowed notices immediately, without waiting for the periodic

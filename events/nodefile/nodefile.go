@@ -92,7 +92,8 @@ func Read(dir string) (Info, error) {
 	if err := json.Unmarshal(text, &info); err != nil {
 		return Info{}, fmt.Errorf("parse %s: %w", filepath.Join(dir, Name), err)
 	}
-	// If info.Data does not exist here, the node may see dir under that path, as in a container.
+	// If info.Data does not exist here, it may be the node's own path for this directory, as in a
+	// container.
 	if original, err := os.Stat(info.Data); err == nil {
 		if own, err := os.Stat(dir); err == nil && !os.SameFile(original, own) {
 			return Info{}, &CopyError{Original: info.Data}

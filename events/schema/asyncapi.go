@@ -73,7 +73,7 @@ func (d *document) channel(name, address, description string, messages ...string
 	d.channels[name] = c
 }
 
-var parameters = map[string]string{
+var parameterDescriptions = map[string]string{
 	"tenant":    "A tenant: 1 to 64 characters of a-z 0-9 - _.",
 	"principal": "The caller. The connection must use this principal's key.",
 	"operation": `The name of a registered operation; "_" for an event without one.`,
@@ -86,7 +86,7 @@ func parametersOf(address string) object {
 	for token := range strings.SplitSeq(address, ".") {
 		if name, is := strings.CutPrefix(token, "{"); is {
 			name = strings.TrimSuffix(name, "}")
-			out[name] = object{"description": parameters[name]}
+			out[name] = object{"description": parameterDescriptions[name]}
 		}
 	}
 	return out
@@ -120,7 +120,7 @@ func (d *document) api() {
 			d.message(r, nil)
 		}
 		d.channel(name, wire.APISubject("{tenant}", "{principal}", v), "Requests for "+name+".", "request."+name)
-		d.operation(name, "receive", summaries[v], d.replyOn(name, append(replies, "reply.error")...))
+		d.operation(name, "receive", verbSummaries[v], d.replyOn(name, append(replies, "reply.error")...))
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// requests maps each verb to its request type.
-var requests = map[wire.Verb]reflect.Type{
+// requestTypes maps each verb to its request type.
+var requestTypes = map[wire.Verb]reflect.Type{
 	wire.TaskOpen:          reflect.TypeFor[wire.TaskOpenRequest](),
 	wire.TaskAmend:         reflect.TypeFor[wire.TaskAmendRequest](),
 	wire.TaskCloseVerb:     reflect.TypeFor[wire.TaskCloseRequest](),
@@ -46,15 +46,15 @@ var requests = map[wire.Verb]reflect.Type{
 	wire.ProofConsistency:  reflect.TypeFor[wire.ConsistencyRequest](),
 }
 
-// required lists the members that are optional in a shared request type but required by a verb.
-var required = map[wire.Verb][]string{
+// requiredByVerb lists the members that are optional in a shared request type but required by a verb.
+var requiredByVerb = map[wire.Verb][]string{
 	wire.EffectPrepare: {"causal_id", "run_id"},
 	wire.EffectSubmit:  {"causal_id", "run_id"},
 	wire.LedgerPause:   {"reason"},
 	wire.RunFinish:     {"outcome"},
 }
 
-var replies = map[string]reflect.Type{
+var replyTypes = map[string]reflect.Type{
 	"effect":               reflect.TypeFor[wire.Effect](),
 	"effect.list":          reflect.TypeFor[wire.List[wire.Effect]](),
 	"error":                reflect.TypeFor[wire.ErrorReply](),
@@ -110,8 +110,8 @@ func RepliesOf(v wire.Verb) []string {
 	return []string{ReplyOf(v)}
 }
 
-// summaries describes each verb in one sentence.
-var summaries = map[wire.Verb]string{
+// verbSummaries describes each verb in one sentence.
+var verbSummaries = map[wire.Verb]string{
 	wire.TaskOpen:          "Open a root task or a child task with budgets.",
 	wire.TaskAmend:         "Change the budgets, limits, holders or expiry of an open task.",
 	wire.TaskCloseVerb:     "Close a task and its descendants, which revokes their authority.",
@@ -173,15 +173,15 @@ func objects() map[string]object {
 	entry := closedSchema(reflect.TypeFor[events.Entry]())
 	entry["properties"].(object)["events"] = object{"type": "array", "minItems": 1, "items": object{"oneOf": oneOf}}
 	add("entry", entry)
-	for verb, t := range requests {
+	for verb, t := range requestTypes {
 		s := closedSchema(t)
-		s["required"] = append(s["required"].([]string), required[verb]...)
+		s["required"] = append(s["required"].([]string), requiredByVerb[verb]...)
 		add("request."+string(verb), s)
 	}
 	add("request.executor", closedSchema(reflect.TypeFor[wire.ExecRequest]()))
 	add("request.executor.authority", closedSchema(reflect.TypeFor[wire.AuthorityRequest]()))
 	add("denial", closedSchema(reflect.TypeFor[wire.Denial]()))
-	for name, t := range replies {
+	for name, t := range replyTypes {
 		add("reply."+name, schemaOf(t))
 	}
 	return out

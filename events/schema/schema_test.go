@@ -58,7 +58,7 @@ func TestAllCompile(t *testing.T) {
 			t.Errorf("no schema for the request of %s", v)
 		}
 	}
-	if want := len(wire.Verbs()) + len(events.Types()) + len(replies) + 4; len(all) != want {
+	if want := len(wire.Verbs()) + len(events.Types()) + len(replyTypes) + 4; len(all) != want {
 		t.Errorf("%d schemas, want %d", len(all), want)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 type object = map[string]any
 
-const token = `^[a-z0-9_-]{1,64}$`
+const tokenPattern = `^[a-z0-9_-]{1,64}$`
 
 // customSchemas contains the schemas of types that cannot be derived from their kind.
 var customSchemas = map[reflect.Type]object{
@@ -21,9 +21,9 @@ var customSchemas = map[reflect.Type]object{
 	reflect.TypeFor[events.Position](): {"type": "string", "pattern": `^[0-9]+\.[0-9]+$`},
 	reflect.TypeFor[events.Instant](): {"type": "string", "format": "date-time",
 		"pattern": `^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?Z$`},
-	reflect.TypeFor[events.Amounts](): {"type": "object", "propertyNames": object{"pattern": token},
+	reflect.TypeFor[events.Amounts](): {"type": "object", "propertyNames": object{"pattern": tokenPattern},
 		"additionalProperties": object{"type": "integer", "minimum": 0, "maximum": events.MaxAmount}},
-	reflect.TypeFor[events.OperationName]():  {"type": "string", "pattern": token},
+	reflect.TypeFor[events.OperationName]():  {"type": "string", "pattern": tokenPattern},
 	reflect.TypeFor[events.IdempotencyKey](): {"type": "string", "pattern": `^ek_[0-9a-f]{64}$`},
 	reflect.TypeFor[events.ReceiptID]():      {"type": "string", "pattern": `^rc_[0-9a-f]{64}$`},
 

@@ -18,11 +18,11 @@ func TypeScript() string {
 	d := declarations{texts: map[string]string{}, of: map[string]reflect.Type{}}
 	var verbs strings.Builder
 	for _, v := range wire.Verbs() {
-		request, reply := d.name(requests[v]), d.name(replies[replyOf[v]])
+		request, reply := d.name(requestTypes[v]), d.name(replyTypes[replyOf[v]])
 		if several := batchReplyOf[v]; several != "" {
-			reply += " | " + d.name(replies[several])
+			reply += " | " + d.name(replyTypes[several])
 		}
-		if more := required[v]; len(more) > 0 {
+		if more := requiredByVerb[v]; len(more) > 0 {
 			request = fmt.Sprintf("With<%s, %s>", request, literals(more))
 		}
 		fmt.Fprintf(&verbs, "  %q: { request: %s; reply: %s };\n", v, request, reply)

@@ -12,8 +12,8 @@ import (
 // StateHeader carries vendor-specific data about the trace that [Header] identifies.
 const StateHeader = "tracestate"
 
-// maxState bounds a tracestate, in bytes. W3C Trace Context asks for at least this much.
-const maxState = 512
+// maxStateBytes bounds a tracestate, in bytes. W3C Trace Context asks for at least this much.
+const maxStateBytes = 512
 
 // Value returns a header of a NATS message in any letter case. It joins several values with commas.
 func Value(header map[string][]string, name string) string {
@@ -37,8 +37,8 @@ func Extract(ctx context.Context, header map[string][]string) context.Context {
 // WithState is like [With], and adds a tracestate. It ignores an invalid tracestate, and removes
 // members from the end of one that is too long.
 func WithState(ctx context.Context, parent, state string) context.Context {
-	if len(state) > maxState {
-		state = state[:max(0, strings.LastIndexByte(state[:maxState+1], ','))]
+	if len(state) > maxStateBytes {
+		state = state[:max(0, strings.LastIndexByte(state[:maxStateBytes+1], ','))]
 	}
 	if state == "" || !Valid(parent) {
 		return With(ctx, parent)

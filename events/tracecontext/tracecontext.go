@@ -13,8 +13,8 @@ import (
 // Header is the NATS and HTTP header that identifies the sender's span.
 const Header = "traceparent"
 
-// With returns ctx with the span that parent identifies. If parent is invalid, it returns ctx
-// unchanged.
+// With returns a context with the span that a traceparent identifies. If the traceparent is
+// invalid, it returns ctx unchanged.
 func With(ctx context.Context, parent string) context.Context {
 	if parent == "" {
 		return ctx

@@ -17,8 +17,8 @@ func For(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// Until calls done at the given interval until it returns true, timeout has passed or ctx is
-// canceled. It reports whether done returned true.
+// Until polls a condition at the given interval until it is true, the timeout has passed or ctx is
+// canceled. It reports whether the condition became true.
 func Until(ctx context.Context, timeout, interval time.Duration, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

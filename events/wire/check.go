@@ -119,7 +119,7 @@ func CheckPosition(field, text string) *Error {
 	return nil
 }
 
-// CheckOneOf requires word to be one of words.
+// CheckOneOf requires a value to be one of the allowed values.
 func CheckOneOf[S ~string](field string, word S, words ...S) *Error {
 	list := make([]string, len(words))
 	for i, w := range words {

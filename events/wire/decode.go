@@ -27,7 +27,7 @@ func Decode[T any](raw []byte) (T, *Error) {
 	if body[0] != '{' {
 		return req, NewError(InvalidRequest, "the request must be a JSON object")
 	}
-	if err := json.Unmarshal(body, &req, strict); err != nil {
+	if err := json.Unmarshal(body, &req, strictOptions); err != nil {
 		return req, invalidField(err)
 	}
 	if refusal := rejectExplicitZero(body); refusal != nil {
@@ -42,8 +42,8 @@ func Decode[T any](raw []byte) (T, *Error) {
 // request is implemented by requests that normalize and validate themselves.
 type request interface{ check() *Error }
 
-// strict rejects unknown members. Canonicalize has already rejected duplicates.
-var strict = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
+// strictOptions rejects unknown members. Canonicalize has already rejected duplicates.
+var strictOptions = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
 
 func invalidJSON(err error) *Error {
 	var jsonErr *events.InvalidJSON
@@ -83,8 +83,8 @@ func kindOf(t reflect.Type) string {
 	return "of a different type"
 }
 
-// maxField limits the length of a field path that an error copies from a request.
-const maxField = 128
+// maxFieldPathLen limits the length of a field path that an error copies from a request.
+const maxFieldPathLen = 128
 
 // fieldOf converts a JSON pointer into a field path such as "max_cost.usd_cents".
 func fieldOf(p jsontext.Pointer) string {
@@ -94,8 +94,8 @@ func fieldOf(p jsontext.Pointer) string {
 			path.WriteByte('.')
 		}
 		path.WriteString(name)
-		if path.Len() > maxField {
-			return strings.ToValidUTF8(path.String()[:maxField], "") + "…"
+		if path.Len() > maxFieldPathLen {
+			return strings.ToValidUTF8(path.String()[:maxFieldPathLen], "") + "…"
 		}
 	}
 	return path.String()

@@ -15,7 +15,7 @@ type Denial struct {
 	Message   string           `json:"message"`
 	// set if the request refers to a known effect
 	EffectID events.EffectID `json:"effect_id,omitzero"`
-	// position in EFFECT_REQUESTS, if it came from there
+	// RequestSeq is the request's sequence number in EFFECT_REQUESTS, if it was queued.
 	RequestSeq uint64          `json:"request_seq,omitzero"`
 	RunID      events.RunID    `json:"run_id,omitzero"`
 	CausalID   events.CausalID `json:"causal_id,omitzero"`

@@ -69,8 +69,8 @@ const (
 	RequestTimeout   Code = "request_timeout"
 )
 
-// statuses maps each code to its status number.
-var statuses = map[Code]int{
+// statusByCode maps each code to its status number.
+var statusByCode = map[Code]int{
 	InvalidRequest: 400, InvalidPayload: 400, InputSchemaViolation: 400, PreconditionUnsupported: 400,
 	ApprovalInvalid: 401,
 	PolicyDenied:    403, EffectContextMismatch: 403, Forbidden: 403, SelfApproval: 403,
@@ -91,7 +91,7 @@ var statuses = map[Code]int{
 
 // Status returns the code's HTTP-like status number, or 500 for an unknown code.
 func (c Code) Status() int {
-	if n, ok := statuses[c]; ok {
+	if n, ok := statusByCode[c]; ok {
 		return n
 	}
 	return 500
@@ -99,8 +99,8 @@ func (c Code) Status() int {
 
 // Codes returns every error code with its status number.
 func Codes() map[Code]int {
-	out := make(map[Code]int, len(statuses))
-	for c, n := range statuses {
+	out := make(map[Code]int, len(statusByCode))
+	for c, n := range statusByCode {
 		out[c] = n
 	}
 	return out

@@ -91,7 +91,7 @@ type Retrial struct {
 	Judged       int64           `json:"judged"`
 	Otherwise    []Otherwise     `json:"otherwise"` // in the order of the log
 	// Errors lists each distinct evaluation error once per policy. For the affected effects, a
-	// failed permit was ignored and a failed forbid applied.
+	// failed `permit` was ignored and a failed `forbid` applied.
 	Errors []events.PolicyError `json:"errors,omitzero"`
 }
 

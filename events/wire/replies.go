@@ -81,13 +81,13 @@ type Effect struct {
 	ProviderRef string           `json:"provider_ref,omitzero"`
 	// the value of the matched rule's result expression
 	Result events.Raw `json:"result,omitzero"`
-	// a submit with retry creates the next attempt
+	// Retryable is set if submitting the step with `retry` would create another attempt.
 	Retryable bool `json:"retryable,omitzero"`
 	// the delay that the service requested
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
-	// 2, 3, …; absent in a step's first attempt
+	// RetryNumber is 2 for the first retry. It is absent in a step's first attempt.
 	RetryNumber int `json:"retry_number,omitzero"`
-	// if the step has a later attempt
+	// LatestAttempt is set if the step has a later attempt.
 	LatestAttempt events.EffectID `json:"latest_attempt,omitzero"`
 	// why an admitted effect waits
 	HeldBy          HeldBy         `json:"held_by,omitzero"`

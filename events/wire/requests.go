@@ -135,7 +135,8 @@ type (
 		Require []events.Guarantee `json:"require,omitempty"`
 		SealedContext
 	}
-	// SubmitRequest prepares and admits. Wait is none, admitted (default) or terminal.
+	// SubmitRequest prepares and admits an effect. Wait is "none", "admitted" (the default) or
+	// "terminal".
 	SubmitRequest struct {
 		PrepareRequest
 		Wait      string `json:"wait,omitzero"`
@@ -194,8 +195,8 @@ type (
 		Cursor      string          `json:"cursor,omitzero"`
 		MinPosition string          `json:"min_position,omitzero"`
 	}
-	// ApprovalRequest carries a signed statement: approve, deny. It is signed with the key of a
-	// user (Signature and PublicKey), or with a passkey (WebAuthn).
+	// ApprovalRequest carries a signed approval or denial. It is signed with a user's key
+	// (Signature and PublicKey), or with a passkey (WebAuthn).
 	ApprovalRequest struct {
 		EffectID  events.EffectID  `json:"effect_id,omitzero"`
 		Statement string           `json:"statement"`

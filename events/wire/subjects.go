@@ -74,17 +74,17 @@ func ExecSubject(t events.Tenant, o events.OperationName) string {
 	return ExecPrefix + string(t) + "." + string(o)
 }
 
-// authority is the last token of an [AuthoritySubject].
-const authority = "authority"
+// authorityToken is the last token of an [AuthoritySubject].
+const authorityToken = "authority"
 
 // AuthoritySubject returns the subject on which the executors of an operation check whether an
 // effect is still authorized.
 func AuthoritySubject(t events.Tenant, o events.OperationName) string {
-	return ExecSubject(t, o) + "." + authority
+	return ExecSubject(t, o) + "." + authorityToken
 }
 
 // AuthorityPattern matches the authority subjects of all operations.
-const AuthorityPattern = ExecPrefix + "*.*." + authority
+const AuthorityPattern = ExecPrefix + "*.*." + authorityToken
 
 // AskedOf parses the tenant and operation from an [AuthoritySubject].
 func AskedOf(subject string) (events.Tenant, events.OperationName, bool) {

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An Authority is the ledger as one node uses it: the local writer while the node leads, and the
-// leader's writer otherwise. It is safe for concurrent use.
+// An Authority routes a node's commands to the ledger: to the local writer while the node leads,
+// and to the leader otherwise. It is safe for concurrent use.
 //
 // Until it is passed to [New], only Now, Instant, Folded and the predicates may be called.
 type Authority struct {
@@ -27,12 +27,12 @@ type Authority struct {
 	distrust  atomic.Pointer[string]
 }
 
-// An Observer is called for each command that the local writer has decided. began is when the
-// command was submitted.
+// An Observer is called for each command that the local writer has decided, with the time at which
+// the command was submitted.
 type Observer func(ctx context.Context, began time.Time, c aggregate.Command, o ledger.Outcome)
 
-// NewAuthority returns an authority that reads the machine's clocks with read. onDecided may be
-// nil.
+// NewAuthority returns an authority that samples the machine's clocks with the given function. The
+// observer may be nil.
 func NewAuthority(read func() ledger.Reading, onDecided Observer) *Authority {
 	r := read()
 	return &Authority{read: read, origin: r.Wall.Add(-r.Mono), onDecided: onDecided}
@@ -43,18 +43,18 @@ func (a *Authority) useRemote(remote *peer.Remote) {
 	before := a.writer.Load()
 	a.remote.Store(remote)
 	a.writer.Store(nil)
-	a.keepDistrust(before.Distrusted())
+	a.propagateDistrust(before.Distrusted())
 }
 
 // useWriter routes all further commands to the local writer.
 func (a *Authority) useWriter(writer *ledger.Ledger) {
 	a.writer.Store(writer)
-	a.keepDistrust(a.remote.Load().Distrusted())
+	a.propagateDistrust(a.remote.Load().Distrusted())
 }
 
-// keepDistrust passes distrust on to the new writer or remote (L6). It must be called after the
-// switch, so that a concurrent call of Distrust either reaches the new one or is seen here.
-func (a *Authority) keepDistrust(reason string) {
+// propagateDistrust passes distrust on to the new writer or remote (L6). It must be called after
+// the switch, so that a concurrent call to Distrust either reaches the new target or is seen here.
+func (a *Authority) propagateDistrust(reason string) {
 	if first := a.distrust.Load(); first != nil {
 		reason = *first
 	}

@@ -69,7 +69,7 @@ func TestRefusalCodes(t *testing.T) {
 	check := func(role string, d roster.Duty, want wire.Code) {
 		t.Helper()
 		var got wire.Code
-		if r := refusal(d, a); r != nil {
+		if r := refusalForDuty(d, a); r != nil {
 			got = r.Code
 		}
 		if got != want {

@@ -143,8 +143,9 @@ func (systemClock) Sleep(ctx context.Context, d time.Duration) bool { return wai
 // Timers are the intervals and timeouts between nodes. Zero values select the defaults. The default
 // of each timeout grows in proportion to LeaderTimeout.
 type Timers struct {
-	// LeaderTimeout is how long a node may be silent before it is considered gone (2 s). Each
-	// standby waits for a random 75% to 100% of it, so that they do not all take over at once.
+	// LeaderTimeout is how long a node may be silent before it is considered gone (default 2 s).
+	// Each standby waits for a random 75% to 100% of this time, so that they do not all take over
+	// at once.
 	LeaderTimeout time.Duration
 	// ProbeTimeout is how long a probe waits for a busy leader (1 s).
 	ProbeTimeout time.Duration

@@ -24,13 +24,13 @@ func (m *Member) HandOver(ctx context.Context) {
 }
 
 // HandOverTo asks the given standby to take over, if it is available, and reports whether it did.
-// This node keeps running, and steps down when it reads the standby's opening.
+// This node keeps running, and steps down when it reads the standby's ledger-opened event.
 func (m *Member) HandOverTo(ctx context.Context, standby events.Incarnation) bool {
 	return slices.Contains(m.roster.Successors(), standby) && m.handOverTo(ctx, standby)
 }
 
 // handOverTo asks a standby to take over, and reports whether it did. New commands are left to the
-// standby from now on. If it does not take over, this node serves them after all.
+// standby in the meantime. If the takeover fails, this node serves those commands itself.
 func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 	select {
 	case m.handingOver <- struct{}{}:

@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// leaveGrace is how long a stopping node lets its requests in flight finish. It does not grow with
-// the other timeouts, because a long poll would use all of it.
+// leaveGrace is how long a stopping node waits for its in-flight requests. It does not scale with
+// the other timeouts, because a long poll would always use all of it.
 const leaveGrace = time.Second
 
 // Listen subscribes to the messages of the other nodes, for as long as the connection is open. Call
@@ -58,10 +58,10 @@ func (m *Member) Heartbeats(ctx context.Context) {
 	}
 }
 
-// checkVacancy determines whether any process leads, if this node is distrusted. Such a node never
-// takes over, so it would otherwise report an unknown outcome for as long as the last leader is
-// gone. Only the server's "no responders" counts, because a stalled leader is still subscribed
-// (L2).
+// checkVacancy determines whether any process is the leader. It runs only on a distrusted node,
+// which never takes over and would otherwise report unknown outcomes for as long as there is no
+// leader. Only a "no responders" reply proves a vacancy, because a stalled leader is still
+// subscribed (L2).
 func (m *Member) checkVacancy(ctx context.Context) {
 	if !m.isTrusted() {
 		m.vacant.Store(m.isVacant(ctx))
@@ -76,7 +76,8 @@ func (m *Member) isVacant(ctx context.Context) bool {
 	return errors.Is(err, nats.ErrNoResponders)
 }
 
-// Join makes this node take its share of the requests. Call it once the node receives them.
+// Join makes this node handle its share of the requests. Call it once the node has subscribed to
+// them.
 func (m *Member) Join() {
 	m.roster.Join()
 	m.joined.Store(true)
@@ -85,7 +86,8 @@ func (m *Member) Join() {
 	}
 }
 
-// Leave leaves new requests to the other nodes, and briefly waits for the requests in flight.
+// Leave stops accepting new requests, which the other nodes then handle, and briefly waits for the
+// requests in flight.
 func (m *Member) Leave() {
 	if !m.isShared() {
 		return
@@ -128,7 +130,7 @@ func (m *Member) onHeartbeat(msg *nats.Msg) {
 		return
 	}
 	if self := m.cfg.Self; beat.Node == self.Node && beat.Incarnation != self.Incarnation && !m.recorded.Load() {
-		m.twin.Store(true) // the process that came first keeps running
+		m.twin.Store(true) // the process that started first keeps running
 	}
 	m.roster.RecordHeartbeat(beat)
 }
@@ -157,22 +159,22 @@ func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
 	r.member.roster.Receive(roster.Request{ID: roster.IDOf(reply), Command: !r.isRead(verb),
 		Act: func(d roster.Duty) {
 			if d != roster.Refuse || !r.member.vacant.Load() {
-				act(refusal(d, r.member.ledger))
+				act(refusalForDuty(d, r.member.ledger))
 				return
 			}
 			go func() { // a leader that has connected since the last probe may commit the request
 				if !r.member.isVacant(context.Background()) {
 					d = roster.Unknown
 				}
-				act(refusal(d, r.member.ledger))
+				act(refusalForDuty(d, r.member.ledger))
 			}()
 		}})
 }
 
 func (r router) Answered(reply string) { r.member.roster.Answered(roster.IDOf(reply)) }
 
-// refusal returns the reply to a request that this node must not serve, or nil if it may serve it.
-func refusal(d roster.Duty, a *Authority) *wire.Error {
+// refusalForDuty returns the reply to a request that this node must not serve, or nil if it may serve it.
+func refusalForDuty(d roster.Duty, a *Authority) *wire.Error {
 	switch d {
 	case roster.Serve:
 		return nil

@@ -40,7 +40,8 @@ func (m *Member) lead(ctx context.Context, tasks []func(context.Context)) {
 // distrusted.
 func (m *Member) waitUntilSuperseded(ctx context.Context) {
 	self := m.cfg.Self
-	var opened aggregate.Life // this incarnation's latest opening; an upgrade adds another
+	// this incarnation's latest ledger-opened event; an upgrade adds another
+	var opened aggregate.Life
 	for m.isTrusted() && m.cfg.Clock.Sleep(ctx, m.cfg.Timers.PollInterval) {
 		if !m.isShared() {
 			continue
@@ -52,7 +53,8 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 		switch namesake, leader := head.Nodes[self.Node], head.Writer(); {
 		case leader.Incarnation == self.Incarnation:
 		case namesake.Incarnation != self.Incarnation && namesake.Follows(opened):
-			m.ledger.Distrust(ErrTwin.Error()) // it started too early to find this process
+			// the other process started too early to detect this one
+			m.ledger.Distrust(ErrTwin.Error())
 		case leader.Follows(opened):
 			m.cfg.Logger.Info("another node has taken over; this node is now a standby", "leader", leader.Incarnation)
 			return

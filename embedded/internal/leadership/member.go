@@ -29,7 +29,7 @@ type Member struct {
 	stopDeciding  func()         // stops the writer, or the remote's fold of the log
 	stopAnswering func()         // stops replying to probes; nil if the node is not replying
 	firstLog      *fencedLog     // the log of the writer that New created
-	newestLeader  aggregate.Life // the latest leader that an attempt to take over has read
+	newestLeader  aggregate.Life // the latest leader seen during a takeover attempt
 
 	takeOvers   chan *wire.HandOver // requests to take over; nil if no leader is handing over
 	handingOver chan struct{}       // a semaphore with one slot
@@ -122,10 +122,10 @@ func (m *Member) isTrusted() bool { return m.ledger.Distrusted() == "" }
 
 // leader returns the incarnation that opened the ledger last, as far as this node has read.
 func (m *Member) leader() aggregate.Life {
-	return later(m.ledger.State().Head().Writer(), m.cfg.Projection.State().Head().Writer())
+	return laterLeader(m.ledger.State().Head().Writer(), m.cfg.Projection.State().Head().Writer())
 }
 
-func later(a, b aggregate.Life) aggregate.Life {
+func laterLeader(a, b aggregate.Life) aggregate.Life {
 	if b.Follows(a) {
 		return b
 	}
@@ -154,8 +154,9 @@ func (m *Member) subject(verb wire.NodeVerb) string {
 	return wire.NodeSubject(m.cfg.Self.LedgerID, verb)
 }
 
-// spawn calls run in a goroutine. stop cancels it and waits for it to return. The error is dropped,
-// because writers and remotes fail only on distrust, which they record themselves.
+// spawn runs a function in a new goroutine, and returns a function that cancels it and waits for it
+// to return. Its error is dropped, because writers and remotes fail only on distrust, which they
+// record themselves.
 func spawn(run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

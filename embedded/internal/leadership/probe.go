@@ -23,8 +23,9 @@ const (
 	phaseStarting = "starting"
 	phaseServing  = "serving"
 
-	// probeBody marks a probe whose sender reads the header. Earlier versions send an empty probe,
-	// and would leave commands to a leader that replies before it receives requests.
+	// probeBody marks a probe whose sender understands the phase header. Earlier versions send an
+	// empty probe. They would assign commands to any leader that replies, even one that is not
+	// receiving requests yet.
 	probeBody = "{}"
 )
 
@@ -82,7 +83,7 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
 	}
 	m.noteLeaderHeard()
 	switch reply.phase {
-	case phaseStarting: // it receives no requests yet, so none may be left to it
+	case phaseStarting: // the leader is not receiving requests yet, so none may be assigned to it
 	case phaseServing:
 		m.roster.RecordHeartbeat(wire.NodeBeat{Incarnation: reply.leader.Incarnation})
 	default:
@@ -122,5 +123,6 @@ func (m *Member) stopAnsweringProbes() {
 	}
 }
 
-// hasInbox reports whether a reply to msg is safe. Any other reply subject could reach a stream.
+// hasInbox reports whether a message's reply subject is an inbox. Replying to any other subject
+// could write to a stream.
 func hasInbox(msg *nats.Msg) bool { return strings.HasPrefix(msg.Reply, wire.InboxPrefix) }

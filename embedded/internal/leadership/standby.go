@@ -17,13 +17,14 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
 	defer entering.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	entering.Go(func() { m.enter(ctx) })
+	entering.Go(func() { m.enterStandby(ctx) })
 
 	timers, clock := m.cfg.Timers, m.cfg.Clock
-	// The incarnation is random, so standbys differ in their patience.
+	// Derive the jitter from the random incarnation id, so that standbys time out at different
+	// times.
 	jitter := time.Duration(crc32.ChecksumIEEE([]byte(m.cfg.Self.Incarnation)) % 256)
 	patience := timers.LeaderTimeout - timers.LeaderTimeout*jitter/1024
-	leader, heard, missed := later(m.leader(), m.newestLeader), clock.Now(), 0
+	leader, heard, missed := laterLeader(m.leader(), m.newestLeader), clock.Now(), 0
 	tick := time.NewTicker(timers.ProbeInterval)
 	defer tick.Stop()
 	for m.isTrusted() {
@@ -41,7 +42,7 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
 		// Missed probes prove nothing if this node is the one that is cut off.
 		conclusive := missed+1 >= maxMissedProbes && m.canReachLog(ctx)
 		replied := m.probeLeader(ctx, 1)
-		if current := later(leader, m.leader()); replied || current != leader {
+		if current := laterLeader(leader, m.leader()); replied || current != leader {
 			leader, heard, missed = current, clock.Now(), 0
 		} else if missed++; conclusive && (clock.Now().Sub(heard) > patience || m.roster.HasLeft(leader.Incarnation)) {
 			return takeOver{silent: &leader}, ctx.Err() == nil
@@ -57,9 +58,9 @@ func (m *Member) canReachLog(ctx context.Context) bool {
 	return err == nil
 }
 
-// enter submits the results that earlier incarnations left in the spool, records this incarnation
+// enterStandby submits the results that earlier incarnations left in the spool, records this incarnation
 // in the log, and then enables the dispatcher. It retries until ctx is canceled.
-func (m *Member) enter(ctx context.Context) {
+func (m *Member) enterStandby(ctx context.Context) {
 	for replayed := false; ctx.Err() == nil; m.cfg.Clock.Sleep(ctx, m.cfg.Timers.ProbeInterval) {
 		replayed = replayed || m.cfg.Dispatcher.Replay(ctx) == nil
 		if replayed && !m.twin.Load() && m.recordStandby(ctx) {
@@ -69,9 +70,9 @@ func (m *Member) enter(ctx context.Context) {
 	}
 }
 
-// recordStandby asks the leader to record this incarnation, and reports whether the log has it.
-// Format 1 has no event for a standby, so there the node dispatches anyway, and is recorded after
-// the upgrade.
+// recordStandby asks the leader to record this incarnation, and reports whether the log has it. Log
+// format 1 has no event for a standby, so in that format the node dispatches anyway and is recorded
+// after the upgrade.
 func (m *Member) recordStandby(ctx context.Context) bool {
 	if m.recorded.Load() {
 		return true

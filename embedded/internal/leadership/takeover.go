@@ -17,7 +17,8 @@ import (
 // errOvertaken is returned when a takeover is abandoned because another node took over first.
 var errOvertaken = errors.New("another node became the leader first")
 
-// takeOver is the reason why a standby tries to become the leader. It is zero if an operator asked.
+// takeOver describes why a standby tries to become the leader. It is the zero value if an operator
+// requested the takeover.
 type takeOver struct {
 	silent   *aggregate.Life // the leader that stopped replying
 	handOver *wire.HandOver  // the request of a leader that is handing over
@@ -32,7 +33,7 @@ type fencedLog struct {
 	replaces atomic.Pointer[aggregate.Life] // if nil, every append is allowed
 }
 
-// isOvertaken reports whether the writer has read the opening of an unexpected leader.
+// isOvertaken reports whether the writer has read a ledger-opened event from an unexpected leader.
 func (l *fencedLog) isOvertaken() bool {
 	expected := l.replaces.Load()
 	if expected == nil {
@@ -49,8 +50,8 @@ func (l *fencedLog) Append(ctx context.Context, entry events.Stored) error {
 	return l.Log.Append(ctx, entry)
 }
 
-// open brings a running writer to the end of the log and records this node as the leader. If
-// replaces is not nil and is no longer the leader, open returns errOvertaken.
+// open catches a running writer up with the log and records this node as the leader. If `replaces`
+// is set and that node is no longer the leader, it returns errOvertaken.
 func (m *Member) open(ctx context.Context, log *fencedLog, replaces *aggregate.Life, upgrade bool) error {
 	log.replaces.Store(replaces)
 	defer log.replaces.Store(nil)
@@ -93,8 +94,8 @@ func (m *Member) openFirst(ctx context.Context, replaces *aggregate.Life) (opene
 	return err == nil, err
 }
 
-// takeOverAtStart opens the ledger and loads the configuration files. Commands of users wait for
-// both, because the files may give a name in the log to another user.
+// takeOverAtStart opens the ledger and loads the configuration files. User commands wait for both
+// steps, because the files may reassign a name to another user.
 func (m *Member) takeOverAtStart(ctx context.Context) error {
 	var replaces *aggregate.Life
 	if m.isShared() {

@@ -38,8 +38,8 @@ func (a *Appends) Forget() {
 	a.cause = nil
 }
 
-// Problems returns a problem if an append hangs, or if the last one failed recently and the log,
-// which ends at entry last, has not grown since.
+// Problems reports a problem if an append is hanging, or if the last append failed recently and the
+// log has not grown since. The argument is the log's last sequence number.
 func (a *Appends) Problems(last uint64) []Problem {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -47,7 +47,7 @@ func (a *Appends) Problems(last uint64) []Problem {
 	switch waited := time.Since(a.pending); {
 	case !a.pending.IsZero() && waited > maxLogSilence:
 		cause = "an append has not been acknowledged for " + formatDuration(waited)
-	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalMemory:
+	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalTTL:
 		// an unready node gets no requests
 		cause = fmt.Sprintf("the last append failed at %s (%v)", formatTime(a.failed), a.cause)
 	default:

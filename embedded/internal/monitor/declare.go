@@ -9,7 +9,7 @@ import (
 var unknownReasons = []events.Reason{events.ReasonResponseLost, events.ReasonTimeout, events.ReasonAdapterError,
 	events.ReasonDispatcherLost, events.ReasonUnclassified, events.ReasonShutdown, events.ReasonHistoryMissing}
 
-// provenReasons can come with any outcome, and unsentReasons only with no_effect.
+// provenReasons can accompany any outcome. unsentReasons accompany only no_effect.
 var (
 	outcomes      = []events.Outcome{events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect}
 	provenReasons = []events.Reason{events.ReasonClassified, events.ReasonReconciled, events.ReasonOperatorEstablished}
@@ -17,9 +17,9 @@ var (
 		events.ReasonRevoked, events.ReasonTaskClosed, events.ReasonRunCancelled, events.ReasonOperationRetired, events.ReasonCredentialChanged}
 )
 
-// declare creates the counters of every operation at zero. Prometheus computes no rate for the
+// initCounters creates the counters of every operation at zero. Prometheus computes no rate for the
 // first sample of a series, so it would miss the first event of a series that started at 1.
-func (m *Monitor) declare(s *aggregate.State) {
+func (m *Monitor) initCounters(s *aggregate.State) {
 	for code := range wire.Codes() {
 		m.refused.WithLabelValues(string(code))
 	}

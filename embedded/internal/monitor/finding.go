@@ -24,7 +24,7 @@ const (
 	nearLimitRatio    = 0.8                 // fraction of a limit
 	maxLogSilence     = 5 * time.Second     // no reply from the log
 	maxSendDelay      = time.Minute         // an admitted effect is unsent
-	maxFeedDelay      = time.Minute         // the feed lacks an event
+	maxFeedDelay      = time.Minute         // an event has not reached the feed
 	maxUnknownAge     = time.Hour           // an effect stays unknown
 	maxApprovalWait   = 5 * time.Minute     // half of an effect's default expiry
 	certRenewalWindow = 14 * 24 * time.Hour // before a certificate expires
@@ -141,14 +141,14 @@ func (l Limit) remedy() string {
 
 // effectFindings reports effects that have been in one state for too long.
 func (v *View) effectFindings() (all []Finding) {
-	if age := v.oldest(wire.StateAdmitted); age > maxSendDelay {
+	if age := v.oldestAge(wire.StateAdmitted); age > maxSendDelay {
 		all = append(all, Finding{Alert: "EffectdNothingSent", Message: "an effect was admitted " + formatDuration(age) + " ago and has not been sent; run effectd list --state admitted"})
 	}
-	if age := v.oldest(wire.StateUnknown); age > maxUnknownAge {
+	if age := v.oldestAge(wire.StateUnknown); age > maxUnknownAge {
 		all = append(all, Finding{Alert: "EffectdUnknownForLong", Warning: true, Listed: true,
 			Message: "an effect has been unknown for " + formatDuration(age) + " and still reserves its budget; run effectd list --state unknown, then effectd reconcile"})
 	}
-	if age := v.oldest(wire.StatePrepared); age > maxApprovalWait {
+	if age := v.oldestAge(wire.StatePrepared); age > maxApprovalWait {
 		all = append(all, Finding{Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})
 	}
 	return all

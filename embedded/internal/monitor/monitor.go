@@ -30,11 +30,11 @@ type Monitor struct {
 	send      *prometheus.HistogramVec
 
 	mu      sync.Mutex
-	claimed map[events.EffectID]claimed
+	claimed map[events.EffectID]claimedEffect
 }
 
-// claimed is an effect that is being sent.
-type claimed struct {
+// claimedEffect is an effect that is being sent.
+type claimedEffect struct {
 	operation events.OperationName
 	at        events.Instant
 }
@@ -44,7 +44,7 @@ var durationBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 
 
 // New returns a monitor that calls view on each scrape.
 func New(view func() View) *Monitor {
-	m := &Monitor{view: view, registry: prometheus.NewRegistry(), claimed: map[events.EffectID]claimed{}}
+	m := &Monitor{view: view, registry: prometheus.NewRegistry(), claimed: map[events.EffectID]claimedEffect{}}
 	m.settled = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_settled_total", Help: "Effects settled with a proven outcome."}, []string{"operation", "outcome", "reason"})
 	m.unknown = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_unknown_total", Help: "Effects whose outcome became unknown."}, []string{"operation", "reason"})
 	m.refused = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_refused_total", Help: "Requests that were refused, by error code."}, []string{"code"})
@@ -61,7 +61,7 @@ func New(view func() View) *Monitor {
 func (m *Monitor) Handler() http.Handler {
 	metrics := promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{EnableOpenMetrics: true})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		m.declare(m.view().State)
+		m.initCounters(m.view().State)
 		metrics.ServeHTTP(w, r)
 	})
 }
@@ -89,7 +89,7 @@ func (m *Monitor) event(ev *events.Event) {
 	switch d := ev.Data.(type) {
 	case events.Dispatched:
 		m.mu.Lock()
-		m.claimed[ev.EffectID] = claimed{ev.Operation, ev.Time}
+		m.claimed[ev.EffectID] = claimedEffect{ev.Operation, ev.Time}
 		m.mu.Unlock()
 	case events.Settled:
 		m.settled.WithLabelValues(string(ev.Operation), string(d.Outcome), string(d.Reason)).Inc()

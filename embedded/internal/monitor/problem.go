@@ -27,10 +27,10 @@ type Problem struct {
 // safe for concurrent use.
 type Problems struct {
 	mu     sync.Mutex
-	raised map[string]raised
+	raised map[string]raisedProblem
 }
 
-type raised struct {
+type raisedProblem struct {
 	Problem
 	since time.Time
 }
@@ -45,7 +45,7 @@ func (p *Problems) Raise(problem Problem) {
 		r.since = time.Now()
 	}
 	if p.raised == nil {
-		p.raised = map[string]raised{}
+		p.raised = map[string]raisedProblem{}
 	}
 	r.Problem = problem
 	p.raised[problem.Check] = r

@@ -12,13 +12,15 @@ import (
 )
 
 const (
-	// refusalMemory is how long a refusal counts if no later request shows that its cause is gone.
-	refusalMemory = 5 * time.Minute
+	// refusalTTL is how long a refusal is reported, unless a later request shows that its cause is
+	// gone.
+	refusalTTL = 5 * time.Minute
 	// minUnserved is the number of consecutive failed requests to report. A failover can cause
 	// fewer.
 	minUnserved = 3
-	// explainedFor covers the time until the next call of [Refusals.Explain].
-	explainedFor = 3 * time.Second
+	// suppressionPeriod is how long refusals are ignored after a call to [Refusals.Explain]. It
+	// lasts until the next call.
+	suppressionPeriod = 3 * time.Second
 	// maxOperations bounds the operation names that are remembered, because callers choose them.
 	maxOperations = 32
 )
@@ -40,9 +42,9 @@ type streak struct {
 	cause *wire.Error
 }
 
-func (s streak) isCurrent() bool { return s.count > 0 && time.Since(s.last) < refusalMemory }
+func (s streak) isCurrent() bool { return s.count > 0 && time.Since(s.last) < refusalTTL }
 
-func extend[K comparable](streaks *map[K]streak, key K, cause *wire.Error) {
+func extendStreak[K comparable](streaks *map[K]streak, key K, cause *wire.Error) {
 	if *streaks == nil {
 		*streaks = map[K]streak{}
 	}
@@ -62,11 +64,11 @@ func (r *Refusals) Replied(verb wire.Verb, refusal *wire.Error) {
 		delete(r.unserved, verb)
 	case time.Now().Before(r.explained):
 	case refusal.Code == wire.LedgerUnavailable, refusal.Code == wire.CommitUnknown:
-		extend(&r.unserved, verb, refusal)
+		extendStreak(&r.unserved, verb, refusal)
 	}
 }
 
-// Full records that a request was refused for lack of capacity.
+// Full records that a request was refused because a capacity limit was reached.
 func (r *Refusals) Full(operation events.OperationName, refusal *wire.Error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -74,11 +76,12 @@ func (r *Refusals) Full(operation events.OperationName, refusal *wire.Error) {
 		operation = ""
 	}
 	if !time.Now().Before(r.explained) {
-		extend(&r.full, operation, refusal)
+		extendStreak(&r.full, operation, refusal)
 	}
 }
 
-// Accepted records that there was capacity for a new effect. A repeat does not prove that.
+// Accepted records that there was capacity for a new effect. Do not call it for a repeated request,
+// which needs no capacity.
 func (r *Refusals) Accepted(operation events.OperationName) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,17 +97,17 @@ func (r *Refusals) Forget() {
 	clear(r.full)
 }
 
-// Explain drops all refusals and ignores new refusals for a few seconds. Call it every second while
-// another finding reports why requests fail, because that finding disappears as soon as its cause
-// does.
+// Explain drops all refusals and ignores new ones for a few seconds. Call it every second while
+// another finding explains why requests fail, so that stale refusals are not reported once that
+// finding clears.
 func (r *Refusals) Explain() {
 	r.mu.Lock()
-	r.explained = time.Now().Add(explainedFor)
+	r.explained = time.Now().Add(suppressionPeriod)
 	r.mu.Unlock()
 	r.Forget()
 }
 
-// Problems returns at most one problem for lack of capacity, and one for unserved requests.
+// Problems returns at most one problem for exhausted capacity, and one for unserved requests.
 func (r *Refusals) Problems() (all []Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -16,8 +16,8 @@ const (
 	replicaCatchUp = 15 * time.Second
 )
 
-// Replicas finds the servers that do not keep their copy of a stream up to date. The zero value is
-// ready for use.
+// Replicas detects servers whose replica of a stream is out of date. The zero value is ready for
+// use.
 type Replicas struct {
 	behind map[string]backlog
 }

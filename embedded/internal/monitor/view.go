@@ -117,9 +117,9 @@ func (s viewCollector) Collect(out chan<- prometheus.Metric) {
 		return true
 	})
 	gauge(descWaiting, float64(waiting))
-	gauge(descUnknown, v.oldest(wire.StateUnknown).Seconds())
-	gauge(descApproval, v.oldest(wire.StatePrepared).Seconds())
-	gauge(descAdmitted, v.oldest(wire.StateAdmitted).Seconds())
+	gauge(descUnknown, v.oldestAge(wire.StateUnknown).Seconds())
+	gauge(descApproval, v.oldestAge(wire.StatePrepared).Seconds())
+	gauge(descAdmitted, v.oldestAge(wire.StateAdmitted).Seconds())
 	for _, b := range v.budgets() {
 		gauge(descBudget, b.ratio, b.task, string(b.unit))
 	}
@@ -157,9 +157,9 @@ func (s viewCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// oldest returns the longest time that any effect has been in a state, or 0. It ignores unknown
+// oldestAge returns the longest time that any effect has been in a state, or 0. It ignores unknown
 // effects that an operator has acknowledged, and admitted effects that are paused.
-func (v *View) oldest(in wire.State) (age time.Duration) {
+func (v *View) oldestAge(in wire.State) (age time.Duration) {
 	v.State.Longest(in, func(e *aggregate.Effect, since events.Instant) bool {
 		if e.Acknowledged != nil || in == wire.StateAdmitted && v.State.PauseOf(e) != nil {
 			return true

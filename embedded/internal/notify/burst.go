@@ -13,8 +13,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Each kind gets maxSingles separate messages in singlesWindow. Further effects form a burst, which
-// is summarized after a pause of burstPause, or after burstAge or maxBurst effects (N5).
+// Each kind of notification gets at most maxSingles individual messages per singlesWindow. Further
+// effects form a burst, which is summarized after a pause of burstPause, or once it reaches
+// burstAge or maxBurst effects (N5).
 const (
 	maxSingles    = 5
 	singlesWindow = time.Minute
@@ -32,8 +33,8 @@ type delivery interface {
 	NakWithDelay(time.Duration) error
 }
 
-// pending is a delivery that has not been acknowledged.
-type pending struct {
+// pendingDelivery is a delivery that has not been acknowledged.
+type pendingDelivery struct {
 	delivery
 	attempt uint64 // 1 at its first delivery
 }
@@ -41,7 +42,7 @@ type pending struct {
 // burst contains the recent notifications of one kind.
 type burst struct {
 	singles     []time.Time // when the last separate messages were posted
-	waiting     []pending
+	waiting     []pendingDelivery
 	first, last time.Time // when the waiting deliveries arrived
 }
 
@@ -64,7 +65,7 @@ type outbox struct {
 }
 
 // add posts the notice for a delivery, or keeps the delivery for a summary.
-func (o *outbox) add(ctx context.Context, p pending) error {
+func (o *outbox) add(ctx context.Context, p pendingDelivery) error {
 	notice, err := o.noticeOf(p)
 	if notice == nil {
 		return err
@@ -85,12 +86,12 @@ func (o *outbox) add(ctx context.Context, p pending) error {
 	if result == nil {
 		b.singles = append(b.singles[max(0, len(b.singles)-maxSingles+1):], time.Now())
 	}
-	return settle(result, p)
+	return ackOrRedeliver(result, p)
 }
 
 // noticeOf returns the notice for a delivery. If none is due, it postpones or acknowledges the
 // delivery.
-func (o *outbox) noticeOf(p pending) (*Notice, error) {
+func (o *outbox) noticeOf(p pendingDelivery) (*Notice, error) {
 	switch notice, after := o.about(p.delivery); {
 	case after > 0:
 		return nil, p.NakWithDelay(after)
@@ -109,7 +110,7 @@ func (o *outbox) flush(ctx context.Context) error {
 			continue
 		}
 		var notices []*Notice
-		var covered []pending
+		var covered []pendingDelivery
 		for _, p := range b.waiting {
 			notice, err := o.noticeOf(p) // the effect may have changed in the meantime
 			if errs = append(errs, err); notice != nil {
@@ -117,7 +118,7 @@ func (o *outbox) flush(ctx context.Context) error {
 			}
 		}
 		if b.waiting = nil; len(notices) > 0 {
-			errs = append(errs, settle(o.post(ctx, o.summarize(notices)), covered...))
+			errs = append(errs, ackOrRedeliver(o.post(ctx, o.summarize(notices)), covered...))
 		}
 	}
 	return errors.Join(errs...)
@@ -126,14 +127,14 @@ func (o *outbox) flush(ctx context.Context) error {
 // release returns the waiting deliveries to the feed.
 func (o *outbox) release() {
 	for _, b := range o.bursts {
-		_ = settle(errBackoff, b.waiting...) // otherwise they are redelivered after ackWait
+		_ = ackOrRedeliver(errBackoff, b.waiting...) // otherwise they are redelivered after ackWait
 		b.waiting = nil
 	}
 }
 
-// settle acknowledges the deliveries if their post succeeded, and requests redelivery otherwise. A
+// ackOrRedeliver acknowledges the deliveries if their post succeeded, and requests redelivery otherwise. A
 // rejected message gets a longer delay, so that it cannot block other messages.
-func settle(result error, all ...pending) error {
+func ackOrRedeliver(result error, all ...pendingDelivery) error {
 	var errs []error
 	for _, p := range all {
 		switch {

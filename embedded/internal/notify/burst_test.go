@@ -43,7 +43,7 @@ func TestBurstIsSummarized(t *testing.T) {
 			var all []*fakeDelivery
 			for i := range 100 {
 				all = append(all, &fakeDelivery{id: fmt.Sprint(i)})
-				if err := errors.Join(out.add(t.Context(), pending{all[i], 1}), out.flush(t.Context())); err != nil {
+				if err := errors.Join(out.add(t.Context(), pendingDelivery{all[i], 1}), out.flush(t.Context())); err != nil {
 					t.Fatal(err)
 				}
 			}

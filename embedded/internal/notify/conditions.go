@@ -21,8 +21,8 @@ import (
 
 const (
 	repeatInterval = 24 * time.Hour // for an ongoing condition (N2)
-	// onFailing is the notice kind for a failing operation. It is enabled together with "unknown".
-	onFailing = "failing"
+	// notifyFailing is the notice kind for a failing operation. It is enabled together with "unknown".
+	notifyFailing = "failing"
 )
 
 // notifiedAt records when each condition was last notified.
@@ -89,7 +89,7 @@ func (n *Notifier) currentConditions() map[string]*Notice {
 	if n.Leads() && slices.Contains(n.On, home.NotifyUnknown) {
 		// the detail may contain a resource (N3)
 		for _, f := range monitor.Failing(n.State(), n.Now()) {
-			all[fmt.Sprint(onFailing, " ", f.Operation, " ", f.Since.Time().UnixMilli())] = &Notice{On: onFailing, Title: "An operation is failing",
+			all[fmt.Sprint(notifyFailing, " ", f.Operation, " ", f.Since.Time().UnixMilli())] = &Notice{On: notifyFailing, Title: "An operation is failing",
 				Operation: f.Operation, At: n.Now(), Link: n.Link("/"),
 				Text: fmt.Sprintf("The last %d sends of %s have failed, starting at %s. effectd ledger status reports the cause.",
 					f.Sends, f.Operation, f.Since.Time().Format("2006-01-02 15:04 UTC"))}

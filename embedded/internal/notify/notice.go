@@ -26,8 +26,8 @@ type Notice struct {
 // Slack splits a message of more than 4,000 characters.
 const maxTextBytes = 3000
 
-// slackText escapes Slack's three markup characters. Unescaped, "<!channel>" would notify everyone.
-var slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+// slackEscaper escapes Slack's three markup characters. Unescaped, "<!channel>" would notify everyone.
+var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 // body encodes the notice in the given format and returns the HTTP body and headers.
 func (n *Notice) body(format string) ([]byte, http.Header) {
@@ -39,9 +39,9 @@ func (n *Notice) body(format string) ([]byte, http.Header) {
 		}
 		return []byte(truncate(n.Text)), h
 	case home.FormatSlack:
-		text := "*" + slackText.Replace(n.Title) + "*\n" + slackText.Replace(truncate(n.Text))
+		text := "*" + slackEscaper.Replace(n.Title) + "*\n" + slackEscaper.Replace(truncate(n.Text))
 		if n.Link != "" {
-			text += "\n<" + slackText.Replace(n.Link) + "|Open the console>"
+			text += "\n<" + slackEscaper.Replace(n.Link) + "|Open the console>"
 		}
 		return events.CanonicalOf(struct {
 			Text string `json:"text"`

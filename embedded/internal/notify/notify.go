@@ -45,8 +45,8 @@ type Notifier struct {
 // New returns a notifier. It sends nothing until [Notifier.Effects] or [Notifier.Conditions] runs.
 func New(c Config) *Notifier { return &Notifier{Config: c, to: newReceiver(c.URL, c.Format)} }
 
-// consumer is the name of the durable feed consumer that tracks delivered notifications.
-const consumer = "notify"
+// consumerName is the name of the durable feed consumer that tracks delivered notifications.
+const consumerName = "notify"
 
 // triggerEvents maps each notification kind to the event that triggers it.
 var triggerEvents = map[string]events.Type{home.NotifyApproval: events.TypePrepared, home.NotifyUnknown: events.TypeUnknown, home.NotifyRefused: events.TypeRefused,
@@ -92,7 +92,7 @@ func (n *Notifier) Effects(ctx context.Context) {
 		n.Problems.Clear(checkReceiver)
 		n.Problems.Clear(checkFeed)
 	}()
-	out := &outbox{about: n.aboutDelivery, post: n.post, link: n.Link, bursts: map[string]*burst{}}
+	out := &outbox{about: n.noticeForDelivery, post: n.post, link: n.Link, bursts: map[string]*burst{}}
 	for ctx.Err() == nil {
 		if err := n.follow(ctx, subjects, out); err != nil && ctx.Err() == nil {
 			n.Logger.Debug("cannot read the feed for notifications", "error", err)
@@ -107,7 +107,7 @@ func (n *Notifier) Effects(ctx context.Context) {
 // A new consumer skips earlier events.
 func (n *Notifier) openConsumer(ctx context.Context, subjects []string) (jetstream.Consumer, error) {
 	for limit := maxAckPending; ; limit /= 2 {
-		c, err := n.JetStream.CreateOrUpdateConsumer(ctx, wire.FeedStream, jetstream.ConsumerConfig{Durable: consumer, FilterSubjects: subjects,
+		c, err := n.JetStream.CreateOrUpdateConsumer(ctx, wire.FeedStream, jetstream.ConsumerConfig{Durable: consumerName, FilterSubjects: subjects,
 			DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1, MaxAckPending: limit})
 		var refused *jetstream.APIError
 		if limit == 1 || !errors.As(err, &refused) || refused.ErrorCode != errAckPendingLimit {
@@ -134,14 +134,15 @@ func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) e
 			return err
 		}
 		var failed error
-		// later, the server could redeliver a message during its post
+		// Stop posting after this time, because the server could redeliver a message while it is
+		// being posted.
 		late := time.Now().Add(ackWait / 2)
 		for m := range batch.Messages() {
 			if failed != nil || ctx.Err() != nil || time.Now().After(late) {
 				_ = m.NakWithDelay(minBackoff) // without a delay, this same fetch receives it again
 				continue
 			}
-			p := pending{m, 1}
+			p := pendingDelivery{m, 1}
 			if meta, err := m.Metadata(); err == nil {
 				p.attempt = meta.NumDelivered
 			}
@@ -170,18 +171,18 @@ func (n *Notifier) post(ctx context.Context, notice *Notice) error {
 	return err
 }
 
-func (n *Notifier) aboutDelivery(d delivery) (*Notice, time.Duration) {
+func (n *Notifier) noticeForDelivery(d delivery) (*Notice, time.Duration) {
 	ev, err := events.OpenEvent(d.Data())
 	if err != nil {
 		n.Logger.Debug("skipping the notification for an event written by a newer version", "error", err)
 		return nil, 0
 	}
-	return n.about(&ev)
+	return n.noticeForEvent(&ev)
 }
 
-// about returns the notice for an event, or how long to wait before checking again. It returns
+// noticeForEvent returns the notice for an event, or how long to wait before checking again. It returns
 // neither if the effect no longer needs attention.
-func (n *Notifier) about(ev *events.Event) (*Notice, time.Duration) {
+func (n *Notifier) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 	if d, ok := ev.Data.(events.Paused); ok {
 		return n.aboutPause(ev, d), 0
 	}

@@ -13,7 +13,7 @@ type assignment struct {
 	duty Duty
 }
 
-func act(all []assignment) {
+func runAssignments(all []assignment) {
 	for _, d := range all {
 		d.act(d.duty)
 	}
@@ -49,7 +49,7 @@ func (r *Roster) Tick() {
 		}
 	}
 	r.mu.Unlock()
-	act(mine)
+	runAssignments(mine)
 }
 
 // claim assigns a kept request to this node.
@@ -142,7 +142,8 @@ func (r *Roster) forget(id ID) {
 	delete(r.kept, id)
 }
 
-// Alive records that a node is present that may send no heartbeats, as in version 0.1.0.
+// Alive records the presence of a node that may not send heartbeats, such as one running version
+// 0.1.0.
 func (r *Roster) Alive(i events.Incarnation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -225,8 +226,8 @@ func (r *Roster) HasLeft(i events.Incarnation) bool {
 	return i == r.gone
 }
 
-// Cede leaves new commands to another node. It returns the requests that this node has already
-// taken, and will still reply to.
+// Cede assigns new commands to another node. It returns the requests that this node has already
+// accepted and will still reply to.
 func (r *Roster) Cede(to events.Incarnation) []ID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -255,7 +256,7 @@ func (r *Roster) CancelCede() {
 	r.successor = ""
 	mine := r.inherit(to)
 	r.mu.Unlock()
-	act(mine)
+	runAssignments(mine)
 }
 
 // TakeOver makes this node the leader after a hand-over. It serves the commands that the former
@@ -266,7 +267,7 @@ func (r *Roster) TakeOver(from events.Incarnation, taken []ID) {
 	r.markTaken(from, taken)
 	mine := r.inherit(from)
 	r.mu.Unlock()
-	act(mine)
+	runAssignments(mine)
 }
 
 // inherit claims the commands that another node has not taken.

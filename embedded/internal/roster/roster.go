@@ -39,10 +39,11 @@ type Request struct {
 	Act     func(Duty)
 }
 
-// maxKept limits the number of requests that are kept for other nodes.
-const maxKept = 1 << 14
+// maxBufferedRequests limits the number of requests that are buffered in case the node they are assigned to
+// fails.
+const maxBufferedRequests = 1 << 14
 
-// timers are the timeouts of a roster. All derive from silence.
+// timers are the timeouts of a roster. All are derived from the `silence` timeout.
 type timers struct {
 	silence  time.Duration // a node without a heartbeat for this long is gone
 	missed   time.Duration // a live node that has not reported a request by then has missed it
@@ -95,8 +96,8 @@ type request struct {
 }
 
 // New returns the roster of a node that has not joined yet. A node is considered gone after it has
-// been silent for the given time. woken is called after this process has stalled, and must call
-// [Roster.Awake] once the requests from the stall have been read.
+// been silent for the given time. The `woken` callback is called after this process has stalled,
+// and must call [Roster.Awake] once the requests that arrived during the stall have been read.
 func New(self events.Incarnation, silence time.Duration, now func() time.Time, woken func()) *Roster {
 	return &Roster{self: self, timers: newTimers(silence), now: now, onStallEnd: woken, absent: true, nodes: map[events.Incarnation]node{}, kept: map[ID]*request{},
 		takenByOthers: map[ID]time.Time{}, own: map[ID]struct{}{}, nextBeat: wire.NodeBeat{Incarnation: self}}
@@ -117,7 +118,7 @@ func (r *Roster) Receive(q Request) {
 		q.Act(duty)
 		return
 	}
-	if len(r.kept) < maxKept {
+	if len(r.kept) < maxBufferedRequests {
 		r.kept[q.ID] = &request{Request: q, duty: duty, assignee: by, assignedAt: r.now()}
 	}
 	r.mu.Unlock()
@@ -135,7 +136,8 @@ func (r *Roster) assign(q Request) (events.Incarnation, Duty) {
 	case r.leader == r.self || r.isAlive(r.leader):
 		return r.leader, Serve
 	}
-	if r.leader == r.gone && r.isAlive(r.heir) { // this node has not read the heir's opening yet
+	// this node has not yet seen the new leader in the log
+	if r.leader == r.gone && r.isAlive(r.heir) {
 		return r.heir, Serve
 	}
 	// A silent leader may still receive the request, and another standby may have just taken over.
@@ -182,8 +184,8 @@ func (r *Roster) hasPeers() bool {
 	return false
 }
 
-// pick chooses a live node by rendezvous hashing, avoiding exclude if possible. All nodes make the
-// same choice, and requests are spread evenly.
+// pick chooses a live node by rendezvous hashing, avoiding the excluded node if possible. All nodes
+// make the same choice, and requests are spread evenly.
 func (r *Roster) pick(id ID, exclude events.Incarnation) events.Incarnation {
 	var best events.Incarnation
 	var maxWeight uint64

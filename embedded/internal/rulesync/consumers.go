@@ -44,7 +44,7 @@ func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 	if err := setConsumers(ctx, js, wire.LogStream, natsserver.AuditConsumers, readers); err != nil {
 		return err
 	}
-	// If the feed is missing, its consumers are created when it is.
+	// If the feed is missing, its consumers are created later, along with the feed.
 	if err := setConsumers(ctx, js, wire.FeedStream, natsserver.AuditConsumers, readers); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return err
 	}
@@ -81,9 +81,9 @@ const (
 	maxConsumers  = 100_000 // more than a user list can contain
 )
 
-// allowManyConsumers gives a stream without a consumer limit one that replaces the server's
-// default. It ignores errors. Older servers refuse the change but have no default, and otherwise
-// creating a consumer reports the limit.
+// allowManyConsumers sets a high consumer limit on a stream that has none, to override the server's
+// default. It ignores errors: older servers reject the change but have no default, and on other
+// servers creating a consumer reports the limit.
 func allowManyConsumers(ctx context.Context, js jetstream.JetStream, stream string) {
 	s, err := js.Stream(ctx, stream)
 	if err != nil {
@@ -95,7 +95,8 @@ func allowManyConsumers(ctx context.Context, js jetstream.JetStream, stream stri
 	}
 }
 
-// setConsumers makes want the only consumers of a stream whose names start with prefix.
+// setConsumers creates the wanted consumers of a stream, and deletes all others with the given name
+// prefix.
 func setConsumers(ctx context.Context, js jetstream.JetStream, stream, prefix string, want []jetstream.ConsumerConfig) error {
 	if len(want) > manyConsumers {
 		allowManyConsumers(ctx, js, stream)

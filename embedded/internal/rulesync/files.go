@@ -106,11 +106,11 @@ func (s *Syncer) policyOperations(contracts []*operation.Contract) []policy.Oper
 	for _, o := range s.cfg.Ledger.State().Operations() {
 		contracts = append(contracts, o.Contract)
 	}
-	return vocabulary(contracts)
+	return policyVocabulary(contracts)
 }
 
-// vocabulary returns the names and attributes of contracts that a policy may refer to.
-func vocabulary(contracts []*operation.Contract) []policy.Operation {
+// policyVocabulary returns the names and attributes of contracts that a policy may refer to.
+func policyVocabulary(contracts []*operation.Contract) []policy.Operation {
 	out := make([]policy.Operation, len(contracts))
 	for i, c := range contracts {
 		out[i] = policy.Operation{Name: c.Name, Exposes: c.Exposes, Units: c.Units}
@@ -120,7 +120,7 @@ func vocabulary(contracts []*operation.Contract) []policy.Operation {
 
 // ReadPolicy parses a policy file and validates it against contracts.
 func ReadPolicy(contracts []*operation.Contract, file string) (*policy.Policy, error) {
-	text, err := loadPolicy(file, vocabulary(contracts))
+	text, err := loadPolicy(file, policyVocabulary(contracts))
 	if err != nil {
 		return nil, err
 	}

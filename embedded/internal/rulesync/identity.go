@@ -49,7 +49,8 @@ func unchangedUsers(users []events.User, s *aggregate.State, rotated map[string]
 	})
 }
 
-// reassignedNames returns the names that table gives to a different user than the log does.
+// reassignedNames returns the names that the new user list assigns to a different user than the log
+// does.
 func reassignedNames(s *aggregate.State, table []events.User) (names []events.Actor) {
 	for _, u := range table {
 		name := events.ActorOf(u.Tenant, u.Principal)
@@ -60,7 +61,8 @@ func reassignedNames(s *aggregate.State, table []events.User) (names []events.Ac
 	return names
 }
 
-// descendsFrom reports whether key is former, or replaced it through any number of rotations.
+// descendsFrom reports whether a key equals a former key, or replaced it through any number of
+// rotations.
 func descendsFrom(rotated map[string]string, key, former string) bool {
 	for range len(rotated) + 1 {
 		if key == former {

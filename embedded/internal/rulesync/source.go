@@ -24,7 +24,7 @@ type source struct {
 	revision int64         // the log's current revision, or 0 if it has none
 	base     home.Revision // the revision that the file is based on
 	lines    func() (logged, file []string)
-	fetch    string        // how to bring the log's revision into the file
+	fetch    string        // instructions for updating the file from the log
 	table    []events.User // for the users file, its rows with their identities
 	copied   bool          // the file is not in the directory that was loaded last
 }
@@ -100,9 +100,9 @@ func policyDigest(policy string) events.Digest {
 	return events.DigestBytes(events.SavedAnew([]byte(policy)))
 }
 
-// findBases searches the log for the base of each file that basis.json does not cover, as in a
-// directory of version 0.1.0. With a single node, every revision came from these files, so a file
-// that the log never had is a change to the current revision.
+// findBases searches the log for the base revision of each file that basis.json does not cover, as
+// in a directory from version 0.1.0. With a single node, every revision came from these files, so
+// content that is not in the log is treated as an edit of the current revision.
 func (s *Syncer) findBases(ctx context.Context, of *sources) error {
 	var open []*source
 	for _, f := range []*source{&of.users, &of.policy, &of.limits} {
@@ -133,7 +133,7 @@ func (s *Syncer) findBases(ctx context.Context, of *sources) error {
 			switch d := ev.Data.(type) {
 			case events.LedgerOpened:
 				nodes[d.Writer] = d.Node
-				// this opening set the limits
+				// This ledger-opened event set the limits.
 				if digest := events.DigestOf(d.Limits); d.Format < 2 || e.Seq == 1 {
 					match(&of.limits, e, of.limits.revisionOf(digest), digest)
 				}
@@ -155,8 +155,8 @@ func (s *Syncer) findBases(ctx context.Context, of *sources) error {
 	return err
 }
 
-// revisionOf returns the current revision if digest matches it, and 0 otherwise. Limits that were
-// set by an opening have no revision number.
+// revisionOf returns the current revision if the digest matches it, and 0 otherwise. Limits that
+// were set by a ledger-opened event have no revision number.
 func (s source) revisionOf(digest events.Digest) int64 {
 	if digest == s.logged {
 		return s.revision

@@ -71,8 +71,8 @@ type Server interface {
 	SetUsers([]events.User) error
 }
 
-// A Syncer keeps the log and the node's users in step with the files. It is safe for concurrent
-// use.
+// A Syncer keeps the log and the node's users in sync with the configuration files. It is safe for
+// concurrent use.
 type Syncer struct {
 	cfg Config
 
@@ -200,7 +200,7 @@ func (s *Syncer) noteRefusal(err error) {
 // submitTimeout is how long a command is retried. It allows another node to take over.
 const submitTimeout = 10 * time.Second
 
-// submit sends a command to the leader, and retries while the outcome is open (S4).
+// submit sends a command to the leader, and retries while the outcome is unknown (S4).
 func (s *Syncer) submit(ctx context.Context, c aggregate.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()

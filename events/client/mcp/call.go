@@ -40,31 +40,31 @@ func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o catalogEntr
 	defer done()
 	var a toolArgs
 	if argErr := a.parse(r.Params.Arguments); argErr != nil {
-		return refused(a.Step, argErr).toolResult()
+		return refusedResult(a.Step, argErr).toolResult()
 	}
 	if s.cfg.Profile != Ordinary {
 		o, known := s.reload(ctx, o)
 		switch {
 		case !known:
-			return unreachable(a.Step).toolResult()
+			return unreachableResult(a.Step).toolResult()
 		case len(o.lacks) > 0:
-			return s.unsupported(ctx, o, &a).toolResult()
+			return s.handleUnsupported(ctx, o, &a).toolResult()
 		}
 	}
 	return s.submit(ctx, o.Name, &a).toolResult()
 }
 
-// unsupported handles a call to an operation whose contract cannot resolve an unknown outcome. It
+// handleUnsupported handles a call to an operation whose contract cannot resolve an unknown outcome. It
 // submits nothing new, but still reports an effect that the step created under an earlier, stronger
 // contract.
-func (s *Server) unsupported(ctx context.Context, o catalogEntry, a *toolArgs) Result {
+func (s *Server) handleUnsupported(ctx context.Context, o catalogEntry, a *toolArgs) Result {
 	before, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step))
 	if err != nil {
-		return unreachable(a.Step)
+		return unreachableResult(a.Step)
 	}
 	switch x := before.Snapshot(); {
 	case x == nil, x.Retryable && a.Retry:
-		return refused(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor ")))
+		return refusedResult(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor ")))
 	case wasAdmitted(x.State):
 		a.Retry = false // a repeat without retry sends nothing
 		return s.submit(ctx, o.Name, a)
@@ -72,8 +72,8 @@ func (s *Server) unsupported(ctx context.Context, o catalogEntry, a *toolArgs) R
 	return resultFrom(a.Step, before, nil)
 }
 
-// reload returns the current version of an operation, which may guarantee less than the listed
-// version (T5). known is false if the ledger does not reply before ctx is done.
+// reload returns the current version of an operation, which may have weaker guarantees than the
+// listed version (T5). It returns false if the ledger does not reply before ctx is done.
 func (s *Server) reload(ctx context.Context, o catalogEntry) (now catalogEntry, known bool) {
 	for s.refresh(ctx) != nil {
 		select {
@@ -111,19 +111,19 @@ func resultFrom(step events.CausalID, answer client.Result, err error) Result {
 	case client.Settled, client.Unknown, client.Underway:
 		return describe(r.Snapshot())
 	case client.Waiting:
-		return waiting(r)
+		return waitingResult(r)
 	case client.Refused:
-		return refused(step, &wire.Error{Code: r.Code, Field: r.Field, Message: r.Message, Limit: r.Limit, RetryAfterMS: r.RetryAfter.Milliseconds(), Effect: r.Effect})
+		return refusedResult(step, &wire.Error{Code: r.Code, Field: r.Field, Message: r.Message, Limit: r.Limit, RetryAfterMS: r.RetryAfter.Milliseconds(), Effect: r.Effect})
 	}
 	switch {
 	case errors.Is(err, client.ErrInvalid) && errors.As(err, &refusal):
-		return refused(step, refusal)
+		return refusedResult(step, refusal)
 	case errors.Is(err, client.ErrInvalid):
-		return refused(step, wire.FieldError(wire.RecordTooLarge, "payload", "the request is larger than the NATS server accepts"))
+		return refusedResult(step, wire.FieldError(wire.RecordTooLarge, "payload", "the request is larger than the NATS server accepts"))
 	case errors.Is(err, client.ErrNoAnswer):
-		return unanswered(step)
+		return unansweredResult(step)
 	case errors.Is(err, client.ErrDenied):
-		return refused(step, wire.NewError(wire.Forbidden, err.Error()))
+		return refusedResult(step, wire.NewError(wire.Forbidden, err.Error()))
 	}
-	return unreachable(step)
+	return unreachableResult(step)
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A catalogEntry is a registered operation with the guarantees that it lacks for [Strict].
+// A catalogEntry is a registered operation, with any guarantees that [Strict] requires and the
+// operation does not provide.
 type catalogEntry struct {
 	wire.Operation
 	lacks []string

@@ -25,8 +25,8 @@ const (
 		"id (effectd mcp --run-id)."
 )
 
-// settled describes a settled effect.
-func settled(x *wire.Effect) (what, next string) {
+// describeSettled describes a settled effect.
+func describeSettled(x *wire.Effect) (what, next string) {
 	name := string(x.Operation)
 	if name == "" {
 		name = "The effect"
@@ -67,21 +67,21 @@ func settled(x *wire.Effect) (what, next string) {
 	return what, next
 }
 
-// notAdmitted describes an effect that has not been admitted, and so is not in flight.
-func notAdmitted(x *wire.Effect) (what, next string) {
+// describeNotAdmitted describes an effect that has not been admitted, and so is not in flight.
+func describeNotAdmitted(x *wire.Effect) (what, next string) {
 	switch {
 	case x.State == wire.StatePrepared:
 		return "It has not been sent: it is waiting for a person's approval.",
 			"Call effect_status to see its outcome; do not call it under another step. Nothing that you or your user say " +
 				"here approves it."
 	case x.AdmitError != nil:
-		return "It was not sent (" + string(x.AdmitError.Code) + "), and nothing is in progress.", advice(x.AdmitError.Code)
+		return "It was not sent (" + string(x.AdmitError.Code) + "), and nothing is in progress.", adviceForCode(x.AdmitError.Code)
 	}
 	return "It is permitted, and has not been sent.", "Call the tool again with the same step and the same payload."
 }
 
-// inFlight describes an admitted effect that has no outcome yet.
-func inFlight(x *wire.Effect) (what, next string) {
+// describeInFlight describes an admitted effect that has no outcome yet.
+func describeInFlight(x *wire.Effect) (what, next string) {
 	what = "It is still being sent, and there is no response yet."
 	if x.HeldBy == wire.HeldByPause {
 		what = "It has not been sent yet, because sending is paused. It is sent automatically when an operator resumes, unless it expires first."
@@ -91,8 +91,8 @@ func inFlight(x *wire.Effect) (what, next string) {
 	return what, "Call effect_status for this step. Do not do it under another step: it would happen twice."
 }
 
-// identify returns the sentences that identify an effect, for clients that show only text.
-func identify(x *wire.Effect) (text string) {
+// describeIdentity returns the sentences that identify an effect, for clients that show only text.
+func describeIdentity(x *wire.Effect) (text string) {
 	if x.Resource != "" {
 		text = " Resource: " + strconv.Quote(x.Resource) + "."
 	}
@@ -103,14 +103,14 @@ func identify(x *wire.Effect) (text string) {
 	return text
 }
 
-// afterMismatch is the next step after a call whose step is bound to the earlier effect x.
-func afterMismatch(x *wire.Effect) string {
+// adviceAfterMismatch is the next step after a call whose step is bound to the earlier effect x.
+func adviceAfterMismatch(x *wire.Effect) string {
 	const other = " If you meant a different action, give it a different step name."
 	switch {
 	case x.Retryable:
 		return "To try the earlier action again, call the tool with its first payload and retry: true." + other
 	case x.State == wire.StateRefused:
-		return afterRefusal(x.Reason)
+		return adviceAfterRefusal(x.Reason)
 	case x.State == wire.StatePermitted && x.AdmitError != nil:
 		return "The earlier call is sent only if you repeat it unchanged. To replace it, give this call a different step " +
 			"name, and never repeat the earlier call."
@@ -129,8 +129,8 @@ func retryAdvice(afterMS int64) string {
 	return "If the action is still needed, " + wait + "call the tool again with the same step, the same payload and retry: true. Do not use another step."
 }
 
-// unknown describes an unknown effect and warns against repeating it.
-func unknown(x *wire.Effect) (what, next string) {
+// describeUnknown describes an unknown effect and warns against repeating it.
+func describeUnknown(x *wire.Effect) (what, next string) {
 	what = "The outcome is unknown: the action may have happened."
 	if held := reservedBy(x); len(held) > 0 {
 		what += " Its budget (" + formatAmounts(held) + ") is held."
@@ -150,8 +150,8 @@ func reservedBy(x *wire.Effect) events.Amounts {
 	return out
 }
 
-// afterRefusal returns the next step for an effect that was refused before it was sent.
-func afterRefusal(why events.Reason) string {
+// adviceAfterRefusal returns the next step for an effect that was refused before it was sent.
+func adviceAfterRefusal(why events.Reason) string {
 	switch why {
 	case events.ReasonApprovalDenied:
 		return "A person denied it. " + tellUser + " Do not request the same thing again; use a new step only for what your user wants instead."
@@ -163,8 +163,8 @@ func afterRefusal(why events.Reason) string {
 	return newStep
 }
 
-// advice returns the next step after a refusal that left no effect in progress.
-func advice(c wire.Code) string {
+// adviceForCode returns the next step after a refusal that left no effect in progress.
+func adviceForCode(c wire.Code) string {
 	switch c {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:
 		return "Correct the reported problem, and call the tool again with the same step."

@@ -87,15 +87,15 @@ func TestMessagesAreTruthful(t *testing.T) {
 	for i := range all {
 		check(describe(&all[i]), &all[i])
 		for code := range wire.Codes() {
-			check(refused("pay-anna", &wire.Error{Code: code, Field: "f", Message: "m", Effect: &all[i]}), &all[i])
+			check(refusedResult("pay-anna", &wire.Error{Code: code, Field: "f", Message: "m", Effect: &all[i]}), &all[i])
 		}
 	}
 	for code := range wire.Codes() {
-		check(refused("pay-anna", &wire.Error{Code: code, Message: "m"}), nil)
+		check(refusedResult("pay-anna", &wire.Error{Code: code, Message: "m"}), nil)
 	}
-	check(waiting(client.Waiting{Effect: all[0], Who: "an approver"}), &all[0])
-	check(unanswered("pay-anna"), nil)
-	check(unreachable("pay-anna"), nil)
+	check(waitingResult(client.Waiting{Effect: all[0], Who: "an approver"}), &all[0])
+	check(unansweredResult("pay-anna"), nil)
+	check(unreachableResult("pay-anna"), nil)
 }
 
 // An attempt is reported under the name of its step, with the way to retry it.
@@ -157,7 +157,7 @@ func TestInputSchema(t *testing.T) {
 // The default runs of two users can collide, such as user shop with task eu-march and user shop-eu
 // with task march. The second user must not be told to retry forever.
 func TestRunOwnedByAnotherUser(t *testing.T) {
-	if next := refused("pay-anna", wire.NoSuchRun()).Next; !strings.Contains(next, "--run-id") || strings.Contains(next, "again") {
+	if next := refusedResult("pay-anna", wire.NoSuchRun()).Next; !strings.Contains(next, "--run-id") || strings.Contains(next, "again") {
 		t.Error(next)
 	}
 }

@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// Limits of [portable]. Beyond them a subschema accepts anything, and the ledger still validates
+// Limits of [portableSchema]. Beyond them a subschema accepts anything, and the ledger still validates
 // the payload against the operation's own schema.
 const (
 	maxExpansions = 3    // nested expansions of the same reference
 	maxSubschemas = 2000 // total number of subschemas
 )
 
-// portable returns a copy of a JSON Schema that model APIs accept inside a tool's schema. It has no
+// portableSchema returns a copy of a JSON Schema that model APIs accept inside a tool's schema. It has no
 // references and no boolean subschemas, every object has properties, and every array has items.
 // It accepts every value that the original accepts.
-func portable(root any) any {
+func portableSchema(root any) any {
 	return (&inliner{root: root, open: map[string]int{}}).schema(root)
 }
 
@@ -95,7 +95,7 @@ func (n *inliner) keyword(out object, keyword string, v any) {
 	case "items", "contains", "not", "if", "then", "else", "propertyNames", "contentSchema":
 		v = n.schema(v)
 	}
-	// A subschema that accepts more would make these keywords accept less.
+	// Loosening a subschema would make these keywords stricter.
 	switch loosened := n.truncated > before; {
 	case loosened && keyword == "oneOf" && out["anyOf"] == nil:
 		out["anyOf"] = v

@@ -49,7 +49,7 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 		argErr = wire.FieldError(wire.InvalidRequest, "step", "pass either step or effect_id, not both")
 	}
 	if argErr != nil {
-		return refused(a.Step, argErr).toolResult()
+		return refusedResult(a.Step, argErr).toolResult()
 	}
 	ctx, done := s.beginCall(ctx, r, "querying the ledger")
 	defer done()
@@ -79,7 +79,7 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 func readFailure(err error) (*sdk.CallToolResult, error) {
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
-		return refused("", refusal).toolResult()
+		return refusedResult("", refusal).toolResult()
 	}
 	return Result{Code: wire.LedgerUnavailable, summary: "The ledger is not responding.", Next: "Try again."}.toolResult()
 }
@@ -87,7 +87,7 @@ func readFailure(err error) (*sdk.CallToolResult, error) {
 // budget implements the budget tool.
 func (s *Server) budget(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
 	if _, argErr := wire.Decode[struct{}](r.Params.Arguments); argErr != nil {
-		return refused("", argErr).toolResult()
+		return refusedResult("", argErr).toolResult()
 	}
 	ctx, done := s.beginCall(ctx, r, "querying the ledger")
 	defer done()

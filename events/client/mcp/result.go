@@ -72,17 +72,17 @@ func describe(x *wire.Effect) Result {
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
 	switch x.State {
 	case wire.StateSettled:
-		r.summary, r.Next = settled(x)
+		r.summary, r.Next = describeSettled(x)
 	case wire.StateUnknown:
-		r.summary, r.Next = unknown(x)
+		r.summary, r.Next = describeUnknown(x)
 	case wire.StateRefused:
-		r.summary, r.Next = "It was refused and never sent.", afterRefusal(x.Reason)
+		r.summary, r.Next = "It was refused and never sent.", adviceAfterRefusal(x.Reason)
 	case wire.StatePrepared, wire.StatePermitted:
-		r.summary, r.Next = notAdmitted(x)
+		r.summary, r.Next = describeNotAdmitted(x)
 	default:
-		r.summary, r.Next = inFlight(x)
+		r.summary, r.Next = describeInFlight(x)
 	}
-	r.summary += identify(x)
+	r.summary += describeIdentity(x)
 	if x.Retryable {
 		r.Next = retryAdvice(x.RetryAfterMS)
 	}
@@ -101,31 +101,31 @@ func stepOf(x *wire.Effect) events.CausalID {
 	return events.CausalID(strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber)))
 }
 
-// waiting reports that a person must approve the effect.
-func waiting(w client.Waiting) Result {
+// waitingResult reports that a person must approve the effect.
+func waitingResult(w client.Waiting) Result {
 	r := describe(&w.Effect)
 	r.WaitingFor = &Decision{Who: w.Who, Until: w.ExpiresAt}
 	lead := "It is waiting for a person: "
 	if p := w.Permit; p != nil && p.Needed > 1 && p.Approvals != nil {
 		lead = "It needs " + strconv.Itoa(p.Needed) + " approvals by different people, and has " + strconv.Itoa(len(*p.Approvals)) + ": "
 	}
-	r.summary = lead + w.Who + " can approve it until " + w.Until.UTC().Format(time.RFC3339) + ". If it is approved, it is sent automatically." + identify(&w.Effect)
+	r.summary = lead + w.Who + " can approve it until " + w.Until.UTC().Format(time.RFC3339) + ". If it is approved, it is sent automatically." + describeIdentity(&w.Effect)
 	return r
 }
 
-// unreachable reports a call that no ledger received. An earlier call for the step may have been
+// unreachableResult reports a call that no ledger received. An earlier call for the step may have been
 // received.
-func unreachable(step events.CausalID) Result {
-	r := unanswered(step)
+func unreachableResult(step events.CausalID) Result {
+	r := unansweredResult(step)
 	r.Code, r.summary = wire.LedgerUnavailable, "The ledger is not available, so this call has sent nothing. Earlier calls "+
 		"for this step may still have taken effect."
 	return r
 }
 
-// mismatch reports a call whose step is already bound to another request. The earlier effect is nil
+// mismatchResult reports a call whose step is already bound to another request. The earlier effect is nil
 // if it could not be read. It never appears at the top level, where a model would mistake its
 // outcome for the outcome of this call (T7).
-func mismatch(step events.CausalID, e *wire.Error) Result {
+func mismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
 	r.summary = "This call was NOT done, and nothing was sent for it. The step " + strconv.Quote(string(step)) +
 		" was already called with other arguments, or under another task."
@@ -134,21 +134,21 @@ func mismatch(step events.CausalID, e *wire.Error) Result {
 		earlier := describe(x)
 		r.Earlier = &earlier
 		r.summary += "\nThe earlier call: " + earlier.summary
-		r.Next = afterMismatch(x)
+		r.Next = adviceAfterMismatch(x)
 	}
 	return r
 }
 
-// unanswered reports a call that the ledger may or may not have processed.
-func unanswered(step events.CausalID) Result {
+// unansweredResult reports a call that the ledger may or may not have processed.
+func unansweredResult(step events.CausalID) Result {
 	return Result{Step: step, Code: wire.CommitUnknown, summary: "The ledger did not reply in time. It may have accepted the request.",
 		Next: "Call the tool again with the same step and the same payload: it is never done twice. Do not use another step."}
 }
 
-// refused reports that the ledger refused the request, and why.
-func refused(step events.CausalID, e *wire.Error) Result {
+// refusedResult reports that the ledger refused the request, and why.
+func refusedResult(step events.CausalID, e *wire.Error) Result {
 	if e.Code == wire.BindingMismatch {
-		return mismatch(step, e)
+		return mismatchResult(step, e)
 	}
 	r := Result{Step: step}
 	if e.Effect != nil {
@@ -167,14 +167,14 @@ func refused(step events.CausalID, e *wire.Error) Result {
 		r.failed = true
 		r.summary = "This call has sent nothing. " + string(e.Code) + ": " + why + "."
 		if e.Effect == nil || e.Effect.State != wire.StateRefused {
-			r.Next = advice(e.Code)
+			r.Next = adviceForCode(e.Code)
 		}
 		if e.RetryAfterMS > 0 {
 			r.RetryAfterMS = e.RetryAfterMS
 			r.summary += " The effect fits the limit in " + strconv.FormatInt((e.RetryAfterMS+999)/1000, 10) + " s."
 		}
 		if e.Effect != nil {
-			r.summary += identify(e.Effect)
+			r.summary += describeIdentity(e.Effect)
 		}
 	}
 	return r

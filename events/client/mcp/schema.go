@@ -11,7 +11,7 @@ import (
 const stepText = "A name for this step of your plan, such as pay-invoice-17. Reuse the name when you retry: the same step is " +
 	"never executed twice. A new name creates a new effect."
 
-// retryText tells a model when to use the argument retry.
+// retryText tells a model when to use the `retry` argument.
 const retryText = "Set to true, with the same step and payload, after a result said that the step is retryable. It never repeats something that may have happened."
 
 // preconditionText describes the precondition argument to a model.
@@ -30,7 +30,7 @@ func inputSchema(o *wire.Operation) object {
 	required := []string{"step", "payload"}
 	properties := object{
 		"step":    object{"type": "string", "minLength": 1, "maxLength": events.MaxID, "description": stepText},
-		"payload": portable(payload),
+		"payload": portableSchema(payload),
 		"retry":   object{"type": "boolean", "description": retryText},
 	}
 	if o.Supports[string(events.GuaranteePrecondition)] {

@@ -163,9 +163,9 @@ func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 				// the tool may exist, and a previous server may have submitted this step
 				var a toolArgs
 				if argErr := a.parse(r.Params.Arguments); argErr != nil {
-					return refused(a.Step, argErr).toolResult()
+					return refusedResult(a.Step, argErr).toolResult()
 				}
-				return unreachable(a.Step).toolResult()
+				return unreachableResult(a.Step).toolResult()
 			}
 		}
 		return next(ctx, method, r)

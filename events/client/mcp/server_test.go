@@ -213,7 +213,7 @@ func TestLedgerTimeoutIsNotToolError(t *testing.T) {
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	if text := r.Content[0].(*sdk.TextContent).Text; text != unanswered("").summary+"\n"+unanswered("").Next {
+	if text := r.Content[0].(*sdk.TextContent).Text; text != unansweredResult("").summary+"\n"+unansweredResult("").Next {
 		t.Error(text)
 	}
 }
@@ -226,14 +226,14 @@ func TestCallBeforeToolsAreKnown(t *testing.T) {
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	if text := r.Content[0].(*sdk.TextContent).Text; !strings.Contains(text, unanswered("").Next) {
+	if text := r.Content[0].(*sdk.TextContent).Text; !strings.Contains(text, unansweredResult("").Next) {
 		t.Error(text)
 	}
 }
 
 // T4: a key revoked before the reply arrives does not prove that nothing happened.
 func TestLostThenDenied(t *testing.T) {
-	if r := resultFrom("pay-anna", nil, fmt.Errorf("%w: %w", client.ErrNoAnswer, client.ErrDenied)); r.failed || r.Next != unanswered("").Next {
+	if r := resultFrom("pay-anna", nil, fmt.Errorf("%w: %w", client.ErrNoAnswer, client.ErrDenied)); r.failed || r.Next != unansweredResult("").Next {
 		t.Errorf("%+v", r)
 	}
 }

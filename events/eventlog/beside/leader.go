@@ -60,9 +60,9 @@ func AtLeader(ctx context.Context, js jetstream.JetStream, stream string, r Requ
 	return m, nil
 }
 
-// In a cluster, proving an absence takes Looks reads, Interval apart. A leader needs several
-// seconds to notice that it lost its followers, and a new leader may not have applied all its
-// entries yet.
+// In a cluster, proving that a message is absent requires [Looks] reads, spaced [Interval] apart. A
+// leader needs several seconds to notice that it lost its followers, and a new leader may not have
+// applied all its entries yet.
 const (
 	Looks    = 12
 	Interval = time.Second

@@ -16,7 +16,8 @@ import (
 
 const apiWait = 5 * time.Second
 
-// AsItIs, used as MaxBytes, leaves the limits of a stream to another node.
+// AsItIs is a MaxBytes value that leaves a stream's existing limits unchanged, because another node
+// manages them.
 const AsItIs = -1
 
 // ErrAway is returned when the stream does not respond. It proves nothing about the stream.

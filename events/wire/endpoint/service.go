@@ -74,8 +74,9 @@ type Service struct {
 
 // Shared decides which of several services replies to a request that all of them receive.
 type Shared interface {
-	// Hear arranges for act to be called at most once, now or later, if this service should reply.
-	// act receives a refusal to send, or nil to serve the request. Hear does not block.
+	// Hear arranges for the callback to be called at most once, now or later, if this service
+	// should reply. The callback receives a refusal to send, or nil to serve the request. Hear does
+	// not block.
 	Hear(reply string, verb wire.Verb, act func(*wire.Error))
 	// Answered is called after every reply.
 	Answered(reply string)
@@ -96,8 +97,8 @@ func New(ctx context.Context, conn *nats.Conn, version string, log *slog.Logger)
 	return s, nil
 }
 
-// Share makes the service receive every request, without a queue group, and reply only to those
-// that with assigns to it. Call it before [Service.Add].
+// Share makes the service receive every request, without a queue group, and reply only to the
+// requests that the given [Shared] assigns to it. Call it before [Service.Add].
 func (s *Service) Share(with Shared) { s.shared = with }
 
 // Add registers the handler for a verb, for all principals.
