@@ -36,7 +36,7 @@ func (c Approve) decide(t *draft) *wire.Error {
 	if refusal := t.checkLifts(e, statement); refusal != nil {
 		return refusal
 	}
-	votes := t.s.ballot(e, t.in.At)
+	votes := t.s.ballotLifting(e, t.in.At, statement.Lifts.OrZero())
 	if refusal := votes.checkEligible(user); refusal != nil {
 		return refusal
 	}

@@ -17,14 +17,16 @@ type Approval struct {
 	PublicKey       string        `json:"public_key"`
 	Passkey         bool          `json:"passkey,omitzero"`
 	StatementSHA256 events.Digest `json:"statement_sha256"`
+	Lifts           *events.Lifts `json:"lifts,omitzero"` // as in the statement
 }
 
 // addApproval folds an approval. It replaces an earlier one by the same user, which had lost its
 // validity.
 func (e *Effect) addApproval(by events.Actor, d events.Approved) {
 	others := slices.DeleteFunc(slices.Clone(e.Approvals), func(a Approval) bool { return a.UserID == d.UserID })
+	signed, _ := policy.ParseStatement(d.Statement) // an invalid statement lifts nothing
 	e.Approvals = append(others, Approval{Approver: by, UserID: d.UserID, PublicKey: d.PublicKey, Passkey: d.WebAuthn != nil,
-		StatementSHA256: events.DigestBytes([]byte(d.Statement))})
+		StatementSHA256: events.DigestBytes([]byte(d.Statement)), Lifts: signed.Lifts})
 }
 
 // quorums returns the quorums that the current policy requires for an effect.
@@ -55,11 +57,20 @@ type ballot struct {
 
 // ballot returns the ballot of an effect at the given time, without the approval in its permit.
 func (s *State) ballot(e *Effect, at events.Instant) ballot {
+	if e.Permit != nil || len(e.Approvals) == 0 {
+		return s.ballotLifting(e, at, e.lifted())
+	}
+	return s.ballotLifting(e, at, s.liftsFor(e, at))
+}
+
+// ballotLifting returns the ballot for a permit that lifts the given controls. An approval counts
+// only if its statement names them all, because its approver was not shown the others.
+func (s *State) ballotLifting(e *Effect, at events.Instant, lifts events.Lifts) ballot {
 	b := ballot{quorums: s.quorums(e)}
 	for _, a := range e.Approvals {
 		u, known := s.User(a.Approver)
 		if known && u.Identity() == a.UserID && u.Role == events.RoleApprover && !u.Expired(at) && b.isEligible(u) &&
-			s.rules.hasSigningKey(u, a.PublicKey, a.Passkey) {
+			s.rules.hasSigningKey(u, a.PublicKey, a.Passkey) && a.Lifts.OrZero().Covers(lifts) {
 			b.approvals, b.signers = append(b.approvals, a), append(b.signers, u)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -132,4 +134,38 @@ func TestInvalidQuorumsAreRefused(t *testing.T) {
 	w.World = rehearsal.NewInFormat(2)
 	w.want(wire.Unsupported, aggregate.ChangePolicy{Text: `@approvals("2")` + forbid})
 	w.want(wire.Unsupported, aggregate.ChangeAccess{Users: rehearsal.Committee()})
+}
+
+// A soft limit that is reached between two approvals must be lifted by both approvers.
+func TestEveryApproverSignsTheLifts(t *testing.T) {
+	w := newControlled(t)
+	task := w.OpenTask(rehearsal.Operator, "limited", "", events.Amounts{"usd_cents": 100, "wires": 5}, rehearsal.Producer)
+	task.Request.Limits = []events.TaskLimit{{Unit: "usd_cents", Max: 1, Window: "24h", Over: events.OverApproval}}
+	w.want("", task)
+	approve := func(c aggregate.Caller, id events.EffectID) {
+		t.Helper()
+		offered, err := policy.ParseStatement(w.State.Pending(c, w.State.Effect(id), w.At).Statement)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.want("", aggregate.Approve{Caller: c, EffectID: id, Signed: w.Signed(c, id, "approve", func(s map[string]any) {
+			if offered.Lifts != nil {
+				s["lifts"] = offered.Lifts
+			}
+		})})
+	}
+	id := w.want("", w.request(rehearsal.Producer, "wire", "limited", "a")).EffectID
+	approve(rehearsal.Ann, id)
+	w.want("", w.request(rehearsal.Producer, "charge", "limited", "a"))
+	approve(rehearsal.Ben, id)
+	w.wantApprovals(id, wire.StatePrepared, 2, rehearsal.Ben)
+	approve(rehearsal.Ann, id)
+	w.wantApprovals(id, wire.StateAdmitted, 2, rehearsal.Ben, rehearsal.Ann)
+	a := audit.New()
+	for _, e := range w.Entries {
+		a.Entry(e)
+	}
+	if f := a.Report().First; f != nil {
+		t.Error(*f)
+	}
 }

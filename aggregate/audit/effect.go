@@ -330,7 +330,7 @@ func (a *Audit) isApprovalRevoked(e *effectRecord) bool {
 	}
 	u, known := a.rules.users[e.Permit.Authorization.Approver]
 	return !known || u.Role != events.RoleApprover || u.Expired(a.now) || !a.rules.hasSigningKey(u, e.Permit.PublicKey, e.Permit.WebAuthn != nil) ||
-		a.missingQuorum(e, u) != ""
+		a.missingQuorum(e, u, e.Permit.Authorization.Lifts) != ""
 }
 
 // isDenied reports whether the logged policy no longer allows an effect, or its user has been

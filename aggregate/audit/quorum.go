@@ -15,12 +15,20 @@ type approval struct {
 	Key       string        `json:"key"`
 	Passkey   bool          `json:"passkey,omitzero"`
 	Statement events.Digest `json:"statement"`
+	Lifts     *events.Lifts `json:"lifts,omitzero"`
 }
 
 // addApproval records an approval in place of any earlier one by the same user.
 func (e *effectRecord) addApproval(by events.Actor, d events.Approved) {
 	e.Approvals = append(slices.DeleteFunc(e.Approvals, func(x approval) bool { return x.UserID == d.UserID }),
-		approval{By: by, UserID: d.UserID, Key: d.PublicKey, Passkey: d.WebAuthn != nil, Statement: events.DigestBytes([]byte(d.Statement))})
+		approval{By: by, UserID: d.UserID, Key: d.PublicKey, Passkey: d.WebAuthn != nil, Statement: events.DigestBytes([]byte(d.Statement)),
+			Lifts: liftsOf(d)})
+}
+
+// liftsOf returns what an approval's statement lifts, or nil.
+func liftsOf(d events.Approved) *events.Lifts {
+	signed, _ := policy.ParseStatement(d.Statement) // the signature check reports an error
+	return signed.Lifts
 }
 
 func signatureOf(d events.Approved) policy.Signed {
@@ -36,8 +44,8 @@ func (a *Audit) approvalRecorded(ev *events.Event, e *effectRecord, d events.App
 			"or user_id is not the approver's")
 		a.checkEligible(e, u)
 		a.verifyStatement(e, u, signatureOf(d), policy.DecisionApprove)
-		_, again := a.signers(e)[u.Identity()]
-		a.check(ruleTransitions, !again && a.missingQuorum(e, u) != "", IllegalTransition, "the approver had already signed, or "+
+		_, again := a.signers(e, liftsOf(d))[u.Identity()]
+		a.check(ruleTransitions, !again && a.missingQuorum(e, u, liftsOf(d)) != "", IllegalTransition, "the approver had already signed, or "+
 			"the approval completed the quorums and issued no permit")
 	}
 	e.addApproval(ev.Actor, d)
@@ -67,26 +75,28 @@ func isMember(u events.User, group string) bool {
 	return group == "" || slices.Contains(u.Groups, group)
 }
 
-// signers returns the users whose recorded approvals are still valid, by identity.
-func (a *Audit) signers(e *effectRecord) map[string]events.User {
+// signers returns the users whose recorded approvals are still valid and name all of lifts, by
+// identity.
+func (a *Audit) signers(e *effectRecord, lifts *events.Lifts) map[string]events.User {
 	all := map[string]events.User{}
 	for _, x := range e.Approvals {
 		u := a.rules.users[x.By]
-		if u.Role == events.RoleApprover && u.Identity() == x.UserID && !u.Expired(a.now) && a.rules.hasSigningKey(u, x.Key, x.Passkey) {
+		if u.Role == events.RoleApprover && u.Identity() == x.UserID && !u.Expired(a.now) && a.rules.hasSigningKey(u, x.Key, x.Passkey) &&
+			x.Lifts.OrZero().Covers(lifts.OrZero()) {
 			all[x.UserID] = u
 		}
 	}
 	return all
 }
 
-// missingQuorum describes a quorum that the valid approvals and last together do not meet. It
-// returns "" if they meet all.
-func (a *Audit) missingQuorum(e *effectRecord, last events.User) string {
+// missingQuorum describes a quorum that the valid approvals and last together do not meet, for a
+// permit with the given lifts. It returns "" if they meet all.
+func (a *Audit) missingQuorum(e *effectRecord, last events.User, lifts *events.Lifts) string {
 	quorums := a.rules.quorums(e)
 	if len(quorums) == 0 {
 		return ""
 	}
-	signers := a.signers(e)
+	signers := a.signers(e, lifts)
 	signers[last.Identity()] = last
 	for _, q := range quorums {
 		n := 0
@@ -106,7 +116,7 @@ func (a *Audit) missingQuorum(e *effectRecord, last events.User) string {
 // permit is issued, and again at the admission and the claim.
 func (a *Audit) checkQuorums(e *effectRecord, p *events.Permit) {
 	if a.rules.hasQuorums && p != nil && e.Claim == nil && p.Authorization.Kind == events.AuthorizationApproval {
-		missing := a.missingQuorum(e, a.rules.users[p.Authorization.Approver])
+		missing := a.missingQuorum(e, a.rules.users[p.Authorization.Approver], p.Authorization.Lifts)
 		a.check(ruleAuthority, missing == "", TooFewApprovers, missing)
 	}
 }
@@ -117,8 +127,9 @@ func (a *Audit) checkEarlierApprovals(r ruleID, e *effectRecord, p *events.Permi
 	names, keys := map[events.Actor]bool{p.Authorization.Approver: true}, map[string]bool{p.PublicKey: true}
 	for _, digest := range p.Authorization.Approvals {
 		i := slices.IndexFunc(e.Approvals, func(x approval) bool { return x.Statement == digest })
-		ok := i >= 0 && p.Authorization.Kind == events.AuthorizationApproval && !names[e.Approvals[i].By] && !keys[e.Approvals[i].Key]
-		if a.check(r, ok, TooFewApprovers, "the permit lists an approval that is not recorded, or counts an approver twice") {
+		ok := i >= 0 && p.Authorization.Kind == events.AuthorizationApproval && !names[e.Approvals[i].By] && !keys[e.Approvals[i].Key] &&
+			e.Approvals[i].Lifts.OrZero().Covers(p.Authorization.Lifts.OrZero())
+		if a.check(r, ok, TooFewApprovers, "the permit lists an approval that is not recorded or lifts too little, or counts an approver twice") {
 			names[e.Approvals[i].By], keys[e.Approvals[i].Key] = true, true
 		}
 	}
