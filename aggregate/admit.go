@@ -74,8 +74,9 @@ func (t *draft) admit(e *Effect) *wire.Error {
 	return t.consumePermit(e)
 }
 
-// consumePermit admits an authorized effect if its run, the budgets and the limits allow it. Otherwise it
-// records the refusal. A duplicate ends, because its only permit does not lift the business key.
+// consumePermit admits an authorized effect if its run, the budgets and the limits allow it.
+// Otherwise it records the refusal. A duplicate ends, because its only permit does not lift the
+// business key.
 func (t *draft) consumePermit(e *Effect) *wire.Error {
 	if t.s.isUnapprovedDuplicate(e, t.in.At) {
 		t.end(e, events.SystemActor, events.ReasonDuplicate)

@@ -21,8 +21,8 @@ func (s *State) updateAgeIndex(before, after *Effect) {
 	}
 }
 
-// stateEnteredAt returns the time at which an open effect entered its state. For a permitted effect, it
-// returns the time at which the effect was prepared.
+// stateEnteredAt returns the time at which an open effect entered its state. For a permitted
+// effect, it returns the time at which the effect was prepared.
 func (e *Effect) stateEnteredAt() events.Instant {
 	if e == nil {
 		return 0

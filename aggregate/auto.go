@@ -7,9 +7,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// autoAttemptDelays are the delays before the automatic reconciliation attempts, each measured from the
-// previous attempt or the end of the settling window. There are fewer than [MaxAttempts], so that
-// some attempts remain for operators.
+// autoAttemptDelays are the delays before the automatic reconciliation attempts, each measured from
+// the previous attempt or the end of the settling window. There are fewer than [MaxAttempts], so
+// that some attempts remain for operators.
 var autoAttemptDelays = [...]time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, 30 * time.Minute}
 
 // MaxAutoAttempts is the maximum number of automatic reconciliation attempts for an effect.
@@ -40,7 +40,8 @@ func (s *State) NextAuto() (events.EffectID, events.Instant) {
 	return id, earliestInIndex(s.auto)
 }
 
-// nextAutoAttemptAt returns the time of an effect's next automatic attempt, or zero if there is none.
+// nextAutoAttemptAt returns the time of an effect's next automatic attempt, or zero if there is
+// none.
 func (s *State) nextAutoAttemptAt(e *Effect) events.Instant {
 	switch {
 	case e == nil || e.Running() != nil:

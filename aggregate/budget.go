@@ -37,7 +37,8 @@ func reservationLines(e *Effect, chain []*Task) []events.ReservationLine {
 	return sortLines(linesInChainOrder(e, chain))
 }
 
-// linesInChainOrder returns an effect's reservation lines, ordered by position in chain and then by unit.
+// linesInChainOrder returns an effect's reservation lines, ordered by position in chain and then by
+// unit.
 func linesInChainOrder(e *Effect, chain []*Task) (lines []events.ReservationLine) {
 	amounts := requiredAmounts(e)
 	units := sortedUnits(amounts)
@@ -101,8 +102,8 @@ func availableBudget(chain []*Task, u events.Unit) int64 {
 	return max(0, left)
 }
 
-// chargedCost converts the measured cost into the charged cost. A unit whose measurement is missing or
-// invalid is charged at its maximum.
+// chargedCost converts the measured cost into the charged cost. A unit whose measurement is missing
+// or invalid is charged at its maximum.
 func chargedCost(e *Effect, r Result) (cost, overrun events.Amounts, invalid bool) {
 	if r.Outcome == events.OutcomeNoEffect {
 		return events.Amounts{}, nil, false
@@ -132,8 +133,8 @@ func chargedCost(e *Effect, r Result) (cost, overrun events.Amounts, invalid boo
 	return cost, overrun, invalid
 }
 
-// spentAmounts returns the amounts to charge for an outcome: its cost, plus one unit of "effects" unless
-// the outcome is no_effect.
+// spentAmounts returns the amounts to charge for an outcome: its cost, plus one unit of "effects"
+// unless the outcome is no_effect.
 func spentAmounts(o events.Outcome, cost events.Amounts) events.Amounts {
 	if o == events.OutcomeNoEffect {
 		return cost

@@ -124,7 +124,8 @@ func TestDuplicateNamesTheFirstOnlyToWhoMaySeeIt(t *testing.T) {
 	w := newBillWorld(t)
 	first := w.sent(refusingBill)
 	for producer, want := range map[aggregate.Caller]events.EffectID{rehearsal.Producer: first, rehearsal.Other: ""} {
-		d := w.Do(w.bill(producer, permanentBill, 101)) // it does not wait for the policy's approval
+		// it does not wait for the policy's approval
+		d := w.Do(w.bill(producer, permanentBill, 101))
 		wantRefusal(t, d, wire.DuplicateEffect)
 		e, v := w.State.Effect(d.EffectID), w.view(d.EffectID)
 		if v.DuplicateOf != want || w.State.DuplicateOf(producer, e, w.At) != want || v.BusinessKey != "account/secret-7" || e.Permit != nil ||

@@ -167,8 +167,8 @@ func encodedSize(v any) (size int) {
 	return size
 }
 
-// trimmedTo drops parts of the evidence and the provider reference until they encode to at most limit
-// bytes. It keeps the outcome.
+// trimmedTo drops parts of the evidence and the provider reference until they encode to at most
+// limit bytes. It keeps the outcome.
 func (r Result) trimmedTo(limit int) Result {
 	e := &r.Evidence
 	for _, shorten := range []func(){

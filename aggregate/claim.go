@@ -98,8 +98,8 @@ func (c Report) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// maxConfirmDelay is how long a dispatcher may wait for the log to acknowledge a result. After that,
-// the result is marked as spooled.
+// maxConfirmDelay is how long a dispatcher may wait for the log to acknowledge a result. After
+// that, the result is marked as spooled.
 const maxConfirmDelay = 5 * time.Second
 
 // wasStoredLate reports whether a spooled result that is already in the log was stored late.

@@ -29,8 +29,8 @@ func (r Result) isFinal() bool {
 	return r.Outcome != events.OutcomeUnknown && r.Means != events.MeansAccepted
 }
 
-// isConsistentWith reports whether a result is consistent with a settled effect. An acceptance is compared
-// with the settled outcome, and a final result with the completion.
+// isConsistentWith reports whether a result is consistent with a settled effect. An acceptance is
+// compared with the settled outcome, and a final result with the completion.
 func (e *Effect) isConsistentWith(r Result) bool {
 	if e.Completion != nil && r.isFinal() {
 		return r.Outcome == e.Completion.Outcome
@@ -84,8 +84,8 @@ func (e *Effect) countedAttempts() (n int) {
 	return n
 }
 
-// maxUnansweredAttempts is the maximum number of polls and unanswered operator queries that an effect's
-// record keeps. The log contains all of them.
+// maxUnansweredAttempts is the maximum number of polls and unanswered operator queries that an
+// effect's record keeps. The log contains all of them.
 const maxUnansweredAttempts = 8
 
 // endAttempt folds the end of an attempt.

@@ -12,8 +12,8 @@ func (s *State) missingEvidence(e *Effect, o events.Outcome, m events.Means, nam
 	return op.Contract.Lacking(m, named)
 }
 
-// enforceRequiredEvidence turns a reported success into an inconclusive result if required evidence is
-// missing, regardless of who reported it. Do not reword the detail text: a replayed result is
+// enforceRequiredEvidence turns a reported success into an inconclusive result if required evidence
+// is missing, regardless of who reported it. Do not reword the detail text: a replayed result is
 // recognized by comparing its evidence with the log.
 func (t *draft) enforceRequiredEvidence(e *Effect, r Result) Result {
 	lacks := t.s.missingEvidence(e, r.Outcome, r.Means, r.Evidence.Named)

@@ -234,8 +234,8 @@ func (s *State) settle(old, e *Effect, d events.Settled) {
 	s.spend(e.Tenant, e.TaskID(), spentAmounts(d.Outcome, d.Cost), d.Overrun)
 }
 
-// reservation returns the effect's reservation. It comes from the admission or, if another copy of the
-// ledger may have admitted the effect, from the unknown event.
+// reservation returns the effect's reservation. It comes from the admission or, if another copy of
+// the ledger may have admitted the effect, from the unknown event.
 func (e *Effect) reservation() []events.ReservationLine {
 	switch {
 	case e.Admission != nil:

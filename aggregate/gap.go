@@ -49,8 +49,8 @@ func (c ConfirmPlace) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// applyRecovered applies a LedgerRecovered event. It records the new store or location, and any missing
-// history.
+// applyRecovered applies a LedgerRecovered event. It records the new store or location, and any
+// missing history.
 func (s *State) applyRecovered(ev *events.Event, pos events.Position, d *events.LedgerRecovered) {
 	if d.NewFingerprint != d.OldFingerprint {
 		s.head.Former = append(slices.Clip(s.head.Former), d.OldFingerprint)
@@ -171,10 +171,10 @@ func (s *State) WouldRecognize(c *operation.Contract, since events.Instant, allo
 	return gap.deduplicatedUntil(c, Never)
 }
 
-// deduplicatedUntil implements [State.Recognized]. It checks the newest gap first, because allowing an
-// operation there also covers earlier gaps. The allowance applies only to requests made after the
-// owner's confirmation: an earlier request was already queued, so another copy of the ledger may
-// have processed it.
+// deduplicatedUntil implements [State.Recognized]. It checks the newest gap first, because allowing
+// an operation there also covers earlier gaps. The allowance applies only to requests made after
+// the owner's confirmation: an earlier request was already queued, so another copy of the ledger
+// may have processed it.
 func (g *Gap) deduplicatedUntil(c *operation.Contract, requested events.Instant) events.Instant {
 	until := Never
 	for ; g != nil && (requested < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {

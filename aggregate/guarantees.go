@@ -45,8 +45,8 @@ func (t *draft) checkRequireFormat(wanted []events.Guarantee) *wire.Error {
 	return nil
 }
 
-// visibleGuarantees returns the contract's guarantees that are visible to the policy. In log format 1, none
-// are.
+// visibleGuarantees returns the contract's guarantees that are visible to the policy. In log format
+// 1, none are.
 func (s *State) visibleGuarantees(c *operation.Contract) []events.Guarantee {
 	if s.Format() < 2 {
 		return nil

@@ -29,7 +29,8 @@ func TestPausesAndQuorumsHold(t *testing.T) {
 			known := len(w.Entries)
 			switch w.Pick(100) {
 			case 0:
-				newControlsChecker(seen).entries(t, w.Entries) // including the entries that are lost
+				// including the entries that are lost
+				newControlsChecker(seen).entries(t, w.Entries)
 				w.Restore(max(oldest, known-w.Pick(20)))
 				oldest, stored = len(w.Entries), map[aggregate.Key]string{}
 				store(w.State, keysOf(w.State), stored)

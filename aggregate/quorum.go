@@ -109,8 +109,8 @@ func (b ballot) isCompleteWith(u events.User) bool {
 // Signing again does issue it if the quorums have been lowered since.
 func (b ballot) waitsForOthers(u events.User) bool { return b.hasSigned(u) && !b.isCompleteWith(u) }
 
-// needed returns the valid approvals plus the missing ones. It assumes that no future approver is in
-// two of the groups.
+// needed returns the valid approvals plus the missing ones. It assumes that no future approver is
+// in two of the groups.
 func (b ballot) needed() int {
 	missing := map[string]int{}
 	for _, q := range b.quorums {

@@ -52,8 +52,8 @@ func (s *State) isOrphaned(e *Effect) bool {
 	return false
 }
 
-// recheckScanFactor, multiplied by the sweep's limit, is the number of effects that a recheck examines
-// before it yields to other commands. Most effects are unaffected by a rule change.
+// recheckScanFactor, multiplied by the sweep's limit, is the number of effects that a recheck
+// examines before it yields to other commands. Most effects are unaffected by a rule change.
 const recheckScanFactor = 8
 
 // decide ends the effects and attempts that are overdue or that a rule change has invalidated.

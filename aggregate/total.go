@@ -62,8 +62,8 @@ func (t *Total) add(e *Effect, n int64) {
 	}
 }
 
-// updateTotals updates the totals for a changed effect. before is nil for a new effect, and after is nil
-// for a collected effect.
+// updateTotals updates the totals for a changed effect. before is nil for a new effect, and after
+// is nil for a collected effect.
 func (s *State) updateTotals(before, after *Effect) {
 	e := cmp.Or(after, before)
 	t := Total{Tenant: e.Tenant, Principal: e.Principal, Operation: e.Operation()}

@@ -231,8 +231,8 @@ func (l renderedSend) scrubInput() operation.Input {
 	return operation.Input{Payload: l.payload, Secret: l.secrets.Value}
 }
 
-// sanitizeResult returns the result as the spool and the log may store it: scrubbed and, for a protected
-// payload, sealed (D9).
+// sanitizeResult returns the result as the spool and the log may store it: scrubbed and, for a
+// protected payload, sealed (D9).
 func (l renderedSend) sanitizeResult(r aggregate.Result) aggregate.Result {
 	return r.Kept(l.contract, l.payload, append(l.secrets.Values(), l.nonce)).Sealed(l.contract, l.seal)
 }

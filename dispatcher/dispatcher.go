@@ -198,9 +198,9 @@ func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries)
 	}
 }
 
-// awaitEntry waits until the ledger's state includes a delivered entry. The ledger applies its own entry
-// only after the ack, which may arrive shortly after the delivery. It applies another node's entry
-// when it catches up.
+// awaitEntry waits until the ledger's state includes a delivered entry. The ledger applies its own
+// entry only after the ack, which may arrive shortly after the delivery. It applies another node's
+// entry when it catches up.
 func (d *Dispatcher) awaitEntry(ctx context.Context, seq uint64) error {
 	for {
 		changed := d.stateChanged()

@@ -25,7 +25,8 @@ func unsentExchange(evidence events.Evidence) Exchange {
 	return Exchange{Result: aggregate.Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent, Evidence: evidence}}
 }
 
-// unknownExchange returns an exchange whose request may have been sent and whose outcome is unknown.
+// unknownExchange returns an exchange whose request may have been sent and whose outcome is
+// unknown.
 func unknownExchange(why events.Reason, evidence events.Evidence) Exchange {
 	return Exchange{Result: aggregate.Result{Reason: why, Evidence: evidence}}
 }

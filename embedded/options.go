@@ -27,8 +27,8 @@ type Options struct {
 	Console        string
 	ConsoleAnyPort bool
 	Metrics        string
-	// API is a HOST:PORT address that serves only the HTTP API and health checks. Console serves the
-	// API too. An address other than loopback needs tls or api.url in effectd.yaml.
+	// API is a HOST:PORT address that serves only the HTTP API and health checks. Console serves
+	// the API too. An address other than loopback needs tls or api.url in effectd.yaml.
 	API    string
 	Logger *slog.Logger
 	// Adapters replaces or adds adapters by kind.

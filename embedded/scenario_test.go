@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// These tests reproduce failures that users of other systems have reported. docs/concepts/guarantees.md
-// lists all scenarios, including those that are tested elsewhere.
+// These tests reproduce failures that users of other systems have reported.
+// docs/concepts/guarantees.md lists all scenarios, including those that are tested elsewhere.
 
 // The dispatch consumer is deleted, so every entry is redelivered during and after its send, as
 // with late or lost acks. Nothing is sent twice, and later effects are still sent.

@@ -76,8 +76,8 @@ func (s *sender) Enable() { s.enableOnce.Do(func() { close(s.enabled) }) }
 // reconcile runs the automatic queries of operations that have them.
 func (s *sender) reconcile(ctx context.Context) { s.reconciler.Run(ctx, time.Second/4) }
 
-// dispatchUnclaimed dispatches the effects that another node received but did not claim, because that
-// node may have crashed. It also ends the claims of standbys that have restarted.
+// dispatchUnclaimed dispatches the effects that another node received but did not claim, because
+// that node may have crashed. It also ends the claims of standbys that have restarted.
 func (s *sender) dispatchUnclaimed(ctx context.Context) {
 	for wait.For(ctx, time.Second) {
 		_ = s.endOrphans(ctx) // the next round retries

@@ -252,7 +252,8 @@ func (s *store) markEnd(ctx context.Context) {
 // messages.
 const streamCheckInterval = 10 * time.Second
 
-// maxStartupScrubBytes is the size, in bytes, up to which a node quickly verifies the whole log at startup.
+// maxStartupScrubBytes is the size, in bytes, up to which a node quickly verifies the whole log at
+// startup.
 const maxStartupScrubBytes = 4 << 20
 
 // watch distrusts the log if its stream silently gets a weaker configuration or loses messages.

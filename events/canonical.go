@@ -68,8 +68,8 @@ func Canonicalize(raw []byte) (Raw, error) {
 	return out, nil
 }
 
-// errorAtOffset returns an error that points to the member at a byte offset. A syntax error before that
-// offset takes precedence.
+// errorAtOffset returns an error that points to the member at a byte offset. A syntax error before
+// that offset takes precedence.
 func errorAtOffset(raw []byte, problem string, offset int) error {
 	dec := jsontext.NewDecoder(strings.NewReader(string(raw)))
 	for dec.InputOffset() <= int64(offset) && dec.StackDepth() <= MaxDepth {
@@ -105,12 +105,13 @@ func syntaxError(raw []byte, err error) error {
 	return f
 }
 
-// canonicalValueOptions contains the options for marshaling a Go value in canonical form. Invalid UTF-8,
-// such as a service's broken header stored as evidence, becomes U+FFFD so that it cannot block the
-// writer.
+// canonicalValueOptions contains the options for marshaling a Go value in canonical form. Invalid
+// UTF-8, such as a service's broken header stored as evidence, becomes U+FFFD so that it cannot
+// block the writer.
 var canonicalValueOptions = json.JoinOptions(exactIntOptions, json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 
-// exactIntOptions is like canonicalOptions, but does not round integers that a double cannot represent.
+// exactIntOptions is like canonicalOptions, but does not round integers that a double cannot
+// represent.
 var exactIntOptions = json.JoinOptions(canonicalOptions, jsontext.CanonicalizeRawInts(false))
 
 // appendCanonical appends the canonical form of a trusted value.

@@ -81,8 +81,8 @@ type storedEvent struct {
 	Data jsontext.Value `json:"data"`
 }
 
-// strictOptions rejects unknown members. Duplicate members need no separate check, because re-encoding
-// would not reproduce the input.
+// strictOptions rejects unknown members. Duplicate members need no separate check, because
+// re-encoding would not reproduce the input.
 var strictOptions = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
 
 // Open decodes a stored entry. It retains body, so the caller must not modify it. Open accepts only

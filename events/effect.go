@@ -137,18 +137,19 @@ type PolicyError struct {
 type Authorization struct {
 	// Approvals lists the statement digests of the effect's [Approved] events that were still valid
 	// when Approver's signature completed the required number. Since log format 3.
-	Approvals       []Digest      `json:"approvals,omitempty"`
-	Approver        Actor         `json:"approver,omitzero"`
-	CedarRequest    Raw           `json:"cedar_request"`
-	Decision        string        `json:"decision"` // "allow"
-	Determining     []string      `json:"determining"`
-	Errors          []PolicyError `json:"errors,omitzero"` // policies that could not be evaluated
-	Kind            string        `json:"kind"`            // "policy" or "approval"
-	Lifts           *Lifts        `json:"lifts,omitzero"`  // as in the signed statement; log format 3
-	PolicyRevision  int64         `json:"policy_revision"`
-	PolicySHA256    Digest        `json:"policy_sha256"`
-	StatementSHA256 Digest        `json:"statement_sha256,omitzero"`
-	V               int           `json:"v"`
+	Approvals    []Digest      `json:"approvals,omitempty"`
+	Approver     Actor         `json:"approver,omitzero"`
+	CedarRequest Raw           `json:"cedar_request"`
+	Decision     string        `json:"decision"` // "allow"
+	Determining  []string      `json:"determining"`
+	Errors       []PolicyError `json:"errors,omitzero"` // policies that could not be evaluated
+	Kind         string        `json:"kind"`            // "policy" or "approval"
+	// as in the signed statement; log format 3
+	Lifts           *Lifts `json:"lifts,omitzero"`
+	PolicyRevision  int64  `json:"policy_revision"`
+	PolicySHA256    Digest `json:"policy_sha256"`
+	StatementSHA256 Digest `json:"statement_sha256,omitzero"`
+	V               int    `json:"v"`
 }
 
 // The kinds of authorization.

@@ -19,9 +19,9 @@ const (
 	// flushEvents limits the stored but unflushed events that a crash can lose. Folding them again
 	// takes about a second.
 	flushEvents = 32 << 10
-	// catchUpWindow is the number of bytes of rows to accumulate during catch-up, about 130,000 events. An
-	// effect that is created and collected within one window needs no record or list rows. A window
-	// uses memory, and a crash may lose it.
+	// catchUpWindow is the number of bytes of rows to accumulate during catch-up, about 130,000
+	// events. An effect that is created and collected within one window needs no record or list
+	// rows. A window uses memory, and a crash may lose it.
 	catchUpWindow = 8 << 20
 	// A batch of at least catchUpWindow/ingestDivisor bytes is ingested as sstables.
 	ingestDivisor = 8

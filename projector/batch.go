@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// batchBacklog moves the backlog's rows into the pending batch. Changed records are only noted, because
-// they may change again. gather returns the state after the backlog. The caller must hold
+// batchBacklog moves the backlog's rows into the pending batch. Changed records are only noted,
+// because they may change again. gather returns the state after the backlog. The caller must hold
 // p.storing.
 func (p *Projection) batchBacklog() (*aggregate.State, error) {
 	state, pending := p.takeBacklog()

@@ -106,8 +106,8 @@ func (q *Queries) visible(ctx context.Context, c aggregate.Caller, id events.Eff
 	return state.CollectedView(left), nil
 }
 
-// reconstructCollected reconstructs a collected effect from its prepared event, so that the same access rules
-// apply as before it was collected.
+// reconstructCollected reconstructs a collected effect from its prepared event, so that the same
+// access rules apply as before it was collected.
 func (q *Queries) reconstructCollected(ctx context.Context, id events.EffectID) (*aggregate.Effect, error) {
 	at, err := q.projection.Positions(id, events.Position{})
 	if err != nil {

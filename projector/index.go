@@ -24,7 +24,8 @@ func listRows(e *aggregate.Effect) [len(listTables)][]byte {
 	return rows
 }
 
-// updateListRows replaces the list index rows of an effect's old record with those of its new record.
+// updateListRows replaces the list index rows of an effect's old record with those of its new
+// record.
 func updateListRows(b *pebble.Batch, old, now *aggregate.Effect) error {
 	from, to := listRows(old), listRows(now)
 	for i := range listTables {

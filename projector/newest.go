@@ -67,8 +67,8 @@ func greatestID(ids []string) (at int, id string) {
 	return at, id
 }
 
-// scanLiveNewestFirst is like [scanNewestFirst], but scans the live effects in memory. It is used when the store has
-// failed.
+// scanLiveNewestFirst is like [scanNewestFirst], but scans the live effects in memory. It is used
+// when the store has failed.
 func scanLiveNewestFirst(s *aggregate.State, before events.EffectID, f func(events.EffectID) bool) {
 	var ids []events.EffectID
 	s.EachEffect(func(e *aggregate.Effect) bool {

@@ -19,7 +19,8 @@ import (
 
 const (
 	minPackBytes = 512 // minimum size of a record to compress
-	// compressedMarker is the first byte of a compressed record. Uncompressed records start with a brace.
+	// compressedMarker is the first byte of a compressed record. Uncompressed records start with a
+	// brace.
 	compressedMarker byte = 1
 	// If the compression ratio falls below minRatio, a new dictionary is needed.
 	minRatio        = 4
@@ -61,8 +62,8 @@ func (d *dictionaries) open(rows pebble.Reader) error {
 
 func newDictionaries() *dictionaries { return &dictionaries{known: map[uint64]*dictionary{}} }
 
-// maybeAddDictionary adds a new dictionary to b if there is none yet, or if recent records compressed poorly.
-// The minimum interval between dictionaries doubles each time.
+// maybeAddDictionary adds a new dictionary to b if there is none yet, or if recent records
+// compressed poorly. The minimum interval between dictionaries doubles each time.
 func (d *dictionaries) maybeAddDictionary(b *pebble.Batch, s *aggregate.State, changed map[aggregate.Key]struct{}) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

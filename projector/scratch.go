@@ -112,8 +112,8 @@ func (s *Scratch) store(state *aggregate.State, changed map[aggregate.Key]struct
 	return errors.Join(s.stored.Unread(), state.Unread(), s.commit(b))
 }
 
-// storedSecondaryKeys returns the secondary index keys of the stored version of a record. It skips the
-// lookup for an effect that is newer than the store.
+// storedSecondaryKeys returns the secondary index keys of the stored version of a record. It skips
+// the lookup for an effect that is newer than the store.
 func (s *Scratch) storedSecondaryKeys(state *aggregate.State, k aggregate.Key) []aggregate.Key {
 	if k.Kind == aggregate.KindEffect {
 		if e := state.Effect(events.EffectID(k.ID)); e != nil && e.CreatedAt > s.stored.Head().Time && !s.stored.InMemory(e.ID) {

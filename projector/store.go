@@ -97,7 +97,8 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *storeMonitor, si
 		MemTableSize:                size.memTable,
 		MemTableStopWritesThreshold: 2,
 		CacheSize:                   size.cache,
-		Levels:                      levelOptions, // most lookups are for names that do not exist yet
+		// most lookups are for names that do not exist yet
+		Levels: levelOptions,
 		// rows are written once and rarely read, so frequent compaction gains little
 		L0CompactionThreshold: 24,
 		L0StopWritesThreshold: 64,

@@ -145,8 +145,8 @@ func (v *view) Record(k aggregate.Key) (value []byte, err error) {
 	return value, v.missed(err)
 }
 
-// checkNameTarget fails if a name refers to neither an effect nor the tombstone of a collected effect.
-// The state would treat such a name as unused, and would send the effect again.
+// checkNameTarget fails if a name refers to neither an effect nor the tombstone of a collected
+// effect. The state would treat such a name as unused, and would send the effect again.
 func checkNameTarget(rows pebble.Reader, name, effect string) error {
 	for _, k := range []aggregate.Key{{Kind: aggregate.KindEffect, ID: effect}, {Kind: aggregate.KindCausal, ID: name}} {
 		_, closer, err := rows.Get(recordKey(k))

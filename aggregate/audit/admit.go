@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// checkAdmitted checks the digests and the reservation of an admission, and the conditions of SPEC 7.
+// checkAdmitted checks the digests and the reservation of an admission, and the conditions of SPEC
+// 7.
 func (a *Audit) checkAdmitted(ev *events.Event, e *effectRecord, d events.Admitted, s *eventDigests) {
 	first := !e.Admitted
 	a.checkFreshID(string(d.ReservationID), "the reservation id")
@@ -64,8 +65,8 @@ func (a *Audit) expectedReceipt(ev *events.Event) events.Receipt {
 	return r
 }
 
-// checkDispatched checks that a claim has the receipt of its admission, and that the effect was still
-// authorized.
+// checkDispatched checks that a claim has the receipt of its admission, and that the effect was
+// still authorized.
 func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Dispatched) {
 	if e.Admitted {
 		a.check(ruleReceipts, d.Receipt == e.Receipt, ReceiptMismatch, "the receipt does not match the admission")

@@ -87,8 +87,8 @@ func taskEndReason(tasks []*task, at events.Instant) events.Reason {
 	return ""
 }
 
-// checkReservation checks that an admission reserves exactly its maximum cost and one unit of "effects"
-// in the task and every ancestor, and that the budgets cover it.
+// checkReservation checks that an admission reserves exactly its maximum cost and one unit of
+// "effects" in the task and every ancestor, and that the budgets cover it.
 func (a *Audit) checkReservation(e *effectRecord, lines []events.ReservationLine) {
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	for i, l := range a.expectedLines(e) {

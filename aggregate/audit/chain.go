@@ -57,8 +57,8 @@ func (a *Audit) checkEnvelope(e *events.Stored, ev *events.Event) {
 	a.checkEventID(ev)
 }
 
-// checkEventID checks that an event id is unique. It only has to remember the ids of one millisecond,
-// because an id contains its time and time never goes backward.
+// checkEventID checks that an event id is unique. It only has to remember the ids of one
+// millisecond, because an id contains its time and time never goes backward.
 func (a *Audit) checkEventID(ev *events.Event) {
 	id, err := ulid.ParseStrict(string(ev.ID))
 	ms := uint64(ev.Time) / 1e6
@@ -75,8 +75,8 @@ func (a *Audit) checkEventID(ev *events.Event) {
 	h.IDs[ev.ID] = true
 }
 
-// checkFreshID checks that a new object's id is a ULID whose timestamp equals the event's time, so that
-// no earlier object can have the same id.
+// checkFreshID checks that a new object's id is a ULID whose timestamp equals the event's time, so
+// that no earlier object can have the same id.
 func (a *Audit) checkFreshID(id string, what string) {
 	parsed, err := ulid.ParseStrict(id)
 	a.check(ruleIDs, err == nil && parsed.String() == id && parsed.Time() == uint64(a.now)/1e6, EventIDInvalid,

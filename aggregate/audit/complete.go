@@ -17,8 +17,8 @@ func (a *Audit) requireFormat2(what string) {
 	a.check(ruleLedger, a.head.Format >= 2, UnknownVersion, what+" is not allowed in log format 1")
 }
 
-// checkCompleted checks that an accepted job is completed only once, by an attempt or an operator, and
-// charges its additional cost.
+// checkCompleted checks that an accepted job is completed only once, by an attempt or an operator,
+// and charges its additional cost.
 func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Completed) {
 	a.requireFormat2("a completion")
 	if !a.check(ruleTransitions, e.accepted(), IllegalTransition, "the effect is not an accepted job, or has already been completed") {

@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// markOpenAtGap marks the effects that are open at a gap in the history. They can only become unknown.
-// Terminal effects are unaffected, whether or not they are in memory.
+// markOpenAtGap marks the effects that are open at a gap in the history. They can only become
+// unknown. Terminal effects are unaffected, whether or not they are in memory.
 func (a *Audit) markOpenAtGap() {
 	a.head.Gaps++
 	for _, e := range a.effects.inMemory {

@@ -114,7 +114,8 @@ func (a *Audit) verifyStatement(e *effectRecord, u events.User, s policy.Signed,
 	a.check(ruleAuthority, err == nil, SignatureInvalid, "the statement is not signed by the approver, or does not match this effect")
 }
 
-// expectedStatement returns the statement that an approver would sign for an effect at the current time.
+// expectedStatement returns the statement that an approver would sign for an effect at the current
+// time.
 func (a *Audit) expectedStatement(e *effectRecord, approver events.Actor, decision string) policy.Statement {
 	b := &e.Prepared.Binding
 	return policy.Statement{V: events.Format, LedgerID: a.head.Ledger, EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, Operation: b.Operation,

@@ -28,8 +28,8 @@ func evidenceOf(data events.Data) *events.Evidence {
 	}
 }
 
-// checkResult checks that the contract declares a recorded result, and that the result is sealed if and
-// only if the payload is protected.
+// checkResult checks that the contract declares a recorded result, and that the result is sealed if
+// and only if the payload is protected.
 func (a *Audit) checkResult(e *effectRecord, evidence *events.Evidence) {
 	if evidence == nil || len(evidence.Result) == 0 && evidence.ResultSealed == "" {
 		return

@@ -58,8 +58,8 @@ func (a *Audit) checkRequiredEvidence(e *effectRecord, o events.Outcome, m event
 	}
 }
 
-// checkCost checks the charged cost. no_effect must cost nothing. Any other outcome must charge every
-// reserved unit, and record any excess over the bound as overrun.
+// checkCost checks the charged cost. no_effect must cost nothing. Any other outcome must charge
+// every reserved unit, and record any excess over the bound as overrun.
 func (a *Audit) checkCost(e *effectRecord, d events.Settled) {
 	bound := e.Prepared.Binding.MaxCost
 	if d.Outcome == events.OutcomeNoEffect {
@@ -141,7 +141,8 @@ func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
 	a.charge(e, d.Cost, d.Cost)
 }
 
-// checkAttemptStarted checks that an attempt is authorized, has a deadline and does not overlap another.
+// checkAttemptStarted checks that an attempt is authorized, has a deadline and does not overlap
+// another.
 func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	a.checkFreshID(string(d.AttemptID), "attempt_id")
 	a.check(ruleTransitions, e.Stage != settled || a.head.Format >= 2 && e.accepted() && d.Method == events.MethodQuery, IllegalTransition,
@@ -205,8 +206,8 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt's deadline is later than its task's expiry")
 }
 
-// checkAutoAttempt checks that an automatic attempt is a query, is allowed by the contract and is within the
-// limit.
+// checkAutoAttempt checks that an automatic attempt is a query, is allowed by the contract and is
+// within the limit.
 func (a *Audit) checkAutoAttempt(e *effectRecord, d events.ReconcileStarted) {
 	c := a.rules.contractOf(&e.Prepared.Binding)
 	a.check(ruleAuthority, c != nil && c.Reconcile != nil && c.Reconcile.Auto && d.Method == events.MethodQuery && e.Auto < aggregate.MaxAutoAttempts,

@@ -60,8 +60,8 @@ func Kept(s *aggregate.State) int64 {
 	return int64(s.Open())*endBytes + int64(s.Holding())*admittedBytes + s.ResultSpace() + spareBytes
 }
 
-// newWorkSize returns the maximum bytes that a command writes immediately to start new work, and the
-// number of effects that it admits. Both are zero for other commands. Collection counts as new
+// newWorkSize returns the maximum bytes that a command writes immediately to start new work, and
+// the number of effects that it admits. Both are zero for other commands. Collection counts as new
 // work, because freeing space in the state is useless when the log is full.
 func newWorkSize(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, effects int64) {
 	const small = 8 << 10

@@ -25,10 +25,10 @@ const (
 	evaluationBurst = 50 * time.Millisecond
 )
 
-// evaluationLimiter lets each principal evaluate one payload at a time (W11). While another principal is
-// active, a principal may spend only a quarter of the time on costly evaluations. A goroutine that
-// computes without pause would delay other requests by the scheduler's time slice, which is twenty
-// times their usual latency.
+// evaluationLimiter lets each principal evaluate one payload at a time (W11). While another
+// principal is active, a principal may spend only a quarter of the time on costly evaluations. A
+// goroutine that computes without pause would delay other requests by the scheduler's time slice,
+// which is twenty times their usual latency.
 type evaluationLimiter struct {
 	turns sync.Map // maps events.Actor to *evaluationTurn
 

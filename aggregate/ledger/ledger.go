@@ -218,7 +218,8 @@ func queueTimeout(c aggregate.Command, limit time.Duration) time.Duration {
 	return limit
 }
 
-// splitError returns the writer's failures as errors, and leaves refusals by the rules in the outcome.
+// splitError returns the writer's failures as errors, and leaves refusals by the rules in the
+// outcome.
 func (o Outcome) splitError() (Outcome, error) {
 	if o.State == nil {
 		return Outcome{}, o.Refusal

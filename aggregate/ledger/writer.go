@@ -218,8 +218,8 @@ func (w *writeLoop) stop() {
 	failAll(slices.Concat(left, w.queue.close()), unavailable("the node is stopping"))
 }
 
-// confirmLatestState checks that a batch without events was decided on the latest state, with no newer
-// entry in the log.
+// confirmLatestState checks that a batch without events was decided on the latest state, with no
+// newer entry in the log.
 func (l *Ledger) confirmLatestState(ctx context.Context, base *aggregate.State) error {
 	if !l.cfg.Shared {
 		return nil

@@ -9,8 +9,9 @@ import (
 
 var (
 	leadingZero = regexp.MustCompile(`^[+-]?0[0-9_]`)
-	// thousandsPattern matches numbers that appear to use a dot as a thousands separator, such as 20.000 and
-	// 1.500. It does not match 1.125, because that is the only way to write this fraction.
+	// thousandsPattern matches numbers that appear to use a dot as a thousands separator, such as
+	// 20.000 and 1.500. It does not match 1.125, because that is the only way to write this
+	// fraction.
 	thousandsPattern = regexp.MustCompile(`^[+-]?[1-9][0-9]{0,2}\.[0-9]{2}0$`)
 )
 

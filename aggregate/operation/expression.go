@@ -242,8 +242,8 @@ func (p *program) walk(e ast.Expr) {
 	}
 }
 
-// mayExpandQuadratically reports whether a call's result can be as large as the product of its input sizes. CEL
-// would allocate such a result before it checks any limit.
+// mayExpandQuadratically reports whether a call's result can be as large as the product of its
+// input sizes. CEL would allocate such a result before it checks any limit.
 func mayExpandQuadratically(call ast.CallExpr) bool {
 	args := call.Args()
 	filler := map[string]int{"replace": 1, "join": 0}

@@ -61,9 +61,9 @@ func (n *extractedValues) raw() events.Raw {
 
 var errInvalidProviderRef = errors.New("not a reference")
 
-// providerRefOf converts v to the service's identifier for the effect. A valid identifier is a string that
-// contains a letter or digit, or a positive integer that is represented exactly. Placeholders such
-// as null, "", 0 and false are invalid. An identifier is never truncated.
+// providerRefOf converts v to the service's identifier for the effect. A valid identifier is a
+// string that contains a letter or digit, or a positive integer that is represented exactly.
+// Placeholders such as null, "", 0 and false are invalid. An identifier is never truncated.
 func providerRefOf(v ref.Val, scrub func(string) string) (string, error) {
 	out := ""
 	switch v := v.(type) {

@@ -22,7 +22,8 @@ var keyForms = map[string]func(hex string) string{
 	"uuid4": formatUUIDv4,
 }
 
-// formatUUIDv8 formats the key as a version 8 UUID (RFC 9562), whose bits are implementation-defined.
+// formatUUIDv8 formats the key as a version 8 UUID (RFC 9562), whose bits are
+// implementation-defined.
 func formatUUIDv8(hex string) string {
 	variant := "89ab"[strings.IndexByte("0123456789abcdef", hex[16])%4]
 	return hex[:8] + "-" + hex[8:12] + "-8" + hex[13:16] + "-" + string(variant) + hex[17:20] + "-" + hex[20:32]

@@ -9,8 +9,8 @@ import (
 	"cel.dev/cel-go/interpreter"
 )
 
-// orderedMapAdapter converts native JSON values to CEL values whose maps iterate in key order. Go's map order
-// is random, and a decision must not depend on it (O7).
+// orderedMapAdapter converts native JSON values to CEL values whose maps iterate in key order. Go's
+// map order is random, and a decision must not depend on it (O7).
 type orderedMapAdapter struct{}
 
 func (a orderedMapAdapter) NativeToValue(value any) ref.Val {

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxRotatingSecrets limits the number of rotating secrets for which every combination of current and
-// previous values is tried.
+// maxRotatingSecrets limits the number of rotating secrets for which every combination of current
+// and previous values is tried.
 const maxRotatingSecrets = 10
 
 // HoldBound returns the secret values that match the fingerprint in a permit or a claim. It tries
@@ -51,8 +51,8 @@ func (c *Contract) HoldBound(key []byte, bound events.Digest, secret func(name s
 	return current, false
 }
 
-// nonEmptySubsets returns the non-empty subsets of n items as bit masks. For more than maxRotatingSecrets items it
-// returns only each single item and the whole set.
+// nonEmptySubsets returns the non-empty subsets of n items as bit masks. For more than
+// maxRotatingSecrets items it returns only each single item and the whole set.
 func nonEmptySubsets(n int) (masks []uint64) {
 	if n > maxRotatingSecrets {
 		for i := range n {

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// placeholderValues are the values to try for response members whose type is unknown. The integer and the
-// fraction come first.
+// placeholderValues are the values to try for response members whose type is unknown. The integer
+// and the fraction come first.
 var placeholderValues = []any{json.Number("20"), json.Number("20.5"), "x1", true, emptyList{}}
 
 // emptyList encodes as an empty search result. Unlike a slice, it is comparable.

@@ -21,9 +21,10 @@ import (
 // The zero Scrubber changes nothing. After the last secret is added, it is safe for concurrent use.
 type Scrubber struct {
 	needles map[string]needle
-	lengths map[string][]int // lengths of the needles by their first minSecretLen bytes, longest first
-	filter  [64]uint64       // bit set over prefixHash, which saves most lookups in lengths
-	limit   int              // see scrubberWithin
+	// lengths of the needles by their first minSecretLen bytes, longest first
+	lengths map[string][]int
+	filter  [64]uint64 // bit set over prefixHash, which saves most lookups in lengths
+	limit   int        // see scrubberWithin
 }
 
 // A needle is one encoding of a secret.

@@ -85,8 +85,8 @@ func expressionEnd(s string) int {
 	return -1
 }
 
-// hasRawPrefix reports whether the text before a string literal ends with a raw-string prefix: r, rb or
-// br.
+// hasRawPrefix reports whether the text before a string literal ends with a raw-string prefix: r,
+// rb or br.
 func hasRawPrefix(before string) bool {
 	i := len(before)
 	for i > 0 && strings.IndexByte("rRbB", before[i-1]) >= 0 {

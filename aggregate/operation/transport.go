@@ -40,7 +40,8 @@ func (t *Transport) Secrets() []string {
 // transportKeys are the keys that the adapter, a query and a preview have in common.
 var transportKeys = []string{"auth", "tls", "proxy", "proxy_auth"}
 
-// settingDisabled is the value of `auth`, `tls` or `proxy` that prevents the setting from being inherited.
+// settingDisabled is the value of `auth`, `tls` or `proxy` that prevents the setting from being
+// inherited.
 const settingDisabled = "none"
 
 const maxKeepAlive = 10 * time.Minute

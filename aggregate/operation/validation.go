@@ -166,7 +166,8 @@ func (x *validation) spend(steps int64) bool {
 	return x.left >= 0
 }
 
-// limitExceededResult is the placeholder for every result after the limit is exceeded. It is never reported.
+// limitExceededResult is the placeholder for every result after the limit is exceeded. It is never
+// reported.
 var limitExceededResult = &schemaResult{}
 
 func (x *validation) apply(schema *jsonschema.Schema, v *instance, scope *dynamicScope) *schemaResult {

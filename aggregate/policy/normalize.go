@@ -59,8 +59,8 @@ func isPlainASCII(s string) bool {
 	return isPrintableASCII(s) && !strings.HasPrefix(s, " ") && !strings.HasSuffix(s, " ") && !strings.Contains(s, "  ")
 }
 
-// normalizeText normalizes s to its visible content. It composes characters (NFC), removes invisible
-// characters, and trims and collapses spaces.
+// normalizeText normalizes s to its visible content. It composes characters (NFC), removes
+// invisible characters, and trims and collapses spaces.
 func normalizeText(s string) string {
 	if isPlainASCII(s) {
 		return s
@@ -68,7 +68,8 @@ func normalizeText(s string) string {
 	return strings.Join(strings.Fields(normalizeFragment(s)), " ")
 }
 
-// normalizeFragment is like [normalizeText] for a substring, so it neither trims nor collapses spaces.
+// normalizeFragment is like [normalizeText] for a substring, so it neither trims nor collapses
+// spaces.
 func normalizeFragment(s string) string {
 	if isPrintableASCII(s) {
 		return s

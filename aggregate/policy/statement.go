@@ -104,9 +104,9 @@ func parse[S any](text string) (S, error) {
 	return s, nil
 }
 
-// Check compares the statement with want, field by field. The signer chooses IssuedAt. Allowing for
-// clock skew, it must not be before since, when the decision became possible, or after
-// want.IssuedAt, if that is set. Check ignores Lifts, because what an approval must lift depends on
+// Check compares the statement with the expected one, field by field. The signer chooses IssuedAt,
+// which must lie between `since` (when the decision became possible) and want.IssuedAt (if set),
+// allowing for clock skew. Check ignores Lifts, because what an approval must lift depends on
 // the state of the ledger at the time of the permit.
 func (s Statement) Check(want Statement, since events.Instant) error {
 	var d mismatches

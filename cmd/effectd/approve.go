@@ -215,7 +215,8 @@ func (e *env) reportDecided(l *client.Client, id events.EffectID, decision strin
 		return e.showEffect(&x, nil, false)
 	}
 	refusal := wire.NewError(wire.IllegalTransition, "the effect is not waiting for approval")
-	if x.Permit != nil && x.Permit.Quorums != nil { // it waits, but was not offered to this approver
+	// it waits, but was not offered to this approver
+	if x.Permit != nil && x.Permit.Quorums != nil {
 		refusal = wire.NotEligible(*x.Permit.Quorums)
 	}
 	if x.State == wire.StateRefused {

@@ -55,7 +55,8 @@ func TestInitHelpListsContracts(t *testing.T) {
 	}
 }
 
-// responseRow matches a row of docs/reference/contracts.md: status, a header or a body, and the conclusion.
+// responseRow matches a row of docs/reference/contracts.md: status, a header or a body, and the
+// conclusion.
 var responseRow = regexp.MustCompile("^\\| `([0-9]{3})`(?: `([a-z-]+): (.*)`| `(.*)`)? \\| ([a-z_]+(?:, accepted|, retryable)?)")
 
 // Each contract classifies responses as docs/reference/contracts.md describes.

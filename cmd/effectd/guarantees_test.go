@@ -19,8 +19,8 @@ var (
 	namedFile = regexp.MustCompile("`([a-z0-9_/]+(?:\\.go|/))`")
 )
 
-// Every file and test that docs/concepts/guarantees.md cites exists, and each test is cited with its tier.
-// Each row cites a test, and each promise cites a file.
+// Every file and test that docs/concepts/guarantees.md cites exists, and each test is cited with
+// its tier. Each row cites a test, and each promise cites a file.
 func TestGuarantees(t *testing.T) {
 	t.Parallel()
 	page := docPage(t, "guarantees.md")

@@ -223,7 +223,8 @@ func (e *env) flagsFor(command *kong.Node, follows string) (flags string) {
 		isSameFlag := func(g *kong.Flag) bool { return g.Name == f.Name && isConnectionFlag(g) == isConnectionFlag(f) }
 		switch {
 		case strings.Contains(follows, "--"+f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag) || f.Name == "as" && needsOtherRole:
-		case strings.HasPrefix(f.Name, "api-") && role == events.RoleAuditor: // these commands read the log
+		case strings.HasPrefix(f.Name, "api-") && role == events.RoleAuditor:
+			// these commands read the log
 		case (f.Name == "nkey" || f.Name == "api-token-file") && needsOtherRole:
 			flags += " --" + f.Name + " FILE"
 		default:

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A pauseSelector selects the effects of a pause. Its flags are pointers so that an empty value, such as an
-// unset shell variable, is an error and does not select the whole tenant.
+// A pauseSelector selects the effects of a pause. Its flags are pointers so that an empty value,
+// such as an unset shell variable, is an error and does not select the whole tenant.
 type pauseSelector struct {
 	Operation *string `xor:"scope" placeholder:"NAME" help:"Only this operation (default: the whole tenant)."`
 	Task      *string `xor:"scope" placeholder:"TASK" help:"Only this task and its descendants."`

@@ -68,7 +68,8 @@ func TestDocuments(t *testing.T) {
 				text = append([]byte(docPage(t, string(m[1]))), text...)
 			}
 			if bytes.Contains(text, []byte(tutorialService)) {
-				_, port, _ := strings.Cut(tutorialService, ":") // programs may specify it separately
+				// programs may specify it separately
+				_, port, _ := strings.Cut(tutorialService, ":")
 				text = bytes.ReplaceAll(text, []byte(port), []byte(strconv.Itoa(porttest.Free(t))))
 			}
 			if strings.Contains(string(text), "\nnats-server ") {

@@ -135,8 +135,8 @@ func (e *env) superviseNode(node *embedded.Node, reloads <-chan os.Signal, manag
 	}
 }
 
-// withBoundPort returns the listen address with the port that the node bound, so that a restart reuses
-// it.
+// withBoundPort returns the listen address with the port that the node bound, so that a restart
+// reuses it.
 func withBoundPort(listen, served string) string {
 	host, _, err := net.SplitHostPort(listen)
 	if at, bad := url.Parse(served); err == nil && bad == nil && at.Port() != "" {

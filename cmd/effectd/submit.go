@@ -78,8 +78,8 @@ func (w *effectFlags) request(e *env) (wire.PrepareRequest, error) {
 
 func newID(now time.Time) string { return ulid.MustNew(ulid.Timestamp(now), rand.Reader).String() }
 
-// maxDocumentBytes bounds JSON from a file or standard input. It is several times the largest request,
-// because white space is removed before sending.
+// maxDocumentBytes bounds JSON from a file or standard input. It is several times the largest
+// request, because white space is removed before sending.
 const maxDocumentBytes = 16 << 20
 
 var errDocumentTooLarge = errors.New("the input is larger than 16 MiB")

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// start starts the program in a cgroup if possible, and otherwise under a supervisor. An error means
-// that none of the program's code ran, because the final check or the system call failed.
+// start starts the program in a cgroup if possible, and otherwise under a supervisor. An error
+// means that none of the program's code ran, because the final check or the system call failed.
 //
 // The program is killed when this process dies. The kernel ties that signal to the thread that
 // started the program, so the caller must lock its OS thread.

@@ -79,8 +79,8 @@ func (c *connection) send(ctx context.Context, wire []byte, opts Options) error 
 	return err
 }
 
-// hasStartedWriting reports whether the kernel accepted any byte since send started. Call it after send has
-// returned.
+// hasStartedWriting reports whether the kernel accepted any byte since send started. Call it after
+// send has returned.
 func (c *connection) hasStartedWriting() bool { return c.tcp.written.Load() > c.writtenBefore }
 
 func (c *connection) interrupt()      { _ = c.tcp.SetDeadline(pastDeadline) }

@@ -7,7 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// slotsPerGrow is the number of slots allocated at a time, so that concurrent claims share one fsync.
+// slotsPerGrow is the number of slots allocated at a time, so that concurrent claims share one
+// fsync.
 const slotsPerGrow = 16
 
 // A Slot is disk space that is reserved for one record (S4). Call Release to return it.

@@ -111,8 +111,8 @@ func openSlotFile(fs vfs.FS, path string) (r *slotFile, headers []*slotHeader, e
 	return r, headers, file.Sync()
 }
 
-// paddingByte pads unused record space. It is not zero, because a copy or a file system might turn zeros
-// into holes.
+// paddingByte pads unused record space. It is not zero, because a copy or a file system might turn
+// zeros into holes.
 const paddingByte = ' '
 
 // grow allocates n more slots. It makes their blocks durable before it writes their headers.

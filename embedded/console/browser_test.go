@@ -191,8 +191,9 @@ var pictures = []struct {
 	{"console-phone.png", "approver", "/approvals", 360, true},
 }
 
-// docs/guides/console.md includes the screenshots. Set EFFECTD_PICTURES=../../docs/images to regenerate them. To
-// capture other pages, set it to another directory and list them in EFFECTD_PAGES as USER:PATH.
+// docs/guides/console.md includes the screenshots. Set EFFECTD_PICTURES=../../docs/images to
+// regenerate them. To capture other pages, set it to another directory and list them in
+// EFFECTD_PAGES as USER:PATH.
 func TestPictures(t *testing.T) {
 	text, err := os.ReadFile("../../docs/guides/console.md")
 	if err != nil {

@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// highWaterPrefix starts the name of an empty marker file that records the log's high-water mark. The
-// marker survives when an older backup is copied over the directory, because the backup's marker
-// has a different name.
+// highWaterPrefix starts the name of an empty marker file that records the log's high-water mark.
+// The marker survives when an older backup is copied over the directory, because the backup's
+// marker has a different name.
 const highWaterPrefix = "reached-"
 
 // Reached returns the highest sequence number recorded by a marker file, or 0 if there is none.

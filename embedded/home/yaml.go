@@ -57,7 +57,8 @@ func parseYAML(file string, text []byte, into any, refuseAmbiguous bool) error {
 	return withYAMLPosition(file, text, err)
 }
 
-// withYAMLPosition adds the file, and if possible the line and column, to an error of the YAML library.
+// withYAMLPosition adds the file, and if possible the line and column, to an error of the YAML
+// library.
 func withYAMLPosition(file string, text []byte, err error) error {
 	var at yaml.Error
 	if errors.As(err, &at) && at.GetToken() != nil && at.GetToken().Position != nil {

@@ -66,7 +66,8 @@ var nextSteps = map[wire.Code]string{
 		"was already submitted",
 }
 
-// stepConsumedCodes lists the refusals that create no effect but still rule out reusing the run and step.
+// stepConsumedCodes lists the refusals that create no effect but still rule out reusing the run and
+// step.
 var stepConsumedCodes = map[wire.Code]bool{wire.BindingMismatch: true, wire.UnknownRun: true, wire.RunCancelled: true, wire.RunFinished: true}
 
 // refusedResult converts a refusal by the ledger into a result that includes the next step.

@@ -23,7 +23,8 @@ const (
 	// replyGrace is the time allowed for a reply beyond the requested wait. A failover between
 	// nodes takes at most 5 s.
 	replyGrace = 5500 * time.Millisecond
-	// deadlineMargin is reserved before the caller's deadline so that the ledger's reply arrives in time.
+	// deadlineMargin is reserved before the caller's deadline so that the ledger's reply arrives in
+	// time.
 	deadlineMargin = 500 * time.Millisecond
 	// minResendTime is the remaining time required to resend a request, capped at a quarter of the
 	// caller's timeout. A later request would time out and turn "nothing happened" into "it may

@@ -193,8 +193,8 @@ func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error)
 	return false, true, nil
 }
 
-// countContradiction counts an inconsistency, which either damage or a leader election can explain. It
-// reports damage once the tolerance is exceeded.
+// countContradiction counts an inconsistency, which either damage or a leader election can explain.
+// It reports damage once the tolerance is exceeded.
 func (a *appendOp) countContradiction(seq uint64, reason string) (bool, error) {
 	if a.contradictions++; a.contradictions <= a.maxContradictions() {
 		return false, nil

@@ -164,8 +164,8 @@ type PasskeyChange struct {
 }
 
 // A ProposeRequest proposes one change to the rules: a user list, a policy, a contract, a
-// retirement, limits, a passkey or a token. Replaces is the revision of the user list, policy or limits that
-// the proposal is based on, or 0 for the current revision.
+// retirement, limits, a passkey or a token. Replaces is the revision of the user list, policy or
+// limits that the proposal is based on, or 0 for the current revision.
 type ProposeRequest struct {
 	V        int                  `json:"v"`
 	LedgerID events.LedgerID      `json:"ledger_id"`

@@ -13,7 +13,8 @@ type Quorum struct {
 	Signed int    `json:"signed"` // the approvals that count so far
 }
 
-// NotEligible returns the error for an approver who is in none of the groups of an effect's quorums.
+// NotEligible returns the error for an approver who is in none of the groups of an effect's
+// quorums.
 func NotEligible(quorums []Quorum) *Error {
 	var groups []string
 	for _, q := range quorums {

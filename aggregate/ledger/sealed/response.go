@@ -37,7 +37,8 @@ type storedResponse struct {
 	EffectID events.EffectID `json:"effect_id"`
 }
 
-// truncated returns a copy of r with at most limit bytes of its body and maxHeaders bytes of headers.
+// truncated returns a copy of r with at most limit bytes of its body and maxHeaders bytes of
+// headers.
 func (r response) truncated(limit int) response {
 	out := response{Status: r.Status, Headers: map[string]string{}, Truncated: r.Truncated || len(r.Body) > limit}
 	out.Body = bytes.Clone(r.Body[:min(len(r.Body), limit)])

@@ -21,8 +21,8 @@ type Reader struct {
 }
 
 const (
-	// maxResponseWriteLag is how long after an effect's last event another node may still be storing its
-	// response.
+	// maxResponseWriteLag is how long after an effect's last event another node may still be
+	// storing its response.
 	maxResponseWriteLag = 2 * time.Second
 	// resultTimeout limits how long opening a result can delay a reply.
 	resultTimeout = 2 * time.Second

@@ -92,7 +92,8 @@ func (m *Member) onCede(ctx context.Context, msg *nats.Msg) {
 	if refusal != nil || !m.ledger.IsLeader() || !hasInbox(msg) {
 		return
 	}
-	m.roster.RecordHeartbeat(wire.NodeBeat{Incarnation: request.From}) // its first heartbeat may still be due
+	// its first heartbeat may still be due
+	m.roster.RecordHeartbeat(wire.NodeBeat{Incarnation: request.From})
 	m.acknowledge(msg)
 	go m.handOverTo(ctx, request.From)
 }

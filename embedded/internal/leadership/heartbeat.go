@@ -82,7 +82,8 @@ func (m *Member) Join() {
 	m.roster.Join()
 	m.joined.Store(true)
 	if m.isShared() {
-		_ = m.roster.SendHeartbeat(m.sendHeartbeat) // so that the leader can hand over to this node at once
+		// so that the leader can hand over to this node at once
+		_ = m.roster.SendHeartbeat(m.sendHeartbeat)
 	}
 }
 
@@ -173,7 +174,8 @@ func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
 
 func (r router) Answered(reply string) { r.member.roster.Answered(roster.IDOf(reply)) }
 
-// refusalForDuty returns the reply to a request that this node must not serve, or nil if it may serve it.
+// refusalForDuty returns the reply to a request that this node must not serve, or nil if it may
+// serve it.
 func refusalForDuty(d roster.Duty, a *Authority) *wire.Error {
 	switch d {
 	case roster.Serve:

@@ -58,8 +58,8 @@ func (m *Member) canReachLog(ctx context.Context) bool {
 	return err == nil
 }
 
-// enterStandby submits the results that earlier incarnations left in the spool, records this incarnation
-// in the log, and then enables the dispatcher. It retries until ctx is canceled.
+// enterStandby submits the results that earlier incarnations left in the spool, records this
+// incarnation in the log, and then enables the dispatcher. It retries until ctx is canceled.
 func (m *Member) enterStandby(ctx context.Context) {
 	for replayed := false; ctx.Err() == nil; m.cfg.Clock.Sleep(ctx, m.cfg.Timers.ProbeInterval) {
 		replayed = replayed || m.cfg.Dispatcher.Replay(ctx) == nil

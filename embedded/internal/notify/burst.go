@@ -132,8 +132,8 @@ func (o *outbox) release() {
 	}
 }
 
-// ackOrRedeliver acknowledges the deliveries if their post succeeded, and requests redelivery otherwise. A
-// rejected message gets a longer delay, so that it cannot block other messages.
+// ackOrRedeliver acknowledges the deliveries if their post succeeded, and requests redelivery
+// otherwise. A rejected message gets a longer delay, so that it cannot block other messages.
 func ackOrRedeliver(result error, all ...pendingDelivery) error {
 	var errs []error
 	for _, p := range all {

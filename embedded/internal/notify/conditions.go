@@ -21,7 +21,8 @@ import (
 
 const (
 	repeatInterval = 24 * time.Hour // for an ongoing condition (N2)
-	// notifyFailing is the notice kind for a failing operation. It is enabled together with "unknown".
+	// notifyFailing is the notice kind for a failing operation. It is enabled together with
+	// "unknown".
 	notifyFailing = "failing"
 )
 

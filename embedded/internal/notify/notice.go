@@ -26,7 +26,8 @@ type Notice struct {
 // Slack splits a message of more than 4,000 characters.
 const maxTextBytes = 3000
 
-// slackEscaper escapes Slack's three markup characters. Unescaped, "<!channel>" would notify everyone.
+// slackEscaper escapes Slack's three markup characters. Unescaped, "<!channel>" would notify
+// everyone.
 var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 // body encodes the notice in the given format and returns the HTTP body and headers.

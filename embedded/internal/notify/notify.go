@@ -180,8 +180,8 @@ func (n *Notifier) noticeForDelivery(d delivery) (*Notice, time.Duration) {
 	return n.noticeForEvent(&ev)
 }
 
-// noticeForEvent returns the notice for an event, or how long to wait before checking again. It returns
-// neither if the effect no longer needs attention.
+// noticeForEvent returns the notice for an event, or how long to wait before checking again. It
+// returns neither if the effect no longer needs attention.
 func (n *Notifier) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 	if d, ok := ev.Data.(events.Paused); ok {
 		return n.aboutPause(ev, d), 0

@@ -39,8 +39,8 @@ type Request struct {
 	Act     func(Duty)
 }
 
-// maxBufferedRequests limits the number of requests that are buffered in case the node they are assigned to
-// fails.
+// maxBufferedRequests limits the number of requests that are buffered in case the node they are
+// assigned to fails.
 const maxBufferedRequests = 1 << 14
 
 // timers are the timeouts of a roster. All are derived from the `silence` timeout.

@@ -42,7 +42,8 @@ func (s *Syncer) addTokens(ctx context.Context) error {
 			return err
 		}
 		var refusal *wire.Error
-		if s.cfg.Ledger.State().Format() < 3 { // a leader of an earlier version would not understand the command
+		// a leader of an earlier version would not understand the command
+		if s.cfg.Ledger.State().Format() < 3 {
 			refusal = aggregate.TokensUnsupported()
 		} else if err := s.submit(ctx, aggregate.AddToken{Token: c.Token, UserID: c.UserID}); err != nil && !errors.As(err, &refusal) {
 			refusal = wire.NewError(wire.CommitUnknown, err.Error())

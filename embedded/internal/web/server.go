@@ -63,7 +63,8 @@ func Start(c Config) (*Server, error) {
 		l, scheme = tls.NewListener(l, c.TLS), "https"
 	}
 	s.url = scheme + "://" + localAddress(host, l.Addr().(*net.TCPAddr))
-	// ReadTimeout covers bodies that no handler reads. It does not limit the duration of a response.
+	// ReadTimeout covers bodies that no handler reads. It does not limit the duration of a
+	// response.
 	s.http = &http.Server{Handler: s.mux, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog: slog.NewLogLogger(c.Logger.Handler(), slog.LevelDebug)}
 	go func() { defer close(s.ended); _ = s.http.Serve(l) }()

@@ -54,9 +54,9 @@ func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o catalogEntr
 	return s.submit(ctx, o.Name, &a).toolResult()
 }
 
-// handleUnsupported handles a call to an operation whose contract cannot resolve an unknown outcome. It
-// submits nothing new, but still reports an effect that the step created under an earlier, stronger
-// contract.
+// handleUnsupported handles a call to an operation whose contract cannot resolve an unknown
+// outcome. It submits nothing new, but still reports an effect that the step created under an
+// earlier, stronger contract.
 func (s *Server) handleUnsupported(ctx context.Context, o catalogEntry, a *toolArgs) Result {
 	before, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step))
 	if err != nil {

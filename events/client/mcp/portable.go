@@ -8,16 +8,16 @@ import (
 	"strings"
 )
 
-// Limits of [portableSchema]. Beyond them a subschema accepts anything, and the ledger still validates
-// the payload against the operation's own schema.
+// Limits of [portableSchema]. Beyond them a subschema accepts anything, and the ledger still
+// validates the payload against the operation's own schema.
 const (
 	maxExpansions = 3    // nested expansions of the same reference
 	maxSubschemas = 2000 // total number of subschemas
 )
 
-// portableSchema returns a copy of a JSON Schema that model APIs accept inside a tool's schema. It has no
-// references and no boolean subschemas, every object has properties, and every array has items.
-// It accepts every value that the original accepts.
+// portableSchema returns a copy of a JSON Schema that model APIs accept inside a tool's schema. It
+// has no references and no boolean subschemas, every object has properties, and every array has
+// items. It accepts every value that the original accepts.
 func portableSchema(root any) any {
 	return (&inliner{root: root, open: map[string]int{}}).schema(root)
 }

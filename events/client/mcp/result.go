@@ -113,8 +113,8 @@ func waitingResult(w client.Waiting) Result {
 	return r
 }
 
-// unreachableResult reports a call that no ledger received. An earlier call for the step may have been
-// received.
+// unreachableResult reports a call that no ledger received. An earlier call for the step may have
+// been received.
 func unreachableResult(step events.CausalID) Result {
 	r := unansweredResult(step)
 	r.Code, r.summary = wire.LedgerUnavailable, "The ledger is not available, so this call has sent nothing. Earlier calls "+
@@ -122,9 +122,9 @@ func unreachableResult(step events.CausalID) Result {
 	return r
 }
 
-// mismatchResult reports a call whose step is already bound to another request. The earlier effect is nil
-// if it could not be read. It never appears at the top level, where a model would mistake its
-// outcome for the outcome of this call (T7).
+// mismatchResult reports a call whose step is already bound to another request. The earlier effect
+// is nil if it could not be read. It never appears at the top level, where a model would mistake
+// its outcome for the outcome of this call (T7).
 func mismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
 	r.summary = "This call was NOT done, and nothing was sent for it. The step " + strconv.Quote(string(step)) +

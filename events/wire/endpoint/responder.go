@@ -29,7 +29,8 @@ var effectCodec = sync.OnceValue(events.NewCodec[wire.Effect])
 // buffers pools reply buffers, which are reusable once the connection has copied them.
 var buffers = sync.Pool{New: func() any { return new([2 << 10]byte) }}
 
-// EncodeReply marshals a reply. Effects, the most common replies, are encoded into buffer if they fit.
+// EncodeReply marshals a reply. Effects, the most common replies, are encoded into buffer if they
+// fit.
 func EncodeReply(buffer []byte, reply any) ([]byte, error) {
 	if e, is := reply.(*wire.Effect); is && e != nil {
 		return effectCodec().Append(buffer[:0], e)

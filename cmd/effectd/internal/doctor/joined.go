@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// checkJoinedNode checks a node that joined a ledger. Its directory has no users, policy or operations,
-// and therefore no key to query the ledger with.
+// checkJoinedNode checks a node that joined a ledger. Its directory has no users, policy or
+// operations, and therefore no key to query the ledger with.
 func (c *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
 	found := append([]Diagnosis{ok("law", filesElsewhere), checkHeadKey(h)}, checkTLS(h, cfg.TLS, c.Now())...)
 	node, err := connect.Node(h)
