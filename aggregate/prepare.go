@@ -156,6 +156,10 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 		return nil, wire.FieldError(wire.Unsupported, "subject", "needs log format 2; run effectd ledger upgrade")
 	}
 	recognized := t.s.Recognized(op.Contract)
+	if recognized <= t.in.At && op.Contract.Unique != nil {
+		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, and with it the business keys "+
+			"of that period; the owner can accept the risk of duplicates with effectd ledger confirm-place --allow "+string(op.Contract.Name))
+	}
 	if recognized <= t.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so the service could repeat an effect from that period; the owner can accept this risk with effectd ledger confirm-place --allow "+string(op.Contract.Name))
 	}

@@ -141,10 +141,13 @@ func (s sample) hint() string {
 	return "handle every payload that the input schema allows, or make the schema stricter"
 }
 
-// checkTarget evaluates the resource and the cost bound, which are computed before the send.
+// checkTarget evaluates the resource, the business key and the cost bound.
 func (x *examiner) checkTarget(s sample) {
 	if _, err := x.Resource(s.Payload); err != nil {
 		x.reportRenderError("resource", err, s)
+	}
+	if _, err := x.BusinessKey(s.Payload); err != nil {
+		x.reportRenderError("unique.key", err, s)
 	}
 	v := x.scope(Input{Payload: s.Payload})
 	for _, term := range x.cost {

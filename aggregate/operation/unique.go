@@ -23,7 +23,8 @@ type Unique struct {
 	// Approval is set if a duplicate waits for an approval. Otherwise it is refused.
 	Approval bool
 
-	template *template
+	template     *template
+	line, column int
 }
 
 // maxBusinessKey is the maximum length of a normalized business key, in bytes.
@@ -43,7 +44,7 @@ func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
 	if u.template == nil {
 		return u
 	}
-	u.Key = key.text
+	u.Key, u.line, u.column = key.text, key.line, key.column
 	parts, later := u.template.parts, false // later is set if an expression follows
 	for i := len(parts) - 1; i >= 0; i-- {
 		if parts[i].program == nil {
@@ -131,18 +132,10 @@ func normalizeKeyPart(text string) (string, error) {
 	return text, nil
 }
 
-// KeyChange describes how the business keys of c differ from those of an earlier version of the
-// operation. It returns "" if they do not, or if the earlier version has none.
-func (c *Contract) KeyChange(earlier *Contract) string {
-	switch {
-	case earlier.Unique == nil:
-		return ""
-	case c.Unique == nil:
-		return fmt.Sprintf("version %d has no unique key, so its effects are not checked against those of version %d",
-			c.Version, earlier.Version)
-	case c.Unique.Key != earlier.Unique.Key:
-		return fmt.Sprintf("version %d changes unique.key from %q to %q; an effect that repeats one of version %d is not "+
-			"recognized as a duplicate unless both expressions give the same key", c.Version, earlier.Unique.Key, c.Unique.Key, earlier.Version)
+// UniquePosition returns the line and column of unique.key, or of the document if it has none.
+func (c *Contract) UniquePosition() (line, column int) {
+	if c.Unique == nil {
+		return 1, 1
 	}
-	return ""
+	return c.Unique.line, c.Unique.column
 }

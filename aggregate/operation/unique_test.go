@@ -1,6 +1,7 @@
 package operation_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"unicode"
@@ -107,13 +108,12 @@ func TestInvalidUniqueIsRejected(t *testing.T) {
 	}
 }
 
-func TestKeyChange(t *testing.T) {
-	none, first := compileUnique(t, ""), compileUnique(t, `unique: {key: "${payload.invoice}"}`)
-	same, other := compileUnique(t, `unique: {key: "${payload.invoice}", within: 30d}`), compileUnique(t, `unique: {key: "i/${payload.invoice}"}`)
-	if first.KeyChange(none) != "" || same.KeyChange(first) != "" || other.KeyChange(first) == "" || none.KeyChange(first) == "" {
-		t.Error("only a changed or removed key is a change")
+func TestKeyOfAnOptionalFieldIsDoubted(t *testing.T) {
+	c := compileUnique(t, `unique: {key: "${payload.invoice}"}`)
+	if !slices.ContainsFunc(operation.Examine(c).Doubts, func(d operation.Doubt) bool { return d.Key == "unique.key" }) {
+		t.Error("operation check accepts a key that some payloads lack")
 	}
-	if first.MinFormat() != 3 {
-		t.Errorf("unique needs log format %d", first.MinFormat())
+	if c.MinFormat() != 3 {
+		t.Errorf("unique needs log format %d", c.MinFormat())
 	}
 }

@@ -33,6 +33,9 @@ func State(x *wire.Effect) string {
 		if x.Detail != "" {
 			return "refused: " + string(x.Reason) + ", " + x.Detail
 		}
+		if x.Refusal != nil && x.Refusal.Reason != "" {
+			return "refused: " + string(x.Reason) + ", " + x.Refusal.Reason
+		}
 		return "refused: " + string(x.Reason)
 	case wire.StateUnknown:
 		if x.Unknown != nil {

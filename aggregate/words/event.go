@@ -16,11 +16,11 @@ func Event(ev *events.Event) string {
 	case events.Prepared:
 		return string(ev.Operation) + " → " + d.Binding.Resource + describeMaxCost(d.Binding.MaxCost) + describeRequired(d.Require) + describeRetry(d.Binding.Retry)
 	case events.Permitted:
-		return describeAuthorization(d.Permit.Authorization)
+		return describeAuthorization(d.Permit.Authorization) + describeDuplicate(d.Permit.Authorization.Lifts.OrZero())
 	case events.Approved:
 		return "by " + string(ev.Actor) + ", more approvals are needed"
 	case events.Refused:
-		return joinNonEmpty(string(d.Reason), d.Detail, aggregate.ErrorWords(d.PolicyErrors()))
+		return joinNonEmpty(string(d.Reason), d.Detail, describeRefusal(d.Refusal), aggregate.ErrorWords(d.PolicyErrors()))
 	case events.Admitted:
 		return "holds " + Amounts(OwnLines(ev.TaskID, d.Reservation))
 	case events.Dispatched:
@@ -113,6 +113,20 @@ func describeRetry(r *events.Retry) string {
 		return ""
 	}
 	return ", attempt " + strconv.Itoa(r.Number) + " after " + string(r.Previous)
+}
+
+func describeRefusal(r *events.Refusal) string {
+	if r == nil {
+		return ""
+	}
+	return joinNonEmpty("by "+strings.Join(r.Policies, ", "), r.Reason)
+}
+
+func describeDuplicate(l events.Lifts) string {
+	if l.DuplicateOf == "" {
+		return ""
+	}
+	return ", as a duplicate of " + string(l.DuplicateOf)
 }
 
 func describeRequired(all []events.Guarantee) string {

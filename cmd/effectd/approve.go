@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -98,11 +97,16 @@ func (w *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, 
 		return nil, e.reportDecided(l, id, decision)
 	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
-	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver {
+	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !isShown(s.Lifts.OrZero(), &list.Pending[0]) {
 		return nil, clierr.Hint(fmt.Errorf("the statement from the ledger does not match this decision by %s, so it was not signed", approver), "check that this program and the node have "+
 			"the same version: effectd ledger status")
 	}
 	return &offer{list.Pending[0], s}, nil
+}
+
+// isShown reports whether the page for x shows the effect whose duplicate a statement allows.
+func isShown(lifts events.Lifts, x *wire.Pending) bool {
+	return lifts.DuplicateOf == "" || x.Duplicate != nil && x.Duplicate.EffectID == lifts.DuplicateOf
 }
 
 // reportErrors returns a single error unchanged. It prints multiple errors and returns the highest
@@ -177,8 +181,10 @@ func offersPage(p *page, all []offer, now time.Time) {
 
 // statementPage shows one statement together with the ledger's details of the effect.
 func statementPage(p *page, s *policy.Statement, x *wire.Pending, now time.Time) {
+	duplicateFields(p, x.Duplicate, now)
 	p.field(s.Decision, string(s.Operation)+" "+s.Resource)
 	p.field("request", display.Fields(x.Exposed))
+	p.field("business key", x.BusinessKey)
 	p.field("requested by", string(x.Principal))
 	p.field("on behalf of", x.Subject)
 	for _, r := range x.References {
@@ -220,7 +226,7 @@ func (e *env) reportDecided(l *client.Client, id events.EffectID, decision strin
 		refusal = wire.NotEligible(*x.Permit.Quorums)
 	}
 	if x.State == wire.StateRefused {
-		refusal = aggregate.RefusalError(x.Reason)
+		refusal = x.RefusalError()
 	}
 	refusal.Effect = &x
 	return refusal

@@ -27,6 +27,7 @@ func effectPage(p *page, x *wire.Effect, now time.Time) {
 		p.field("operation", string(x.Operation)+" v"+strconv.FormatInt(x.Version, 10))
 	}
 	p.field("resource", x.Resource)
+	refusalFields(p, x)
 	p.field("task", string(x.TaskID))
 	p.field("run", string(x.RunID))
 	p.field("causal id", string(x.CausalID))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -162,8 +163,7 @@ var adviceByCode = map[wire.Code]string{
 		"matching outcome",
 	wire.TaskExists: "inspect the existing task: effectd task get TASK; to repeat the original request, use the " +
 		"same arguments",
-	wire.DuplicateEffect: "this effect was not sent, and another step or run is refused too; do not change the payload to get " +
-		"around that. Check the outcome of the earlier effect: effectd list",
+	wire.DuplicateEffect:   "the action was already requested; check the outcome of the earlier effect: effectd list",
 	wire.AttemptInProgress: "wait for the current attempt to finish: effectd get EFFECT",
 	wire.Expired: "first check whether the effect was already submitted: effectd list; if the task has " +
 		"expired, an operator can open another one for new work",
@@ -225,6 +225,9 @@ func adviceForRefusal(refusal *wire.Error) string {
 		code = wire.PermitRequired
 	}
 	next := adviceByCode[code]
+	if code == wire.DuplicateEffect {
+		next = cmp.Or(duplicateHint(x), next)
+	}
 	if authorityEndedCodes[code] {
 		next = hintAfterAuthorityEnded(x)
 	}

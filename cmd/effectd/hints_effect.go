@@ -116,6 +116,8 @@ func hintAfterAuthorityEnded(x *wire.Effect) string {
 		return recoveryOptions{query: true}.hint() // a resubmission needs valid authority
 	case attemptHint(x) != "":
 		return attemptHint(x)
+	case duplicateHint(x) != "":
+		return duplicateHint(x)
 	case isContradicted(x):
 		return "this step may have taken effect after all, so do not submit it again; see the evidence: effectd get --run-id RUN --causal-id ID"
 	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:

@@ -142,7 +142,7 @@ func placePage(p *page, r *confirmedPlace, now time.Time) {
 		for i, n := range r.Refused {
 			names[i] = string(n)
 		}
-		p.line("These operations accept no new effects, because their services could repeat a lost effect: " + strings.Join(names, ", ") + ". To accept that risk, pass --allow NAME.")
+		p.line("These operations accept no new effects, because they could repeat a lost effect: " + strings.Join(names, ", ") + ". To accept that risk, pass --allow NAME.")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Until)) {
 		p.line("Operation " + string(name) + " accepts new effects only until " + clockTime(r.Until[name]) + ", because its service may then forget the idempotency keys of lost effects. To accept that risk, pass --allow " + string(name) + ".")

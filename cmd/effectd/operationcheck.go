@@ -72,13 +72,16 @@ var guaranteeDescriptions = map[events.Guarantee][2]string{
 
 // Run implements the command. It checks every file, and the exit code is 1 if any file is invalid.
 func (c *operationCheckCmd) Run(e *env) error {
-	bad := false
+	bad, keyWarnings := false, c.keyWarnings(e)
 	for i, file := range c.Files {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			return err
 		}
 		k := checkOperationFile(file, source, c.lookup(file))
+		for _, d := range keyWarnings[file] {
+			k.Found = append(k.Found, finding{d.Line, d.Column, d.Key, d.Says, d.Next, d.Warning})
+		}
 		bad = bad || !k.Good
 		if e.json {
 			e.printJSON(k)

@@ -230,6 +230,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 	for _, w := range datadir.Warnings(contracts) {
 		e.note("warning: %s", sanitize(w))
 	}
+	e.noteKeyWarnings(h.Dir(), contracts)
 	e.show(struct {
 		PolicySHA256 events.Digest `json:"policy_sha256"`
 		Revision     int64         `json:"revision,omitzero"`

@@ -80,6 +80,11 @@ func refusedResult(e *wire.Error) Refused {
 	if e.Effect == nil {
 		return r
 	}
+	if e.Code == wire.DuplicateEffect {
+		r.Again, r.Next = false, "it was not sent, because the action was already requested; do not submit it under another "+
+			"step, and do not change its payload to get around that"
+		return r
+	}
 	switch e.Effect.State {
 	case wire.StatePrepared, wire.StatePermitted:
 		r.Again = true

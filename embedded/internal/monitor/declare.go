@@ -26,6 +26,11 @@ func (m *Monitor) initCounters(s *aggregate.State) {
 	for _, o := range s.Operations() {
 		name := string(o.Contract.Name)
 		m.send.WithLabelValues(name)
+		if o.Contract.Unique != nil {
+			m.duplicates.WithLabelValues(name, "refused")
+			m.duplicates.WithLabelValues(name, "approved")
+			m.settled.WithLabelValues(name, string(events.OutcomeNoEffect), string(events.ReasonDuplicate))
+		}
 		for _, reason := range unknownReasons {
 			m.unknown.WithLabelValues(name, string(reason))
 		}

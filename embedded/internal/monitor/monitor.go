@@ -19,15 +19,16 @@ type Monitor struct {
 	Appends  Appends
 	Refusals Refusals
 
-	view      func() View
-	registry  *prometheus.Registry
-	settled   *prometheus.CounterVec
-	unknown   *prometheus.CounterVec
-	refused   *prometheus.CounterVec
-	takeovers prometheus.Counter
-	admit     prometheus.Histogram
-	appends   prometheus.Histogram
-	send      *prometheus.HistogramVec
+	view       func() View
+	registry   *prometheus.Registry
+	settled    *prometheus.CounterVec
+	unknown    *prometheus.CounterVec
+	refused    *prometheus.CounterVec
+	duplicates *prometheus.CounterVec
+	takeovers  prometheus.Counter
+	admit      prometheus.Histogram
+	appends    prometheus.Histogram
+	send       *prometheus.HistogramVec
 
 	mu      sync.Mutex
 	claimed map[events.EffectID]claimedEffect
@@ -48,11 +49,12 @@ func New(view func() View) *Monitor {
 	m.settled = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_settled_total", Help: "Effects settled with a proven outcome."}, []string{"operation", "outcome", "reason"})
 	m.unknown = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_unknown_total", Help: "Effects whose outcome became unknown."}, []string{"operation", "reason"})
 	m.refused = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_refused_total", Help: "Requests that were refused, by error code."}, []string{"code"})
+	m.duplicates = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_duplicates_total", Help: "Effects whose business key was held, by whether they were refused or approved."}, []string{"operation", "decision"})
 	m.takeovers = prometheus.NewCounter(prometheus.CounterOpts{Name: "effectd_takeovers_total", Help: "Times that this node has become the leader."})
 	m.admit = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_admit_seconds", Help: "Time from an admission request to its durable decision.", Buckets: durationBuckets})
 	m.appends = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_append_seconds", Help: "Time from appending an entry to its acknowledgement.", Buckets: durationBuckets})
 	m.send = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "effectd_send_seconds", Help: "Time from claiming an effect to recording its result.", Buckets: durationBuckets}, []string{"operation"})
-	m.registry.MustRegister(m.settled, m.unknown, m.refused, m.takeovers, m.admit, m.appends, m.send, viewCollector{view},
+	m.registry.MustRegister(m.settled, m.unknown, m.refused, m.duplicates, m.takeovers, m.admit, m.appends, m.send, viewCollector{view},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
@@ -91,13 +93,27 @@ func (m *Monitor) event(ev *events.Event) {
 		m.mu.Lock()
 		m.claimed[ev.EffectID] = claimedEffect{ev.Operation, ev.Time}
 		m.mu.Unlock()
+	case events.Permitted:
+		if d.Permit.Authorization.Lifts.OrZero().DuplicateOf != "" {
+			m.duplicates.WithLabelValues(string(ev.Operation), "approved").Inc()
+		}
+	case events.Refused:
+		m.countDuplicate(ev, d.Reason)
 	case events.Settled:
+		m.countDuplicate(ev, d.Reason)
 		m.settled.WithLabelValues(string(ev.Operation), string(d.Outcome), string(d.Reason)).Inc()
 		m.observeSend(ev)
 	case events.Unknown:
 		m.unknown.WithLabelValues(string(ev.Operation), string(d.Reason)).Inc()
 		m.observeSend(ev)
 	default: // other events are reflected in the state gauges
+	}
+}
+
+// countDuplicate counts the effect that ev ends, if the reason is that it is a duplicate.
+func (m *Monitor) countDuplicate(ev *events.Event, reason events.Reason) {
+	if reason == events.ReasonDuplicate {
+		m.duplicates.WithLabelValues(string(ev.Operation), "refused").Inc()
 	}
 }
 

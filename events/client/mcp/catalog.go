@@ -128,6 +128,10 @@ func toolOf(name string, o catalogEntry) *sdk.Tool {
 		text[0] = "Runs the operation " + string(o.Name) + "."
 	}
 	text = append(text, costText(o))
+	if u := o.Unique; u != nil {
+		duplicate := map[string]string{"refuse": "is refused", "approval": "waits for a person"}[u.Duplicate]
+		text = append(text, "An action is identified by "+u.Key+". A second request for it "+duplicate+", whatever its step.")
+	}
 	if len(o.lacks) > 0 {
 		text = append(text, "Its contract does not guarantee: "+strings.Join(o.lacks, "; ")+". If a response is lost, the outcome may stay unknown.")
 	}

@@ -2,6 +2,7 @@ package mcp
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -19,6 +20,9 @@ const (
 	// The effect may have expired in the meantime, and without retry a repeat would only report
 	// that.
 	sameStepLater = " After that, call the tool again with the same step, the same payload and retry: true."
+
+	alreadyRequested = "This action was already requested. Do not request it again: not under another step, and not with a " +
+		"changed payload. " + tellUser
 
 	// The run id must stay the same, because steps are recognized only within their run.
 	continueElsewhere = " To continue, an operator must open another task and restart this server with it and the same run " +
@@ -48,6 +52,9 @@ func describeSettled(x *wire.Effect) (what, next string) {
 		what, next = "It is proven that "+name+" did not happen.", newStep
 		if x.Reason != "" && x.Reason != events.ReasonClassified {
 			what += " Reason: " + string(x.Reason) + "."
+		}
+		if x.Reason == events.ReasonDuplicate {
+			next = alreadyRequested
 		}
 	case events.OutcomePartial:
 		what, next = name+" only partially succeeded.", tellUser+" Do not do the rest in another way: a person must decide what is missing."
@@ -109,7 +116,7 @@ func adviceAfterMismatch(x *wire.Effect) string {
 	switch {
 	case x.Retryable:
 		return "To try the earlier action again, call the tool with its first payload and retry: true." + other
-	case x.State == wire.StateRefused:
+	case x.State == wire.StateRefused, x.Reason == events.ReasonDuplicate:
 		return adviceAfterRefusal(x.Reason)
 	case x.State == wire.StatePermitted && x.AdmitError != nil:
 		return "The earlier call is sent only if you repeat it unchanged. To replace it, give this call a different step " +
@@ -150,11 +157,25 @@ func reservedBy(x *wire.Effect) events.Amounts {
 	return out
 }
 
+// describeRefusal returns the sentence that gives the reason of a refused effect, unless the text
+// already shown contains that reason.
+func describeRefusal(x *wire.Effect, shown string) string {
+	switch {
+	case x.Reason == events.ReasonDuplicate && x.DuplicateOf != "" && !strings.Contains(shown, string(x.DuplicateOf)):
+		return " It repeats the action of effect " + string(x.DuplicateOf) + "."
+	case x.Refusal != nil && !strings.Contains(shown, x.Refusal.Reason):
+		return " The reason given: " + strconv.Quote(x.Refusal.Reason) + "."
+	}
+	return ""
+}
+
 // adviceAfterRefusal returns the next step for an effect that was refused before it was sent.
 func adviceAfterRefusal(why events.Reason) string {
 	switch why {
 	case events.ReasonApprovalDenied:
 		return "A person denied it. " + tellUser + " Do not request the same thing again; use a new step only for what your user wants instead."
+	case events.ReasonDuplicate:
+		return alreadyRequested
 	case events.ReasonPolicyDenied:
 		return "The owner's policy does not allow it. " + tellUser + " Use a new step only for what your user wants instead."
 	case events.ReasonRunCancelled, events.ReasonTaskClosed:

@@ -42,6 +42,9 @@ type Result struct {
 	RetryNumber  int         `json:"retry_number,omitzero"`
 	HeldBy       wire.HeldBy `json:"held_by,omitzero"`
 
+	Refusal     *events.Refusal `json:"refusal,omitzero"`
+	DuplicateOf events.EffectID `json:"duplicate_of,omitzero"`
+
 	summary string // human-readable description of the state
 	failed  bool   // report a tool error: nothing happened, and nothing will without another call
 }
@@ -70,13 +73,14 @@ func newToolResult(structured any, words string, failed bool) (*sdk.CallToolResu
 func describe(x *wire.Effect) Result {
 	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: stepOf(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
+	r.Refusal, r.DuplicateOf = x.Refusal, x.DuplicateOf
 	switch x.State {
 	case wire.StateSettled:
 		r.summary, r.Next = describeSettled(x)
 	case wire.StateUnknown:
 		r.summary, r.Next = describeUnknown(x)
 	case wire.StateRefused:
-		r.summary, r.Next = "It was refused and never sent.", adviceAfterRefusal(x.Reason)
+		r.summary, r.Next = "It was refused and never sent."+describeRefusal(x, ""), adviceAfterRefusal(x.Reason)
 	case wire.StatePrepared, wire.StatePermitted:
 		r.summary, r.Next = describeNotAdmitted(x)
 	default:
@@ -110,6 +114,9 @@ func waitingResult(w client.Waiting) Result {
 		lead = "It needs " + strconv.Itoa(p.Needed) + " approvals by different people, and has " + strconv.Itoa(len(*p.Approvals)) + ": "
 	}
 	r.summary = lead + w.Who + " can approve it until " + w.Until.UTC().Format(time.RFC3339) + ". If it is approved, it is sent automatically." + describeIdentity(&w.Effect)
+	if w.DuplicateOf != "" {
+		r.summary += " It repeats the action of effect " + string(w.DuplicateOf) + "."
+	}
 	return r
 }
 
@@ -174,7 +181,7 @@ func refusedResult(step events.CausalID, e *wire.Error) Result {
 			r.summary += " The effect fits the limit in " + strconv.FormatInt((e.RetryAfterMS+999)/1000, 10) + " s."
 		}
 		if e.Effect != nil {
-			r.summary += describeIdentity(e.Effect)
+			r.summary += describeRefusal(e.Effect, why) + describeIdentity(e.Effect)
 		}
 	}
 	return r

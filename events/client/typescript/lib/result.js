@@ -15,6 +15,7 @@ const next = {
   correct: "fix the cause given in the message, and retry with the same ids",
   newStep: "the effect was never sent; if you still need it, submit it as a new step",
   retry: "the effect was not sent; to try again, submit the same request under the same step with retry",
+  duplicate: "the effect was not sent, because the action was already requested; do not submit it under other ids",
   look: "check the outcomes of this run's effects first; use new ids only for new actions",
 };
 
@@ -43,7 +44,8 @@ export function resultOf(effect) {
     case "refused": {
       const reason = effect.reason ?? "illegal_transition"; // a collected effect has no reason
       const code = codes[/** @type {keyof typeof codes} */ (reason)] ?? reason;
-      return refusedBy({ code: /** @type {import("../wire.js").Code} */ (code), message: "the effect was refused before it was sent", effect });
+      const why = effect.refusal?.reason ? `: ${effect.refusal.reason}` : "";
+      return refusedBy({ code: /** @type {import("../wire.js").Code} */ (code), message: `the effect was refused before it was sent${why}`, effect });
     }
     case "prepared":
       return { kind: "waiting", approvers: effect.permit?.approvers ?? [], until: effect.expires_at, effect };
@@ -72,6 +74,7 @@ export function refusedBy({ code, message, field, limit, retry_after_ms, effect 
     case "permitted":
       return refused(true, next.later);
     case "refused":
+      if (code === "duplicate_effect") return refused(false, next.duplicate);
       return effect.retryable && code === "expired" ? refused(true, next.retry) : refused(false, next.newStep);
   }
   return refused(false, next.look);

@@ -1,0 +1,128 @@
+package datadir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A Version is a version of an operation, with the template of its business key.
+type Version struct {
+	Name   events.OperationName
+	Number int64
+	Key    string // empty if the version declares no key
+	Active bool   // the version is registered and not retired
+}
+
+// VersionOf returns the version that a contract declares.
+func VersionOf(c *operation.Contract) Version {
+	v := Version{Name: c.Name, Number: c.Version}
+	if c.Unique != nil {
+		v.Key = c.Unique.Key
+	}
+	return v
+}
+
+// Versions returns the registered versions with which [KeyWarnings] compares contracts, as far as
+// they can be read. It queries the running node. If none is running, it reads the log, but only for
+// a contract that has a business key and may have an earlier version.
+func Versions(ctx context.Context, data string, contracts []*operation.Contract) []Version {
+	contracts = slices.DeleteFunc(slices.Clone(contracts), func(c *operation.Contract) bool { return c.Version == 1 })
+	if len(contracts) == 0 {
+		return nil
+	}
+	target := connect.Target{Data: data}
+	listed, err := listOperations(ctx, target)
+	if errors.Is(err, connect.ErrNotRunning) && slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Unique != nil }) {
+		return loggedVersions(ctx, target)
+	}
+	var all []Version
+	for _, o := range listed {
+		v := Version{Name: o.Name, Number: o.Version, Active: !o.Retired}
+		if o.Unique != nil {
+			v.Key = o.Unique.Key
+		}
+		all = append(all, v)
+	}
+	return all
+}
+
+func listOperations(ctx context.Context, target connect.Target) ([]wire.Operation, error) {
+	who, err := target.Identity(events.RoleOperator)
+	if err != nil {
+		return nil, err
+	}
+	c, err := who.Dial()
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	list, err := c.Operations(ctx)
+	return list.Items, err
+}
+
+func loggedVersions(ctx context.Context, target connect.Target) (all []Version) {
+	log, closeLog, err := target.OpenLog(ctx)
+	if err != nil {
+		return nil
+	}
+	defer closeLog()
+	// after an error, the warnings cover the versions read so far
+	_ = logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
+		for _, ev := range s.Events {
+			if d, ok := ev.Data.(events.OperationRegistered); ok {
+				if c, err := operation.CompileIn(s.V, "contract", []byte(d.Contract)); err == nil {
+					all = append(all, VersionOf(c))
+					all[len(all)-1].Active = true
+				}
+			} else if d, ok := ev.Data.(events.OperationRetired); ok {
+				if i := slices.IndexFunc(all, func(v Version) bool { return v.Name == ev.Operation && v.Number == d.Version }); i >= 0 {
+					all[i].Active = false
+				}
+			}
+		}
+		return nil
+	})
+	return all
+}
+
+// KeyWarnings compares the business key of c with the earlier versions of its operation in others.
+// It warns if the key differs from the previous key, and about each active version that a producer
+// could request in order to avoid the key.
+func KeyWarnings(c *operation.Contract, others []Version) (warnings []operation.Doubt) {
+	this := VersionOf(c)
+	warn := func(says, next string) {
+		line, column := c.UniquePosition()
+		warnings = append(warnings, operation.Doubt{Line: line, Column: column, Key: "unique.key", Says: says, Next: next, Warning: true})
+	}
+	var previous Version
+	for _, v := range others {
+		if v.Name != this.Name || v.Number >= this.Number {
+			continue
+		}
+		if v.Number > previous.Number {
+			previous = v
+		}
+		if v.Active && v.Key == "" && this.Key != "" {
+			warn(fmt.Sprintf("version %d has no key, so a producer that requests that version can repeat an action", v.Number),
+				fmt.Sprintf("retire it: effectd operation retire %s %d", v.Name, v.Number))
+		}
+	}
+	switch {
+	case previous.Key == "" || previous.Key == this.Key:
+	case this.Key == "":
+		warn(fmt.Sprintf("version %d had the key %q, and this version has none, so its effects are never duplicates", previous.Number, previous.Key),
+			"keep unique unless the action may be repeated")
+	default:
+		warn(fmt.Sprintf("the key expression changes from %q in version %d to %q, so a repeat of an earlier effect may not be "+
+			"recognized", previous.Key, previous.Number, this.Key), "make sure that both expressions give the same key for the same action")
+	}
+	return warnings
+}

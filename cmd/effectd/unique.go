@@ -1,0 +1,116 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// keyWarnings compares the business key of each contract with the earlier versions among the
+// contracts and in the ledger of a data directory. It returns the warnings by file.
+func (e *env) keyWarnings(data string, contracts []*operation.Contract) map[string][]operation.Doubt {
+	known := datadir.Versions(e.ctx, data, contracts)
+	for _, c := range contracts {
+		known = append(known, datadir.VersionOf(c))
+	}
+	warnings := map[string][]operation.Doubt{}
+	for _, c := range contracts {
+		warnings[c.File] = datadir.KeyWarnings(c, known)
+	}
+	return warnings
+}
+
+// noteKeyWarnings prints the result of [env.keyWarnings].
+func (e *env) noteKeyWarnings(data string, contracts []*operation.Contract) {
+	warnings := e.keyWarnings(data, contracts)
+	for _, c := range contracts {
+		for _, w := range warnings[c.File] {
+			e.note("warning: %s", sanitize(fmt.Sprintf("%s:%d:%d: %s: %s; %s", c.File, w.Line, w.Column, w.Key, w.Says, w.Next)))
+		}
+	}
+}
+
+// keyWarnings returns the warnings about business keys by file. The earlier versions come from the
+// other files of the command, the files next to them, and the ledger.
+func (c *operationCheckCmd) keyWarnings(e *env) map[string][]operation.Doubt {
+	var contracts []*operation.Contract
+	read := func(file string) {
+		if source, err := os.ReadFile(file); err == nil {
+			if k, err := operation.Propose(file, source); err == nil {
+				contracts = append(contracts, k)
+			}
+		}
+	}
+	for _, file := range c.Files {
+		read(file)
+	}
+	if !slices.ContainsFunc(contracts, func(k *operation.Contract) bool { return k.Version > 1 }) {
+		return nil
+	}
+	data := c.Data
+	if dir, err := filepath.Abs(filepath.Dir(c.Files[0])); err == nil && filepath.Base(dir) == "operations" {
+		data = cmp.Or(data, filepath.Dir(dir))
+		neighbors, _ := filepath.Glob(filepath.Join(dir, "*.y*ml")) // the pattern is valid
+		for _, file := range neighbors {
+			read(file)
+		}
+	}
+	return e.keyWarnings(cmp.Or(data, defaultDataDir), contracts)
+}
+
+// duplicateFields shows an approver the earlier effect that has the same business key.
+func duplicateFields(p *page, d *wire.Duplicate, now time.Time) {
+	if d == nil {
+		return
+	}
+	if d.Unsettled {
+		p.field("UNSETTLED", "an earlier effect with this business key has no final outcome yet, and may still take effect")
+	}
+	state := string(d.State)
+	if d.Collected {
+		state = "no longer stored"
+	} else if d.Effect != nil {
+		state = describeState(d.Effect)
+	}
+	p.field("duplicate of", string(d.EffectID)+", "+state+", requested by "+string(d.Principal))
+	if x := d.Effect; x != nil {
+		p.field("its request", display.Fields(d.Exposed))
+		p.field("its cost", formatAmounts(x.Cost))
+		p.field("its reference", x.ProviderRef)
+		p.field("its time", formatTime(x.CreatedAt, now))
+	}
+	if d.Others > 0 {
+		p.field("also held by", count(d.Others, "other effect", "other effects"))
+	}
+}
+
+// refusalFields shows the business key, and the policies that refused the effect. The state already
+// includes their reason.
+func refusalFields(p *page, x *wire.Effect) {
+	if r := x.Refusal; r != nil && len(r.Policies) > 0 {
+		p.field("refused by", strings.Join(r.Policies, ", "))
+	}
+	p.field("business key", x.BusinessKey)
+	p.field("duplicate of", string(x.DuplicateOf))
+}
+
+// duplicateHint returns the hint for an effect that ended as a duplicate, or "" for any other.
+func duplicateHint(x *wire.Effect) string {
+	switch {
+	case x.Reason != events.ReasonDuplicate:
+		return ""
+	case x.DuplicateOf != "":
+		return "this effect was not sent, because the action was already requested; see its outcome: effectd get " + shellWord(string(x.DuplicateOf))
+	}
+	return "this effect was not sent, because the action was already requested; an operator can see by which effect: effectd get " + shellWord(string(x.EffectID))
+}

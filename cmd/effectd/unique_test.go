@@ -1,0 +1,79 @@
+package main
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+func submitFor(step, account string, more ...string) []string {
+	return append([]string{"submit", "-t", "shop", "-o", "charge", "--run-id", step, "--causal-id", step, `{"account":"` + account + `"}`}, more...)
+}
+
+func TestDuplicateIsRefused(t *testing.T) {
+	t.Parallel()
+	do, _ := scriptedLedger(t, retriedCharge+`unique: {key: "account/${payload.account}"}`, 429, 200)
+	do(submitFor("rejected", "Ab", "--wait", "terminal")...).want(t, 1)
+	first := string(decodeJSON[wire.Effect](t, do(submitFor("first", "Ab", "--wait", "terminal", "--json")...).want(t, 0)).EffectID)
+	for range 2 { // a repeat has the same reply
+		do(submitFor("renamed", " ａB")...).want(t, 1).wantStderr(t, "duplicate_effect: effect "+first, "effectd get "+first)
+	}
+	do(submitFor("rejected", "Ab", "--retry")...).want(t, 1).wantStderr(t, "duplicate_effect")
+	do("get", "--run-id", "renamed", "--causal-id", "renamed").want(t, 0).wantStdout(t, "refused: duplicate_effect", "account/ab", first)
+	do(submitFor("invisible", `a\u200bb`)...).want(t, 1).wantStderr(t, "input_schema_violation", "invisible")
+	do("verify").want(t, 0)
+}
+
+func TestDuplicateIsApproved(t *testing.T) {
+	t.Parallel()
+	do, _ := scriptedLedger(t, retriedCharge+`unique: {key: "account/${payload.account}", duplicate: approval}`, 500, 200)
+	do(submitFor("first", "a", "--wait", "terminal")...).want(t, int(exitUnknown))
+	first := string(decodeJSON[wire.Effect](t, do("get", "--run-id", "first", "--causal-id", "first", "--json")).EffectID)
+	second := string(decodeJSON[wire.Effect](t, do(submitFor("second", "a", "--wait", "none", "--json")...).want(t, 0)).EffectID)
+	r := do("approve", second, "--yes").want(t, 0).wantStderr(t, first+", unknown").wantStdout(t, "duplicate of", first)
+	if !strings.HasPrefix(r.err, "UNSETTLED") {
+		t.Errorf("the page does not begin with the warning:\n%s", r.err)
+	}
+	do(submitFor("second", "a", "--wait", "terminal")...).want(t, 0)
+	do("history", second).want(t, 0).wantStdout(t, "as a duplicate of "+first)
+	do("verify").want(t, 0)
+}
+
+func TestChangedKeyIsReported(t *testing.T) {
+	t.Parallel()
+	dir := ledgerDir(t)
+	file := filepath.Join(dir, "operations", "charge.yaml")
+	write := func(version, unique string) {
+		writeTo(t, dir, "operations/charge.yaml", strings.NewReplacer("URL", "http://127.0.0.1:9", "version: 1", "version: "+version).Replace(retriedCharge)+unique)
+	}
+	write("1", "")
+	serve(t, dir)
+	write("2", `unique: {key: "${payload.account}"}`)
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "effectd operation retire charge 1")
+	effectd(t, "operation", "retire", "charge", "1", "--data", dir).want(t, 0)
+	write("3", `unique: {key: "${payload.account}", within: 30d}`)
+	if r := effectd(t, "policy", "apply", "--data", dir).want(t, 0); strings.Contains(r.err, "unique") {
+		t.Errorf("a warning although the key is the same: %s", r.err)
+	}
+	write("4", `unique: {key: "account/${payload.account}"}`)
+	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "warning: unique.key: the key expression changes")
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "unique.key: the key expression changes")
+	write("5", "")
+	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "this version has none")
+}
+
+func TestRefusalShowsTheReason(t *testing.T) {
+	t.Parallel()
+	dir := ledgerDir(t)
+	writeTo(t, dir, "operations/charge.yaml", strings.ReplaceAll(retriedCharge, "URL", "http://127.0.0.1:9"))
+	writeTo(t, dir, "policy.cedar", `permit(principal, action == Action::"observe", resource);
+@id("frozen") @reason("the books are closed") forbid(principal, action == Action::"commit", resource);`)
+	serve(t, dir)
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do("task", "open", "shop", "--holder", "main/producer").want(t, 0)
+	do(submitFor("s", "a")...).want(t, 1).wantStderr(t, "policy_denied", "the books are closed")
+	do("get", "--run-id", "s", "--causal-id", "s").want(t, 0).wantStdout(t, "frozen", "the books are closed")
+	do("get", "--run-id", "s", "--causal-id", "s", "--json").want(t, 0).wantStdout(t, `"refusal":{"policies":["frozen"],"reason":"the books are closed"}`)
+}
