@@ -198,6 +198,13 @@ def test_limit_reports_when_to_retry(ledger):
     assert (result.limit, result.retry_after, result.again) == (limit, 1.5, True)
 
 
+def test_advice_for_a_duplicate_rules_out_a_new_step(ledger):
+    with ledger.client({"reply": effect("refused", reason="duplicate_effect")}) as client:
+        result = client.step(run="r", step="s")
+    assert (result.code, result.again) == ("duplicate_effect", False)
+    assert "do not submit" in result.next
+
+
 def test_amendment_always_has_a_revision(ledger):
     with ledger.client({"reply": {"revision": 3}, "always": True}) as client:
         client.amend_task("t", limits=[])

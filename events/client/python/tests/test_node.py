@@ -81,6 +81,20 @@ def test_approval(client, flavor, node, bank):
         assert outcome.result().outcome == "succeeded"
 
 
+def test_amendment_lifts_a_limit(client, flavor, node):
+    task = f"limited-{flavor}"
+    node.cli("task", "open", task, "-b", "usd_cents=500", "--holder=main/producer")
+    with connect(flavor, node.url, node.cli("user", "token", "operator")) as operator:
+        limits = [{"unit": "usd_cents", "max": 99, "window": "day"}]
+        limited = operator.amend_task(task, limits=limits)
+        refused = client.do(**charge(task, task=task))
+        assert (refused.code, refused.limit["max"], refused.again) == ("limit_exceeded", 99, True)
+        with pytest.raises(effectd.Refusal, match="revision_mismatch"):
+            operator.amend_task(task, limits=[], revision=limited["revision"] - 1)
+        operator.amend_task(task, limits=[])
+    assert client.do(**charge(task, task=task)).outcome == "succeeded"
+
+
 def test_revoked_token_is_denied(flavor, node):
     issued = json.loads(node.cli("user", "token", "producer", "--json"))
     with connect(flavor, node.url, issued["token"]) as client:

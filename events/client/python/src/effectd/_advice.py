@@ -58,6 +58,8 @@ NEXT: dict[str | None, str] = {
     "pause",
     "limit_exceeded": "the cost exceeds a limit of the task; retry the same step when the limit "
     "has reset or has been raised, with retry=True in case the effect has expired by then",
+    "duplicate_effect": "another effect already covers this action; check its outcome, and do not "
+    "submit the action under another step",
     "unknown_verb": f"correct the URL of the HTTP API; then retry the same step{_EARLIER}",
     "method_not_allowed": "a proxy must not change the request's method; then retry the same "
     f"step{_EARLIER}",
@@ -85,6 +87,8 @@ def advise(code: str | None, effect: dict[str, Any] | None) -> tuple[bool, str]:
     """Return whether the run and step can be reused, and the next step."""
     advice = NEXT.get(code, "follow the advice in the message, and keep using the same step")
     match effect:
+        case _ if code == "duplicate_effect":
+            return False, advice
         case None:
             return code not in _USED_UP, advice
         case {"state": "prepared" | "permitted"}:
