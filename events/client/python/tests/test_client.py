@@ -205,6 +205,13 @@ def test_advice_for_a_duplicate_rules_out_a_new_step(ledger):
     assert "do not submit" in result.next
 
 
+def test_waiting_counts_the_missing_approvals(ledger):
+    permit = {"state": "pending", "needed": 3, "approvals": ["a"], "approvers": ["b", "c", "d"]}
+    pending = effect("prepared", permit=permit, expires_at="2026-03-01T10:00:00Z")
+    with ledger.client({"reply": pending}) as client:
+        assert "by 2 of b, c, d, until 2026-03-01T10:00:00Z" in str(client.do(**ASK))
+
+
 def test_amendment_always_has_a_revision(ledger):
     with ledger.client({"reply": {"revision": 3}, "always": True}) as client:
         client.amend_task("t", limits=[])

@@ -55,6 +55,9 @@ class Waiting:
 
     def __str__(self) -> str:
         who = " or ".join(self.approvers) or "an approver"
+        permit = self.effect["permit"]
+        if (missing := permit.get("needed", 1) - len(permit.get("approvals", []))) > 1:
+            who = f"{missing} of {', '.join(self.approvers) or 'the approvers'}"
         return f"waiting for approval by {who}, until {self.until:%Y-%m-%dT%H:%M:%SZ}"
 
 
