@@ -87,6 +87,8 @@ func (c Report) decide(t *draft) *wire.Error {
 	switch {
 	case c.Result.Outcome != events.OutcomeUnknown:
 		t.prove(e, events.SystemActor, c.Result, settleOptions{late: e.State == wire.StateUnknown, auditIncomplete: c.AuditIncomplete})
+	case e.State == wire.StateDispatched && t.s.isRead(e):
+		t.endRead(e, c.Result.Reason, passing, c.AuditIncomplete)
 	case e.State == wire.StateDispatched:
 		t.markUnknown(e, events.Unknown{Reason: c.Result.Reason, Evidence: &passing, SendEnded: over,
 			AuditIncomplete: c.AuditIncomplete})
@@ -149,6 +151,9 @@ func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleOptions)
 		e = t.emitFor(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
 	cost, overrun, invalid := chargedCost(e, r)
+	if r.Outcome == events.OutcomeNoEffect && e.Claim != nil && t.s.isRead(e) {
+		cost[UnitEffects] = 1 // otherwise reads that fail would be unlimited
+	}
 	settled := events.Settled{Outcome: r.Outcome, Means: r.Means, Reason: r.Reason, Evidence: r.Evidence, Cost: cost,
 		CostInvalid: invalid, Overrun: overrun, ProviderRef: r.ProviderRef, Late: as.late, AuditIncomplete: as.auditIncomplete, AttemptID: as.attempt}
 	if t.s.allowsRetry(e, r) {
@@ -165,7 +170,7 @@ func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleOptions)
 // contradict records evidence that disagrees with the settled outcome. Any additional cost that it
 // proves is charged as overrun.
 func (t *draft) contradict(e *Effect, actor events.Actor, r Result) {
-	if e.isConsistentWith(r) {
+	if e.isConsistentWith(r) || t.s.isRead(e) { // a late response to a read does not show a change
 		return
 	}
 	for _, c := range e.Contradicted {
@@ -222,8 +227,12 @@ func (t *draft) markLost(e *Effect) {
 	if ended {
 		detail = "the claiming process has ended"
 	}
-	t.markUnknown(e, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended,
-		Evidence: &events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}})
+	evidence := events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}
+	if t.s.isRead(e) {
+		t.endRead(e, events.ReasonDispatcherLost, evidence, false)
+		return
+	}
+	t.markUnknown(e, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended, Evidence: &evidence})
 }
 
 // incarnationEnded reports whether the log contains a later incarnation of the same node. Only one

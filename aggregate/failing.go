@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -40,7 +41,9 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 		return
 	}
 	before, known := h.Failing[ev.Operation]
-	works := reason == events.ReasonClassified && !isServiceFailure(proof.Status)
+	// Only a read is settled by a response that no rule matches, such as "no such file".
+	isExpected := reason == events.ReasonClassified || reason == events.ReasonUnclassified && ev.Type == events.TypeSettled
+	works := isExpected && !isServiceFailure(proof.Status)
 	if works && !known {
 		return
 	}
@@ -71,7 +74,8 @@ func isServiceFailure(status int64) bool {
 func (h Head) FailingAt(at events.Instant) map[events.OperationName]Failing {
 	all := map[events.OperationName]Failing{}
 	for name, f := range h.Failing {
-		if f.Sends >= failureThreshold && at.Sub(f.Last) <= failureTTL {
+		isLasting := f.Sends >= failureThreshold || strings.HasPrefix(f.Detail, operation.ToolChanged)
+		if isLasting && at.Sub(f.Last) <= failureTTL {
 			all[name] = f
 		}
 	}

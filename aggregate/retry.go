@@ -67,7 +67,7 @@ func (s *State) KeyOwner(c *Causal) events.EffectID {
 // qualifies even if the log has not recorded the expiry yet.
 func (s *State) endedRetryably(e *Effect, at events.Instant) bool {
 	switch {
-	case e.PreparedIn == (events.Position{}):
+	case e.PreparedIn == (events.Position{}), s.isRead(e):
 		return false
 	case e.Refused != nil:
 		return e.Refused.Reason == events.ReasonExpired && e.Permit != nil
@@ -237,5 +237,5 @@ func (s *State) allowsRetry(e *Effect, r Result) bool {
 		return false
 	}
 	op := s.contract(&e.Prepared.Binding)
-	return op != nil && op.Contract.RuleRetries(r.Evidence.Rule)
+	return op != nil && !op.Contract.ReadOnly && op.Contract.RuleRetries(r.Evidence.Rule)
 }

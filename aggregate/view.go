@@ -190,7 +190,8 @@ func (s *State) OperationView(o *Operation) wire.Operation {
 func (o *Operation) View() wire.Operation {
 	k := o.Contract
 	return wire.Operation{Name: k.Name, Version: k.Version, Digest: k.Digest, Description: k.Description,
-		Adapter: k.Kind, Retired: o.Retired, Input: k.Input, Units: k.Units, Cost: k.BoundText(), Outcomes: k.Classifies(), Supports: k.Supports()}
+		Adapter: k.Kind, Retired: o.Retired, Input: k.Input, Units: k.Units, Cost: k.BoundText(), Outcomes: k.Classifies(), Supports: k.Supports(),
+		ReadOnly: k.ReadOnly, ReturnResponse: k.ReturnResponse}
 }
 
 // MaySee reports whether a principal may read an effect. An effect is always visible to its

@@ -64,10 +64,6 @@ func (d *Dispatcher) dispatch(ctx context.Context, t task) nextAction {
 		return actionRetry
 	}
 	if err != nil {
-		if !d.cfg.Last() {
-			d.cfg.Logger.Warn("cannot send effect from this node; leaving it to the leader", "effect_id", e.ID, "error", err)
-			return actionDone
-		}
 		return d.abandon(ctx, e, err)
 	}
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.close != nil {
@@ -75,6 +71,9 @@ func (d *Dispatcher) dispatch(ctx context.Context, t task) nextAction {
 	}
 	if !d.prepare(t, ready) {
 		return actionRequeue
+	}
+	if shot, ok := ready.Shot.(exchangeShot); ok && shot.unsendable != nil && shot.unsendable() != nil {
+		return d.abandon(ctx, e, shot.unsendable())
 	}
 	slot, err := d.spool.Reserve()
 	if err != nil {
@@ -154,8 +153,12 @@ func (d *Dispatcher) credential(s *aggregate.State, c *operation.Contract, held 
 	return c.Fingerprint(d.cfg.CredentialKey, held.Value)
 }
 
-// abandon settles an effect that can never be sent.
+// abandon settles an effect that this node cannot send. A standby leaves that to the leader.
 func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, cause error) nextAction {
+	if !d.cfg.Last() {
+		d.cfg.Logger.Warn("cannot send effect from this node; leaving it to the leader", "effect_id", e.ID, "error", cause)
+		return actionDone
+	}
 	_, err := d.ledger.Do(ctx, events.SystemActor, aggregate.Abandon{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Detail: cause.Error()})
 	if err != nil {
 		return actionRetry
@@ -238,7 +241,7 @@ func (l renderedSend) sanitizeResult(r aggregate.Result) aggregate.Result {
 }
 
 func (d *Dispatcher) keepResponse(e *aggregate.Effect, ready renderedSend, x Exchange) {
-	response, truncated := cmp.Or(x.Answer, x.Partial), x.Answer == nil
+	response, truncated := cmp.Or(x.Answer, x.Partial), x.Answer == nil && !x.isWhole
 	if response == nil || d.cfg.KeepResponse == nil || ready.contract.ResponseLimit(x.Result.Outcome) == 0 {
 		return
 	}

@@ -8,8 +8,9 @@
 // Invariants:
 //
 //	D1  Nothing is sent for a claim that this process did not win, or before the claim's entry
-//	    is acknowledged and its position is fsynced in the anchor. A token request and a
-//	    handshake may precede the claim, because they carry no part of the effect's request.
+//	    is acknowledged and its position is fsynced in the anchor. A token request, a
+//	    handshake and the listing of an MCP server's tools may precede the claim, because they
+//	    carry no part of the effect's request.
 //	D2  One claim leads to at most one send. Redelivery, restarts and lost acknowledgments
 //	    change nothing, because only the claim decides.
 //	D3  The deadline counts on the monotonic clock from before the claim was requested, and the

@@ -18,6 +18,8 @@ type Exchange struct {
 	Partial *operation.Response
 	// Result contains the evidence. If Answer is nil, it also contains the proven outcome, if any.
 	Result aggregate.Result
+
+	isWhole bool // Partial is a complete message, but not one that rules may classify
 }
 
 // unsentExchange returns an exchange in which provably nothing was sent.
@@ -44,6 +46,9 @@ type exchangeShot struct {
 	// nothing. close releases the resources that prepare acquired. Both may be nil.
 	prepare func(ctx context.Context, deadline time.Time) error
 	close   func()
+	// unsendable returns the error for which the effect ends without a claim, if prepare found one.
+	// It may be nil.
+	unsendable func() error
 }
 
 // Fire implements [Shot].

@@ -98,36 +98,42 @@ func (r *httpRequest) prepare(ctx context.Context, deadline time.Time) error {
 
 func (r *httpRequest) close() { r.conn.Close() }
 
-// send authorizes the request and sends it. A 401 evicts the cached token, and is otherwise treated
-// like any other response.
-func (r *httpRequest) send(ctx context.Context, deadline time.Time) Exchange {
+// do authorizes the request and sends it. It also returns the derived credentials that the response
+// could echo. A 401 evicts the cached token, and is otherwise treated like any other response.
+func (r *httpRequest) do(ctx context.Context, opts httpcall.Options) (a httpcall.Answer, tokens []string) {
 	defer r.close()
 	if !r.prepared {
-		_ = r.prepare(ctx, deadline) // sets r.failure
+		_ = r.prepare(ctx, opts.Deadline) // sets r.failure
 	}
 	if r.failure != nil {
-		return r.adapter.notSent(r.failure)
+		return httpcall.Answer{Sent: httpcall.NotSent, Detail: r.failure.Error()}, nil
 	}
 	call, derived, err := r.endpoint.authorize(ctx, r.call, r.token, r.adapter.Now())
 	if err != nil {
-		return r.adapter.notSent(err)
+		return httpcall.Answer{Sent: httpcall.NotSent, Detail: err.Error()}, nil
 	}
-	a := r.conn.Do(ctx, withTraceParent(ctx, call), r.options(deadline))
+	a = r.conn.Do(ctx, withTraceParent(ctx, call), opts)
 	if a.Status == http.StatusUnauthorized && r.token != "" {
 		r.endpoint.tokens.Drop(r.token)
 	}
+	return a, r.endpoint.derivedSecrets(derived)
+}
+
+// send sends the request, and returns the evidence with the response.
+func (r *httpRequest) send(ctx context.Context, deadline time.Time) Exchange {
+	a, tokens := r.do(ctx, r.options(deadline))
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(r.adapter.Now()), Status: int64(a.Status), Detail: a.Detail}
 	switch a.Sent {
 	case httpcall.NotSent:
 		return unsentExchange(evidence)
 	case httpcall.Answered:
 		x := completedExchange(evidence, int64(a.Status), a.Headers, a.Body)
-		x.Answer.Tokens = r.endpoint.derivedSecrets(derived)
+		x.Answer.Tokens = tokens
 		return x
 	}
 	x := unknownExchange(a.Reason, evidence)
 	if p := a.Partial; p != nil {
-		x.Partial = &operation.Response{Status: int64(a.Status), Headers: p.Headers, Body: p.Body, Tokens: r.endpoint.derivedSecrets(derived)}
+		x.Partial = &operation.Response{Status: int64(a.Status), Headers: p.Headers, Body: p.Body, Tokens: tokens}
 	}
 	return x
 }

@@ -157,6 +157,9 @@ func newServices(d *directory, conns *connections) services {
 	out := services{HTTP: dispatcher.NewHTTP(time.Now)}
 	out.adapters = map[string]dispatcher.Adapter{operation.KindHTTP: out.HTTP, operation.KindFile: dispatcher.File{Now: time.Now},
 		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.dispatch}, operation.KindExec: d.execAdapter()}
+	tools := dispatcher.NewMCP(out.HTTP)
+	d.onRelease(func(context.Context) error { tools.Close(); return nil })
+	out.adapters[operation.KindMCP] = tools
 	maps.Copy(out.adapters, d.opts.Adapters)
 	return out
 }

@@ -129,7 +129,7 @@ type Settled struct {
 	AttemptID AttemptID `json:"attempt_id,omitzero"`
 	// AuditIncomplete is set if the result was spooled while the ledger was unavailable.
 	AuditIncomplete bool     `json:"audit_incomplete,omitzero"`
-	Cost            Amounts  `json:"cost"` // the amount charged per unit; {} for no_effect
+	Cost            Amounts  `json:"cost"` // per unit; for no_effect, at most the "effects" of a read
 	CostInvalid     bool     `json:"cost_invalid,omitzero"`
 	Evidence        Evidence `json:"evidence"`
 	Late            bool     `json:"late,omitzero"`

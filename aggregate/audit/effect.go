@@ -182,6 +182,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		a.checkDispatched(ev, e, d)
 	case events.Unknown:
 		a.checkUnknownReservation(e, d)
+		a.checkUnknownRead(e, d)
 		e.Incomplete = d.AuditIncomplete
 		a.checkCleanupEvidence(d.Evidence)
 		a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown += n })

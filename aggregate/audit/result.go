@@ -53,7 +53,7 @@ func (a *Audit) checkRetryRule(e *effectRecord, d events.Settled) {
 	}
 	a.requireFormat3("a settlement that allows a retry")
 	c := a.rules.contractOf(&e.Prepared.Binding)
-	byRule := e.Claim != nil && c != nil && c.RuleRetries(d.Evidence.Rule) &&
+	byRule := e.Claim != nil && c != nil && !c.ReadOnly && c.RuleRetries(d.Evidence.Rule) &&
 		(d.Reason == events.ReasonClassified || d.Reason == events.ReasonReconciled)
 	a.check(ruleContracts, d.Outcome == events.OutcomeNoEffect && d.RetryAfterMS >= 0 && (!d.Retry || byRule), RetryUnfounded,
 		"no rule of the contract allows a retry after this outcome")

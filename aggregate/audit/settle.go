@@ -13,6 +13,7 @@ func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled
 	}
 	a.checkOutcome(e, d)
 	a.checkRetryRule(e, d)
+	a.checkLostSend(e, d)
 	switch {
 	case e.Stage == admitted:
 		a.checkEndReason(ev, e, d.Reason)
@@ -58,12 +59,12 @@ func (a *Audit) checkRequiredEvidence(e *effectRecord, o events.Outcome, m event
 	}
 }
 
-// checkCost checks the charged cost. no_effect must cost nothing. Any other outcome must charge
-// every reserved unit, and record any excess over the bound as overrun.
+// checkCost checks the charged cost. An outcome other than no_effect must charge every reserved
+// unit, and record any excess over the bound as overrun.
 func (a *Audit) checkCost(e *effectRecord, d events.Settled) {
 	bound := e.Prepared.Binding.MaxCost
 	if d.Outcome == events.OutcomeNoEffect {
-		a.check(ruleBudget, len(d.Cost) == 0 && len(d.Overrun) == 0, CostMismatch, "the outcome is no_effect, but a cost was charged")
+		a.checkNoEffectCost(e, d)
 		return
 	}
 	ok := true

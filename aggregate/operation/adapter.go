@@ -65,7 +65,7 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 		return
 	}
 	if n.shape == object {
-		out.Kind = c.oneOf(c.need(n, "kind"), KindHTTP, KindNATS, KindExec, KindFile)
+		out.Kind = c.oneOf(c.need(n, "kind"), c.withFormat3Keys([]string{KindHTTP, KindNATS, KindExec, KindFile}, KindMCP)...)
 	}
 	var headers headerNames
 	switch out.Kind {
@@ -78,11 +78,14 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 		if out.Exec.SecretsInEnv {
 			c.checkEnvNames(s.get("secrets"))
 		}
+	case KindMCP:
+		out.MCP = c.mcp(n, s, l)
 	case KindFile:
 		out.file = c.fileWrite(n, l, out.Exposes)
 	default:
 		keys := []string{"kind", "method", "url", "headers", "body", "argv", "sha256", "guarantees", "root", "path", "content", "mode"}
-		c.section(n, c.withFormat3Keys(c.withFormat3Keys(keys, format3RequestKeys...), "keep_alive", "secrets_in")...)
+		c.section(n, c.withFormat3Keys(c.withFormat3Keys(keys, format3RequestKeys...), "keep_alive", "secrets_in", "params",
+			"command", "dir", "env", "tool", "schema_sha256")...)
 	}
 	out.Precondition = c.precondition(out.Kind, s.get("precondition"), l, out.send, &headers)
 	out.Idempotency = c.idempotency(out.Kind, s.get("idempotency"), &headers)

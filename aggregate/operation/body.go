@@ -45,7 +45,7 @@ func (c *compiler) body(r *request, s section, l *language, vars varSet, sendsPa
 		r.encoding = cmp.Or(c.oneOf(s.get("encoding"), encodingJSON, encodingForm, encodingRaw), encodingJSON)
 		lists := s.get("form_lists")
 		r.repeatLists = c.oneOf(lists, "indexed", "repeat") == "repeat"
-		if lists != nil && r.encoding != encodingForm {
+		if lists != nil && r.encoding != encodingForm && s.get("params") == nil {
 			c.errorf(lists, "requires \"encoding: form\"")
 		}
 	}

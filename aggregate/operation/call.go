@@ -99,6 +99,9 @@ func (r *request) build(v *scope) (Call, error) {
 	if out.URL, err = r.renderURL(v); err != nil {
 		return Call{}, fmt.Errorf("url: %w: %w", ErrUnsendable, err)
 	}
+	if out.URL, err = r.appendParams(out.URL, v); err != nil {
+		return Call{}, fmt.Errorf("params: %w: %w", ErrUnsendable, err)
+	}
 	for _, h := range r.headers {
 		value, err := h.value.render(v, nil)
 		if err != nil {

@@ -79,6 +79,10 @@ type Contract struct {
 	Cleanup []string      // conditions that must be true for a completed success
 	Input   events.Raw    // JSON Schema of the payload
 
+	// ReadOnly is the owner's statement that the operation changes nothing.
+	ReadOnly bool
+
+	MCP          *MCP
 	Exec         *Exec
 	Precondition *Precondition
 	Idempotency  *Idempotency
@@ -260,7 +264,7 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 func (c *compiler) contract(root *node) *Contract {
 	keys := c.withFormat2Keys([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
-	s := c.section(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "response_keep", "return_response")...)
+	s := c.section(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response")...)
 	c.integer(s.get("format"), 1, 1, 1) // file format; 1 is the only version
 	out := &Contract{
 		Format:      c.format,
@@ -299,6 +303,7 @@ func (c *compiler) contract(root *node) *Contract {
 	c.reconcile(out, s.get("reconcile"), l)
 	out.Preview = c.preview(s.get("preview"), l, out.Exposes)
 	c.pacing(out, s)
+	c.readOnly(out, s)
 	c.responseRetention(out, s)
 	c.checkSecretsUsed(out, s.get("secrets"))
 	out.referenceUses, out.secretUses, out.warnings = l.referenceUses, c.secretUses, c.warnings
@@ -366,16 +371,8 @@ func (c *compiler) target(n *node, l *language, s varSet, exposes []string, esca
 		return nil
 	}
 	for _, p := range t.parts {
-		if p.program == nil {
-			continue
-		}
-		if p.program.usesWholePayload {
-			c.errorf(n, "cannot use the whole payload here; select each field, as in payload.account")
-		}
-		for _, name := range p.program.fields {
-			if !slices.Contains(exposes, name) {
-				c.errorf(n, "payload.%s is used here, so it must be listed in \"exposes\"", name)
-			}
+		if p.program != nil {
+			c.checkExposed(n, p.program, exposes)
 		}
 	}
 	return t

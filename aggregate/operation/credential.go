@@ -20,6 +20,8 @@ func (c *Contract) sentSecrets() []string {
 	switch {
 	case c.send != nil:
 		return c.send.secrets
+	case c.MCP != nil:
+		return c.MCP.secrets(c.Secrets)
 	case c.Exec != nil && c.Exec.SecretsInEnv:
 		return c.Secrets
 	default:
@@ -33,7 +35,11 @@ func (c *Contract) ExecEnv(secret func(name string) (string, bool)) (env []strin
 	if c.Exec == nil {
 		return nil, nil
 	}
-	for _, name := range c.sentSecrets() {
+	return secretEnv(c.sentSecrets(), secret)
+}
+
+func secretEnv(names []string, secret func(name string) (string, bool)) (env []string, err error) {
+	for _, name := range names {
 		value, ok := secret(name)
 		if !ok {
 			return nil, fmt.Errorf("%w: %s", ErrSecretMissing, name)

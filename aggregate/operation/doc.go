@@ -3,7 +3,7 @@
 //
 //	YAML text ──Compile──▶ Contract ─┬─ Validate, Resource, Bound, Exposed   at prepare
 //	                                 ├─ HTTPPreview, Show                    before binding
-//	                                 ├─ HTTPSend, FileWrite                  after the claim
+//	                                 ├─ HTTPSend, FileWrite, ToolCall        after the claim
 //	                                 ├─ Classify                             on the response
 //	                                 └─ HTTPQuery, RunQuery                  to reconcile
 //

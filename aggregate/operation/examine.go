@@ -210,10 +210,11 @@ func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
 func (x *examiner) buildErrors(in Input) map[string]error {
 	_, send := x.HTTPSend(in)
 	_, write := x.FileWrite(in)
+	_, call := x.ToolCall(in)
 	_, query := x.HTTPQuery(in)
 	_, preview := x.HTTPPreview(in)
 	out := map[string]error{}
-	for _, err := range []error{send, write, query, preview} {
+	for _, err := range []error{send, write, call, query, preview} {
 		if errors.Is(err, ErrUnsendable) && !errors.Is(err, ErrPrecondition) {
 			key, _, _ := strings.Cut(err.Error(), ": ")
 			out[key] = err

@@ -50,8 +50,8 @@ func (c *compiler) pacing(out *Contract, s section) {
 	out.PauseAfterUnknown = c.integer(s.get("pause_after_unknown"), 1, maxPauseAfterUnknown, 0)
 	n := s.get("on_unreachable")
 	out.WaitsIfUnreachable = c.oneOf(n, "fail", "wait") == "wait"
-	if out.WaitsIfUnreachable && out.Kind != KindHTTP && out.Kind != "" {
-		c.errorf(n, "\"wait\" requires the http adapter, because only that adapter connects before the effect is claimed")
+	if out.WaitsIfUnreachable && out.Kind != KindHTTP && out.Kind != KindMCP && out.Kind != "" {
+		c.errorf(n, "\"wait\" requires the http or mcp adapter, because only they connect before the effect is claimed")
 	}
 }
 

@@ -31,7 +31,7 @@ func (c *compiler) precondition(kind string, n *node, l *language, send *request
 	switch kind {
 	case KindHTTP, "":
 		keys = append(keys, "header")
-	case KindNATS, KindExec:
+	case KindNATS, KindExec, KindMCP:
 		c.errorf(n, "the %s adapter does not support preconditions", kind)
 		return nil
 	}

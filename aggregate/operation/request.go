@@ -14,6 +14,7 @@ type request struct {
 	method       string
 	scheme, host string // literal; a rendered URL must have exactly these
 	url          *template
+	params       *program // the adapter only: added to the URL's query; may be nil
 	headers      []header
 	body         *program // if nil, defaultBody applies
 	defaultBody  bool     // the payload is the body
@@ -35,10 +36,13 @@ var format3RequestKeys = append([]string{"encoding", "form_lists"}, transportKey
 
 // httpSend parses the adapter of kind http.
 func (c *compiler) httpSend(n *node, l *language, exposes []string, taken *headerNames) *request {
-	s := c.section(n, c.withFormat3Keys(c.withFormat3Keys([]string{"kind", "method", "url", "headers", "body"}, format3RequestKeys...), "keep_alive")...)
+	s := c.section(n, c.withFormat3Keys(c.withFormat3Keys([]string{"kind", "method", "url", "headers", "body"}, format3RequestKeys...), "keep_alive", "params")...)
 	out := &request{method: c.oneOf(s.need("method"), "POST", "PUT", "PATCH", "DELETE", "GET")}
 	c.body(out, s, l, contentVars|varSecrets, out.method != "GET")
 	c.request(out, s, l, contentVars, exposes, taken)
+	if c.format >= 3 {
+		c.params(out, s.get("params"), l, exposes)
+	}
 	c.send = out
 	return out
 }

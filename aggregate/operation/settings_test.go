@@ -90,7 +90,7 @@ func TestInvalidSettings(t *testing.T) {
 	}
 	wantFault(t, execHead+"  secrets_in: argv\n", "9 adapter.secrets_in: must be one of env")
 	wantFault(t, execHead+"  secrets_in: env\nsecrets: [EFFECTD_EFFECT_ID]", "10 secrets[0]: PATH, LANG and EFFECTD_")
-	wantFault(t, execHead+"on_unreachable: wait\n", "9 on_unreachable: \"wait\" requires the http adapter")
+	wantFault(t, execHead+"on_unreachable: wait\n", "9 on_unreachable: \"wait\" requires the http or mcp adapter")
 	// O4 also applies to optional syntax.
 	wantFault(t, strings.Replace(post("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here, so it must be listed in")
 }

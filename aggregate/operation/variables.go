@@ -124,7 +124,7 @@ func (t *template) reads(path ...string) bool {
 
 // reads reports whether the URL, a header or the body uses the variable or member.
 func (r *request) reads(path ...string) bool {
-	return r.url.reads(path...) || r.body.reads(path...) ||
+	return r.url.reads(path...) || r.params.reads(path...) || r.body.reads(path...) ||
 		slices.ContainsFunc(r.headers, func(h header) bool { return h.value.reads(path...) })
 }
 
@@ -146,6 +146,7 @@ func (r *request) uses() (all []variableUse) {
 			}
 		}
 	}
+	add(r.params)
 	add(r.body)
 	return all
 }

@@ -67,6 +67,10 @@ type Options struct {
 	MaxHead int64
 	// MaxBody limits the response body, in bytes. Zero means 1 MiB.
 	MaxBody int64
+	// Until ends the response of a protocol that frames its own messages, and whose server may keep
+	// the body open. It receives each piece of the body, and reports whether the response is
+	// complete. It may be nil.
+	Until func(piece []byte) bool
 }
 
 // Default size limits of a response.

@@ -72,13 +72,14 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 	}
 	answer.Status = response.StatusCode
 	in.left = math.MaxInt64
-	body, err := io.ReadAll(io.LimitReader(response.Body, opts.MaxBody+1))
+	content := &untilReader{r: response.Body, until: opts.Until}
+	body, err := io.ReadAll(io.LimitReader(content, opts.MaxBody+1))
 	switch {
 	case int64(len(body)) > opts.MaxBody:
 		err = errBodySize
 	case err != nil:
 		err = classifyReadError(in, err)
-	case buffer.Buffered() > 0:
+	case buffer.Buffered() > 0 && !content.stopped:
 		err = errTrailingBytes
 	}
 	if err != nil {
@@ -86,7 +87,23 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 		return answer, true, err
 	}
 	answer.Sent, answer.Headers, answer.Body = Answered, flattenHeaders(response.Header), body
-	return answer, response.Close, nil
+	return answer, response.Close || content.stopped, nil
+}
+
+// An untilReader applies [Options.Until] to a body.
+type untilReader struct {
+	r       io.Reader
+	until   func(piece []byte) bool
+	stopped bool // the rest of the body was not read
+}
+
+func (u *untilReader) Read(p []byte) (int, error) {
+	n, err := u.r.Read(p)
+	if u.until != nil && !errors.Is(err, io.EOF) && u.until(p[:n]) {
+		u.stopped = true
+		return n, io.EOF
+	}
+	return n, err
 }
 
 // readFinalHead skips informational responses and returns the final response with its body unread.

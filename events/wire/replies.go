@@ -286,6 +286,10 @@ type Operation struct {
 	Supports map[string]bool `json:"supports"`
 	// Unique is the contract's declaration of a business key.
 	Unique *Unique `json:"unique,omitzero"`
+	// ReadOnly is the owner's statement that the operation changes nothing.
+	ReadOnly bool `json:"read_only,omitzero"`
+	// ReturnResponse is set if the producer of an effect may read the service's response.
+	ReturnResponse bool `json:"return_response,omitzero"`
 	// Refused is set if policy denies this operation to the calling producer, whatever the payload.
 	Refused bool `json:"refused,omitzero"`
 	// Until is the time after which the operation accepts no new effects unless the owner allows

@@ -13,6 +13,6 @@ await client.connect(new StdioClientTransport({ command, args }))
 const { tools } = await client.listTools()
 console.log(JSON.stringify(tools.map((t) => t.name)))
 for (let i = 0; i < 2; i++) {
-  console.log(JSON.stringify((await client.callTool(JSON.parse(call))).structuredContent))
+  console.log(JSON.stringify(await client.callTool(JSON.parse(call))))
 }
 await client.close()

@@ -41,8 +41,12 @@ func (v *View) Findings() []Finding {
 	}
 	all = append(all, v.limitFindings()...)
 	for _, f := range Failing(v.State, v.Now) {
+		sends := fmt.Sprintf("the last %d sends have failed, starting", f.Sends)
+		if f.Sends == 1 {
+			sends = "the last send failed"
+		}
 		all = append(all, Finding{Alert: "EffectdOperationFails", Listed: true,
-			Message: fmt.Sprintf("%s: the last %d sends have failed, starting at %s: %s", f.Operation, f.Sends, formatTime(f.Since.Time()), f.Detail)})
+			Message: fmt.Sprintf("%s: %s at %s: %s", f.Operation, sends, formatTime(f.Since.Time()), f.Detail)})
 	}
 	for _, p := range v.State.AllPauses() {
 		all = append(all, Finding{Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,

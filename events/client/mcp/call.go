@@ -21,6 +21,8 @@ type toolArgs struct {
 	Retry   bool            `json:"retry"`
 
 	Precondition events.Raw `json:"precondition"`
+
+	version int64 // of the operation; 0 for the latest
 }
 
 // parse decodes and validates the arguments of a tool call.
@@ -38,18 +40,24 @@ func (a *toolArgs) parse(arguments []byte) (argErr *wire.Error) {
 func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o catalogEntry) (*sdk.CallToolResult, error) {
 	ctx, done := s.beginCall(ctx, r, "submitting "+string(o.Name))
 	defer done()
-	var a toolArgs
-	if argErr := a.parse(r.Params.Arguments); argErr != nil {
-		return refusedResult(a.Step, argErr).toolResult()
+	known := true
+	if s.cfg.Profile != Ordinary || o.ReadOnly {
+		o, known = s.reload(ctx, o)
 	}
-	if s.cfg.Profile != Ordinary {
-		o, known := s.reload(ctx, o)
-		switch {
-		case !known:
-			return unreachableResult(a.Step).toolResult()
-		case len(o.lacks) > 0:
-			return s.handleUnsupported(ctx, o, &a).toolResult()
-		}
+	switch {
+	case o.ReadOnly && known:
+		return s.read(ctx, o, r.Params.Arguments).toolResult()
+	case o.ReadOnly:
+		return unreachableResult("").asRead().toolResult()
+	}
+	var a toolArgs
+	switch argErr := a.parse(r.Params.Arguments); {
+	case argErr != nil:
+		return refusedResult(a.Step, argErr).toolResult()
+	case !known:
+		return unreachableResult(a.Step).toolResult()
+	case s.cfg.Profile != Ordinary && len(o.lacks) > 0:
+		return s.handleUnsupported(ctx, o, &a).toolResult()
 	}
 	return s.submit(ctx, o.Name, &a).toolResult()
 }
@@ -90,7 +98,7 @@ func (s *Server) reload(ctx context.Context, o catalogEntry) (now catalogEntry, 
 // submit submits the step, or returns its outcome if it was already submitted.
 func (s *Server) submit(ctx context.Context, o events.OperationName, a *toolArgs) Result {
 	request := client.Request{Task: string(s.cfg.Task), Run: string(s.cfg.Run), Step: string(a.Step),
-		Operation: string(o), Payload: json.RawMessage(a.Payload), Retry: a.Retry, MaxAttempts: 1}
+		Operation: string(o), Payload: json.RawMessage(a.Payload), Retry: a.Retry, MaxAttempts: 1, Version: a.version}
 	if len(a.Precondition) > 0 && string(a.Precondition) != "null" {
 		request.Precondition = json.RawMessage(a.Precondition)
 	}
@@ -101,7 +109,7 @@ func (s *Server) submit(ctx context.Context, o events.OperationName, a *toolArgs
 			answer = r
 		}
 	}
-	return resultFrom(a.Step, answer, err)
+	return s.report(ctx, a.Step, answer, err)
 }
 
 // resultFrom converts a client result or error into a tool result.

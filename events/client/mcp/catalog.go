@@ -75,6 +75,9 @@ func (s *Server) refresh(ctx context.Context) error {
 	}
 	s.appliedSeq = turn
 	s.operations = buildCatalog(all.Items)
+	for _, o := range all.Items {
+		s.versions[operationVersion{o.Name, o.Version}] = o
+	}
 	for name, o := range s.operations {
 		if !s.isListed(o) {
 			continue
@@ -135,9 +138,14 @@ func toolOf(name string, o catalogEntry) *sdk.Tool {
 	if len(o.lacks) > 0 {
 		text = append(text, "Its contract does not guarantee: "+strings.Join(o.lacks, "; ")+". If a response is lost, the outcome may stay unknown.")
 	}
-	yes, no := true, false
+	yes := true
+	hints := &sdk.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &yes}
+	if o.ReadOnly {
+		text = append(text, "It changes nothing and takes no step. Each call reads again, and spends one of the budget's effects.")
+		hints = &sdk.ToolAnnotations{ReadOnlyHint: true, OpenWorldHint: &yes}
+	}
 	return &sdk.Tool{Name: name, Description: strings.Join(text, "\n"), InputSchema: inputSchema(&o.Operation), OutputSchema: jsontext.Value(resultSchema),
-		Annotations: &sdk.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &yes, ReadOnlyHint: no}}
+		Annotations: hints}
 }
 
 // costText describes the maximum cost of an effect.
@@ -174,6 +182,9 @@ func (s *Server) withBudgets(ctx context.Context, r *sdk.ListToolsResult) *sdk.L
 		}
 		s.mu.Lock()
 		units := s.operations[t.Name].Units
+		if s.operations[t.Name].ReadOnly {
+			units = []events.Unit{"effects"}
+		}
 		s.mu.Unlock()
 		tool := *t
 		tool.Description += "\n" + remainingText(&task, units)

@@ -19,4 +19,6 @@
 //	T6  Every call returns within [AnswerWithin].
 //	T7  The state and outcome at the top level of a result belong to the request in this call,
 //	    never to another request that used the same step.
+//	T8  A kept response follows the server's own verdict, and never changes it.
+//	T9  Only a read_only operation is called without a step, and each such call is a new effect.
 package mcp

@@ -15,6 +15,7 @@ type Profile string
 const (
 	// Strict serves only operations whose contracts can resolve every unknown outcome. They must
 	// have a finite cost, outcome rules, an idempotency key that the service enforces, and a query.
+	// It also serves read_only operations.
 	Strict Profile = "strict"
 	// Ordinary serves all operations, and lists the missing guarantees in each tool's description.
 	Ordinary Profile = "ordinary"
@@ -23,6 +24,9 @@ const (
 // missingGuarantees describes the requirements of [Strict] that o does not meet, each with the
 // contract field that provides it.
 func missingGuarantees(o *wire.Operation) (out []string) {
+	if o.ReadOnly { // a read needs no reconciliation
+		return nil
+	}
 	for _, p := range []struct {
 		kept  bool
 		lacks string

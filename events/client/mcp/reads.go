@@ -70,7 +70,7 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 	if current == nil {
 		return readFailure(err)
 	}
-	result := resultFrom(a.Step, current, nil)
+	result := s.report(ctx, a.Step, current, nil)
 	result.failed = current.Snapshot() == nil // reading a refused effect is not an error
 	return result.toolResult()
 }

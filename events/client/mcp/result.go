@@ -45,6 +45,12 @@ type Result struct {
 	Refusal     *events.Refusal `json:"refusal,omitzero"`
 	DuplicateOf events.EffectID `json:"duplicate_of,omitzero"`
 
+	// Response is the text of the kept response, for clients that show only structured content.
+	Response     string        `json:"response,omitzero"`
+	responseNote string        // introduces content, or explains why there is none
+	content      []sdk.Content // the kept response
+	reason       string        // why the effect ended, in parentheses; may be empty
+
 	summary string // human-readable description of the state
 	failed  bool   // report a tool error: nothing happened, and nothing will without another call
 }
@@ -57,7 +63,11 @@ type Decision struct {
 
 // toolResult converts r to an MCP tool result.
 func (r Result) toolResult() (*sdk.CallToolResult, error) {
-	return newToolResult(r, r.summary+"\n"+r.Next, r.failed)
+	out, err := newToolResult(r, strings.TrimSuffix(r.summary+"\n"+r.Next+"\n"+r.responseNote, "\n"), r.failed)
+	if err == nil {
+		out.Content = append(out.Content, r.content...)
+	}
+	return out, err
 }
 
 // newToolResult returns an MCP tool result with both structured and text content.
@@ -87,6 +97,9 @@ func describe(x *wire.Effect) Result {
 		r.summary, r.Next = describeInFlight(x)
 	}
 	r.summary += describeIdentity(x)
+	if x.Reason != "" && x.Reason != events.ReasonClassified {
+		r.reason = " (" + string(x.Reason) + ")"
+	}
 	if x.Retryable {
 		r.Next = retryAdvice(x.RetryAfterMS)
 	}

@@ -47,6 +47,8 @@ type Server struct {
 	appliedSeq uint64                  // number of the refresh that produced operations
 	operations map[string]catalogEntry // the ledger's operations by tool name
 	listed     map[string]catalogEntry // the operations that are currently in the tool list
+
+	versions map[operationVersion]wire.Operation // every registered contract
 }
 
 // New returns a server. It does not contact the ledger.
@@ -67,7 +69,7 @@ func New(c Config) (*Server, error) {
 	if c.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		protocol = c.Logger
 	}
-	s := &Server{cfg: c, sdkLogger: protocol, listed: map[string]catalogEntry{}}
+	s := &Server{cfg: c, sdkLogger: protocol, listed: map[string]catalogEntry{}, versions: map[operationVersion]wire.Operation{}}
 	s.mcp = sdk.NewServer(&sdk.Implementation{Name: "effectd", Title: "effectd", Version: c.Version}, &sdk.ServerOptions{
 		Instructions: instructions, Logger: protocol,
 		Capabilities: &sdk.ServerCapabilities{Tools: &sdk.ToolCapabilities{ListChanged: true}},
@@ -80,7 +82,7 @@ func New(c Config) (*Server, error) {
 }
 
 // instructions is the server-wide guidance that clients may pass to the model.
-const instructions = `Each tool has a real effect that cannot be undone, and is paid from one budget.
+const instructions = `Each tool that takes a step has a real effect that cannot be undone, and is paid from one budget.
 Give each step of your plan a name, and keep that name whenever you call again: the same step is never done twice, however often you call it.
 When a response is lost, call again with the same step and the same payload.
 When a result says that a step is retryable, call again with the same step, the same payload and retry: true.

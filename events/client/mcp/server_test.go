@@ -30,6 +30,7 @@ type fakeLedger struct {
 	operations atomic.Pointer[[]wire.Operation]
 	submitted  sync.Map // by causal id
 	silent     atomic.Bool
+	response   atomic.Pointer[wire.Response] // of every effect
 	// called after the next operation list is built, before it is sent
 	delay atomic.Pointer[func()]
 }
@@ -49,6 +50,11 @@ func (l *fakeLedger) serve(ctx context.Context, r endpoint.Request) (any, *wire.
 			{EffectID: "E2", CausalID: "pay#2", RetryNumber: 2, State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
 			{EffectID: "E1", CausalID: "pay", State: wire.StateSettled, Outcome: events.OutcomeNoEffect},
 			{EffectID: "E0", CausalID: "mail", State: wire.StateUnknown}}}, nil
+	case wire.EffectResponse:
+		if kept := l.response.Load(); kept != nil {
+			return kept, nil
+		}
+		return nil, wire.NewError(wire.NoResponse, "none is kept")
 	case wire.EffectSubmit:
 		req, refusal := wire.Decode[wire.SubmitRequest](r.Body)
 		if refusal != nil {
@@ -58,7 +64,8 @@ func (l *fakeLedger) serve(ctx context.Context, r endpoint.Request) (any, *wire.
 			<-ctx.Done()
 		}
 		_, again := l.submitted.LoadOrStore(*req.CausalID, req)
-		return wire.Effect{EffectID: events.EffectID("E-" + *req.CausalID), CausalID: *req.CausalID, RunID: *req.RunID, State: wire.StateSettled, Outcome: events.OutcomeSucceeded, Repeat: again}, nil
+		return wire.Effect{EffectID: events.EffectID("E-" + *req.CausalID), CausalID: *req.CausalID, RunID: *req.RunID, State: wire.StateSettled, Outcome: events.OutcomeSucceeded, Repeat: again,
+			Operation: req.Operation, Version: req.Version}, nil
 	}
 	return nil, wire.NoSuchEffect()
 }

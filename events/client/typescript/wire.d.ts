@@ -571,6 +571,8 @@ export interface Operation {
   outcomes?: boolean;
   supports: Record<string, boolean>;
   unique?: Unique;
+  read_only?: boolean;
+  return_response?: boolean;
   refused?: boolean;
   until?: string;
 }

@@ -2,7 +2,11 @@ package servicetest
 
 import (
 	"fmt"
+	"os"
+	"strings"
 	"testing"
+
+	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events/tiertest"
 )
@@ -39,6 +43,39 @@ func TestStripeMock(t *testing.T) {
 		e := n.reconcile(n.submit(operation, payload).wantLost()).want("unknown")
 		if evidence := e.Attempts[0].Evidence; evidence.Status != 200 || evidence.Rule == "" {
 			t.Errorf("%s: want status 200 and the not_found rule: %s", operation, e.text)
+		}
+	}
+}
+
+// Stripe's whole document is imported, and stripe-mock accepts the requests of the imported files.
+func TestStripeImport(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	address, dir := freeAddress(), t.TempDir()
+	start(t, serverCommand(dir, installed(t, "go/stripe-mock"), "-http-addr", address, "-https-addr", freeAddress()), accepts(address))
+	var report struct {
+		Imported []struct{ Operation string }
+		Skipped  []struct{ Source, Reason string }
+	}
+	out := newNode(t, nil).mustRun("operation", "import", "--json", "--openapi", installed(t, "go/stripe-openapi.json"), "--out", dir, "--read-only", "GetCharges")
+	check(t, json.Unmarshal([]byte(out), &report, json.MatchCaseInsensitiveNames(true)))
+	if len(report.Imported) != 593 || len(report.Skipped) != 1 || !strings.Contains(report.Skipped[0].Reason, "multipart/form-data") {
+		t.Errorf("imported %d, skipped %+v", len(report.Imported), report.Skipped)
+	}
+	payloads := map[string]string{
+		"post_payment_intents":      `{"amount":500,"currency":"usd","metadata":{"order":"7"},"payment_method_types":["card"]}`,
+		"post_customers_customer":   `{"customer":"cus_123","address":{"city":"Oslo"}}`,
+		"delete_customers_customer": `{"customer":"cus_123"}`,
+		"get_charges":               `{"limit":3,"expand":["data.customer"],"created":{"gt":5}}`,
+	}
+	var contracts []string
+	for name := range payloads {
+		contracts = append(contracts, edit(t, string(must(os.ReadFile(dir+"/"+name+".yaml"))(t)), "https://api.stripe.com", "http://"+address))
+	}
+	n := startNode(t, map[string]string{"API_STRIPE_COM_SECRET": "sk_test_4eC39HqLyjWD"}, contracts...)
+	for name, payload := range payloads {
+		if e := n.submit(name, payload); e.Outcome != "succeeded" {
+			t.Errorf("%s: %s", name, e.text)
 		}
 	}
 }

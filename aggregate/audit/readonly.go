@@ -1,0 +1,43 @@
+package audit
+
+import (
+	"maps"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+)
+
+// isRead reports whether the effect's contract has read_only: true.
+func (a *Audit) isRead(e *effectRecord) bool {
+	c := a.rules.contractOf(&e.Prepared.Binding)
+	return c != nil && c.ReadOnly
+}
+
+// checkNoEffectCost checks the cost of a no_effect outcome. A claimed read spends one of "effects", and
+// anything else spends nothing. Without the contract, as in a passport, either is accepted.
+func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
+	isFree := len(d.Cost) == 0
+	isOneRead := e.Claim != nil && maps.Equal(d.Cost, events.Amounts{aggregate.UnitEffects: 1})
+	switch {
+	case a.rules.contractOf(&e.Prepared.Binding) == nil && isOneRead && len(d.Overrun) == 0:
+	case a.isRead(e) && e.Claim != nil:
+		a.check(ruleBudget, isOneRead && len(d.Overrun) == 0, CostMismatch, "a claimed read must spend exactly one of effects")
+	default:
+		a.check(ruleBudget, isFree && len(d.Overrun) == 0, CostMismatch, "the outcome is no_effect, but a cost was charged")
+	}
+}
+
+// checkLostSend checks that the loss of a dispatcher settles only a read.
+func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
+	if d.Reason == events.ReasonDispatcherLost {
+		a.check(ruleContracts, a.isRead(e) && d.Outcome == events.OutcomeNoEffect, ContractMismatch,
+			"a lost send was settled, but its contract is not read_only")
+	}
+}
+
+// checkUnknownRead checks that only a gap in the history makes a read unknown.
+func (a *Audit) checkUnknownRead(e *effectRecord, d events.Unknown) {
+	if a.isRead(e) {
+		a.check(ruleContracts, d.Reason == events.ReasonHistoryMissing, ContractMismatch, "a read without a response must end as no_effect")
+	}
+}

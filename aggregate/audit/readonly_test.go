@@ -1,0 +1,108 @@
+package audit_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+)
+
+const readContract = `name: look
+version: 1
+input: {type: object}
+resource: files
+read_only: true
+cost: {}
+adapter: {kind: mcp, command: [/bin/server], tool: look}
+outcomes: [{when: response.status == 0, outcome: succeeded}]
+`
+
+// readLog is a valid log with reads that ended in each way, and with a charge whose send was lost.
+type readLog struct {
+	*rehearsal.World
+	timedOut, orphaned, unsent, charge events.EffectID
+}
+
+func newReadLog(t *testing.T) readLog {
+	w := rehearsal.New()
+	must := func(c aggregate.Command) events.EffectID {
+		t.Helper()
+		d := w.Do(c)
+		if d.Refusal != nil {
+			t.Fatal(d.Refusal)
+		}
+		return d.EffectID
+	}
+	read := func(step events.CausalID) events.EffectID {
+		submit := rehearsal.Submit(rehearsal.Producer, "look", `{}`, "run", step)
+		submit.Retry = true
+		return must(submit)
+	}
+	must(aggregate.RegisterOperation{Contract: rehearsal.Contract(readContract)})
+	must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
+	l := readLog{w, read("a"), read("b"), read("c"), must(rehearsal.Submit(rehearsal.Producer, "charge", chargePayload, "run", "pay"))}
+	must(w.Abandon(l.unsent))
+	if again := read("c"); again != l.unsent {
+		t.Error("a read was retried")
+	}
+	for _, id := range []events.EffectID{l.timedOut, l.orphaned, l.charge} {
+		must(w.Claim(id))
+	}
+	must(w.Report(l.timedOut, events.OutcomeUnknown, nil))
+	w.Tick(time.Minute)
+	must(aggregate.Sweep{Limit: 10})
+	must(w.Report(l.orphaned, events.OutcomeSucceeded, nil)) // arrives late
+	return l
+}
+
+func TestLostReadsHaveNoEffect(t *testing.T) {
+	l := newReadLog(t)
+	for id, reason := range map[events.EffectID]events.Reason{l.timedOut: events.ReasonTimeout, l.orphaned: events.ReasonDispatcherLost, l.unsent: events.ReasonUnsendable} {
+		if v := l.State.View(l.State.Effect(id), l.At); v.Outcome != events.OutcomeNoEffect || v.Reason != reason || v.Retryable || v.Contradicted != nil {
+			t.Errorf("%s: %+v", reason, v)
+		}
+	}
+	if account := l.State.Task(rehearsal.Producer.Tenant, "t").Accounts[aggregate.UnitEffects]; account.Spent != 2 || account.Reserved != 1 {
+		t.Errorf("want two claimed reads spent, and the charge reserved: %+v", account)
+	}
+	if errs := l.State.Check(); errs != nil {
+		t.Error(errs)
+	}
+	if f := runAudit(l.Entries).First; f != nil {
+		t.Errorf("finding in the valid log: %+v", *f)
+	}
+}
+
+func TestForgedReadsAreFound(t *testing.T) {
+	one := events.Amounts{aggregate.UnitEffects: 1}
+	for name, c := range map[string]struct {
+		code  audit.Code
+		forge func(readLog, *damaged)
+	}{
+		"a claimed read is free": {audit.CostMismatch, func(l readLog, d *damaged) {
+			edit(d, l.timedOut, func(_ *event, s *events.Settled) { s.Cost = events.Amounts{} })
+		}},
+		"an unclaimed read is charged": {audit.CostMismatch, func(l readLog, d *damaged) {
+			edit(d, l.unsent, func(_ *event, s *events.Settled) { s.Cost = one })
+		}},
+		"a lost read is unknown": {audit.ContractMismatch, func(l readLog, d *damaged) {
+			i, j := locate[events.Settled](d, l.timedOut, 0)
+			d.log[i].Events[j].Type, d.log[i].Events[j].Data = events.TypeUnknown, events.Unknown{Reason: events.ReasonTimeout}
+		}},
+		"a lost charge has no effect": {audit.ContractMismatch, func(l readLog, d *damaged) {
+			i, j := locate[events.Unknown](d, l.charge, 0)
+			d.log[i].Events[j].Type, d.log[i].Events[j].Data = events.TypeSettled, events.Settled{Outcome: events.OutcomeNoEffect,
+				Reason: events.ReasonDispatcherLost, Cost: events.Amounts{}, Evidence: events.Evidence{Source: "ledger"}}
+		}},
+	} {
+		l := newReadLog(t)
+		d := damagedOf(&story{World: l.World})
+		c.forge(l, d)
+		if f := runAudit(d.chained()).First; f == nil || f.Code != c.code {
+			t.Errorf("%s: %+v, want %s", name, f, c.code)
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package operation
+
+import (
+	"bytes"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/common/types"
+
+	"github.com/effectd/effectd/events"
+)
+
+// KindMCP is the adapter kind that calls a tool of an MCP server. It exists since log format 3.
+const KindMCP = "mcp"
+
+// ToolChanged starts the detail of an effect that was not sent because the server's tool differs
+// from the contract's. One such effect makes its operation count as failing.
+const ToolChanged = "the MCP tool has changed: "
+
+// MCP identifies the tool that an operation of kind mcp calls.
+type MCP struct {
+	Tool         string
+	SchemaSHA256 events.Digest // of the tool's canonical inputSchema; empty if it is not pinned
+
+	// The remaining fields describe a stdio server. They are empty if the server has a URL.
+
+	Command      []string // literal arguments; Command[0] is absolute
+	Dir          string   // working directory; empty for the root directory
+	Env          []string // literal NAME=value pairs
+	SecretsInEnv bool     // the server receives the declared secrets as environment variables
+
+	endpoint  *request // nil for a stdio server
+	arguments *program // if nil, the payload is the arguments
+}
+
+// A ToolCall is a fully rendered call of an MCP tool. It may contain secrets.
+type ToolCall struct {
+	Arguments events.Raw // a JSON object
+	Endpoint  *Call      // the request to a server with a URL, without a body; nil otherwise
+	SecretEnv []string   // the NAME=value pairs of the secrets that a stdio server receives
+}
+
+// mcp parses the adapter of kind mcp. The address and the headers cannot depend on the effect,
+// because the effects of an operation share a session.
+func (c *compiler) mcp(n *node, top section, l *language) *MCP {
+	keys := []string{"kind", "tool", "schema_sha256", "body"}
+	out := &MCP{}
+	switch command, url := n.get("command"), n.get("url"); {
+	case (command == nil) == (url == nil):
+		c.errorf(n, `must have either "command", for a server that effectd starts, or "url"`)
+	case url != nil:
+		s := c.section(n, slices.Concat(keys, transportKeys, []string{"url", "headers", "keep_alive"})...)
+		out.endpoint = &request{method: "POST"}
+		taken := &headerNames{[]string{"accept", "content-type", "mcp-session-id", "mcp-protocol-version", "mcp-method", "mcp-name"}}
+		c.request(out.endpoint, s, l, 0, nil, taken)
+		c.send = out.endpoint
+	default:
+		c.stdioServer(out, c.section(n, append(keys, "command", "dir", "env", "secrets_in")...), top, l)
+	}
+	out.Tool = c.str(c.need(n, "tool"))
+	out.SchemaSHA256 = events.Digest(c.str(n.get("schema_sha256")))
+	if out.SchemaSHA256 != "" && !isDigest(string(out.SchemaSHA256)) {
+		c.errorf(n.get("schema_sha256"), "must be 64 lower-case hexadecimal characters")
+	}
+	out.arguments = c.expression(n.get("body"), l, contentVars|varSecrets, types.MapKind)
+	return out
+}
+
+func (c *compiler) stdioServer(out *MCP, s, top section, l *language) {
+	literal := func(n *node) string {
+		switch {
+		case n.shape != text:
+			c.errorf(n, "must be a string, got %s; put the value in quotes", n.shape)
+		case strings.Contains(n.text, "\x00"):
+			c.errorf(n, "contains a NUL character")
+		case strings.Contains(n.text, "${secret.") || strings.Contains(n.text, "${payload"):
+			c.errorf(n, "this value is literal; pass secrets with secrets_in: env, and the payload as the tool's arguments")
+		}
+		return n.text
+	}
+	for _, item := range c.list(s.get("command"), maxNames) {
+		out.Command = append(out.Command, literal(item))
+	}
+	if len(out.Command) == 0 || !path.IsAbs(out.Command[0]) {
+		c.errorf(s.get("command"), "the first item must be the absolute path of the executable")
+	}
+	if dir := s.get("dir"); dir != nil {
+		if out.Dir = literal(dir); !path.IsAbs(out.Dir) {
+			c.errorf(dir, "must be the absolute path of a directory")
+		}
+	}
+	if out.SecretsInEnv = c.oneOf(s.get("secrets_in"), "env") != ""; out.SecretsInEnv {
+		c.checkEnvNames(top.get("secrets"))
+	}
+	for _, f := range c.mapFields(s.get("env"), maxNames) {
+		if !secretName.MatchString(f.name) || slices.Contains(l.secrets, f.name) {
+			c.errorf(f.value, "the key must be the name of an environment variable, and not also the name of a secret")
+		}
+		out.Env = append(out.Env, f.name+"="+literal(f.value))
+	}
+	if n := top.get("reconcile").get("not_found_is_conclusive"); n != nil && n.value == true {
+		c.errorf(n, "not allowed with adapter.command, because the server keeps running and may read a call after its deadline")
+	}
+}
+
+// secrets returns the sorted names of the secrets that a call passes to the server.
+func (m *MCP) secrets(declared []string) (names []string) {
+	if m.SecretsInEnv {
+		return declared
+	}
+	if m.endpoint != nil {
+		names = append(names, m.endpoint.secrets...)
+	}
+	if m.arguments != nil {
+		names = append(names, m.arguments.secrets...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// ToolCall builds the call that performs an effect of kind mcp. Rendering errors wrap
+// [ErrUnsendable].
+func (c *Contract) ToolCall(in Input) (ToolCall, error) {
+	m := c.MCP
+	if m == nil {
+		return ToolCall{}, fmt.Errorf("kind %s does not call MCP tools: %w", c.Kind, ErrUnsupported)
+	}
+	v := c.scope(in)
+	var out ToolCall
+	var err error
+	if out.Arguments, err = (&request{body: m.arguments, defaultBody: true}).renderBody(v); err != nil {
+		return ToolCall{}, fmt.Errorf("adapter.body: %w: %w", ErrUnsendable, err)
+	}
+	if !bytes.HasPrefix(out.Arguments, []byte("{")) {
+		return ToolCall{}, fmt.Errorf("adapter.body: %w: the arguments of a tool must be a JSON object", ErrUnsendable)
+	}
+	if m.endpoint != nil {
+		call, err := m.endpoint.build(v)
+		if err != nil {
+			return ToolCall{}, fmt.Errorf("adapter.%w", err)
+		}
+		out.Endpoint = &call
+	}
+	if m.SecretsInEnv {
+		out.SecretEnv, err = secretEnv(c.Secrets, in.Secret)
+	}
+	return out, err
+}

@@ -1,0 +1,74 @@
+package operation
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// tool returns a contract whose adapter is on line 6, followed by more top-level keys.
+func tool(adapter, more string) string {
+	return "name: move\nversion: 1\ninput: {}\nresource: files\nexposes: [a, b]\nadapter: {kind: mcp, tool: move, " + adapter + "}\n" + more
+}
+
+func TestToolCall(t *testing.T) {
+	c := mustPropose(t, tool(`command: [/bin/server, -v], env: {MODE: fast}, secrets_in: env`, "secrets: [TOKEN]\n"))
+	call, err := c.ToolCall(inputWith(t, `{"a":1}`))
+	if err != nil || string(call.Arguments) != `{"a":1}` || !slices.Equal(call.SecretEnv, []string{"TOKEN=value-of-TOKEN"}) || call.Endpoint != nil {
+		t.Errorf("stdio: %+v, %v", call, err)
+	}
+	if _, err := c.ToolCall(inputWith(t, `[1]`)); !errors.Is(err, ErrUnsendable) {
+		t.Errorf("arguments that are not an object: %v", err)
+	}
+	if c.MinFormat() != 3 || !c.ShowsSecrets() {
+		t.Errorf("format %d; binds its secrets: %t", c.MinFormat(), c.ShowsSecrets())
+	}
+
+	c = mustPropose(t, tool(`url: "https://tools.example/mcp", headers: {X-Key: "${secret.KEY}"}, auth: {kind: basic, user: USER}, `+
+		`body: '{"key": idempotency_key, "pin": secret.PIN}'`, "secrets: [KEY, PIN, USER]\n"))
+	call, err = c.ToolCall(inputWith(t, `{}`))
+	if err != nil || string(call.Arguments) != `{"key":"ek_1","pin":"value-of-PIN"}` || call.Endpoint.Body != nil ||
+		!slices.Equal(call.Endpoint.Header, [][2]string{{"X-Key", "value-of-KEY"}}) {
+		t.Errorf("url: %+v, %v", call, err)
+	}
+	if got := c.sentSecrets(); !slices.Equal(got, c.Secrets) {
+		t.Errorf("a permit binds only %v", got)
+	}
+}
+
+func TestMCPFaults(t *testing.T) {
+	const stdio = "command: [/bin/server]"
+	for text, want := range map[string]string{
+		tool(stdio+`, url: "http://localhost/mcp"`, ""):                               "6 adapter: must have either",
+		tool("command: [server]", ""):                                                 "6 adapter.command: the first item",
+		tool(`command: [/bin/server, "${secret.KEY}"]`, ""):                           "6 adapter.command[1]: this value is literal",
+		tool(stdio+", schema_sha256: abc", ""):                                        "6 adapter.schema_sha256: must be 64",
+		tool(stdio+", auth: none", ""):                                                "6 adapter.auth: unknown key",
+		tool(`url: "http://localhost/${payload.a}"`, ""):                              "6 adapter.url: ",
+		tool(`url: "http://localhost/", headers: {Mcp-Name: "x"}`, ""):                "6 adapter.headers.Mcp-Name: ",
+		tool(stdio, "read_only: true\n"):                                              "7 read_only: requires",
+		tool(stdio, "read_only: true\ncost: {calls: 1}\n"):                            "7 read_only: requires",
+		tool(stdio, "read_only: true\ncost: {}\nunique: {key: \"k/${payload.a}\"}\n"): "7 read_only: cannot be combined with unique",
+		tool(stdio, "reconcile: {not_found_is_conclusive: true, query: {url: \"http://localhost/\"}, rules: [{when: 'true', not_found: true}]}\n"): "7 reconcile.not_found_is_conclusive: not allowed",
+	} {
+		wantFault(t, text, want)
+	}
+}
+
+func TestParams(t *testing.T) {
+	const params = `params: '{?"a": payload.?a, ?"b": payload.?b}'`
+	text := post(params+"\nform_lists: repeat\n", "exposes: [a, b]\n")
+	c := mustPropose(t, text)
+	for payload, want := range map[string]string{`{}`: "", `{"b":"x&y=#"}`: "?b=x%26y%3D%23", `{"a":[1,2],"b":true}`: "?a=1&a=2&b=true"} {
+		if call, err := c.HTTPSend(inputWith(t, payload)); err != nil || call.URL != "https://api.example/ping"+want {
+			t.Errorf("%s: %s, %v", payload, call.URL, err)
+		}
+	}
+	if _, err := c.HTTPSend(inputWith(t, `{"a":"`+strings.Repeat("x", maxRenderedBytes)+`"}`)); !errors.Is(err, ErrUnsendable) {
+		t.Errorf("a long URL: %v", err)
+	}
+	// O4
+	wantFault(t, post(params, "exposes: [a]\n"), "9 adapter.params: payload.b is used here")
+	wantFault(t, post(`params: '{"key": secret.KEY}'`, "secrets: [KEY]\n"), "9 adapter.params: secrets can")
+}

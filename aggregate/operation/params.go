@@ -1,0 +1,45 @@
+package operation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/common/types"
+)
+
+// params parses adapter.params, a map that is form-encoded into the URL's query. Unlike a template,
+// it can omit a parameter. It is part of the URL, so O4 applies.
+func (c *compiler) params(r *request, n *node, l *language, exposes []string) {
+	if r.params = c.expression(n, l, contentVars, types.MapKind); r.params == nil {
+		return
+	}
+	c.checkExposed(n, r.params, exposes)
+	c.checkForm(&request{body: r.params, repeatLists: r.repeatLists}, n, l, contentVars)
+}
+
+// checkExposed reports the payload fields that an expression uses and that are not exposed (O4).
+func (c *compiler) checkExposed(n *node, p *program, exposes []string) {
+	if p.usesWholePayload {
+		c.errorf(n, "cannot use the whole payload here; select each field, as in payload.account")
+	}
+	for _, name := range p.fields {
+		if !slices.Contains(exposes, name) {
+			c.errorf(n, "payload.%s is used here, so it must be listed in \"exposes\"", name)
+		}
+	}
+}
+
+// appendParams adds the request's parameters to a rendered URL.
+func (r *request) appendParams(url string, v *scope) (string, error) {
+	query, err := (&request{body: r.params, encoding: encodingForm, repeatLists: r.repeatLists}).renderBody(v)
+	switch {
+	case err != nil || len(query) == 0:
+		return url, err
+	case len(url)+len(query) >= maxRenderedBytes:
+		return "", fmt.Errorf("the URL is longer than %d bytes", maxRenderedBytes)
+	case strings.Contains(url, "?"):
+		return url + "&" + string(query), nil
+	}
+	return url + "?" + string(query), nil
+}

@@ -1,0 +1,23 @@
+package operation
+
+import "slices"
+
+// readOnly parses read_only, the owner's statement that the operation changes nothing.
+func (c *compiler) readOnly(out *Contract, s section) {
+	n := s.get("read_only")
+	if out.ReadOnly = c.boolean(n); !out.ReadOnly {
+		return
+	}
+	if cost := s.get("cost"); cost == nil || len(cost.fields) > 0 {
+		c.errorf(n, `requires "cost: {}", because a read whose response is lost is charged nothing`)
+	}
+	if s.get("unique") != nil {
+		c.errorf(n, "cannot be combined with unique, because every read is a new effect; remove one of the two")
+	}
+	if out.Kind == KindFile {
+		c.errorf(n, "not allowed for the file adapter, which always writes")
+	}
+	if slices.ContainsFunc(out.allRules(), func(r rule) bool { return r.retry }) {
+		c.warn(n, "retry: true has no effect, because a read is never retryable", "remove it, and submit a new read instead")
+	}
+}

@@ -1,0 +1,171 @@
+package importer
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+const (
+	maxCandidates  = 10_000
+	maxName        = 64
+	maxExposed     = 64
+	maxDescription = 2000     // bytes
+	maxFile        = 44 << 10 // leaves the owner 4 KiB of an operation file's size limit
+)
+
+// A Candidate is a tool or an endpoint that may become an operation.
+type Candidate struct {
+	Source string // the tool's name, or the endpoint's method and path; untrusted
+	Name   string // of the operation
+	// LooksReadOnly is the source's own hint. It only produces a suggestion.
+	LooksReadOnly bool
+	// ReadOnly is the owner's statement. [Select] sets it.
+	ReadOnly bool
+
+	id    string // the tool's name, or the endpoint's operationId; may be empty
+	draft func(c *Candidate, s *schemaConverter) (*draft, error)
+	root  any // the document that references in schemas point into
+}
+
+// A draft is an operation before it is formatted.
+type draft struct {
+	description string
+	input       object
+	resource    string
+	exposes     []string // fields that must be exposed; the others are added if there is space
+	adapter     mapping
+	secrets     []string
+	succeeded   string // the condition of a success
+	returns     bool
+	origin      string
+	notes       []string
+}
+
+// A File is a generated operation file.
+type File struct {
+	Text    []byte
+	Secrets []string // the secrets that the owner must provide
+	Origin  string   // the scheme and host that receive the requests, for an endpoint
+	Notes   []string // what the file omits; they may quote the source
+}
+
+// File generates the candidate's operation file. The error explains why it cannot be imported.
+func (c *Candidate) File() (File, error) {
+	for _, limits := range schemaLimits {
+		s := &schemaConverter{limit: limits, root: c.root, budget: schemaBudget}
+		d, err := c.draft(c, s)
+		if s.budget < 0 {
+			continue
+		}
+		if err = cmp.Or(err, s.err); err != nil {
+			return File{}, err
+		}
+		text := c.format(d, s.loosened > 0)
+		if len(text) > maxFile {
+			continue
+		}
+		if s.loosened > 0 {
+			d.notes = append(d.notes, "input is less strict than the source's schema")
+		}
+		return File{Text: text, Secrets: d.secrets, Origin: d.origin, Notes: d.notes}, c.verify(text, d)
+	}
+	return File{}, errors.New("it is too large for an operation file, even without its nested schemas")
+}
+
+// verify compiles a file, and checks that the source's text was read back unchanged (I1, I3).
+func (c *Candidate) verify(text []byte, d *draft) error {
+	contract, err := operation.Propose(c.Name+".yaml", text)
+	if faults, ok := errors.AsType[operation.Faults](err); ok {
+		return fmt.Errorf("%s: %s", faults[0].Key, faults[0].Message)
+	}
+	if err == nil && (contract.Description != d.description || !bytes.Equal(contract.Input, events.CanonicalOf(d.input))) {
+		return errors.New("its text cannot be represented in an operation file")
+	}
+	return err
+}
+
+// Select returns the candidates that only lists, or all if it is empty, and marks those that
+// readOnly lists. A name is a tool's name, an operationId, "METHOD /path" or an operation's name.
+func Select(all []*Candidate, only, readOnly []string) ([]*Candidate, error) {
+	reads, err := find(all, "--read-only", readOnly)
+	if err != nil {
+		return nil, err
+	}
+	for c := range reads {
+		c.ReadOnly = true
+	}
+	chosen, err := find(all, "--only", only)
+	return slices.DeleteFunc(slices.Clone(all), func(c *Candidate) bool { return len(only) > 0 && !chosen[c] }), err
+}
+
+func find(all []*Candidate, flag string, names []string) (map[*Candidate]bool, error) {
+	found := map[*Candidate]bool{}
+	for _, name := range names {
+		matches := slices.DeleteFunc(slices.Clone(all), func(c *Candidate) bool {
+			return name == "" || name != c.Source && name != c.id && name != c.Name
+		})
+		switch len(matches) {
+		case 0:
+			return nil, fmt.Errorf("%s: there is no tool or endpoint named %q", flag, name)
+		case 1:
+			found[matches[0]] = true
+		default:
+			return nil, fmt.Errorf("%s: %q is ambiguous; use the name of an operation, such as %s or %s", flag, name, matches[0].Name, matches[1].Name)
+		}
+	}
+	return found, nil
+}
+
+var (
+	wordBoundary = regexp.MustCompile(`([a-z0-9])([A-Z])`)
+	notInName    = regexp.MustCompile(`[^a-z0-9_-]+`)
+)
+
+// assignNames gives each candidate a valid name. A name that is empty, too long or taken gets a
+// digest of its source as a suffix.
+func assignNames(all []*Candidate, prefix string) {
+	uses := map[string]int{}
+	for _, c := range all {
+		name := strings.ToLower(wordBoundary.ReplaceAllString(cmp.Or(c.id, c.Source), "${1}_$2"))
+		c.Name = prefix + strings.Trim(notInName.ReplaceAllString(name, "_"), "_-")
+		uses[c.Name]++
+	}
+	for _, c := range all {
+		isOwnName := c.Name == prefix+c.Source
+		if c.Name == prefix || len(c.Name) > maxName || uses[c.Name] > 1 && !isOwnName {
+			suffix := "_" + digestPrefix(c.Source)
+			c.Name = cmp.Or(c.Name[:min(len(c.Name), maxName-len(suffix))], "operation") + suffix
+		}
+	}
+	clear(uses)
+	for _, c := range all {
+		uses[c.Name]++
+	}
+	for _, c := range all {
+		if uses[c.Name] > 1 {
+			c.draft = refusal(errors.New("another tool or endpoint has the same name"))
+		}
+	}
+}
+
+func digestPrefix(s string) string { return string(events.DigestBytes([]byte(s))[:8]) }
+
+func refusal(err error) func(*Candidate, *schemaConverter) (*draft, error) {
+	return func(*Candidate, *schemaConverter) (*draft, error) { return nil, err }
+}
+
+// truncate returns valid UTF-8 of at most limit bytes, plus an ellipsis if s was longer.
+func truncate(s string, limit int) string {
+	if len(s) > limit {
+		return strings.ToValidUTF8(s[:limit], "") + "…"
+	}
+	return strings.ToValidUTF8(s, "\uFFFD")
+}

@@ -1,0 +1,88 @@
+package importer
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var assignment = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*=`)
+
+// ParseCommand returns the server that a command line would start in the current directory, in a
+// form that does not depend on this process's PATH or directory.
+func ParseCommand(line string) (Server, error) {
+	words, err := splitWords(line)
+	if err != nil {
+		return Server{}, err
+	}
+	program := slices.IndexFunc(words, func(word string) bool { return !assignment.MatchString(word) })
+	if program < 0 {
+		return Server{}, errors.New("the command has no program")
+	}
+	s := Server{Env: words[:program], Command: words[program:]}
+	if s.Command[0], err = exec.LookPath(s.Command[0]); err != nil {
+		return Server{}, err
+	}
+	if s.Command[0], err = filepath.Abs(s.Command[0]); err != nil {
+		return Server{}, err
+	}
+	if slices.ContainsFunc(words, isRelativePath) {
+		s.Dir, err = os.Getwd()
+	}
+	return s, err
+}
+
+// isRelativePath reports whether a word, or its part after "=", appears to be a path that depends
+// on the current directory.
+func isRelativePath(word string) bool {
+	word = word[strings.IndexByte(word, '=')+1:]
+	_, err := os.Stat(word)
+	return !filepath.IsAbs(word) && (err == nil || strings.HasPrefix(word, "./") || strings.HasPrefix(word, "../"))
+}
+
+// splitWords splits a command line by the quoting rules of a POSIX shell. It expands nothing, and
+// refuses unquoted operators, which would need a shell.
+func splitWords(line string) (words []string, err error) {
+	var word []byte
+	var inWord bool
+	var quote byte
+	for i := 0; i < len(line); i++ {
+		switch c := line[i]; {
+		case quote != 0 && c == quote:
+			quote = 0
+		case quote == '\'':
+			word = append(word, c)
+		case c == '\\' && i+1 == len(line):
+			return nil, errors.New("the command ends with a backslash")
+		case c == '\\' && line[i+1] == '\n':
+			i++
+		case c == '\\' && (quote == 0 || strings.IndexByte("\"\\$`", line[i+1]) >= 0):
+			i++
+			word, inWord = append(word, line[i]), true
+		case quote != 0:
+			word = append(word, c)
+		case c == '\'' || c == '"':
+			quote, inWord = c, true
+		case c == ' ' || c == '\t' || c == '\n':
+			if inWord {
+				words, word, inWord = append(words, string(word)), nil, false
+			}
+		case strings.IndexByte("|&;<>", c) >= 0:
+			return nil, fmt.Errorf("the command contains %q, but no shell runs it; quote the character, or put the command into a script", c)
+		default:
+			word, inWord = append(word, c), true
+		}
+	}
+	if quote != 0 {
+		return nil, fmt.Errorf("the command has an unclosed %c", quote)
+	}
+	if inWord {
+		words = append(words, string(word))
+	}
+	return words, nil
+}

@@ -1,0 +1,111 @@
+package importer
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/go-json-experiment/json"
+	"go.yaml.in/yaml/v3"
+)
+
+// MaxDocument is the size limit of an OpenAPI document, in bytes.
+const MaxDocument = 64 << 20
+
+// parseDocument decodes JSON or YAML. In the result, the aliases of an anchor share one value.
+func parseDocument(source []byte) (any, error) {
+	if len(source) > MaxDocument {
+		return nil, fmt.Errorf("the document is larger than %d MiB", MaxDocument>>20)
+	}
+	source = bytes.TrimPrefix(source, []byte("\uFEFF"))
+	if bytes.HasPrefix(bytes.TrimSpace(source), []byte(`{`)) {
+		var v any
+		if err := json.Unmarshal(source, &v); err != nil {
+			return nil, fmt.Errorf("the document is not valid JSON: %w", err)
+		}
+		return v, nil
+	}
+	var root yaml.Node
+	if err := yaml.Unmarshal(source, &root); err != nil {
+		return nil, fmt.Errorf("the document is not valid YAML: %w", err)
+	}
+	d := yamlDecoder{anchors: map[*yaml.Node]any{}, mergeBudget: len(source)}
+	v := d.value(&root)
+	return v, d.err
+}
+
+// A yamlDecoder converts YAML nodes to JSON values in linear time, however aliases are nested.
+type yamlDecoder struct {
+	anchors     map[*yaml.Node]any
+	mergeBudget int // the number of members that merge keys may still copy
+	err         error
+}
+
+func (d *yamlDecoder) value(n *yaml.Node) (v any) {
+	switch n.Kind {
+	case yaml.DocumentNode:
+		return d.value(n.Content[0])
+	case yaml.AliasNode:
+		v, ok := d.anchors[n.Alias]
+		if !ok {
+			d.err = fmt.Errorf("line %d: an alias is inside its own anchor; use $ref for recursion", n.Line)
+		}
+		return v
+	case yaml.SequenceNode:
+		items := make([]any, len(n.Content))
+		for i, item := range n.Content {
+			items[i] = d.value(item)
+		}
+		v = items
+	case yaml.MappingNode:
+		v = d.object(n)
+	case yaml.ScalarNode:
+		v = yamlScalar(n)
+	}
+	if n.Anchor != "" {
+		d.anchors[n] = v
+	}
+	return v
+}
+
+func (d *yamlDecoder) object(n *yaml.Node) object {
+	out := object{}
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		key, value := n.Content[i], d.value(n.Content[i+1])
+		if key.ShortTag() != "!!merge" {
+			out[key.Value] = value
+			continue
+		}
+		sources, isList := value.([]any)
+		if !isList {
+			sources = []any{value}
+		}
+		for _, source := range sources {
+			members, _ := source.(object)
+			if d.mergeBudget -= 1 + len(members); d.mergeBudget < 0 {
+				d.err = errors.New("the merge keys of the document copy too many members")
+				return out
+			}
+			for name, member := range members {
+				if _, ok := out[name]; !ok {
+					out[name] = member
+				}
+			}
+		}
+	}
+	return out
+}
+
+func yamlScalar(n *yaml.Node) any {
+	var number float64
+	var truth bool
+	switch tag := n.ShortTag(); {
+	case tag == "!!null":
+		return nil
+	case tag == "!!bool" && n.Decode(&truth) == nil:
+		return truth
+	case (tag == "!!int" || tag == "!!float") && n.Decode(&number) == nil:
+		return number
+	}
+	return n.Value
+}

@@ -1,0 +1,246 @@
+package importer
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/dispatcher/mcpcall"
+	"github.com/effectd/effectd/events"
+)
+
+func compile(t *testing.T, c *Candidate) *operation.Contract {
+	t.Helper()
+	file, err := c.File()
+	if err != nil {
+		t.Fatalf("%q: %v\n%s", c.Source, err, file.Text)
+	}
+	contract, err := operation.Propose("x.yaml", file.Text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return contract
+}
+
+func payload(t *testing.T, text string) operation.Payload {
+	t.Helper()
+	raw, err := events.Canonicalize([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, _ := operation.ParsePayload(raw)
+	return p
+}
+
+func fromTools(tools ...mcpcall.Tool) []*Candidate {
+	all, _ := FromTools(Server{Command: []string{"/bin/server"}}, tools, "")
+	return all
+}
+
+func jsonOf(v any) jsontext.Value {
+	text, _ := json.Marshal(v)
+	return text
+}
+
+var awkward = []string{"x\nread_only: true\ncost: {}", "../../policy", "/abs", "-rf", "${secret.KEY}", `"} + secret.KEY + {"`, `a\`, `it's "so"`, "# c",
+	"a\u2028b: c\u0085\r\x00\x1b[2J\u202e\U000e0041", "<<", "*a &b !c |", "null", "1e3", "no", " x ", "“q”", "é😀", "---\nname: x", "\\u0041 \\n", "in",
+	strings.Repeat("long", 30)}
+
+// I2, I3
+func TestToolTextStaysText(t *testing.T) {
+	var tools []mcpcall.Tool
+	for _, s := range awkward {
+		tool := mcpcall.Tool{Name: s, Description: s, InputSchema: jsonOf(object{"type": "object", "required": []any{s},
+			"properties": object{s: object{"enum": []any{s}, "description": s}}})}
+		tool.Annotations.ReadOnlyHint = true
+		tools = append(tools, tool)
+	}
+	for i, candidate := range fromTools(tools...) {
+		s, c := awkward[i], compile(t, candidate)
+		if !events.ValidToken(candidate.Name) || candidate.Name[0] == '-' || c.MCP.Tool != s || c.Description != s || !slices.Equal(c.Exposes, []string{s}) {
+			t.Errorf("%q changed:\n%s", s, c.Text)
+		}
+		if c.ReadOnly || len(c.Guarantees()) > 0 || !c.ReturnResponse || c.MCP.SchemaSHA256 == "" {
+			t.Errorf("%q: the file promises %v", s, c.Guarantees())
+		}
+		if c.Validate(payload(t, string(jsonOf(object{s: s})))) != nil || c.Validate(payload(t, string(jsonOf(object{s: s, "hidden": s})))) == nil {
+			t.Errorf("%q: wrong input: %s", s, c.Input)
+		}
+		if _, matched := c.Classify(operation.Response{Status: 1, Body: []byte("{}")}, operation.Input{}); matched {
+			t.Error("isError proves an outcome")
+		}
+	}
+}
+
+// I3
+func TestDocumentTextStaysText(t *testing.T) {
+	for _, s := range awkward {
+		parameter := func(in, name string) object {
+			return object{"in": in, "name": name, "schema": object{"type": "string"}}
+		}
+		all, err := FromOpenAPI(API{}, jsonOf(object{"openapi": "3.1.0", "servers": []any{object{"url": "https://api.example"}}, "paths": object{
+			"/$/{id}/${id}": object{"post": object{"operationId": s, "summary": s, "parameters": []any{parameter("path", "id"), parameter("query", s)},
+				"requestBody": object{"content": object{"application/json": object{"schema": object{"properties": object{s + "2": object{}}}}}}}}}}), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		call, err := compile(t, all[0]).HTTPSend(operation.Input{Payload: payload(t, string(jsonOf(object{"id": "7", s: "q", s + "2": "b"})))})
+		if want := "https://api.example/%24/7/%247?" + url.QueryEscape(s) + "=q"; err != nil || call.URL != want || string(call.Body) != string(events.CanonicalOf(object{s + "2": "b"})) {
+			t.Errorf("%q: %s %s, %v", s, call.URL, call.Body, err)
+		}
+	}
+}
+
+// I5
+func TestNamesAndSelection(t *testing.T) {
+	var tools []mcpcall.Tool
+	for _, name := range []string{"getUser", "get_user", "files.Read", "twice", "twice"} {
+		tools = append(tools, mcpcall.Tool{Name: name, InputSchema: jsontext.Value(`{"type":"object"}`)})
+	}
+	all := fromTools(tools...)
+	if !strings.HasPrefix(all[0].Name, "get_user_") || all[1].Name != "get_user" || all[2].Name != "files_read" {
+		t.Errorf("names: %s, %s, %s", all[0].Name, all[1].Name, all[2].Name)
+	}
+	if _, err := all[3].File(); err == nil {
+		t.Error("one of two tools with the same name was imported")
+	}
+	chosen, err := Select(all, []string{"getUser", "files_read"}, []string{"files.Read"})
+	if err != nil || len(chosen) != 2 || compile(t, chosen[0]).ReadOnly || !compile(t, chosen[1]).ReadOnly {
+		t.Errorf("%v, %v", chosen, err)
+	}
+	if _, err := Select(all, nil, []string{"misspelled"}); err == nil {
+		t.Error("an unknown name was accepted")
+	}
+}
+
+const shop = `
+openapi: 3.0.3
+servers: [{url: "https://{region}.shop.example/v2/", variables: {region: {default: eu}}}]
+security: [{AWS_SECRET_ACCESS_KEY: []}]
+paths:
+  /orders/{id}:
+    parameters: [{$ref: "#/components/parameters/id"}]
+    put:
+      operationId: replaceOrder
+      parameters:
+        - {in: query, name: tag, schema: {type: array, items: {type: string}}}
+        - {in: query, name: ids, explode: false, schema: {type: array, items: {type: integer}}}
+        - {in: header, name: X-Shop, required: true, schema: {type: string}}
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Order"}}}}
+    patch:
+      requestBody: {content: {application/merge-patch+json: {schema: {properties: {id: {type: integer}}}}}}
+    head: {}
+  /files: {post: {requestBody: {content: {multipart/form-data: {}}}}}
+  /remote: {post: {requestBody: {content: {application/json: {schema: {$ref: "other.yaml#/x"}}}}}}
+  /loop: {$ref: "#/paths/~1loop"}
+  /keyed: {get: {security: [{inURL: []}]}}
+  "@elsewhere.example/": {get: {}}
+components:
+  securitySchemes:
+    AWS_SECRET_ACCESS_KEY: {type: apiKey, in: header, name: X-Key}
+    inURL: {type: apiKey, in: query, name: key}
+  parameters:
+    id: {in: path, name: id, schema: &text {type: string, format: custom}}
+  schemas:
+    Order:
+      allOf:
+        - {type: object, required: [created], properties: {created: {type: string, readOnly: true}, note: {<<: *text, nullable: true}}}
+        - type: object
+          required: [total]
+          properties:
+            total: {type: integer, minimum: 0, exclusiveMinimum: true, maximum: 9223372036854775807, maxLength: 3}
+            parent: {oneOf: [{$ref: "#/components/schemas/Order"}, {type: string, pattern: "(?=x)"}]}
+`
+
+func TestOpenAPI(t *testing.T) {
+	all, err := FromOpenAPI(API{}, []byte(shop), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	skipped := map[string]string{"HEAD /orders/{id}": "does not send HEAD", "POST /files": "multipart/form-data", "POST /remote": "same document",
+		"/loop": "cycle", "GET /keyed": "API key in the URL", "GET @elsewhere.example/": "does not start with /"}
+	sent := map[string][2]string{
+		"PUT /orders/{id}": {`{"id":"a/b","X-Shop":"s","tag":["x","y"],"ids":[1,2],"total":5,"note":null,"parent":"x"}`,
+			`https://eu.shop.example/v2/orders/a%2Fb?ids=1%2C2&tag=x&tag=y [[X-Key API_EU_SHOP_EXAMPLE_SECRET] [X-Shop s] [Content-Type application/json] [Idempotency-Key ]] {"note":null,"parent":"x","total":5}`},
+		"PATCH /orders/{id}": {`{"id":"a","body":{"id":7}}`,
+			`https://eu.shop.example/v2/orders/a [[X-Key API_EU_SHOP_EXAMPLE_SECRET] [Content-Type application/merge-patch+json] [Idempotency-Key ]] {"id":7}`},
+	}
+	if len(all) != len(skipped)+len(sent) {
+		t.Errorf("%d candidates", len(all))
+	}
+	for _, candidate := range all {
+		if reason, ok := skipped[candidate.Source]; ok {
+			if _, err := candidate.File(); err == nil || !strings.Contains(err.Error(), reason) {
+				t.Errorf("%s: %v, want %s", candidate.Source, err, reason)
+			}
+			continue
+		}
+		c, want := compile(t, candidate), sent[candidate.Source]
+		p := payload(t, want[0])
+		call, err := c.HTTPSend(operation.Input{Payload: p, Secret: func(name string) (string, bool) { return name, true }})
+		if got := fmt.Sprintf("%s %v %s", call.URL, call.Header, call.Body); err != nil || c.Validate(p) != nil || got != want[1] {
+			t.Errorf("%s: %s, %v, %v", candidate.Source, got, err, c.Validate(p))
+		}
+		if c.Validate(payload(t, `{"id":"a","X-Shop":"s","total":0}`)) == nil || len(c.Guarantees()) > 0 {
+			t.Errorf("%s accepts or promises too much:\n%s", candidate.Source, c.Text)
+		}
+	}
+}
+
+// I3
+func TestLookalikeHostGetsAnotherSecret(t *testing.T) {
+	if a, b := (&credentials{host: "api.pay.example"}).secret("X"), (&credentials{host: "api-pay.example"}).secret("X"); a == b {
+		t.Errorf("both hosts get %s", a)
+	}
+}
+
+// I4: fully expanded, each of these documents would have 10^30 parts.
+func TestSharedPartsAreBounded(t *testing.T) {
+	const head = "openapi: 3.1.0\nx:\n  s0: &s0 {type: string}\n"
+	const tail = "paths: {/p: {post: {requestBody: {content: {application/json: {schema: {properties: {a: %s}}}}}}}}\n"
+	for name, c := range map[string]struct{ level, part, top string }{
+		"references": {"{properties: {%s}}", `p%[1]d: {$ref: "#/x/s%[2]d"}`, `{$ref: "#/x/s30"}`},
+		"aliases":    {"{properties: {%s}}", `p%d: *s%d`, "*s30"},
+		"allOf":      {"{allOf: [%s]}", `*s%[2]d`, "*s30"},
+		"values":     {"[%s]", `*s%[2]d`, "{enum: *s30}"},
+	} {
+		text := head
+		for i := 1; i <= 30; i++ {
+			parts := make([]string, 10)
+			for j := range parts {
+				parts[j] = fmt.Sprintf(c.part, j, i-1)
+			}
+			text += fmt.Sprintf("  s%d: &s%[1]d "+c.level+"\n", i, strings.Join(parts, ", "))
+		}
+		all, err := FromOpenAPI(API{}, fmt.Appendf([]byte(text), tail, c.top), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := all[0].File(); (err != nil) != (name == "allOf") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	for _, text := range []string{"", "[", "{", "swagger: '2.0'", "openapi: 3.0.0\npaths: &p {/a: *p}"} {
+		if _, err := FromOpenAPI(API{}, []byte(text), ""); err == nil {
+			t.Errorf("%q was accepted", text)
+		}
+	}
+}
+
+func TestSplitWords(t *testing.T) {
+	for line, want := range map[string][]string{
+		` a  'b c' "d \" \x $HOME" e\ f '' g"h"i `: {"a", "b c", `d " \x $HOME`, "e f", "", "ghi"},
+		`a '|' $(b) *`: {"a", "|", "$(b)", "*"},
+		`a | b`:        nil, `a 'b`: nil, `a\`: nil,
+	} {
+		if got, err := splitWords(line); !slices.Equal(got, want) || (err != nil) != (want == nil) {
+			t.Errorf("%s: %q, %v", line, got, err)
+		}
+	}
+}

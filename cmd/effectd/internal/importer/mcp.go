@@ -1,0 +1,105 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/dispatcher"
+	"github.com/effectd/effectd/dispatcher/mcpcall"
+	"github.com/effectd/effectd/events"
+)
+
+// A Server is the owner's description of an MCP server. It has either a Command or a URL.
+type Server struct {
+	Command []string
+	Dir     string
+	Env     []string // NAME=value pairs
+	URL     string
+	// Secrets are the environment variables of a command, or the one bearer token of a URL.
+	Secrets []string
+}
+
+// adapter returns the settings that reach the server.
+func (s Server) adapter() mapping {
+	out := mapping{{"kind", operation.KindMCP}}
+	if s.URL != "" {
+		if out = append(out, member{"url", s.URL}); len(s.Secrets) > 0 {
+			out = append(out, member{"headers", mapping{{"Authorization", "Bearer ${secret." + s.Secrets[0] + "}"}}})
+		}
+		return out
+	}
+	out = append(out, member{"command", listOf(s.Command)})
+	if s.Dir != "" {
+		out = append(out, member{"dir", s.Dir})
+	}
+	env := object{}
+	for _, pair := range s.Env {
+		name, value, _ := strings.Cut(pair, "=")
+		env[name] = value
+	}
+	if len(env) > 0 {
+		out = append(out, member{"env", env})
+	}
+	if len(s.Secrets) > 0 {
+		out = append(out, member{"secrets_in", "env"})
+	}
+	return out
+}
+
+// ListTools starts or contacts a server exactly as a node would, and returns its tools. It calls
+// none of them.
+func ListTools(ctx context.Context, s Server, secrets operation.Held, timeout time.Duration) ([]mcpcall.Tool, error) {
+	var w yamlWriter
+	w.members(0, mapping{{"name", "import"}, {"version", 1.0}, {"input", object{}}, {"resource", "import"}, {"secrets", listOf(s.Secrets)},
+		{"adapter", append(s.adapter(), member{"tool", "any"})}})
+	contract, err := operation.Propose("", w.Bytes())
+	if faults, ok := errors.AsType[operation.Faults](err); ok {
+		return nil, fmt.Errorf("the server cannot be used in an operation file: %s: %s", faults[0].Key, faults[0].Message)
+	}
+	payload, payloadErr := operation.ParsePayload(events.Raw("{}"))
+	if err := cmp.Or(err, payloadErr); err != nil {
+		return nil, err
+	}
+	adapter := dispatcher.NewMCP(dispatcher.NewHTTP(time.Now))
+	defer adapter.Close()
+	return adapter.Tools(ctx, contract, operation.Input{Payload: payload, Secret: secrets.Value}, time.Now().Add(timeout))
+}
+
+// FromTools returns a candidate for each tool of a server. Their names start with prefix.
+func FromTools(s Server, tools []mcpcall.Tool, prefix string) ([]*Candidate, error) {
+	if len(tools) > maxCandidates {
+		return nil, fmt.Errorf("the server has more than %d tools", maxCandidates)
+	}
+	var all []*Candidate
+	for _, tool := range tools {
+		c := &Candidate{Source: tool.Name, id: tool.Name, LooksReadOnly: tool.Annotations.ReadOnlyHint == true}
+		c.draft = func(c *Candidate, schemas *schemaConverter) (*draft, error) { return s.draft(c, tool, schemas) }
+		if tool.InputSchema.Kind() != '{' || json.Unmarshal(tool.InputSchema, &c.root) != nil {
+			c.draft = refusal(errors.New("its inputSchema is not a valid JSON object"))
+		}
+		all = append(all, c)
+	}
+	assignNames(all, prefix)
+	return all, nil
+}
+
+func (s Server) draft(c *Candidate, tool mcpcall.Tool, schemas *schemaConverter) (*draft, error) {
+	input := schemas.convert(c.root, 0)
+	if types := input["type"]; types != nil && !slices.Contains(stringsOf(types), "object") {
+		return nil, errors.New("its inputSchema does not describe an object")
+	}
+	if input["type"] = "object"; isRecord(input) {
+		input["additionalProperties"] = false // approvers would not see other members
+	}
+	return &draft{description: truncate(tool.Description, maxDescription), input: input, resource: c.Name, secrets: s.Secrets,
+		adapter:   append(s.adapter(), member{"tool", tool.Name}, member{"schema_sha256", string(tool.SchemaSHA256())}),
+		succeeded: "response.status == 0", returns: true}, nil
+}

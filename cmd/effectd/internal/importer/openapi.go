@@ -1,0 +1,242 @@
+package importer
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// PlaceholderOrigin is the address of an endpoint whose document has none. It never resolves.
+const PlaceholderOrigin = "https://service.invalid"
+
+// maxPath limits a path, a server's URL and an operationId, in bytes.
+const maxPath = 2000
+
+// maxSchemes limits the security requirements of an endpoint, and the schemes of each.
+const maxSchemes = 16
+
+// An API is the owner's settings for an OpenAPI document.
+type API struct {
+	BaseURL string   // replaces the document's servers, if it is set
+	Secrets []string // replace the generated names of the secrets, in order
+}
+
+// An endpoint is one operation of a document.
+type endpoint struct {
+	API
+	method, path   string
+	root, item, op object
+}
+
+var methods = strings.Fields("get put post delete patch head options trace query")
+
+// FromOpenAPI returns a candidate for each endpoint of an OpenAPI 3 document in JSON or YAML. Their
+// names start with prefix.
+func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
+	v, err := parseDocument(source)
+	if err != nil {
+		return nil, err
+	}
+	root, _ := v.(object)
+	if root["swagger"] != nil {
+		return nil, errors.New("the document is Swagger 2.0; convert it to OpenAPI 3 first")
+	}
+	number, _ := root["openapi"].(float64)
+	if !strings.HasPrefix(text(root["openapi"]), "3.") && int(number) != 3 {
+		return nil, errors.New(`the document has no member "openapi" with a version 3.x`)
+	}
+	var all []*Candidate
+	paths, _ := root["paths"].(object)
+	for _, path := range slices.Sorted(maps.Keys(paths)) {
+		if strings.HasPrefix(path, "x-") {
+			continue
+		}
+		item, err := dereference(root, paths[path])
+		if err != nil {
+			all = append(all, &Candidate{Source: truncate(path, maxPath), draft: refusal(err)})
+		}
+		for _, method := range methods {
+			if item[method] != nil {
+				op, _ := item[method].(object)
+				e := endpoint{API: api, method: strings.ToUpper(method), path: path, root: root, item: item, op: op}
+				all = append(all, &Candidate{Source: e.method + " " + truncate(path, maxPath), id: truncate(text(op["operationId"]), maxPath),
+					LooksReadOnly: method == "get", root: root, draft: e.newDraft})
+			}
+		}
+		if len(all) > maxCandidates {
+			return nil, fmt.Errorf("the document has more than %d endpoints", maxCandidates)
+		}
+	}
+	assignNames(all, prefix)
+	return all, nil
+}
+
+func text(v any) string { s, _ := v.(string); return s }
+
+// dereference follows references until it reaches an object that is not one.
+func dereference(root, v any) (object, error) {
+	for range maxRefChain {
+		o, ok := v.(object)
+		if !ok {
+			return nil, errors.New("the document has another value where it needs an object")
+		}
+		if o["$ref"] == nil {
+			return o, nil
+		}
+		var err error
+		if v, err = resolve(root, truncate(text(o["$ref"]), maxPath)); err != nil {
+			return nil, err
+		}
+	}
+	return nil, errors.New("its references form a cycle")
+}
+
+func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, error) {
+	switch {
+	case e.op == nil:
+		return nil, errors.New("the operation is not an object")
+	case !slices.Contains([]string{"GET", "PUT", "POST", "DELETE", "PATCH"}, e.method):
+		return nil, fmt.Errorf("the http adapter does not send %s", e.method)
+	case !strings.HasPrefix(e.path, "/") || len(e.path) > maxPath:
+		return nil, errors.New("its path does not start with /, or is too long")
+	}
+	base, err := e.baseURL()
+	if err != nil {
+		return nil, err
+	}
+	r := &requestBuilder{endpoint: e, schemas: schemas, fields: object{}}
+	r.origin, r.succeeded = base.Scheme+"://"+base.Host, "response.status >= 200 && response.status < 300"
+	r.description = truncate(cmp.Or(text(e.op["summary"]), text(e.op["description"])), maxDescription)
+	if r.origin == PlaceholderOrigin {
+		r.notes = append(r.notes, "the document has no absolute server URL; set adapter.url, or import with --base-url")
+	}
+	if err := r.addSecurity(base.Hostname()); err != nil {
+		return nil, err
+	}
+	return r.build(r.origin + escapeLiteral(strings.TrimRight(base.EscapedPath(), "/")))
+}
+
+var placeholder = regexp.MustCompile(`\{[^{}]*\}`)
+
+// baseURL returns the first server of the endpoint, with the defaults of its variables.
+func (e endpoint) baseURL() (*url.URL, error) {
+	address := e.BaseURL
+	for _, level := range []object{e.op, e.item, e.root} {
+		if servers, _ := level["servers"].([]any); len(servers) > 0 && address == "" {
+			server, _ := servers[0].(object)
+			variables, _ := server["variables"].(object)
+			address = placeholder.ReplaceAllStringFunc(truncate(text(server["url"]), maxPath), func(name string) string {
+				variable, _ := variables[name[1:len(name)-1]].(object)
+				return truncate(cmp.Or(text(variable["default"]), name), maxName)
+			})
+		}
+	}
+	u, err := url.Parse(address)
+	if err == nil && u.Scheme == "" && u.Host == "" {
+		u, err = url.Parse(PlaceholderOrigin + "/" + strings.TrimLeft(u.EscapedPath(), "./"))
+	}
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.RawQuery != "" || !plainHost.MatchString(u.Host) {
+		return nil, fmt.Errorf("the server URL %.100q is not a plain http or https URL; pass --base-url", address)
+	}
+	return u, nil
+}
+
+var (
+	plainHost    = regexp.MustCompile(`^[A-Za-z0-9._:\[\]-]+$`)
+	notInSecret  = regexp.MustCompile(`[^A-Z0-9]+`)
+	needsEscapes = regexp.MustCompile(`%[0-9A-Fa-f]{2}|[^A-Za-z0-9._~!&'()*+,;=:@/-]`)
+)
+
+// escapeLiteral percent-encodes the characters of a path that are special in a URL or a template.
+func escapeLiteral(path string) string {
+	return needsEscapes.ReplaceAllStringFunc(path, func(s string) string {
+		if len(s) == 3 && s[0] == '%' {
+			return s
+		}
+		return strings.ReplaceAll(url.QueryEscape(s), "+", "%20")
+	})
+}
+
+// addSecurity adds the first supported alternative among the endpoint's security requirements. It
+// prefers one that needs a single secret.
+func (r *requestBuilder) addSecurity(host string) (err error) {
+	alternatives, ok := r.op["security"].([]any)
+	if !ok {
+		alternatives, _ = r.root["security"].([]any)
+	}
+	var best *credentials
+	for _, alternative := range alternatives[:min(len(alternatives), maxSchemes)] {
+		schemes, _ := alternative.(object)
+		c := &credentials{host: host, names: r.Secrets}
+		if len(schemes) == 0 || len(schemes) > maxSchemes {
+			continue
+		}
+		var failure error
+		for _, name := range slices.Sorted(maps.Keys(schemes)) {
+			components, _ := r.root["components"].(object)
+			defined, _ := components["securitySchemes"].(object)
+			scheme, _ := dereference(r.root, defined[name]) // add reports a missing scheme
+			failure = cmp.Or(failure, c.add(name, scheme))
+		}
+		if err = cmp.Or(err, failure); failure == nil && (best == nil || len(c.secrets) < len(best.secrets)) {
+			best = c
+		}
+	}
+	if best == nil {
+		return err
+	}
+	r.headers, r.auth, r.secrets = best.headers, best.auth, best.secrets
+	return nil
+}
+
+// credentials are the settings for one security requirement.
+type credentials struct {
+	host    string
+	names   []string // the owner's names for the secrets
+	headers mapping
+	auth    mapping
+	secrets []string
+}
+
+// secret declares a secret. Its name derives from the host that receives it, so that a document
+// cannot name a secret that is meant for another service (I3).
+func (c *credentials) secret(kind string) string {
+	name := "API_" + strings.TrimPrefix(notInSecret.ReplaceAllString(strings.ToUpper(c.host), "_"), "API_")
+	if len(name) > 48 || strings.ContainsAny(c.host, "-_") { // api-pay.com must differ from api.pay.com
+		name = name[:min(len(name), 39)] + "_" + strings.ToUpper(digestPrefix(c.host))
+	}
+	if "https://"+c.host == PlaceholderOrigin {
+		name = "API"
+	}
+	if name += "_" + kind; slices.Contains(c.secrets, name) {
+		name += fmt.Sprint("_", len(c.secrets)+1)
+	}
+	if len(c.secrets) < len(c.names) {
+		name = c.names[len(c.secrets)]
+	}
+	c.secrets = append(c.secrets, name)
+	return name
+}
+
+func (c *credentials) add(name string, scheme object) error {
+	kind := text(scheme["type"])
+	isHTTP := func(want string) bool { return kind == "http" && strings.EqualFold(text(scheme["scheme"]), want) }
+	switch {
+	case isHTTP("bearer"), kind == "oauth2", kind == "openIdConnect":
+		c.headers = append(c.headers, member{"Authorization", "Bearer ${secret." + c.secret("SECRET") + "}"})
+	case isHTTP("basic"):
+		c.auth = mapping{{"kind", "basic"}, {"user", c.secret("USER")}, {"password", c.secret("PASSWORD")}}
+	case kind == "apiKey" && scheme["in"] == "header":
+		c.headers = append(c.headers, member{truncate(text(scheme["name"]), maxPath), "${secret." + c.secret("SECRET") + "}"})
+	case kind == "apiKey" && scheme["in"] == "query":
+		return errors.New("it needs an API key in the URL, where effectd never puts a secret")
+	default:
+		return fmt.Errorf("its security scheme %.100q is not defined or not supported", name)
+	}
+	return nil
+}

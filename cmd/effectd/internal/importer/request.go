@@ -1,0 +1,276 @@
+package importer
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const (
+	maxParameters = 1000
+	maxNotes      = 16
+	// maxBodyExpression stays below the size limit of an expression.
+	maxBodyExpression = 4000
+	// bodyField is the payload field for a body whose members cannot be top-level fields.
+	bodyField = "body"
+)
+
+// A requestBuilder maps the parameters and the body of an endpoint to the fields of one payload.
+type requestBuilder struct {
+	endpoint
+	draft
+	schemas *schemaConverter
+
+	fields   object // the schema of each payload field
+	required []string
+	headers  mapping
+	auth     mapping
+	params   []string // entries of the CEL map for adapter.params
+	inPath   []string
+	indexed  bool // lists in forms are encoded as a[0]=x
+}
+
+var (
+	identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+	celWords   = strings.Fields("true false null in as break const continue else for function if import let loop package namespace return var void while")
+)
+
+// selector returns the CEL expression that reads a payload field, as an optional if it may be
+// absent.
+func selector(name string, isOptional bool) string {
+	mark := map[bool]string{true: "?"}[isOptional]
+	if identifier.MatchString(name) && !slices.Contains(celWords, name) {
+		return "payload." + mark + name
+	}
+	return "payload[" + mark + quote(name) + "]"
+}
+
+// entry returns the entry of a CEL map that has the value of a payload field, if that is present.
+func entry(name string) string { return "?" + quote(name) + ": " + selector(name, true) }
+
+func celMap(entries []string) string { return "{" + strings.Join(entries, ", ") + "}" }
+
+func (r *requestBuilder) build(base string) (*draft, error) {
+	parameters, err := r.parameters()
+	if err != nil {
+		return nil, err
+	}
+	encoding, mediaType, media, err := r.media()
+	if err != nil {
+		return nil, err
+	}
+	styles, _ := media["encoding"].(object)
+	if !r.schemas.spend(len(styles)) {
+		return nil, nil
+	}
+	r.indexed = slices.ContainsFunc(parameters, isDeepObject) || slices.ContainsFunc(slices.Collect(maps.Values(styles)), func(v any) bool {
+		style, _ := v.(object)
+		return isDeepObject(style)
+	})
+	for _, p := range parameters {
+		if err := r.addParameter(p); err != nil && (p["required"] == true || p["in"] == "path") {
+			return nil, fmt.Errorf("the parameter %.100q %w", text(p["name"]), err)
+		} else if err != nil && len(r.notes) == maxNotes {
+			r.notes = append(r.notes, "more optional parameters are omitted")
+		} else if err != nil && len(r.notes) < maxNotes {
+			r.notes = append(r.notes, fmt.Sprintf("the optional parameter %.100q is omitted, because it %v", text(p["name"]), err))
+		}
+	}
+	path, err := r.pathTemplate()
+	if err != nil {
+		return nil, err
+	}
+	body, err := r.addBody(media)
+	if err != nil {
+		return nil, err
+	}
+	if body != "none" && encoding == "json" && mediaType != "application/json" {
+		r.headers = append(r.headers, member{"Content-Type", strings.ReplaceAll(mediaType, "${", "$${")})
+	}
+	r.resource = cmp.Or(strings.Trim(path, "/"), "root")
+	r.input = object{"type": "object", "properties": r.fields, "additionalProperties": false}
+	if len(r.required) > 0 {
+		r.input["required"] = listOf(r.required)
+	}
+	r.adapter = mapping{{"kind", "http"}, {"method", r.method}, {"url", base + path}}
+	isForm := encoding == "form" && body != "none"
+	r.setIf(len(r.params) > 0, "params", celMap(r.params))
+	r.setIf(len(r.headers) > 0, "headers", r.headers)
+	r.setIf(r.auth != nil, "auth", r.auth)
+	r.setIf(isForm, "encoding", "form")
+	r.setIf(!r.indexed && (isForm || len(r.params) > 0), "form_lists", "repeat")
+	r.setIf(r.method != "GET" && body != "payload", "body", body)
+	return &r.draft, nil
+}
+
+func (r *requestBuilder) setIf(condition bool, key string, value any) {
+	if condition {
+		r.adapter = append(r.adapter, member{key, value})
+	}
+}
+
+func isDeepObject(p object) bool { return p["style"] == "deepObject" }
+
+// parameters returns the parameters of the operation and of its path, those in the path first.
+func (r *requestBuilder) parameters() (all []object, err error) {
+	own, _ := r.op["parameters"].([]any)
+	shared, _ := r.item["parameters"].([]any)
+	if len(own)+len(shared) > maxParameters {
+		return nil, fmt.Errorf("it has more than %d parameters", maxParameters)
+	}
+	seen := map[[2]string]bool{}
+	for _, v := range slices.Concat(own, shared) {
+		p, err := dereference(r.root, v)
+		if err != nil {
+			return nil, err
+		}
+		if !r.schemas.spend(stepCost + len(text(p["name"])) + len(text(p["in"]))) {
+			break
+		}
+		if key := [2]string{text(p["in"]), text(p["name"])}; !seen[key] {
+			seen[key], all = true, append(all, p)
+		}
+	}
+	rank := func(p object) int {
+		return slices.Index([]bool{p["in"] == "path", p["required"] == true, true}, true)
+	}
+	slices.SortStableFunc(all, func(a, b object) int { return rank(a) - rank(b) })
+	return all, nil
+}
+
+// addParameter adds a payload field for a parameter. The error completes "the parameter NAME …".
+func (r *requestBuilder) addParameter(p object) error {
+	name, isRequired := text(p["name"]), p["required"] == true || p["in"] == "path"
+	if p["in"] == "header" {
+		isSet := slices.ContainsFunc(r.headers, func(h member) bool { return strings.EqualFold(h.name, name) })
+		switch lower := strings.ToLower(name); {
+		case isSet || lower == "accept" || lower == "content-type" || lower == "authorization":
+			return nil // OpenAPI ignores these
+		case lower == "idempotency-key":
+			return nil // the adapter always sends it
+		case strings.HasSuffix(lower, "idempotency-key"):
+			r.headers = append(r.headers, member{name, "${idempotency_key}"})
+			return nil
+		}
+	}
+	switch {
+	case name == "" || r.fields[name] != nil:
+		return errors.New("has no name, or the name of another parameter")
+	case len(r.fields) >= maxExposed-1:
+		return errors.New("exceeds the number of fields that can be exposed")
+	case p["content"] != nil:
+		return errors.New("has a media type instead of a schema")
+	}
+	schema := r.schemas.convert(p["schema"], 1)
+	types := stringsOf(schema["type"])
+	isList, isObject := slices.Contains(types, "array"), slices.Contains(types, "object")
+	style := text(p["style"])
+	isSimple := !isList && !isObject && (style == "" || style == "simple")
+	isForm := !isObject && (style == "" || style == "form")
+	switch {
+	case p["in"] == "path" && isSimple:
+		if r.inPath = append(r.inPath, name); schema["type"] == "string" && schema["minLength"] == nil {
+			schema["minLength"] = 1.0
+		}
+	case p["in"] == "header" && isSimple && isRequired:
+		r.headers = append(r.headers, member{name, "${" + selector(name, false) + "}"})
+	case p["in"] == "header" && isSimple:
+		return errors.New("is a header, which an operation either always or never sends")
+	case p["in"] == "query" && isForm && isList && p["explode"] == false:
+		r.params = append(r.params, entry(name)+`.optMap(items, items.map(item, string(item)).join(","))`)
+	case p["in"] == "query" && (isDeepObject(p) || isForm && !(isList && r.indexed)):
+		r.params = append(r.params, entry(name))
+	default:
+		return errors.New("has a location or a style that is not supported")
+	}
+	if description := text(p["description"]); description != "" && r.schemas.limit.described > 0 {
+		schema["description"] = truncate(description, maxDescription/2)
+	}
+	if r.fields[name], r.exposes = schema, append(r.exposes, name); isRequired {
+		r.required = append(r.required, name)
+	}
+	return nil
+}
+
+// pathTemplate returns the path with an expression for each of its parameters.
+func (r *requestBuilder) pathTemplate() (string, error) {
+	if strings.ContainsAny(r.path, "?#") {
+		return "", errors.New("its path contains a query or a fragment")
+	}
+	var out strings.Builder
+	last := 0
+	for _, at := range placeholder.FindAllStringIndex(r.path, -1) {
+		name := r.path[at[0]+1 : at[1]-1]
+		if !slices.Contains(r.inPath, name) {
+			return "", fmt.Errorf("the path parameter %.100q is not declared", name)
+		}
+		out.WriteString(escapeLiteral(r.path[last:at[0]]) + "${" + selector(name, false) + "}")
+		last = at[1]
+	}
+	return out.String() + escapeLiteral(r.path[last:]), nil
+}
+
+// media returns the supported media type of the request body. Its object is nil if there is no
+// body.
+func (r *requestBuilder) media() (encoding, mediaType string, media object, err error) {
+	if r.op["requestBody"] == nil {
+		return "", "", nil, nil
+	}
+	body, err := dereference(r.root, r.op["requestBody"])
+	content, _ := body["content"].(object)
+	if err != nil || len(content) == 0 || !r.schemas.spend(stepCost*len(content)) {
+		return "", "", nil, err
+	}
+	if r.method == "GET" {
+		if body["required"] == true {
+			err = errors.New("it needs a body with GET, which the http adapter does not send")
+		}
+		return "", "", nil, err
+	}
+	names := slices.Sorted(maps.Keys(content))
+	for _, want := range [][2]string{{"application/json", "json"}, {"+json", "json"}, {"application/x-www-form-urlencoded", "form"}} {
+		for _, name := range names {
+			if bare, _, _ := strings.Cut(truncate(name, maxName*4), ";"); strings.HasSuffix(bare, want[0]) && !strings.Contains(bare, "*") {
+				media, _ := content[name].(object)
+				return want[1], bare, object{"schema": media["schema"], "encoding": media["encoding"]}, nil
+			}
+		}
+	}
+	return "", "", nil, fmt.Errorf("its body has the media type %.100q; only JSON and URL-encoded forms are supported", names[0])
+}
+
+// addBody adds the payload fields for the body, and returns the expression for adapter.body. The
+// members of the body become top-level fields if all of them can be exposed, and none has the name
+// of a parameter.
+func (r *requestBuilder) addBody(media object) (string, error) {
+	if media == nil {
+		return "none", nil
+	}
+	schema := r.schemas.convert(media["schema"], 0)
+	members, _ := schema["properties"].(object)
+	var entries []string
+	isFlat := isRecord(schema) && len(r.fields)+len(members) <= maxExposed
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		entries, isFlat = append(entries, entry(name)), isFlat && name != "" && r.fields[name] == nil
+	}
+	body := celMap(entries)
+	switch {
+	case isFlat && len(members) == 0 && r.method == "DELETE":
+		return "none", nil
+	case isFlat && len(r.fields) == 0:
+		body = "payload"
+	case isFlat && len(body) <= maxBodyExpression:
+	case r.fields[bodyField] != nil:
+		return "", fmt.Errorf("its body needs the payload field %q, which is the name of a parameter", bodyField)
+	default:
+		r.fields[bodyField], r.required = schema, append(r.required, bodyField)
+		return selector(bodyField, false), nil
+	}
+	maps.Copy(r.fields, members)
+	r.required = append(r.required, stringsOf(schema["required"])...)
+	return body, nil
+}

@@ -1,0 +1,401 @@
+package importer
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
+
+// A schemaLimit specifies to what depth schemas are converted, and to what depth they keep their
+// descriptions. The fields of a payload have depth 1.
+type schemaLimit struct{ depth, described int }
+
+// schemaLimits are tried in order until the operation fits into a file.
+var schemaLimits = []schemaLimit{{14, 14}, {14, 1}, {5, 1}, {3, 1}, {2, 1}, {1, 1}, {1, -1}}
+
+const (
+	// schemaBudget bounds the work of one attempt, in roughly the bytes that it reads or writes
+	// (I4).
+	schemaBudget = 4 * maxFile
+	stepCost     = 8
+	maxRefChain  = 32
+	maxPattern   = 1000 // bytes
+	maxValueNest = 8
+)
+
+// A schemaConverter converts the schemas of one operation from OpenAPI 3, or from any draft of JSON
+// Schema, to the dialect of operation files. It inlines references. What it cannot convert accepts
+// any value.
+type schemaConverter struct {
+	limit    schemaLimit
+	root     any
+	budget   int      // negative if the attempt has failed
+	open     []string // the references that are being expanded
+	loosened int      // the number of places that accept more than the source
+	err      error
+}
+
+// spend reports whether the budget covers n more bytes.
+func (s *schemaConverter) spend(n int) bool {
+	s.budget -= n
+	return s.budget >= 0
+}
+
+// keywordsOf lists the keywords that apply to each type. Operation files refuse any other.
+var keywordsOf = map[string][]string{
+	"string":  {"minLength", "maxLength", "pattern", "format"},
+	"number":  numberKeywords,
+	"integer": numberKeywords,
+	"array":   {"items", "prefixItems", "minItems", "maxItems", "uniqueItems"},
+	"object":  {"properties", "additionalProperties", "required", "minProperties", "maxProperties", "propertyNames"},
+	"boolean": nil, "null": nil,
+}
+
+var (
+	numberKeywords = []string{"minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"}
+	formats        = strings.Fields("date date-time duration email hostname ipv4 ipv6 time uri uri-reference uuid")
+	// droppedKeywords are the constraints that are not converted.
+	droppedKeywords = strings.Fields("if contains patternProperties dependencies dependentRequired dependentSchemas " +
+		"unevaluatedProperties unevaluatedItems $dynamicRef $recursiveRef")
+)
+
+// convert returns the converted schema, which is at the given depth of the payload.
+func (s *schemaConverter) convert(v any, depth int) object {
+	in, _ := v.(object)
+	switch {
+	case !s.spend(stepCost * (1 + len(in))):
+		return object{}
+	case v == false:
+		return object{"not": object{}}
+	case in["$ref"] != nil:
+		return s.expand(in, depth)
+	}
+	out := object{}
+	s.types(in, out)
+	if text, ok := in["description"].(string); ok && text != "" && depth <= s.limit.described {
+		out["description"] = truncate(text, maxDescription/2)
+		s.spend(min(len(text), maxDescription/2))
+	}
+	if depth > s.limit.depth {
+		s.loosened++
+		return out
+	}
+	for _, keyword := range keywordsFor(out["type"]) {
+		if value, ok := in[keyword]; ok {
+			s.typeKeyword(in, out, keyword, value, depth)
+		}
+	}
+	s.values(in, out)
+	if slices.ContainsFunc(droppedKeywords, func(keyword string) bool { return in[keyword] != nil }) {
+		s.loosened++
+	}
+	return s.combine(in, out, depth)
+}
+
+func (s *schemaConverter) types(in, out object) {
+	if items, _ := in["type"].([]any); !s.spend(len(items)) {
+		return
+	}
+	types := stringsOf(in["type"])
+	if len(types) > 0 && in["nullable"] == true {
+		types = append(types, "null")
+	}
+	slices.Sort(types)
+	switch types = slices.Compact(types); {
+	case slices.ContainsFunc(types, func(t string) bool { _, ok := keywordsOf[t]; return !ok }):
+		s.loosened++
+	case len(types) == 1:
+		out["type"] = types[0]
+	case len(types) > 1:
+		out["type"] = listOf(types)
+	}
+}
+
+// keywordsFor returns the keywords that apply to the value of type, which may be nil.
+func keywordsFor(types any) (keywords []string) {
+	for name, some := range keywordsOf {
+		if types == nil || slices.Contains(stringsOf(types), name) {
+			keywords = append(keywords, some...)
+		}
+	}
+	slices.Sort(keywords)
+	return slices.Compact(keywords)
+}
+
+// typeKeyword converts a keyword that applies to one type.
+func (s *schemaConverter) typeKeyword(in, out object, keyword string, value any, depth int) {
+	switch text, _ := value.(string); keyword {
+	case "properties":
+		out[keyword] = s.properties(value, depth)
+	case "required":
+		s.required(in, out)
+	case "additionalProperties":
+		switch {
+		case in["patternProperties"] != nil: // without them, it would refuse valid members
+		case value == false || value == true:
+			out[keyword] = value
+		default:
+			out[keyword] = s.convert(value, depth+1)
+		}
+	case "items", "prefixItems", "propertyNames":
+		if tuple, ok := value.([]any); ok && keyword != "propertyNames" {
+			if len(tuple) > 0 {
+				out["prefixItems"] = s.list(tuple, depth+1)
+			}
+		} else if keyword != "prefixItems" {
+			out[keyword] = s.convert(value, depth+1)
+		}
+	case "format":
+		if slices.Contains(formats, text) {
+			out[keyword] = text
+		}
+	case "pattern":
+		if len(text) > maxPattern || !s.spend(len(text)) || !isPattern(text) {
+			s.loosened++
+		} else {
+			out[keyword] = text
+		}
+	case "uniqueItems":
+		out[keyword] = value == true
+	default:
+		n, ok := value.(float64)
+		if exclusive := map[string]string{"minimum": "exclusiveMinimum", "maximum": "exclusiveMaximum"}[keyword]; exclusive != "" && in[exclusive] == true {
+			keyword = exclusive // the form of OpenAPI 3.0
+		}
+		if ok && isExact(n) {
+			out[keyword] = n
+		}
+	}
+}
+
+func isPattern(text string) bool {
+	_, err := regexp.Compile(text)
+	return err == nil && truncate(text, len(text)) == text
+}
+
+// isExact reports whether an operation file can contain the number.
+func isExact(n float64) bool { return math.Abs(n) <= float64(events.MaxAmount) }
+
+// properties omits the properties that only responses contain.
+func (s *schemaConverter) properties(value any, depth int) object {
+	in, _ := value.(object)
+	out := object{}
+	if !s.spend(stepCost * len(in)) {
+		return out
+	}
+	for _, name := range slices.Sorted(maps.Keys(in)) {
+		if !isResponseOnly(in[name]) && s.spend(len(name)) {
+			out[name] = s.convert(in[name], depth+1)
+		}
+	}
+	return out
+}
+
+func isResponseOnly(property any) bool {
+	schema, _ := property.(object)
+	return schema["readOnly"] == true
+}
+
+func (s *schemaConverter) required(in, out object) {
+	items, _ := in["required"].([]any)
+	if !s.isWithinBudget(items, 0) {
+		return
+	}
+	properties, _ := in["properties"].(object)
+	names := slices.DeleteFunc(stringsOf(items), func(name string) bool { return isResponseOnly(properties[name]) })
+	if slices.Sort(names); len(names) > 0 {
+		out["required"] = listOf(slices.Compact(names))
+	}
+}
+
+func (s *schemaConverter) list(items []any, depth int) (out []any) {
+	for _, item := range items {
+		if s.budget >= 0 {
+			out = append(out, s.convert(item, depth))
+		}
+	}
+	return out
+}
+
+// values copies the keywords whose values are instances.
+func (s *schemaConverter) values(in, out object) {
+	for _, keyword := range []string{"enum", "const", "default"} {
+		value, ok := in[keyword]
+		items, _ := value.([]any)
+		switch {
+		case !ok:
+		case !s.isWithinBudget(value, 0) || keyword == "enum" && len(items) == 0:
+			s.loosened++
+		case keyword == "enum" && in["nullable"] == true && !slices.ContainsFunc(items, func(item any) bool { return item == nil }):
+			out[keyword] = append(slices.Clone(items), nil)
+		default:
+			out[keyword] = value
+		}
+	}
+}
+
+// isWithinBudget spends the size of a value, and reports whether a file can contain it.
+func (s *schemaConverter) isWithinBudget(value any, depth int) bool {
+	if !s.spend(1) || depth > maxValueNest {
+		return false
+	}
+	switch v := value.(type) {
+	case string:
+		return s.spend(len(v))
+	case float64:
+		return isExact(v)
+	case []any:
+		return !slices.ContainsFunc(v, func(item any) bool { return !s.isWithinBudget(item, depth+1) })
+	case object:
+		if !s.spend(len(v)) {
+			return false
+		}
+		return !slices.ContainsFunc(slices.Sorted(maps.Keys(v)), func(name string) bool {
+			return !s.spend(len(name)) || !s.isWithinBudget(v[name], depth+1)
+		})
+	}
+	return true
+}
+
+// combine converts the keywords that combine schemas. If a part accepts more than its source, not
+// and oneOf would accept less, so they are weakened.
+func (s *schemaConverter) combine(in, out object, depth int) object {
+	if in["not"] != nil {
+		before := s.loosened
+		if not := s.convert(in["not"], depth+1); s.loosened == before {
+			out["not"] = not
+		}
+	}
+	for _, keyword := range []string{"anyOf", "oneOf"} {
+		before := s.loosened
+		items, _ := in[keyword].([]any)
+		if parts := s.list(items, depth+1); parts != nil && s.loosened == before {
+			out[keyword] = parts
+		} else if parts != nil {
+			out["anyOf"] = parts
+		}
+	}
+	// Parts of allOf describe the same value, so only the chain of references limits their nesting.
+	items, _ := in["allOf"].([]any)
+	if len(items) > 0 && len(s.open) >= maxRefChain {
+		s.loosened++
+		return out
+	}
+	s.open = append(s.open, "")
+	for _, part := range s.list(items, depth) {
+		out = merge(out, part.(object))
+	}
+	s.open = s.open[:len(s.open)-1]
+	return out
+}
+
+// merge returns a schema that requires both a and b. It may modify a.
+func merge(a, b object) object {
+	aFields, _ := a["properties"].(object)
+	bFields, _ := b["properties"].(object)
+	isSeparable := a["additionalProperties"] == nil && b["additionalProperties"] == nil || hasNoMembers(a) || hasNoMembers(b)
+	for name := range bFields {
+		isSeparable = isSeparable && aFields[name] == nil
+	}
+	for keyword, value := range b {
+		switch _, inBoth := a[keyword]; keyword {
+		case "properties", "required", "description", "default":
+		default:
+			isSeparable = isSeparable && (!inBoth || keyword == "type" && flow(value) == flow(a[keyword]))
+		}
+	}
+	if !isSeparable {
+		all, _ := a["allOf"].([]any)
+		a["allOf"] = append(all, b)
+		return a
+	}
+	for keyword, value := range b {
+		switch _, inBoth := a[keyword]; {
+		case !inBoth:
+			a[keyword] = value
+		case keyword == "properties":
+			maps.Copy(aFields, bFields)
+		case keyword == "required":
+			a[keyword] = listOf(slices.Compact(slices.Sorted(slices.Values(append(stringsOf(a[keyword]), stringsOf(value)...)))))
+		}
+	}
+	return a
+}
+
+// hasNoMembers reports whether a converted schema constrains no members.
+func hasNoMembers(schema object) bool {
+	return schema["properties"] == nil && schema["additionalProperties"] == nil
+}
+
+// expand converts a schema with a reference. A recursive reference accepts any value.
+func (s *schemaConverter) expand(in object, depth int) object {
+	ref, _ := in["$ref"].(string)
+	if !s.spend(len(ref)) {
+		return object{}
+	}
+	target, err := resolve(s.root, ref)
+	if err != nil {
+		s.err = err
+	}
+	if err != nil || slices.Contains(s.open, ref) || len(s.open) >= maxRefChain {
+		s.loosened++
+		return object{}
+	}
+	s.open = append(s.open, ref)
+	defer func() { s.open = s.open[:len(s.open)-1] }()
+	siblings := maps.Clone(in)
+	delete(siblings, "$ref")
+	if len(siblings) == 0 {
+		return s.convert(target, depth)
+	}
+	return merge(s.convert(siblings, depth), s.convert(target, depth))
+}
+
+var pointerUnescaper = strings.NewReplacer("~1", "/", "~0", "~")
+
+// resolve returns the target of a reference, which must be a JSON Pointer into root.
+func resolve(root any, ref string) (any, error) {
+	pointer, err := url.PathUnescape(ref)
+	if err != nil || pointer != "#" && !strings.HasPrefix(pointer, "#/") {
+		return nil, fmt.Errorf("the reference %.100q does not point into the same document", ref)
+	}
+	v := root
+	for _, token := range strings.Split(pointer, "/")[1:] {
+		items, _ := v.([]any)
+		members, _ := v.(object)
+		if i, err := strconv.Atoi(token); err == nil && 0 <= i && i < len(items) {
+			v = items[i]
+		} else if v = members[pointerUnescaper.Replace(token)]; v == nil {
+			return nil, fmt.Errorf("the target of the reference %.100q does not exist", ref)
+		}
+	}
+	return v, nil
+}
+
+// isRecord reports whether a converted schema is an object whose members are all in properties,
+// apart from those that it does not mention.
+func isRecord(schema object) bool {
+	for keyword, value := range schema {
+		switch keyword {
+		case "properties", "required", "description", "default":
+		case "type":
+			if value != "object" {
+				return false
+			}
+		default:
+			if keyword != "additionalProperties" || value != false {
+				return false
+			}
+		}
+	}
+	properties, _ := schema["properties"].(object)
+	return (len(properties) > 0 || schema["additionalProperties"] == false) &&
+		!slices.ContainsFunc(stringsOf(schema["required"]), func(name string) bool { return properties[name] == nil })
+}

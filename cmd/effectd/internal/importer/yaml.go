@@ -1,0 +1,121 @@
+package importer
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// An object is a decoded JSON object. A mapping is an object whose members keep their order.
+type (
+	object  = map[string]any
+	mapping []member
+	member  struct {
+		name  string
+		value any
+	}
+)
+
+const (
+	lineWidth = 100
+	// maxBlockDepth limits indentation, which would otherwise fill the file.
+	maxBlockDepth = 4
+)
+
+// A yamlWriter writes JSON values as YAML. Unlike a general encoder, it has only two styles of
+// string, so that no text can change the structure (I3).
+type yamlWriter struct{ bytes.Buffer }
+
+func (w *yamlWriter) members(depth int, m mapping) {
+	for _, m := range m {
+		w.member(depth, m.name, m.value)
+	}
+}
+
+func (w *yamlWriter) member(depth int, name string, value any) {
+	w.WriteString(strings.Repeat("  ", depth) + scalar(name) + ":")
+	line := flow(value)
+	if o, ok := value.(object); ok && len(line) > lineWidth && depth < maxBlockDepth {
+		w.WriteString("\n")
+		w.members(depth+1, sorted(o))
+		return
+	}
+	w.WriteString(" " + line + "\n")
+}
+
+// sorted returns the members of an object by name, with type first.
+func sorted(o object) (out mapping) {
+	rank := func(name string) string { return map[bool]string{false: "+" + name}[name == "type"] }
+	for _, name := range slices.SortedFunc(maps.Keys(o), func(a, b string) int { return cmp.Compare(rank(a), rank(b)) }) {
+		out = append(out, member{name, o[name]})
+	}
+	return out
+}
+
+// flow formats a value on one line.
+func flow(value any) string {
+	var parts []string
+	switch v := value.(type) {
+	case object:
+		return flow(sorted(v))
+	case mapping:
+		for _, m := range v {
+			parts = append(parts, scalar(m.name)+": "+flow(m.value))
+		}
+		return "{" + strings.Join(parts, ", ") + "}"
+	case []any:
+		for _, item := range v {
+			parts = append(parts, flow(item))
+		}
+		return "[" + strings.Join(parts, ", ") + "]"
+	case string:
+		return scalar(v)
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	case bool:
+		return strconv.FormatBool(v)
+	}
+	return "null"
+}
+
+var (
+	plainWord = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]*$`)
+	yamlWords = strings.Fields("true false null yes no on off y n nan inf")
+)
+
+// scalar formats a string. It quotes anything but a plain word.
+func scalar(s string) string {
+	switch {
+	case plainWord.MatchString(s) && !slices.Contains(yamlWords, strings.ToLower(s)):
+		return s
+	case strings.Contains(s, `"`) && !strings.ContainsFunc(s, func(r rune) bool { return r == '\'' || !unicode.IsPrint(r) }):
+		return "'" + s + "'"
+	}
+	return quote(s)
+}
+
+// quote returns a double-quoted string that is valid in both YAML and CEL.
+func quote(s string) string {
+	out := []byte{'"'}
+	for _, r := range s {
+		switch {
+		case r == '"' || r == '\\':
+			out = append(out, '\\', byte(r))
+		case r == '\n':
+			out = append(out, `\n`...)
+		case unicode.IsPrint(r):
+			out = append(out, string(r)...)
+		case r <= 0xffff:
+			out = fmt.Appendf(out, `\u%04x`, r)
+		default:
+			out = fmt.Appendf(out, `\U%08x`, r)
+		}
+	}
+	return string(append(out, '"'))
+}

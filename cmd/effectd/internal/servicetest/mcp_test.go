@@ -1,0 +1,154 @@
+package servicetest
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// A toolResult is the result of a tool of effectd mcp.
+type toolResult struct {
+	Content []struct {
+		Text string `json:"text"`
+	} `json:"content"`
+	Structured struct {
+		State    string `json:"state"`
+		Outcome  string `json:"outcome"`
+		EffectID string `json:"effect_id"`
+		Repeat   bool   `json:"repeat"`
+	} `json:"structuredContent"`
+}
+
+// upstream returns the content that follows effectd's own verdict.
+func (r toolResult) upstream() (text string) {
+	for _, c := range r.Content[1:] {
+		text += c.Text
+	}
+	return text
+}
+
+// callTwice has the official TypeScript client call a tool of effectd mcp twice. It also returns the
+// names of the tools.
+func (n *node) callTwice(profile, tool, arguments string) (first, second toolResult, tools string) {
+	t := n.t
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "node", "../../testdata/mcp-client.mjs", installed(t, "mcp/node_modules"),
+		fmt.Sprintf(`{"name":%q,"arguments":%s}`, tool, arguments),
+		must(buildProgram())(t), "mcp", "--data", n.dir, "--task", "work", "--run-id", "run", "--profile", profile).CombinedOutput()
+	lines := strings.Split(string(out), "\n")
+	if err != nil || len(lines) < 3 || json.Unmarshal([]byte(lines[1]), &first) != nil || json.Unmarshal([]byte(lines[2]), &second) != nil {
+		t.Fatalf("%s: %v\n%s", tool, err, out)
+	}
+	return first, second, lines[0]
+}
+
+// ended returns the result of a call, or of effect_status if the call was still being sent.
+func (n *node) ended(r toolResult) toolResult {
+	n.t.Helper()
+	if r.Structured.State == "admitted" || r.Structured.State == "dispatched" {
+		n.effect("get", r.Structured.EffectID, "--wait", "terminal", "--timeout", "1m")
+		r, _, _ = n.callTwice("strict", "effect_status", fmt.Sprintf(`{"effect_id":%q}`, r.Structured.EffectID))
+	}
+	return r
+}
+
+const approvalPolicy = `
+permit (principal in Role::"producer", action == Action::"request_approval", resource is Operation);
+forbid (principal, action == Action::"commit", resource == Operation::"write_file");
+`
+
+func TestOfficialMCPServers(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	const servers = "mcp/node_modules/@modelcontextprotocol/server-"
+	files, state, nodeJS := t.TempDir(), t.TempDir(), must(exec.LookPath("node"))(t)
+	writeFile(t, files, "note.txt", "buy milk")
+	n := startNode(t, nil)
+	operations := filepath.Join(n.dir, "operations")
+	// The shell only records the server's process id.
+	n.mustRun("operation", "import", "--out", operations, "--read-only", "read_text_file,get_file_info", "--mcp-command",
+		fmt.Sprintf(`/bin/sh -c 'echo $$ >> "$0"; exec "$@"' %s/pids %s %s %s`, state, nodeJS, installed(t, servers+"filesystem/dist/index.js"), files))
+	n.mustRun("operation", "import", "--out", operations, "--read-only", "read_graph", "--mcp-command",
+		fmt.Sprintf("MEMORY_FILE_PATH=%s/memory.jsonl %s %s", state, nodeJS, installed(t, servers+"memory/dist/index.js")))
+	n.mustRun(append([]string{"operation", "check"}, must(filepath.Glob(operations+"/*.yaml"))(t)...)...)
+	pinned := string(must(os.ReadFile(operations + "/create_directory.yaml"))(t))
+	writeFile(t, operations, "create_directory.yaml", regexp.MustCompile(`schema_sha256: .*`).ReplaceAllString(pinned, "schema_sha256: "+strings.Repeat("a", 64)))
+	writeFile(t, n.dir, "policy.cedar", string(must(os.ReadFile(n.dir+"/policy.cedar"))(t))+approvalPolicy)
+	n.mustRun("policy", "apply")
+	pids := func() []string { return strings.Fields(string(must(os.ReadFile(state + "/pids"))(t))) }
+
+	// Reads are served under the default profile, and each is a new effect.
+	first, second, tools := n.callTwice("strict", "read_text_file", fmt.Sprintf(`{"payload":{"path":"%s/note.txt"}}`, files))
+	if tools != `["budget","effect_status","get_file_info","read_graph","read_text_file"]` {
+		t.Errorf("the strict profile lists %s", tools)
+	}
+	if first, second = n.ended(first), n.ended(second); first.upstream() != "buy milk" || second.upstream() != "buy milk" || first.Structured.EffectID == second.Structured.EffectID {
+		t.Errorf("reads: %+v, %+v", first, second)
+	}
+	n.submit("get_file_info", fmt.Sprintf(`{"path":"%s/missing"}`, files)).want("no_effect")
+
+	// A write waits for approval, and is not repeated.
+	write := fmt.Sprintf(`{"step":"write","payload":{"path":"%s/new.txt","content":"hello"}}`, files)
+	first, _, _ = n.callTwice("ordinary", "write_file", write)
+	if _, err := os.Stat(files + "/new.txt"); err == nil || first.Structured.State != "prepared" {
+		t.Fatalf("before the approval: %+v", first)
+	}
+	n.await(n.effect("approve", first.Structured.EffectID, "--yes"), "accepted")
+	check(t, os.Remove(files+"/new.txt"))
+	first, second, _ = n.callTwice("ordinary", "write_file", write)
+	if _, err := os.Stat(files + "/new.txt"); err == nil || !strings.Contains(first.upstream(), "Successfully wrote") || second.upstream() != first.upstream() {
+		t.Errorf("repeats: %+v, %+v", first, second)
+	}
+
+	// The memory server would respond to a second call with an empty list.
+	first, second, _ = n.callTwice("ordinary", "create_entities", `{"step":"anna","payload":{"entities":[{"name":"Anna","entityType":"person","observations":[]}]}}`)
+	if !second.Structured.Repeat || !strings.Contains(n.ended(first).upstream(), "Anna") || !strings.Contains(n.ended(second).upstream(), "Anna") {
+		t.Errorf("memory: %+v, %+v", first, second)
+	}
+	if graph := n.mustRun("response", string(n.submit("read_graph", `{}`).want("completed").EffectID)); !strings.Contains(graph, "Anna") {
+		t.Errorf("the graph: %s", graph)
+	}
+
+	// A changed schema ends the effect before a claim.
+	changed := n.submit("create_directory", fmt.Sprintf(`{"path":"%s/dir"}`, files)).want("no_effect")
+	if status := n.run("ledger", "status"); changed.Reason != "unsendable" || !strings.Contains(status.stdout, "input schema of create_directory") {
+		t.Errorf("%s\n%s", changed.text, status.stdout)
+	}
+
+	// edit_file blocks while it reads a FIFO, so the server is killed during the call.
+	fifo := files + "/fifo"
+	check(t, syscall.Mkfifo(fifo, 0o600))
+	edit := fmt.Sprintf(`{"path":%q,"edits":[]}`, fifo)
+	blocked := n.submitStep("edit", "edit_file", edit, "--wait", "admitted")
+	hasReader := func() bool {
+		f, err := os.OpenFile(fifo, os.O_WRONLY|syscall.O_NONBLOCK, 0)
+		if err == nil {
+			t.Cleanup(func() { f.Close() })
+		}
+		return err == nil
+	}
+	eventually(t, "the server to open the FIFO", hasReader)
+	if len(pids()) != 2 {
+		t.Fatalf("want one server for the import, and one for all calls: %v", pids())
+	}
+	check(t, syscall.Kill(must(strconv.Atoi(pids()[1]))(t), syscall.SIGKILL))
+	n.await(blocked, "unknown").wantLost()
+	_, second, _ = n.callTwice("ordinary", "edit_file", `{"step":"edit","retry":true,"payload":`+edit+`}`)
+	n.submit("read_text_file", fmt.Sprintf(`{"path":"%s/note.txt"}`, files)).want("completed")
+	if second.Structured.State != "unknown" || hasReader() || len(pids()) != 3 {
+		t.Errorf("after the kill: %+v; servers %v", second, pids())
+	}
+}

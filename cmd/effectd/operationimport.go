@@ -1,0 +1,227 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/importer"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// operationImportCmd writes operation files for the tools of an MCP server, or for the endpoints of
+// an OpenAPI document.
+type operationImportCmd struct {
+	MCPCommand string        `name:"mcp-command" placeholder:"ARGV" help:"Command that starts an MCP server. It is split like a shell would, without running a shell."`
+	MCPURL     string        `name:"mcp-url" placeholder:"URL" help:"URL of an MCP server."`
+	OpenAPI    string        `name:"openapi" placeholder:"FILE" help:"OpenAPI 3 document, in JSON or YAML."`
+	Out        string        `required:"" placeholder:"DIR" help:"Directory for the operation files. Existing files are never overwritten."`
+	Only       []string      `placeholder:"NAME" help:"Import only these tools or endpoints."`
+	ReadOnly   []string      `placeholder:"NAME" help:"Mark these tools or endpoints as changing nothing."`
+	Prefix     string        `placeholder:"TEXT" help:"Start each operation's name with this text."`
+	Secret     []string      `placeholder:"NAME" help:"Secrets that the service needs: environment variables of a command, the bearer token of a URL, or the credentials of an API."`
+	BaseURL    string        `name:"base-url" placeholder:"URL" help:"Address of the API, instead of the servers in the OpenAPI document."`
+	Timeout    time.Duration `default:"1m" help:"How long an MCP server may take to list its tools (default: ${default})."`
+	secretSource
+}
+
+// An importReport lists what became an operation file, and what did not.
+type importReport struct {
+	Imported []importedFile `json:"imported"`
+	Skipped  []skippedItem  `json:"skipped"`
+	Secrets  []string       `json:"secrets,omitempty"`
+	Origins  []string       `json:"origins,omitempty"`
+}
+
+type importedFile struct {
+	Source        string   `json:"source"`
+	Operation     string   `json:"operation"`
+	File          string   `json:"file"`
+	ReadOnly      bool     `json:"read_only,omitzero"`
+	LooksReadOnly bool     `json:"suggested_read_only,omitzero"`
+	Notes         []string `json:"notes,omitempty"`
+}
+
+type skippedItem struct {
+	Source string `json:"source"`
+	Reason string `json:"reason"`
+}
+
+var errFileDiffers = errors.New("exists with other content; import into another directory, and compare the two")
+
+// Run implements the command. The exit code is 1 if nothing was imported, if something that --only
+// lists was skipped, or if a file exists with other content.
+func (c *operationImportCmd) Run(e *env) error {
+	if err := c.check(); err != nil {
+		return err
+	}
+	all, err := c.candidates(e)
+	if err != nil {
+		return err
+	}
+	chosen, err := importer.Select(all, c.Only, c.ReadOnly)
+	if err != nil {
+		return clierr.Usage(err.Error()+"; nothing was written", "to see all names, import into an empty directory without this flag")
+	}
+	if err := os.MkdirAll(c.Out, 0o700); err != nil {
+		return err
+	}
+	report, failed := importReport{Imported: []importedFile{}, Skipped: []skippedItem{}}, false
+	for _, candidate := range chosen {
+		if err := e.ctx.Err(); err != nil {
+			return err
+		}
+		path := filepath.Join(c.Out, candidate.Name+".yaml")
+		file, err := candidate.File()
+		if err == nil {
+			if err = writeNewFile(path, file.Text); err != nil && !errors.Is(err, errFileDiffers) {
+				return err
+			}
+		}
+		if err != nil {
+			failed = failed || len(c.Only) > 0 || errors.Is(err, errFileDiffers)
+			report.Skipped = append(report.Skipped, skippedItem{strings.ToValidUTF8(candidate.Source, "\uFFFD"), strings.ToValidUTF8(err.Error(), "\uFFFD")})
+			continue
+		}
+		report.Imported = append(report.Imported, importedFile{candidate.Source, candidate.Name, path, candidate.ReadOnly,
+			candidate.LooksReadOnly && !candidate.ReadOnly, file.Notes})
+		report.Secrets, report.Origins = appendNew(report.Secrets, file.Secrets...), appendNew(report.Origins, file.Origin)
+	}
+	e.show(report, func(p *page) { report.show(p, c.Out) })
+	if failed || len(report.Imported) == 0 {
+		return exitRefused
+	}
+	return nil
+}
+
+func (c *operationImportCmd) check() error {
+	const help = "effectd operation import --help"
+	switch {
+	case len(slices.DeleteFunc([]string{c.MCPCommand, c.MCPURL, c.OpenAPI}, func(s string) bool { return s == "" })) != 1:
+		return clierr.Usage("specify exactly one of --mcp-command, --mcp-url and --openapi", help)
+	case c.BaseURL != "" && c.OpenAPI == "":
+		return clierr.Usage("--base-url applies only to --openapi", help)
+	case c.BaseURL != "" && !strings.HasPrefix(c.BaseURL, "http://") && !strings.HasPrefix(c.BaseURL, "https://"):
+		return clierr.Usage("--base-url must start with http:// or https://", help)
+	case c.MCPURL != "" && len(c.Secret) > 1:
+		return clierr.Usage("--mcp-url takes one --secret, its bearer token", help)
+	case c.Prefix != "" && (!events.ValidToken(c.Prefix) || len(c.Prefix) > 32):
+		return clierr.Usage("--prefix must be at most 32 characters of a-z 0-9 - _", help)
+	}
+	return nil
+}
+
+func (c *operationImportCmd) candidates(e *env) (all []*importer.Candidate, err error) {
+	if c.OpenAPI != "" {
+		f, err := os.Open(c.OpenAPI)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		source, err := io.ReadAll(io.LimitReader(f, importer.MaxDocument+1))
+		if err == nil {
+			all, err = importer.FromOpenAPI(importer.API{BaseURL: c.BaseURL, Secrets: c.Secret}, source, c.Prefix)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("import %s: %w", c.OpenAPI, err)
+		}
+		return all, nil
+	}
+	server := importer.Server{URL: c.MCPURL}
+	if c.MCPCommand != "" {
+		if server, err = importer.ParseCommand(c.MCPCommand); err != nil {
+			return nil, clierr.Usage("--mcp-command: "+err.Error(), "effectd operation import --help")
+		}
+	}
+	server.Secrets = c.Secret
+	secrets := operation.Held{}
+	for _, name := range c.Secret {
+		if secrets[name], err = home.Secret(c.dir(filepath.Join(c.Out, "any.yaml")), name); err != nil {
+			return nil, clierr.Hint(fmt.Errorf("cannot read secret %s: %w", name, err), "set it in the environment, or pass --secrets DIR")
+		}
+	}
+	tools, err := importer.ListTools(e.ctx, server, secrets, c.Timeout)
+	if err != nil {
+		return nil, clierr.Hint(errors.New(sanitize(err.Error())), "check the command or URL; the server gets no credentials "+
+			"or environment variables except those in --secret and before the command")
+	}
+	return importer.FromTools(server, tools, c.Prefix)
+}
+
+// writeNewFile creates a file. It succeeds without writing if the file already has this content.
+func writeNewFile(path string, text []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		if old, err := os.ReadFile(path); err != nil || !bytes.Equal(old, text) {
+			return fmt.Errorf("%s %w", path, errFileDiffers)
+		}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
+}
+
+// appendNew appends the items that are neither empty nor in the list.
+func appendNew(list []string, items ...string) []string {
+	for _, item := range items {
+		if item != "" && !slices.Contains(list, item) {
+			list = append(list, item)
+		}
+	}
+	return list
+}
+
+func (r importReport) show(p *page, dir string) {
+	hasWrites, hasHints := false, false
+	if len(r.Imported) > 0 {
+		p.row("OPERATION", "FROM", "READ-ONLY")
+	}
+	for _, f := range r.Imported {
+		kind := "no"
+		if f.ReadOnly {
+			kind = "yes"
+		} else if f.LooksReadOnly {
+			kind = "no (suggested)"
+		}
+		hasWrites, hasHints = hasWrites || !f.ReadOnly, hasHints || f.LooksReadOnly
+		p.row(f.Operation, f.Source, kind)
+	}
+	p.line("")
+	for _, f := range r.Imported {
+		for _, note := range f.Notes {
+			p.line("note: " + f.Operation + ": " + note)
+		}
+	}
+	for _, s := range r.Skipped {
+		p.line("skipped " + s.Source + ": " + s.Reason)
+	}
+	p.line("Imported " + count(len(r.Imported), "operation", "operations") + " into " + dir + ", and skipped " + number(int64(len(r.Skipped))) + ".")
+	if len(r.Origins) > 0 {
+		p.line("Requests go to: " + strings.Join(r.Origins, ", "))
+	}
+	if len(r.Secrets) > 0 {
+		p.line("The node needs these secrets, in its environment or its secrets directory: " + strings.Join(r.Secrets, ", "))
+	}
+	if hasHints {
+		p.line("The service describes the suggested operations as reads. After checking one, set read_only: true and cost: {} in its file.")
+	}
+	if hasWrites {
+		p.line("The operations that are not read-only declare no cost, idempotency or query, so effectd mcp needs --profile ordinary to serve them.")
+	}
+}

@@ -1,0 +1,174 @@
+package dispatcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/dispatcher/httpcall"
+	"github.com/effectd/effectd/dispatcher/mcpcall"
+	"github.com/effectd/effectd/events"
+)
+
+// MCP is the adapter that calls one tool of an MCP server (see package mcpcall). Create it with
+// [NewMCP], and close it after the last send.
+type MCP struct {
+	http HTTP
+	pool *mcpcall.Pool
+}
+
+// NewMCP returns an adapter that reaches servers with a URL through http, and uses its clock.
+func NewMCP(http HTTP) MCP {
+	return MCP{http: http, pool: &mcpcall.Pool{Now: http.Now, Shutdown: ErrShutdown}}
+}
+
+// Close stops the servers that the adapter has started.
+func (m MCP) Close() { m.pool.Close() }
+
+// Render implements [Adapter].
+func (m MCP) Render(s Send) (Shot, error) {
+	c, err := m.toolCall(s.Contract, s.input())
+	if err != nil {
+		return nil, err
+	}
+	prepare := func(ctx context.Context, deadline time.Time) error {
+		if c.prepare(ctx, deadline); c.session != nil {
+			return nil // the server is reachable, even if its tool has changed
+		}
+		return c.failure
+	}
+	return exchangeShot{send: s, roundTrip: c.send, prepare: prepare, close: c.close, unsendable: func() error { return c.failure }}, nil
+}
+
+// Tools lists the tools of a contract's server, which it reaches exactly as a send would. It calls
+// none of them.
+func (m MCP) Tools(ctx context.Context, contract *operation.Contract, in operation.Input, deadline time.Time) ([]mcpcall.Tool, error) {
+	c, err := m.toolCall(contract, in)
+	if err != nil {
+		return nil, err
+	}
+	defer c.close()
+	if c.prepare(ctx, deadline); c.session == nil {
+		return nil, c.failure
+	}
+	return c.session.Tools, nil
+}
+
+// A toolCall is one rendered call. It is sent at most once.
+type toolCall struct {
+	adapter   MCP
+	contract  *operation.Contract
+	input     operation.Input
+	server    mcpcall.Server
+	arguments events.Raw
+	tokens    []string // derived credentials that were sent to the server
+
+	session *mcpcall.Session // opened by prepare; may be nil
+	tool    mcpcall.Tool
+	failure error // of prepare
+}
+
+func (m MCP) toolCall(contract *operation.Contract, in operation.Input) (*toolCall, error) {
+	rendered, err := contract.ToolCall(in)
+	if err != nil {
+		return nil, err
+	}
+	c := &toolCall{adapter: m, contract: contract, input: in, arguments: rendered.Arguments}
+	if e := rendered.Endpoint; e != nil {
+		r, err := m.http.request(*e)
+		if err != nil {
+			return nil, err
+		}
+		// The endpoint stands for the transport settings and the values of their secrets.
+		id := events.DigestBytes(fmt.Appendf(nil, "%q %q %p", e.URL, e.Header, r.endpoint))
+		c.server = mcpcall.Server{ID: string(id), Post: func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer {
+			return c.post(ctx, *r, call, opts)
+		}}
+		return c, nil
+	}
+	p := contract.MCP
+	var secretNames []string
+	if p.SecretsInEnv {
+		secretNames = contract.Secrets
+	}
+	c.server = mcpcall.Server{Command: p.Command, Dir: p.Dir, Env: slices.Concat(p.Env, rendered.SecretEnv),
+		ID:         fmt.Sprintf("%q %q %q %q", p.Command, p.Dir, slices.Sorted(slices.Values(p.Env)), slices.Sorted(slices.Values(secretNames))),
+		Credential: string(events.DigestBytes(fmt.Appendf(nil, "%q", slices.Sorted(slices.Values(rendered.SecretEnv)))))}
+	return c, nil
+}
+
+// post sends one message of the session as a new copy of the contract's request.
+func (c *toolCall) post(ctx context.Context, r httpRequest, call httpcall.Call, opts httpcall.Options) httpcall.Answer {
+	r.call.Header, r.call.Body = slices.Concat(r.call.Header, call.Header), call.Body
+	opts.RootCAs, opts.Client = r.adapter.RootCAs, r.endpoint.client
+	a, tokens := r.do(ctx, opts)
+	c.tokens = append(c.tokens, tokens...)
+	return a
+}
+
+// maxFailure limits the description of a failure, which may quote a server's standard error.
+const maxFailure = 1 << 10
+
+// prepare opens a session, and compares the server's tool with the contract.
+func (c *toolCall) prepare(ctx context.Context, deadline time.Time) {
+	var err error
+	if c.session, err = c.adapter.pool.Open(ctx, c.server, deadline); err == nil {
+		c.tool, c.failure = findTool(c.session.Tools, c.contract.MCP)
+		return
+	}
+	text := c.contract.Scrubber(c.input, c.tokens...).Text("cannot reach the MCP server: " + err.Error())
+	c.failure = errors.New(strings.ToValidUTF8(text[:min(len(text), maxFailure)], ""))
+}
+
+// findTool returns the contract's tool. It fails if the tool is missing or has another schema.
+func findTool(tools []mcpcall.Tool, want *operation.MCP) (found mcpcall.Tool, err error) {
+	err = fmt.Errorf("%sthe server does not list %s", operation.ToolChanged, want.Tool)
+	for _, t := range tools {
+		if t.Name != want.Tool {
+			continue
+		}
+		if sum := t.SchemaSHA256(); want.SchemaSHA256 != "" && sum != want.SchemaSHA256 {
+			return t, fmt.Errorf("%sthe input schema of %s does not match schema_sha256; its digest is %s, not %s; "+
+				"import the tool again, review it and register it as a new version", operation.ToolChanged, want.Tool, sum, want.SchemaSHA256)
+		}
+		found, err = t, nil
+	}
+	return found, err
+}
+
+func (c *toolCall) close() {
+	if c.session != nil {
+		c.session.Close()
+		c.session = nil
+	}
+}
+
+func (c *toolCall) send(ctx context.Context, deadline time.Time) Exchange {
+	defer c.close()
+	if c.session == nil && c.failure == nil { // a resubmission is not prepared
+		c.prepare(ctx, deadline)
+	}
+	if c.failure != nil {
+		return c.adapter.http.notSent(c.failure)
+	}
+	a := c.session.Call(ctx, c.tool, c.arguments, deadline)
+	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(c.adapter.http.Now()), Status: int64(a.Status), Detail: a.Detail}
+	delete(a.Headers, "mcp-session-id") // it would let a reader of the response use the session
+	switch a.Sent {
+	case mcpcall.NotSent:
+		return unsentExchange(evidence)
+	case mcpcall.Answered:
+		x := completedExchange(evidence, int64(a.Status), a.Headers, a.Body)
+		x.Answer.Tokens = c.tokens
+		return x
+	}
+	x := unknownExchange(a.Reason, evidence)
+	if a.Body != nil {
+		x.Partial, x.isWhole = &operation.Response{Status: int64(a.Status), Headers: a.Headers, Body: a.Body, Tokens: c.tokens}, true
+	}
+	return x
+}

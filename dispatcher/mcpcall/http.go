@@ -1,0 +1,103 @@
+package mcpcall
+
+import (
+	"context"
+	"encoding/base64"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/dispatcher/httpcall"
+	"github.com/effectd/effectd/events"
+)
+
+// post sends one message by streamable HTTP. It does not resume a stream that has ended.
+func (s *Session) post(ctx context.Context, r request, body []byte, header [][2]string, deadline time.Time) Answer {
+	header = append(header, [2]string{"Content-Type", "application/json"}, [2]string{"Accept", "application/json, text/event-stream"})
+	if v := s.link.version; v != "" {
+		header = append(header, [2]string{"Mcp-Protocol-Version", v})
+	}
+	if id := s.link.sessionID; id != "" {
+		header = append(header, [2]string{"Mcp-Session-Id", id})
+	}
+	if s.link.version == statelessVersion {
+		header = append(header, [2]string{"Mcp-Method", r.Method})
+	}
+	opts := httpcall.Options{Deadline: deadline, Now: s.pool.Now, Shutdown: s.pool.Shutdown, MaxBody: maxMessage}
+	if r.ID != 0 {
+		opts.Until = (&eventScanner{id: r.ID}).scan
+	}
+	got := s.server.Post(ctx, httpcall.Call{Method: "POST", Header: header, Body: body}, opts)
+	if got.Sent != httpcall.Answered {
+		return Answer{Sent: got.Sent, Reason: got.Reason, Detail: got.Detail}
+	}
+	a := answerOf(got, r.ID)
+	a.Headers = got.Headers
+	return a
+}
+
+// answerOf finds the response to a request in a complete HTTP response.
+func answerOf(got httpcall.Answer, id int64) Answer {
+	switch {
+	case got.Status < 200 || got.Status > 299:
+		return Answer{Status: got.Status, Body: got.Body, Reason: events.ReasonUnclassified,
+			Detail: "the server responded with HTTP status " + strconv.Itoa(got.Status)}
+	case id == 0:
+		return Answer{Sent: Answered}
+	case strings.HasPrefix(strings.ToLower(got.Headers["content-type"]), "text/event-stream"):
+		if stream := (&eventScanner{id: id}); stream.scan(got.Body) {
+			return stream.response.answer()
+		}
+		return lost(events.ReasonResponseLost, "the event stream ended without a response")
+	}
+	if m := parseMessage(got.Body); m.responseID() == id {
+		return m.answer()
+	}
+	return lost(events.ReasonAdapterError, "the HTTP response does not contain a JSON-RPC response to the request")
+}
+
+// callHeaders returns the headers in which the stateless protocol repeats parts of a call.
+func callHeaders(tool Tool, arguments []byte) [][2]string {
+	var schema, value object
+	// the server refuses a call that lacks a header
+	_, _ = decode(tool.InputSchema, &schema), decode(arguments, &value)
+	return appendParamHeaders([][2]string{{"Mcp-Name", headerValue(tool.Name)}}, schema, value)
+}
+
+// appendParamHeaders adds a header for each argument whose schema has x-mcp-header.
+func appendParamHeaders(header [][2]string, schema, arguments object) [][2]string {
+	properties, _ := schema["properties"].(object)
+	for _, name := range slices.Sorted(maps.Keys(arguments)) {
+		property, _ := properties[name].(object)
+		var text string
+		switch v := arguments[name].(type) {
+		case object:
+			header = appendParamHeaders(header, property, v)
+			continue
+		case string:
+			text = v
+		case bool:
+			text = strconv.FormatBool(v)
+		case float64:
+			text = strconv.FormatFloat(v, 'f', -1, 64)
+		default:
+			continue
+		}
+		if suffix, ok := property["x-mcp-header"].(string); ok {
+			header = append(header, [2]string{"Mcp-Param-" + suffix, headerValue(text)})
+		}
+	}
+	return header
+}
+
+// headerValue encodes a value that a header cannot carry literally.
+func headerValue(s string) string {
+	const prefix, suffix = "=?base64?", "?="
+	if s == strings.TrimSpace(s) && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' }) &&
+		!(strings.HasPrefix(s, prefix) && strings.HasSuffix(s, suffix)) {
+		return s
+	}
+	return prefix + base64.StdEncoding.EncodeToString([]byte(s)) + suffix
+}

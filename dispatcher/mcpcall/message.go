@@ -1,0 +1,144 @@
+package mcpcall
+
+import (
+	"bytes"
+	"strconv"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/dispatcher/internal/sent"
+	"github.com/effectd/effectd/events"
+)
+
+// maxMessage limits one message from a server, and the sum of the pages of its tools, in bytes.
+const maxMessage = 16 << 20
+
+// Values of [Answer.Sent].
+const (
+	Lost     = sent.Lost     // the call may have been sent, and no result arrived
+	NotSent  = sent.NotSent  // no byte of the call was sent
+	Answered = sent.Answered // the tool's result was read
+)
+
+// An Answer is the result of a call.
+type Answer struct {
+	Sent sent.Sent
+	// Status is 0 for a result, and 1 for a result with isError. If Sent is Lost, it is the status
+	// of an HTTP error, or 1 for a JSON-RPC error, and proves nothing.
+	Status int
+	// Body is the tool's result. If Sent is Lost, it is the complete message that arrived instead,
+	// or nil.
+	Body    []byte
+	Headers map[string]string // of the HTTP response, keyed by lower-case name
+	Reason  events.Reason     // why the call is Lost
+	Detail  string            // description of the error
+}
+
+func notSent(detail string) Answer { return Answer{Sent: NotSent, Detail: detail} }
+
+func lost(why events.Reason, detail string) Answer { return Answer{Reason: why, Detail: detail} }
+
+type object = map[string]any
+
+// A request is a JSON-RPC request or, if ID is zero, a notification.
+type request struct {
+	JSONRPC string `json:"jsonrpc"`
+	ID      int64  `json:"id,omitzero"`
+	Method  string `json:"method"`
+	Params  object `json:"params,omitzero"`
+}
+
+// A message is any JSON-RPC message from a server.
+type message struct {
+	ID     jsontext.Value `json:"id"`
+	Method string         `json:"method"`
+	Result jsontext.Value `json:"result"`
+	Error  *struct {
+		Code int64 `json:"code"`
+	} `json:"error"`
+
+	raw []byte
+}
+
+// decode accepts unpaired surrogates, which JavaScript servers produce when they cut a string.
+func decode(raw []byte, v any) error { return json.Unmarshal(raw, v, jsontext.AllowInvalidUTF8(true)) }
+
+// parseMessage returns nil if raw is not a message.
+func parseMessage(raw []byte) *message {
+	m := &message{raw: raw}
+	if decode(raw, m) != nil {
+		return nil
+	}
+	return m
+}
+
+// responseID returns the id of the request that m responds to, or 0 if it is not a response.
+func (m *message) responseID() int64 {
+	if m == nil || m.Method != "" {
+		return 0
+	}
+	id, _ := strconv.ParseInt(string(m.ID), 10, 64)
+	return id
+}
+
+// answer converts a response (P4).
+func (m *message) answer() Answer {
+	var result struct {
+		IsError    bool   `json:"isError"`
+		ResultType string `json:"resultType"`
+	}
+	a := Answer{Body: m.raw, Reason: events.ReasonAdapterError}
+	switch {
+	case m.Error != nil:
+		a.Status, a.Reason = 1, events.ReasonUnclassified
+		a.Detail = "the server responded with JSON-RPC error " + strconv.FormatInt(m.Error.Code, 10)
+	case m.Result.Kind() != '{' || decode(m.Result, &result) != nil:
+		a.Detail = "the server's result is malformed"
+	case result.ResultType != "" && result.ResultType != "complete":
+		a.Detail = "the server's result is not final; it needs further requests, which effectd does not send"
+	case result.IsError:
+		return Answer{Sent: Answered, Status: 1, Body: m.Result}
+	default:
+		return Answer{Sent: Answered, Body: m.Result}
+	}
+	return a
+}
+
+// An eventScanner finds the response to one request in a stream of server-sent events.
+type eventScanner struct {
+	id       int64
+	line     []byte // the incomplete line
+	data     []byte // of the incomplete event
+	afterCR  bool
+	response *message
+}
+
+// scan consumes the next piece of the stream, and reports whether the response has been found.
+func (s *eventScanner) scan(piece []byte) bool {
+	for _, c := range piece {
+		switch {
+		case s.response != nil:
+			return true
+		case c == '\n' && s.afterCR:
+		case c == '\n' || c == '\r':
+			s.endLine()
+		default:
+			s.line = append(s.line, c)
+		}
+		s.afterCR = c == '\r'
+	}
+	return s.response != nil
+}
+
+func (s *eventScanner) endLine() {
+	if value, ok := bytes.CutPrefix(s.line, []byte("data:")); ok {
+		s.data = append(append(s.data, value...), '\n')
+	} else if len(s.line) == 0 && s.data != nil {
+		if m := parseMessage(s.data); m.responseID() == s.id {
+			s.response = m
+		}
+		s.data = nil
+	}
+	s.line = s.line[:0]
+}

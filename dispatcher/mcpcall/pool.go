@@ -1,0 +1,156 @@
+package mcpcall
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/effectd/effectd/dispatcher/httpcall"
+)
+
+// A Server specifies how to reach an MCP server: either by Command or by Post.
+type Server struct {
+	// ID identifies the server's settings, and Credential the values of its secrets (P6).
+	ID, Credential string
+
+	Command []string // Command[0] is absolute
+	Dir     string   // if empty, the root directory
+	Env     []string // NAME=value pairs, which may replace the default PATH and LANG
+
+	// Post sends one request to the server's URL, at most once. It adds the address and the
+	// credentials to call, and the client to opts.
+	Post func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer
+}
+
+// A Pool keeps servers running, and their sessions open, between calls. It is safe for concurrent
+// use. Its fields must not change after the first call.
+type Pool struct {
+	Now func() time.Time
+	// Shutdown is the cancellation cause for which a lost call is reported as unknown(shutdown).
+	Shutdown error
+
+	mu        sync.Mutex
+	links     map[string]*link
+	closed    bool
+	processes sync.WaitGroup
+}
+
+// A link is the state that the sessions with one server share.
+type link struct {
+	credential string
+	lastID     atomic.Int64
+	ready      chan struct{} // closed after the handshake, which sets the next four fields
+	err        error
+	process    *process // nil for a server with a URL
+	version    string
+	sessionID  string
+
+	users   int  // guarded by the pool's mutex
+	retired bool // guarded by the pool's mutex
+}
+
+var errClosed = errors.New("the node is stopping")
+
+// Open returns a session with the server's current tools. It starts and initializes the server if
+// necessary, and replaces a server that no longer lists its tools. It calls no tool. The caller
+// must close the session.
+func (p *Pool) Open(ctx context.Context, server Server, deadline time.Time) (*Session, error) {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	s, isNew, err := p.open(ctx, server, deadline)
+	if err != nil && !isNew && ctx.Err() == nil {
+		s, _, err = p.open(ctx, server, deadline)
+	}
+	return s, err
+}
+
+func (p *Pool) open(ctx context.Context, server Server, deadline time.Time) (s *Session, isNew bool, err error) {
+	if s, isNew = p.acquire(server); s == nil {
+		return nil, true, errClosed
+	}
+	if isNew {
+		s.link.err = s.connect(ctx, deadline)
+		if s.link.err != nil {
+			p.retire(server.ID, s.link)
+		}
+		close(s.link.ready)
+	}
+	select {
+	case <-s.link.ready:
+	case <-ctx.Done():
+		s.Close()
+		return nil, isNew, errors.New("the server did not start in time")
+	}
+	if err = s.link.err; err == nil {
+		err = s.listTools(ctx, deadline)
+	}
+	if err != nil {
+		p.retire(server.ID, s.link)
+		s.Close()
+		return nil, isNew, err
+	}
+	return s, isNew, nil
+}
+
+// acquire returns a session on the server's link, or nil if the pool is closed. If isNew is true,
+// the caller must perform the handshake.
+func (p *Pool) acquire(server Server) (s *Session, isNew bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return nil, false
+	}
+	l := p.links[server.ID]
+	if l != nil && l.credential != server.Credential {
+		l.retired = true
+		l.stopIfUnused()
+		l = nil
+	}
+	if isNew = l == nil; isNew {
+		if p.links == nil {
+			p.links = map[string]*link{}
+		}
+		l = &link{credential: server.Credential, ready: make(chan struct{})}
+		p.links[server.ID] = l
+	}
+	l.users++
+	p.processes.Add(1) // keeps Close waiting while the session may start a process
+	return &Session{pool: p, server: server, link: l}, isNew
+}
+
+// retire keeps new sessions from using a link. The caller has a session on it.
+func (p *Pool) retire(id string, l *link) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if l.retired = true; p.links[id] == l {
+		delete(p.links, id)
+	}
+}
+
+func (p *Pool) release(l *link) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l.users--
+	l.stopIfUnused()
+	p.processes.Done()
+}
+
+func (l *link) stopIfUnused() {
+	if l.retired && l.users == 0 && l.process != nil {
+		l.process.stop()
+	}
+}
+
+// Close waits until all sessions are closed, and stops the servers that the pool has started.
+func (p *Pool) Close() {
+	p.mu.Lock()
+	p.closed = true
+	for _, l := range p.links {
+		l.retired = true
+		l.stopIfUnused()
+	}
+	p.mu.Unlock()
+	p.processes.Wait()
+}

@@ -1,0 +1,112 @@
+package mcpcall
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/go-json-experiment/json/jsontext"
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+)
+
+// P5, P6
+func TestConcurrentCallsShareOneServer(t *testing.T) {
+	f := newFixture(t)
+	var calls sync.WaitGroup
+	for n := range 20 {
+		calls.Go(func() {
+			s, err := f.Open(t.Context(), f.server, later())
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			defer s.Close()
+			a := s.Call(t.Context(), s.Tools[1], fmt.Appendf(nil, `{"n":%d}`, n), later())
+			if want := fmt.Sprintf(`"n":%d}`, n); !strings.HasSuffix(string(a.Body), want) || a.Status != 0 {
+				t.Errorf("call %d got %s: %s", n, a.Body, a.Detail)
+			}
+		})
+	}
+	calls.Wait()
+	if starts, lists, sent := f.count("start"), f.count("tools/list"), f.count("tools/call"); starts != 1 || lists != 40 || sent != 20 {
+		t.Errorf("%d starts, %d pages of tools, %d calls", starts, lists, sent)
+	}
+}
+
+// P1, P6
+func TestServerIsReplaced(t *testing.T) {
+	f := newFixture(t)
+	f.call("exit")
+	if a := f.call("is-error"); a.Status != 1 || a.Sent != Answered || f.count("start") != 2 || f.count("tools/call") != 2 {
+		t.Errorf("after an exit: %+v, %d starts, %d calls", a, f.count("start"), f.count("tools/call"))
+	}
+	old := f.session()
+	f.server.Credential = "rotated"
+	f.call("any")
+	if a := old.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), later()); a.Sent != Answered || f.count("start") != 3 {
+		t.Errorf("an open session during a rotation: %+v, %d starts", a, f.count("start"))
+	}
+	old.Close()
+	<-old.link.process.exited
+}
+
+// P7
+func TestEnvironmentIsNotInherited(t *testing.T) {
+	t.Setenv("NODE_SECRET", "hunter2")
+	if got := string(newFixture(t).call("environment").Body); strings.Contains(got, "hunter2") || !strings.Contains(got, "MCP_JOURNAL") {
+		t.Error(got)
+	}
+}
+
+func TestSchemaDigestIsCanonical(t *testing.T) {
+	const sum = "a2c799262a3ce3c19ef5cdd983bf3d12b43ab3c426227091b909dcb7054738c0" // of {"type":"object"}
+	if got := (Tool{InputSchema: jsontext.Value(`{ "type": "\u006fbject" }`)}).SchemaSHA256(); got != sum {
+		t.Error(got)
+	}
+}
+
+// The official SDK's server works with sessions, after it has forgotten them, and without initialize.
+func TestOfficialHTTPServer(t *testing.T) {
+	for name, options := range map[string]sdk.StreamableHTTPOptions{"sessions": {}, "json": {JSONResponse: true}, "stateless": {Stateless: true}} {
+		t.Run(name, func(t *testing.T) {
+			var calls atomic.Int32
+			var handler atomic.Pointer[sdk.StreamableHTTPHandler]
+			restart := func() {
+				server := sdk.NewServer(&sdk.Implementation{Name: "test", Version: "1"}, nil)
+				server.AddTool(&sdk.Tool{Name: "greet", InputSchema: jsontext.Value(`{"type":"object","properties":{"who":{"type":"string","x-mcp-header":"Who"}}}`)},
+					func(context.Context, *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
+						calls.Add(1)
+						return &sdk.CallToolResult{Content: []sdk.Content{&sdk.TextContent{Text: "hello"}}}, nil
+					})
+				handler.Store(sdk.NewStreamableHTTPHandler(func(*http.Request) *sdk.Server { return server }, &options))
+			}
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				body, _ := io.ReadAll(r.Body)
+				if options.Stateless && strings.Contains(string(body), `"initialize"`) {
+					http.Error(w, "unsupported protocol version", http.StatusBadRequest)
+					return
+				}
+				r.Body = io.NopCloser(strings.NewReader(string(body)))
+				handler.Load().ServeHTTP(w, r)
+			}))
+			defer server.Close()
+			f := newFixture(t)
+			f.useURL(server.URL)
+			for i := range int32(2) {
+				restart()
+				s := f.session()
+				a := s.Call(t.Context(), s.Tools[0], []byte(`{"who":"Zoë"}`), later())
+				s.Close()
+				if a.Sent != Answered || !strings.Contains(string(a.Body), "hello") || calls.Load() != i+1 {
+					t.Errorf("%d calls; %s: %s", calls.Load(), a.Detail, a.Body)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,274 @@
+package mcpcall
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/effectd/effectd/events"
+)
+
+const (
+	// stopGrace is how long a server may run after its standard input is closed, and how long its
+	// output is read after it has exited.
+	stopGrace = time.Second
+	// maxStderr is the number of bytes of standard error that are kept.
+	maxStderr = 64 << 10
+)
+
+// A process is a running stdio server. Concurrent requests share its pipes.
+type process struct {
+	pool          *Pool
+	cmd           *exec.Cmd
+	stdin, stdout *os.File
+	stderr        headWriter    // read only after exited is closed
+	writing       chan struct{} // a lock for stdin
+	notices       chan []byte   // messages that no caller waits for
+
+	stop    context.CancelFunc
+	exited  chan struct{}
+	ended   chan struct{} // closed when no more responses can arrive
+	readErr error         // set before ended is closed
+
+	mu      sync.Mutex
+	waiting map[int64]chan *message
+}
+
+// startProcess starts a server in a new process group.
+func startProcess(pool *Pool, server Server) (*process, error) {
+	stdin, toServer, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer stdin.Close()
+	fromServer, stdout, err := os.Pipe()
+	if err != nil {
+		return nil, errors.Join(err, toServer.Close())
+	}
+	defer stdout.Close()
+	p := &process{pool: pool, stdin: toServer, stdout: fromServer, writing: make(chan struct{}, 1), notices: make(chan []byte, 64),
+		exited: make(chan struct{}), ended: make(chan struct{}), waiting: map[int64]chan *message{}}
+	// A launcher such as npx finds its interpreter in its own directory.
+	env := []string{"PATH=" + filepath.Dir(server.Command[0]) + ":/usr/local/bin:/usr/bin:/bin", "LANG=C.UTF-8"}
+	p.cmd = &exec.Cmd{Path: server.Command[0], Args: server.Command, Dir: cmp.Or(server.Dir, "/"), Env: append(env, server.Env...),
+		Stdin: stdin, Stdout: stdout, Stderr: &p.stderr, WaitDelay: stopGrace / 10, SysProcAttr: processAttributes()}
+	started := make(chan error)
+	pool.processes.Go(func() { p.run(started) })
+	if err := <-started; err != nil {
+		if pathErr, ok := errors.AsType[*fs.PathError](err); ok && pathErr.Path == p.cmd.Path {
+			err = pathErr.Err
+		}
+		return nil, errors.Join(err, toServer.Close(), fromServer.Close())
+	}
+	stopping, stop := context.WithCancel(context.Background())
+	p.stop = stop
+	pool.processes.Go(p.read)
+	pool.processes.Go(func() { p.supervise(stopping) })
+	return p, nil
+}
+
+// run starts the server and waits for it. It keeps its thread, because the kernel kills the server
+// when the thread that started it exits.
+func (p *process) run(started chan<- error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	err := p.cmd.Start()
+	if started <- err; err != nil {
+		return
+	}
+	_ = p.cmd.Wait() // exitReport reads the status
+	p.killGroup()
+	// a process outside the group may keep the pipe open
+	_ = p.stdout.SetReadDeadline(p.pool.Now().Add(stopGrace))
+	close(p.exited)
+}
+
+func (p *process) killGroup() { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) }
+
+// supervise writes notices until the server is stopped or its output ends, and then ends it.
+func (p *process) supervise(stopping context.Context) {
+	for stopping.Err() == nil {
+		select {
+		case notice := <-p.notices:
+			// a later request notices a failure
+			_, _ = p.write(stopping, notice, p.pool.Now().Add(time.Minute))
+		case <-stopping.Done():
+		}
+	}
+	_ = p.stdin.Close()
+	select {
+	case <-p.exited:
+	case <-time.After(stopGrace):
+		p.killGroup()
+	}
+}
+
+// read delivers responses until the server's output ends. It skips lines that are not messages,
+// because some servers log to standard output.
+func (p *process) read() {
+	defer p.stdout.Close()
+	lines := bufio.NewScanner(p.stdout)
+	lines.Buffer(nil, maxMessage)
+	for lines.Scan() {
+		switch m := parseMessage(bytes.Clone(lines.Bytes())); {
+		case m == nil || len(m.ID) == 0:
+		case m.Method == "ping":
+			p.notify(`{"jsonrpc":"2.0","id":%s,"result":{}}`, string(m.ID))
+		case m.Method != "":
+			p.notify(`{"jsonrpc":"2.0","id":%s,"error":{"code":-32601,"message":"Method not found"}}`, string(m.ID))
+		default:
+			if waiter := p.takeWaiter(m.responseID()); waiter != nil {
+				waiter <- m
+			}
+		}
+	}
+	p.readErr = lines.Err()
+	close(p.ended)
+	p.stop()
+}
+
+// notify queues a message, or drops it if the server does not read its input.
+func (p *process) notify(format string, id any) {
+	select {
+	case p.notices <- fmt.Appendf(nil, format, id):
+	default:
+	}
+}
+
+func (p *process) takeWaiter(id int64) chan *message {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	waiter := p.waiting[id]
+	delete(p.waiting, id)
+	return waiter
+}
+
+var (
+	errDeadline = errors.New("the deadline passed before the first byte was sent")
+	errEnded    = errors.New("the server has exited or closed its output")
+)
+
+// write writes one message, and returns the number of bytes that the kernel accepted. After a
+// partial write it stops the server, because no later message could be framed.
+func (p *process) write(ctx context.Context, body []byte, deadline time.Time) (int, error) {
+	select {
+	case p.writing <- struct{}{}:
+		defer func() { <-p.writing }()
+	case <-ctx.Done():
+		return 0, context.Cause(ctx)
+	}
+	if isClosed(p.ended) || isClosed(p.exited) || p.stdin.SetWriteDeadline(deadline) != nil {
+		return 0, errEnded
+	}
+	interrupted := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() { _ = p.stdin.SetWriteDeadline(time.Unix(1, 0)); close(interrupted) })
+	defer func() {
+		if !stop() {
+			<-interrupted // it must not interrupt the next writer
+		}
+	}()
+	line := append(body, '\n')
+	if !p.pool.Now().Before(deadline) { // P2
+		return 0, errDeadline
+	}
+	if ctx.Err() != nil {
+		return 0, context.Cause(ctx)
+	}
+	n, err := p.stdin.Write(line)
+	if err != nil && n > 0 {
+		_ = p.stdin.Close()
+		p.stop()
+	}
+	return n, err
+}
+
+// exchange writes a message once and, unless id is zero, waits for the response.
+func (p *process) exchange(ctx context.Context, id int64, body []byte, deadline time.Time) Answer {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	response := make(chan *message, 1)
+	if id != 0 {
+		p.mu.Lock()
+		p.waiting[id] = response
+		p.mu.Unlock()
+		defer p.takeWaiter(id)
+	}
+	switch n, err := p.write(ctx, body, deadline); {
+	case err != nil && n == 0:
+		return notSent(err.Error())
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return p.interrupted(ctx)
+	case err != nil:
+		return lost(events.ReasonResponseLost, "the server closed its input during the request")
+	case id == 0:
+		return Answer{Sent: Answered}
+	}
+	select {
+	case m := <-response:
+		return m.answer()
+	case <-p.ended:
+	case <-ctx.Done():
+	}
+	switch {
+	case len(response) > 0:
+		return (<-response).answer()
+	case !isClosed(p.ended):
+		p.notify(`{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":%d}}`, id) //nolint:misspell // the protocol's spelling
+		return p.interrupted(ctx)
+	case errors.Is(p.readErr, bufio.ErrTooLong):
+		return lost(events.ReasonAdapterError, fmt.Sprintf("a message from the server exceeds %d MiB", maxMessage>>20))
+	}
+	return lost(events.ReasonResponseLost, "the server exited or closed its output before it responded")
+}
+
+// interrupted returns the result of a request for which this side stopped waiting.
+func (p *process) interrupted(ctx context.Context) Answer {
+	switch {
+	case p.pool.Shutdown != nil && errors.Is(context.Cause(ctx), p.pool.Shutdown):
+		return lost(events.ReasonShutdown, "the node shut down before the server responded")
+	case errors.Is(ctx.Err(), context.Canceled):
+		return lost(events.ReasonAdapterError, "canceled before the server responded")
+	}
+	return lost(events.ReasonTimeout, "the deadline passed before the server responded")
+}
+
+// exitReport returns the exit status and standard error of a server whose handshake failed, as a
+// suffix for the error. It is empty if the server is still running.
+func (p *process) exitReport(ctx context.Context) string {
+	select {
+	case <-p.exited:
+		return strings.TrimSuffix(fmt.Sprintf(" (%s): %s", p.cmd.ProcessState, strings.TrimSpace(string(p.stderr))), ": ")
+	case <-ctx.Done():
+	case <-time.After(stopGrace):
+	}
+	return ""
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// A headWriter keeps the first maxStderr bytes that are written to it, and discards the rest.
+type headWriter []byte
+
+func (h *headWriter) Write(b []byte) (int, error) {
+	*h = append(*h, b[:min(len(b), maxStderr-len(*h))]...)
+	return len(b), nil
+}

@@ -1,0 +1,118 @@
+package mcpcall
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/dispatcher/prooftest"
+	"github.com/effectd/effectd/events/wait"
+)
+
+// overHTTP calls a tool of a server whose response to tools/call is written by reply.
+func overHTTP(reply func(w http.ResponseWriter, r *http.Request, response string)) func(*testing.T) string {
+	return func(t *testing.T) string {
+		f := newFixture(t)
+		log, _ := os.Create(f.journal)
+		defer log.Close()
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var m received
+			json.UnmarshalRead(r.Body, &m)
+			if fmt.Fprintln(log, m.Method); m.Method == "tools/call" {
+				reply(w, r, respond(m))
+			} else {
+				fmt.Fprint(w, respond(m))
+			}
+		}))
+		defer server.Close()
+		f.useURL(server.URL)
+		return f.proven(f.call("any"))
+	}
+}
+
+func TestDocumentedOutcomes(t *testing.T) {
+	overStdio := func(tool string) func(*testing.T) string {
+		return func(t *testing.T) string {
+			f := newFixture(t)
+			return f.proven(f.call(tool))
+		}
+	}
+	stream := func(w http.ResponseWriter, text string) {
+		w.Header().Set("Content-Type", "text/event-stream")
+		fmt.Fprint(w, "id: 1\r\nretry: 1\r\ndata:\r\n\r\n"+text)
+		w.(http.Flusher).Flush()
+	}
+	prooftest.Check(t, "mcp", map[string]func(*testing.T) string{
+		"the server does not start, or fails the handshake": func(t *testing.T) string {
+			f := newFixture(t)
+			f.server.Env = append(f.server.Env, "MCP_BROKEN=1")
+			if _, err := f.Open(t.Context(), f.server, later()); err == nil || !strings.Contains(err.Error(), "initialize") {
+				t.Fatal(err)
+			}
+			return f.proven(notSent(""))
+		},
+		"the server exits before the call": func(t *testing.T) string {
+			f := newFixture(t)
+			s := f.session()
+			s.link.process.killGroup()
+			<-s.link.process.exited
+			a := s.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), later())
+			s.Close()
+			return f.proven(a)
+		},
+		"the deadline passes before the first byte": func(t *testing.T) string {
+			f := newFixture(t)
+			s := f.session()
+			a := s.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), time.Now())
+			s.Close()
+			return f.proven(a)
+		},
+		"no response by the deadline": func(t *testing.T) string {
+			f := newFixture(t)
+			s := f.session()
+			a := prooftest.Soon(func(within time.Duration) Answer {
+				return s.Call(t.Context(), Tool{Name: "hang"}, []byte(`{}`), time.Now().Add(within))
+			}, func(a Answer) bool { return a.Sent != NotSent })
+			s.Close()
+			return f.proven(a)
+		},
+		"the node stops during the call": func(t *testing.T) string {
+			f := newFixture(t)
+			s := f.session()
+			ctx, cancel := context.WithCancelCause(t.Context())
+			go func() {
+				for f.count("tools/call") == 0 && wait.For(ctx, time.Millisecond) {
+				}
+				cancel(errShutdown)
+			}()
+			a := s.Call(ctx, Tool{Name: "hang"}, []byte(`{}`), later())
+			s.Close()
+			return f.proven(a)
+		},
+		"a result":                         overStdio("any"),
+		"a result with `isError`":          overStdio("is-error"),
+		"the server exits during the call": overStdio("exit"),
+		"a JSON-RPC error":                 overStdio("rpc-error"),
+		"the server requests more input":   overStdio("input-required"),
+		"the result is malformed":          overStdio("malformed"),
+		"a message exceeds 16 MiB":         overStdio("huge"),
+		"an HTTP error or a redirect": overHTTP(func(w http.ResponseWriter, r *http.Request, _ string) {
+			http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
+		}),
+		"the HTTP connection closes without a response": overHTTP(func(http.ResponseWriter, *http.Request, string) { panic(http.ErrAbortHandler) }),
+		"the event stream ends without a response": overHTTP(func(w http.ResponseWriter, _ *http.Request, response string) {
+			stream(w, "data: "+response+"\r\n") // the event is incomplete
+		}),
+		"the event stream stays open after the result": overHTTP(func(w http.ResponseWriter, r *http.Request, response string) {
+			stream(w, `data: {"id":99,"result":{"isError":"yes"}}`+"\n\ndata: "+strings.Replace(response, ",", ",\r\ndata: ", 1)+"\r\n\r\n")
+			<-r.Context().Done()
+		}),
+	})
+}

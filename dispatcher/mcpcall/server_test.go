@@ -1,0 +1,157 @@
+package mcpcall
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/dispatcher/httpcall"
+	"github.com/effectd/effectd/dispatcher/prooftest"
+)
+
+// TestMain lets the test binary act as a stdio server.
+func TestMain(m *testing.M) {
+	if journal := os.Getenv("MCP_JOURNAL"); journal != "" {
+		serveStdio(journal)
+		return
+	}
+	m.Run()
+}
+
+type received struct {
+	ID     int64  `json:"id"`
+	Method string `json:"method"`
+	Params struct {
+		Name      string `json:"name"`
+		Cursor    string `json:"cursor"`
+		Arguments struct {
+			N int `json:"n"`
+		} `json:"arguments"`
+	} `json:"params"`
+}
+
+// respond returns the response to a request. The name of a tool selects its behavior.
+func respond(r received) string {
+	member := `"result":{"content":[],"n":` + fmt.Sprint(r.Params.Arguments.N) + `}`
+	switch {
+	case r.Method == "initialize":
+		member = `"result":{"protocolVersion":"2025-06-18"}`
+	case r.Method == "tools/list" && r.Params.Cursor == "":
+		member = `"result":{"tools":[{"name":"first"}],"nextCursor":"2"}`
+	case r.Method == "tools/list":
+		member = `"result":{"tools":[{"name":"second"}]}`
+	case r.Params.Name == "is-error":
+		member = `"result":{"isError":true}`
+	case r.Params.Name == "rpc-error":
+		member = `"error":{"code":-32020,"message":"header mismatch"}`
+	case r.Params.Name == "input-required":
+		member = `"result":{"resultType":"input_required","requestState":"again"}`
+	case r.Params.Name == "malformed":
+		member = `"result":{"isError":"yes"}`
+	case r.Params.Name == "huge":
+		member = `"result":{"text":"` + strings.Repeat("x", maxMessage) + `"}`
+	case r.Params.Name == "environment":
+		member = fmt.Sprintf(`"result":{"env":%q}`, strings.Join(os.Environ(), " "))
+	}
+	return fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,%s}`, r.ID, member)
+}
+
+// serveStdio records its start and each method in the journal.
+func serveStdio(journal string) {
+	if os.Getenv("MCP_BROKEN") != "" {
+		fmt.Fprintln(os.Stderr, "cannot find module")
+		os.Exit(3)
+	}
+	log, _ := os.OpenFile(journal, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	fmt.Fprintln(log, "start")
+	fmt.Println("listening on stdio")
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		var r received
+		json.Unmarshal(lines.Bytes(), &r)
+		fmt.Fprintln(log, r.Method)
+		switch {
+		case r.Method == "" || r.ID == 0 || r.Params.Name == "hang":
+		case r.Params.Name == "exit":
+			os.Exit(1)
+		default: // a request with the same id is not a response
+			fmt.Printf(`{"jsonrpc":"2.0","id":%d,"method":"roots/list"}`+"\n%s\n", r.ID, respond(r))
+		}
+	}
+}
+
+var errShutdown = errors.New("shutdown")
+
+// A fixture is a pool and one server, which records what it receives in a journal.
+type fixture struct {
+	*Pool
+	t       *testing.T
+	server  Server
+	journal string
+}
+
+func newFixture(t *testing.T) *fixture {
+	f := &fixture{Pool: &Pool{Now: time.Now, Shutdown: errShutdown}, t: t, journal: filepath.Join(t.TempDir(), "journal")}
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.server = Server{Command: []string{self}, Env: []string{"MCP_JOURNAL=" + f.journal, "GORACE=atexit_sleep_ms=0"}}
+	t.Cleanup(f.Close)
+	return f
+}
+
+func (f *fixture) useURL(url string) {
+	f.server = Server{Post: func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer {
+		call.URL = url
+		return httpcall.Do(ctx, call, opts)
+	}}
+}
+
+// later returns a deadline that a test reaches only if it fails.
+func later() time.Time { return time.Now().Add(2 * time.Minute) }
+
+func (f *fixture) session() *Session {
+	f.t.Helper()
+	s, err := f.Open(f.t.Context(), f.server, later())
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return s
+}
+
+func (f *fixture) call(tool string) Answer {
+	f.t.Helper()
+	s := f.session()
+	defer s.Close()
+	return s.Call(f.t.Context(), Tool{Name: tool}, []byte(`{}`), later())
+}
+
+func (f *fixture) count(line string) int {
+	text, _ := os.ReadFile(f.journal)
+	return strings.Count(string(text), line+"\n")
+}
+
+// proven stops the server, checks that it received the call at most once, and returns the outcome.
+func (f *fixture) proven(a Answer) string {
+	f.t.Helper()
+	f.Close()
+	calls := f.count("tools/call")
+	if calls > 1 || calls == 1 && a.Sent == NotSent {
+		f.t.Errorf("the server received %d calls: %+v", calls, a)
+	}
+	switch a.Sent {
+	case NotSent:
+		return prooftest.NoEffect
+	case Answered:
+		return prooftest.Answer
+	}
+	return prooftest.Unknown(a.Reason)
+}

@@ -1,0 +1,170 @@
+package mcpcall
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tracecontext"
+)
+
+// statelessVersion is the protocol version that has no initialize.
+const statelessVersion = "2026-07-28"
+
+// initializeVersions are the supported protocol versions that have initialize, newest first.
+var initializeVersions = []string{"2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"}
+
+// maxToolPages limits the pages of tools/list.
+const maxToolPages = 1000
+
+// A Tool is a server's description of one of its tools. Its text is untrusted.
+type Tool struct {
+	Name        string         `json:"name"`
+	Description string         `json:"description"`
+	InputSchema jsontext.Value `json:"inputSchema"`
+	Annotations struct {
+		ReadOnlyHint any `json:"readOnlyHint"`
+	} `json:"annotations"`
+}
+
+// SchemaSHA256 returns the digest of the tool's input schema in the canonical form of RFC 8785.
+func (t Tool) SchemaSHA256() events.Digest {
+	schema := t.InputSchema.Clone()
+	_ = schema.Canonicalize() // a schema that has no canonical form is hashed as it was received
+	return events.DigestBytes(schema)
+}
+
+// A Session is one caller's use of a server. It is not safe for concurrent use.
+type Session struct {
+	Tools []Tool // as the server listed them when the session was opened
+
+	pool   *Pool
+	server Server
+	link   *link
+}
+
+// Close ends the session, but leaves the server running. Call it exactly once.
+func (s *Session) Close() { s.pool.release(s.link) }
+
+// Call sends tools/call at most once and returns the proven result (P1 to P4). The arguments are a
+// JSON object. Call returns by the deadline, or soon after ctx is canceled.
+func (s *Session) Call(ctx context.Context, tool Tool, arguments []byte, deadline time.Time) Answer {
+	params := object{"name": tool.Name, "arguments": jsontext.Value(arguments)}
+	if parent := tracecontext.Of(ctx); parent != "" {
+		params["_meta"] = object{"traceparent": parent}
+	}
+	var header [][2]string
+	if s.link.version == statelessVersion && s.server.Post != nil {
+		header = callHeaders(tool, arguments)
+	}
+	return s.send(ctx, request{ID: s.link.lastID.Add(1), Method: "tools/call", Params: params}, header, deadline)
+}
+
+var clientInfo = object{"name": "effectd", "version": "1"}
+
+// send writes one message, and waits for the response unless the message is a notification.
+func (s *Session) send(ctx context.Context, r request, header [][2]string, deadline time.Time) Answer {
+	r.JSONRPC = "2.0"
+	if s.link.version == statelessVersion {
+		meta, ok := r.Params["_meta"].(object)
+		if !ok {
+			meta = object{}
+		}
+		const prefix = "io.modelcontextprotocol/"
+		meta[prefix+"protocolVersion"], meta[prefix+"clientInfo"], meta[prefix+"clientCapabilities"] = statelessVersion, clientInfo, object{}
+		r.Params["_meta"] = meta
+	}
+	body, err := json.Marshal(r, json.Deterministic(true))
+	if err != nil {
+		return notSent("the request cannot be encoded")
+	}
+	if s.server.Post != nil {
+		return s.post(ctx, r, body, header, deadline)
+	}
+	return s.link.process.exchange(ctx, r.ID, body, deadline)
+}
+
+// query sends a request that changes nothing, and decodes its result.
+func (s *Session) query(ctx context.Context, method string, params object, result any, deadline time.Time) (Answer, error) {
+	a := s.send(ctx, request{ID: s.link.lastID.Add(1), Method: method, Params: params}, nil, deadline)
+	if a.Sent != Answered {
+		return a, fmt.Errorf("%s: %s", method, a.Detail)
+	}
+	if decode(a.Body, result) != nil {
+		return a, fmt.Errorf("%s: the server's result is malformed", method)
+	}
+	return a, nil
+}
+
+// connect starts a stdio server, and performs the handshake.
+func (s *Session) connect(ctx context.Context, deadline time.Time) (err error) {
+	if s.server.Post != nil {
+		return s.handshake(ctx, deadline)
+	}
+	if s.link.process, err = startProcess(s.pool, s.server); err != nil {
+		return fmt.Errorf("start %s: %w", s.server.Command[0], err)
+	}
+	if err = s.handshake(ctx, deadline); err != nil {
+		return fmt.Errorf("%w%s", err, s.link.process.exitReport(ctx))
+	}
+	return nil
+}
+
+func (s *Session) handshake(ctx context.Context, deadline time.Time) error {
+	var result struct {
+		ProtocolVersion string `json:"protocolVersion"`
+	}
+	params := object{"protocolVersion": initializeVersions[0], "capabilities": object{}, "clientInfo": clientInfo}
+	a, err := s.query(ctx, "initialize", params, &result, deadline)
+	switch {
+	case err != nil && a.Reason == events.ReasonUnclassified && s.discover(ctx, deadline):
+		return nil
+	case err != nil:
+		return err
+	case !slices.Contains(initializeVersions, result.ProtocolVersion):
+		return fmt.Errorf("initialize: the server's protocol version %.20q is not supported", result.ProtocolVersion)
+	}
+	s.link.version, s.link.sessionID = result.ProtocolVersion, a.Headers["mcp-session-id"]
+	if a := s.send(ctx, request{Method: "notifications/initialized"}, nil, deadline); a.Sent != Answered {
+		return errors.New("notifications/initialized: " + a.Detail)
+	}
+	return nil
+}
+
+// discover reports whether the server supports the stateless protocol.
+func (s *Session) discover(ctx context.Context, deadline time.Time) bool {
+	var result struct {
+		SupportedVersions []string `json:"supportedVersions"`
+	}
+	s.link.version = statelessVersion
+	_, err := s.query(ctx, "server/discover", object{}, &result, deadline)
+	return err == nil && slices.Contains(result.SupportedVersions, statelessVersion)
+}
+
+func (s *Session) listTools(ctx context.Context, deadline time.Time) error {
+	params, size := object{}, 0
+	for range maxToolPages {
+		var page struct {
+			Tools      []Tool `json:"tools"`
+			NextCursor string `json:"nextCursor"`
+		}
+		a, err := s.query(ctx, "tools/list", params, &page, deadline)
+		if err != nil {
+			return err
+		}
+		if size += len(a.Body); size > maxMessage {
+			break
+		}
+		if s.Tools = append(s.Tools, page.Tools...); page.NextCursor == "" {
+			return nil
+		}
+		params = object{"cursor": page.NextCursor}
+	}
+	return fmt.Errorf("tools/list: the list exceeds %d pages or %d MiB", maxToolPages, maxMessage>>20)
+}

@@ -1,0 +1,48 @@
+package mcp
+
+import (
+	"context"
+	"crypto/rand"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// read handles a call to a read_only operation, as a new effect. The request specifies the version,
+// so that a step that the model did not name can never reach a version that writes (T9).
+func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Result {
+	a, argErr := wire.Decode[struct {
+		Payload      events.Raw `json:"payload"`
+		Precondition events.Raw `json:"precondition"`
+	}](arguments)
+	if argErr == nil && len(a.Payload) == 0 {
+		argErr = wire.FieldError(wire.InvalidRequest, "payload", "it is required")
+	}
+	if argErr != nil {
+		return refusedResult("", argErr).asRead()
+	}
+	step := events.CausalID("read-" + rand.Text())
+	r := s.submit(ctx, o.Name, &toolArgs{Step: step, Payload: a.Payload, Precondition: a.Precondition, version: o.Version})
+	if r.EffectID == "" {
+		r = r.asRead()
+	}
+	return r
+}
+
+// asRead replaces the advice that assumes a step and a lasting effect.
+func (r Result) asRead() Result {
+	const again = "This tool changes nothing, so you may call it again."
+	switch {
+	case r.Code == wire.InvalidRequest || r.Code == wire.InputSchemaViolation || r.Code == wire.InvalidPayload:
+		r.Next = "Correct the reported problem, and call the tool again. It takes payload, and no step."
+	case r.Outcome == events.OutcomeSucceeded:
+		r.Next = continuePlan
+	case r.Outcome == events.OutcomeNoEffect:
+		r.summary, r.Next = "The read did not succeed"+r.reason+". Effect id: "+string(r.EffectID)+".", again
+	case r.State == wire.StateSettled, r.Code == wire.CommitUnknown, r.Code == wire.LedgerUnavailable:
+		r.Next = again
+	case r.State == wire.StatePrepared, r.State == wire.StateAdmitted, r.State == wire.StateDispatched:
+		r.Next = "Call effect_status with this effect id to get the response."
+	}
+	return r
+}
