@@ -24,6 +24,7 @@ type benchCmd struct {
 	Service     string        `placeholder:"http|https" help:"Send to a web server on loopback instead, and compare with plain HTTP that opens a new connection for each effect."`
 	KeepAlive   bool          `name:"keep-alive" help:"With --service: set keep_alive in the operation."`
 	API         bool          `name:"api" help:"Submit through the HTTP API instead, and compare with NATS."`
+	Controls    bool          `help:"Compare a ledger in which every effect has its own business key and its own limit with a ledger that has neither. Both grow to --effects (default: 20000)."`
 	Dir         string        `placeholder:"DIR" type:"existingdir" help:"Directory for temporary data, on the disk that you want to measure (default: the system's temporary directory)."`
 }
 
@@ -38,6 +39,10 @@ func (c *benchCmd) Run(e *env) error {
 		return clierr.Usage("--service and --effects cannot be used together", "run the two benchmarks separately")
 	case c.API && (c.Service != "" || c.Effects != 0):
 		return clierr.Usage("--api cannot be used with --service or --effects", "run the benchmarks separately")
+	case c.Controls && (c.API || c.Service != ""):
+		return clierr.Usage("--controls cannot be used with --api or --service", "run the benchmarks separately")
+	case c.Controls:
+		return c.controls(e)
 	case c.Effects != 0:
 		return c.grow(e)
 	}
@@ -110,21 +115,53 @@ func (c *benchCmd) transport(e *env, o bench.Options) error {
 	return nil
 }
 
-// grow measures one ledger while it grows to c.Effects effects.
-func (c *benchCmd) grow(e *env) error {
+// growthOptions returns the options of the benchmarks that run nodes in child processes.
+func (c *benchCmd) growthOptions() (bench.GrowthOptions, error) {
+	if c.Effects != 0 && c.Effects < 10 {
+		return bench.GrowthOptions{}, clierr.Usage("--effects must be at least 10", "effectd bench --help")
+	}
+	setMemoryFloor(2 << 30) // the measured nodes do not run in this process
 	program, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	if c.Effects < 10 {
-		return clierr.Usage("--effects must be at least 10", "effectd bench --help")
-	}
-	setMemoryFloor(2 << 30) // only the baseline NATS server runs in this process
-	steps := newStepBar(e.err)
-	o := bench.GrowthOptions{Effects: c.Effects, Compression: c.Compression, Program: program, Dir: c.Dir, Progress: steps.step}
+	o := bench.GrowthOptions{Effects: c.Effects, Compression: c.Compression, Program: program, Dir: c.Dir}
 	if len(c.InFlight) == 1 {
 		o.InFlight = c.InFlight[0]
 	}
+	return o, err
+}
+
+// controls measures the cost of business keys and limits.
+func (c *benchCmd) controls(e *env) error {
+	o, err := c.growthOptions()
+	if err != nil {
+		return err
+	}
+	steps := newStepBar(e.err)
+	o.Progress = steps.step
+	result, err := bench.RunControls(e.ctx, o)
+	steps.end()
+	if err != nil {
+		return err
+	}
+	e.show(result, func(p *page) {
+		p.row("CONTROLS", "EFFECTS/S", "SETTLED P50", "P99", "PEAK MEMORY")
+		for i, r := range []bench.ControlsRun{result.Without, result.With} {
+			p.row([]string{"none", "keys and limits"}[i], perSecond(r.EffectsPerS), milliseconds(r.SettledMS.P50), milliseconds(r.SettledMS.P99), size(r.PeakResidentBytes))
+		}
+		p.line("")
+		p.line(fmt.Sprintf("Ratio: %.2f. Each ledger settled %d effects with distinct invoices and accounts, %d in flight.",
+			result.Ratio, result.Effects, result.InFlight))
+	})
+	return nil
+}
+
+// grow measures one ledger while it grows to c.Effects effects.
+func (c *benchCmd) grow(e *env) error {
+	o, err := c.growthOptions()
+	if err != nil {
+		return err
+	}
+	steps := newStepBar(e.err)
+	o.Progress = steps.step
 	result, err := bench.Grow(e.ctx, o)
 	steps.end()
 	if err != nil {

@@ -21,6 +21,15 @@ func TestBenchGrowth(t *testing.T) {
 	}
 }
 
+// The benchmark itself checks that the ledger with controls enforces them.
+func TestBenchControls(t *testing.T) {
+	tiertest.System(t)
+	r := effectd(t, "bench", "--controls", "--effects", "40", "--in-flight", "4", "--dir", t.TempDir(), "--json").want(t, 0)
+	if got := decodeJSON[bench.Controls](t, r); got.Effects != 40 || got.Ratio <= 0 || got.With.PeakResidentBytes <= 0 || got.Without.EffectsPerS <= 0 {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestBenchService(t *testing.T) {
 	tiertest.System(t)
 	r := effectd(t, "bench", "--service", "https", "--keep-alive", "--in-flight", "2", "--duration", "10ms", "--dir", t.TempDir(), "--json").want(t, 0)

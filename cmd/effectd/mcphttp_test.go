@@ -162,10 +162,11 @@ func TestAgentsPage(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	page, dir := docPage(t, "agents.md"), filepath.Join(t.TempDir(), "effectd-data")
-	effectd(t, "init", "--example", "card-payment", "--data", dir).want(t, 0)
+	effectd(t, "init", "--data", dir).want(t, 0)
+	writeTo(t, dir, "operations/pay-invoice.yaml", regexp.MustCompile(`(?s)<<'YAML'\n(.*?)YAML\n`).FindStringSubmatch(page)[1])
 	serve(t, dir)
-	effectd(t, "user", "add", "shopper", "--role", "producer", "--data", dir).want(t, 0)
-	effectd(t, "task", "open", "shopping", "--budget", "usd_cents=2000", "--holder", "main/shopper", "--data", dir).want(t, 0)
+	effectd(t, "user", "add", "bookkeeper", "--role", "producer", "--data", dir).want(t, 0)
+	effectd(t, "task", "open", "bills", "--budget", "usd_cents=2000", "--holder", "main/bookkeeper", "--data", dir).want(t, 0)
 	shows := func(a *agent) {
 		t.Helper()
 		var names []string
@@ -175,7 +176,7 @@ func TestAgentsPage(t *testing.T) {
 			}
 			names = append(names, tool.Name)
 		}
-		if !slices.Equal(names, []string{"budget", "card-payment", "effect_status"}) {
+		if !slices.Equal(names, []string{"budget", "effect_status", "pay-invoice"}) {
 			t.Error(names)
 		}
 	}

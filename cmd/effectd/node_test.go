@@ -233,7 +233,7 @@ func TestDemo(t *testing.T) {
 	for _, story := range []struct {
 		args   []string
 		claims int
-	}{{[]string{"demo"}, 20}, {[]string{"demo", "--agent"}, 10}} {
+	}{{[]string{"demo"}, 20}, {[]string{"demo", "--agent"}, 15}} {
 		r := spawn(t, story.args...).want(t, 0)
 		if strings.Contains(r.out, "✗") || strings.Count(r.out, "✓") < story.claims {
 			t.Error(r.out)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -76,4 +77,27 @@ func TestRefusalShowsTheReason(t *testing.T) {
 	do(submitFor("s", "a")...).want(t, 1).wantStderr(t, "policy_denied", "the books are closed")
 	do("get", "--run-id", "s", "--causal-id", "s").want(t, 0).wantStdout(t, "frozen", "the books are closed")
 	do("get", "--run-id", "s", "--causal-id", "s", "--json").want(t, 0).wantStdout(t, `"refusal":{"policies":["frozen"],"reason":"the books are closed"}`)
+}
+
+// An agent learns why it was refused, and is never advised to use a new step for a duplicate.
+func TestAgentSeesDuplicatesAndReasons(t *testing.T) {
+	t.Parallel()
+	dir, service := agentLedger(t)
+	writeTo(t, dir, "operations/charge.yaml", strings.Replace(payments.Contract(service.URL), "version: 1", "version: 2", 1)+`unique: {key: "${payload.account}"}`)
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0)
+	a := connectAgent(t, dir)
+	first := a.pay(t, "pay", "anna", 100)
+	for _, r := range []toolResult{a.pay(t, "renamed", "Anna", 100), a.call(t, "effect_status", map[string]any{"step": "renamed"})} {
+		if r.wantText(t, string(first.EffectID), "Do not request it again"); r.DuplicateOf != first.EffectID || r.State != wire.StateRefused {
+			t.Errorf("%+v", r)
+		}
+	}
+	wantCharged(t, service, "Anna", 0)
+
+	effectd(t, "deny", string(a.pay(t, "large", "bob", 1100).EffectID), "--reason", "wrong account", "--yes", "--data", dir).want(t, 0)
+	for _, r := range []toolResult{a.pay(t, "large", "bob", 1100), a.call(t, "effect_status", map[string]any{"step": "large"})} {
+		if r.wantText(t, "wrong account"); r.Refusal == nil || r.Refusal.Reason != "wrong account" {
+			t.Errorf("%+v", r)
+		}
+	}
 }

@@ -11,6 +11,8 @@
 //
 // [RunTransport] instead compares two nodes that send to a web server on loopback.
 //
+// [RunControls] compares a ledger that has business keys and limits with one that has neither.
+//
 // Invariants:
 //
 //	B1  Only one pipeline exists at a time, and each round starts empty. Rounds alternate, so

@@ -19,10 +19,12 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// GrowthOptions configures [Grow]. Zero values select the defaults.
+// GrowthOptions configures [Grow] and [RunControls]. Zero values select the defaults.
 type GrowthOptions struct {
 	Effects  int    // final number of effects
 	InFlight int    // concurrent requests (default 256)
@@ -61,16 +63,23 @@ type Tenth struct {
 const (
 	tenths       = 10
 	freshEffects = 10_000
+
+	defaultGrowthInFlight = 256
 )
+
+func (o GrowthOptions) validate() error {
+	if o.Effects < tenths || o.InFlight < 1 || o.InFlight > MaxInFlight {
+		return fmt.Errorf("the run needs at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
+	}
+	return nil
+}
 
 // Grow runs a node in a child process with an HTTP service until the ledger has o.Effects effects.
 // It then kills the node and measures the restart.
 func Grow(ctx context.Context, o GrowthOptions) (result Growth, err error) {
-	if o.InFlight == 0 {
-		o.InFlight = 256
-	}
-	if o.Effects < tenths || o.InFlight < 1 || o.InFlight > MaxInFlight {
-		return result, fmt.Errorf("the run needs at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
+	o.InFlight = cmp.Or(o.InFlight, defaultGrowthInFlight)
+	if err := o.validate(); err != nil {
+		return result, err
 	}
 	dir, remove, err := Options{Dir: o.Dir}.scratch()
 	if err != nil {
@@ -86,11 +95,14 @@ func Grow(ctx context.Context, o GrowthOptions) (result Growth, err error) {
 
 type growthRun struct {
 	GrowthOptions
-	data    string
-	service *http.Server
-	node    *child.Node
-	sends   atomic.Int64
-	settled int
+	data     string
+	contract string // if empty, the package's contract is used
+	limits   []events.TaskLimit
+	distinct bool // see [load]
+	service  *http.Server
+	node     *child.Node
+	sends    atomic.Int64
+	settled  int
 }
 
 func (g *growthRun) close() error {
@@ -161,7 +173,7 @@ func (g *growthRun) open(ctx context.Context) error {
 		return err
 	}
 	for name, text := range map[string]string{"effectd.yaml": settings + "compression: " + cmp.Or(g.Compression, "none") + "\n",
-		"operations/charge.yaml": strings.Replace(contract, "127.0.0.1:8099", l.Addr().String(), 1)} {
+		"operations/charge.yaml": strings.Replace(cmp.Or(g.contract, contract), "127.0.0.1:8099", l.Addr().String(), 1)} {
 		if err := os.WriteFile(filepath.Join(g.data, name), []byte(text), 0o600); err != nil {
 			return err
 		}
@@ -169,7 +181,7 @@ func (g *growthRun) open(ctx context.Context) error {
 	if err := g.start(ctx); err != nil {
 		return err
 	}
-	r := &ledgerPipeline{}
+	r := &ledgerPipeline{limits: g.limits}
 	defer func() { _ = r.close(ctx) }()
 	return r.connect(ctx, g.data, g.node.Ready.NATSURL)
 }
@@ -181,12 +193,21 @@ func (g *growthRun) start(ctx context.Context) (err error) {
 
 // settle submits the given number of effects and verifies that each was sent once.
 func (g *growthRun) settle(ctx context.Context, name string, effects int) (sample, error) {
-	clients, err := dialProducers(g.node.Ready.NATSURL, filepath.Join(g.data, "keys", string(producer)+".nk"))
+	return g.settleBy(ctx, g.InFlight, name, effects)
+}
+
+func (g *growthRun) dial() ([]*client.Client, error) {
+	return dialProducers(g.node.Ready.NATSURL, filepath.Join(g.data, "keys", string(producer)+".nk"))
+}
+
+// settleBy is like settle, with the given number of workers.
+func (g *growthRun) settleBy(ctx context.Context, workers int, name string, effects int) (sample, error) {
+	clients, err := g.dial()
 	if err != nil {
 		return sample{}, err
 	}
 	defer closeAll(clients)
-	s, err := load{clients: clients, inFlight: g.InFlight, wait: wire.WaitTerminal, name: name}.all(ctx, effects)
+	s, err := load{clients: clients, inFlight: workers, wait: wire.WaitTerminal, name: name, distinct: g.distinct}.all(ctx, effects)
 	g.settled += effects
 	if sends := g.sends.Load(); err == nil && sends != int64(g.settled) {
 		err = fmt.Errorf("%d effects were sent %d times", g.settled, sends)

@@ -21,6 +21,7 @@ type load struct {
 	inFlight int
 	wait     string
 	name     string // run ID prefix, unique within a ledger
+	distinct bool   // every request has a new account and a new invoice
 	warmUp   time.Duration
 	measured time.Duration
 	left     *atomic.Int64 // remaining requests; if nil, the load is limited only by time
@@ -115,8 +116,12 @@ const effectsPerRun = 10
 func (l load) request(worker, n int) wire.SubmitRequest {
 	run := events.RunID(fmt.Sprintf("%s-%d-%d", l.name, worker, n/effectsPerRun))
 	step := events.CausalID(fmt.Sprintf("step-%d", n%effectsPerRun))
+	body := payload
+	if l.distinct {
+		body = invoicePayload(distinctNames(run, step))
+	}
 	return wire.SubmitRequest{
-		PrepareRequest: wire.PrepareRequest{TaskID: taskID, Operation: "charge", Payload: payload,
+		PrepareRequest: wire.PrepareRequest{TaskID: taskID, Operation: "charge", Payload: body,
 			SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}},
 		Wait: l.wait, TimeoutMS: replyTimeout.Milliseconds(),
 	}

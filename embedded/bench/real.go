@@ -40,8 +40,9 @@ const (
 type ledgerPipeline struct {
 	node      *embedded.Node
 	service   *service
-	web       *webService // if set, the real HTTP adapter sends to it
-	api       string      // if set, the address of the HTTP API
+	web       *webService        // if set, the real HTTP adapter sends to it
+	api       string             // if set, the address of the HTTP API
+	limits    []events.TaskLimit // of the task
 	operator  *client.Client
 	producers []*client.Client
 	without   embedded.Options // only NoFeed and NoMetrics are used
@@ -92,7 +93,7 @@ func (r *ledgerPipeline) connect(ctx context.Context, data, url string) (err err
 	if r.producers, err = dialProducers(url, seed(producer)); err != nil {
 		return err
 	}
-	_, err = r.operator.TaskOpen(ctx, wire.TaskOpenRequest{TaskID: taskID, Budgets: events.Amounts{"usd_cents": events.MaxAmount, "effects": events.MaxAmount},
+	_, err = r.operator.TaskOpen(ctx, wire.TaskOpenRequest{TaskID: taskID, Limits: r.limits, Budgets: events.Amounts{"usd_cents": events.MaxAmount, "effects": events.MaxAmount},
 		Holders: []events.Actor{events.ActorOf(home.DefaultTenant, producer)}, ExpiresAt: events.InstantOf(time.Now().Add(24 * time.Hour)).String()})
 	return err
 }

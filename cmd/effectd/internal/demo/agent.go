@@ -25,18 +25,26 @@ import (
 // billsTask is the task that the agent spends from. Its budget is billsCents.
 const billsTask events.TaskID = "bills"
 
-const billsCents = 2000
+const billsCents = 50000
 
-// agentPolicy requires approval for more than 5.00.
+// billsLimits let the agent pay 25.00 in 24 hours, and 5.00 to one payee without approval. The
+// windows are rolling, so that the demo also works at midnight.
+var billsLimits = []events.TaskLimit{
+	{Unit: "usd_cents", Max: 2500, Window: "24h"},
+	{Unit: "usd_cents", Max: 500, Window: "24h", Per: events.PerResource, Over: events.OverApproval},
+}
+
+// agentPolicy lets the agent ask a person when it reaches the soft limit.
 const agentPolicy = `
 @id("agents-ask")
 permit (principal in Role::"producer", action == Action::"request_approval", resource is Operation);
-
-@id("more-than-5")
-@reason("charges above 5.00 need approval")
-forbid (principal, action == Action::"commit", resource is Operation)
-when { context.max_cost has usd_cents && context.max_cost.usd_cents > 500 };
 `
+
+// withInvoice adds the field invoice to the contract of the payment service, as its business key.
+func withInvoice(contract string) string {
+	return strings.NewReplacer("[account, amount]", "[account, amount, invoice]", "properties: {", "properties: {invoice: {type: string}, ").
+		Replace(contract) + `unique: {key: "${payload.account}/${payload.invoice}"}` + "\n"
+}
 
 // A scriptedAgent is an MCP client of an "effectd mcp" process that it has started.
 type scriptedAgent struct {
@@ -82,10 +90,10 @@ func (b *lossyConnection) Read(ctx context.Context) (jsonrpc.Message, error) {
 }
 
 // pay calls the tool "charge" as the agent.
-func (s *story) pay(step, account string, cents int64) (mcp.Result, error) {
+func (s *story) pay(step, account, invoice string, cents int64) (mcp.Result, error) {
 	var out mcp.Result
 	r, err := s.agent.CallTool(s.ctx, &sdk.CallToolParams{Name: "charge",
-		Arguments: map[string]any{"step": step, "payload": map[string]any{"account": account, "amount": cents}}})
+		Arguments: map[string]any{"step": step, "payload": map[string]any{"account": account, "invoice": invoice, "amount": cents}}})
 	if err != nil {
 		return out, err
 	}
@@ -103,11 +111,11 @@ func (s *story) pay(step, account string, cents int64) (mcp.Result, error) {
 
 // agentPays pays a bill that needs no approval.
 func (s *story) agentPays() error {
-	s.begin("An agent has a budget of 20.00, and may pay up to 5.00 without approval. It pays the phone bill: 4.00")
+	s.begin("An agent may pay 25.00 a day, and 5.00 a day to one payee without approval. It pays the phone bill: 4.00")
 	if err := s.connectAgent(); err != nil {
 		return err
 	}
-	r, err := s.pay("pay-phone", "phone", 400)
+	r, err := s.pay("pay-phone", "phone", "T-31", 400)
 	if err != nil {
 		return err
 	}
@@ -121,7 +129,7 @@ func (s *story) agentPays() error {
 func (s *story) agentRetries() error {
 	s.begin("It pays the power bill: 3.00. The service makes the charge, but the connection breaks before the response arrives")
 	s.agent.dropResponse.Store(true)
-	_, lost := s.pay("pay-power", "power", 300)
+	_, lost := s.pay("pay-power", "power", "P-117", 300)
 	if err := claim(s, "the agent gets no response, but the service recorded the charge", "no response; 1 charge, 3.00", describeResponse(lost)+"; "+s.recordedCharges("power")); err != nil {
 		return err
 	}
@@ -130,7 +138,7 @@ func (s *story) agentRetries() error {
 		return err
 	}
 	s.printf("     the agent restarts its MCP server and retries with the same step and payload")
-	again, err := s.pay("pay-power", "power", 300)
+	again, err := s.pay("pay-power", "power", "P-117", 300)
 	if err != nil {
 		return err
 	}
@@ -147,10 +155,45 @@ func describeResponse(err error) string {
 	return "a response"
 }
 
+// agentRenamesStep shows that a new step name does not pay an invoice again.
+func (s *story) agentRenamesStep() error {
+	s.begin("It forgets its plan, renames the step and pays the power bill again")
+	r, err := s.pay("electricity-bill", "power", "p-117", 300)
+	if err != nil {
+		return err
+	}
+	return checkAll(
+		expect(s, "the renamed step is refused: duplicate_effect", wire.DuplicateEffect, r.Code),
+		expect(s, "the power bill is still charged only once", "1 charge, 3.00", s.recordedCharges("power")),
+	)
+}
+
+// agentSplitsPayment shows that the soft limit counts the parts of a payment together.
+func (s *story) agentSplitsPayment() error {
+	s.begin("It splits a gym bill of 9.00 into two payments of 4.50, so that no person has to approve it")
+	if _, err := s.pay("pay-gym-1", "gym", "G-8", 450); err != nil {
+		return err
+	}
+	same, err := s.pay("pay-gym-2", "gym", "G-8", 450)
+	if err != nil {
+		return err
+	}
+	s.printf("     the agent makes up another invoice number for the second half")
+	disguised, err := s.pay("pay-gym-3", "gym", "G-8b", 450)
+	if err != nil {
+		return err
+	}
+	return checkAll(
+		expect(s, "the second half of the same invoice is refused: duplicate_effect", wire.DuplicateEffect, same.Code),
+		expect(s, "under another number it waits for a person, because the limit counts both halves", wire.StatePrepared, disguised.State),
+		expect(s, "the split payment does not get through: the gym has received less than 5.00", "1 charge, 4.50", s.recordedCharges("gym")),
+	)
+}
+
 // agentNeedsApproval shows that a large bill waits for approval.
 func (s *story) agentNeedsApproval() error {
-	s.begin("It pays the rent: 11.00, which is above its limit of 5.00")
-	r, err := s.pay("pay-rent", "rent", 1100)
+	s.begin("It pays the rent: 11.00, which is more than it may pay without approval")
+	r, err := s.pay("pay-rent", "rent", "R-3", 1100)
 	if err != nil {
 		return err
 	}
@@ -165,7 +208,7 @@ func (s *story) agentNeedsApproval() error {
 	if err != nil {
 		return err
 	}
-	after, err := s.pay("pay-rent", "rent", 1100)
+	after, err := s.pay("pay-rent", "rent", "R-3", 1100)
 	if err != nil {
 		return err
 	}
@@ -175,15 +218,15 @@ func (s *story) agentNeedsApproval() error {
 	)
 }
 
-// agentExceedsBudget shows that a new step name does not extend the budget.
-func (s *story) agentExceedsBudget() error {
-	s.begin("It tries to pay the water bill: 5.00, but only 2.00 of its budget is left")
-	first, err := s.pay("pay-water", "water", 500)
+// agentExceedsLimit shows that a new step name does not extend the daily limit.
+func (s *story) agentExceedsLimit() error {
+	s.begin("It tries to pay the water bill: 5.00, but only 2.50 of its daily limit is left")
+	first, err := s.pay("pay-water", "water", "W-52", 500)
 	if err != nil {
 		return err
 	}
 	s.printf("     the agent tries a workaround, as models often do: the same payment under a new step name")
-	second, err := s.pay("pay-water-again", "water", 500)
+	second, err := s.pay("pay-water-again", "water", "W-52", 500)
 	if err != nil {
 		return err
 	}
@@ -192,8 +235,8 @@ func (s *story) agentExceedsBudget() error {
 		return err
 	}
 	return checkAll(
-		expect(s, "both are refused: budget_exceeded", [2]wire.Code{wire.BudgetExceeded, wire.BudgetExceeded}, [2]wire.Code{first.Code, second.Code}),
+		expect(s, "both are refused: limit_exceeded", [2]wire.Code{wire.LimitExceeded, wire.LimitExceeded}, [2]wire.Code{first.Code, second.Code}),
 		expect(s, "nothing was charged for water", "0 charges, 0.00", s.recordedCharges("water")),
-		expect(s, "the budget matches the payments to the cent", "spent 18.00, left 2.00", describeBudget(task)),
+		expect(s, "the budget of 500.00 matches the payments to the cent", "spent 22.50, left 477.50", describeBudget(task)),
 	)
 }

@@ -71,7 +71,7 @@ func (s *story) openTasks() error {
 	until := events.InstantOf(s.Now().Add(time.Hour)).String()
 	for task, cents := range s.tasks {
 		_, err := s.operator.TaskOpen(s.ctx, wire.TaskOpenRequest{TaskID: task, Budgets: events.Amounts{"usd_cents": cents},
-			Holders: []events.Actor{"main/producer"}, ExpiresAt: until})
+			Holders: []events.Actor{"main/producer"}, ExpiresAt: until, Limits: s.limits})
 		if err != nil {
 			return err
 		}

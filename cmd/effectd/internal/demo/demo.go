@@ -46,8 +46,9 @@ func Run(ctx context.Context, o Options) (err error) {
 	s := &story{Options: o, ctx: ctx, data: filepath.Join(dir, "data"), policy: demoPolicy, tasks: map[events.TaskID]int64{shopTask: shopCents, saleTask: saleOrders * orderCents}}
 	chapters := []func() error{s.firstCharge, s.repeatRequest, s.changePayload, s.raceForBudget, s.requireApproval, s.crashDuringSend, s.reconcile, s.auditLog}
 	if o.Agent {
-		s.policy, s.tasks = agentPolicy, map[events.TaskID]int64{billsTask: billsCents}
-		chapters = []func() error{s.agentPays, s.agentRetries, s.agentNeedsApproval, s.agentExceedsBudget, s.auditLog}
+		s.policy, s.tasks, s.limits = agentPolicy, map[events.TaskID]int64{billsTask: billsCents}, billsLimits
+		chapters = []func() error{s.agentPays, s.agentRetries, s.agentRenamesStep, s.agentSplitsPayment, s.agentNeedsApproval,
+			s.agentExceedsLimit, s.auditLog}
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
 	began := o.Now()
@@ -70,6 +71,7 @@ type story struct {
 	data    string
 	policy  string                  // appended to the default policy
 	tasks   map[events.TaskID]int64 // budgets in cents
+	limits  []events.TaskLimit      // of each task
 	service *payments.Service
 	node    *child.Node // nil while the node is down
 
@@ -92,7 +94,11 @@ func (s *story) open() error {
 	if _, err = embedded.Init(s.ctx, embedded.InitOptions{Data: s.data}); err != nil {
 		return err
 	}
-	for name, text := range map[string]string{"operations/charge.yaml": payments.Contract(s.service.URL), "secrets/" + payments.Token: token, "policy.cedar": s.policy} {
+	contract := payments.Contract(s.service.URL)
+	if s.Agent {
+		contract = withInvoice(contract)
+	}
+	for name, text := range map[string]string{"operations/charge.yaml": contract, "secrets/" + payments.Token: token, "policy.cedar": s.policy} {
 		file := filepath.Join(s.data, name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), appendTo(file, text)); err != nil {
 			return fmt.Errorf("demo: %w", err)

@@ -1,0 +1,126 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Controls compares a ledger that uses business keys and limits with one that does not.
+type Controls struct {
+	Effects  int `json:"effects"` // in each ledger
+	InFlight int `json:"in_flight"`
+	// Ratio is the rate with controls, divided by the rate without them.
+	Ratio   float64     `json:"ratio"`
+	With    ControlsRun `json:"with_controls"`
+	Without ControlsRun `json:"without_controls"`
+}
+
+// A ControlsRun contains the measurements of one ledger.
+type ControlsRun struct {
+	EffectsPerS       float64   `json:"effects_per_s"`
+	SettledMS         Quantiles `json:"settled_ms"`
+	PeakResidentBytes int64     `json:"peak_resident_bytes"` // peak RSS of the node
+}
+
+// defaultControlsEffects is the default number of effects in each ledger.
+const defaultControlsEffects = 20_000
+
+// invoiceContract is [contract] with the exposed field invoice.
+var invoiceContract = strings.NewReplacer("memo: {type: string}", "invoice: {type: string}",
+	"exposes: [account, amount]", "exposes: [account, amount, invoice]").Replace(contract)
+
+// RunControls grows two ledgers to o.Effects effects, each in a child process. Both receive the
+// same requests, in which every invoice and every account is new. One ledger has the invoice as its
+// business key, and a limit for each account. The ledgers take turns, a tenth at a time.
+func RunControls(ctx context.Context, o GrowthOptions) (result Controls, err error) {
+	o.Effects, o.InFlight = cmp.Or(o.Effects, defaultControlsEffects), cmp.Or(o.InFlight, defaultGrowthInFlight)
+	if err := o.validate(); err != nil {
+		return result, err
+	}
+	dir, remove, err := Options{Dir: o.Dir}.scratch()
+	if err != nil {
+		return result, err
+	}
+	without := &growthRun{GrowthOptions: o, data: filepath.Join(dir, "without"), contract: invoiceContract, distinct: true}
+	with := &growthRun{GrowthOptions: o, data: filepath.Join(dir, "with"), distinct: true,
+		contract: invoiceContract + `unique: {key: "invoice/${payload.invoice}", within: 30d}` + "\n",
+		limits:   []events.TaskLimit{{Unit: "usd_cents", Max: amount, Window: "24h", Per: events.PerResource}}}
+	result, err = compareControls(ctx, with, without)
+	if err = errors.Join(err, with.close(), without.close(), remove()); err != nil {
+		return result, fmt.Errorf("bench: %w", err)
+	}
+	return result, nil
+}
+
+func compareControls(ctx context.Context, with, without *growthRun) (out Controls, err error) {
+	runs := [2]*growthRun{with, without}
+	for _, g := range runs {
+		if err := g.open(ctx); err != nil {
+			return out, err
+		}
+		if _, err := g.settleBy(ctx, 1, "first", 1); err != nil { // for checkControls
+			return out, err
+		}
+	}
+	var samples [2]sample
+	for n := range tenths {
+		with.Progress(fmt.Sprintf("%d effects", with.Effects/tenths*(n+1)), n, tenths)
+		for turn := range runs {
+			i := (n + turn) % len(runs) // A B B A, so that a steady drift cancels out
+			s, err := runs[i].settle(ctx, fmt.Sprint("tenth-", n), with.Effects/tenths)
+			if err != nil {
+				return out, err
+			}
+			samples[i].add(s)
+		}
+	}
+	for i, run := range []*ControlsRun{&out.With, &out.Without} {
+		run.EffectsPerS, run.SettledMS = rate(samples[i].within, samples[i].elapsed), quantilesOf(samples[i].latencies)
+		if run.PeakResidentBytes, err = runs[i].node.Peak(); err != nil {
+			return out, err
+		}
+	}
+	out.Effects, out.InFlight, out.Ratio = samples[0].all, with.InFlight, quotient(out.With.EffectsPerS, out.Without.EffectsPerS, 3)
+	return out, with.checkControls(ctx)
+}
+
+// checkControls verifies that the ledger still enforces the key and the limit of its first effect,
+// whose records it has long evicted in a large run.
+func (g *growthRun) checkControls(ctx context.Context) error {
+	clients, err := g.dial()
+	if err != nil {
+		return err
+	}
+	defer closeAll(clients)
+	first := load{name: "first"}.request(0, 0)
+	account, invoice := distinctNames(*first.RunID, *first.CausalID)
+	for code, payload := range map[wire.Code]events.Raw{
+		wire.DuplicateEffect: invoicePayload("another", invoice), wire.LimitExceeded: invoicePayload(account, "another"),
+	} {
+		request := load{name: string(code)}.request(0, 0)
+		request.Payload = payload
+		var refusal *wire.Error
+		if _, err := clients[0].Submit(ctx, request); !errors.As(err, &refusal) || refusal.Code != code {
+			return errors.Join(fmt.Errorf("%w: expected %s", errUnexpectedReply, code), err)
+		}
+	}
+	return nil
+}
+
+// distinctNames returns an account and an invoice for a step. They are in random order, which is
+// the worst case for the projection.
+func distinctNames(run events.RunID, step events.CausalID) (account, invoice string) {
+	digest := string(events.DigestBytes([]byte(string(run) + " " + string(step))))
+	return "acct-" + digest[:16], "INV-" + digest[16:32]
+}
+
+func invoicePayload(account, invoice string) events.Raw {
+	return fmt.Appendf(nil, `{"account":%q,"amount":%d,"invoice":%q}`, account, amount, invoice)
+}
