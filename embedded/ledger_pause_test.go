@@ -51,5 +51,5 @@ func TestPauseOnTwoNodes(t *testing.T) {
 		wantSettled(t, writer.awaitOutcome(id), events.OutcomeSucceeded)
 	}
 	s.wantSends(t, backlog+1)
-	foldAndCheck(t, readAll(t, standby.log()))
+	foldAndCheck(t, readAll(t, writer.log()))
 }

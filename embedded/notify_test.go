@@ -90,7 +90,8 @@ func TestNotify(t *testing.T) {
 		submit(fmt.Sprint("first-", n), 2000)
 		return false
 	})
-	if _, err := r.as("operator").Pause(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{Operation: "note"}, Reason: "maintenance"}); err != nil {
+	r.openTask("idle", 1)
+	if _, err := r.as("operator").Pause(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "idle"}, Reason: "maintenance"}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the pause is notified", func() bool { return receiver.count("pause", "maintenance") == 1 })

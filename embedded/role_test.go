@@ -42,7 +42,7 @@ func (r *rig) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]any {
 		wire.PermitApprove:     r.decision("approver", waits.EffectID, p.Statement),
 		wire.PermitDeny:        r.decision("approver", waits.EffectID, p.DenyStatement),
 		wire.RunCancel:         wire.RunRequest{RunID: "r"}, wire.RunGet: wire.RunRequest{RunID: "r"},
-		wire.LedgerPause: wire.PauseRequest{PauseScope: wire.PauseScope{Operation: "note"}, Reason: "test"}, wire.LedgerResume: wire.PauseRequest{},
+		wire.LedgerPause: wire.PauseRequest{Reason: "test"}, wire.LedgerResume: wire.PauseRequest{},
 		wire.RunFinish:     wire.RunRequest{RunID: "r", Outcome: events.RunOutcomeCancelled},
 		wire.OperationList: wire.EmptyRequest{}, wire.LedgerStatus: wire.EmptyRequest{}, wire.LedgerConfirm: wire.EmptyRequest{}, wire.LedgerUpgrade: wire.EmptyRequest{},
 		wire.DenialsRead: wire.DenialListRequest{}, wire.PayloadShred: named, wire.LedgerUsage: wire.EmptyRequest{},
@@ -154,7 +154,8 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 	// Each role can use its verbs. Verbs that end an effect, task or run go last.
 	order := slices.Clone(verbs)
 	last := func(v wire.Verb) int {
-		return slices.Index([]wire.Verb{wire.PermitDeny, wire.PermitRevoke, wire.EffectWithdraw, wire.TaskCloseVerb, wire.EffectSettle, wire.RunCancel, wire.RunFinish}, v)
+		return slices.Index([]wire.Verb{wire.PermitDeny, wire.PermitRevoke, wire.EffectWithdraw, wire.TaskCloseVerb, wire.EffectSettle, wire.RunCancel, wire.RunFinish,
+			wire.LedgerPause}, v)
 	}
 	slices.SortStableFunc(order, func(a, b wire.Verb) int { return last(a) - last(b) })
 	for _, verb := range order {

@@ -156,6 +156,7 @@ var roleByCommand = map[string]events.Role{
 	"task open": events.RoleOperator, "task close": events.RoleOperator, "revoke": events.RoleOperator, "reconcile": events.RoleOperator,
 	"settle": events.RoleOperator, "acknowledge": events.RoleOperator, "ledger confirm-clock": events.RoleOperator,
 	"ledger upgrade": events.RoleOperator, "payload shred": events.RoleOperator,
+	"pause": events.RoleOperator, "resume": events.RoleOperator,
 	"policy show": events.RoleAuditor, "watch": events.RoleAuditor, "verify": events.RoleAuditor, "replay": events.RoleAuditor,
 	"diff": events.RoleAuditor, "export": events.RoleAuditor, "witness": events.RoleAuditor,
 }
