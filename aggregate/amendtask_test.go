@@ -32,6 +32,20 @@ func TestAmendBudget(t *testing.T) {
 	}
 }
 
+// If the top-up comes after the permit has expired, a retry of the same step pays once.
+func TestLateTopUp(t *testing.T) {
+	s := newShop(t)
+	step := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":12000}`, "run", "bill")
+	wantRefusal(t, s.Do(step), wire.BudgetExceeded)
+	s.Tick(time.Hour)
+	mustSucceed(t, s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: usd(30_000)}))
+	step.Retry = true
+	id := s.send(s.Do(step), events.OutcomeSucceeded, nil)
+	if again := s.Do(step); !again.Repeat || again.EffectID != id {
+		t.Errorf("%+v", again)
+	}
+}
+
 func TestWhoMayAmend(t *testing.T) {
 	s := newShop(t)
 	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usd(100), rehearsal.Producer, rehearsal.Other)))

@@ -1,8 +1,10 @@
 package aggregate
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -207,4 +209,40 @@ func (s *State) countUnsettled(task *Task, added []Limit) {
 			return true
 		})
 	}
+}
+
+// checkCounters compares the amounts that the current limits hold with the unsettled effects.
+func (s *State) checkCounters() (errs []error) {
+	want, current := map[string]int64{}, map[string]bool{}
+	s.EachTask(func(t *Task) bool {
+		for i := range t.Limits {
+			current[counterKey(t, &t.Limits[i], LimitScope{})] = true
+		}
+		return true
+	})
+	if len(current) == 0 {
+		return nil
+	}
+	s.EachEffect(func(e *Effect) bool {
+		for _, t := range s.ancestry(e.Tenant, e.TaskID()) {
+			for i := range t.Limits {
+				if held := e.heldAmount(t.Limits[i].Unit); held > 0 {
+					want[counterKey(t, &t.Limits[i], e.limitScope())] += held
+				}
+			}
+		}
+		return true
+	})
+	for key, c := range mergedRecords(s, s.counters, KindCounter, "") {
+		parts := strings.SplitAfterN(key, "\x00", 4) // tenant, task, limit and subject
+		if current[strings.TrimSuffix(key, parts[len(parts)-1])] {
+			want[key] -= c.Held
+		}
+	}
+	for key, difference := range want {
+		if difference != 0 {
+			errs = append(errs, fmt.Errorf("limit counter %q differs from the unsettled effects by %d", key, difference))
+		}
+	}
+	return errs
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // Check recomputes A1, A5 and A6 from the effects and returns every discrepancy in the task
-// accounts. It checks spent amounts only if nothing has been collected, because the costs of
-// collected effects are no longer available.
+// accounts and in the amounts that limits hold. It checks spent amounts only if nothing has been
+// collected, because the costs of collected effects are no longer available.
 func (s *State) Check() []error {
 	var errs []error
 	want := map[string]map[events.Unit]Account{}
@@ -47,7 +47,7 @@ func (s *State) Check() []error {
 		}
 		return true
 	})
-	return errs
+	return append(errs, s.checkCounters()...)
 }
 
 // addExpected adds an effect's reserved and spent amounts to want, for its task and every ancestor.

@@ -35,6 +35,9 @@ func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 				store(w.State, w.Touched, stored)
 			}
 		}
+		if faults := w.State.Check(); len(faults) > 0 {
+			t.Fatalf("walk %d: %v", n, faults)
+		}
 		oracle := limitOracle{tasks: map[events.TaskID]*oracleTask{}, effects: map[events.EffectID]*oracleEffect{}}
 		verifier := audit.New()
 		for _, entry := range w.Entries {

@@ -1,7 +1,9 @@
 package aggregate_test
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -134,6 +136,32 @@ func TestAmendedLimitsKeepOrStartTheirCount(t *testing.T) {
 	s.limit("t")
 	s.limit("t", daily)
 	s.wantUse("t", 0, 0)
+}
+
+// Counters leave memory, still count afterward, and are never assumed to be empty.
+func TestCountersAreEvicted(t *testing.T) {
+	s := newShop(t)
+	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day", Per: events.PerResource})
+	s.pay("t", 100)
+	mustSucceed(t, s.submit(rehearsal.Producer, "t", "b", 1))
+	stored := map[aggregate.Key]string{}
+	store(s.State, keysOf(s.State), stored)
+	snapshot := snapshotOf(s.State, stored)
+	s.State = s.State.Branch()
+	s.State.Evict(snapshot, 0)
+
+	snapshot.err = errors.New("the disk is gone")
+	reading := s.State.Reading()
+	if reading.LimitStatuses(reading.Task("main", "t"), s.At, aggregate.LimitScope{Resource: "account/a"}); reading.Unread() == nil {
+		t.Error("the counter is still in memory, or its read error was dropped")
+	}
+	snapshot.err = nil
+	wantRefusal(t, s.submit(rehearsal.Producer, "t", "a", 1), wire.LimitExceeded)
+
+	snapshot.keys = slices.DeleteFunc(snapshot.keys, func(k aggregate.Key) bool { return k.Kind == aggregate.KindCounter })
+	if len(s.State.Check()) != 1 {
+		t.Errorf("a lost counter of an unsettled effect gives %v", s.State.Check())
+	}
 }
 
 // A window ends exactly at the local boundary, for the writer and for verify.

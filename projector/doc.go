@@ -48,7 +48,7 @@
 // creation time.
 //
 //	V                                     → format version
-//	h l t r c e k (aggregate.Kind), id    → encoded state record; h contains the position
+//	h l t r c e k m (aggregate.Kind), id  → encoded state record; h contains the position
 //	C tenant, effect → filter summary     by creation    ┐
 //	S tenant, state, effect               by state       │ live effects only;
 //	O tenant, operation, effect           by operation   │ no value

@@ -38,7 +38,7 @@ func (w *world) random(t *rapid.T) aggregate.Command {
 	task := w.someTask(t)
 	run := rapid.SampledFrom([]events.RunID{"r1", "r2", "r3"}).Draw(t, "run")
 	switch rapid.SampledFrom([]string{"prepare", "prepare", "prepare", "task", "withdraw", "claim", "claim", "report", "report", "report",
-		"attempt", "attempted", "settle", "acknowledge", "revoke", "sweep", "collect", "collect", "close", "cancel", "finish", "law"}).Draw(t, "command") {
+		"attempt", "attempted", "settle", "acknowledge", "revoke", "sweep", "collect", "collect", "close", "cancel", "finish", "law", "amend"}).Draw(t, "command") {
 	case "prepare":
 		c := rapid.SampledFrom([]aggregate.Caller{producer, producer, otherProducer}).Draw(t, "who")
 		op := rapid.SampledFrom([]events.OperationName{"charge", "charge", "pay"}).Draw(t, "operation")
@@ -46,6 +46,11 @@ func (w *world) random(t *rapid.T) aggregate.Command {
 	case "task":
 		w.ids++
 		return w.openTask(events.TaskID(fmt.Sprintf("t%d", w.ids)), rapid.SampledFrom([]time.Duration{time.Minute, 3 * time.Hour}).Draw(t, "life"))
+	case "amend": // moves the task in the index of open tasks, and starts or keeps counters
+		limits := []events.TaskLimit{{Unit: "usd_cents", Max: 100_000, Per: events.PerResource,
+			Window: rapid.SampledFrom([]events.Window{"day", "60s"}).Draw(t, "window")}}
+		return aggregate.AmendTask{Caller: operator, Request: wire.TaskAmendRequest{TaskID: task, Limits: &limits},
+			ExpiresAt: w.state.Task(operator.Tenant, task).ExpiresAt.Add(time.Minute)}
 	case "withdraw":
 		return aggregate.Withdraw{Caller: producer, EffectID: id}
 	case "revoke":

@@ -48,6 +48,18 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     await assert.rejects(users.producer.call("run.finish", { run_id: "none", outcome: "succeeded" }), (error) => error instanceof Refusal && error.code === "unknown_run");
   });
 
+  test("amends a task, and reports its limit", async () => {
+    const limits = [{ unit: "usd_cents", max: 100, window: "24h" }];
+    await users.operator.call("task.open", { task_id: "daily", budgets: { usd_cents: 1000 }, holders: ["main/producer"], expires_in_ms: 3_600_000, limits });
+    const daily = (step) => ({ ...charge(step, 100), task: "daily" });
+    assert.equal((await users.producer.do(daily("within"))).kind, "settled");
+    const over = await users.producer.do(daily("beyond"));
+    assert.deepEqual([over.code, over.again, over.limit.used, over.retryAfterMs > 0], ["limit_exceeded", true, 100, true]);
+    assert.equal((await users.operator.amendTask({ task_id: "daily", limits: [] })).revision, 2);
+    await assert.rejects(users.operator.amendTask({ task_id: "daily", limits, revision: 1 }), { code: "revision_mismatch" });
+    assert.equal((await users.producer.do(daily("beyond"))).kind, "settled");
+  });
+
   test("waits for approval", async () => {
     const waiting = await users.producer.do(charge("large", 2000));
     assert.equal(waiting.kind, "waiting");
