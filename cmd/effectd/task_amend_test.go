@@ -21,7 +21,7 @@ func TestAgentContinuesAfterTopUp(t *testing.T) {
 	first := connectAgent(t, dir)
 	for i, account := range accounts {
 		if r := first.pay(t, "pay-"+account, account, 500); i >= 4 {
-			r.wantText(t, "budget_exceeded", "effectd task amend", "same step", "retry: true")
+			r.wantText(t, "budget_exceeded", "effectd task amend", "same step")
 		}
 	}
 	do("submit", "-t", "bills", "-o", "charge", "--run-id", "mcp-producer-bills", "--causal-id", "pay-erin", `{"account":"erin","amount":500}`).

@@ -19,7 +19,7 @@ const (
 
 	// The effect may have expired in the meantime, and without retry a repeat would only report
 	// that.
-	sameStepLater = " After that, call the tool again with the same step, the same payload and retry: true."
+	sameStepLater = " After that, call the tool again with the same step and the same payload."
 
 	alreadyRequested = "This action was already requested. Do not request it again: not under another step, and not with a " +
 		"changed payload. " + tellUser
