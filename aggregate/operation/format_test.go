@@ -50,7 +50,7 @@ func TestFormats(t *testing.T) {
 				if (err == nil) != (verdict == "accepted") {
 					t.Errorf("%s of format %s is not %s: %v", value, format, verdict, err)
 				}
-				if want := strings.Replace(format, effectRef, "an effect id (26 characters)", 1); err != nil && err.Error() != "payload/v: want "+want {
+				if want := strings.Replace("a valid "+format, "a valid "+effectRef, "an effect id (26 characters)", 1); err != nil && err.Error() != "payload/v: must be "+want {
 					t.Errorf("%s: unexpected error: %s", format, err)
 				}
 			}
