@@ -83,7 +83,7 @@ func (s *State) maxHeld(c Command) int64 {
 		return limit - limit/16
 	case Sweep, Orphaned, ReadBarrier, Collect, LoseTrack: // these only end existing work
 		return math.MaxInt64
-	case Report, EndAttempt: // a service's response is never dropped (SPEC 5)
+	case Report, EndAttempt, ReportWebhook: // a service's response is never dropped (SPEC 5)
 		return math.MaxInt64
 	default:
 		return limit

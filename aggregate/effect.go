@@ -40,9 +40,11 @@ type Effect struct {
 	// TaskExpiresAt is the task's expiry when the effect was prepared, if it had been amended.
 	TaskExpiresAt events.Instant `json:"task_expires_at,omitzero"`
 	// ExpectsResult reports that the contract records results, for which space is reserved.
-	ExpectsResult bool       `json:"expects_result,omitzero"`
-	Polling       *Polling   `json:"polling,omitzero"`
-	Duplicate     *Duplicate `json:"duplicate,omitzero"`
+	ExpectsResult bool `json:"expects_result,omitzero"`
+	// FoundByReference reports that webhooks identify the effect by its provider reference.
+	FoundByReference bool       `json:"found_by_reference,omitzero"`
+	Polling          *Polling   `json:"polling,omitzero"`
+	Duplicate        *Duplicate `json:"duplicate,omitzero"`
 
 	CreatedAt events.Instant  `json:"created_at"`
 	UpdatedAt events.Instant  `json:"updated_at"`

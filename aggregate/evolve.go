@@ -141,6 +141,7 @@ func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared
 	if s.Format() >= 3 {
 		op := s.contract(&d.Binding)
 		e.PreparedIn, e.ExpectsResult = pos, op != nil && op.Contract.HasResult()
+		e.FoundByReference = op != nil && op.Contract.Webhook != nil && op.Contract.Webhook.ByReference
 	}
 	if task := s.Task(e.Tenant, e.TaskID()); task != nil && task.Amended != nil {
 		e.TaskExpiresAt = task.ExpiresAt

@@ -38,11 +38,12 @@ const (
 
 // The kinds of index rows, which locate records that are not in memory.
 const (
-	KindName     Kind = 'N' // maps run and causal id to the effect id
-	KindOpen     Kind = 'A' // unfinished effects
-	KindHorizon  Kind = 'H' // (horizon, effect) of finished effects
-	KindOpenTask Kind = 'U' // (expiry, task) of tasks that are not closed
-	KindSealed   Kind = 'Y' // (protected payload reference, effect)
+	KindName      Kind = 'N' // maps run and causal id to the effect id
+	KindOpen      Kind = 'A' // unfinished effects
+	KindHorizon   Kind = 'H' // (horizon, effect) of finished effects
+	KindOpenTask  Kind = 'U' // (expiry, task) of tasks that are not closed
+	KindSealed    Kind = 'Y' // (protected payload reference, effect)
+	KindReference Kind = 'F' // (operation, digest of the provider reference, effect), for webhooks
 )
 
 // Kinds lists every kind of record in loading order.
@@ -152,6 +153,9 @@ func (s *State) Leads(k Key) (all []Key) {
 		}
 		if ref := e.Prepared.PayloadRef; ref != "" {
 			all = append(all, Key{KindSealed, ref + "\x00" + k.ID})
+		}
+		if row := e.referenceRow(); row != "" {
+			all = append(all, Key{KindReference, row})
 		}
 	case KindTask:
 		if t := findRecord(s, s.tasks, k.Kind, k.ID); t != nil && t.Closed == nil {

@@ -126,7 +126,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	ready.credential = e.Permit.CredentialSHA256
 	var isBound bool
 	ready.secrets, isBound = o.Contract.HoldBound(d.cfg.CredentialKey, ready.credential, d.cfg.Secret, s.DeclaresSecret)
-	for _, name := range o.Contract.Secrets {
+	for _, name := range o.Contract.OutgoingSecrets() {
 		if _, ok := ready.secrets[name]; !ok {
 			return ready, fmt.Errorf("secret %s is not available", name)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/internal/httpapi"
 	"github.com/effectd/effectd/embedded/internal/web"
+	"github.com/effectd/effectd/embedded/internal/webhook"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -22,6 +23,7 @@ import (
 func (n *Node) apiRoutes() map[string]http.Handler {
 	return map[string]http.Handler{
 		wire.HTTPPrefix: httpapi.Handler(apiNode{n}),
+		webhook.Prefix:  n.newWebhooks(),
 	}
 }
 

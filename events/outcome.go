@@ -104,7 +104,7 @@ type Evidence struct {
 	// the contract's rule that matched, such as "outcomes[0]"
 	Rule   string `json:"rule,omitzero"`
 	SHA256 Digest `json:"sha256,omitzero"` // digest of the response body
-	// "adapter", "query", "resubmission", "operator", "ledger"
+	// "adapter", "query", "resubmission", "webhook", "operator", "ledger"
 	Source string `json:"source"`
 	Status int64  `json:"status,omitzero"` // the service's status: HTTP code, exit code
 	Who    Actor  `json:"who,omitzero"`

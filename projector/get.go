@@ -51,7 +51,7 @@ func (q *Queries) resolveID(tenant events.Tenant, r wire.GetRequest) (events.Eff
 	case r.IntentSHA256 != "":
 		return q.projection.EffectOfIntent(r.IntentSHA256)
 	case r.IdempotencyKey != "":
-		return q.keyOwner(events.IdempotencyKey(r.IdempotencyKey))
+		return q.KeyOwner(events.IdempotencyKey(r.IdempotencyKey))
 	}
 	if named := q.projection.State().Causal(tenant, r.RunID, r.CausalID); named != nil {
 		return named.EffectID, nil
@@ -59,8 +59,8 @@ func (q *Queries) resolveID(tenant events.Tenant, r wire.GetRequest) (events.Eff
 	return "", nil
 }
 
-// keyOwner returns the attempt that an idempotency key identifies, or "" if there is none.
-func (q *Queries) keyOwner(key events.IdempotencyKey) (events.EffectID, error) {
+// KeyOwner returns the attempt that an idempotency key identifies, or "" if there is none.
+func (q *Queries) KeyOwner(key events.IdempotencyKey) (events.EffectID, error) {
 	first, err := q.projection.EffectOfIdempotencyKey(key)
 	if err != nil || first == "" {
 		return "", err

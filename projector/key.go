@@ -165,6 +165,7 @@ var tableNames = map[byte]string{
 	byte(aggregate.KindCausal): "collected effect", byte(aggregate.KindEffect): "effect", byte(aggregate.KindTotal): "sums by operation",
 	byte(aggregate.KindTally): "sums by run", byte(aggregate.KindOpen): "open effects", byte(aggregate.KindHorizon): "effects by horizon",
 	byte(aggregate.KindOpenTask): "open tasks", byte(aggregate.KindSealed): "protected payloads",
+	byte(aggregate.KindReference):   "effects by provider reference",
 	byte(aggregate.KindBusinessKey): "business key", byte(aggregate.KindCounter): "limit counter",
 }
 

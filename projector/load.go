@@ -121,7 +121,7 @@ func checkSecondaryRows(db pebble.Reader, s *aggregate.State) error {
 			want[lead] = true
 		}
 	})
-	for _, kind := range []aggregate.Kind{aggregate.KindOpen, aggregate.KindHorizon, aggregate.KindOpenTask, aggregate.KindSealed} {
+	for _, kind := range []aggregate.Kind{aggregate.KindOpen, aggregate.KindHorizon, aggregate.KindOpenTask, aggregate.KindSealed, aggregate.KindReference} {
 		err := scan(db, []byte{byte(kind)}, func(id, _ []byte) error {
 			k := aggregate.Key{Kind: kind, ID: string(id)}
 			if !want[k] {

@@ -33,6 +33,7 @@ func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Compl
 			"reconciliation attempt nor an operator")
 	}
 	a.checkRequiredEvidence(e, d.Outcome, "", d.Evidence.Named)
+	a.checkWebhook(e, d.Outcome, &d.Evidence)
 	ok := d.Outcome != events.OutcomeNoEffect || len(d.Cost) == 0
 	for u, amount := range d.Cost {
 		ok = ok && amount > 0 && amount <= events.MaxAmount && u != aggregate.UnitEffects

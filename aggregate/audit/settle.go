@@ -37,6 +37,7 @@ func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled
 // checkOutcome performs the settlement checks that need only the effect's own events.
 func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
 	a.checkCleanupEvidence(&d.Evidence)
+	a.checkWebhook(e, d.Outcome, &d.Evidence)
 	a.check(ruleTransitions, d.Outcome == events.OutcomeSucceeded || d.Outcome == events.OutcomeFailed || d.Outcome == events.OutcomePartial ||
 		d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was settled without a proven outcome")
 	a.check(ruleTransitions, e.Stage != admitted || d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was never claimed, so its "+
@@ -123,6 +124,7 @@ func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
 	if e.Settled == nil {
 		return // already reported as an illegal transition
 	}
+	a.checkWebhook(e, d.Outcome, &d.Evidence)
 	disagrees := d.Outcome != e.Settled.Outcome || e.Completed != nil && d.Outcome != e.Completed.Outcome
 	a.check(ruleTransitions, disagrees && d.Outcome != events.OutcomeUnknown, IllegalTransition, "the contradicting evidence agrees with the "+
 		"recorded outcome, or proves nothing")

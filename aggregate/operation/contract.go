@@ -88,6 +88,7 @@ type Contract struct {
 	Idempotency  *Idempotency
 	Reconcile    *Reconcile
 	Preview      *Preview
+	Webhook      *Webhook
 	Unique       *Unique
 
 	schema        *jsonschema.Schema
@@ -264,7 +265,7 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 func (c *compiler) contract(root *node) *Contract {
 	keys := c.withFormat2Keys([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
-	s := c.section(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response")...)
+	s := c.section(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
 	c.integer(s.get("format"), 1, 1, 1) // file format; 1 is the only version
 	out := &Contract{
 		Format:      c.format,
@@ -302,6 +303,7 @@ func (c *compiler) contract(root *node) *Contract {
 	out.outcomes = c.rules(s.get("outcomes"), l, ruleOutcome)
 	c.reconcile(out, s.get("reconcile"), l)
 	out.Preview = c.preview(s.get("preview"), l, out.Exposes)
+	out.Webhook = c.webhook(s.get("webhook"), l)
 	c.pacing(out, s)
 	c.readOnly(out, s)
 	c.responseRetention(out, s)

@@ -89,12 +89,15 @@ func environment(s varSet, format int) *cel.Env {
 	declare(varResponse, "response.text", cel.StringType)
 	if key.format >= 3 {
 		declare(varReferences, "references", cel.MapType(cel.StringType, cel.MapType(cel.StringType, cel.DynType)))
+		declare(varRequest, "request.headers", cel.MapType(cel.StringType, cel.StringType))
+		declare(varRequest, "request.json", cel.DynType)
+		declare(varRequest, "request.text", cel.StringType)
 		declare(varSentAt, "sent_at", cel.TimestampType)
 		declare(varResponse, "response.xml", cel.DynType)
 		declare(varResponse, "response.links", cel.MapType(cel.StringType, cel.StringType))
 	}
 	// an error page or an empty body does not prove that a member is absent
-	if key.format >= 2 && s&varResponse != 0 {
+	if key.format >= 2 && s&(varResponse|varRequest) != 0 {
 		opts = append(opts, cel.EnableErrorOnBadPresenceTest(true))
 	}
 	e, err := libraries[key.format-1]().Extend(opts...)

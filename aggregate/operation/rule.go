@@ -30,6 +30,7 @@ type ruleSet uint8
 const (
 	ruleOutcome ruleSet = iota
 	ruleQuery           // may set not_found and read provider_ref
+	ruleWebhook         // reads request instead of response, and may set final
 )
 
 func (c *compiler) rules(n *node, l *language, set ruleSet) []rule {
@@ -45,6 +46,9 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 	vars := ruleVars
 	if set == ruleQuery {
 		keys, vars = append(keys, "not_found"), vars|queryVars
+	}
+	if set == ruleWebhook {
+		keys, vars = append(keys, "final"), contentVars|queryVars|varRequest
 	}
 	s := c.section(n, keys...)
 	out := rule{name: name, when: c.expression(s.need("when"), l, vars, boolKinds...)}
@@ -82,6 +86,9 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 	}
 	out.result = c.expression(s.get("result"), l, vars, jsonKinds...)
 	c.ruleRequirements(&out, s, l, vars)
+	if set == ruleWebhook {
+		c.checkWebhookRule(&out, s)
+	}
 	return out
 }
 
@@ -192,11 +199,14 @@ func defaultResubmitRules(outcomes []rule) []rule {
 	return out
 }
 
-// allRules returns the rules for the send, the query and a resubmission. It may repeat a rule.
+// allRules returns the rules for the send, a resubmission, the query and webhooks. It may repeat a rule.
 func (c *Contract) allRules() []rule {
 	rules := slices.Concat(c.outcomes, c.resubmitRules)
 	if c.Reconcile != nil {
 		rules = append(rules, c.Reconcile.rules...)
+	}
+	if c.Webhook != nil {
+		rules = append(rules, c.Webhook.rules...)
 	}
 	return rules
 }

@@ -82,6 +82,9 @@ func (s *scope) ResolveName(name string) (any, bool) {
 		return s.ProviderRef, true
 	}
 	if s.response != nil {
+		if member, ok := strings.CutPrefix(name, "request."); ok { // a webhook is read like a response
+			name = "response." + member
+		}
 		if v, ok := s.response.resolve(name); ok {
 			return v, true
 		}

@@ -20,7 +20,18 @@ func TestInvalidSettings(t *testing.T) {
 	oauth := func(more string) string {
 		return "auth: {kind: oauth2, token_url: 'https://id.example/t', client_id: c, client_secret: A, " + more + "}"
 	}
+	webhook := func(verify, subject, rule string) string {
+		return "webhook: {verify: {secret: A, " + verify + "}, " + subject + ", rules: [{when: 'true', " + rule + "}]}\n" + secrets
+	}
+	const stripe, byKey = "scheme: stripe", "key: request.json.key"
 	for _, tc := range []struct{ adapter, more, want string }{
+		{"", webhook(stripe, byKey, "outcome: no_effect"), "9 webhook.rules[0].outcome: cannot be no_effect"},
+		{"", webhook(stripe, byKey, "outcome: failed"), "9 webhook.rules[0].outcome: \"failed\" requires"},
+		{"", webhook(stripe, byKey, "outcome: succeeded, provider_ref: response.json.id"), "9 webhook.rules[0].provider_ref: CEL"},
+		{"", webhook(stripe, "key: payload.id", "outcome: succeeded"), "9 webhook.key: CEL"},
+		{"", webhook(stripe, byKey+", provider_ref: request.text", "outcome: succeeded"), "9 webhook.provider_ref: cannot be combined"},
+		{"", webhook("scheme: hmac_sha256", byKey, "outcome: succeeded"), "9 webhook.verify.header: missing"},
+		{"", webhook(stripe+", prefix: x", byKey, "outcome: succeeded"), "9 webhook.verify.prefix: is allowed only"},
 		{"encoding: xml", "", "9 adapter.encoding: must be one of json, form, raw"},
 		{"encoding: raw", "", "9 adapter.encoding: raw encoding requires a body"},
 		{"encoding: raw\nbody: '[1]'", "", "10 adapter.body: CEL: the result has type list"},
@@ -40,7 +51,7 @@ func TestInvalidSettings(t *testing.T) {
 		{"auth: {kind: oauth2, token_url: 'https://id.example/${payload.a}', client_id: c, client_secret: A}", secrets, "9 adapter.auth.token_url: this value is literal"},
 		{oauth("grant: password"), secrets, "9 adapter.auth.grant: must be one of"},
 		{oauth("scopes: ['a b']"), secrets, "9 adapter.auth.scopes[0]: must be one scope"},
-		{oauth("params: {scope: a}"), secrets, "9 adapter.auth.params.scope: effectd sets"},
+		{oauth("params: {scope: a}"), secrets, "9 adapter.auth.params.scope: this parameter is reserved"},
 		{oauth("header: Host"), secrets, "9 adapter.auth.header: header Host is reserved"},
 		{oauth("header: Idempotency-Key"), secrets, "9 adapter.auth: sets the header Idempotency-Key"},
 		{oauth(""), secrets + "precondition: {header: Authorization, from: precondition.a}", "9 adapter.auth: sets the header Authorization"},
@@ -54,7 +65,7 @@ func TestInvalidSettings(t *testing.T) {
 		{"proxy: socks5://p:1080", "", "9 adapter.proxy: must be a literal"},
 		{"proxy: http://p:3128/path", "", "9 adapter.proxy: must be a literal"},
 		{"proxy: http://u:hunter2@p", "", "9 adapter.proxy: credentials"},
-		{"proxy_auth: A", secrets, "9 adapter.proxy_auth: needs proxy"},
+		{"proxy_auth: A", secrets, "9 adapter.proxy_auth: requires"},
 		{"keep_alive: true", "", "9 adapter.keep_alive: must be a duration"},
 		{"keep_alive: 1h", "", "9 adapter.keep_alive: must be between 0s and"},
 		{"secrets_in: env", "", "9 adapter.secrets_in: unknown key"},
@@ -73,7 +84,7 @@ func TestInvalidSettings(t *testing.T) {
 		{"", strings.Replace(querySection, "{url: 'https", "{tls: {ca: A}, url: 'http", 1) + secrets, "10 reconcile.query.tls: has no effect"},
 		{"", "reconcile: {auto_for: 1h}", "9 reconcile.auto_for: requires a query"},
 		{"", "idempotency: {mismatch: ignored}", "9 idempotency.mismatch: must be one of"},
-		{"", "idempotency: {mismatch: replayed, mismatch_rejected: true}", "9 idempotency.mismatch_rejected: contradicts"},
+		{"", "idempotency: {mismatch: replayed, mismatch_rejected: true}", "9 idempotency.mismatch_rejected: conflicts with"},
 		{"", "precondition: {from: precondition.rv}", "9 precondition.header: missing"},
 		{"body: '[1].map(precondition, precondition)'", "precondition: {from: precondition.rv}", "10 precondition.header: missing"},
 		{"body: references.charge.provider_ref", "", "9 adapter.body: references.charge: the input schema has no such member"},

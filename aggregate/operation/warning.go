@@ -23,10 +23,7 @@ func (c *Contract) Warnings() []Fault {
 
 // checkSecretsUsed warns about secrets that are declared but never used.
 func (c *compiler) checkSecretsUsed(out *Contract, n *node) {
-	unused := slices.DeleteFunc(slices.Clone(out.Secrets), func(name string) bool {
-		return slices.Contains(out.sentSecrets(), name) ||
-			slices.ContainsFunc(out.requests(), func(r *request) bool { return slices.Contains(r.secrets, name) })
-	})
+	unused := slices.DeleteFunc(slices.Clone(out.OutgoingSecrets()), out.isPassedToService)
 	names := strings.Join(unused, ", ")
 	switch {
 	case len(unused) == 0:

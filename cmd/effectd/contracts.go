@@ -84,7 +84,7 @@ func (n exampleName) secrets(dir string) (files []string) {
 	if err != nil {
 		return nil
 	}
-	for _, name := range c.Secrets {
+	for _, name := range c.OutgoingSecrets() {
 		files = append(files, filepath.Join(dir, "secrets", name))
 	}
 	return files

@@ -180,7 +180,7 @@ func (c *operationProbeCmd) options(e *env) (o probe.Options, err error) {
 		o.Other = &other
 	}
 	secrets := operation.Held{}
-	for _, name := range contract.Secrets {
+	for _, name := range contract.OutgoingSecrets() {
 		if secrets[name], err = home.Secret(c.dir(c.File), name); err != nil {
 			return o, clierr.Hint(fmt.Errorf("cannot read secret %s: %w", name, err), "set it in the environment, or pass --secrets DIR; nothing was sent")
 		}

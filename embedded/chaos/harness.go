@@ -153,7 +153,7 @@ func (w *harness) configure(s send) error {
 	if err := errors.Join(os.MkdirAll(h.OperationsDir(), 0o700), os.MkdirAll(h.SecretsDir(), 0o700)); err != nil {
 		return err
 	}
-	for _, name := range w.contract.Secrets {
+	for _, name := range w.contract.OutgoingSecrets() {
 		value, err := w.secret(name)
 		if err != nil {
 			return err

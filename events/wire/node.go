@@ -12,13 +12,14 @@ const (
 	NodeResult  NodeVerb = "result"
 	NodeAbandon NodeVerb = "abandon"
 	NodePropose NodeVerb = "propose"
+	NodeWebhook NodeVerb = "webhook"
 	// NodeEnter registers a new incarnation of a standby, so that it may claim effects.
 	NodeEnter NodeVerb = "enter"
 )
 
 // NodeVerbs lists every NodeVerb.
 func NodeVerbs() []NodeVerb {
-	return []NodeVerb{NodeClaim, NodeResult, NodeAbandon, NodePropose, NodeEnter}
+	return []NodeVerb{NodeClaim, NodeResult, NodeAbandon, NodePropose, NodeEnter, NodeWebhook}
 }
 
 // NodeAlive queries the leader's name and incarnation. Only the leader replies.
@@ -147,6 +148,13 @@ type (
 		Dispatcher events.Dispatcher `json:"dispatcher"`
 		Program    string            `json:"program"`
 	}
+	// A WebhookRequest reports the result that a verified webhook proves.
+	WebhookRequest struct {
+		V        int             `json:"v"`
+		LedgerID events.LedgerID `json:"ledger_id"`
+		EffectID events.EffectID `json:"effect_id"`
+		Result   SendResult      `json:"result"`
+	}
 	// An AbandonRequest reports that an effect cannot be sent, and why.
 	AbandonRequest struct {
 		NodeEffect
@@ -259,4 +267,9 @@ func checkDigest(field string, d events.Digest) *Error {
 		return FieldError(InvalidRequest, field, "must be 64 lower-case hexadecimal characters")
 	}
 	return nil
+}
+
+// Validate checks the request.
+func (r WebhookRequest) Validate() *Error {
+	return firstError(CheckID("ledger_id", r.LedgerID), CheckID("effect_id", r.EffectID))
 }

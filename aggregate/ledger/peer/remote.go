@@ -122,6 +122,9 @@ func (r *Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 		return r.request(ctx, wire.NodeSubject(id, wire.NodeResult), events.CanonicalOf(resultRequest(id, c)))
 	case aggregate.Abandon:
 		return r.request(ctx, wire.NodeSubject(id, wire.NodeAbandon), events.CanonicalOf(abandonRequest(id, c)))
+	case aggregate.ReportWebhook:
+		return r.request(ctx, wire.NodeSubject(id, wire.NodeWebhook), events.CanonicalOf(wire.WebhookRequest{V: events.Format, LedgerID: id,
+			EffectID: c.EffectID, Result: wire.SendResult(c.Result)}))
 	case aggregate.EnterStandby:
 		return r.request(ctx, wire.NodeSubject(id, wire.NodeEnter), events.CanonicalOf(wire.EnterRequest{V: events.Format, LedgerID: id,
 			Dispatcher: events.Dispatcher{Node: c.Node, Incarnation: c.Incarnation}, Program: c.Program}))

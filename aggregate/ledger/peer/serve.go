@@ -118,6 +118,9 @@ func (s *server) command(verb wire.NodeVerb, body []byte) (aggregate.Command, *w
 	case wire.NodeAbandon:
 		r, refusal := wire.Decode[wire.AbandonRequest](body)
 		return abandonOf(r), s.checkLedger(r.NodeEffect, refusal)
+	case wire.NodeWebhook:
+		r, refusal := wire.Decode[wire.WebhookRequest](body)
+		return aggregate.ReportWebhook{EffectID: r.EffectID, Result: aggregate.Result(r.Result)}, s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
 	case wire.NodePropose:
 		r, refusal := wire.Decode[wire.ProposeRequest](body)
 		if refusal = s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal); refusal != nil {

@@ -6,6 +6,7 @@
 # [idempotency] https://resend.com/docs/dashboard/emails/idempotency-keys
 # [errors]      https://github.com/resend/resend-skills, skills/resend/references/sending/best-practices.md
 # [guide]       The same repository, skills/resend/SKILL.md
+# [sdk]         https://github.com/resend/resend-node, the webhook types and webhooks.verify
 name: resend-email
 version: 1
 description: Send an email through Resend.
@@ -31,7 +32,7 @@ adapter:
   url: https://api.resend.com/emails
   headers: {Authorization: "Bearer ${secret.RESEND_KEY}"}
   body: '{"from": "onboarding@resend.dev", "to": [payload.to], "subject": payload.subject, "text": payload.text}'
-secrets: [RESEND_KEY]
+secrets: [RESEND_KEY, RESEND_WEBHOOK_SECRET]
 # For 24 hours Resend repeats its response and sends no second email. [idempotency] A concurrent
 # request, and the key with another payload, get 409. [errors]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
@@ -61,3 +62,14 @@ reconcile:
       means: accepted
   resubmit_same_key: true # [idempotency]
   auto_for: 72h
+# Optional: add a webhook for /hooks/resend-email in Resend, and put its signing secret into
+# secrets/RESEND_WEBHOOK_SECRET. [sdk]
+webhook:
+  verify: {scheme: standard, secret: RESEND_WEBHOOK_SECRET}
+  provider_ref: request.json.data.email_id
+  rules:
+    - {when: 'request.json.type == "email.delivered"', outcome: succeeded, means: completed}
+    - when: request.json.type in ["email.bounced", "email.failed", "email.suppressed"]
+      outcome: failed
+      final: true
+      result: '{"last_event": request.json.type.substring(6)}'

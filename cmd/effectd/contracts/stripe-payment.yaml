@@ -33,7 +33,7 @@ adapter:
     {"amount": payload.amount, "currency": "usd", "customer": payload.customer,
     "payment_method": payload.payment_method, "payment_method_types": ["card"], "confirm": true,
     "off_session": true, "error_on_requires_action": true, "metadata": {"effect": idempotency_key}}
-secrets: [STRIPE_KEY]
+secrets: [STRIPE_KEY, STRIPE_WEBHOOK_SECRET]
 # Stripe keeps a key for at least 24 hours, does not execute a concurrent request with the same key,
 # and rejects the key with other parameters. [idempotency]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
@@ -99,3 +99,20 @@ reconcile:
   resubmit_same_key: true # Stripe repeats its first response, even a 500. [idempotency]
   auto: true
   auto_for: 168h
+# Optional: add an endpoint for /hooks/stripe-payment in Stripe, and put its signing secret into
+# secrets/STRIPE_WEBHOOK_SECRET. payment_intent.payment_failed has no rule, because the
+# PaymentIntent can still succeed afterwards. [api]
+webhook:
+  verify: {scheme: stripe, secret: STRIPE_WEBHOOK_SECRET}
+  key: request.json.data.object.metadata.effect
+  rules:
+    - when: request.json.type == "payment_intent.succeeded"
+      outcome: succeeded
+      means: completed
+      provider_ref: request.json.data.object.id
+      cost: {usd_cents: request.json.data.object.amount_received}
+    - when: request.json.type == "payment_intent.canceled"
+      outcome: failed
+      final: true
+      provider_ref: request.json.data.object.id
+      cost: {usd_cents: "0"}

@@ -29,7 +29,7 @@ adapter:
   encoding: form
   # The PaymentIntent comes from the effect that approvers see, not from the producer.
   body: '{"payment_intent": references.payment.provider_ref, "amount": payload.amount, "metadata": {"effect": idempotency_key}}'
-secrets: [STRIPE_KEY]
+secrets: [STRIPE_KEY, STRIPE_REFUND_WEBHOOK_SECRET]
 # Stripe keeps a key for at least 24 hours, does not execute a concurrent request with the same key,
 # and rejects the key with other parameters. [idempotency]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
@@ -79,3 +79,18 @@ reconcile:
   resubmit_same_key: true # Stripe repeats its first response, even a 500. [idempotency]
   auto: true
   auto_for: 720h # Polls for a late failure.
+# Optional: add an endpoint for /hooks/stripe-refund in Stripe, and put its signing secret into
+# secrets/STRIPE_REFUND_WEBHOOK_SECRET.
+webhook:
+  verify: {scheme: stripe, secret: STRIPE_REFUND_WEBHOOK_SECRET}
+  key: request.json.data.object.metadata.effect
+  rules:
+    - when: request.json.data.object.object == "refund" && request.json.data.object.status in ["succeeded", "pending", "requires_action"]
+      outcome: succeeded
+      means: accepted
+      provider_ref: request.json.data.object.id
+    - when: request.json.data.object.object == "refund" && request.json.data.object.status in ["failed", "canceled"]
+      outcome: failed
+      final: true
+      provider_ref: request.json.data.object.id
+      cost: {usd_cents: "0"}

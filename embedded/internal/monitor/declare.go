@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/webhook"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -30,6 +31,11 @@ func (m *Monitor) initCounters(s *aggregate.State) {
 			m.duplicates.WithLabelValues(name, "refused")
 			m.duplicates.WithLabelValues(name, "approved")
 			m.settled.WithLabelValues(name, string(events.OutcomeNoEffect), string(events.ReasonDuplicate))
+		}
+		if o.Contract.Webhook != nil {
+			for _, result := range webhook.Results() {
+				m.webhooks.WithLabelValues(name, string(result))
+			}
 		}
 		for _, reason := range unknownReasons {
 			m.unknown.WithLabelValues(name, string(reason))

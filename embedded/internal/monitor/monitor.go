@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/effectd/effectd/embedded/internal/webhook"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -25,6 +26,7 @@ type Monitor struct {
 	unknown    *prometheus.CounterVec
 	refused    *prometheus.CounterVec
 	duplicates *prometheus.CounterVec
+	webhooks   *prometheus.CounterVec
 	takeovers  prometheus.Counter
 	admit      prometheus.Histogram
 	appends    prometheus.Histogram
@@ -50,11 +52,12 @@ func New(view func() View) *Monitor {
 	m.unknown = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_unknown_total", Help: "Effects whose outcome became unknown."}, []string{"operation", "reason"})
 	m.refused = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_refused_total", Help: "Requests that were refused, by error code."}, []string{"code"})
 	m.duplicates = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_duplicates_total", Help: "Effects whose business key was held, by whether they were refused or approved."}, []string{"operation", "decision"})
+	m.webhooks = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_webhooks_total", Help: "Webhooks that this node has received, by result."}, []string{"operation", "result"})
 	m.takeovers = prometheus.NewCounter(prometheus.CounterOpts{Name: "effectd_takeovers_total", Help: "Times that this node has become the leader."})
 	m.admit = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_admit_seconds", Help: "Time from an admission request to its durable decision.", Buckets: durationBuckets})
 	m.appends = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_append_seconds", Help: "Time from appending an entry to its acknowledgement.", Buckets: durationBuckets})
 	m.send = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "effectd_send_seconds", Help: "Time from claiming an effect to recording its result.", Buckets: durationBuckets}, []string{"operation"})
-	m.registry.MustRegister(m.settled, m.unknown, m.refused, m.duplicates, m.takeovers, m.admit, m.appends, m.send, viewCollector{view},
+	m.registry.MustRegister(m.settled, m.unknown, m.refused, m.duplicates, m.webhooks, m.takeovers, m.admit, m.appends, m.send, viewCollector{view},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
@@ -73,6 +76,11 @@ func (m *Monitor) TookOver() { m.takeovers.Inc() }
 
 // Refused counts a refusal.
 func (m *Monitor) Refused(code wire.Code) { m.refused.WithLabelValues(string(code)).Inc() }
+
+// Webhook counts a webhook.
+func (m *Monitor) Webhook(name events.OperationName, result webhook.Result) {
+	m.webhooks.WithLabelValues(string(name), string(result)).Inc()
+}
 
 // Admitted records the latency of an admission decision.
 func (m *Monitor) Admitted(took time.Duration) { m.admit.Observe(took.Seconds()) }

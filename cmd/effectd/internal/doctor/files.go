@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -191,7 +192,11 @@ func (c *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) []D
 	var out []Diagnosis
 	for _, contract := range contracts {
 		for _, name := range contract.Secrets {
-			out = append(out, c.checkSecret(h, contract.Name, name))
+			consequence := "the operation's effects settle as no_effect (unsendable)"
+			if !slices.Contains(contract.OutgoingSecrets(), name) {
+				consequence = "the operation's webhooks are refused"
+			}
+			out = append(out, c.checkSecret(h, contract.Name, name, consequence))
 		}
 		for _, f := range contract.CheckSecrets(func(name string) (string, bool) {
 			value, err := home.Secret(h.SecretsDir(), name)
@@ -226,15 +231,14 @@ func checkPayloadKey(h *home.Home, op events.OperationName) Diagnosis {
 	return ok("payloads", about+": readable only by the owner")
 }
 
-func (c *Doctor) checkSecret(h *home.Home, op events.OperationName, name string) Diagnosis {
+func (c *Doctor) checkSecret(h *home.Home, op events.OperationName, name, consequence string) Diagnosis {
 	about := fmt.Sprintf("%s of %s", name, op)
 	file := filepath.Join(h.SecretsDir(), name)
 	if open, err := isAccessibleToOthers(file); err == nil && open {
 		return fault("secret", about+": "+file+" is readable by other users", "chmod 600 "+file)
 	} else if err == nil {
 		if _, err := home.ReadSecret(file); err != nil && c.Getenv(name) == "" {
-			return fault("secret", about+": "+err.Error(), "write the secret to the file; until then, the operation's "+
-				"effects settle as no_effect (unsendable)")
+			return fault("secret", about+": "+err.Error(), "write the secret to the file; until then, "+consequence)
 		}
 		return ok("secret", about+": in a file")
 	}
@@ -244,7 +248,7 @@ func (c *Doctor) checkSecret(h *home.Home, op events.OperationName, name string)
 	if isCredential(h, name) {
 		return ok("secret", about+": provided as a systemd credential")
 	}
-	return warning("secret", about+" is missing, so the operation's effects settle as no_effect (unsendable)", "write it to "+file+" (create the directory if necessary); no file is needed if the node gets it from its environment or a systemd credential")
+	return warning("secret", about+" is missing, so "+consequence, "write it to "+file+" (create the directory if necessary); no file is needed if the node gets it from its environment or a systemd credential")
 }
 
 // isCredential reports whether the service manager has passed a secret to the directory's node.

@@ -1,0 +1,168 @@
+package operation
+
+import (
+	"encoding/base64"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
+
+// The signature schemes of webhooks.
+const (
+	SchemeStripe   = "stripe"
+	SchemeStandard = "standard" // Standard Webhooks
+	SchemeHMAC     = "hmac_sha256"
+)
+
+// A Webhook describes the requests by which a service reports outcomes.
+type Webhook struct {
+	Verify WebhookSignature
+	// ByReference is true if a request identifies its effect by the provider reference, and false
+	// if it does so by the idempotency key.
+	ByReference bool
+
+	subject *program // the key or the reference
+	rules   []rule
+}
+
+// A WebhookSignature describes how a service signs its webhooks.
+type WebhookSignature struct {
+	Scheme string
+	Secret string // name of the signing secret
+	// Header, Prefix and Encoding are set only for [SchemeHMAC]. Encoding is "hex" or "base64".
+	Header, Prefix, Encoding string
+}
+
+// Key returns the HMAC key for a value of the signing secret.
+func (s WebhookSignature) Key(secret string) ([]byte, error) {
+	if s.Scheme != SchemeStandard {
+		if secret == "" {
+			return nil, errors.New("is empty")
+		}
+		return []byte(secret), nil
+	}
+	key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.TrimPrefix(secret, "whsec_"), "="))
+	if err != nil || len(key) == 0 {
+		return nil, errors.New("is not a Standard Webhooks secret, which is whsec_ followed by base64")
+	}
+	return key, nil
+}
+
+func (c *compiler) webhook(n *node, l *language) *Webhook {
+	if n == nil {
+		return nil
+	}
+	s := c.section(n, "verify", "key", "provider_ref", "rules")
+	out := &Webhook{ByReference: s.get("provider_ref") != nil}
+	if verify := s.need("verify"); verify != nil {
+		out.Verify = c.webhookSignature(verify, l)
+	}
+	subject := s.get("provider_ref")
+	if !out.ByReference {
+		subject = s.need("key")
+	} else if s.get("key") != nil {
+		c.errorf(subject, "cannot be combined with \"key\"; keep one of them")
+	}
+	out.subject = c.expression(subject, l, varRequest, textKinds...)
+	rules := s.need("rules")
+	if rules != nil && rules.shape == list && len(rules.items) == 0 {
+		c.errorf(rules, "must have at least one rule")
+	}
+	out.rules = c.rules(rules, l, ruleWebhook)
+	return out
+}
+
+func (c *compiler) webhookSignature(n *node, l *language) (out WebhookSignature) {
+	s := c.section(n, "scheme", "secret", "header", "prefix", "encoding")
+	out.Scheme = c.oneOf(s.need("scheme"), SchemeStripe, SchemeStandard, SchemeHMAC)
+	out.Secret = c.secret(s.need("secret"), l, func(value string, _ func(string) (string, bool)) error {
+		_, err := out.Key(value)
+		return err
+	})
+	if out.Scheme != SchemeHMAC {
+		for _, key := range []string{"header", "prefix", "encoding"} {
+			if extra := s.get(key); extra != nil && out.Scheme != "" {
+				c.errorf(extra, "is allowed only with \"scheme: hmac_sha256\"")
+			}
+		}
+		return out
+	}
+	if out.Header = c.str(s.need("header")); strings.ContainsFunc(out.Header, func(r rune) bool { return r <= ' ' || r == ':' || r > '~' }) {
+		c.errorf(s.get("header"), "must be the name of a header, such as X-Hub-Signature-256")
+	}
+	if prefix := s.get("prefix"); prefix != nil && (prefix.shape != text || prefix.text != "") {
+		out.Prefix = c.str(prefix)
+	}
+	if out.Encoding = "hex"; s.get("encoding") != nil {
+		out.Encoding = c.oneOf(s.get("encoding"), "hex", "base64")
+	}
+	return out
+}
+
+// checkWebhookRule rejects the conclusions that a webhook cannot prove.
+func (c *compiler) checkWebhookRule(r *rule, s section) {
+	final := c.boolean(s.get("final"))
+	switch {
+	case r.outcome == events.OutcomeNoEffect:
+		c.errorf(s.get("outcome"), "cannot be no_effect, because a webhook does not prove that nothing happened; use reconcile.query for that")
+	case r.outcome == events.OutcomeFailed && !final:
+		c.errorf(s.get("outcome"), "\"failed\" requires \"final: true\", because many services report a failed try before a success; "+
+			"set it only if the service never succeeds after this event")
+	case final && r.means == events.MeansAccepted:
+		c.errorf(s.get("final"), "cannot be combined with \"means: accepted\"")
+	}
+}
+
+// A WebhookRequest is the content of a webhook. Its body is parsed at most once. It is not safe for
+// concurrent use.
+type WebhookRequest struct{ vars responseVars }
+
+// NewWebhookRequest returns a request with the given body. The names of the headers must be in
+// lower case.
+func NewWebhookRequest(headers map[string]string, body []byte) *WebhookRequest {
+	return &WebhookRequest{responseVars{Response: Response{Headers: headers, Body: body}}}
+}
+
+// Subject returns the idempotency key or the provider reference that the request is about, or "" if
+// it has none.
+func (w *Webhook) Subject(r *WebhookRequest) string {
+	value, err := w.subject.eval(&scope{response: &r.vars})
+	if err != nil {
+		return ""
+	}
+	subject, _ := providerRefOf(value, func(s string) string { return s })
+	return subject
+}
+
+// ClassifyWebhook applies the webhook rules to a request. It returns false if no rule matches. The
+// caller must have verified the signature.
+func (c *Contract) ClassifyWebhook(r *WebhookRequest, in Input) (Verdict, bool) {
+	if c.Webhook == nil {
+		return Verdict{}, false
+	}
+	v := c.scope(in)
+	v.response = &r.vars
+	return c.match(c.Webhook.rules, v)
+}
+
+// Proves reports whether a rule of the webhook has the outcome. w may be nil.
+func (w *Webhook) Proves(o events.Outcome) bool {
+	return w != nil && slices.ContainsFunc(w.rules, func(r rule) bool { return r.outcome == o })
+}
+
+// OutgoingSecrets returns the declared secrets without one that only verifies webhooks. Effects can
+// be sent while that secret is missing.
+func (c *Contract) OutgoingSecrets() []string {
+	if c.Webhook == nil || c.isPassedToService(c.Webhook.Verify.Secret) {
+		return c.Secrets
+	}
+	return slices.DeleteFunc(slices.Clone(c.Secrets), func(name string) bool { return name == c.Webhook.Verify.Secret })
+}
+
+// isPassedToService reports whether a send, a query or a preview uses the secret.
+func (c *Contract) isPassedToService(secret string) bool {
+	return slices.Contains(c.sentSecrets(), secret) ||
+		slices.ContainsFunc(c.requests(), func(r *request) bool { return slices.Contains(r.secrets, secret) })
+}

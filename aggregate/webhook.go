@@ -1,0 +1,95 @@
+package aggregate
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// SourceWebhook is the source of evidence that a service has sent by webhook.
+const SourceWebhook = "webhook"
+
+// ReportWebhook carries the result that a verified webhook proves about an effect. Webhooks are
+// repeated and reordered, so a result that adds nothing is a repeat and leaves no event.
+type ReportWebhook struct {
+	EffectID events.EffectID
+	Result   Result
+}
+
+func (c ReportWebhook) decide(t *draft) *wire.Error {
+	e := t.s.Effect(c.EffectID)
+	if e == nil || !e.MayHaveBeenSent() {
+		return wire.NoSuchEffect()
+	}
+	if op := t.s.contract(&e.Prepared.Binding); op == nil || !op.Contract.Webhook.Proves(c.Result.Outcome) {
+		return wire.NewError(wire.InvalidRequest, "no webhook rule of the effect's contract has this outcome")
+	}
+	t.d.EffectID, t.d.Repeat = e.ID, true
+	c.Result.Reason, c.Result.Evidence.Source, c.Result.Retry = events.ReasonReconciled, SourceWebhook, false
+	r := t.enforceRequiredEvidence(e, t.s.bounded(e, c.Result))
+	switch {
+	case r.Outcome == events.OutcomeUnknown:
+	case e.State == wire.StateDispatched && !r.isFinal():
+		// The response may report what became of the job, which must not count as a contradiction.
+		return wire.NewError(wire.LedgerUnavailable, "the effect is still being sent; deliver the webhook again")
+	case e.State != wire.StateSettled:
+		t.prove(e, events.SystemActor, r, settleOptions{})
+	case t.s.isCompletable(e) && r.isFinal():
+		t.complete(e, events.SystemActor, r, settleOptions{})
+	case !slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool {
+		return c.Outcome == r.Outcome && c.Evidence.Source == SourceWebhook
+	}):
+		t.contradict(e, events.SystemActor, r)
+	}
+	return nil
+}
+
+// MayHaveBeenSent reports whether the effect was claimed, in this log or possibly in missing
+// history.
+func (e *Effect) MayHaveBeenSent() bool { return e.Claim != nil || e.Unknown != nil }
+
+// isOvertakenAcceptance reports whether r is the acceptance of a job whose end is already recorded,
+// and one of the two came by webhook. Webhooks are not ordered, so that is not a contradiction.
+func (e *Effect) isOvertakenAcceptance(r Result) bool {
+	return r.Means == events.MeansAccepted && e.Settled.Outcome != events.OutcomeNoEffect &&
+		(r.Evidence.Source == SourceWebhook || e.Settled.Evidence.Source == SourceWebhook)
+}
+
+// referenceRow returns the id of the [KindReference] row of an effect, or "" if it has none.
+func (e *Effect) referenceRow() string {
+	if !e.FoundByReference || e.ProviderRef() == "" {
+		return ""
+	}
+	return referencePrefix(e.Operation(), e.ProviderRef()) + string(e.ID)
+}
+
+func referencePrefix(name events.OperationName, reference string) string {
+	return string(name) + "\x00" + string(events.DigestBytes([]byte(reference)))[:32]
+}
+
+// EffectsWithReference returns the effects of an operation that have a provider reference. It finds
+// only effects whose contract matches webhooks by reference.
+func (s *State) EffectsWithReference(name events.OperationName, reference string) (found []*Effect) {
+	matches := func(e *Effect) bool {
+		return e != nil && e.Prepared != nil && e.FoundByReference && e.ProviderRef() == reference && e.Operation() == name
+	}
+	s.effects.Scan(func(_ string, e *Effect) bool {
+		if matches(e) {
+			found = append(found, e)
+		}
+		return true
+	})
+	prefix := referencePrefix(name, reference)
+	for r := range s.rows(KindReference, prefix) {
+		id, ok := strings.CutPrefix(r.ID, prefix)
+		if !ok {
+			break
+		}
+		if e := s.Effect(events.EffectID(id)); !s.InMemory(events.EffectID(id)) && matches(e) {
+			found = append(found, e)
+		}
+	}
+	return found
+}

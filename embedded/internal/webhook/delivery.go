@@ -1,0 +1,176 @@
+package webhook
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const (
+	// sendGrace is how long a webhook waits for the responses to sends that it has overtaken. Most
+	// services deliver a webhook again only after minutes.
+	sendGrace    = time.Second
+	pollInterval = 20 * time.Millisecond
+)
+
+// A delivery is a webhook whose signature has been verified.
+type delivery struct {
+	name     events.OperationName
+	verified []*operation.Contract // the versions whose secret has signed the request
+	request  *operation.WebhookRequest
+	digest   events.Digest // of the body
+}
+
+// record finds the effect of a delivery, and submits the result that the effect's rules derive.
+func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
+	e, c, err := h.awaitEffect(ctx, d)
+	if err != nil || e == nil {
+		return Unmatched, err
+	}
+	result, matched, err := h.classify(ctx, d, e, c)
+	if err != nil || !matched {
+		return Ignored, err
+	}
+	o, err := h.cfg.Ledger.Do(ctx, events.SystemActor, aggregate.ReportWebhook{EffectID: e.ID, Result: result})
+	switch {
+	case err != nil:
+		return "", err
+	case o.Refusal != nil && o.Refusal.Code == wire.UnknownEffect:
+		// it was collected in the meantime
+		return Unmatched, nil
+	case o.Refusal != nil:
+		return "", o.Refusal
+	case o.Repeat:
+		return Ignored, nil
+	}
+	return Recorded, nil
+}
+
+// awaitEffect returns the effect of a delivery with its contract, or nil if there is none (K4). It
+// waits briefly for a send that may still yield the reference, or a response with more detail.
+func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effect, *operation.Contract, error) {
+	state, err := h.cfg.Current(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	e, c, err := h.find(state, d)
+	var running []events.EffectID
+	switch {
+	case err != nil:
+	case e == nil:
+		running = d.sendsAwaitingReference(state)
+	case e.State == wire.StateDispatched:
+		running = []events.EffectID{e.ID}
+	}
+	if len(running) == 0 {
+		return e, c, err
+	}
+	grace, cancel := context.WithTimeout(ctx, sendGrace)
+	defer cancel()
+	for isAnyRunning(h.cfg.Ledger.State(), running) && wait.For(grace, pollInterval) {
+	}
+	if state, err = h.cfg.Current(ctx); err != nil {
+		return nil, nil, err
+	}
+	if e, c, err = h.find(state, d); err == nil && e == nil && isAnyRunning(state, running) {
+		err = errors.New("a send that may return this reference is still running")
+	}
+	return e, c, err
+}
+
+// sendsAwaitingReference lists the running sends whose response could contain the reference of d.
+func (d *delivery) sendsAwaitingReference(s *aggregate.State) (running []events.EffectID) {
+	if !slices.ContainsFunc(d.verified, func(c *operation.Contract) bool { return c.Webhook.ByReference && c.Webhook.Subject(d.request) != "" }) {
+		return nil
+	}
+	for _, in := range []wire.State{wire.StateDispatched, wire.StateUnknown} {
+		s.Longest(in, func(e *aggregate.Effect, _ events.Instant) bool {
+			if e != nil && e.Operation() == d.name && isRunning(e) {
+				running = append(running, e.ID)
+			}
+			return true
+		})
+	}
+	return running
+}
+
+// isRunning reports whether a send or a resubmission of the effect is in progress.
+func isRunning(e *aggregate.Effect) bool {
+	if e == nil {
+		return false
+	}
+	attempt := e.Running()
+	return e.State == wire.StateDispatched || attempt != nil && attempt.Method == events.MethodResubmitSameKey
+}
+
+func isAnyRunning(s *aggregate.State, ids []events.EffectID) bool {
+	s = s.Reading()
+	return slices.ContainsFunc(ids, func(id events.EffectID) bool { return isRunning(s.Effect(id)) }) || s.Unread() != nil
+}
+
+// find returns the effect that the delivery identifies according to the effect's own version (K2).
+func (h *Handler) find(s *aggregate.State, d *delivery) (*aggregate.Effect, *operation.Contract, error) {
+	s = s.Reading()
+	for _, c := range d.verified {
+		candidates, err := h.candidates(s, c, c.Webhook.Subject(d.request))
+		if err = errors.Join(err, s.Unread()); err != nil {
+			return nil, nil, err
+		}
+		if len(candidates) > 1 {
+			h.cfg.Logger.Warn("ignoring a webhook whose reference belongs to several effects", "operation", d.name, "effect_id", candidates[0].ID)
+		}
+		if len(candidates) == 1 && candidates[0].Prepared.Binding.OperationDigest == c.Digest && candidates[0].MayHaveBeenSent() {
+			return candidates[0], c, nil
+		}
+	}
+	return nil, nil, nil
+}
+
+// candidates returns the effects that have the subject as their reference, or as their key in the
+// form in which it was sent.
+func (h *Handler) candidates(s *aggregate.State, c *operation.Contract, subject string) ([]*aggregate.Effect, error) {
+	if subject == "" {
+		return nil, nil
+	}
+	if c.Webhook.ByReference {
+		return s.EffectsWithReference(c.Name, subject), nil
+	}
+	id, err := h.cfg.EffectOfKey(events.IdempotencyKey(subject))
+	if e := s.Effect(id); e != nil && string(c.KeySent(e.Prepared.Binding.IdempotencyKey)) == subject {
+		return []*aggregate.Effect{e}, err
+	}
+	return nil, err
+}
+
+// classify returns the result that the contract's rules derive, in the form in which it may be
+// logged.
+func (h *Handler) classify(ctx context.Context, d *delivery, e *aggregate.Effect, c *operation.Contract) (r aggregate.Result, matched bool, err error) {
+	payload, err := h.cfg.Payloads.Open(ctx, e)
+	var seal func(events.Raw) string
+	if err == nil && c.Payload == operation.PayloadProtected && c.HasResult() {
+		seal, err = h.cfg.Payloads.ResultSealer(ctx, e)
+	}
+	if errors.Is(err, sealed.ErrAway) || err != nil && e.State != wire.StateSettled {
+		return r, false, err
+	}
+	if err != nil { // without the payload, its values cannot be scrubbed from the evidence
+		h.cfg.Logger.Warn("ignoring a webhook about an effect whose payload is gone", "effect_id", e.ID, "error", err)
+		return r, false, nil
+	}
+	b, secrets := &e.Prepared.Binding, c.Hold(h.cfg.Secret)
+	payload = e.WithReferences(payload)
+	v, matched := c.ClassifyWebhook(d.request, operation.Input{Payload: payload, Precondition: b.Precondition, Resource: b.Resource, EffectID: e.FirstID(),
+		IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: e.SentAt().Time(), Secret: secrets.Value})
+	r = aggregate.Result{Outcome: v.Outcome, Means: v.Means, Reason: events.ReasonReconciled, Cost: v.Cost, CostInvalid: v.CostInvalid, ProviderRef: v.ProviderRef,
+		Evidence: events.Evidence{Source: aggregate.SourceWebhook, At: events.InstantOf(h.cfg.Now()), SHA256: d.digest, Rule: v.Rule, Named: v.Named,
+			Result: v.Result, Detail: v.ResultError}}
+	return r.Kept(c, payload, secrets.Values()).Sealed(c, seal).In(events.NewestLogFormat), matched, nil
+}

@@ -1,0 +1,30 @@
+package embedded
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/webhook"
+	"github.com/effectd/effectd/events"
+)
+
+// newWebhooks returns the handler for webhooks. A standby classifies a webhook itself, and forwards
+// only the result.
+func (n *Node) newWebhooks() http.Handler {
+	return webhook.New(webhook.Config{Ledger: n.ledger, Current: n.currentState, EffectOfKey: n.queries.KeyOwner, Payloads: n.payloads,
+		Secret: secretReader(n.dir.opts.Config, n.logger), Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger})
+}
+
+// currentState returns the projection's state once it has every entry that is in the log.
+func (n *Node) currentState(ctx context.Context) (*aggregate.State, error) {
+	o, err := n.ledger.Do(ctx, events.SystemActor, aggregate.ReadBarrier{})
+	if err == nil {
+		err = n.store.projection.AwaitPosition(ctx, events.Position{Seq: o.State.Seq()})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return n.store.projection.State(), nil
+}
