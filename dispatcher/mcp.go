@@ -132,8 +132,8 @@ func findTool(tools []mcpcall.Tool, want *operation.MCP) (found mcpcall.Tool, er
 			continue
 		}
 		if sum := t.SchemaSHA256(); want.SchemaSHA256 != "" && sum != want.SchemaSHA256 {
-			return t, fmt.Errorf("%sthe input schema of %s does not match schema_sha256; its digest is %s, not %s; "+
-				"import the tool again, review it and register it as a new version", operation.ToolChanged, want.Tool, sum, want.SchemaSHA256)
+			return t, fmt.Errorf("%sthe input schema of %s has the digest %s, which is not schema_sha256; import it again",
+				operation.ToolChanged, want.Tool, sum)
 		}
 		found, err = t, nil
 	}

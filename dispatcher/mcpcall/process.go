@@ -225,7 +225,7 @@ func (p *process) exchange(ctx context.Context, id int64, body []byte, deadline 
 	case len(response) > 0:
 		return (<-response).answer()
 	case !isClosed(p.ended):
-		p.notify(`{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":%d}}`, id) //nolint:misspell // the protocol's spelling
+		p.notify(`{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":%d}}`, id)
 		return p.interrupted(ctx)
 	case errors.Is(p.readErr, bufio.ErrTooLong):
 		return lost(events.ReasonAdapterError, fmt.Sprintf("a message from the server exceeds %d MiB", maxMessage>>20))

@@ -99,7 +99,7 @@ func (s Server) draft(c *Candidate, tool mcpcall.Tool, schemas *schemaConverter)
 	if input["type"] = "object"; isRecord(input) {
 		input["additionalProperties"] = false // approvers would not see other members
 	}
-	return &draft{description: truncate(tool.Description, maxDescription), input: input, resource: c.Name, secrets: s.Secrets,
+	return &draft{description: truncate(tool.Description, maxDescription), input: input, resource: "tool/" + c.Name, secrets: s.Secrets,
 		adapter:   append(s.adapter(), member{"tool", tool.Name}, member{"schema_sha256", string(tool.SchemaSHA256())}),
 		succeeded: "response.status == 0", returns: true}, nil
 }
