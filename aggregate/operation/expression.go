@@ -24,6 +24,10 @@ const (
 	maxRepeatedConstant = 64      // bytes in a constant that `replace` or `join` repeats
 )
 
+// deepSizes measures values for the memory limit since log format 3. CEL's default treats any value
+// that is nested more than five levels as too large, and earlier formats keep that (O11).
+var deepSizes = types.NewSizeCalculator(types.SizeCalculatorMaxDepth(events.MaxDepth + maxNesting))
+
 // A varSet is the set of variables that an expression may use.
 type varSet uint16
 
@@ -129,8 +133,12 @@ func (l *language) compile(source string, s varSet, results ...types.Kind) (*pro
 	if kind := result.Kind(); kind != types.DynKind && !slices.Contains(results, kind) {
 		return nil, fmt.Errorf("CEL: the result has type %s, which cannot be used here", checked.OutputType())
 	}
-	p.Program, err = e.Program(checked, cel.CostLimit(maxEvalCost), cel.MemoryLimit(maxEvalMemory),
-		cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(orderLiterals))
+	options := []cel.ProgramOption{cel.CostLimit(maxEvalCost), cel.MemoryLimit(maxEvalMemory),
+		cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(orderLiterals)}
+	if l.format >= 3 {
+		options = append(options, cel.MemoryTracking(types.MemoryTrackerSizeCalculator(deepSizes)))
+	}
+	p.Program, err = e.Program(checked, options...)
 	if err != nil {
 		return nil, fmt.Errorf("CEL: %w", err)
 	}

@@ -72,3 +72,19 @@ func TestParams(t *testing.T) {
 	wantFault(t, post(params, "exposes: [a]\n"), "9 adapter.params: payload.b is used here")
 	wantFault(t, post(`params: '{"key": secret.KEY}'`, "secrets: [KEY]\n"), "9 adapter.params: secrets can")
 }
+
+// O7, O11: nesting alone does not exceed the memory limit, except in an earlier format.
+func TestDeepValuesInExpressions(t *testing.T) {
+	deep := strings.Repeat(`{"a":[`, 20) + "1" + strings.Repeat("]}", 20)
+	text := post(`body: '{"a": payload.a}'`, "")
+	if call, err := mustPropose(t, text).HTTPSend(inputWith(t, deep)); err != nil || string(call.Body) != deep {
+		t.Errorf("%s, %v", call.Body, err)
+	}
+	old, err := CompileIn(2, "x.yaml", []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := old.HTTPSend(inputWith(t, deep)); !errors.Is(err, ErrUnsendable) {
+		t.Errorf("format 2: %v", err)
+	}
+}
