@@ -15,6 +15,8 @@ const (
 	maxNotes      = 16
 	// maxBodyExpression stays below the size limit of an expression.
 	maxBodyExpression = 4000
+	// maxPathValue lowers the stated limit of a path parameter, because a resource has at most 1 KiB.
+	maxPathValue = 255
 	// bodyField is the payload field for a body whose members cannot be top-level fields.
 	bodyField = "body"
 )
@@ -173,8 +175,12 @@ func (r *requestBuilder) addParameter(p object) error {
 	isForm := !isObject && (style == "" || style == "form")
 	switch {
 	case p["in"] == "path" && isSimple:
-		if r.inPath = append(r.inPath, name); schema["type"] == "string" && schema["minLength"] == nil {
-			schema["minLength"] = 1.0
+		if r.inPath = append(r.inPath, name); schema["type"] == "string" {
+			shortest, _ := schema["minLength"].(float64)
+			longest, isLimited := schema["maxLength"].(float64)
+			if schema["minLength"] = max(shortest, 1); isLimited && shortest <= maxPathValue {
+				schema["maxLength"] = min(longest, maxPathValue)
+			}
 		}
 	case p["in"] == "header" && isSimple && isRequired:
 		r.headers = append(r.headers, member{name, "${" + selector(name, false) + "}"})
