@@ -17,8 +17,7 @@ const (
 	tellUser     = "Tell your user."
 	newStep      = "If the action is still needed, call the tool with a new step name."
 
-	// The effect may have expired in the meantime, and without retry a repeat would only report
-	// that.
+	// If the effect has expired by then, the repeat reports it as retryable.
 	sameStepLater = " After that, call the tool again with the same step and the same payload."
 
 	alreadyRequested = "This action was already requested. Do not request it again: not under another step, and not with a " +
