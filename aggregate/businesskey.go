@@ -153,6 +153,16 @@ func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.P
 	s.touch(KindBusinessKey, id)
 }
 
+// hasKeyRecord reports whether the record of e's business key exists if e has taken the key, and
+// lists e while e is unsettled.
+func (s *State) hasKeyRecord(e *Effect) bool {
+	if e.BusinessKey() == "" || e.Admission == nil && e.Unknown == nil {
+		return true
+	}
+	k := findRecord(s, s.keys, KindBusinessKey, e.keyRecordID())
+	return k != nil && (!e.holdsReservation() || slices.ContainsFunc(k.Holders, func(h keyHolder) bool { return h.EffectID == e.ID }))
+}
+
 // evictKeys drops the records of business keys that have not changed since entry seq.
 func (s *State) evictKeys(seq uint64) {
 	kept := btree.NewMap[string, *businessKey](btreeDegree)

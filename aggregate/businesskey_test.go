@@ -237,6 +237,23 @@ func TestKeySurvivesCollectionAndEviction(t *testing.T) {
 	}
 }
 
+func TestLostKeyRecordIsDetected(t *testing.T) {
+	w := newBillWorld(t)
+	w.sent(refusingBill)
+	damaged := aggregate.New()
+	w.State.EachRecord(func(k aggregate.Key, value []byte) {
+		if k.Kind == aggregate.KindBusinessKey {
+			return
+		}
+		if err := damaged.Load(k, value); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if len(w.State.Check()) != 0 || len(damaged.Check()) != 1 {
+		t.Errorf("intact: %v; damaged: %v", w.State.Check(), damaged.Check())
+	}
+}
+
 func TestKeysAfterMissingHistory(t *testing.T) {
 	w := newBillWorld(t)
 	w.must(w.bill(rehearsal.Producer, refusingBill, 101)) // the lost copy may have approved it

@@ -13,6 +13,7 @@ import (
 // Check recomputes A1, A5 and A6 from the effects and returns every discrepancy in the task
 // accounts and in the amounts that limits hold. It checks spent amounts only if nothing has been
 // collected, because the costs of collected effects are no longer available.
+// It also checks that no record of a business key was lost (A11).
 func (s *State) Check() []error {
 	var errs []error
 	want := map[string]map[events.Unit]Account{}
@@ -23,6 +24,9 @@ func (s *State) Check() []error {
 	counted := New()
 	s.EachEffect(func(e *Effect) bool {
 		s.addExpected(want, e)
+		if !s.hasKeyRecord(e) {
+			errs = append(errs, fmt.Errorf("effect %s is missing from the record of its business key", e.ID))
+		}
 		counted.updateTotals(nil, e)
 		counted.updateAgeIndex(nil, e)
 		return true

@@ -84,7 +84,7 @@ func newControlsChecker(seen map[string]int) *controlsChecker {
 
 var approvalsAnnotation = regexp.MustCompile(`@approvals\("(\d)"\)`)
 
-func (c *controlsChecker) entries(t *rapid.T, entries []events.Stored) {
+func (c *controlsChecker) entries(t rapid.TB, entries []events.Stored) {
 	for i := range entries {
 		for j := range entries[i].Events {
 			c.event(t, &entries[i].Events[j])
@@ -92,7 +92,7 @@ func (c *controlsChecker) entries(t *rapid.T, entries []events.Stored) {
 	}
 }
 
-func (c *controlsChecker) event(t *rapid.T, ev *events.Event) {
+func (c *controlsChecker) event(t rapid.TB, ev *events.Event) {
 	scope := func(p events.Principal) [4]string {
 		return [4]string{string(ev.Tenant), string(ev.Operation), string(ev.TaskID), string(p)}
 	}
@@ -157,7 +157,7 @@ func (c *controlsChecker) sign(ev *events.Event) {
 	}
 }
 
-func (c *controlsChecker) wantNoPause(t *rapid.T, ev *events.Event) {
+func (c *controlsChecker) wantNoPause(t rapid.TB, ev *events.Event) {
 	tenant := string(ev.Tenant)
 	scopes := [][4]string{{tenant}, {tenant, string(ev.Operation)}, {tenant, "", "", string(c.prepared[ev.EffectID].Context.Principal)}}
 	for task := ev.TaskID; task != ""; task = c.parents[task] {
@@ -170,7 +170,7 @@ func (c *controlsChecker) wantNoPause(t *rapid.T, ev *events.Event) {
 	}
 }
 
-func (c *controlsChecker) wantQuorums(t *rapid.T, ev *events.Event) {
+func (c *controlsChecker) wantQuorums(t rapid.TB, ev *events.Event) {
 	if ev.Operation != "wire" {
 		return
 	}

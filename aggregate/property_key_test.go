@@ -3,6 +3,7 @@ package aggregate_test
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,7 +39,7 @@ func newKeyChecker(seen map[string]int) *keyChecker {
 	return &keyChecker{bills: map[events.EffectID]*checkedBill{}, seen: seen}
 }
 
-func (k *keyChecker) entries(t *rapid.T, entries []events.Stored) {
+func (k *keyChecker) entries(t rapid.TB, entries []events.Stored) {
 	for _, entry := range entries {
 		for i := range entry.Events {
 			k.clock++
@@ -58,9 +59,9 @@ func (k *keyChecker) rivals(b *checkedBill, at events.Instant) map[events.Effect
 	return all
 }
 
-func (k *keyChecker) event(t *rapid.T, ev *events.Event) {
+func (k *keyChecker) event(t rapid.TB, ev *events.Event) {
 	if d, ok := ev.Data.(events.LedgerRecovered); ok {
-		k.blocked = (k.blocked || d.HistoryMissing) && len(d.Confirmed.Allowed) == 0
+		k.blocked = (k.blocked || d.HistoryMissing) && !slices.Contains(d.Confirmed.Allowed, "bill")
 	}
 	if ev.Operation != "bill" {
 		return
@@ -108,7 +109,7 @@ func (k *keyChecker) event(t *rapid.T, ev *events.Event) {
 	}
 }
 
-func (k *keyChecker) admitted(t *rapid.T, ev *events.Event, b *checkedBill) {
+func (k *keyChecker) admitted(t rapid.TB, ev *events.Event, b *checkedBill) {
 	rivals := k.rivals(b, ev.Time)
 	if b.possible = true; len(rivals) == 0 {
 		for _, other := range k.bills {

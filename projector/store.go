@@ -31,11 +31,11 @@ type storeConfig struct {
 }
 
 var (
-	// Records are written in key order, but digests are random. A file with both would overlap
-	// every older file, so each compaction would rewrite the whole store.
+	// Records are written in key order, but digests, business keys and counters are random. A file
+	// with both would overlap every older file, so each compaction would rewrite the whole store.
 	projectionConfig = storeConfig{memTable: 8 << 20, cache: 32 << 20,
 		borders: []byte{tableNamed, tableIntent, tableName, tableOperation, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1,
-			byte(aggregate.KindBusinessKey) + 1, byte(aggregate.KindCounter) + 1}}
+			byte(aggregate.KindBusinessKey), byte(aggregate.KindBusinessKey) + 1, byte(aggregate.KindCounter), byte(aggregate.KindCounter) + 1}}
 	// A scratch store is written as fast as the log can be read, and its long rows are already
 	// compressed.
 	scratchConfig = storeConfig{memTable: 16 << 20, cache: 44 << 20, uncompressed: true,

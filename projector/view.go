@@ -3,6 +3,7 @@ package projector
 import (
 	"errors"
 	"fmt"
+	"math"
 	"runtime"
 	"strings"
 	"sync"
@@ -20,9 +21,9 @@ type view struct {
 	seq    uint64
 	sha256 events.Digest
 	*viewRows
-	// absent caches the last key that was not found, because deciding and applying a command look
-	// up the same key.
-	absent atomic.Pointer[aggregate.Key]
+	// absent caches, for each kind, the last key that was not found, because deciding and applying
+	// a command look up the same name, business key and counter several times.
+	absent [math.MaxUint8 + 1]atomic.Pointer[aggregate.Key]
 }
 
 // viewRows reads the rows of a view. It has no reference to the view, so that the view can be
@@ -129,12 +130,12 @@ func (v *view) Record(k aggregate.Key) (value []byte, err error) {
 		key = keyOf(tableName, names...)
 	}
 	err = v.read(func(rows pebble.Reader) error {
-		if last := v.absent.Load(); last != nil && *last == k {
+		if last := v.absent[k.Kind].Load(); last != nil && *last == k {
 			return nil
 		}
 		value, err = v.dicts.get(rows, key)
 		if errors.Is(err, pebble.ErrNotFound) {
-			v.absent.Store(&k)
+			v.absent[k.Kind].Store(&k)
 			return nil
 		}
 		if err == nil && k.Kind == aggregate.KindName {

@@ -113,6 +113,15 @@ func TestForcedDuplicatesAreFound(t *testing.T) {
 	}
 }
 
+// A resumed audit still knows the keys that were taken before it was saved.
+func TestResumedAuditKnowsKeys(t *testing.T) {
+	l := newBillLog()
+	edit(l.damaged, l.released, func(_ *event, d *events.Settled) { d.Outcome = events.OutcomeSucceeded })
+	log := l.chained()
+	cut, index := locate[events.Admitted](l.damaged, l.first, 0)
+	wantFinding(t, saveAndResume(t, log[:cut], log[cut-1:]).First, audit.DuplicateBusinessKey, position(cut, index))
+}
+
 func TestPassportOfAnApprovedDuplicate(t *testing.T) {
 	l := newBillLog()
 	x := newIssuer(t, l.Entries)

@@ -2,6 +2,7 @@ package rehearsal
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +13,9 @@ import (
 )
 
 // BillPolicy extends [Policy] by the operation bill, which needs an approval above 100 usd_cents.
-const BillPolicy = Policy + `
+const BillPolicy = Policy + billPolicies
+
+const billPolicies = `
 permit(principal in Role::"producer", action in [Action::"commit", Action::"request_approval"], resource == Operation::"bill");
 forbid(principal, action == Action::"commit", resource == Operation::"bill") when { context.max_cost.usd_cents > 100 };
 `
@@ -40,10 +43,10 @@ func (w *Walker) Billing() aggregate.Command {
 			return aggregate.RegisterOperation{Contract: Bill(version)}
 		}
 	}
-	if text, _, _ := w.State.Policy(); strings.TrimSpace(text) == strings.TrimSpace(Policy) {
-		return aggregate.ChangePolicy{Text: BillPolicy}
+	if text, _, _ := w.State.Policy(); strings.HasPrefix(text, Policy) && !strings.Contains(text, billPolicies) {
+		return aggregate.ChangePolicy{Text: text + billPolicies}
 	}
-	if gap := w.State.Head().Gap; gap != nil && len(gap.Allowed) == 0 && w.Pick(8) == 0 {
+	if gap := w.State.Head().Gap; gap != nil && !slices.Contains(gap.Allowed, "bill") && w.Pick(8) == 0 {
 		return aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: Node, Place: "restored", Allowed: []events.OperationName{"bill"}}}
 	}
 	switch w.Pick(16) {

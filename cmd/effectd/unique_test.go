@@ -3,6 +3,7 @@ package main
 import (
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/effectd/effectd/embedded/payments"
@@ -40,6 +41,31 @@ func TestDuplicateIsApproved(t *testing.T) {
 	do(submitFor("second", "a", "--wait", "terminal")...).want(t, 0)
 	do("history", second).want(t, 0).wantStdout(t, "as a duplicate of "+first)
 	do("verify").want(t, 0)
+}
+
+// A key survives a restart and a rebuild of the projection, and reveals only exposed fields.
+func TestKeyOfAProtectedPayload(t *testing.T) {
+	t.Parallel()
+	dir := ledgerDir(t)
+	service := withCharge(t, dir)
+	contract := strings.NewReplacer("payload: plain", "payload: protected", "properties: {", "properties: {iban: {type: string}, ").Replace(payments.Contract(service.URL))
+	writeTo(t, dir, "operations/charge.yaml", contract+`unique: {key: "${payload.account}"}`)
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	submit := func(step, iban string) cmdResult {
+		return do("submit", "-t", "shop", "-o", "charge", "--run-id", step, "--causal-id", step, "--wait", "terminal", `{"account":"a","amount":1,"iban":"`+iban+`"}`)
+	}
+	node := serve(t, dir)
+	do("task", "open", "shop", "-b", "usd_cents=100", "--holder", "main/producer").want(t, 0)
+	submit("first", "hidden-1").want(t, 0)
+	node.signal(t, syscall.SIGTERM)
+	do("rebuild").want(t, 0)
+	serve(t, dir)
+	submit("second", "hidden-2").want(t, 1).wantStderr(t, "duplicate_effect")
+	if log := do("export").want(t, 0).wantStdout(t, `"business_key":"a"`); strings.Contains(log.out, "hidden-") {
+		t.Error("the log contains an unexposed field")
+	}
+	do("verify").want(t, 0)
+	wantCharged(t, service, "a", 1)
 }
 
 func TestChangedKeyIsReported(t *testing.T) {

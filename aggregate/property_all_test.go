@@ -1,0 +1,50 @@
+package aggregate_test
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// TestAllControlsHoldTogether runs limits, business keys, pauses and several approvers in one walk,
+// with crashes, takeovers, restores, clock steps and eviction. The independent checks of all four,
+// and verify, must accept the log.
+func TestAllControlsHoldTogether(t *testing.T) {
+	t.Parallel()
+	base, keys, controls, nearLimit := tiertest.Seed(t), map[string]int{}, map[string]int{}, 0
+	for n := range tiertest.Pick[uint64](4, 20, 1000) {
+		w := rehearsal.Walker{World: rehearsal.New().AddControls(), Controls: true, Calm: true, Pick: rand.New(rand.NewPCG(base, n)).IntN}
+		stored := map[aggregate.Key]string{}
+		store(w.State, keysOf(w.State), stored)
+		for range 500 {
+			known := len(w.Entries)
+			if w.Pick(2) == 0 && len(w.State.Astray(1)) == 0 { // a node first marks the lost effects
+				w.Do(w.Billing())
+			} else {
+				disturb(t, &w, stored)
+			}
+			if len(w.Entries) > known {
+				store(w.State, w.Touched, stored)
+			}
+		}
+		newKeyChecker(keys).entries(t, w.Entries)
+		newControlsChecker(controls).entries(t, w.Entries)
+		limits := limitOracle{tasks: map[events.TaskID]*oracleTask{}, effects: map[events.EffectID]*oracleEffect{}}
+		for _, entry := range w.Entries {
+			for i := range entry.Events {
+				if err := limits.event(&entry.Events[i]); err != nil {
+					t.Fatalf("walk %d, entry %d: %v", n, entry.Seq, err)
+				}
+			}
+		}
+		nearLimit += limits.tight
+		checkAuditAndDigest(t, w.World)
+	}
+	if keys["refused"] == 0 || controls["resume"] == 0 || nearLimit == 0 {
+		t.Errorf("the walks miss a control: %v, %v, %d admissions near a limit", keys, controls, nearLimit)
+	}
+}
