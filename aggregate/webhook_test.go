@@ -19,7 +19,7 @@ webhook:
   provider_ref: request.json.id
   rules: [{when: request.json.paid, outcome: succeeded}]
 `)}))
-	id := mustSucceed(t, w.Do(transfer("1"))).EffectID
+	id := mustSucceed(t, w.Do(charge("1"))).EffectID
 	wantRefusal(t, w.Do(aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: events.OutcomeSucceeded}}), wire.UnknownEffect)
 	mustSucceed(t, w.Do(w.Claim(id)))
 	report := w.Report(id, events.OutcomeSucceeded, nil)
