@@ -19,6 +19,7 @@ type filter struct {
 	state        wire.State
 	operation    events.OperationName
 	task         events.TaskID
+	subtree      *subtree // if set, task includes its descendants
 	unindexed    wire.EffectFilter
 	ownOnly      bool           // the caller sees only its own effects
 	since, until events.Instant // creation time range [since, until); zero means unbounded
@@ -47,7 +48,13 @@ func filterOf(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
 func (f *filter) spans(before events.EffectID) []span {
 	tenant := f.caller.Tenant
 	switch {
-	case f.task != "":
+	case f.subtree != nil && f.subtree.tasks != nil:
+		var all []span
+		for _, id := range f.subtree.tasks {
+			all = append(all, f.span(taskPrefix(tenant, id), before))
+		}
+		return all
+	case f.task != "" && f.subtree == nil:
 		return []span{f.span(taskPrefix(tenant, f.task), before)}
 	case f.state == wire.StateRefused:
 		// prepared and permitted effects appear as refused as soon as they can no longer be
@@ -91,7 +98,7 @@ func firstID(at events.Instant) string {
 // matches reports whether e passes the indexed filters. It does not check the caller's access.
 func (f *filter) matches(e *wire.Effect) bool {
 	return (f.state == "" || e.State == f.state) && (f.operation == "" || e.Operation == f.operation) &&
-		(f.task == "" || e.TaskID == f.task) && e.CreatedAt >= f.since && (f.until == 0 || e.CreatedAt < f.until)
+		(f.task == "" || e.TaskID == f.task || f.subtree.contains(e.TaskID)) && e.CreatedAt >= f.since && (f.until == 0 || e.CreatedAt < f.until)
 }
 
 // digest returns a hash of the filter and the caller. A cursor is this digest followed by the last
@@ -100,6 +107,9 @@ func (f *filter) matches(e *wire.Effect) bool {
 func (f *filter) digest() []byte {
 	times := binary.BigEndian.AppendUint64(nil, uint64(f.since))
 	times = binary.BigEndian.AppendUint64(times, uint64(f.until))
+	if f.subtree != nil {
+		times = append(times, 1)
+	}
 	sum := events.DigestBytes(keyOf(tableCreated, string(f.caller.Tenant), string(f.caller.Principal), string(f.state),
 		string(f.operation), string(f.task), string(times), string(events.CanonicalOf(&f.unindexed))))
 	return []byte(sum[:16])

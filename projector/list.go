@@ -28,6 +28,9 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 	if refusal != nil {
 		return nil, refusal
 	}
+	if r.Subtasks && r.TaskID != "" {
+		f.subtree = &subtree{tenant: c.Tenant, root: r.TaskID}
+	}
 	before, refusal := f.parseCursor(r.Cursor)
 	if refusal != nil {
 		return nil, refusal
@@ -43,6 +46,7 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 	var out *page[*wire.Effect]
 	refusal = q.walk(&f, before, func(s *aggregate.State) pageBuilder {
 		at := q.projection.now(s)
+		f.subtree.load(s)
 		out = newPage(s, &f, limit, func(e *aggregate.Effect) (*wire.Effect, int64) {
 			v := s.View(e, at)
 			if !f.matches(v) || !f.unindexed.Matches(v) || !s.MaySee(c, e) {

@@ -51,7 +51,8 @@ func TestListPages(t *testing.T) {
 		r := wire.ListRequest{Limit: int64(rapid.IntRange(1, 5).Draw(rt, "limit")),
 			State:     rapid.SampledFrom(append(make([]string, 7), stateNames()...)).Draw(rt, "state"),
 			Operation: rapid.SampledFrom([]events.OperationName{"", "", "", "", "charge", "pay"}).Draw(rt, "operation"),
-			TaskID:    rapid.SampledFrom([]events.TaskID{"", "", "", "", "root", w.someTask(rt)}).Draw(rt, "task")}
+			TaskID:    rapid.SampledFrom([]events.TaskID{"", "", "", "", "root", w.someTask(rt)}).Draw(rt, "task"),
+			Subtasks:  rapid.Bool().Draw(rt, "subtasks")}
 		for _, bound := range []*string{&r.Since, &r.Until} {
 			if rapid.Bool().Draw(rt, "bound") {
 				at := w.entries[len(w.entries)-1-rapid.IntRange(0, len(w.entries)-1).Draw(rt, "back")].Time
@@ -96,7 +97,8 @@ func expected(s *aggregate.State, c aggregate.Caller, r wire.ListRequest, at eve
 	until, _ := events.ParseInstant(r.Until)
 	s.EachEffect(func(e *aggregate.Effect) bool {
 		v := s.View(e, at)
-		if (r.State == "" || string(v.State) == r.State) && (r.Operation == "" || v.Operation == r.Operation) && (r.TaskID == "" || v.TaskID == r.TaskID) &&
+		below := r.Subtasks && s.Under(s.Task(e.Tenant, e.TaskID()), r.TaskID)
+		if (r.State == "" || string(v.State) == r.State) && (r.Operation == "" || v.Operation == r.Operation) && (r.TaskID == "" || v.TaskID == r.TaskID || below) &&
 			v.CreatedAt >= since && (until == 0 || v.CreatedAt < until) && s.MaySee(c, e) {
 			out = append(out, v.EffectID)
 		}

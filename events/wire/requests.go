@@ -169,6 +169,7 @@ type (
 		State     string               `json:"state,omitzero"`
 		Operation events.OperationName `json:"operation,omitzero"`
 		TaskID    events.TaskID        `json:"task_id,omitzero"`
+		Subtasks  bool                 `json:"subtasks,omitzero"` // include the descendants of TaskID
 		EffectFilter
 		Since       string `json:"since,omitzero"`
 		Until       string `json:"until,omitzero"`

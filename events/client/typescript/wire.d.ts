@@ -533,6 +533,7 @@ export interface ListRequest {
   state?: string;
   operation?: string;
   task_id?: string;
+  subtasks?: boolean;
   run_id?: string;
   resource?: string;
   outcome?: Outcome;
