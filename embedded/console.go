@@ -78,7 +78,8 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 	if n.connections.cert != nil {
 		names = append(names, strings.ToLower(n.connections.cert.current.Load().Name))
 	}
-	c, err := console.New(console.Config{Node: consoleNode{n}, Hosts: names, Public: n.dir.config.Console.URL, Logger: n.logger})
+	c, err := console.New(console.Config{Node: consoleNode{n}, Hosts: names, Public: n.dir.config.Console.URL,
+		Units: n.dir.config.DisplayUnits(), Logger: n.logger})
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package console
 
 import (
+	"cmp"
+	"math"
 	"net/url"
 	"slices"
 	"strings"
@@ -20,6 +22,8 @@ type action struct {
 	Verb        wire.Verb
 	NeedsReason bool // the action requires a reason
 	Description string
+	guarantee   string // what the effect's contract must support, if anything
+	Confirms    bool   // the user confirms the action even for a single effect
 	request     func(events.EffectID, url.Values) any
 	appliesTo   func(*wire.Effect) bool
 }
@@ -36,10 +40,11 @@ func isUnsent(x *wire.Effect) bool {
 
 var actions = []action{
 	{Name: "reconcile", Label: "Query the service", Verb: wire.EffectReconcile, Description: "Queries the service once for the outcome of " +
-		"each effect. Nothing is resent.", appliesTo: isUnknown,
+		"each effect. Nothing is resent.", appliesTo: isUnknown, guarantee: supportsQuery,
 		request: func(id events.EffectID, _ url.Values) any { return wire.ReconcileRequest{EffectID: id} }},
-	{Name: "resubmit", Label: "Resend with the same key", Verb: wire.EffectReconcile, Description: "The contract guarantees that the service " +
-		"acts only once per key, even if it receives the request twice.", appliesTo: isUnknown,
+	{Name: "resubmit", Label: "Resend with the same key", Verb: wire.EffectReconcile, Description: "Sends each request again. If the first one never " +
+		"arrived, the effect happens now. The contract declares that the service acts only once per key.",
+		appliesTo: isUnknown, guarantee: supportsResubmit, Confirms: true,
 		request: func(id events.EffectID, _ url.Values) any {
 			return wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey}
 		}},
@@ -73,16 +78,19 @@ func (v *visit) findAction(name string) *action {
 // Actions returns the actions that the user may apply to effects in the same state as x.
 func (p *page) Actions(x *wire.Effect) (all []action) {
 	for _, d := range actions {
-		unqueryable := d.Name == "reconcile" && x.Operation != "" && !p.supports(x)["query"]
-		if d.Name != "resubmit" && d.Name != "settle" && p.may(d.Verb) && d.appliesTo(x) && p.past == nil && !unqueryable {
+		// a list has effects of several operations, so its actions are checked when they are
+		// confirmed
+		if d.Name != "settle" && p.May(d.Verb) && d.appliesTo(x) && (x.Operation == "" || p.isSupported(&d, x)) {
 			all = append(all, d)
 		}
 	}
 	return all
 }
 
-// CanReconcile reports whether the user may query services about unknown effects.
-func (p *page) CanReconcile() bool { return p.past == nil && p.may(wire.EffectReconcile) }
+// isSupported reports whether an effect's contract allows an action.
+func (v *visit) isSupported(d *action, x *wire.Effect) bool {
+	return d.guarantee == "" || v.supports(x)[d.guarantee]
+}
 
 // Limits of a bulk action.
 const (
@@ -91,24 +99,18 @@ const (
 	bulkTimeout     = time.Minute // no new request starts after this
 )
 
-// actPage is the confirmation page of a bulk action, and afterwards its result page.
+// actPage is the confirmation page of an action.
 type actPage struct {
 	*action
-	Form    url.Values
-	Items   []*wire.Effect
-	Held    events.Amounts
-	More    bool // the selection exceeded maxBulkEffects
-	Results []actionResult
-	Done    int
+	Form        url.Values
+	Items       []*wire.Effect
+	Held        events.Amounts
+	Remaining   int // selected effects beyond maxBulkEffects
+	Unsupported int // selected effects whose contract does not allow the action
 }
 
-// An actionResult is the result of a bulk action for one effect.
-type actionResult struct {
-	*wire.Effect
-	Refusal *wire.Error
-}
-
-// act applies an action to a single effect immediately. A bulk action is confirmed first.
+// act applies an action. It asks for confirmation first if the action is for several effects, or
+// can make an effect happen.
 func (v *visit) act() {
 	form := v.r.PostForm
 	d := v.findAction(form.Get("do"))
@@ -117,24 +119,20 @@ func (v *visit) act() {
 		return
 	}
 	ids := form["effect"]
-	if len(ids) == 1 && form.Get("sure") == "" && form.Get("all") == "" {
+	if len(ids) == 1 && form.Get("sure") == "" && form.Get("all") == "" && !d.Confirms {
 		v.actOn(d, events.EffectID(ids[0]), form)
 		return
 	}
-	body := actPage{action: d, Form: form, Held: events.Amounts{}}
+	body := actPage{action: d, Form: form}
 	if refusal := v.loadSelection(&body); refusal != nil {
 		v.refuse(refusal)
 		return
 	}
-	if form.Get("sure") != "" {
-		body.Results = v.actOnAll(d, body.Items, form)
-		for _, e := range body.Results {
-			if e.Refusal == nil && !d.appliesTo(e.Effect) || d.Name == "acknowledge" && e.Refusal == nil {
-				body.Done++
-			}
-		}
+	if form.Get("sure") == "" || len(body.Items) == 0 {
+		v.show("act", page{Title: d.Label, Here: "/effects", Body: body})
+		return
 	}
-	v.show("act", page{Title: d.Label, Here: "/effects", Body: body})
+	v.show("results", page{Title: d.Label, Here: "/effects", Body: newResultsPage(d.Label, d.Verb, v.actOnAll(d, body.Items, form))})
 }
 
 // actOn applies an action to one effect and redirects to the effect's page.
@@ -143,7 +141,7 @@ func (v *visit) actOn(d *action, id events.EffectID, form url.Values) {
 	if refusal != nil {
 		v.session.setNotice(&notice{Text: policy.Legible(refusal.Error())})
 	} else {
-		v.session.setNotice(&notice{Good: x.State != wire.StateUnknown || d.Name == "acknowledge", Text: policy.Legible(describeResult(d, x))})
+		v.session.setNotice(&notice{Good: verdictOf(d.Verb, x, nil).IsGood, Text: policy.Legible(describeResult(d, x))})
 	}
 	v.redirect("/effects/" + url.PathEscape(string(id)))
 }
@@ -159,45 +157,48 @@ func describeResult(d *action, x *wire.Effect) string {
 // loadSelection loads into p the effects that the form lists or, if "all" is set, the effects that
 // currently match its filter.
 func (v *visit) loadSelection(p *actPage) *wire.Error {
-	take := func(x *wire.Effect) {
-		if !p.appliesTo(x) {
-			return
-		}
-		if len(p.Items) == maxBulkEffects {
-			p.More = true
-			return
-		}
-		p.Items = append(p.Items, x)
-		for u, n := range displayCost(x) {
-			p.Held[u] += n
+	selected, refusal := v.selection(p.Form)
+	for _, x := range selected {
+		switch {
+		case !p.appliesTo(x):
+		case !v.isSupported(p.action, x):
+			p.Unsupported++
+		default:
+			p.Items = append(p.Items, x)
 		}
 	}
-	if p.Form.Get("all") == "" {
-		for _, id := range p.Form["effect"] {
-			x, refusal := call[*wire.Effect](v, wire.EffectGet, wire.GetRequest{EffectID: events.EffectID(id)})
+	// so that repeating the action reaches the remaining effects, even if the first stay unknown
+	slices.SortStableFunc(p.Items, func(a, b *wire.Effect) int { return cmp.Compare(a.UpdatedAt, b.UpdatedAt) })
+	p.Remaining = max(0, len(p.Items)-maxBulkEffects)
+	p.Items = p.Items[:len(p.Items)-p.Remaining]
+	for _, x := range p.Items {
+		p.Held = addAmounts(p.Held, displayCost(x))
+	}
+	return refusal
+}
+
+// selection returns the effects that a form selects.
+func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Error) {
+	if form.Get("all") == "" {
+		for _, id := range slices.Compact(slices.Sorted(slices.Values(form["effect"]))) {
+			x, refusal := v.get(events.EffectID(id))
 			if refusal != nil {
-				return refusal
+				return nil, refusal
 			}
-			take(x)
+			all = append(all, x)
 		}
-		return nil
+		return all, nil
 	}
-	r := parseFilter(p.Form)
-	r.Reason = events.Reason(p.Form.Get("seen")) // the "reason" field is the reason for the action
-	for !p.More {
-		r.Limit = maxBulkEffects
-		list, refusal := v.list(r)
-		if refusal != nil {
-			return refusal
-		}
-		for _, x := range list.Items {
-			take(x)
-		}
-		if r.Cursor = list.Cursor; r.Cursor == "" {
-			break
-		}
+	r := parseFilter(form)
+	if r.State == "" || wire.State(r.State).Terminal() {
+		return nil, wire.FieldError(wire.InvalidRequest, "state", "an action on all matching effects needs the state of open effects")
 	}
-	return nil
+	r.Reason = events.Reason(form.Get("seen")) // the "reason" field is the reason for the action
+	all, refusal = v.latest(r, math.MaxInt)
+	if status := form.Get("status"); status != "" {
+		all = slices.DeleteFunc(all, func(x *wire.Effect) bool { return words.Number(statusOf(x)) != status })
+	}
+	return all, refusal
 }
 
 // actOnAll applies an action to each effect, with bounded concurrency.
@@ -210,7 +211,7 @@ func (v *visit) actOnAll(d *action, items []*wire.Effect, form url.Values) []act
 		sem <- struct{}{}
 		if time.Since(began) > bulkTimeout {
 			<-sem
-			results[i] = actionResult{x, wire.NewError(wire.WaitTimeout, "not attempted because the bulk action ran out of time; try again")}
+			results[i] = actionResult{Effect: x, Refusal: wire.NewError(wire.LedgerUnavailable, "not attempted because the bulk action ran out of time; try again")}
 			continue
 		}
 		all.Go(func() {
@@ -219,7 +220,7 @@ func (v *visit) actOnAll(d *action, items []*wire.Effect, form url.Values) []act
 			if refusal != nil {
 				updated = x
 			}
-			results[i] = actionResult{updated, refusal}
+			results[i] = actionResult{Effect: updated, Refusal: refusal}
 		})
 	}
 	all.Wait()

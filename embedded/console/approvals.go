@@ -1,60 +1,150 @@
 package console
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// approvalsPage lists the effects that await approval.
-type approvalsPage struct {
-	Signs    bool // the user is an approver
-	Items    []wire.Pending
-	Older    string
-	Selected []events.EffectID                // effects to combine in one command
-	Waiting  group                            // shown to users who are not approvers
-	Denied   map[events.EffectID]*wire.Effect // earlier denials of the same payload
+// An approval is an effect that awaits approval.
+type approval struct {
+	*wire.Effect
+	// The remaining fields are set only for approvers. An approver may sign an effect that the
+	// policy does not let them observe, so their pages show only data that Pending has too.
+	Pending         *wire.Pending
+	Fields          []row
+	DuplicateFields []row        // the fields of Pending.Duplicate
+	Denied          *wire.Effect // an earlier denial of the same payload
+	Shortfall       string       // why the effect would not be admitted; see [visit.forecast]
 }
 
-// Cost returns the maximum amount that x can charge to its budget.
-func (approvalsPage) Cost(x wire.Pending) events.Amounts {
-	out := events.Amounts{}
-	for u, b := range x.Budget {
-		out[u] = b.Before - b.After
+// PolicyReason returns the reason why an approval is needed, without the parts about duplicates and
+// limits. Pages show those separately, with amounts in their currency.
+func (a *approval) PolicyReason() string {
+	p := a.Pending
+	return strings.Join(slices.DeleteFunc(strings.Split(p.Reason, "; "), func(part string) bool {
+		return p.Duplicate != nil && strings.Contains(part, string(p.Duplicate.EffectID)) ||
+			slices.ContainsFunc(p.Limits, func(l wire.LimitStatus) bool { return strings.Contains(part, l.String()) })
+	}), "; ")
+}
+
+// An inbox is one page of the effects that await approval, oldest first.
+type inbox struct {
+	Count  int // on all pages, like Total
+	Total  events.Amounts
+	Items  []*approval
+	Before int // effects on earlier pages
+}
+
+// First returns the 1-based number of the page's first effect.
+func (b inbox) First() int { return b.Before + 1 }
+
+// Last returns the 1-based number of the page's last effect.
+func (b inbox) Last() int { return b.Before + len(b.Items) }
+
+// Cursor returns the effect after which the next page starts, or "" on the last page.
+func (b inbox) Cursor() events.EffectID {
+	if len(b.Items) == 0 || b.Last() == b.Count {
+		return ""
 	}
-	return out
+	return b.Items[len(b.Items)-1].EffectID
 }
 
-// approvals shows approvers exactly what they would sign. Other users see only the waiting effects.
+// isApprover reports whether the page offers the user effects to sign.
+func (v *visit) isApprover() bool { return v.past == nil && v.may(wire.PermitPending) }
+
+// IsApprover reports whether the page offers the user effects to sign.
+func (p *page) IsApprover() bool { return p.isApprover() }
+
+// inbox returns up to limit waiting effects after a cursor. For an approver, these are the effects
+// that permit.pending lists. For other users, they are the effects that the user may see.
+func (v *visit) inbox(after events.EffectID, limit int) (b inbox) {
+	s, now := v.state(), v.now()
+	var all []*approval
+	if v.isApprover() {
+		s.Longest(wire.StatePrepared, func(e *aggregate.Effect, _ events.Instant) bool {
+			if pending := s.Pending(v.caller(), e, now); pending != nil && !pending.Signed {
+				all = append(all, &approval{Effect: s.View(e, now), Pending: pending})
+			}
+			return true
+		})
+	} else {
+		v.eachOpen(wire.StatePrepared, func(x *wire.Effect) { all = append(all, &approval{Effect: x}) })
+	}
+	slices.SortFunc(all, func(a, b *approval) int { return cmp.Compare(a.EffectID, b.EffectID) })
+	for _, a := range all {
+		b.Count, b.Total = b.Count+1, addAmounts(b.Total, a.MaxCost)
+		if a.EffectID <= after {
+			b.Before++
+		}
+	}
+	if b.Before == b.Count { // the later effects have been decided
+		b.Before = 0
+	}
+	b.Items = all[b.Before:min(b.Count, b.Before+limit)]
+	return b
+}
+
+// approvals serves the inbox. A page has as many effects as one signature can cover.
 func (v *visit) approvals() {
-	body := approvalsPage{Signs: v.may(wire.PermitPending) && v.past == nil}
-	if !body.Signs {
-		body.Waiting = v.oldestInState(wire.StatePrepared)
-		v.show("approvals", page{Title: "Approvals", Here: "/approvals", Live: true, Body: body})
-		return
-	}
-	q := v.r.URL.Query()
-	list, refusal := call[*wire.PendingList](v, wire.PermitPending, wire.PendingRequest{Limit: 50, Cursor: q.Get("cursor")})
-	if refusal != nil {
-		v.refuse(refusal)
-		return
-	}
-	body.Items, body.Denied = list.Pending, v.denials(list.Pending)
-	if list.Cursor != "" {
-		body.Older = "/approvals?cursor=" + list.Cursor
-	}
-	// only pending IDs may reach the command, never arbitrary URL input
-	for _, x := range body.Items {
-		if slices.Contains(q["effect"], string(x.EffectID)) {
-			body.Selected = append(body.Selected, x.EffectID)
+	body := v.inbox(events.EffectID(v.r.URL.Query().Get("cursor")), events.MaxBatch)
+	if v.isApprover() {
+		v.describe(body.Items)
+		for _, a := range body.Items {
+			v.forecast([]*approval{a})
 		}
 	}
 	v.show("approvals", page{Title: "Approvals", Here: "/approvals", Live: true, Body: body})
 }
 
-// Amount formats n units of u.
-func (approvalsPage) Amount(u events.Unit, n int64) string { return amount(u, n) }
+// maxDenials is the number of recent denials to search.
+const maxDenials = 500
 
-// Statement returns the statement that an approval of x signs.
-func (approvalsPage) Statement(x wire.Pending) events.Raw { return events.Raw(x.Statement) }
+// describe adds the payload's rows, and the latest denial of the same payload, to each approval.
+func (v *visit) describe(all []*approval) {
+	if len(all) == 0 {
+		return
+	}
+	s := v.state()
+	payload := func(id events.EffectID) string {
+		if e := s.Effect(id); e != nil {
+			return string(e.Operation()) + " " + string(e.Prepared.Binding.PayloadSHA256)
+		}
+		return ""
+	}
+	r := wire.ListRequest{State: string(wire.StateRefused)}
+	r.Reason = events.ReasonApprovalDenied
+	newest := map[string]*wire.Effect{}
+	denied, _ := v.latest(r, maxDenials) // a user who cannot list denials decides without them
+	for _, x := range denied {
+		if key := payload(x.EffectID); key != "" && newest[key] == nil {
+			newest[key] = x
+		}
+	}
+	for _, a := range all {
+		a.Fields, a.Denied = v.payloadRows(a.Effect, a.Pending.Exposed), newest[payload(a.EffectID)]
+		if d := a.Pending.Duplicate; d != nil && d.Effect != nil {
+			a.DuplicateFields = v.payloadRows(d.Effect, d.Exposed)
+		}
+	}
+}
+
+// nextApproval returns a link to the oldest effect that still awaits the user's approval, or nil.
+func (v *visit) nextApproval() *nextLink {
+	v.node.Fresh(v.r.Context())
+	b := v.inbox("", 1)
+	if b.Count == 0 {
+		return nil
+	}
+	return &nextLink{EffectID: b.Items[0].EffectID, Waiting: b.Count}
+}
+
+// A nextLink leads from a decision to the next one.
+type nextLink struct {
+	EffectID events.EffectID
+	Waiting  int
+}

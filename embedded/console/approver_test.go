@@ -71,7 +71,7 @@ func TestPasskeysOfTwoLedgers(t *testing.T) {
 	c.signIn("approver")
 	first.pay("shop", "r", "1", "alice", 6000)
 	c.visit("/approvals")
-	c.click(`//a[.="Approve…"]`)
+	c.click(`a.what`)
 	c.click(`form[data-passkey] button:enabled`)
 	c.waitForText("with a signed approval")
 }

@@ -1,9 +1,13 @@
 package console_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
+	"os"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -58,27 +62,44 @@ func (b *browser) follow(ctx context.Context, path string, reads *atomic.Int64) 
 	})
 }
 
-// BenchmarkPages measures each page with 10,000 settled effects and 900 pending approvals, and the
-// throughput cost of 200 live pages.
+// BenchmarkPages measures each page on a ledger with 100,000 effects of 20 operations, of which 1%
+// are unknown, and with 900 pending approvals. EFFECTD_BENCH_EFFECTS sets another size. It also
+// checks the pages' figures, and measures the throughput cost of 200 live pages.
 func BenchmarkPages(b *testing.B) {
-	w := newFixture(b)
-	w.as("producer")
-	w.burst("fill", 10_000, waitTimeout)
-	for i := range 900 { // close to the per-principal limit
-		w.pay("shop", "large", fmt.Sprint(i), "alice", 6000)
+	size, err := strconv.Atoi(cmp.Or(os.Getenv("EFFECTD_BENCH_EFFECTS"), "100000"))
+	if err != nil {
+		b.Fatal(err)
 	}
-	user := w.signedIn("operator")
-	for _, path := range []string{"/", "/effects", "/effects?state=settled&resource=nobody", "/approvals", "/tasks", "/operations", "/operations/charge"} {
-		b.Run(path, func(b *testing.B) {
+	w := newLargeFixture(b, size, 900) // close to the limit for one principal
+	w.checkFigures()
+	waiting, err := w.as("approver").Pending(b.Context(), wire.PendingRequest{Limit: events.MaxBatch})
+	if err != nil {
+		b.Fatal(err)
+	}
+	batch := url.Values{}
+	for _, x := range waiting.Pending {
+		batch.Add("effect", string(x.EffectID))
+	}
+	for _, page := range []struct{ name, who, path string }{
+		{"needs", "operator", "/"}, {"effects", "operator", "/effects"}, {"filtered", "operator", "/effects?state=settled&resource=nobody"},
+		{"subtree", "operator", "/effects?task=company"}, {"effect", "operator", "/effects/" + string(w.unknown())},
+		{"approvals", "operator", "/approvals"}, {"tasks", "operator", "/tasks"}, {"task", "operator", "/task?id=company"},
+		{"operations", "operator", "/operations"}, {"operation", "operator", "/operations/op00"}, {"pause", "operator", "/pause?scope=tenant:"},
+		{"approver", "approver", "/"}, {"inbox", "approver", "/approvals"}, {"sign", "approver", "/approvals/sign?" + batch.Encode()},
+		{"log", "auditor", "/log"}, {"policy", "auditor", "/policy"},
+	} {
+		user := w.signedIn(page.who)
+		b.Run(page.name, func(b *testing.B) {
 			began := w.cpuTime()
 			for b.Loop() {
-				if status, text := user.get(path); status != http.StatusOK {
+				if status, text := user.get(page.path); status != http.StatusOK {
 					b.Fatal(text)
 				}
 			}
 			b.ReportMetric(float64((w.cpuTime()-began).Microseconds())/1000/float64(b.N), "cpu-ms/op")
 		})
 	}
+	user := w.signedIn("operator")
 	b.Run("followed", func(b *testing.B) {
 		const d = 16 * time.Second
 		rate, before := w.burst("before", 1<<30, d)

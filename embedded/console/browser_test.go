@@ -3,7 +3,6 @@ package console_test
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"image"
 	"image/color"
 	"image/draw"
@@ -11,16 +10,12 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
-
-	"github.com/effectd/effectd/aggregate/rehearsal"
 )
 
 // A window is a Chromium window.
@@ -177,63 +172,5 @@ func (b *window) screenshot(file string, whole bool) {
 	}
 	if err != nil {
 		b.Fatal(err)
-	}
-}
-
-// pictures lists the screenshots in docs/guides/console.md.
-var pictures = []struct {
-	file, who, path string
-	width           int64
-	dark            bool
-}{
-	{"console-needs.png", "operator", "/", 1000, false},
-	{"console-effect.png", "operator", "/effects/UNKNOWN", 1000, false},
-	{"console-phone.png", "approver", "/approvals", 360, true},
-}
-
-// docs/guides/console.md includes the screenshots. Set EFFECTD_PICTURES=../../docs/images to
-// regenerate them. To capture other pages, set it to another directory and list them in
-// EFFECTD_PAGES as USER:PATH.
-func TestPictures(t *testing.T) {
-	text, err := os.ReadFile("../../docs/guides/console.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range pictures {
-		if !strings.Contains(string(text), "](../images/"+p.file+")") {
-			t.Errorf("docs/guides/console.md does not show %s", p.file)
-		}
-		if at, err := os.Stat("../../docs/images/" + p.file); err != nil || at.Size() > 100<<10 {
-			t.Errorf("screenshot %s is missing or larger than 100 KiB: %v", p.file, err)
-		}
-	}
-	dir := os.Getenv("EFFECTD_PICTURES")
-	if dir == "" {
-		return
-	}
-	wanted := pictures
-	if pages := strings.Fields(os.Getenv("EFFECTD_PAGES")); len(pages) > 0 {
-		wanted = wanted[:0:0]
-		for i, page := range pages {
-			who, path, _ := strings.Cut(page, ":")
-			for width, dark := range map[int64]bool{360: true, 1280: false} {
-				wanted = append(wanted, pictures[0])
-				p := &wanted[len(wanted)-1]
-				p.file, p.who, p.path, p.width, p.dark = fmt.Sprint(i, "-", width, ".png"), who, path, width, dark
-			}
-		}
-	}
-	w := newBusyFixture(t)
-	(&browser{fixture: w}).register(rehearsal.NewDevice("phone", w.url), w.invite("approver"))
-	b := chromium(w)
-	as := ""
-	for _, p := range wanted {
-		if p.who != as {
-			b.signIn(p.who)
-			as = p.who
-		}
-		b.setViewport(p.width, p.dark)
-		b.visit(strings.ReplaceAll(p.path, "UNKNOWN", string(w.unknown())))
-		b.screenshot(filepath.Join(dir, p.file), p.file != "console-phone.png")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -47,8 +48,9 @@ type Health struct {
 // Config configures a [Console].
 type Config struct {
 	Node   Node
-	Hosts  []string // host names to accept in addition to loopback names
-	Public string   // public origin as browsers serialize it; if empty, only Hosts apply
+	Hosts  []string    // host names to accept in addition to loopback names
+	Public string      // public origin as browsers serialize it; if empty, only Hosts apply
+	Units  words.Units // how to display amounts
 	Logger *slog.Logger
 	Now    func() time.Time // the wall clock; default: time.Now
 }
@@ -58,6 +60,7 @@ type Console struct {
 	node      Node
 	hosts     []string
 	public    string
+	units     words.Units
 	logger    *slog.Logger
 	sessions  *sessions
 	history   *history
@@ -79,14 +82,14 @@ func New(c Config) (*Console, error) {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	s := &Console{node: c.Node, hosts: c.Hosts, public: c.Public, logger: c.Logger, sessions: newSessions(c.Now)}
+	s := &Console{node: c.Node, hosts: c.Hosts, public: c.Public, units: c.Units, logger: c.Logger, sessions: newSessions(c.Now)}
 	if c.Public != "" {
 		s.hosts = append(slices.Clone(c.Hosts), hostOf(c.Public))
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.history = &history{node: c.Node, now: c.Now, ctx: s.ctx}
 	var err error
-	if s.pages, err = parsePages(); err != nil {
+	if s.pages, err = parsePages(c.Units); err != nil {
 		return nil, err
 	}
 	mux := http.NewServeMux()
@@ -109,6 +112,7 @@ func New(c Config) (*Console, error) {
 		"GET /approvals/sign":          (*visit).sign,
 		"POST /approvals/sign":         (*visit).submitSigned,
 		"GET /tasks":                   (*visit).tasks,
+		"GET /task":                    (*visit).task,
 		"GET /operations":              (*visit).operations,
 		"GET /operations/{name}":       (*visit).operation,
 		"GET /log":                     (*visit).log,
@@ -116,6 +120,10 @@ func New(c Config) (*Console, error) {
 		"GET /":                        (*visit).notFound,
 		"GET /policy":                  (*visit).policy,
 		"POST /policy":                 (*visit).policy,
+		"GET /pause":                   (*visit).offerPause,
+		"POST /pause":                  (*visit).pause,
+		"GET /task/amend":              (*visit).amend,
+		"POST /task/amend":             (*visit).amend,
 		"POST /act":                    (*visit).act,
 		"POST /switch":                 (*visit).switchUser,
 		"POST /sign-out":               (*visit).signOut,

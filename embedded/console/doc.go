@@ -14,8 +14,11 @@
 //	C3  A sign-in link works once, through a POST. Opening it does not consume it.
 //	C4  A session ends when it expires, or when its user or the key that opened it is removed.
 //	C5  User input is rendered as text and never affects a page's layout or behavior.
-//	C6  Reading works without JavaScript. The cost of a page does not grow with the ledger.
+//	C6  Reading works without JavaScript. The cost of a page grows with the number of open effects
+//	    and tasks, and not with the ledger's history.
 //	C7  A passkey signing page shows everything that the signature covers, untruncated.
 //	C8  A page is as fresh as a NATS read: it includes every write acknowledged before the request.
 //	C9  A live page is also notified of changes that happened while it was disconnected.
+//	C10 A count or total covers everything that its label names, never just one page of a list.
+//	C11 A result reports what the ledger proves. An approval is not reported as a send.
 package console

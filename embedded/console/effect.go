@@ -1,6 +1,7 @@
 package console
 
 import (
+	"net/url"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -19,6 +20,9 @@ type effectPage struct {
 	Redacted bool                  // the user may not see payloads
 	Missing  *wire.Error           // the error from reading the history
 	Supports map[string]bool       // the contract's guarantees
+	Fields   []row                 // the part of the payload that the user may see
+	Response *wire.Response        // nil if none is kept, or the user may not read it
+	Pending  *wire.Pending         // set if this user may decide the effect
 }
 
 // A step is one event in the timeline.
@@ -28,6 +32,7 @@ type step struct {
 	After time.Duration // time since the previous step
 	First bool
 	Type  events.Type
+	Kind  string // selects the color, like the kind of a badge
 	Words string
 	By    string
 	Raw   events.Raw
@@ -35,22 +40,61 @@ type step struct {
 
 // effect serves the page of one effect.
 func (v *visit) effect() {
-	x, refusal := v.get(events.EffectID(v.r.PathValue("id")))
+	id := events.EffectID(v.r.PathValue("id"))
+	var pending *wire.Pending
+	if v.isApprover() {
+		pending = v.state().Pending(v.caller(), v.state().Effect(id), v.now())
+	}
+	// Notifications link here, and an approver who follows one wants to decide.
+	if pending != nil && !pending.Signed && len(v.passkeys()) > 0 && !v.r.URL.Query().Has("history") && !isRefresh(v.r) {
+		v.redirect("/approvals/sign?effect=" + url.QueryEscape(string(id)))
+		return
+	}
+	x, refusal := v.get(id)
 	if refusal != nil {
 		v.refuse(refusal)
 		return
 	}
-	body := effectPage{Effect: x, Supports: v.supports(x)}
+	body := effectPage{Effect: x, Supports: v.supports(x), Pending: pending}
 	body.Missing = v.timeline(&body)
+	body.Fields = v.payloadRows(x, body.Payload())
+	if x.Evidence != nil && x.Evidence.Status != 0 && x.Outcome != events.OutcomeSucceeded {
+		body.Response = v.response(id)
+	}
 	v.show("effect", page{Title: string(x.Operation) + " " + policy.Legible(x.Resource), Here: "/effects", Live: true, Body: body})
+}
+
+// Payload returns the payload, or only its exposed fields if the user may not see the rest.
+func (p effectPage) Payload() events.Raw {
+	switch {
+	case p.Request == nil:
+		return nil
+	case p.Sealed() || len(p.Request.Exposed) > 0 || p.Redacted:
+		return p.Request.Exposed
+	}
+	return p.Request.Payload
+}
+
+// The guarantees that actions need.
+const (
+	supportsQuery    = "query"
+	supportsResubmit = "resubmit_same_key"
+)
+
+type contractVersion struct {
+	name    events.OperationName
+	version int64
 }
 
 // supports returns the guarantees of x's contract.
 func (v *visit) supports(x *wire.Effect) map[string]bool {
-	if o := v.state().Operation(x.Operation, x.Version); o != nil {
-		return v.state().OperationView(o).Supports
+	key := contractVersion{x.Operation, x.Version}
+	if _, cached := v.supported[key]; !cached {
+		if o := v.state().Operation(x.Operation, x.Version); o != nil {
+			v.supported[key] = v.state().OperationView(o).Supports
+		}
 	}
-	return nil
+	return v.supported[key]
 }
 
 // timeline reads the effect's events into p, and extracts the request and the authorization.
@@ -82,14 +126,22 @@ func (p *effectPage) add(item wire.HistoryItem, ev *events.Event) {
 	if !s.First {
 		s.After = ev.Time.Sub(p.Steps[len(p.Steps)-1].Time)
 	}
-	p.Steps = append(p.Steps, s)
 	switch d := ev.Data.(type) {
 	case events.Prepared:
 		p.Request = &d
 	case events.Permitted:
 		p.Allowed = &d.Permit.Authorization
+	case events.Settled:
+		s.Kind = outcomeBadge(&wire.Effect{Outcome: d.Outcome, Means: d.Means}).Kind
+	case events.Completed:
+		s.Kind = outcomeBadge(&wire.Effect{Outcome: d.Outcome}).Kind
+	case events.Unknown:
+		s.Kind = "unknown"
+	case events.Refused, events.Contradicted, events.AdmissionRefused:
+		s.Kind = "bad"
 	default: // the effect's view already has the rest
 	}
+	p.Steps = append(p.Steps, s)
 }
 
 func actorLabel(a events.Actor) string {
@@ -142,15 +194,10 @@ func (p *page) Acting(x effectPage) effectActions { return effectActions{p, x, p
 
 // Unqueryable reports whether the effect is unknown and its contract has no query.
 func (a effectActions) Unqueryable() bool {
-	return isUnknown(a.Effect.Effect) && !a.Effect.Supports["query"]
+	return isUnknown(a.Effect.Effect) && !a.Effect.Supports[supportsQuery]
 }
 
 // Settles reports whether the user may settle the effect manually.
 func (a effectActions) Settles() bool {
 	return a.past == nil && a.may(wire.EffectSettle) && (isUnknown(a.Effect.Effect) || a.Effect.OpenJob())
-}
-
-// Resubmits reports whether the user may resend the effect with the same idempotency key.
-func (a effectActions) Resubmits() bool {
-	return a.past == nil && a.may(wire.EffectReconcile) && isUnknown(a.Effect.Effect) && a.Effect.Supports["resubmit_same_key"]
 }

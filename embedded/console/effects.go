@@ -29,7 +29,7 @@ func (effectsPage) Outcomes() []events.Outcome {
 // parseFilter reads the list filter from a query string or form.
 func parseFilter(q url.Values) wire.ListRequest {
 	return wire.ListRequest{State: q.Get("state"), Operation: events.OperationName(q.Get("operation")), TaskID: events.TaskID(q.Get("task")),
-		Since: q.Get("since"), Until: q.Get("until"), Cursor: q.Get("cursor"),
+		Subtasks: q.Get("task") != "", Since: q.Get("since"), Until: q.Get("until"), Cursor: q.Get("cursor"),
 		EffectFilter: wire.EffectFilter{RunID: events.RunID(q.Get("run")), Resource: q.Get("resource"), Outcome: events.Outcome(q.Get("outcome")),
 			Reason: events.Reason(q.Get("reason")), Principal: events.Principal(q.Get("principal")), Subject: q.Get("subject")}}
 }

@@ -3,6 +3,7 @@ package console_test
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -11,7 +12,9 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -65,9 +68,12 @@ type fixture struct {
 	service  *payments.Service
 	node     *embedded.Node
 	url      string // public URL of the console
+	producer *client.Client
+	stop     func() // stops the node
 	users    map[string]*client.Client
 	options  embedded.Options
 	config   string        // effectd.yaml
+	policy   string        // policy.cedar
 	trust    *tls.Config   // trusts the test's servers
 	dialAddr func() string // if set, returns the address to dial instead of resolving url
 }
@@ -79,7 +85,7 @@ func newFixture(t testing.TB, edits ...func(*fixture)) *fixture {
 	if testing.Verbose() {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
-	w := &fixture{TB: t, dir: filepath.Join(t.TempDir(), "data"), users: map[string]*client.Client{}, config: "limits: {effect_records: 1000000, live_bytes: 4GiB}\n"}
+	w := &fixture{TB: t, dir: filepath.Join(t.TempDir(), "data"), users: map[string]*client.Client{}, policy: rules, config: "node: node-1\nlimits: {effect_records: 1000000, live_bytes: 4GiB}\n"}
 	w.options = embedded.Options{Data: w.dir, Listen: "127.0.0.1:0", Console: "127.0.0.1:0", Logger: log}
 	var err error
 	if w.service, err = payments.Open("secret"); err != nil {
@@ -92,7 +98,7 @@ func newFixture(t testing.TB, edits ...func(*fixture)) *fixture {
 	for _, edit := range edits {
 		edit(w)
 	}
-	for name, text := range map[string]string{"operations/charge.yaml": payments.Contract(w.service.URL), "secrets/" + payments.Token: "secret\n", "policy.cedar": rules, "effectd.yaml": w.config,
+	for name, text := range map[string]string{"operations/charge.yaml": payments.Contract(w.service.URL) + "  resubmit_same_key: true\n", "secrets/" + payments.Token: "secret\n", "policy.cedar": w.policy, "effectd.yaml": w.config,
 		"operations/note.yaml": strings.Replace(noteContract, "ROOT", t.TempDir(), 1)} {
 		w.write(name, text)
 	}
@@ -100,18 +106,22 @@ func newFixture(t testing.TB, edits ...func(*fixture)) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
+	w.stop = sync.OnceFunc(func() {
+		if err := w.node.Stop(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
 	t.Cleanup(func() {
 		for _, c := range w.users {
 			c.Close()
 		}
-		if err := w.node.Stop(context.Background()); err != nil {
-			t.Error(err)
-		}
+		w.stop()
 	})
 	if w.url = w.node.Ready().ConsoleURL; w.url == "" {
 		t.Fatal("the node reports no console URL")
 	}
 	w.open("shop", 1_000_000)
+	w.producer = w.as("producer")
 	return w
 }
 
@@ -148,6 +158,35 @@ func (w *fixture) open(task events.TaskID, cents int64) {
 	if err != nil {
 		w.Fatal(err)
 	}
+}
+
+// openUnder opens a subtask.
+func (w *fixture) openUnder(parent, task events.TaskID, cents int64) {
+	w.Helper()
+	_, err := w.as("operator").TaskOpen(w.Context(), wire.TaskOpenRequest{TaskID: task, Parent: parent, Budgets: events.Amounts{"usd_cents": cents, "effects": 1_000_000},
+		Holders: []events.Actor{"main/producer"}, ExpiresInMS: (20 * time.Hour).Milliseconds()})
+	if err != nil {
+		w.Fatal(err)
+	}
+}
+
+func (w *fixture) pause(scope wire.PauseScope) {
+	w.Helper()
+	if _, err := w.as("operator").Pause(w.Context(), wire.PauseRequest{PauseScope: scope, Reason: "planned maintenance"}); err != nil {
+		w.Fatal(err)
+	}
+}
+
+// submit submits an effect of any operation, and returns it even if it was refused.
+func (w *fixture) submit(task events.TaskID, operation events.OperationName, step string, payload map[string]any, wait string) (wire.Effect, error) {
+	run, causal := events.RunID("run-"+step[len(step)-1:]), events.CausalID(step)
+	x, err := w.producer.Submit(w.Context(), wire.SubmitRequest{Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),
+		PrepareRequest: wire.PrepareRequest{TaskID: task, Operation: operation, Payload: events.CanonicalOf(payload),
+			SealedContext: wire.SealedContext{RunID: &run, CausalID: &causal}}})
+	if refusal := (*wire.Error)(nil); errors.As(err, &refusal) && refusal.Effect != nil {
+		return *refusal.Effect, nil
+	}
+	return x, err
 }
 
 // pay submits a charge. It waits until the effect is terminal, unless the charge needs approval.
@@ -222,7 +261,8 @@ func (w *fixture) transport() http.RoundTripper {
 // browser is an HTTP client that stores cookies and does not follow redirects.
 type browser struct {
 	*fixture
-	cookies []*http.Cookie
+	cookies  []*http.Cookie
+	location string // the target of the last response's redirect
 }
 
 // signedIn returns a browser that is signed in as a user.
@@ -264,8 +304,14 @@ func (b *browser) send(method, path string, form url.Values, headers ...string) 
 	if err != nil {
 		b.Fatal(err)
 	}
-	if got := answer.Cookies(); len(got) > 0 {
-		b.cookies = got
+	if to := answer.Header.Get("Location"); to != "" {
+		b.location = to
+	}
+	for _, got := range answer.Cookies() {
+		b.cookies = slices.DeleteFunc(slices.Clone(b.cookies), func(c *http.Cookie) bool { return c.Name == got.Name })
+		if got.MaxAge >= 0 {
+			b.cookies = append(b.cookies, got)
+		}
 	}
 	return answer.StatusCode, string(body)
 }

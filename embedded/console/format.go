@@ -7,9 +7,7 @@ import (
 	"html/template"
 	"io/fs"
 	"maps"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -29,22 +27,44 @@ const countOfEffects = aggregate.UnitEffects
 var templateFuncs = template.FuncMap{
 	"clock":    func(at events.Instant) template.HTML { return timeElement(at, at.Time().Format("15:04:05 UTC")) },
 	"badge":    badgeOf,
-	"money":    money,
 	"exact":    words.Amounts,
-	"plain":    policy.Legible,
-	"short":    func(s string) string { return truncate(policy.Legible(s), 120) },
+	"plain":    plain,
+	"rows":     rowsOf,
+	"count":    func(n int, one, many string) string { return words.Count(n, one, many) },
+	"excerpt":  func(s string) string { return lines(truncate(s, 400)) },
+	"short":    func(s any) string { return truncate(plain(s), 120) },
 	"pretty":   pretty,
 	"lines":    lines,
 	"evidence": func(e *events.Evidence) string { return policy.Legible(words.Evidence(e)) },
 	"why":      explainUnknown,
+	"refusal":  explainRefusal,
+	"detail":   refusalDetail,
 	"heldBy":   heldBy,
 	"length":   func(d time.Duration) string { return words.Duration(d) },
 	"holds":    displayCost,
 	"moment": func(at events.Instant) template.HTML {
 		return timeElement(at, at.Time().Format("2006-01-02 15:04:05 UTC"))
 	},
-	"words": func(s any) string { return strings.ReplaceAll(fmt.Sprint(s), "_", " ") },
+	"window": describeWindow,
+	"used":   limitPercent,
+	"scope":  scopeParam,
+	"actor":  actorLabel,
+	"words":  spaced,
 }
+
+// amountFuncs returns the template functions that format amounts.
+func amountFuncs(units words.Units) template.FuncMap {
+	return template.FuncMap{
+		"money":  func(a events.Amounts) string { return money(units, a) },
+		"amount": units.Format,
+	}
+}
+
+// plain returns a string of any type with the characters escaped that could alter its display.
+func plain(s any) string { return policy.Legible(fmt.Sprint(s)) }
+
+// spaced returns an identifier with spaces instead of underscores.
+func spaced(s any) string { return strings.ReplaceAll(fmt.Sprint(s), "_", " ") }
 
 // staticTag is the ETag of the static files.
 var staticTag = func() string {
@@ -93,7 +113,7 @@ func outcomeBadge(x *wire.Effect) badge {
 	switch outcome {
 	case events.OutcomeSucceeded:
 		if x.Means == events.MeansAccepted && x.Completion == nil {
-			return badge{"good", "✓", "accepted"}
+			return badge{"runs", "→", "accepted"}
 		}
 		return badge{"good", "✓", "succeeded"}
 	case events.OutcomeFailed:
@@ -108,13 +128,13 @@ func outcomeBadge(x *wire.Effect) badge {
 func explainUnknown(r events.Reason) string {
 	switch r {
 	case events.ReasonResponseLost:
-		return "The request reached the service, but the response was lost."
+		return "The connection failed before a complete response arrived. The request may have reached the service."
 	case events.ReasonTimeout:
 		return "The service did not respond in time."
 	case events.ReasonAdapterError:
 		return "The send was interrupted."
 	case events.ReasonDispatcherLost:
-		return "The sending node stopped before it received a response."
+		return "The sending node did not report a result in time. It may have stopped."
 	case events.ReasonUnclassified:
 		return "The service's response matched no rule in the contract."
 	case events.ReasonShutdown:
@@ -123,6 +143,23 @@ func explainUnknown(r events.Reason) string {
 		return "Part of the ledger's history is missing, and the effect may have been sent during that time."
 	}
 	return strings.ReplaceAll(string(r), "_", " ")
+}
+
+// refusalDetail returns the reason that a policy or a user gave for refusing an effect, or "".
+func refusalDetail(x *wire.Effect) string {
+	if x.Refusal != nil && x.Refusal.Reason != "" {
+		return x.Refusal.Reason
+	}
+	return x.Detail
+}
+
+// explainRefusal returns a sentence, without its period, that explains why an effect was refused.
+func explainRefusal(x *wire.Effect) string {
+	text := wire.RefusalError(x.Reason).Message
+	if detail := refusalDetail(x); detail != "" {
+		text += ": " + strings.TrimSuffix(detail, ".")
+	}
+	return plain(strings.ToUpper(text[:1]) + text[1:])
 }
 
 // heldBy explains why an admitted effect has not been sent yet.
@@ -134,22 +171,21 @@ func heldBy(by wire.HeldBy) string {
 		return "The service asked for a pause with Retry-After."
 	case wire.HeldByUnreachable:
 		return "The service cannot be reached."
+	case wire.HeldByPause:
+		return "Sending is paused."
 	case wire.HeldByConcurrency:
 		return "All send slots of the operation are in use."
 	}
 	return strings.ReplaceAll(string(by), "_", " ")
 }
 
-// cents matches currency units such as usd_cents.
-var cents = regexp.MustCompile(`^([a-z]{3})_cents$`)
-
 // money formats amounts for display, such as "USD 12.50, 3 calls". It includes the effect count
 // only if that is the only unit.
-func money(a events.Amounts) string {
+func money(units words.Units, a events.Amounts) string {
 	var parts []string
 	for _, u := range slices.Sorted(maps.Keys(a)) {
 		if u != countOfEffects || len(a) == 1 {
-			parts = append(parts, amount(u, a[u]))
+			parts = append(parts, units.Format(u, a[u]))
 		}
 	}
 	if len(parts) == 0 {
@@ -158,33 +194,11 @@ func money(a events.Amounts) string {
 	return strings.Join(parts, ", ")
 }
 
-func amount(u events.Unit, n int64) string {
-	if m := cents.FindStringSubmatch(string(u)); m != nil {
-		sign := ""
-		if n < 0 {
-			sign, n = "−", -n
-		}
-		rest := strconv.FormatInt(100+n%100, 10)[1:]
-		return strings.ToUpper(m[1]) + " " + sign + groupDigits(n/100) + "." + rest
-	}
-	return groupDigits(n) + " " + strings.ReplaceAll(string(u), "_", " ")
-}
-
-// groupDigits formats n with a thin space as the thousands separator.
-func groupDigits(n int64) string {
-	text, sign := strconv.FormatInt(n, 10), ""
-	if n < 0 {
-		text, sign = text[1:], "−"
-	}
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "\u202f" + text[i:]
-	}
-	return sign + text
-}
-
 // displayCost returns an effect's final cost, its reservation, or else its maximum cost.
 func displayCost(x *wire.Effect) events.Amounts {
 	switch {
+	case x.Completion != nil:
+		return addAmounts(maps.Clone(x.Cost), x.Completion.Cost)
 	case x.State == wire.StateSettled:
 		return x.Cost
 	case len(x.Reservation) > 0:

@@ -158,9 +158,9 @@ func TestSwitchUser(t *testing.T) {
 	if status, text := b.post(strings.TrimPrefix(w.link("approver"), w.url), nil); status != http.StatusSeeOther {
 		t.Fatalf("%d\n%s", status, text)
 	}
-	status, text := b.get("/approvals?effect=" + string(waits.EffectID) + "&effect=;reboot")
+	status, text := b.get("/approvals/sign?effect=" + string(waits.EffectID))
 	checkResponse(t, "an approver", status, http.StatusOK, text, "effectd approve "+string(waits.EffectID)+" --as approver</pre>", "effectd deny "+string(waits.EffectID)+" --as approver", "more than USD 50.00 is looked at", "Switch to main/operator")
-	if strings.Contains(text, ";reboot") {
+	if _, text = b.get("/approvals/sign?effect=" + string(waits.EffectID) + "&effect=%3Breboot"); strings.Contains(text, ";reboot") {
 		t.Error("a displayed command contains input from the URL")
 	}
 	status, text = b.post("/switch", url.Values{"token": {b.token()}, "user": {"main/auditor"}})

@@ -30,6 +30,7 @@ const (
 	cpuShare           = 0.02                 // fraction of one CPU for a few pages
 	manyPages          = 200                  // with this many pages, the CPU share is halved
 	defaultRenderCost  = 5 * time.Millisecond // render time assumed before the first measurement
+	heartbeatInterval  = 5 * time.Second      // static/live.js warns after several are missing
 	pollInterval       = 200 * time.Millisecond
 )
 
@@ -81,8 +82,22 @@ func (v *visit) live() {
 	defer cancel()
 	defer context.AfterFunc(v.ctx, cancel)()
 	id := events.EffectID(v.r.URL.Query().Get("effect"))
-	send := func(format string, args ...any) { _, _ = fmt.Fprintf(v.w, format, args...); out.Flush() }
+	var writing sync.Mutex
+	send := func(format string, args ...any) {
+		writing.Lock()
+		defer writing.Unlock()
+		_, _ = fmt.Fprintf(v.w, format, args...)
+		out.Flush()
+	}
 	send("retry: 2000\n: the ledger is at %d\n\n", v.seq)
+	// A frozen node or a broken network leaves the connection open, so the page needs heartbeats.
+	var heartbeats sync.WaitGroup
+	defer func() { cancel(); heartbeats.Wait() }()
+	heartbeats.Go(func() {
+		for wait.For(ctx, heartbeatInterval) {
+			send("event: alive\ndata\n\n")
+		}
+	})
 	current := markOf(v.node.State(), id)
 	after, err := strconv.ParseUint(v.r.URL.Query().Get("after"), 10, 64)
 	// changed while the page was loading or disconnected (C9)

@@ -2,6 +2,7 @@ package console
 
 import (
 	"net/url"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
@@ -24,6 +25,11 @@ func (p noEffectPage) RawStatement() events.Raw { return events.Raw(p.Statement)
 func (v *visit) settleNoEffect() {
 	id, form := events.EffectID(v.r.PathValue("id")), v.r.PostForm
 	r := wire.SettleRequest{EffectID: id, Outcome: events.OutcomeNoEffect, Evidence: parseEvidence(form), Statement: form.Get("statement")}
+	if strings.TrimSpace(form.Get("source")) == "" || strings.TrimSpace(form.Get("reference")) == "" {
+		v.session.setNotice(&notice{Text: "Enter the source and the reference that show that nothing happened."})
+		v.redirect("/effects/" + url.PathEscape(string(id)))
+		return
+	}
 	if assertion := parseWebAuthn(v.r); assertion.Signature != "" {
 		r.WebAuthn = &assertion
 		x, refusal := call[*wire.Effect](v, wire.EffectSettle, r)

@@ -12,13 +12,16 @@ import (
 
 // operationsPage lists the current contracts.
 type operationsPage struct {
-	Items []operationRow
+	Items []*operationRow
 }
 
 type operationRow struct {
 	wire.Operation
 	Failing *monitor.Failure
-	Recent  tally
+	Recent  tally // the latest effects that the user may see
+	Unknown int
+	Pauses  []wire.Pause // those that cover the operation
+	Total   int64        // all effects on record; 0 if the user may not read the ledger's usage
 }
 
 // Guarantees returns the sorted names of the contract's guarantees.
@@ -77,38 +80,65 @@ type part struct {
 	Count       int64
 }
 
-// recentEffects is the number of effects that the statistics cover.
-const recentEffects = 500
+// The number of an operation's latest effects whose outcomes a page shows.
+const (
+	recentInList = 25
+	recentOnPage = 500
+)
 
-// operations lists the contracts with the outcomes of their recent effects.
-func (v *visit) operations() {
-	failing := map[events.OperationName]*monitor.Failure{}
-	if v.past == nil {
-		for _, f := range v.node.Health().Failing {
-			failing[f.Operation] = &f
-		}
-	}
-	tallies := map[events.OperationName]*tally{}
-	list, refusal := v.list(wire.ListRequest{Limit: recentEffects})
-	if refusal != nil {
-		list = &wire.List[*wire.Effect]{} // a role that cannot list effects can still see contracts
-	}
-	for _, x := range list.Items {
-		if tallies[x.Operation] == nil {
-			tallies[x.Operation] = &tally{}
-		}
-		tallies[x.Operation].add(x)
-	}
-	body := operationsPage{}
+// operationRows returns a row for the latest version of each contract, without Recent.
+func (v *visit) operationRows() []*operationRow {
 	s := v.state()
+	var all []*operationRow
+	byName := map[events.OperationName]*operationRow{}
 	for _, o := range latestVersions(s.Operations()) {
-		row := operationRow{Operation: s.OperationView(o), Failing: failing[o.Contract.Name]}
-		if t := tallies[o.Contract.Name]; t != nil {
-			row.Recent = *t
+		row := &operationRow{Operation: s.OperationView(o), Pauses: v.pausesOver(wire.PauseScope{Operation: o.Contract.Name})}
+		all, byName[row.Name] = append(all, row), row
+	}
+	if v.past == nil {
+		for _, f := range v.health().Failing {
+			if row := byName[f.Operation]; row != nil {
+				row.Failing = &f
+			}
 		}
-		body.Items = append(body.Items, row)
+	}
+	v.eachOpen(wire.StateUnknown, func(x *wire.Effect) {
+		if row := byName[x.Operation]; row != nil {
+			row.Unknown++
+		}
+	})
+	s.EachTotal(func(t *aggregate.Total) bool {
+		if row := byName[t.Operation]; row != nil && t.Tenant == v.who.Tenant && v.may(wire.LedgerUsage) {
+			row.Total += t.Records()
+		}
+		return true
+	})
+	return all
+}
+
+// operations lists the contracts with the outcomes of their latest effects.
+func (v *visit) operations() {
+	body := operationsPage{Items: v.operationRows()}
+	for _, row := range body.Items {
+		recent, refusal := v.recent(row.Name, recentInList)
+		if refusal != nil {
+			v.refuse(refusal)
+			return
+		}
+		for _, x := range recent {
+			row.Recent.add(x)
+		}
 	}
 	v.show("operations", page{Title: "Operations", Here: "/operations", Live: true, Body: body})
+}
+
+// recent returns the latest n effects of an operation. A role that cannot list effects gets none,
+// and can still see the contracts.
+func (v *visit) recent(name events.OperationName, n int) ([]*wire.Effect, *wire.Error) {
+	if !v.may(wire.EffectList) {
+		return nil, nil
+	}
+	return v.latest(wire.ListRequest{Operation: name}, n)
 }
 
 // latestVersions returns the latest version of each contract.
@@ -127,7 +157,7 @@ func latestVersions(all []*aggregate.Operation) (out []*aggregate.Operation) {
 
 // operationPage shows one contract and the outcomes of its recent effects.
 type operationPage struct {
-	operationRow
+	*operationRow
 	Text     string
 	MaxSends int // maximum concurrent sends
 	Sending  int64
@@ -152,19 +182,25 @@ const columns = 48
 
 // operation serves the page of one contract.
 func (v *visit) operation() {
-	s, name := v.state(), events.OperationName(v.r.PathValue("name"))
-	all := latestVersions(s.Operations())
-	i := slices.IndexFunc(all, func(o *aggregate.Operation) bool { return o.Contract.Name == name })
+	name, all := events.OperationName(v.r.PathValue("name")), v.operationRows()
+	i := slices.IndexFunc(all, func(o *operationRow) bool { return o.Name == name })
 	if i < 0 {
 		v.refuse(wire.FieldError(wire.UnknownOperation, "operation", "no such operation"))
 		return
 	}
-	o := all[i]
-	body := operationPage{operationRow: operationRow{Operation: s.OperationView(o)}, Text: o.Contract.Text, MaxSends: o.Contract.Concurrency}
-	list, refusal := v.list(wire.ListRequest{Operation: name, Limit: recentEffects})
-	if refusal == nil {
-		body.summarize(list.Items, v.now())
+	contract := v.state().Operation(name, all[i].Version).Contract
+	body := operationPage{operationRow: all[i], Text: contract.Text, MaxSends: contract.Concurrency}
+	recent, refusal := v.recent(name, recentOnPage)
+	if refusal != nil {
+		v.refuse(refusal)
+		return
 	}
+	body.summarize(recent, v.now())
+	v.eachOpen(wire.StateDispatched, func(x *wire.Effect) {
+		if x.Operation == name {
+			body.Sending++
+		}
+	})
 	v.show("operation", page{Title: string(name), Here: "/operations", Live: true, Body: body})
 }
 
@@ -180,13 +216,10 @@ func (p *operationPage) summarize(items []*wire.Effect, now events.Instant) {
 	highest := int64(1)
 	for _, x := range items {
 		p.Recent.add(x)
-		if x.State == wire.StateDispatched {
-			p.Sending++
-		}
 		if x.State == wire.StateSettled && x.Receipt != nil {
 			durations = append(durations, x.UpdatedAt.Sub(x.Receipt.CommittedAt))
 		}
-		c := &p.Columns[min(columns-1, int(float64(columns)*float64(x.CreatedAt.Sub(p.From))/float64(span)))]
+		c := &p.Columns[max(0, min(columns-1, int(float64(columns)*float64(x.CreatedAt.Sub(p.From))/float64(span))))]
 		c.add(x)
 		highest = max(highest, c.All())
 	}

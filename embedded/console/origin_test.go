@@ -110,15 +110,15 @@ func TestBehindProxy(t *testing.T) {
 	phone := rehearsal.NewDevice("phone", w.url)
 	approver := &browser{fixture: w}
 	approver.register(phone, w.invite("approver"))
-	w.pay("shop", "r", "1", "alice", 6000)
-	status, text = approver.get("/approvals")
-	checkResponse(t, "the passkey's origin", status, http.StatusOK, text, "Approve…")
+	sign := "/approvals/sign?effect=" + string(w.pay("shop", "r", "1", "alice", 6000).EffectID)
+	status, text = approver.get(sign)
+	checkResponse(t, "the passkey's origin", status, http.StatusOK, text, `data-passkey="sign"`)
 
 	// The passkey does not work on the console's local origin.
 	w.url, w.dialAddr = w.local().String(), nil
-	status, text = w.signedIn("approver").get("/approvals")
+	status, text = w.signedIn("approver").get(sign)
 	checkResponse(t, "another origin", status, http.StatusOK, text, "Your passkey was registered on", p.Listener.Addr().String()[len("127.0.0.1"):], "effectd user invite approver")
-	if strings.Contains(text, "Approve…") {
+	if strings.Contains(text, `data-passkey="sign"`) {
 		t.Error("a passkey is offered on the wrong origin")
 	}
 }
@@ -179,7 +179,7 @@ func approveWithPasskey(t *testing.T, w *fixture, address string) {
 	c.waitForText("Nothing awaits your approval")
 	w.pay("shop", "r", "1", "alice", 6000)
 	c.visit("/approvals")
-	c.click(`//a[.="Approve…"]`)
+	c.click(`a.what`)
 	c.click(`form[data-passkey] button:enabled`)
 	c.waitForText("with a signed approval")
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -32,11 +33,12 @@ type page struct {
 type notice struct {
 	Good bool
 	Text string
+	Next *nextLink // after a decision, the next effect to decide
 }
 
 // parsePages parses each page template together with the shared frame.
-func parsePages() (map[string]*template.Template, error) {
-	frame, err := template.New("").Funcs(templateFuncs).ParseFS(pageFiles, "pages/frame.html", "pages/parts.html")
+func parsePages(units words.Units) (map[string]*template.Template, error) {
+	frame, err := template.New("").Funcs(templateFuncs).Funcs(amountFuncs(units)).ParseFS(pageFiles, "pages/frame.html", "pages/parts.html")
 	if err != nil {
 		return nil, fmt.Errorf("parse console frame template: %w", err)
 	}
@@ -198,7 +200,19 @@ func (p *page) Token() string { return p.session.token }
 func (p *page) Ledger() events.LedgerID { return p.node.State().Head().LedgerID }
 
 // Health returns the node's health.
-func (p *page) Health() Health { return p.node.Health() }
+func (p *page) Health() Health { return p.health() }
+
+// May reports whether the page shows the present and the user's role is allowed to use verb.
+func (p *page) May(verb wire.Verb) bool { return p.past == nil && p.may(verb) }
+
+// A scoped is the data for a partial template that needs the page as well as one item.
+type scoped struct {
+	*page
+	It any
+}
+
+// With returns the page together with an item.
+func (p *page) With(it any) scoped { return scoped{p, it} }
 
 // To builds a URL from a path and alternating query names and values.
 func (p *page) To(to string, query ...any) string {

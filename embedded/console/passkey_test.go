@@ -54,7 +54,7 @@ func passkeyForm(s events.WebAuthn, more ...string) url.Values {
 // register registers a device with an invitation, which also signs the user in.
 func (b *browser) register(d *rehearsal.Device, invitation string) {
 	b.Helper()
-	if status, text := b.get(invitation); status != http.StatusOK || !strings.Contains(text, "main/approver") {
+	if status, text := b.get(invitation); status != http.StatusOK || !strings.Contains(text, "Register a passkey") {
 		b.Fatalf("%d\n%s", status, text)
 	}
 	w, key := d.Register(strings.TrimPrefix(invitation, "/invitations/"))
@@ -193,12 +193,11 @@ func TestPasskeyInBrowser(t *testing.T) {
 		c.waitForText(do)
 	}
 	c.visit("/effects/" + string(one.EffectID))
-	c.click(`//a[.="Approve…"]`)
 	if !strings.Contains(c.waitForText("Exact statement to sign"), "the end") {
 		t.Error("the page truncates signed data")
 	}
 	sign("with a signed approval")
-	c.visit("/approvals")
+	c.click(`a[rel=next]`)
 	c.click(`//a[.="Deny…"]`)
 	c.run(chromedp.SendKeys(`input[name=reason]`, "not ours"))
 	sign("not ours")
@@ -209,11 +208,12 @@ func TestPasskeyInBrowser(t *testing.T) {
 	w.pay("shop", "r", "3", "bob", 7000)
 	w.pay("shop", "r", "4", "carla", 8000)
 	c.visit("/approvals")
-	c.waitForText("The same payload was denied")
+	c.waitForText("denied before")
 	c.run(chromedp.Click(`label.every input`))
 	c.click(`button[value=approve]`)
 	c.waitForText("Approve 2 effects, USD 150.00?")
-	sign("Approve: 2 of 2 done")
+	c.waitForText("The same payload was denied")
+	sign("Approve: 2 sent")
 
 	// An operator settles an unknown effect as no_effect.
 	lost := w.payUnknown("r", "lost", "dora", 900)

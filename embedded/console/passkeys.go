@@ -130,7 +130,7 @@ func (s *Console) signInWithPasskey(w http.ResponseWriter, r *http.Request) {
 		s.signedOut(w, http.StatusForbidden, "Sign-in failed: "+policy.Legible(err.Error()))
 		return
 	}
-	s.startPasskeySession(w, r, signed.CredentialID, "/")
+	s.startPasskeySession(w, r, signed.CredentialID, s.takeReturnPath(w, r))
 }
 
 // parseWebAuthn reads the WebAuthn fields from a form.
@@ -145,8 +145,10 @@ func (s *Console) hasKey(u events.User, key string) bool {
 }
 
 // Passkeys returns the IDs of the user's passkeys for this origin.
-func (p *page) Passkeys() []string {
-	return passkeysOn(p.origin(p.r), p.node.State().Passkeys(p.user))
+func (p *page) Passkeys() []string { return p.passkeys() }
+
+func (v *visit) passkeys() []string {
+	return passkeysOn(v.origin(v.r), v.node.State().Passkeys(v.user))
 }
 
 // passkeysOn returns the ids of the passkeys that were registered on an origin.

@@ -64,6 +64,9 @@ func (v *visit) runTrial(p *policyPage) bool {
 		known = append(known, policy.Operation{Name: o.Contract.Name, Exposes: o.Contract.Exposes, Units: o.Contract.Units})
 	}
 	candidate, err := policy.Parse([]byte(p.Text), known)
+	if err == nil {
+		err = candidate.CheckQuorums()
+	}
 	if err != nil {
 		var errs policy.Faults
 		if errors.As(err, &errs) {

@@ -65,6 +65,25 @@ func (v *visit) list(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error)
 	return v.past.then.List(part, events.EffectID(r.Cursor), limit), nil
 }
 
+// latest returns the newest n effects that match r. It returns fewer only if no more match, because
+// it follows the cursor of a page that ended early.
+func (v *visit) latest(r wire.ListRequest, n int) (all []*wire.Effect, _ *wire.Error) {
+	for len(all) < n {
+		r.Limit = int64(min(n-len(all), maxListPage))
+		list, refusal := v.list(r)
+		if refusal != nil {
+			return nil, refusal
+		}
+		if all, r.Cursor = append(all, list.Items...), list.Cursor; r.Cursor == "" {
+			break
+		}
+	}
+	return all, nil
+}
+
+// maxListPage is the largest limit that the list verbs accept.
+const maxListPage = 500
+
 // get returns one effect.
 func (v *visit) get(id events.EffectID) (*wire.Effect, *wire.Error) {
 	if v.past == nil {
@@ -75,6 +94,18 @@ func (v *visit) get(id events.EffectID) (*wire.Effect, *wire.Error) {
 		return nil, wire.NoSuchEffect()
 	}
 	return x, refusal
+}
+
+// getTask returns one task.
+func (v *visit) getTask(id events.TaskID) (*wire.Task, *wire.Error) {
+	if v.past == nil {
+		return call[*wire.Task](v, wire.TaskGet, wire.TaskGetRequest{TaskID: id})
+	}
+	t := v.state().Task(v.who.Tenant, id)
+	if t == nil {
+		return nil, wire.NoSuchTask("id")
+	}
+	return v.state().TaskViewAt(t, v.now(), aggregate.LimitScope{}), nil
 }
 
 // taskList returns a page of tasks, ordered by ID.

@@ -1,9 +1,12 @@
 package console
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/base64"
+	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/policy"
@@ -13,7 +16,7 @@ import (
 
 // signPage shows everything that one passkey signature covers.
 type signPage struct {
-	approvalsPage
+	Items     []*approval
 	Deny      bool
 	Stated    []wire.Stated // one statement per effect
 	Statement string        // the statement to be signed
@@ -24,8 +27,13 @@ type signPage struct {
 func (v *visit) sign() {
 	q := v.r.URL.Query()
 	body := signPage{Deny: q.Get("do") == "deny"}
-	ids := q["effect"]
-	if len(ids) == 0 || len(ids) > events.MaxBatch || !v.may(wire.PermitApprove) || v.past != nil {
+	var ids []string
+	for _, id := range q["effect"] {
+		if len(ids) <= events.MaxBatch && !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) == 0 || len(ids) > events.MaxBatch || !v.isApprover() {
 		v.redirect("/approvals")
 		return
 	}
@@ -35,7 +43,9 @@ func (v *visit) sign() {
 			v.refuse(refusal)
 			return
 		}
-		if len(list.Pending) == 0 {
+		s := v.state()
+		e := s.Effect(events.EffectID(id))
+		if len(list.Pending) == 0 || e == nil || list.Pending[0].Signed && !body.Deny {
 			body.Skipped++
 			continue
 		}
@@ -44,7 +54,8 @@ func (v *visit) sign() {
 		if body.Deny {
 			text = x.DenyStatement
 		}
-		body.Items, body.Stated = append(body.Items, x), append(body.Stated, wire.Stated{EffectID: x.EffectID, Statement: text})
+		body.Items = append(body.Items, &approval{Effect: s.View(e, v.now()), Pending: &x})
+		body.Stated = append(body.Stated, wire.Stated{EffectID: x.EffectID, Statement: text})
 	}
 	if len(body.Items) > 0 {
 		var err error
@@ -53,7 +64,10 @@ func (v *visit) sign() {
 			return
 		}
 	}
-	body.Denied = v.denials(body.Items)
+	v.describe(body.Items)
+	if !body.Deny {
+		v.forecast(body.Items)
+	}
 	v.show("sign", page{Title: body.Verb(), Here: "/approvals", Body: body})
 }
 
@@ -83,38 +97,6 @@ func newNonce() string {
 	return base64.RawURLEncoding.EncodeToString(random[:])
 }
 
-// maxDenials is the number of recent denials to search.
-const maxDenials = 500
-
-// denials maps each pending effect to the most recently denied effect with the same payload.
-func (v *visit) denials(of []wire.Pending) map[events.EffectID]*wire.Effect {
-	r := wire.ListRequest{State: string(wire.StateRefused), Limit: maxDenials}
-	r.Reason = events.ReasonApprovalDenied
-	list, refusal := call[*wire.List[*wire.Effect]](v, wire.EffectList, r)
-	if refusal != nil || len(of) == 0 { // a user who cannot list denials decides without them
-		return nil
-	}
-	payload := func(id events.EffectID) string {
-		if e := v.state().Effect(id); e != nil {
-			return string(e.Prepared.Binding.Operation) + " " + string(e.Prepared.Binding.PayloadSHA256)
-		}
-		return ""
-	}
-	newest := map[string]*wire.Effect{}
-	for _, x := range list.Items {
-		if key := payload(x.EffectID); key != "" && newest[key] == nil {
-			newest[key] = x
-		}
-	}
-	out := map[events.EffectID]*wire.Effect{}
-	for _, x := range of {
-		if was := newest[payload(x.EffectID)]; was != nil {
-			out[x.EffectID] = was
-		}
-	}
-	return out
-}
-
 // submitSigned submits an approval or denial that was signed with a passkey.
 func (v *visit) submitSigned() {
 	form := v.r.PostForm
@@ -133,11 +115,7 @@ func (v *visit) submitSigned() {
 	if len(ids) == 1 {
 		r.EffectID = events.EffectID(ids[0])
 		x, refusal := call[*wire.Effect](v, verb, r)
-		if refusal != nil {
-			v.session.setNotice(&notice{Text: policy.Legible(refusal.Error())})
-		} else {
-			v.session.setNotice(&notice{Good: true, Text: policy.Legible(describeResult(&action{Verb: verb}, x))})
-		}
+		v.session.setNotice(v.decisionNotice(verb, x, refusal))
 		v.redirect("/effects/" + url.PathEscape(ids[0]))
 		return
 	}
@@ -151,18 +129,32 @@ func (v *visit) submitSigned() {
 		v.refuse(refusal)
 		return
 	}
-	body := actPage{action: &action{Label: label}}
+	results := make([]actionResult, len(all.Items))
 	for i, x := range all.Items {
-		e := actionResult{x.Effect, x.Error}
-		if e.Effect == nil {
-			e.Effect = &wire.Effect{EffectID: stated[i].EffectID}
-		}
-		if e.Refusal == nil {
-			body.Done++
-		}
-		body.Results = append(body.Results, e)
+		results[i] = actionResult{Effect: cmp.Or(x.Effect, &wire.Effect{EffectID: stated[i].EffectID}), Refusal: x.Error}
 	}
-	v.show("act", page{Title: label, Here: "/approvals", Body: body})
+	v.awaitSends(results)
+	body := newResultsPage(label, verb, results)
+	body.Next = v.nextApproval()
+	v.show("results", page{Title: label, Here: "/approvals", Body: body})
+}
+
+// decisionNotice reports the result of a decision about one effect.
+func (v *visit) decisionNotice(verb wire.Verb, x *wire.Effect, refusal *wire.Error) *notice {
+	if refusal != nil {
+		return &notice{Text: policy.Legible(refusal.Error())}
+	}
+	result := []actionResult{{Effect: x}}
+	v.awaitSends(result)
+	is := verdictOf(verb, result[0].Effect, nil)
+	text := "Done: " + is.Words + "."
+	switch x := result[0].Effect; {
+	case x.State == wire.StatePrepared && x.Permit != nil && x.Permit.Approvals != nil:
+		text = fmt.Sprintf("Signed: %d of %d approvals. Nothing is sent until the others have signed.", len(*x.Permit.Approvals), x.Permit.Needed)
+	case !is.IsGood:
+		text = "Your approval is recorded. Result: " + is.Words + "."
+	}
+	return &notice{Good: is.IsGood, Text: text, Next: v.nextApproval()}
 }
 
 // Verb returns the label of the button.
@@ -174,14 +166,53 @@ func (p signPage) Verb() string {
 }
 
 // Total returns the maximum total cost of the effects.
-func (p signPage) Total() events.Amounts {
-	sum := events.Amounts{}
-	for _, x := range p.Items {
-		for u, n := range p.Cost(x) {
-			sum[u] += n
-		}
+func (p signPage) Total() (sum events.Amounts) {
+	for _, a := range p.Items {
+		sum = addAmounts(sum, a.MaxCost)
 	}
 	return sum
+}
+
+// Uncovered returns the effects that would be approved but not admitted.
+func (p signPage) Uncovered() *group {
+	g := &group{}
+	for _, a := range p.Items {
+		if a.Shortfall != "" {
+			g.add(a.Effect)
+		}
+	}
+	return g
+}
+
+// Lifting returns the number of effects that are duplicates, or whose approval lifts a control.
+func (p signPage) Lifting() (n int) {
+	for _, a := range p.Items {
+		if a.Pending.Duplicate != nil || a.Pending.Lifts != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// IsUniform reports whether there are several effects, all with the same requester and reason. The
+// page then shows these once.
+func (p signPage) IsUniform() bool {
+	return len(p.Items) > 1 && !slices.ContainsFunc(p.Items, func(a *approval) bool {
+		first := p.Items[0]
+		return a.Principal != first.Principal || a.Subject != first.Subject || a.PolicyReason() != first.PolicyReason()
+	})
+}
+
+// Opposite returns the URL of the opposite decision about the same effects.
+func (p signPage) Opposite() string {
+	q := url.Values{"do": {"deny"}}
+	if p.Deny {
+		q.Set("do", "approve")
+	}
+	for _, a := range p.Items {
+		q.Add("effect", string(a.EffectID))
+	}
+	return "/approvals/sign?" + q.Encode()
 }
 
 // StatementAt returns the statement of the nth effect, for display.

@@ -32,7 +32,8 @@ func (s *Console) offerSignIn(w http.ResponseWriter, r *http.Request) {
 
 // signIn starts a session from a link.
 func (s *Console) signIn(w http.ResponseWriter, r *http.Request) {
-	s.begin(w, r, r.PathValue("link"), "/")
+	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
+	s.begin(w, r, r.PathValue("link"), s.takeReturnPath(w, r))
 }
 
 // begin consumes a link, sets the session cookie and redirects to the path to.
@@ -52,7 +53,11 @@ func (s *Console) begin(w http.ResponseWriter, r *http.Request, link, to string)
 
 // setCookie sets the session cookie. A negative lifetime deletes it.
 func (s *Console) setCookie(w http.ResponseWriter, r *http.Request, secret string, life time.Duration) {
-	http.SetCookie(w, &http.Cookie{Name: s.cookieName(r), Value: secret, Path: "/", HttpOnly: true, Secure: s.isHTTPS(r), SameSite: http.SameSiteStrictMode, MaxAge: int(life.Seconds())})
+	s.setNamedCookie(w, r, s.cookieName(r), secret, life)
+}
+
+func (s *Console) setNamedCookie(w http.ResponseWriter, r *http.Request, name, value string, life time.Duration) {
+	http.SetCookie(w, &http.Cookie{Name: name, Value: value, Path: "/", HttpOnly: true, Secure: s.isHTTPS(r), SameSite: http.SameSiteStrictMode, MaxAge: int(life.Seconds())})
 }
 
 // switchUser switches to another user who is signed in with the same browser.
@@ -76,9 +81,15 @@ func (v *visit) signOut() {
 	v.redirect("/")
 }
 
+// signedOutPage explains how to sign in.
+type signedOutPage struct {
+	Error string
+	Next  string // the page to open afterwards
+}
+
 // signedOut renders the sign-in instructions, with an optional error message.
 func (s *Console) signedOut(w http.ResponseWriter, status int, why string) {
-	s.render(w, status, "signedout", &page{Title: "Sign in", Body: why})
+	s.render(w, status, "signedout", &page{Title: "Sign in", Body: signedOutPage{Error: why}})
 }
 
 // isCrossSiteNavigation reports whether r followed a link from another site. The browser omits the

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/effectd/effectd/events"
@@ -20,8 +19,23 @@ type taskRow struct {
 	*wire.Task
 	Depth    int
 	Budgets  []budget
-	Finished bool // closed or expired
+	Finished bool // the task or an ancestor is closed or has expired
+	Expired  bool
+	Paused   bool
 }
+
+// taskRow returns a task's row. It includes the effect count only if that is nearly exhausted or is
+// the only budget.
+func (v *visit) taskRow(t *wire.Task, depth int) taskRow {
+	budgets := slices.DeleteFunc(budgetsOf(t), func(b budget) bool {
+		return b.Unit == countOfEffects && len(t.Budgets) > 1 && b.Percent() < budgetWarnPercent
+	})
+	return taskRow{Task: t, Depth: min(depth, maxIndent), Budgets: budgets, Finished: v.hasEnded(t.TaskID), Expired: t.ExpiresAt <= v.now(),
+		Paused: len(v.pausesOver(wire.PauseScope{TaskID: t.TaskID})) > 0}
+}
+
+// maxIndent is the depth beyond which rows are not indented further.
+const maxIndent = 3
 
 // tasks serves the task tree.
 func (v *visit) tasks() {
@@ -61,7 +75,7 @@ func (v *visit) tree(tasks []*wire.Task) (rows []taskRow) {
 		for _, last := range []bool{false, true} {
 			for _, t := range children[parent] {
 				if isFinished(t) == last {
-					rows = append(rows, taskRow{t, depth, budgetsOf(t), last})
+					rows = append(rows, v.taskRow(t, depth))
 					walk(t.TaskID, depth+1)
 				}
 			}
@@ -69,17 +83,4 @@ func (v *visit) tree(tasks []*wire.Task) (rows []taskRow) {
 	}
 	walk("", 0)
 	return rows
-}
-
-// budgetsOf returns a task's budgets. The effect count is included only if it is nearly exhausted
-// or is the only budget.
-func budgetsOf(t *wire.Task) (all []budget) {
-	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
-		b := t.Budgets[u]
-		one := budget{t.TaskID, u, b.Max, b.Spent, b.Reserved}
-		if u != countOfEffects || len(t.Budgets) == 1 || one.Percent() >= budgetWarnPercent {
-			all = append(all, one)
-		}
-	}
-	return all
 }

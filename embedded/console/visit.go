@@ -3,6 +3,7 @@ package console
 import (
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -25,6 +26,9 @@ type visit struct {
 	began   time.Time
 	seq     uint64  // last entry when the request began; the page includes it
 	past    *moment // past state to show, or nil for the present
+
+	health    func() Health                       // computed at most once
+	supported map[contractVersion]map[string]bool // cache of [visit.supports]
 }
 
 // maxFormBytes limits the size of a form.
@@ -38,7 +42,7 @@ func (s *Console) requireSession(show func(*visit)) http.Handler {
 		case v == nil && isCrossSiteNavigation(r):
 			s.reloadSameSite(w, r)
 		case v == nil:
-			s.signedOut(w, http.StatusUnauthorized, "")
+			s.askToSignIn(w, r)
 		case r.Method == http.MethodPost && !v.hasValidToken():
 			v.refuse(wire.NewError(wire.Forbidden, "this form belongs to a session that has ended; reload the page"))
 		case v.loadPast():
@@ -65,7 +69,8 @@ func (s *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
 		s.sessions.end(cookie.Value)
 		return nil
 	}
-	return &visit{Console: s, w: w, r: r, session: open, who: open.who, user: user, began: time.Now(), seq: state.Seq()}
+	return &visit{Console: s, w: w, r: r, session: open, who: open.who, user: user, began: time.Now(), seq: state.Seq(),
+		health: sync.OnceValue(s.node.Health), supported: map[contractVersion]map[string]bool{}}
 }
 
 // hasValidToken reports whether the form has this session's CSRF token (C2).

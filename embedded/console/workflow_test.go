@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
+	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -49,10 +50,10 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	w.payUnknown("night", "invoice-20", "rosa", 300)
 	w.payUnknown("night", "invoice-21", "sam", 200)
 	b.visit("/")
-	b.click(`//button[.="Query all…"]`)
+	b.click(`//button[.="Query all 2…"]`)
 	b.waitForText("Query the service: 2 effects, USD 5.00?")
 	b.click(`main button[value=reconcile]`)
-	b.waitForText("Query the service: 2 of 2 done")
+	b.waitForText("Query the service: 2 succeeded")
 
 	// Revoke in bulk after confirming the count.
 	b.visit("/effects?state=prepared")
@@ -61,7 +62,7 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.waitForText("Revoke: 3 effects, USD 2\u202f755.00?")
 	b.run(chromedp.SendKeys(`input[name=reason]`, "the shop is closed"))
 	b.click(`main button[value=revoke]`)
-	b.waitForText("Revoke: 3 of 3 done")
+	b.waitForText("Revoke: 3 revoked")
 	list, err := w.as("operator").List(t.Context(), wire.ListRequest{State: "refused"})
 	if err != nil || len(list.Items) != 3 || list.Items[0].Reason != events.ReasonRevoked || list.Items[0].Detail != "the shop is closed" {
 		t.Errorf("%+v, %v", list.Items, err)
@@ -85,7 +86,7 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.waitForText("The service's reference is")
 }
 
-// Every page fits a phone screen without horizontal overflow, and has no serious axe violations.
+// Every page fits a phone screen without horizontal overflow, and has no axe violations.
 func TestPagesAreAccessible(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
@@ -93,37 +94,48 @@ func TestPagesAreAccessible(t *testing.T) {
 	// if it is missing, the test skips at the end
 	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js")
 	w.payUnknown("r", "long", strings.Repeat("A long name without a gap", 40), 10)
-	waits, err := w.as("approver").Pending(t.Context(), wire.PendingRequest{Limit: 1})
-	if err != nil || len(waits.Pending) != 1 {
-		t.Fatal(len(waits.Pending), err)
-	}
-	for who, paths := range map[string][]string{
-		"operator": {"/", "/effects", "/effects?state=unknown", "/effects/" + string(w.unknown()), "/approvals", "/tasks", "/operations", "/operations/charge", "/nowhere"},
-		"approver": {"/approvals", "/approvals/sign?effect=" + string(waits.Pending[0].EffectID), w.invite("approver")},
-		"auditor":  {"/log", "/?at=1s"},
-	} {
-		b.signIn(who)
-		for _, path := range paths {
-			for _, look := range []struct {
-				name  string
-				width int64
-				dark  bool
-			}{{"phone", 360, true}, {"wide", 2000, false}} {
-				b.setViewport(look.width, look.dark)
-				b.visit(path)
-				if cut := find(b, chromedp.Evaluate[int]("document.documentElement.scrollWidth - innerWidth")); cut > 0 {
-					t.Errorf("%s as %s, %s: overflows by %d pixels", path, who, look.name, cut)
-				}
-				if len(axe) == 0 {
-					continue
-				}
-				found := find(b, chromedp.Evaluate[[]string](string(axe)+`;axe.run({resultTypes: ["violations"]}).then((r) => r.violations.filter((v) => v.impact == "serious" || v.impact == "critical")
-					.map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200) + " " + n.failureSummary).join("; ")))`, chromedp.EvalAwaitPromise))
-				for _, f := range found {
-					t.Errorf("%s of %s, %s: %s", path, who, look.name, f)
-				}
+	w.open("small", 100)
+	batch := "/approvals/sign?effect=" + string(w.pay("small", "r", "a", "alice", 6000).EffectID) + "&effect=" + string(w.pay("shop", "r", "b", "bob", 6000).EffectID)
+	(&browser{fixture: w}).register(rehearsal.NewDevice("phone", w.url), w.invite("approver"))
+	w.signedIn("operator").amend("shop", "new.max", "2000", "new.unit", "usd_cents", "new.window", "24h")
+	w.pause(wire.PauseScope{Operation: "note"})
+	check := func(what string) {
+		t.Helper()
+		if len(axe) > 0 {
+			b.run(chromedp.Evaluate[chromedp.Void](string(axe) + ";void 0"))
+		}
+		for width, dark := range map[int64]bool{360: true, 2000: false} {
+			b.setViewport(width, dark)
+			if cut := find(b, chromedp.Evaluate[int]("document.documentElement.scrollWidth")) - int(width); cut > 0 {
+				t.Errorf("%s at %d pixels: overflows by %d", what, width, cut)
+			}
+			if len(axe) == 0 {
+				continue
+			}
+			found := find(b, chromedp.Evaluate[[]string](`axe.run({resultTypes: ["violations"]}).then((r) => r.violations
+				.map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200) + " " + n.failureSummary).join("; ")))`, chromedp.EvalAwaitPromise))
+			for _, f := range found {
+				t.Errorf("%s at %d pixels: %s", what, width, f)
 			}
 		}
+	}
+	b.visit("/")
+	check("the sign-in page")
+	for _, user := range [][]string{
+		{"approver", "/", "/approvals", batch, w.invite("approver")},
+		{"auditor", "/log", "/policy", "/?at=1s"},
+		{"operator", "/effects", "/effects?state=unknown", "/effects/" + string(w.unknown()), "/approvals", "/tasks", "/task?id=shop",
+			"/task/amend?id=shop", "/operations", "/operations/charge", "/pause", "/nowhere", "/"},
+	} {
+		b.signIn(user[0])
+		for _, path := range user[1:] {
+			b.visit(path)
+			check(path + " as " + user[0])
+		}
+	}
+	for _, page := range []string{"the confirmation", "the results"} {
+		b.click("button[value=reconcile]")
+		check(page)
 	}
 	if len(axe) == 0 {
 		t.Skip("needs axe-core in bin: .ci/run installs it")
@@ -186,9 +198,18 @@ func TestUserInputIsEscaped(t *testing.T) {
 	evil := `<script>document.title="owned"</script><img src=x onerror='document.title="owned"'>"><a href="/?at=1">` + "\u202eKO\u202c"
 	x := w.payUnknown("run", "evil", evil, 10)
 	long := w.note(strings.Repeat(evil, 500))
-	b := w.signedIn("operator")
-	for _, path := range []string{"/", "/effects", "/effects/" + string(x.EffectID), "/effects/" + string(long.EffectID), "/effects?resource=" + "%22%3E%3Cscript%3E"} {
-		status, text := b.get(path)
+	waits := w.pay("shop", "run", "waits", evil, 6000)
+	if _, err := w.as("operator").Pause(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "shop"}, Reason: strings.TrimSuffix(evil, "\u202eKO\u202c")}); err != nil {
+		t.Fatal(err)
+	}
+	b, approver := w.signedIn("operator"), w.signedIn("approver")
+	for _, path := range []string{"/", "/effects", "/effects/" + string(x.EffectID), "/effects/" + string(long.EffectID), "/effects?resource=" + "%22%3E%3Cscript%3E",
+		"/task?id=shop", "/pause?scope=task:shop", "/approvals", "/approvals/sign?effect=" + string(waits.EffectID)} {
+		as := b
+		if strings.HasPrefix(path, "/approvals") {
+			as = approver
+		}
+		status, text := as.get(path)
 		checkResponse(t, path, status, http.StatusOK, text)
 		if strings.Contains(text, "<script>") || strings.Contains(text, "<img src=x") || strings.Contains(text, "\u202e") {
 			t.Errorf("%s contains unescaped user input", path)

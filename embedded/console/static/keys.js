@@ -44,7 +44,7 @@ document.addEventListener("keydown", (e) => {
   if (entry) entry.click();
   else if (e.key === "j") move(+1);
   else if (e.key === "k") move(-1);
-  else if (e.key === "x") document.activeElement.closest("tr, article")?.querySelector("input[type=checkbox]")?.click();
+  else if (e.key === "x") document.activeElement.closest("tr, li")?.querySelector("input[type=checkbox]")?.click();
   else if (e.key === "/") find();
   else if (e.key === "?") help.showModal();
   else return;
@@ -88,7 +88,19 @@ function bindSelectAll() {
   }
 }
 
+// A button with data-counts shows how many effects of its form are selected.
+function countSelected() {
+  for (const button of document.querySelectorAll("button[data-counts]")) {
+    const n = button.form.querySelectorAll("input[name=effect]:checked").length;
+    button.disabled = n === 0;
+    button.textContent = `${button.dataset.counts} ${n || ""} selected`;
+  }
+}
+document.addEventListener("change", countSelected);
+addEventListener("pageshow", countSelected);
+
 function enhance() {
+  countSelected();
   addCopyButtons();
   bindSelectAll();
   addLocalTimes();

@@ -1,7 +1,36 @@
 // Live updates. On each server-sent event, fetch the page again and merge the changes into the DOM.
 // Form input, selections and expanded sections are preserved.
 const follows = document.body.dataset.live, statusLine = document.getElementById("follows");
-let source, reading = false, due = false;
+const offline = document.getElementById("offline");
+let source, watchdog, lastContact = new Date(), reading = false, due = false;
+
+// The node sends a heartbeat every 5 s. A page that has lost the node must not look current.
+const silenceLimit = 16000, reconnectGrace = 1000, offlineTitle = "Offline · ";
+
+function setOffline(is) {
+  if (is === !offline.hidden) return;
+  offline.hidden = !is;
+  offline.textContent = is ? `No connection to the node. This page was last current at ${lastContact.toLocaleTimeString()}.` : "";
+  document.body.classList.toggle("offline", is);
+  document.title = is ? offlineTitle + document.title : document.title.replace(offlineTitle, "");
+  statusLine.textContent = is ? "no connection to the node" : "live updates on";
+}
+
+// watch warns and reconnects unless the node is heard from within ms.
+function watch(ms) {
+  clearTimeout(watchdog);
+  watchdog = setTimeout(() => {
+    setOffline(true);
+    follow();
+  }, ms);
+}
+
+function heard() {
+  lastContact = new Date();
+  statusLine.textContent = "live updates on";
+  setOffline(false);
+  watch(silenceLimit);
+}
 
 async function refresh() {
   if (reading) {
@@ -23,9 +52,11 @@ async function refresh() {
   }
 }
 
-const typed = "input:not([type=hidden]), select, textarea", kept = ".said, .copy button";
+const typed = "input:not([type=hidden]), select, textarea", kept = ".copy button";
 
 function show(page) {
+  const notice = document.querySelector(".notice"); // a refresh has none, and must not reuse its element
+  if (notice) page.getElementById("main").prepend(notice.cloneNode(true));
   Idiomorph.morph(document.getElementById("main"), page.getElementById("main"), {
     morphStyle: "outerHTML",
     callbacks: {
@@ -44,12 +75,15 @@ function show(page) {
 function follow() {
   source?.close();
   source = undefined;
+  clearTimeout(watchdog);
   if (document.hidden) return; // hidden tabs put no load on the node
   source = new EventSource(follows);
-  source.onopen = () => (statusLine.textContent = "live updates on");
+  watch(silenceLimit);
+  source.onopen = heard;
+  source.addEventListener("alive", heard);
   source.onerror = () => {
-    statusLine.textContent = "no connection to the node";
-    if (source?.readyState === EventSource.CLOSED) setTimeout(refresh, 1000); // the node rejected the stream; refresh to find out why
+    if (source.readyState === EventSource.CLOSED) refresh(); // the stream was rejected; the session may have ended
+    watch(offline.hidden ? reconnectGrace : 2 * reconnectGrace);
   };
   source.onmessage = refresh;
 }
@@ -61,4 +95,5 @@ if (follows) {
     if (!document.hidden) refresh();
   });
   addEventListener("pagehide", () => source?.close());
+  addEventListener("pageshow", (e) => e.persisted && follow());
 }

@@ -210,7 +210,6 @@ func (n *Notifier) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 	case events.TypePrepared:
 		notice.On, notice.Title = home.NotifyApproval, "An effect is awaiting approval"
 		notice.Text = fmt.Sprintf("%s%s needs approval by %s: %s", e.Operation(), who, e.ExpiresAt().Time().Format("2006-01-02 15:04 UTC"), e.ID)
-		notice.Link = n.Link("/approvals")
 	case events.TypeUnknown:
 		notice.On, notice.Title = home.NotifyUnknown, "An effect may have happened"
 		notice.Text = fmt.Sprintf("The outcome of %s%s is unknown, and its budget stays reserved until it is settled: %s", e.Operation(), who, e.ID)

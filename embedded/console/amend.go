@@ -1,0 +1,156 @@
+package console
+
+import (
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// amendPage is the form that amends a task. Amounts are entered as they are displayed, so 12.50 in
+// usd_cents is stored as 1250.
+type amendPage struct {
+	*wire.Task
+	Budgets []budget
+	Form    url.Values
+	Error   *wire.Error
+	units   words.Units
+}
+
+// In returns what an amount of a unit is entered in: a currency code, or the unit's name.
+func (p amendPage) In(unit events.Unit) string {
+	if c, known := p.units.Currency(unit); known {
+		return c.Code
+	}
+	return string(unit)
+}
+
+// expiryLayout is the format of a datetime-local input.
+const expiryLayout = "2006-01-02T15:04"
+
+// amendForm returns the form's values for an unchanged task.
+func amendForm(t *wire.Task, units words.Units) url.Values {
+	form := url.Values{"revision": {words.Number(t.Revision)}, "expires": {t.ExpiresAt.Time().Format(expiryLayout)}}
+	for u, b := range t.Budgets {
+		form.Set("budget."+string(u), units.Decimal(u, b.Max))
+	}
+	for u, n := range t.Exposure {
+		form.Set("exposure."+string(u), units.Decimal(u, n))
+	}
+	for i, l := range t.Limits {
+		form.Set("limit."+strconv.Itoa(i), units.Decimal(l.Unit, l.Max))
+	}
+	var holders []string
+	for _, h := range t.Holders {
+		holders = append(holders, string(h))
+	}
+	form.Set("holders", strings.Join(holders, " "))
+	return form
+}
+
+// amend serves the form, and on POST amends the task.
+func (v *visit) amend() {
+	if v.past != nil || !v.may(wire.TaskAmend) {
+		v.refuse(wire.NewError(wire.Forbidden, "the "+string(v.user.Role)+" role is not allowed to amend tasks"))
+		return
+	}
+	t, refusal := v.getTask(events.TaskID(v.r.FormValue("id")))
+	if refusal != nil {
+		v.refuse(refusal)
+		return
+	}
+	body := amendPage{Task: t, Budgets: budgetsOf(t), Form: amendForm(t, v.units), units: v.units}
+	status := http.StatusOK
+	if v.r.Method == http.MethodPost {
+		if body.Error = v.submitAmendment(t); body.Error == nil {
+			v.redirect("/task?id=" + url.QueryEscape(string(t.TaskID)))
+			return
+		}
+		if status = body.Error.Code.Status(); body.Error.Code != wire.RevisionMismatch {
+			body.Form = v.r.PostForm
+		}
+	}
+	v.render(v.w, status, "amend", &page{Title: "Amend " + plain(t.TaskID), Here: "/tasks", visit: v, Body: body})
+}
+
+// submitAmendment sends the changes that the posted form makes to t.
+func (v *visit) submitAmendment(t *wire.Task) *wire.Error {
+	// The form identifies limits by position, so it has no meaning for another revision.
+	if v.r.PostForm.Get("revision") != words.Number(t.Revision) {
+		return wire.NewError(wire.RevisionMismatch, "the task was amended after you opened this form, so nothing was changed; "+
+			"the form now shows the current values")
+	}
+	r, refusal := parseAmendment(t, v.r.PostForm, v.units)
+	if refusal != nil {
+		return refusal
+	}
+	amended, refusal := call[*wire.Task](v, wire.TaskAmend, r)
+	switch {
+	case refusal != nil:
+		return refusal
+	case amended.Repeat:
+		v.session.setNotice(&notice{Good: true, Text: "The form changed nothing."})
+	default:
+		v.session.setNotice(&notice{Good: true, Text: "The task is amended."})
+	}
+	return nil
+}
+
+// parseAmendment returns a request with only the values that differ from t. The form shows the
+// expiry in whole minutes, so sending an unchanged one would shorten the task.
+func parseAmendment(t *wire.Task, form url.Values, units words.Units) (r wire.TaskAmendRequest, refusal *wire.Error) {
+	r = wire.TaskAmendRequest{TaskID: t.TaskID, Revision: t.Revision, Budgets: events.Amounts{}, Exposure: events.Amounts{}}
+	before := amendForm(t, units)
+	isChanged := func(field string) bool { return form.Has(field) && form.Get(field) != before.Get(field) }
+	amount := func(field, label string, u events.Unit) int64 {
+		n, err := units.Parse(u, form.Get(field))
+		if err != nil && refusal == nil {
+			refusal = wire.FieldError(wire.InvalidRequest, label+" in "+string(u), err.Error())
+		}
+		return n
+	}
+	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
+		if field := "budget." + string(u); isChanged(field) {
+			r.Budgets[u] = amount(field, "budget", u)
+		}
+		if field := "exposure." + string(u); isChanged(field) {
+			r.Exposure[u] = amount(field, "exposure cap", u)
+		}
+	}
+	limits, current := []events.TaskLimit{}, []events.TaskLimit{}
+	for i, l := range t.Limits {
+		current = append(current, l.TaskLimit)
+		if field := "limit." + strconv.Itoa(i); !form.Has(field + ".remove") {
+			if isChanged(field) {
+				l.Max = amount(field, "limit", l.Unit)
+			}
+			limits = append(limits, l.TaskLimit)
+		}
+	}
+	if isChanged("new.max") {
+		u := events.Unit(form.Get("new.unit"))
+		limits = append(limits, events.TaskLimit{Unit: u, Max: amount("new.max", "new limit", u), Window: events.Window(strings.TrimSpace(form.Get("new.window"))),
+			Per: events.LimitScope(form.Get("new.per")), Over: events.LimitOver(form.Get("new.over"))})
+	}
+	if !slices.Equal(limits, current) {
+		r.Limits = &limits
+	}
+	if isChanged("expires") {
+		r.ExpiresAt = absoluteTime(form.Get("expires"), 0)
+	}
+	if isChanged("holders") {
+		for _, name := range strings.Fields(strings.ReplaceAll(form.Get("holders"), ",", " ")) {
+			r.Holders = append(r.Holders, events.Actor(name))
+		}
+		if len(r.Holders) == 0 {
+			return r, wire.FieldError(wire.InvalidRequest, "holders", "a task needs at least one holder")
+		}
+	}
+	return r, refusal
+}

@@ -1,0 +1,121 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// budget is the usage of one unit by a task and its descendants.
+type budget struct {
+	Task events.TaskID
+	Unit events.Unit
+	wire.Budget
+}
+
+// Percent returns the percentage of the budget that is spent or reserved.
+func (b budget) Percent() int64 { return percent(b.Spent+b.Reserved, b.Max) }
+
+// SpentPercent returns the percentage that is spent, excluding reservations.
+func (b budget) SpentPercent() int64 { return percent(b.Spent, b.Max) }
+
+// Left returns the amount that is neither spent nor reserved. An overrun makes it negative.
+func (b budget) Left() int64 { return b.Max - b.Spent - b.Reserved }
+
+// IsCapped reports whether an ancestor has less left than the task itself.
+func (b budget) IsCapped() bool { return b.Available < b.Left() }
+
+func percent(part, of int64) int64 {
+	if of <= 0 {
+		return 0
+	}
+	return int64(100 * float64(part) / float64(of))
+}
+
+// budgetWarnPercent is the usage at which a budget needs attention.
+const budgetWarnPercent = 80
+
+// budgetsOf returns all budgets of a task, ordered by unit, with the effect count last.
+func budgetsOf(t *wire.Task) (all []budget) {
+	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
+		all = append(all, budget{t.TaskID, u, t.Budgets[u]})
+	}
+	slices.SortStableFunc(all, func(a, b budget) int { return trueFirst(a.Unit != countOfEffects, b.Unit != countOfEffects) })
+	return all
+}
+
+// lowBudgets returns the nearly exhausted budgets of all open tasks, highest usage first.
+func (v *visit) lowBudgets() (all []budget) {
+	s := v.state()
+	s.EachOpenTask(v.now(), func(t *aggregate.Task) bool {
+		for unit, a := range t.Accounts {
+			b := budget{t.ID, unit, wire.Budget{Max: a.Max, Spent: a.Spent, Reserved: a.Reserved}}
+			if b.Percent() >= budgetWarnPercent && v.canSeeTask(t) && !v.hasEnded(t.ID) {
+				all = append(all, b)
+			}
+		}
+		return true
+	})
+	slices.SortFunc(all, func(a, b budget) int {
+		return cmp.Or(cmp.Compare(b.Percent(), a.Percent()), cmp.Compare(a.Task, b.Task), cmp.Compare(a.Unit, b.Unit))
+	})
+	return all
+}
+
+// ancestry returns a task of the user's tenant and its ancestors, whether or not the user may see
+// them.
+func (v *visit) ancestry(id events.TaskID) (chain []*aggregate.Task) {
+	for s := v.state(); id != ""; {
+		t := s.Task(v.who.Tenant, id)
+		if t == nil {
+			break
+		}
+		chain, id = append(chain, t), t.Parent
+	}
+	return chain
+}
+
+// hasEnded reports whether a task or one of its ancestors is closed or has expired.
+func (v *visit) hasEnded(id events.TaskID) bool {
+	now := v.now()
+	return slices.ContainsFunc(v.ancestry(id), func(t *aggregate.Task) bool { return t.Closed != nil || t.ExpiresAt <= now })
+}
+
+// limitPercent returns the percentage of a limit that is used, or 0 if its use is not known.
+func limitPercent(l wire.LimitStatus) int64 {
+	if l.LimitUse == nil {
+		return 0
+	}
+	return percent(l.Used, l.Max)
+}
+
+// describeWindow returns the words that follow a limit's amount, such as "per day".
+func describeWindow(l events.TaskLimit) string {
+	text := "in any " + string(l.Window)
+	if l.Window.IsCalendar() {
+		text = "per " + string(l.Window)
+	}
+	if l.Per != "" {
+		text += " for each " + string(l.Per)
+	}
+	return text
+}
+
+// nearLimits returns the nearly reached hard limits of all open tasks, highest usage first.
+func (v *visit) nearLimits() (all []wire.LimitStatus) {
+	s, now := v.state(), v.now()
+	s.EachOpenTask(now, func(t *aggregate.Task) bool {
+		for _, l := range s.LimitStatuses(t, now, aggregate.LimitScope{}) {
+			if !l.IsSoft() && limitPercent(l) >= budgetWarnPercent && v.canSeeTask(t) && !v.hasEnded(t.ID) {
+				all = append(all, l)
+			}
+		}
+		return true
+	})
+	slices.SortStableFunc(all, func(a, b wire.LimitStatus) int { return cmp.Compare(limitPercent(b), limitPercent(a)) })
+	return all
+}

@@ -1,0 +1,111 @@
+package console
+
+import (
+	"bytes"
+	"strconv"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A row is one labelled value of a JSON document. Its strings are legible, and never truncated.
+type row struct {
+	Label  string // the path to the value, such as items[0].sku
+	Value  string
+	IsJSON bool   // Value is JSON, and not the content of a string
+	Amount string // the value in its currency, if the contract says that it is an amount
+}
+
+// maxLabel is the length of a label at which a value stays JSON instead of being split into more
+// rows. Every row repeats its parents' labels, so long keys would otherwise multiply the page size.
+const maxLabel = 60
+
+// rowsOf flattens a JSON document into rows, in document order.
+func rowsOf(document events.Raw) []row {
+	if len(document) == 0 || string(document) == "{}" {
+		return nil
+	}
+	dec := jsontext.NewDecoder(bytes.NewReader(document))
+	rows, err := appendRows(nil, dec, "")
+	if err != nil {
+		return []row{{Label: "value", Value: pretty(document), IsJSON: true}}
+	}
+	return rows
+}
+
+// appendRows appends the rows of the decoder's next value.
+func appendRows(rows []row, dec *jsontext.Decoder, path string) ([]row, error) {
+	kind, label := dec.PeekKind(), policy.Legible(path)
+	if path == "" {
+		label = "value"
+	}
+	if kind != '{' && kind != '[' || len(path) >= maxLabel {
+		value, err := dec.ReadValue()
+		if kind == '"' && len(value) > len(`""`) {
+			text, err := jsontext.AppendUnquote(nil, value)
+			return append(rows, row{Label: label, Value: lines(string(text))}), err
+		}
+		return append(rows, row{Label: label, Value: policy.Legible(string(value)), IsJSON: true}), err
+	}
+	if _, err := dec.ReadToken(); err != nil {
+		return nil, err
+	}
+	n := 0
+	for ; dec.PeekKind() != '}' && dec.PeekKind() != ']'; n++ {
+		var err error
+		child := path + "[" + strconv.Itoa(n) + "]"
+		if kind == '{' {
+			var key jsontext.Token
+			if key, err = dec.ReadToken(); err != nil {
+				return nil, err
+			}
+			child = memberPath(path, key.String())
+		}
+		if rows, err = appendRows(rows, dec, child); err != nil {
+			return nil, err
+		}
+	}
+	end, err := dec.ReadToken()
+	if err == nil && n == 0 {
+		rows = append(rows, row{Label: label, Value: string(rune(kind)) + end.String(), IsJSON: true})
+	}
+	return rows, err
+}
+
+// memberPath returns the path of an object's member. It quotes a key that could pass for a path.
+func memberPath(parent, key string) string {
+	if key == "" || bytes.ContainsAny([]byte(key), `.["`) {
+		key = strconv.Quote(key)
+	}
+	if parent == "" {
+		return key
+	}
+	return parent + "." + key
+}
+
+// payloadRows returns the rows of an effect's payload. A field is an amount only if the contract
+// uses exactly that field as the cost in exactly one currency.
+func (v *visit) payloadRows(x *wire.Effect, payload events.Raw) []row {
+	rows := rowsOf(payload)
+	o := v.state().Operation(x.Operation, x.Version)
+	if o == nil {
+		return rows
+	}
+	units := map[string][]events.Unit{}
+	for unit, expression := range o.Contract.BoundText() {
+		if _, known := v.units.Currency(unit); known {
+			units[expression] = append(units[expression], unit)
+		}
+	}
+	for i, r := range rows {
+		if in := units["payload."+r.Label]; len(in) == 1 && r.IsJSON {
+			if n, err := strconv.ParseInt(r.Value, 10, 64); err == nil {
+				rows[i].Amount = v.units.Format(in[0], n)
+			}
+		}
+	}
+	return rows
+}

@@ -1,0 +1,35 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events"
+)
+
+// Rows keep every value, and different documents get different rows.
+func TestRowsOf(t *testing.T) {
+	t.Parallel()
+	for document, want := range map[string]string{
+		`{}`:                               ``,
+		`{"a":{"b":1,"c":[true,"x"]}}`:     `a.b=json:1 a.c[0]=json:true a.c[1]=x`,
+		`{"a.b":1,"":2}`:                   `"a.b"=json:1 ""=json:2`,
+		`{"n":"1","e":"","o":{},"l":[]}`:   `n=1 e=json:"" o=json:{} l=json:[]`,
+		`{"big":9007199254740993.10}`:      `big=json:9007199254740993.10`,
+		`{"k\u202e":"v\u202e\n","z":null}`: "k\\u{202e}=v\\u{202e}\n z=json:null",
+		`7`:                                `value=json:7`,
+	} {
+		var got []string
+		for _, r := range rowsOf(events.Raw(document)) {
+			got = append(got, r.Label+"="+map[bool]string{true: "json:"}[r.IsJSON]+r.Value)
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: got %q, want %q", document, got, want)
+		}
+	}
+	wide := `{"` + strings.Repeat("k", 10_000) + `":[` + strings.Repeat("1,", 10_000) + `1]}`
+	if size := len(fmt.Sprint(rowsOf(events.Raw(wide)))); size > 2*len(wide) {
+		t.Errorf("%d bytes of JSON become %d bytes of rows", len(wide), size)
+	}
+}

@@ -1,0 +1,275 @@
+package console_test
+
+import (
+	"fmt"
+	"html"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// The service responds with the status that the payload names, and 0 drops the connection.
+const mixedContract = `
+name: %s
+version: 1
+input: {type: object, properties: {amount: {type: integer}, status: {type: integer}}}
+resource: item/${payload.amount}
+exposes: [amount, status]
+cost: {usd_cents: payload.amount}
+expires: 12h
+concurrency: 32
+adapter: {kind: http, method: POST, url: "%s/${payload.status}", body: payload}
+outcomes:
+  - {when: response.status == 200, outcome: succeeded}
+  - {when: response.status == 402, outcome: failed, cost: {usd_cents: "0"}}
+`
+
+const operationCount = 20
+
+// newLargeFixture returns a ledger with size sent effects of 20 operations in a tree of tasks, and
+// further effects that await approval.
+func newLargeFixture(t testing.TB, size, pending int) *fixture {
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		var status int
+		if _, _ = fmt.Sscanf(r.URL.Path, "/%d", &status); status == 0 {
+			panic(http.ErrAbortHandler)
+		}
+		w.WriteHeader(status)
+	}))
+	t.Cleanup(service.Close)
+	w := newFixture(t, func(w *fixture) {
+		w.config = "limits: {profile: service, log_bytes: 8GiB}\n"
+		w.policy += `forbid (principal, action == Action::"commit", resource) when { context.max_cost has usd_cents && context.max_cost.usd_cents > 5000 };`
+		for i := range operationCount {
+			name := fmt.Sprintf("op%02d", i)
+			w.write("operations/"+name+".yaml", fmt.Sprintf(mixedContract, name, service.URL))
+		}
+	})
+	w.open("company", 1e12)
+	w.openUnder("company", "team", 1e11)
+	w.openUnder("team", "job", 1e10)
+	const workers = 32
+	var all sync.WaitGroup
+	for worker := range workers {
+		all.Go(func() {
+			for i := worker; i < size+pending; i += workers {
+				operation, amount, status, wait := i%operationCount, 1+i*37%4999, 200, wire.WaitTerminal
+				if i < 300 && i%2 == 1 { // more than fit on one page of a list
+					operation = 0
+				}
+				switch {
+				case i >= size:
+					amount, wait = 5001+i%1000, wire.WaitNone
+				case i%101 == 0 || i < 300 && i%11 == 0:
+					status = []int{0, 502, 503}[i%3]
+				case i%7 == 0:
+					status = 402
+				}
+				_, err := w.submit([]events.TaskID{"team", "job", "job"}[i%3], events.OperationName(fmt.Sprintf("op%02d", operation)),
+					fmt.Sprint("step-", i), map[string]any{"amount": amount, "status": status}, wait)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
+	if t.Failed() {
+		t.FailNow()
+	}
+	return w
+}
+
+// A loggedEffect is the little that checkFigures needs to know about an effect.
+type loggedEffect struct {
+	operation events.OperationName
+	task      events.TaskID
+	state     wire.State
+	outcome   events.Outcome
+	cause     string
+	cents     int64
+}
+
+// events yields the events of the log, as an auditor reads it.
+func (w *fixture) events(yield func(*events.Event) bool) {
+	js, err := jetstream.New(w.as("auditor").Conn())
+	if err != nil {
+		w.Fatal(err)
+	}
+	log, err := eventlog.Attach(w.Context(), js, eventlog.Config{})
+	if err != nil {
+		w.Fatal(err)
+	}
+	for next := uint64(1); ; {
+		entries, err := log.Read(w.Context(), next, 0)
+		if err != nil {
+			w.Fatal(err)
+		}
+		if len(entries) == 0 {
+			return
+		}
+		for _, entry := range entries {
+			for i := range entry.Events {
+				if !yield(&entry.Events[i]) {
+					return
+				}
+			}
+			next = entry.Seq + 1
+		}
+	}
+}
+
+// loggedEffects folds the log without the ledger's code. The newest effect comes first.
+func (w *fixture) loggedEffects() (all []*loggedEffect) {
+	byID := map[events.EffectID]*loggedEffect{}
+	for ev := range w.events {
+		e := byID[ev.EffectID]
+		switch d := ev.Data.(type) {
+		case events.Prepared:
+			e = &loggedEffect{operation: d.Binding.Operation, task: d.Binding.TaskID, state: wire.StatePrepared, cents: d.Binding.MaxCost["usd_cents"]}
+			byID[ev.EffectID], all = e, append(all, e)
+		case events.Unknown:
+			e.state, e.cause = wire.StateUnknown, strings.ReplaceAll(string(d.Reason), "_", " ")
+			if d.Evidence != nil && d.Evidence.Status != 0 {
+				e.cause = fmt.Sprint("status ", d.Evidence.Status)
+			}
+		case events.Settled:
+			e.state, e.outcome, e.cents = wire.StateSettled, d.Outcome, d.Cost["usd_cents"]
+		default: // the fixture leaves no effect in another state
+		}
+	}
+	slices.Reverse(all)
+	return all
+}
+
+// total returns the number of effects that match, and their amount as the console displays it but
+// without separators.
+func total(all []*loggedEffect, matches func(*loggedEffect) bool) (n int, usd string) {
+	var cents int64
+	for _, e := range all {
+		if matches(e) {
+			n, cents = n+1, cents+e.cents
+		}
+	}
+	return n, fmt.Sprintf("USD %d.%02d", cents/100, cents%100)
+}
+
+var (
+	tags   = regexp.MustCompile(`<[^>]*>|\x{202f}`)
+	spaces = regexp.MustCompile(`\s+`)
+)
+
+// textOf returns the text of an HTML fragment, without thousands separators.
+func textOf(page string) string {
+	return html.UnescapeString(spaces.ReplaceAllString(tags.ReplaceAllString(page, ""), " "))
+}
+
+// assertText checks that a page's text contains a phrase. If from is not empty, only the HTML from
+// there to the end of its list item or section counts.
+func (w *fixture) assertText(page, from, format string, args ...any) {
+	w.Helper()
+	if from != "" {
+		_, page, _ = strings.Cut(page, from)
+		end := "</li>"
+		if strings.HasPrefix(from, "id=") {
+			end = "</section>"
+		}
+		page, _, _ = strings.Cut(page, end)
+	}
+	if want, text := fmt.Sprintf(format, args...), textOf(page); !strings.Contains(text, want) {
+		w.Errorf("want %q after %q in:\n%.3000s", want, from, text)
+	}
+}
+
+// page returns a page that must load.
+func (b *browser) page(path string) string {
+	b.Helper()
+	status, text := b.get(path)
+	if status != http.StatusOK {
+		b.Fatalf("%s: status %d\n%s", path, status, text)
+	}
+	return text
+}
+
+// checkFigures compares the figures on the pages of a large fixture with the log (C10).
+func (w *fixture) checkFigures() {
+	all, operator, approver := w.loggedEffects(), w.signedIn("operator"), w.signedIn("approver")
+	home, operations, tasks := operator.page("/"), operator.page("/operations"), operator.page("/tasks")
+
+	n, usd := total(all, func(e *loggedEffect) bool { return e.state == wire.StateUnknown })
+	w.assertText(home, "", "%s reserved by %d unknown effects", usd, n)
+	n, usd = total(all, func(e *loggedEffect) bool { return e.state == wire.StatePrepared })
+	w.assertText(home, "", "%d effects await approval, %s", n, usd)
+	w.assertText(approver.page("/"), "", "%d effects await your approval, %s", n, usd)
+	w.assertText(operator.page("/approvals"), "", "%s in %d effects that await approval", usd, n)
+	listed := 0
+	for next := []string{"", "/approvals"}; next != nil; {
+		page := approver.page(next[1])
+		w.assertText(page, "", "%s in %d effects that await your approval", usd, n)
+		listed += strings.Count(page, `name="effect"`)
+		next = regexp.MustCompile(`rel="next" href="([^"]*)"`).FindStringSubmatch(page)
+	}
+	if listed != n {
+		w.Errorf("the inbox lists %d of %d effects", listed, n)
+	}
+
+	for i := range operationCount {
+		name := events.OperationName(fmt.Sprintf("op%02d", i))
+		own := slices.DeleteFunc(slices.Clone(all), func(e *loggedEffect) bool { return e.operation != name })
+		succeeded := func(e *loggedEffect) bool { return e.outcome == events.OutcomeSucceeded }
+		good, _ := total(own[:min(len(own), 25)], succeeded)
+		w.assertText(operations, "<b>"+string(name), "%d on record. %d of the last %d succeeded", len(own), good, min(len(own), 25))
+		causes := map[string]bool{}
+		for _, e := range own {
+			if e.state == wire.StateUnknown && !causes[e.cause] {
+				causes[e.cause] = true
+				n, usd := total(own, func(o *loggedEffect) bool { return o.state == e.state && o.cause == e.cause })
+				w.assertText(home, `id="incident-`+string(name), "%d unknown, %s: %s", n, usd, e.cause)
+			}
+		}
+		if i == 0 {
+			page := operator.page("/operations/op00")
+			good, _ = total(own[:min(len(own), 500)], succeeded)
+			unknown, _ := total(own, func(e *loggedEffect) bool { return e.state == wire.StateUnknown })
+			w.assertText(page, "", "The last %d of %d effects", min(len(own), 500), len(own))
+			w.assertText(page, "", " %d succeeded", good)
+			w.assertText(page, "", "Unknown%d in all", unknown)
+			w.assertText(operations, "<b>op00", "?%d unknown", unknown)
+		}
+	}
+
+	for task, subtree := range map[string]string{"company": "team job", "team": "team job", "job": "job"} {
+		in := func(state wire.State) func(*loggedEffect) bool {
+			return func(e *loggedEffect) bool { return e.state == state && strings.Contains(subtree, string(e.task)) }
+		}
+		_, spent := total(all, in(wire.StateSettled))
+		_, held := total(all, in(wire.StateUnknown))
+		for from, page := range map[string]string{"<b>" + task: tasks, `id="budgets"`: operator.page("/task?id=" + task)} {
+			w.assertText(page, from, "%s spent", spent)
+			w.assertText(page, from, "%s reserved", held)
+		}
+	}
+	// The root task has no effects of its own.
+	if n := strings.Count(operator.page("/effects?task=company"), `<tr id=`); n != 50 {
+		w.Errorf("the first page of the root task lists %d effects", n)
+	}
+}
+
+func TestFiguresMatchLog(t *testing.T) {
+	t.Parallel()
+	newLargeFixture(t, tiertest.Pick(300, 300, 20_000), 105).checkFigures()
+}

@@ -1,0 +1,79 @@
+package console
+
+import (
+	"maps"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+)
+
+// A counter identifies a budget, or the use of a limit.
+type counter struct {
+	task    events.TaskID
+	limit   events.TaskLimit // only Unit is set for a budget
+	subject string           // the resource or principal of a limit that counts them separately
+}
+
+// forecast sets the Shortfall of each effect that would not be admitted if all were approved now,
+// in order. Effects of different tasks can compete for the budget of a common ancestor. The result
+// is only a warning, because other effects can reserve or release budget at any time.
+func (v *visit) forecast(all []*approval) {
+	taken, keys := map[counter]int64{}, map[string]bool{}
+	for _, a := range all {
+		key := string(a.Operation) + " " + a.Pending.BusinessKey
+		if d := a.Pending.Duplicate; d != nil && !d.Approvable {
+			a.Shortfall = "is a duplicate that the contract refuses"
+			continue
+		}
+		if a.Pending.BusinessKey != "" && a.Pending.Duplicate == nil && keys[key] {
+			a.Shortfall = "duplicates another of these effects"
+			continue
+		}
+		var after map[counter]int64
+		if after, a.Shortfall = v.reserve(a, taken); a.Shortfall == "" && v.admitsAtOnce(a) {
+			maps.Copy(taken, after)
+			keys[key] = true
+		}
+	}
+}
+
+// admitsAtOnce reports whether one more approval makes the ledger try to admit an effect.
+func (v *visit) admitsAtOnce(a *approval) bool {
+	e := v.state().Effect(a.EffectID)
+	return e != nil && e.Prepared.OnPermit == events.OnPermitAdmit && len(a.Pending.Approvals)+1 >= a.Pending.Needed
+}
+
+// reserve returns the new values of the counters in taken that admitting an effect would change, or
+// else the reason why it would not be admitted.
+func (v *visit) reserve(a *approval, taken map[counter]int64) (after map[counter]int64, shortfall string) {
+	after = map[counter]int64{}
+	add := func(c counter, n int64) int64 {
+		after[c] = taken[c] + n
+		return after[c]
+	}
+	need := addAmounts(nil, a.MaxCost)
+	need[countOfEffects] = 1
+	for _, t := range v.ancestry(a.TaskID) {
+		for unit, n := range need {
+			account := t.Accounts[unit]
+			reserved := account.Reserved + add(counter{task: t.ID, limit: events.TaskLimit{Unit: unit}}, n)
+			if reserved+account.Spent > account.Max {
+				return nil, "exceeds the budget"
+			}
+			if limit, capped := t.Exposure[unit]; capped && reserved > limit {
+				shortfall = "exceeds the exposure cap"
+			}
+		}
+		for _, l := range v.state().LimitStatuses(t, v.now(), aggregate.LimitScope{Resource: a.Resource, Principal: a.Principal}) {
+			subject := map[events.LimitScope]string{events.PerResource: a.Resource, events.PerPrincipal: string(a.Principal)}[l.Per]
+			n := need[l.Unit]
+			if n > 0 && l.LimitUse != nil && l.Used+add(counter{t.ID, l.TaskLimit, subject}, n) > l.Max && !a.Pending.Lifts.OrZero().HasLimit(t.ID, l.TaskLimit) {
+				shortfall = "exceeds a limit"
+				if l.IsSoft() && l.Used+n <= l.Max {
+					shortfall = "exceeds a soft limit together with the others, and needs a separate approval after them"
+				}
+			}
+		}
+	}
+	return after, shortfall
+}

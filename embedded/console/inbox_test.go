@@ -1,0 +1,276 @@
+package console_test
+
+import (
+	"fmt"
+	"html"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+var hiddenInput = regexp.MustCompile(`<input type="hidden" name="([a-z]+)" value="([^"]*)">`)
+
+// formOf returns the hidden fields of the first form after marker.
+func formOf(page, marker string) url.Values {
+	_, page, _ = strings.Cut(page, marker)
+	page, _, _ = strings.Cut(page, "</form>")
+	form := url.Values{}
+	for _, m := range hiddenInput.FindAllStringSubmatch(page, -1) {
+		form.Add(m[1], html.UnescapeString(m[2]))
+	}
+	return form
+}
+
+// An approver is a signed-in approver with a passkey.
+type approver struct {
+	*browser
+	device *rehearsal.Device
+}
+
+func (w *fixture) approver(name string) approver {
+	a := approver{&browser{fixture: w}, rehearsal.NewDevice(name, w.url)}
+	a.register(a.device, w.invite(name))
+	return a
+}
+
+// review returns the signing page for effects.
+func (a approver) review(effects ...wire.Effect) string {
+	a.Helper()
+	q := url.Values{}
+	for _, x := range effects {
+		q.Add("effect", string(x.EffectID))
+	}
+	return a.page("/approvals/sign?" + q.Encode())
+}
+
+// sign signs a signing page, and returns the page that reports the result.
+func (a approver) sign(page string) string {
+	a.Helper()
+	form := formOf(page, `action="/approvals/sign"`)
+	maps.Copy(form, passkeyForm(*a.device.Sign(form.Get("statement"))))
+	status, text := a.post("/approvals/sign", form)
+	if status == http.StatusSeeOther {
+		return a.page("/effects/" + form.Get("effect") + "?history")
+	}
+	return text
+}
+
+// awaitTerminal waits until an effect has an outcome, or its admission is refused.
+func (w *fixture) awaitTerminal(x wire.Effect) wire.Effect {
+	w.Helper()
+	x, err := w.as("operator").Get(w.Context(), wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+	if err != nil {
+		w.Fatal(err)
+	}
+	return x
+}
+
+// Effects of sibling tasks exceed their parent's budget together. The approver is warned, the
+// result does not count the third as sent, and the start page lists it (C11).
+func TestApprovalBeyondBudget(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	a := w.approver("approver")
+	w.open("trip", 15_000)
+	var all []wire.Effect
+	for _, name := range []events.TaskID{"a", "b", "c"} {
+		w.openUnder("trip", name, 8000)
+		all = append(all, w.pay(name, "r", string(name), string(name), 7000))
+	}
+	if text := textOf(a.review(all[:2]...)); strings.Contains(text, "not be sent") || strings.Contains(text, "exceed") {
+		t.Errorf("two effects fit, but the page warns:\n%s", text)
+	}
+	page := a.review(all...)
+	w.assertText(page, "", "1 of these 3 effects (USD 70.00) would not be sent")
+	w.assertText(page, "", "account/c This effect exceeds the budget")
+	// On a stalled machine, the page stops waiting for the sends.
+	if text := textOf(a.sign(page)); !regexp.MustCompile(`Approve: (2 sent, 1 not|.*be(ing)? sent.*, 1 not( sent)?): budget`).MatchString(text) {
+		t.Errorf("the result is:\n%s", text)
+	}
+	home := w.signedIn("operator").page("/")
+	w.assertText(home, `id="unadmitted"`, "1 effect was permitted, but not sent")
+	w.assertText(home, `id="unadmitted"`, "account/c")
+	w.assertText(home, `id="budgets"`, "3 budgets are nearly spent") // the parent and two children
+}
+
+// An approved effect that expires without budget stays on the start page.
+func TestApprovedEffectThatExpired(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t, func(w *fixture) { w.config += "permit_ttl: 1s\n" })
+	a := w.approver("approver")
+	w.open("small", 100)
+	x := w.pay("small", "r", "1", "alice", 7000)
+	if text := textOf(a.sign(a.review(x))); !strings.Contains(text, "Result: not sent: budget") {
+		t.Errorf("the result is:\n%s", text)
+	}
+	for deadline := time.Now().Add(waitTimeout); w.awaitTerminal(x).Reason != events.ReasonExpired; time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the effect does not expire")
+		}
+	}
+	w.assertText(w.signedIn("operator").page("/"), `id="lapsed"`, "account/alice")
+}
+
+const invoiceContract = `
+name: invoice
+version: 1
+input: {type: object}
+resource: invoice/${payload.number}
+exposes: [number, yen, supplier]
+cost: {yen: payload.yen}
+unique: {key: "${payload.number}", duplicate: approval}
+adapter: {kind: http, method: POST, url: "%s"}
+outcomes: [{when: response.status == 200, outcome: succeeded}]
+`
+
+// The signing page shows the earlier effect of a duplicate, all fields, and declared currencies.
+func TestApprovalOfDuplicate(t *testing.T) {
+	t.Parallel()
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<i>down</i>", http.StatusBadGateway) }))
+	defer service.Close()
+	w := newFixture(t, func(w *fixture) {
+		w.config += "units: {yen: {currency: JPY, exponent: 0}}\n"
+		w.write("operations/invoice.yaml", fmt.Sprintf(invoiceContract, service.URL))
+	})
+	a := w.approver("approver")
+	_, err := w.as("operator").TaskOpen(t.Context(), wire.TaskOpenRequest{TaskID: "japan", Budgets: events.Amounts{"yen": 100_000},
+		Holders: []events.Actor{"main/producer"}, ExpiresInMS: time.Hour.Milliseconds()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	payload := map[string]any{"number": "a-7", "yen": 15000, "supplier": "<b>Sato</b>"}
+	first, err1 := w.submit("japan", "invoice", "one", payload, wire.WaitTerminal)
+	second, err2 := w.submit("japan", "invoice", "two", payload, wire.WaitNone)
+	if first.State != wire.StateUnknown || second.State != wire.StatePrepared {
+		t.Fatal(first.State, err1, second.State, err2)
+	}
+	w.assertText(a.page("/approvals"), "", "duplicate of an unsettled effect")
+	page := a.review(second)
+	w.assertText(page, "", "JPY 15000 invoice invoice/a-7 An earlier effect for the same business is unsettled")
+	w.assertText(page, "", "numbera-7supplier<b>Sato</b>yenJPY 15000 (15000)")
+	if !strings.Contains(page, "/effects/"+string(first.EffectID)) {
+		t.Error("the page does not link to the first effect")
+	}
+	// Every member of the statement is on the page (C7).
+	var statement map[string]events.Raw
+	if err := json.Unmarshal([]byte(formOf(page, `action="/approvals/sign"`).Get("statement")), &statement); err != nil || statement["lifts"] == nil {
+		t.Fatal(statement, err)
+	}
+	for name, value := range statement {
+		if want := `"` + name + `":` + string(value); !strings.Contains(strings.ReplaceAll(textOf(page), " ", ""), want) {
+			t.Errorf("the page does not show %s", want)
+		}
+	}
+	a.sign(page)
+	if x := w.awaitTerminal(second); x.Receipt == nil {
+		t.Errorf("the approved duplicate was not admitted: %s", events.CanonicalOf(x))
+	}
+	// The contract has no query, so the incident offers none.
+	home := w.signedIn("operator").page("/")
+	w.assertText(home, `id="incident-invoice"`, "2 unknown, JPY 30000: status 502 Bad Gateway")
+	w.assertText(home, `id="incident-invoice"`, "<i>down</i>")
+	if strings.Contains(home, `value="reconcile"`) || strings.Contains(home, `value="resubmit"`) {
+		t.Error("the incident offers an action that the contract does not support")
+	}
+}
+
+// Signing in returns to the requested page, and never to another site.
+func TestSignInReturnsToPage(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	signIn := func(b *browser, form url.Values) string {
+		t.Helper()
+		b.post(strings.TrimPrefix(w.link("operator"), w.url), form)
+		return b.location
+	}
+	b := &browser{fixture: w}
+	b.get("/effects?state=unknown")
+	b.send(http.MethodGet, "/favicon.ico", nil, "Sec-Fetch-Dest", "image")
+	if to := signIn(b, nil); to != "/effects?state=unknown" {
+		t.Errorf("the first sign-in leads to %q", to)
+	}
+	for _, next := range []string{"", "//example.org", `/\example.org`, `/./\example.org`, "/\t/example.org", "https://example.org/", "tasks"} {
+		if to := signIn(b, url.Values{"next": {next}}); to != "/" {
+			t.Errorf("next=%q leads to %q", next, to)
+		}
+	}
+}
+
+// From a notification, a signed-out approver pays with three taps on a phone.
+func TestApproveFromNotificationInBrowser(t *testing.T) {
+	tiertest.System(t)
+	links := make(chan string, 10)
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { links <- r.Header.Get("Click") }))
+	t.Cleanup(receiver.Close)
+	w := newFixture(t, func(w *fixture) { w.config += "notify: {url: " + receiver.URL + ", format: ntfy, on: approval}\n" })
+	b := chromium(w)
+	b.addAuthenticator()
+	b.setViewport(390, false)
+	b.visit(w.invite("approver"))
+	b.click(`form[data-passkey] button:enabled`)
+	b.navigate(chromedp.Evaluate[chromedp.Void](`document.querySelector("form[action='/sign-out'] button").click()`))
+
+	// Notifications start with the events after the node has opened the feed.
+	var link string
+	for i := 0; link == ""; i++ {
+		w.pay("shop", "r", fmt.Sprint(i), "alice", 6000)
+		select {
+		case link = <-links:
+		case <-time.After(3 * time.Second):
+		case <-b.ctx.Done():
+			t.Fatal("no notification")
+		}
+	}
+	other := w.pay("shop", "r", "other", "bob", 7000)
+
+	// Each tap is on a button that is in view without scrolling.
+	tap := func(label string) {
+		t.Helper()
+		const button = `form[data-passkey] button:enabled`
+		b.run(chromedp.WaitVisible(button))
+		seen := find(b, chromedp.Evaluate[string](`((b, r = b.getBoundingClientRect()) => r.top >= 0 && r.bottom <= innerHeight && r.height >= 44 ? b.innerText : "")(document.querySelector("`+button+`"))`))
+		if seen != label {
+			t.Fatalf("the button in view is %q, want %q", seen, label)
+		}
+		b.click(button)
+	}
+	b.navigate(chromedp.Navigate(link))
+	tap("Sign in with a passkey")
+	tap("Approve USD 60.00")
+	b.waitForText("succeeded")
+	if n, cents := w.service.Charged("alice"); n != 1 || cents != 6000 || !strings.HasPrefix(find(b, chromedp.Location()), link) {
+		t.Errorf("%d charges of %d cents", n, cents)
+	}
+	b.click(`a[rel=next]`)
+	b.waitForText("Approve 1 effect")
+
+	// The button stays in view on a long page.
+	for i := range 20 {
+		w.pay("shop", "many", fmt.Sprint(i), "carla", 6000)
+	}
+	b.visit("/approvals")
+	b.run(chromedp.Click(`label.every input`))
+	b.click(`button[value=approve]`)
+	waiting, err := w.as("approver").Pending(t.Context(), wire.PendingRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := len(waiting.Pending)
+	tap(fmt.Sprintf("Approve %d: USD 1\u202f%d.00", n, 60*n+10-1000))
+	if x := w.awaitTerminal(other); x.Outcome != events.OutcomeSucceeded {
+		t.Error(x.State, x.Outcome)
+	}
+}

@@ -1,0 +1,157 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// An incident contains everything that is wrong with one operation.
+type incident struct {
+	Operation events.OperationName
+	Failing   *monitor.Failure // set if the latest sends have all failed
+	Stalled   []wire.Held      // admitted effects that wait for the service
+	Unknown   group
+	Causes    []*cause // largest first
+}
+
+// IsOngoing reports whether the service is still failing.
+func (i *incident) IsOngoing() bool { return i.Failing != nil || len(i.Stalled) > 0 }
+
+// A cause groups an operation's unknown effects that have the same reason and status.
+type cause struct {
+	group
+	Reason events.Reason
+	Status int64 // 0 if there was no response
+	Latest *wire.Effect
+	// kept for Latest; nil if there is none, or the user may not read it
+	Response      *wire.Response
+	Queryable     int
+	Resubmittable int
+	Acknowledged  int
+}
+
+// StatusText returns the status, with its name if it is an HTTP error.
+func (c *cause) StatusText() string {
+	text := strconv.FormatInt(c.Status, 10)
+	if c.Status >= 400 { // lower numbers can be exit codes
+		text += " " + http.StatusText(int(c.Status))
+	}
+	return strings.TrimSpace(text)
+}
+
+// statusOf returns the status of the response that left an effect unknown, or 0.
+func statusOf(x *wire.Effect) int64 {
+	if x.Unknown == nil || x.Unknown.Evidence == nil {
+		return 0
+	}
+	return x.Unknown.Evidence.Status
+}
+
+// maxResponses limits the kept responses that one page reads.
+const maxResponses = 20
+
+// incidents returns the operations that need attention, and the total of their unknown effects.
+// Ongoing outages come first, and then the operations with the most unknown effects.
+func (v *visit) incidents(failing []monitor.Failure) (all []*incident, unknown group) {
+	byName := map[events.OperationName]*incident{}
+	of := func(name events.OperationName) *incident {
+		if byName[name] == nil {
+			byName[name] = &incident{Operation: name}
+		}
+		return byName[name]
+	}
+	for _, f := range failing {
+		of(f.Operation).Failing = &f
+	}
+	for _, h := range v.stalled() {
+		i := of(h.Operation)
+		i.Stalled = append(i.Stalled, h)
+	}
+	v.eachOpen(wire.StateUnknown, func(x *wire.Effect) {
+		unknown.add(x)
+		of(x.Operation).add(x, v.supports(x))
+	})
+	all = slices.SortedFunc(maps.Values(byName), func(a, b *incident) int {
+		return cmp.Or(trueFirst(a.IsOngoing(), b.IsOngoing()), b.Unknown.Count-a.Unknown.Count, cmp.Compare(a.Operation, b.Operation))
+	})
+	reads := 0
+	for _, i := range all {
+		slices.SortStableFunc(i.Causes, func(a, b *cause) int { return b.Count - a.Count })
+		for _, c := range i.Causes {
+			if c.Status != 0 && reads < maxResponses {
+				reads++
+				c.Response = v.response(c.Latest.EffectID)
+			}
+		}
+	}
+	return all, unknown
+}
+
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+// add counts an unknown effect, which must be newer than those added before.
+func (i *incident) add(x *wire.Effect, supports map[string]bool) {
+	i.Unknown.add(x)
+	n := slices.IndexFunc(i.Causes, func(c *cause) bool { return c.Reason == x.Unknown.Reason && c.Status == statusOf(x) })
+	if n < 0 {
+		n, i.Causes = len(i.Causes), append(i.Causes, &cause{Reason: x.Unknown.Reason, Status: statusOf(x)})
+	}
+	c := i.Causes[n]
+	c.add(x)
+	c.Latest = x
+	if supports[supportsQuery] {
+		c.Queryable++
+	}
+	if supports[supportsResubmit] {
+		c.Resubmittable++
+	}
+	if x.Acknowledged != nil {
+		c.Acknowledged++
+	}
+}
+
+// response returns the kept response of an effect, or nil if the user cannot read one.
+func (v *visit) response(id events.EffectID) *wire.Response {
+	if v.past != nil || !v.may(wire.EffectResponse) {
+		return nil
+	}
+	kept, _ := call[*wire.Response](v, wire.EffectResponse, wire.ResponseRequest{EffectID: id})
+	return kept
+}
+
+// stalled returns the operations whose admitted effects wait because of the service. Waiting for
+// a send slot or for the declared rate is normal, and needs no attention.
+func (v *visit) stalled() (all []wire.Held) {
+	admitted := false
+	v.state().Longest(wire.StateAdmitted, func(*aggregate.Effect, events.Instant) bool { admitted = true; return false })
+	if !admitted || v.past != nil {
+		return nil
+	}
+	status, refusal := call[*wire.Status](v, wire.LedgerStatus, wire.EmptyRequest{})
+	if refusal != nil {
+		return nil // the node's health reports the cause
+	}
+	for _, h := range status.Held {
+		if h.HeldBy == wire.HeldByUnreachable || h.HeldBy == wire.HeldByRetryAfter {
+			all = append(all, h)
+		}
+	}
+	return all
+}

@@ -1,0 +1,55 @@
+package console
+
+import (
+	"math"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// eachOpen calls f for every effect in a non-terminal state that the user may see, longest-waiting
+// first. These effects are all in memory, so a figure about them is never partial (C10).
+func (v *visit) eachOpen(in wire.State, f func(*wire.Effect)) {
+	s, now := v.state(), v.now()
+	s.Longest(in, func(e *aggregate.Effect, _ events.Instant) bool {
+		if v.canSee(e) {
+			if x := s.View(e, now); x.State == in { // otherwise it has expired
+				f(x)
+			}
+		}
+		return true
+	})
+}
+
+// maxShown is the number of items that a summary lists.
+const maxShown = 5
+
+// A group totals any number of effects, and keeps the first few.
+type group struct {
+	Items []*wire.Effect
+	Count int
+	Total events.Amounts
+}
+
+func (g *group) add(x *wire.Effect) {
+	g.Count++
+	g.Total = addAmounts(g.Total, displayCost(x))
+	if len(g.Items) < maxShown {
+		g.Items = append(g.Items, x)
+	}
+}
+
+// Unlisted returns the number of effects that are counted but not in Items.
+func (g *group) Unlisted() int { return g.Count - len(g.Items) }
+
+// addAmounts adds more to sum, which may be nil, and returns it. The sums saturate.
+func addAmounts(sum, more events.Amounts) events.Amounts {
+	if sum == nil {
+		sum = events.Amounts{}
+	}
+	for u, n := range more {
+		sum[u] += min(n, math.MaxInt64-sum[u])
+	}
+	return sum
+}

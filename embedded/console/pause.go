@@ -1,0 +1,153 @@
+package console
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// pausePage confirms a pause or, if its scope is paused, a resume.
+type pausePage struct {
+	Scope   wire.PauseScope
+	Choices []wire.PauseScope // set if the URL has no scope
+	Pause   *wire.Pause       // the pause to lift
+	Waiting group             // admitted effects in the scope
+}
+
+// scopeParam returns the form of a scope in URLs and forms, such as "operation:charge".
+func scopeParam(s wire.PauseScope) string {
+	kind, name := s.Selector()
+	return kind + ":" + name
+}
+
+// parseScope is the inverse of scopeParam. A malformed scope never selects the whole tenant.
+func parseScope(param string) (s wire.PauseScope, refusal *wire.Error) {
+	switch kind, name, _ := strings.Cut(param, ":"); kind {
+	case "operation":
+		s.Operation = events.OperationName(name)
+	case "task":
+		s.TaskID = events.TaskID(name)
+	case "principal":
+		s.Principal = events.Principal(name)
+	}
+	if scopeParam(s) != param {
+		return s, wire.FieldError(wire.InvalidRequest, "scope", "choose an operation, a task, a producer or the whole tenant")
+	}
+	return s, nil
+}
+
+// pauses returns the pauses that the user may see, oldest first.
+func (v *visit) pauses() []wire.Pause {
+	if v.past != nil {
+		return v.state().Pauses(v.who.Tenant)
+	}
+	return v.state().PausesSeenBy(v.caller())
+}
+
+// pauseOf returns the pause with exactly the given scope, or nil.
+func (v *visit) pauseOf(scope wire.PauseScope) *wire.Pause {
+	all := v.pauses()
+	if i := slices.IndexFunc(all, func(p wire.Pause) bool { return p.PauseScope == scope }); i >= 0 {
+		return &all[i]
+	}
+	return nil
+}
+
+// pausesOver returns the pauses that cover all effects of an operation or of a task.
+func (v *visit) pausesOver(scope wire.PauseScope) []wire.Pause {
+	covering := []wire.PauseScope{{}, scope}
+	for _, t := range v.ancestry(scope.TaskID) {
+		covering = append(covering, wire.PauseScope{TaskID: t.ID})
+	}
+	return slices.DeleteFunc(v.pauses(), func(p wire.Pause) bool { return !slices.Contains(covering, p.PauseScope) })
+}
+
+// Pauses returns the pauses that the user may see.
+func (p *page) Pauses() []wire.Pause { return p.pauses() }
+
+// CanPause reports whether the user may pause an operation or a task that has no pause of its own.
+func (p *page) CanPause(kind string, name any) bool {
+	scope, _ := parseScope(kind + ":" + plain(name))
+	return p.May(wire.LedgerPause) && p.pauseOf(scope) == nil
+}
+
+// offerPause serves the page that confirms a pause or a resume.
+func (v *visit) offerPause() {
+	if v.past != nil || !v.may(wire.LedgerPause) {
+		v.refuse(wire.NewError(wire.Forbidden, "only operators may pause and resume"))
+		return
+	}
+	body, title := &pausePage{}, "Pause"
+	if param := v.r.URL.Query().Get("scope"); param == "" {
+		body.Choices = v.pauseChoices()
+	} else {
+		var refusal *wire.Error
+		if body.Scope, refusal = parseScope(param); refusal != nil {
+			v.refuse(refusal)
+			return
+		}
+		if body.Pause = v.pauseOf(body.Scope); body.Pause != nil {
+			title = "Resume"
+		}
+		v.eachOpen(wire.StateAdmitted, func(x *wire.Effect) {
+			if v.covers(body.Scope, x) {
+				body.Waiting.add(x)
+			}
+		})
+	}
+	v.show("pause", page{Title: title, Here: "/operations", Body: body})
+}
+
+// covers reports whether a scope includes an effect of the user's tenant.
+func (v *visit) covers(s wire.PauseScope, x *wire.Effect) bool {
+	if s.TaskID != "" {
+		t := v.state().Task(x.Tenant, x.TaskID)
+		return t != nil && v.state().Under(t, s.TaskID)
+	}
+	return (s.Operation == "" || s.Operation == x.Operation) && (s.Principal == "" || s.Principal == x.Principal)
+}
+
+// pauseChoices returns the scopes to choose from. A task is paused from its own page.
+func (v *visit) pauseChoices() []wire.PauseScope {
+	all := []wire.PauseScope{{}}
+	for _, name := range v.operationNames() {
+		all = append(all, wire.PauseScope{Operation: name})
+	}
+	for _, u := range v.state().Users() {
+		if u.Tenant == v.who.Tenant && u.Role == events.RoleProducer {
+			all = append(all, wire.PauseScope{Principal: u.Principal})
+		}
+	}
+	return all
+}
+
+// pause pauses or resumes a scope.
+func (v *visit) pause() {
+	form := v.r.PostForm
+	verb, done := wire.LedgerPause, "Paused "
+	if form.Get("do") == "resume" {
+		verb, done = wire.LedgerResume, "Resumed "
+	}
+	scope, refusal := parseScope(form.Get("scope"))
+	var reply *wire.PauseReply
+	if refusal == nil {
+		reply, refusal = call[*wire.PauseReply](v, verb, wire.PauseRequest{PauseScope: scope, Reason: strings.TrimSpace(form.Get("reason"))})
+	}
+	if refusal != nil {
+		v.refuse(refusal)
+		return
+	}
+	text := done + scope.Describe() + "."
+	switch {
+	case reply.Repeat && verb == wire.LedgerPause:
+		text = "Nothing changed, because " + scope.Describe() + " was already paused."
+	case reply.Repeat:
+		text = "Nothing changed, because " + scope.Describe() + " had no pause of its own."
+	case verb == wire.LedgerResume && len(reply.Pauses) > 0:
+		text += " Other pauses are still in force."
+	}
+	v.session.setNotice(&notice{Good: true, Text: plain(text)})
+	v.redirect("/")
+}

@@ -1,0 +1,140 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// An actionResult is the result of an action or a decision for one effect.
+type actionResult struct {
+	*wire.Effect
+	Refusal *wire.Error
+	Verdict verdict
+}
+
+// A verdict says in a few words what an action achieved. It never claims more than the effect's
+// state proves.
+type verdict struct {
+	Words  string // follows a number, as in "2 sent"
+	IsGood bool   // the effect needs no further attention
+}
+
+// verdictOf returns the verdict on an effect after a request with the given verb.
+func verdictOf(verb wire.Verb, x *wire.Effect, refusal *wire.Error) verdict {
+	switch {
+	case refusal != nil && (refusal.Code == wire.CommitUnknown || refusal.Code == wire.WaitTimeout):
+		return verdict{Words: "unconfirmed"}
+	case refusal != nil:
+		return verdict{Words: "refused by the ledger"}
+	case verb == wire.PermitApprove:
+		return approvalVerdict(x)
+	case verb == wire.PermitDeny:
+		return verdict{"denied", true}
+	case verb == wire.PermitRevoke:
+		return verdict{"revoked", true}
+	case verb == wire.EffectWithdraw:
+		return verdict{"withdrawn", true}
+	case verb == wire.EffectAcknowledge:
+		return verdict{"acknowledged", true}
+	case x.State == wire.StateUnknown:
+		return verdict{Words: "still unknown"}
+	case x.Outcome == events.OutcomeNoEffect:
+		return verdict{"had no effect", true}
+	}
+	b := badgeOf(x)
+	return verdict{b.Word, b.Kind != "bad"}
+}
+
+// notSent starts the verdict on an approved effect that was not sent. The cause follows.
+const notSent = "not sent: "
+
+func approvalVerdict(x *wire.Effect) verdict {
+	switch b := badgeOf(x); {
+	case x.AdmitError != nil:
+		return verdict{Words: notSent + spaced(strings.TrimSuffix(string(x.AdmitError.Code), "_exceeded"))}
+	case x.State == wire.StatePrepared:
+		return verdict{"awaiting more approvals", true}
+	case x.State == wire.StatePermitted:
+		return verdict{"approved, for the producer to admit", true}
+	case x.State == wire.StateAdmitted:
+		return verdict{"waiting to be sent", true}
+	case x.State == wire.StateDispatched:
+		return verdict{"being sent", true}
+	case x.State == wire.StateUnknown:
+		return verdict{Words: "with an unknown outcome"}
+	case x.State == wire.StateRefused:
+		return verdict{Words: notSent + spaced(x.Reason)}
+	case x.Outcome == events.OutcomeNoEffect:
+		return verdict{Words: "without effect"}
+	case b.Kind == "bad":
+		return verdict{Words: "sent, but " + b.Word}
+	}
+	return verdict{"sent", true}
+}
+
+// resultsPage reports the results of an action on several effects.
+type resultsPage struct {
+	Label   string
+	Summary string
+	Results []actionResult // those that need attention come first
+	Next    *nextLink
+}
+
+func newResultsPage(label string, verb wire.Verb, results []actionResult) resultsPage {
+	counts := map[verdict]int{}
+	var verdicts []verdict
+	for i := range results {
+		r := &results[i]
+		r.Verdict = verdictOf(verb, r.Effect, r.Refusal)
+		if counts[r.Verdict]++; counts[r.Verdict] == 1 {
+			verdicts = append(verdicts, r.Verdict)
+		}
+	}
+	slices.SortStableFunc(verdicts, func(a, b verdict) int { return trueFirst(a.IsGood, b.IsGood) })
+	var parts []string
+	for i, v := range verdicts {
+		if cause, is := strings.CutPrefix(v.Words, notSent); is && i > 0 && verdicts[i-1].Words == "sent" {
+			parts = append(parts, fmt.Sprintf("%d not: %s", counts[v], cause))
+		} else {
+			parts = append(parts, fmt.Sprintf("%d %s", counts[v], v.Words))
+		}
+	}
+	slices.SortStableFunc(results, func(a, b actionResult) int { return trueFirst(!a.Verdict.IsGood, !b.Verdict.IsGood) })
+	return resultsPage{Label: label, Summary: strings.Join(parts, ", "), Results: results}
+}
+
+// sendWait is how long the reply to an approval waits for the outcomes of its effects.
+const sendWait = 3 * time.Second
+
+// awaitSends updates the admitted effects among results once they have an outcome, or after
+// sendWait.
+func (v *visit) awaitSends(results []actionResult) {
+	ctx, cancel := context.WithTimeout(v.r.Context(), sendWait)
+	defer cancel()
+	for {
+		s, isSending := v.node.State(), false
+		for i := range results {
+			x := &results[i].Effect
+			if !isInFlight(*x) {
+				continue
+			}
+			if e := s.Effect((*x).EffectID); e != nil && e.Admission != nil && v.canSee(e) {
+				*x = s.View(e, v.node.Now())
+			}
+			isSending = isSending || isInFlight(*x)
+		}
+		if !isSending || v.node.Await(ctx, s.Seq()+1) != nil || ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+func isInFlight(x *wire.Effect) bool {
+	return x.State == wire.StateAdmitted || x.State == wire.StateDispatched
+}

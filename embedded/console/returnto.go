@@ -1,0 +1,53 @@
+package console
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+)
+
+// A user who opens a page while signed out returns to it after signing in. The passkey form carries
+// the page in a field. A link from effectd console opens in another tab, so a cookie has it too.
+
+// returnTTL is how long the cookie remembers the page.
+const returnTTL = 10 * time.Minute
+
+func (s *Console) returnCookie(r *http.Request) string { return s.cookieName(r) + "-next" }
+
+// isPageRequest reports whether r is a person's request for a page, and not a browser's or a
+// script's request in the background.
+func isPageRequest(r *http.Request) bool {
+	dest := r.Header.Get("Sec-Fetch-Dest")
+	return r.Method == http.MethodGet && (dest == "" || dest == "document") && !isRefresh(r) && r.URL.Path != "/live"
+}
+
+// askToSignIn renders the sign-in page for a request without a session.
+func (s *Console) askToSignIn(w http.ResponseWriter, r *http.Request) {
+	body := signedOutPage{}
+	if isPageRequest(r) && r.URL.RequestURI() != "/" {
+		body.Next = localPath(r.URL.RequestURI())
+		s.setNamedCookie(w, r, s.returnCookie(r), url.QueryEscape(body.Next), returnTTL)
+	}
+	s.render(w, http.StatusUnauthorized, "signedout", &page{Title: "Sign in", Body: body})
+}
+
+// takeReturnPath returns the page to open after signing in, and deletes the cookie.
+func (s *Console) takeReturnPath(w http.ResponseWriter, r *http.Request) string {
+	next := r.PostFormValue("next")
+	if cookie, err := r.Cookie(s.returnCookie(r)); err == nil {
+		s.setNamedCookie(w, r, cookie.Name, "", -time.Second)
+		if next == "" {
+			next, _ = url.QueryUnescape(cookie.Value) // empty if it is invalid
+		}
+	}
+	return localPath(next)
+}
+
+// localPath returns path if a browser would resolve it within the console, and "/" otherwise.
+func localPath(path string) string {
+	if _, err := url.Parse(path); err != nil || !strings.HasPrefix(path, "/") || strings.HasPrefix(path, "//") || strings.Contains(path, `\`) {
+		return "/"
+	}
+	return path
+}

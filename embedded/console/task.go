@@ -1,0 +1,43 @@
+package console
+
+import (
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// taskPage shows one task.
+type taskPage struct {
+	taskRow
+	Children     []taskRow // the direct children among the first page of descendants
+	MoreChildren bool
+	Pauses       []wire.Pause   // those that cover the task
+	Effects      []*wire.Effect // the latest effects of the task and its descendants
+}
+
+// task serves the page of one task. The ID is a query parameter because it may contain slashes and
+// dots.
+func (v *visit) task() {
+	id := events.TaskID(v.r.URL.Query().Get("id"))
+	t, refusal := v.getTask(id)
+	if refusal != nil {
+		v.refuse(refusal)
+		return
+	}
+	body := taskPage{taskRow: v.taskRow(t, 0), Pauses: v.pausesOver(wire.PauseScope{TaskID: id})}
+	body.Budgets = budgetsOf(t)
+	below, refusal := v.taskList(wire.TaskListRequest{Under: id, Limit: 100})
+	if refusal == nil {
+		body.Effects, refusal = v.latest(wire.ListRequest{TaskID: id, Subtasks: true}, 2*maxShown)
+	}
+	if refusal != nil {
+		v.refuse(refusal)
+		return
+	}
+	for _, child := range below.Items {
+		if child.Parent == id {
+			body.Children = append(body.Children, v.taskRow(child, 0))
+		}
+	}
+	body.MoreChildren = below.Cursor != ""
+	v.show("task", page{Title: "Task " + plain(id), Here: "/tasks", Live: true, Body: body})
+}
