@@ -6,12 +6,14 @@ import (
 	"os"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/demo"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 )
 
 // demoCmd runs package demo.
 type demoCmd struct {
-	Agent bool `help:"Show what an agent can and cannot do over the Model Context Protocol."`
-	Keep  bool `help:"Keep the data directory and print its path."`
+	Console bool `xor:"story" help:"Open the web console on a ledger with sample data, until you interrupt the command."`
+	Agent   bool `xor:"story" help:"Show what an agent can and cannot do over the Model Context Protocol."`
+	Keep    bool `help:"Keep the data directory and print its path."`
 }
 
 // Run implements the command.
@@ -20,7 +22,30 @@ func (c *demoCmd) Run(e *env) error {
 	if err != nil {
 		return fmt.Errorf("demo: %w", err)
 	}
+	if c.Console {
+		return demo.RunConsole(e.ctx, demo.Options{Keep: c.Keep, Program: program, Now: e.now}, func(l demo.Links) { c.announce(e, l) })
+	}
 	return e.demoResult(demo.Run(e.ctx, demo.Options{Agent: c.Agent, Keep: c.Keep, Program: program, Now: e.now, Output: demoOutput{e}}))
+}
+
+// announce prints the links into the demo's console, and opens the first on a desktop.
+func (c *demoCmd) announce(e *env, l demo.Links) {
+	if e.json {
+		e.printJSON(l)
+		return
+	}
+	if isTerminal(e.in) {
+		e.openBrowser(l.URL)
+	}
+	e.printf("A sample shop is running, with fake services on this machine. Its bank has just had an outage, and")
+	e.printf("some invoices await approval. Sign in as the operator, within a minute:\n\n  %s\n", l.URL)
+	e.printf("To approve invoices, register a passkey as the approver:\n\n  %s\n", l.InvitationURL)
+	e.printf("For another sign-in link: effectd console --data %s [--as auditor]", display.ShellWord(l.Data))
+	if c.Keep {
+		e.printf("Press Ctrl-C to stop. The ledger is kept.")
+	} else {
+		e.printf("Press Ctrl-C to stop and to delete the ledger.")
+	}
 }
 
 // demoResult reports a false claim, and returns any other error unchanged.

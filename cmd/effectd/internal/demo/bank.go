@@ -1,0 +1,80 @@
+package demo
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+)
+
+// A bank is a fake service that pays invoices, once per idempotency key, and sends emails.
+type bank struct {
+	url    string
+	server *http.Server
+
+	mu        sync.Mutex
+	transfers map[string]string // the ID of each key's transfer
+	isDown    bool
+	failures  int
+}
+
+func openBank() (*bank, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, fmt.Errorf("demo: start the bank: %w", err)
+	}
+	b := &bank{url: "http://" + listener.Addr().String(), transfers: map[string]string{}}
+	routes := http.NewServeMux()
+	routes.HandleFunc("POST /transfers", b.transfer)
+	routes.HandleFunc("GET /transfers/{key}", b.lookUp)
+	routes.HandleFunc("POST /emails", func(w http.ResponseWriter, r *http.Request) { respond(w, r, http.StatusOK, `{}`) })
+	b.server = &http.Server{Handler: routes, ReadHeaderTimeout: 5 * time.Second}
+	go func() { _ = b.server.Serve(listener) }() // returns after close
+	return b, nil
+}
+
+func (b *bank) close() { _ = b.server.Close() }
+
+// setDown starts or ends an outage. During an outage every transfer gets a 502, although most of
+// them are made.
+func (b *bank) setDown(is bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.isDown = is
+}
+
+func (b *bank) transfer(w http.ResponseWriter, r *http.Request) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.isDown {
+		b.failures++
+	}
+	key := r.Header.Get("Idempotency-Key")
+	if b.transfers[key] == "" && (!b.isDown || b.failures%4 != 0) {
+		b.transfers[key] = fmt.Sprint("tr_", 4100+len(b.transfers))
+	}
+	if b.isDown {
+		respond(w, r, http.StatusBadGateway, `{"error": "no response from the clearing system"}`)
+		return
+	}
+	respond(w, r, http.StatusOK, `{"id": "`+b.transfers[key]+`"}`)
+}
+
+func (b *bank) lookUp(w http.ResponseWriter, r *http.Request) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if id := b.transfers[r.PathValue("key")]; id != "" {
+		respond(w, r, http.StatusOK, `{"id": "`+id+`"}`)
+		return
+	}
+	respond(w, r, http.StatusNotFound, `{"error": "no such transfer"}`)
+}
+
+func respond(w http.ResponseWriter, r *http.Request, status int, body string) {
+	_, _ = io.Copy(io.Discard, r.Body)
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, body)
+}

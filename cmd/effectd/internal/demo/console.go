@@ -1,0 +1,129 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/child"
+	"github.com/effectd/effectd/embedded/console"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events"
+)
+
+// Links are the ways into the console of a running demo.
+type Links struct {
+	// signs the operator in; valid once, for one minute
+	URL           string `json:"url"`
+	InvitationURL string `json:"invitation_url"` // registers a passkey for the approver
+	ConsoleURL    string `json:"console_url"`
+	Data          string `json:"data"`
+}
+
+// RunConsole serves the console of a temporary ledger with sample data until ctx is canceled. It
+// calls ready once the data is there.
+func RunConsole(ctx context.Context, o Options, ready func(Links)) (err error) {
+	dir, err := os.MkdirTemp("", "effectd-demo-")
+	if err != nil {
+		return fmt.Errorf("demo: %w", err)
+	}
+	if !o.Keep {
+		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	}
+	bank, err := openBank()
+	if err != nil {
+		return err
+	}
+	defer bank.close()
+	s := &story{Options: o, ctx: ctx, data: filepath.Join(dir, "data")}
+	// The terminal's interrupt also reaches the node, so its exit status has no meaning.
+	defer func() { _ = s.close() }()
+	if err := s.openShop(bank); err != nil {
+		return err
+	}
+	if err := s.fillShop(bank); err != nil {
+		return fmt.Errorf("demo: create the sample data: %w", err)
+	}
+	links, err := s.links()
+	if err != nil {
+		return err
+	}
+	ready(links)
+	<-ctx.Done()
+	return nil
+}
+
+// openShop creates the ledger with the shop's operations, and starts its node.
+func (s *story) openShop(bank *bank) (err error) {
+	const token = "demo"
+	if s.service, err = payments.Open(token); err != nil {
+		return err
+	}
+	if _, err = embedded.Init(s.ctx, embedded.InitOptions{Data: s.data}); err != nil {
+		return err
+	}
+	h, err := home.Open(s.data, "")
+	if err != nil {
+		return err
+	}
+	if _, _, err = h.AddUser(home.NewUser{Principal: "controller", Role: events.RoleApprover}); err != nil {
+		return err
+	}
+	for name, text := range map[string]string{
+		"operations/charge.yaml":      payments.Contract(s.service.URL),
+		"operations/pay_invoice.yaml": strings.ReplaceAll(invoiceContract, "SERVICE", bank.url),
+		"operations/send_email.yaml":  strings.ReplaceAll(emailContract, "SERVICE", bank.url),
+		"secrets/" + payments.Token:   token,
+		"policy.cedar":                shopPolicy,
+		"effectd.yaml":                "node: demo\npermit_ttl: 12h\n",
+	} {
+		file := filepath.Join(s.data, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), appendTo(file, text)); err != nil {
+			return fmt.Errorf("demo: %w", err)
+		}
+	}
+	if s.node, err = child.Serve(s.ctx, s.Program, nil, "--data", s.data, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0"); err != nil {
+		return err
+	}
+	if s.producer, err = s.connect(events.RoleProducer); err != nil {
+		return err
+	}
+	s.operator, err = s.connect(events.RoleOperator)
+	return err
+}
+
+// links creates a sign-in link for the operator and an invitation for the approver.
+func (s *story) links() (Links, error) {
+	l := Links{ConsoleURL: s.node.Ready.ConsoleURL, Data: s.data}
+	operator, err := s.identity(events.RoleOperator)
+	if err != nil {
+		return l, err
+	}
+	client := &http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
+	l.URL, err = console.Link(s.ctx, client, l.ConsoleURL, "main/operator", func(text string) (policy.Signed, error) { return operator.Sign(text) })
+	if err != nil {
+		return l, err
+	}
+	h, err := home.Open(s.data, "")
+	if err != nil {
+		return l, err
+	}
+	users, err := h.Users()
+	for _, u := range users {
+		if u.Principal == "approver" {
+			var secret string
+			secret, err = h.Invite(home.Invitation{User: "main/approver", PublicKey: u.PublicKey, InvitedBy: "the demo",
+				Until: events.InstantOf(s.Now().Add(home.InvitationLife))})
+			l.InvitationURL = l.ConsoleURL + "/invitations/" + secret
+		}
+	}
+	return l, err
+}
