@@ -54,6 +54,8 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		s.head.Limits, s.head.LimitsRevision = d.Limits, d.Revision
 	case events.KeyChanged:
 		s.head.Keys = append(slices.Clip(s.head.Keys), d)
+	case events.Archived:
+		s.head.Archived = d
 	case events.LedgerRecovered:
 		s.applyRecovered(ev, pos, &d)
 	case events.OperationRegistered:

@@ -64,6 +64,8 @@ type Head struct {
 	Upgraded events.Instant `json:"upgraded,omitzero"`
 	// Gap is the most recent gap in the ledger's history, or nil.
 	Gap *Gap `json:"gap,omitzero"`
+	// Archived is the newest segment of the archive. It is zero if nothing is archived.
+	Archived events.Archived `json:"archived,omitzero"`
 	// Keys lists the rotations of the ledger's own keys, oldest first.
 	Keys   []events.KeyChanged `json:"keys,omitempty"`
 	Time   events.Instant      `json:"time"` // time of entry Seq

@@ -59,7 +59,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		}
 		f.seen = append(f.seen, others...)
 	}
-	if o.Entries != nil {
+	if o.Entries = n.continueInArchive(o.Entries); o.Entries != nil {
 		last, err := f.checkCopy(ctx, o)
 		if errors.Is(err, ErrIncomplete) && hasAnchoredEntry(ctx, js, n, anchored) {
 			return r, ErrAlreadyRestored
@@ -77,7 +77,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		}()
 	}
 	replicas := n.connections.replicas(n.dir.config)
-	if f.log, err = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: replicas}); err != nil {
+	if f.log, err = eventlog.Attach(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: replicas}, n.dir.config)); err != nil {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	last, err := f.log.Last(ctx)

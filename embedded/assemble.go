@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -93,6 +94,7 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 	n.requests = &requests{ledger: n.ledger, hasTakenOver: taken, traces: traces, tracer: d.opts.tracer(),
 		denials: denials.Noting, replied: observeReply(n.monitor), log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), n)
+	n.archiver = n.newArchiver()
 	n.handlers = n.newHandlers(commands)
 	return n, nil
 }
@@ -103,6 +105,9 @@ func (n *Node) connect(ctx context.Context) (err error) {
 	d := n.dir
 	if err = errors.Join(d.checkLocation(), d.checkAPIAddress()); err != nil {
 		return err
+	}
+	if pathExists(d.home.MigrationFile()) {
+		return fmt.Errorf("%s: %w; run it again", d.home.Dir(), ErrMigrating)
 	}
 	if n.connections, err = connect(ctx, d.opts, d.home, d.config); err != nil {
 		return err
@@ -163,6 +168,8 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	proofs := map[wire.Verb]endpoint.Serve{
 		wire.ProofInclusion:   n.checkpoints.proveInclusion(n.queries),
 		wire.ProofConsistency: n.checkpoints.proveConsistency,
+		wire.ArchiveRun:       n.archiver.serveRun,
+		wire.ArchiveStatus:    n.archiver.serveStatus,
 	}
 	reader := sealed.Reader{Store: n.payloads, State: n.newestState, Now: n.ledger.Instant}
 	writes, serveResponse := commands.Serve(), reader.ServeResponse(reads[wire.EffectGet])

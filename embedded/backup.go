@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,7 +46,8 @@ type backup struct {
 	log      logReader
 	js       jetstream.JetStream
 
-	scrubbed time.Time // when the file stamps were last reset, to force a full check
+	writing  sync.Mutex // guards the fields below, except for failure
+	scrubbed time.Time  // when the file stamps were last reset, to force a full check
 
 	// The positions below are valid only while the stamp of their file matches.
 	logStamp, payloadStamp, requestStamp fileStamp
@@ -66,7 +68,7 @@ type backupFailure struct {
 // run updates the backup periodically until ctx is canceled, and then one last time.
 func (b *backup) run(ctx context.Context) {
 	write := func(ctx context.Context) {
-		err, before := b.write(ctx), b.failure.Load()
+		err, before := b.update(ctx), b.failure.Load()
 		switch {
 		case err == nil:
 			b.failure.Store(nil)
@@ -84,6 +86,13 @@ func (b *backup) run(ctx context.Context) {
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
 	defer cancel()
 	write(last)
+}
+
+// update brings the backup up to date. It is safe for concurrent use.
+func (b *backup) update(ctx context.Context) error {
+	b.writing.Lock()
+	defer b.writing.Unlock()
+	return b.write(ctx)
 }
 
 func (b *backup) write(ctx context.Context) error {

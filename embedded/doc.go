@@ -33,4 +33,12 @@
 //	    writers cannot disagree, because every append specifies the expected sequence number.
 //	M10 A recovery deletes no damaged store, and updates the anchor only when the new store is
 //	    complete and in place. It can therefore be interrupted at any point.
+//	M11 An entry leaves the stream only after its segment is durable and verified, the feed and
+//	    the backup have it, and the log and the anchor have the archived event. The stream and
+//	    the archive together therefore contain every entry after a crash at any point.
+//	M12 Decisions depend on the projection, never on a segment. A projection is complete before
+//	    requests are accepted, so a missing segment cannot make a request look new. A log that
+//	    lacks entries of the archive is not trusted.
+//	M13 A migration deletes the old stream only when a verified copy is durable, and the anchor
+//	    accepts the new stream only if the log records it. It can be resumed at any point.
 package embedded

@@ -132,7 +132,7 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 			return err
 		}
 	}
-	log, err := createLog(ctx, js, eventlog.Config{LedgerID: h.LedgerID(), Replicas: conns.replicas(cfg), MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)})
+	log, err := createLog(ctx, js, withArchive(eventlog.Config{LedgerID: h.LedgerID(), Replicas: conns.replicas(cfg), MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)}, cfg))
 	if err != nil {
 		return fmt.Errorf("create the log: %w", err)
 	}
@@ -148,6 +148,9 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 	}
 	status, err := log.Status(ctx)
 	if err != nil {
+		return err
+	}
+	if err := makeArchiveDir(cfg.Archive.Dir, status); err != nil {
 		return err
 	}
 	users, err := h.Users()

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/projector/anchor"
 )
@@ -25,7 +26,10 @@ type JoinOptions struct {
 	NATSURL  string // the server that stores the log
 	NKeyFile string // seed file of the ledger's NATS user
 	CA       string // CA file for the server's certificate; if empty, the system roots are used
-	Logger   *slog.Logger
+	// Archive is the archive's directory on this machine. If it is empty, the node reads the
+	// directory that the log records, and archives nothing while it leads.
+	Archive string
+	Logger  *slog.Logger
 	// Progress is called periodically while the log is verified.
 	Progress func(what string, done, total uint64)
 }
@@ -62,7 +66,7 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	if id == "" {
 		return r, fmt.Errorf("join: the log stream on the server does not belong to any ledger")
 	}
-	log, err := eventlog.Attach(ctx, js, eventlog.Config{LedgerID: id})
+	log, err := eventlog.Attach(ctx, js, eventlog.Config{LedgerID: id, Archive: archive.NewSegments(o.Archive)})
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
@@ -76,6 +80,9 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 		return r, fmt.Errorf("join: %w", err)
 	}
 	begin := home.InitOptions{Now: time.Now(), External: true, Joins: id, Settings: joinedSettings(status.Replicas, o.CA)}
+	if o.Archive != "" {
+		begin.Settings += fmt.Sprintf("\n# Set keep as on the other nodes. Default: 30d.\narchive:\n  dir: %q\n", o.Archive)
+	}
 	h, err := home.Init(o.Data, begin, func(h *home.Home) error { return anchor.Create(vfs.Default, h.AnchorDir(), mark) })
 	if err != nil {
 		return r, err

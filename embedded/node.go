@@ -58,6 +58,7 @@ type Node struct {
 	checkpoints *checkpoints
 	feed        *feed.Feed
 	backup      *backup // nil if no backup is configured
+	archiver    *archiver
 	queries     *projector.Queries
 	handlers    handlers
 	notifier    *notify.Notifier // nil if no notifications are configured
@@ -166,6 +167,7 @@ func (n *Node) follow(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
 	places := n.dir.watchedPaths(!n.connections.isShared())
 	n.spawn(ctx, n.store.foldLog, n.store.runAnchor, n.store.watch, n.store.scrub, n.checkpoints.run,
+		func(ctx context.Context) { n.archiver.scrub(ctx, time.Duration(n.dir.config.ScrubEvery)) },
 		func(ctx context.Context) { n.capacity.measure(ctx, places) },
 		func(ctx context.Context) { n.capacity.measureAux(ctx, n.js) })
 	if c := n.dir.config; c.Backup != "" {
@@ -207,6 +209,9 @@ func (n *Node) leaderTasks() []func(context.Context) {
 	tasks := []func(context.Context){n.sending.reconcile, n.queue.run, n.capacity.collectPayloads, n.servePeers}
 	if !n.dir.opts.NoFeed {
 		tasks = append(tasks, n.feed.Run)
+	}
+	if n.archiver.config.Dir != "" || n.store.isPurgeable {
+		tasks = append(tasks, n.archiver.run)
 	}
 	if n.notifier != nil {
 		tasks = append(tasks, n.notifier.Effects)

@@ -62,7 +62,7 @@ func (n *offlineNode) openDamaged(ctx context.Context, why *eventlog.Distrust) (
 	if err != nil {
 		return nil, err
 	}
-	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID()})
+	log, err := eventlog.Salvage(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID()}, n.dir.config))
 	if err != nil {
 		return nil, why
 	}
@@ -84,7 +84,7 @@ func (d damagedLog) Read(ctx context.Context, from uint64, limit int) ([]events.
 	return entries, err
 }
 
-func (n *offlineNode) openLog(ctx context.Context) (_ eventlog.Log, err error) {
+func (n *offlineNode) openLog(ctx context.Context) (_ *eventlog.Stream, err error) {
 	if n.dir.opts.NATSURL != "" {
 		err = n.dial(ctx)
 	} else {
@@ -97,7 +97,7 @@ func (n *offlineNode) openLog(ctx context.Context) (_ eventlog.Log, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: n.connections.replicas(n.dir.config)})
+	return eventlog.Attach(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: n.connections.replicas(n.dir.config)}, n.dir.config))
 }
 
 // dial connects to the external server that stores the log.
@@ -161,6 +161,9 @@ func Rebuild(ctx context.Context, opts Options) (err error) {
 	}
 	if err := CheckAnchor(ctx, n.dir.opts, log); err != nil {
 		return err
+	}
+	if err := checkSegments(ctx, log, n.dir.config); err != nil {
+		return fmt.Errorf("rebuild: the projection is unchanged: %w", err)
 	}
 	if err := projector.Reset(n.dir.home.ProjectionDir(), projector.Options{}); err != nil {
 		return fmt.Errorf("rebuild: %w", err)

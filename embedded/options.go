@@ -48,6 +48,8 @@ type Options struct {
 	// Traces receives the spans of each effect. If nil, no spans are created, and a request's trace
 	// context is propagated unchanged.
 	Traces trace.TracerProvider
+
+	step stepHook
 }
 
 // tracer returns the tracer for the node's spans.

@@ -83,7 +83,7 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	rec.backupDir = o.Beside
-	end, err := rec.run(ctx, o.Entries)
+	end, err := rec.run(ctx, n.continueInArchive(o.Entries))
 	if err != nil {
 		return r, errors.Join(err, rec.dirs.abandon())
 	}
@@ -164,11 +164,17 @@ type recovery struct {
 	historyMissing bool           // the ledger may have done more than this log records
 	lossRecorded   bool           // another node has already recorded the loss in the log
 	time           events.Instant // time of the source's last entry
+	keepsAll       bool           // no more archived entries are purged from the new stream
+	// migrated is the status of the intact stream that is being copied, or nil in a recovery.
+	migrated *eventlog.Status
 }
 
 // run fills the new store and records the recovery in it.
 func (f *recovery) run(ctx context.Context, source func(context.Context, func(events.Stored) error) error) (m anchor.Mark, err error) {
 	cfg := f.node.dir.config
+	if f.migrated != nil { // the limit of a stream is never lowered
+		cfg.Limits.LogBytes = max(cfg.Limits.LogBytes, home.Size(f.migrated.MaxBytes))
+	}
 	server, err := natsserver.Start(ctx, natsserver.Options{StoreDir: f.dirs.next, Unsynced: true, Logger: f.node.dir.opts.Logger})
 	if err != nil {
 		return m, err
@@ -183,7 +189,7 @@ func (f *recovery) run(ctx context.Context, source func(context.Context, func(ev
 	if err != nil {
 		return m, err
 	}
-	if f.log, err = eventlog.Create(ctx, js, eventlog.Config{LedgerID: f.node.dir.home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)}); err != nil {
+	if f.log, err = eventlog.Create(ctx, js, withArchive(eventlog.Config{LedgerID: f.node.dir.home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)}, f.node.dir.config)); err != nil {
 		return m, fmt.Errorf("recover: %w", err)
 	}
 	if err := f.createAuxStreams(ctx, js, 1); err != nil {
@@ -250,7 +256,7 @@ func (f *recovery) add(ctx context.Context, s events.Stored) error {
 		return err
 	}
 	if f.dirs != nil {
-		if err := f.log.Append(ctx, s); err != nil {
+		if err := f.appendRestored(ctx, f.log, s); err != nil {
 			return err
 		}
 	}
@@ -262,6 +268,9 @@ func (f *recovery) add(ctx context.Context, s events.Stored) error {
 // salvage appends any later entries that the damaged store has beyond the end of the source. It
 // stops at the first damage, and [recovery.validate] decides whether the result is complete.
 func (f *recovery) salvage(ctx context.Context) error {
+	if f.migrated != nil {
+		return nil
+	}
 	n := f.node
 	conns, err := n.connectToCopy(ctx, f.dirs.damagedDir())
 	if err != nil {
@@ -272,7 +281,7 @@ func (f *recovery) salvage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID()})
+	log, err := eventlog.Salvage(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID()}, f.node.dir.config))
 	for err == nil {
 		var entries []events.Stored
 		entries, err = log.Read(ctx, f.last+1, 0)

@@ -28,7 +28,7 @@ var ErrAlreadyRestored = errors.New("recover: the NATS server already has this l
 // hasAnchoredEntry reports whether the log on the server contains the entry that the anchor
 // records.
 func hasAnchoredEntry(ctx context.Context, js jetstream.JetStream, n *offlineNode, anchored anchor.Mark) bool {
-	log, err := eventlog.Attach(ctx, js, eventlog.Config{LedgerID: n.dir.home.LedgerID()})
+	log, err := eventlog.Attach(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID()}, n.dir.config))
 	if err != nil || anchored.Seq == 0 {
 		return false
 	}
@@ -62,8 +62,8 @@ func (f *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint64
 // same log.
 func (f *recovery) upload(ctx context.Context, js jetstream.JetStream, o RecoverOptions, last uint64) (err error) {
 	cfg := f.node.dir.config
-	log, err := createLog(ctx, js, eventlog.Config{LedgerID: f.node.dir.home.LedgerID(), Replicas: cfg.Replicas,
-		MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)})
+	log, err := createLog(ctx, js, withArchive(eventlog.Config{LedgerID: f.node.dir.home.LedgerID(), Replicas: cfg.Replicas,
+		MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)}, cfg))
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		return occupiedError(err)
 	}
@@ -91,7 +91,7 @@ func (f *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recover
 			}
 			return err
 		case s.Seq > stored:
-			if err := log.Append(ctx, s); err != nil {
+			if err := f.appendRestored(ctx, log, s); err != nil {
 				return fmt.Errorf("%w: %w", ErrPartlyRestored, err)
 			}
 		}

@@ -43,6 +43,7 @@ func (r *rig) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]any {
 		wire.PermitDeny:        r.decision("approver", waits.EffectID, p.DenyStatement),
 		wire.RunCancel:         wire.RunRequest{RunID: "r"}, wire.RunGet: wire.RunRequest{RunID: "r"},
 		wire.LedgerPause: wire.PauseRequest{Reason: "test"}, wire.LedgerResume: wire.PauseRequest{},
+		wire.ArchiveRun: wire.ArchiveRunRequest{}, wire.ArchiveStatus: wire.EmptyRequest{},
 		wire.RunFinish:     wire.RunRequest{RunID: "r", Outcome: events.RunOutcomeCancelled},
 		wire.OperationList: wire.EmptyRequest{}, wire.LedgerStatus: wire.EmptyRequest{}, wire.LedgerConfirm: wire.EmptyRequest{}, wire.LedgerUpgrade: wire.EmptyRequest{},
 		wire.DenialsRead: wire.DenialListRequest{}, wire.PayloadShred: named, wire.LedgerUsage: wire.EmptyRequest{},
@@ -165,6 +166,7 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 			}
 			_, err := client.Call[any, map[string]any](t.Context(), r.as(string(role)), verb, verbRequests[verb])
 			if code := codeOf(err); err != nil && code != wire.IllegalTransition && code != wire.TooLate && code != wire.Revoked &&
+				(verb != wire.ArchiveRun || code != wire.Unsupported) &&
 				(verb != wire.EffectResponse || code != wire.NoResponse && code != wire.Forbidden) {
 				t.Errorf("%s calls %s: %v", role, verb, err)
 			}

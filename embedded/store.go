@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,10 +36,12 @@ type store struct {
 	monitor       *monitor.Monitor      // nil if metrics are off
 	problems      *monitor.Problems
 
-	log        *eventlog.Stream // nil if the stream is missing or misconfigured
-	anchor     *anchor.Anchor   // nil if it is missing
-	projection *projector.Projection
-	health     storeHealth
+	log         *eventlog.Stream // nil if the stream is missing or misconfigured
+	anchor      *anchor.Anchor   // nil if it is missing
+	projection  *projector.Projection
+	archiveDir  string // from the settings; may be empty
+	isPurgeable bool   // archived entries may leave the stream
+	health      storeHealth
 	// reached is the last entry that the directory has recorded as seen. Only markEnd uses it.
 	reached uint64
 }
@@ -59,25 +62,27 @@ func (h *storeHealth) silence() time.Duration {
 // openStore opens the log, the anchor and the projection. distrust is the reason why they cannot be
 // trusted together. After a fatal error, nothing can be served. Releasing d closes the store.
 func openStore(ctx context.Context, d *directory, conns *connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (s *store, distrust, fatal error) {
-	s = &store{home: d.home, scrubInterval: time.Duration(d.config.ScrubEvery), logger: d.opts.Logger, ledger: authority, problems: &m.Problems}
+	s = &store{home: d.home, scrubInterval: time.Duration(d.config.ScrubEvery), logger: d.opts.Logger, ledger: authority, problems: &m.Problems,
+		archiveDir: d.config.Archive.Dir}
 	if !d.opts.NoMetrics {
 		s.monitor = m
 	}
-	s.log, distrust = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: d.home.LedgerID(), Replicas: conns.replicas(d.config), Alone: !conns.isShared()})
+	s.log, distrust = eventlog.Attach(ctx, js, withArchive(eventlog.Config{LedgerID: d.home.LedgerID(), Replicas: conns.replicas(d.config), Alone: !conns.isShared()}, d.config))
 	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
 		return nil, nil, distrust
 	}
 	if s.projection, fatal = openProjection(d.home.ProjectionDir(), d.home.LedgerID(), projector.Options{Now: authority.Instant, Logger: s.logger, Folded: authority.Folded}); fatal != nil {
 		return nil, nil, fatal
 	}
-	d.onRelease(func(context.Context) error { return s.projection.Close() })
+	opened := s // a fatal error sets s to nil
+	d.onRelease(func(context.Context) error { return opened.projection.Close() })
 	var mark anchor.Mark
 	var err error
 	if s.anchor, mark, err = d.openAnchor(); distrust == nil {
 		distrust = err
 	}
 	if s.anchor != nil {
-		d.onRelease(func(context.Context) error { return s.anchor.Close() })
+		d.onRelease(func(context.Context) error { return opened.anchor.Close() })
 	}
 	if distrust == nil {
 		distrust = s.checkHistory(ctx, mark)
@@ -167,11 +172,19 @@ func withAnchorPosition(err error, mark anchor.Mark) error {
 
 // checkHistory verifies the log against the anchor and the projection.
 func (s *store) checkHistory(ctx context.Context, mark anchor.Mark) error {
+	mark, err := followMigration(ctx, s.log, s.anchor, mark)
+	if err != nil {
+		return err
+	}
 	status, err := checkAnchor(ctx, s.log, mark)
 	if err != nil {
 		return err
 	}
+	s.isPurgeable = status.Purgeable
 	head := s.projection.State().Head()
+	if err := checkArchiveEnd(ctx, s.log, status, cmp.Or(s.archiveDir, head.Archived.Dir), s.home.LedgerID()); err != nil {
+		return err
+	}
 	if err := checkMark(ctx, s.log, status.LastSeq, "the projection", head.Seq, head.SHA256); err != nil || status.Bytes > maxStartupScrubBytes {
 		return err
 	}
@@ -291,6 +304,9 @@ func (s *store) pollForDamage(ctx context.Context, first, every time.Duration, c
 // chain and encoding. It passes the duration of each batch to the callback.
 func (s *store) reread(ctx context.Context, end uint64, took func(time.Duration)) error {
 	for seq := uint64(1); seq <= end && ctx.Err() == nil; {
+		if seq = max(seq, s.log.First()); seq > end { // the archive has a separate scrub
+			break
+		}
 		began := time.Now()
 		entries, err := s.log.Read(ctx, seq, 64)
 		if err != nil {

@@ -137,7 +137,7 @@ func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
 		MaxBytes: int64(config.FeedBytes), MaxAge: time.Duration(config.FeedAge), KeepLimits: !n.dir.home.HoldsFiles(), NewEpoch: newID,
 		End: func() feed.End {
 			head := s.projection.State().Head()
-			return feed.End{Seq: head.Seq, Events: head.Events, SHA256: head.SHA256}
+			return feed.End{Seq: head.Seq, Events: head.Events, SHA256: head.SHA256, Archived: head.Archived.Last}
 		},
 		Await: func(ctx context.Context, seq uint64) error {
 			return s.projection.AwaitPosition(ctx, events.Position{Seq: seq})

@@ -205,6 +205,7 @@ func Types() []Data {
 		ReconcileStarted{}, ReconcileEnded{}, Acknowledged{}, Contradicted{}, RunCancelled{}, RunFinished{}, Collected{},
 		AdmissionRefused{}, Completed{}, LimitsChanged{}, Spooled{}, KeyChanged{}, PasskeysChanged{},
 		TokenAdded{}, TokenRemoved{},
+		Archived{},
 		Paused{}, Resumed{}, Approved{},
 		TaskAmended{},
 	}
@@ -254,6 +255,7 @@ var dataDecoders = map[Type]dataDecoder{
 	TypePasskeysChanged:     newDataDecoder[PasskeysChanged](),
 	TypeTokenAdded:          newDataDecoder[TokenAdded](),
 	TypeTokenRemoved:        newDataDecoder[TokenRemoved](),
+	TypeArchived:            newDataDecoder[Archived](),
 }
 
 func decodeAs[T Data](b jsontext.Value) (Data, error) {

@@ -55,6 +55,8 @@ const (
 
 	TypeTokenAdded   Type = "token-added"   // since format 3
 	TypeTokenRemoved Type = "token-removed" // since format 3
+
+	TypeArchived Type = "archived" // since format 3
 )
 
 // Data is the type-specific part of an event.

@@ -133,6 +133,7 @@ var laterData = []Data{
 		Origin: "https://ledger.example.org", PublicKey: "a2V5", RPID: "ledger.example.org"}}},
 	TokenAdded{Token: Token{ExpiresAt: at("2026-04-13T09:26:53Z"), ID: TokenID(DigestBytes([]byte("token"))), SHA256: DigestBytes([]byte("token")), User: "main/producer"}},
 	TokenRemoved{ID: TokenID(DigestBytes([]byte("token"))), User: "main/producer"},
+	Archived{Dir: "/srv/archive", First: 1, Last: 1041, LastSHA256: DigestBytes([]byte("entry")), ManifestSHA256: DigestBytes([]byte("manifest"))},
 	Paused{AfterUnknown: 3, Principal: "producer", Reason: "the provider is down"},
 	Resumed{Principal: "producer", Reason: "the provider is back"},
 	Approved{Batch: `{"v":2}`, PublicKey: sampleUser, Signature: sampleSign, Statement: `{"v":1}`, UserID: sampleUser, WebAuthn: sampleWebAuthn},

@@ -170,6 +170,9 @@ func (p *Projection) read(f func(*pebble.DB) error) error {
 	return err
 }
 
+// Sync makes all applied entries durable, so that a start after a crash does not read them again.
+func (p *Projection) Sync() error { return p.flush() }
+
 // flush makes all applied entries durable.
 func (p *Projection) flush() error {
 	return p.read(func(db *pebble.DB) error {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -131,6 +132,9 @@ func (q *Queries) awaitWithTimeout(ctx context.Context, d time.Duration, at even
 func unreadableError(err error) *wire.Error {
 	if errors.Is(err, ErrClosed) || errors.Is(err, context.Canceled) {
 		return wire.NewError(wire.LedgerUnavailable, "the node is stopping")
+	}
+	if errors.Is(err, eventlog.ErrArchive) {
+		return wire.NewError(wire.LedgerUnavailable, err.Error())
 	}
 	return wire.NewError(wire.LedgerUnavailable, "the requested data could not be read")
 }

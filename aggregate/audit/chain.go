@@ -25,6 +25,8 @@ type head struct {
 	Nodes map[string]events.Incarnation `json:"nodes"` // latest incarnation of each node
 
 	Pauses pauses `json:"pauses"`
+
+	Archived uint64 `json:"archived,omitzero"` // the last archived entry
 }
 
 func newHead() head {

@@ -83,6 +83,8 @@ func describeLedgerEvent(ev *events.Event) string {
 		return joinNonEmpty("revision "+Number(d.Revision), Count(len(d.Users), "user", "users"))
 	case events.PasskeysChanged:
 		return joinNonEmpty(string(d.User), Count(len(d.Passkeys), "passkey", "passkeys"))
+	case events.Archived:
+		return "entries " + Number(int64(d.First)) + " to " + Number(int64(d.Last))
 	case events.TokenAdded:
 		return joinNonEmpty(string(d.Token.User), d.Token.ID)
 	case events.TokenRemoved:

@@ -21,6 +21,7 @@ type benchCmd struct {
 	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long to measure effectd and the baseline for each row (default: ${default})."`
 	Effects     int           `placeholder:"N" help:"Instead of comparing with a baseline, grow one ledger to N settled effects, and report throughput, memory and disk use at every 10%. The node runs in a separate process and sends to an HTTP service."`
 	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: compression of the log (default: ${default})."`
+	Archive     bool          `help:"With --effects: archive the log while it grows, and compare with a ledger that does not."`
 	Service     string        `placeholder:"http|https" help:"Send to a web server on loopback instead, and compare with plain HTTP that opens a new connection for each effect."`
 	KeepAlive   bool          `name:"keep-alive" help:"With --service: set keep_alive in the operation."`
 	API         bool          `name:"api" help:"Submit through the HTTP API instead, and compare with NATS."`
@@ -43,6 +44,8 @@ func (c *benchCmd) Run(e *env) error {
 		return clierr.Usage("--controls cannot be used with --api or --service", "run the benchmarks separately")
 	case c.Controls:
 		return c.controls(e)
+	case c.Archive && c.Effects == 0:
+		return clierr.Usage("--archive requires --effects", "add --effects 100000")
 	case c.Effects != 0:
 		return c.grow(e)
 	}
@@ -162,17 +165,20 @@ func (c *benchCmd) grow(e *env) error {
 	}
 	steps := newStepBar(e.err)
 	o.Progress = steps.step
+	if c.Archive {
+		result, err := bench.GrowArchived(e.ctx, o)
+		if steps.end(); err == nil {
+			e.show(result, func(p *page) { archiveBenchPage(p, &result) })
+		}
+		return err
+	}
 	result, err := bench.Grow(e.ctx, o)
 	steps.end()
 	if err != nil {
 		return err
 	}
 	e.show(result, func(p *page) {
-		p.row("EFFECTS", "EFFECTS/S", "SETTLED P50", "P99", "MEMORY", "DISK")
-		for _, t := range result.Tenths {
-			p.row(strconv.Itoa(t.Effects), perSecond(t.EffectsPerS), milliseconds(t.SettledMS.P50), milliseconds(t.SettledMS.P99), size(t.ResidentBytes), size(t.DiskBytes))
-		}
-		p.line("")
+		tenthRows(p, result.Tenths)
 		p.line(fmt.Sprintf("%d in flight. After a kill, the node restarts in %.0f ms; a bare NATS server takes %.0f ms on "+
 			"the same store. Verifying the log takes %.1f s.",
 			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
@@ -182,6 +188,25 @@ func (c *benchCmd) grow(e *env) error {
 			perSecond(result.FreshPerS), size(result.PeakResidentBytes), size(int64(result.LogBytesPerEffect)), c.Compression))
 	})
 	return nil
+}
+
+func tenthRows(p *page, tenths []bench.Tenth) {
+	p.row("EFFECTS", "EFFECTS/S", "SETTLED P50", "P99", "MEMORY", "DISK")
+	for _, t := range tenths {
+		p.row(strconv.Itoa(t.Effects), perSecond(t.EffectsPerS), milliseconds(t.SettledMS.P50), milliseconds(t.SettledMS.P99), size(t.ResidentBytes), size(t.DiskBytes))
+	}
+	p.line("")
+}
+
+func archiveBenchPage(p *page, r *bench.ArchiveGrowth) {
+	tenthRows(p, r.Tenths)
+	p.field("rate", fmt.Sprintf("%s/s, %.2f of the %s/s without archiving, with %d in flight", perSecond(r.EffectsPerS), r.Ratio, perSecond(r.UnarchivedPerS), r.InFlight))
+	p.field("largest stream", size(r.MaxStreamBytes))
+	p.field("archive", size(int64(r.ArchiveBytesPerEffect))+" per effect")
+	p.field("projection, tree", size(int64(r.OtherBytesPerEffect))+" per effect")
+	p.field("peak memory", size(r.PeakResidentBytes))
+	p.field("start after kill", fmt.Sprintf("%.0f ms at the end, %.0f ms after the first tenth", r.StartMS, r.FirstStartMS))
+	p.field("verify", fmt.Sprintf("%.1f s", r.VerifyMS/1000))
 }
 
 // benchPage shows the benchmark results.

@@ -66,6 +66,7 @@ type cli struct {
 	Move       moveCmd       `cmd:"" group:"node" help:"Move a ledger to another directory or machine, and disable it in this one."`
 	Recover    recoverCmd    `cmd:"" group:"node" help:"Restore a damaged store from a copy of the log. The node must be stopped."`
 	Rebuild    rebuildCmd    `cmd:"" group:"node" help:"Rebuild the projection from the log. The node must be stopped."`
+	Archive    archiveCmd    `cmd:"" group:"node" help:"Move old entries from the log's stream to compressed, signed segments."`
 	Monitoring monitoringCmd `cmd:"" group:"node" help:"Write Prometheus alert rules and a Grafana dashboard."`
 	Bench      benchCmd      `cmd:"" group:"node" help:"Measure effects per second on a temporary ledger."`
 	Schema     schemaCmd     `cmd:"" group:"node" help:"Print the JSON Schemas of events, requests and replies, or the OpenAPI or AsyncAPI document."`

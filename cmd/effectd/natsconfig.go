@@ -58,7 +58,7 @@ func (c *natsConfigCmd) stream(e *env, h *home.Home) error {
 	if err != nil {
 		return err
 	}
-	log := eventlog.Config{LedgerID: h.LedgerID(), Replicas: cfg.Replicas, MaxBytes: int64(cfg.Limits.LogBytes)}
+	log := eventlog.Config{LedgerID: h.LedgerID(), Replicas: cfg.Replicas, MaxBytes: int64(cfg.Limits.LogBytes), Purgeable: cfg.Archive.Dir != ""}
 	text, err := json.MarshalIndent(log.StreamConfig(), "", "  ")
 	if err != nil {
 		return fmt.Errorf("stream definition: %w", err)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
@@ -113,6 +114,7 @@ func (c *recoverCmd) open(e *env) (*logsource.Entries, string, error) {
 		if err != nil {
 			return nil, "", err
 		}
+		who.Archive = connect.ArchiveDir(c.Data, c.Config)
 		log, closeLog, err := who.OpenLog(e.ctx, c.MirrorStream)
 		return logsource.FromLog(log, closeLog), "nats", err
 	}
@@ -120,7 +122,7 @@ func (c *recoverCmd) open(e *env) (*logsource.Entries, string, error) {
 	if c.Export != "" {
 		from = "export"
 	}
-	copied, err := (&source{Backup: c.Backup, Export: c.Export}).open(e)
+	copied, err := (&source{Backup: c.Backup, Export: c.Export, ArchiveDir: connect.ArchiveDir(c.Data, c.Config)}).open(e)
 	return copied, from, err
 }
 

@@ -14,11 +14,15 @@ type source struct {
 	target
 	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Read a backup created by \"nats backup stream\" instead of a ledger."`
 	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Read a file written by \"effectd export\" instead of a ledger."`
+
+	ArchiveDir string `placeholder:"DIR" type:"path" help:"With --nats or --backup: read archived entries from this directory (default: the directory that the log records)."`
 }
 
 // open opens the source. The caller must close the result.
 func (s *source) open(e *env) (*logsource.Entries, error) {
-	return logsource.Source{Ledger: s.resolver(), Backup: s.Backup, Export: s.Export}.Open(e.ctx)
+	ledger := s.resolver()
+	ledger.Archive = s.ArchiveDir
+	return logsource.Source{Ledger: ledger, Backup: s.Backup, Export: s.Export}.Open(e.ctx)
 }
 
 // read passes each entry to the callback in order, showing progress, until the callback returns

@@ -7,9 +7,11 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/cmd/effectd/internal/verify"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
 )
 
@@ -21,6 +23,7 @@ const codeUnreadable audit.Code = "ledger_untrusted"
 type verifyCmd struct {
 	source
 	signedFlags
+	Archive  string `placeholder:"DIR" type:"existingdir" xor:"taken" help:"Verify the segments in an archive directory instead of a ledger. Only --key is needed."`
 	Anchor   string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
 	Verified string `placeholder:"DIR" type:"path" help:"Save progress in this directory, so that the next run checks only new entries."`
 	FromHead string `placeholder:"FILE|latest" help:"Like --head, but check only the entries added since you last verified this ledger. Progress is saved in --verified (default: your cache directory)."`
@@ -35,6 +38,10 @@ func (c *verifyCmd) Run(e *env) error {
 		return c.checkPassport(e, file)
 	}
 	report, err := c.audit(e)
+	// no ledger is involved, so none is unreachable
+	if c.Archive != "" && errors.Is(err, eventlog.ErrArchive) {
+		return errors.New(err.Error())
+	}
 	var distrust *eventlog.Distrust
 	if err != nil && !errors.As(err, &distrust) {
 		return err
@@ -75,7 +82,7 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	if err != nil {
 		return audit.New().Report(), err
 	}
-	entries, err := c.open(e)
+	entries, err := c.openEntries(e)
 	if err != nil {
 		return audit.New().Report(), err
 	}
@@ -97,6 +104,22 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	}
 	o.Progress = func(done, total uint64) { bars.step("verify", done, total) }
 	return verify.Log(e.ctx, entries, o)
+}
+
+// openEntries opens the archive, or else the source.
+func (c *verifyCmd) openEntries(e *env) (*logsource.Entries, error) {
+	if c.Archive == "" {
+		return c.open(e)
+	}
+	keys, err := verify.Keys(c.Key, c.resolver())
+	if err != nil {
+		return nil, err
+	}
+	segments, err := archive.OpenSegments(c.Archive, keys)
+	if err != nil {
+		return nil, err
+	}
+	return logsource.FromFile(segments), nil
 }
 
 // reportPage shows the checked rules and the first violation.

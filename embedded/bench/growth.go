@@ -96,6 +96,8 @@ func Grow(ctx context.Context, o GrowthOptions) (result Growth, err error) {
 type growthRun struct {
 	GrowthOptions
 	data     string
+	settings string // added to effectd.yaml
+	archives bool
 	contract string // if empty, the package's contract is used
 	limits   []events.TaskLimit
 	distinct bool // see [load]
@@ -169,12 +171,20 @@ func (g *growthRun) open(ctx context.Context) error {
 		_, _ = w.Write(cannedResponse.Body)
 	})}
 	go func() { _ = g.service.Serve(l) }()
+	if g.archives {
+		g.settings += archiving
+	}
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: g.data}); err != nil {
 		return err
 	}
-	for name, text := range map[string]string{"effectd.yaml": settings + "compression: " + cmp.Or(g.Compression, "none") + "\n",
+	for name, text := range map[string]string{"effectd.yaml": settings + "compression: " + cmp.Or(g.Compression, "none") + "\n" + g.settings,
 		"operations/charge.yaml": strings.Replace(cmp.Or(g.contract, contract), "127.0.0.1:8099", l.Addr().String(), 1)} {
 		if err := os.WriteFile(filepath.Join(g.data, name), []byte(text), 0o600); err != nil {
+			return err
+		}
+	}
+	if g.archives {
+		if _, err := embedded.EnableArchive(ctx, embedded.Options{Data: g.data}); err != nil {
 			return err
 		}
 	}

@@ -77,6 +77,8 @@ type Config struct {
 	// interval between updates (default 1 min).
 	Backup      string   `yaml:"backup"`
 	BackupEvery Duration `yaml:"backup_every"`
+	// Archive configures the archive of old entries.
+	Archive ArchiveConfig `yaml:"archive"`
 	// TLS configures encryption for client connections.
 	TLS TLSConfig `yaml:"tls"`
 
@@ -113,10 +115,13 @@ func (h *Home) LoadConfig() (Config, error) {
 		return Config{}, fmt.Errorf("read configuration: %w", err)
 	}
 	c, err := parseConfig(h.ConfigFile(), text, h.parseFile)
-	for _, file := range []*string{&c.TLS.Cert, &c.TLS.Key, &c.TLS.CA, &c.Backup} {
+	for _, file := range []*string{&c.TLS.Cert, &c.TLS.Key, &c.TLS.CA, &c.Backup, &c.Archive.Dir} {
 		if *file != "" && !filepath.IsAbs(*file) {
 			*file = filepath.Join(h.ConfigDir(), *file)
 		}
+	}
+	if err == nil && c.Archive.Dir != "" { // the log records this path for other processes
+		c.Archive.Dir, err = filepath.Abs(c.Archive.Dir)
 	}
 	return c, err
 }
@@ -199,6 +204,9 @@ func (c Config) Validate() error {
 	}
 	errs = append(errs, c.Notify.validate()...)
 	errs = append(errs, c.Units.validate()...)
+	if err := c.Archive.validate(); err != nil {
+		errs = append(errs, err)
+	}
 	if err := c.API.validate(); err != nil {
 		errs = append(errs, err)
 	}
@@ -258,6 +266,7 @@ func (c Config) WithDefaults() Config {
 	setDefault(&c.Replicas, 3)
 	setDefault(&c.Compression, "none")
 	c.Console = c.Console.withDefaults()
+	c.Archive = c.Archive.withDefaults()
 	setDefault(&c.Notify.Format, formatJSON)
 	setDefault(&c.Notify.On, Names(strings.Join(NotifyKinds(), " ")))
 	return c

@@ -51,6 +51,11 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # another disk, preferably on another machine.
 # backup:                          # default: none
 # backup_every: 1m
+# A directory to which old entries move from the log's stream. Every node must be able to read it.
+# After you set it, stop all nodes and run effectd archive enable.
+# archive:
+#   dir:                           # default: no archive
+#   keep:                          # how long entries stay in the stream; default: 30d
 # New effects are refused when free disk space falls below this.
 # disk_reserve: 256MiB
 # Space for results that are waiting to be written to the log.

@@ -23,11 +23,12 @@ var verbsByRole = map[events.Role][]wire.Verb{
 		wire.TaskOpen, wire.TaskAmend, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,
 		wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.RunGet, wire.PermitRevoke, wire.LedgerConfirm,
 		wire.LedgerPause, wire.LedgerResume,
+		wire.ArchiveRun, wire.ArchiveStatus,
 		wire.EffectResponse, wire.EffectReconcile, wire.EffectSettle, wire.EffectAcknowledge, wire.DenialsRead, wire.PayloadShred,
 		wire.ProofInclusion, wire.ProofConsistency, wire.LedgerUsage, wire.LedgerUpgrade,
 	},
 	events.RoleApprover: {wire.PermitPending, wire.PermitApprove, wire.PermitDeny, wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.ProofInclusion},
-	events.RoleAuditor: {wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.RunGet, wire.TaskGet, wire.TaskList, wire.DenialsRead,
+	events.RoleAuditor: {wire.EffectGet, wire.ArchiveStatus, wire.EffectList, wire.EffectHistory, wire.RunGet, wire.TaskGet, wire.TaskList, wire.DenialsRead,
 		wire.ProofInclusion, wire.ProofConsistency, wire.LedgerUsage},
 	events.RoleExecutor: {},
 }

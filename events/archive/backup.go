@@ -11,6 +11,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	natsarchive "github.com/nats-io/nats-server/v2/server/archive"
 
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -22,16 +23,60 @@ const (
 )
 
 // OpenBackup opens a backup of the log created by "nats backup stream".
-func OpenBackup(dir string) (*Reader, error) {
+func OpenBackup(dir string) (*Reader, error) { return OpenBackupWith(dir, NewSegments("")) }
+
+// OpenBackupWith is like [OpenBackup], but specifies the archive that has the entries that had left
+// the stream before the backup.
+func OpenBackupWith(dir string, archived *Segments) (*Reader, error) {
+	first, newest, err := findPrefix(dir)
+	if err != nil {
+		return nil, err
+	}
+	r, _, err := openBackup(dir, first)
+	if err != nil || first == 1 {
+		return r, err
+	}
+	before, rest := archived.sequence(newest, first-1), r.next
+	r.next = func() ([]byte, error) {
+		if body, err := before(); !errors.Is(err, io.EOF) {
+			return body, err
+		}
+		return rest()
+	}
+	return r, nil
+}
+
+// findPrefix returns the first entry in a backup, and the archived event that covers all earlier
+// entries. Without such an event it returns entry 1, so that reading reports them as missing.
+func findPrefix(dir string) (first uint64, newest events.Archived, err error) {
+	r, b, err := openBackup(dir, 0)
+	if err != nil {
+		return 0, newest, err
+	}
+	defer r.Close()
+	for newest.Last+1 < b.state.FirstSeq || b.last == 0 {
+		body, failed := r.next()
+		if failed != nil {
+			return 1, newest, nil //nolint:nilerr // the second pass reports the damage
+		}
+		if found, ok := eventlog.ArchivedIn(body); ok {
+			newest = found
+		}
+	}
+	return max(b.state.FirstSeq, 1), newest, nil
+}
+
+// openBackup opens a backup that must begin at entry first. If first is 0, it may begin anywhere.
+func openBackup(dir string, first uint64) (*Reader, *backup, error) {
 	if _, err := os.Stat(filepath.Join(dir, legacyBackupFile)); err == nil {
-		return nil, fmt.Errorf("%w: %s was created by a NATS server older than 2.15; restore it to a server and read from "+
+		return nil, nil, fmt.Errorf("%w: %s was created by a NATS server older than 2.15; restore it to a server and read from "+
 			"that server instead", eventlog.ErrUnavailable, dir)
 	}
 	r, err := openFile(filepath.Join(dir, backupFile))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	b := &backup{in: natsarchive.NewReader(s2.NewReader(r.read))}
+	b := &backup{in: natsarchive.NewReader(s2.NewReader(r.read)), last: max(first, 1) - 1, anyFirst: first == 0}
 	r.next = func() ([]byte, error) {
 		body, err := b.next()
 		var distrust *eventlog.Distrust
@@ -40,15 +85,17 @@ func OpenBackup(dir string) (*Reader, error) {
 		}
 		return nil, r.unreadable(err)
 	}
-	return r, nil
+	return r, b, nil
 }
 
 // backup reads the messages in a stream backup.
 type backup struct {
-	in    *natsarchive.Reader
-	last  uint64 // sequence of the previous message
-	state struct {
-		LastSeq uint64 `json:"last_seq"`
+	in       *natsarchive.Reader
+	last     uint64 // sequence of the previous message
+	anyFirst bool
+	state    struct {
+		FirstSeq uint64 `json:"first_seq"`
+		LastSeq  uint64 `json:"last_seq"`
 	}
 }
 
@@ -82,7 +129,7 @@ func (b *backup) missing() error {
 
 func (b *backup) message(h *natsarchive.Header) ([]byte, error) {
 	switch {
-	case h.Sequence != b.last+1:
+	case h.Sequence != b.last+1 && (b.last > 0 || !b.anyFirst):
 		return nil, b.missing()
 	case h.Name != wire.LogSubject:
 		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "stored under the wrong subject"}

@@ -18,4 +18,20 @@
 //	    when the first new entry is written. A complete member is never discarded.
 //	R5  Resuming an export reads only its first bytes and everything from its last complete
 //	    line or member on. A crash cannot damage earlier compressed members.
+//
+// The package also stores the segments of a ledger's archive (SPEC 16). Each segment is an export
+// of consecutive entries, in zstd frames:
+//
+//	FIRST-LAST.DIGEST.jsonl.zst ◀── digest of each frame ── FIRST.manifest.json, signed
+//	                                                           ▲ digest
+//	                                                        the next manifest
+//	                                                           ▲ digest
+//	                                                        the log's newest archived event
+//
+//	S1  A published segment never changes. Its file is durable and has been read back before its
+//	    manifest exists, and only one writer can create the manifest for a first entry.
+//	S2  A manifest commits to its segment and to all earlier manifests, so the newest manifest
+//	    authenticates the whole archive, either by its signature or by its digest in the log.
+//	S3  No entry is returned before its frame has been verified against such a manifest. The
+//	    error for a missing or altered file names that file.
 package archive

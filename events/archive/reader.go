@@ -130,7 +130,9 @@ func (r *Reader) Close() {
 	if r.close != nil {
 		r.close()
 	}
-	_ = r.file.Close() // the file is read-only
+	if r.file != nil {
+		_ = r.file.Close() // the file is read-only
+	}
 }
 
 // countingReader counts the bytes read through it.

@@ -234,7 +234,10 @@ func (s *Stream) checkSlot(ctx context.Context, e events.Stored) (slotState, err
 			msgs = append(msgs, m)
 		}
 	}
-	return slotStateOf(msgs, e), nil
+	if found := slotStateOf(msgs, e); !s.initial.Purgeable || found != slotPrevMissing && (found != slotFree || e.Seq > 1) {
+		return found, nil
+	}
+	return s.checkArchivedSlot(ctx, e)
 }
 
 func slotStateOf(msgs []message, e events.Stored) slotState {

@@ -45,7 +45,7 @@ func configProblems(c jetstream.StreamConfig, want Config) []string {
 		{c.AllowMsgTTL || c.SubjectDeleteMarkerTTL > 0, "allows TTLs"},
 		{c.AllowRollup, "allows rollup"},
 		{!c.DenyDelete, "does not deny delete"},
-		{!c.DenyPurge, "does not deny purge"},
+		{!c.DenyPurge && !isPurgeable(c), "does not deny purge"},
 		{!c.AllowDirect, "does not allow direct get"},
 		{c.Sealed, "is sealed"},
 		{c.Mirror != nil, "is a mirror"},
@@ -98,16 +98,17 @@ func hasQuorum(info *jetstream.StreamInfo) bool {
 
 func statusOf(info *jetstream.StreamInfo) Status {
 	s := Status{
-		Stream:   info.Config.Name,
-		Created:  info.Created.UTC(),
-		Replicas: info.Config.Replicas,
-		FirstSeq: info.State.FirstSeq,
-		LastSeq:  info.State.LastSeq,
-		Messages: info.State.Msgs,
-		Bytes:    info.State.Bytes,
-		MaxBytes: info.Config.MaxBytes,
-		Deleted:  info.State.NumDeleted,
-		Quorum:   hasQuorum(info),
+		Stream:    info.Config.Name,
+		Created:   info.Created.UTC(),
+		Replicas:  info.Config.Replicas,
+		FirstSeq:  info.State.FirstSeq,
+		LastSeq:   info.State.LastSeq,
+		Messages:  info.State.Msgs,
+		Bytes:     info.State.Bytes,
+		MaxBytes:  info.Config.MaxBytes,
+		Deleted:   info.State.NumDeleted,
+		Quorum:    hasQuorum(info),
+		Purgeable: isPurgeable(info.Config),
 	}
 	if info.State.Lost != nil {
 		s.Lost = len(info.State.Lost.Msgs)

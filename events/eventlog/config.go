@@ -34,6 +34,10 @@ type Config struct {
 	// Copy is the name of a copy of the log, such as a mirror, to read instead. A copy is
 	// read-only, and its configuration is not checked.
 	Copy string
+	// Purgeable makes Create create a stream that archived entries may leave.
+	Purgeable bool
+	// Archive serves the entries that have left the stream. If it is nil, reading one fails.
+	Archive Archive
 }
 
 const (
@@ -93,7 +97,7 @@ func (c Config) StreamConfig() jetstream.StreamConfig {
 	if c.LedgerID != "" {
 		made[ledgerIDKey] = string(c.LedgerID)
 	}
-	return jetstream.StreamConfig{
+	stream := jetstream.StreamConfig{
 		Name:        wire.LogStream,
 		Description: "The log of an effectd ledger. Never update, purge or delete it.",
 		Subjects:    []string{wire.LogSubject},
@@ -111,4 +115,8 @@ func (c Config) StreamConfig() jetstream.StreamConfig {
 		AllowDirect: true,
 		Metadata:    made,
 	}
+	if c.Purgeable {
+		return Purgeable(stream, c.LedgerID)
+	}
+	return stream
 }

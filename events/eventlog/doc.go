@@ -32,6 +32,10 @@
 //	    files are damaged.
 //	L6  Only Create creates the stream. A stream that is missing or configured more weakly than
 //	    required is distrusted, never created or changed.
+//	L7  Entries may leave only a stream that was created as purgeable, only from its beginning,
+//	    and only if an archived event in the stream covers them. Any other missing prefix is
+//	    distrusted. Read serves the removed entries from an [Archive], verified against that
+//	    event. An unreadable archive is [ErrArchive], never the end of the log.
 //
 // A writer should open its connection with nats.ReconnectBufSize(-1). A publish during a disconnect
 // is then known not to have been sent, and nothing is flushed late. Without that option L4 still

@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Grow raises the stream's size limit, because a full log never frees space. It never lowers the
-// limit, and changes no other setting.
+// Grow raises the stream's size limit, because a full log frees space only by archiving. It never
+// lowers the limit, and changes no other setting.
 func (s *Stream) Grow(ctx context.Context, bytes int64) error {
 	info, err := s.info(ctx)
 	if err != nil || info.Config.MaxBytes >= bytes {

@@ -79,6 +79,8 @@ type Status struct {
 	Lost     int // messages that the store reports as lost
 	// Quorum is set if a majority of the stream's servers are online, so that it accepts entries.
 	Quorum bool
+	// Purgeable is set if archived entries may leave the stream.
+	Purgeable bool
 }
 
 // Fingerprint returns the digest that identifies the ledger's store (SPEC 3).

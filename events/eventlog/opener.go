@@ -67,13 +67,20 @@ func (o *opener) matchesLedger(ledger events.LedgerID) bool {
 // sequence, or 0, and the caller determines its cause. The entries before a gap or an error are
 // valid. If `parallel` is true, bulk reads are decoded on all CPUs.
 func (o *opener) openChain(from uint64, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
-	next, prev := from, events.ZeroDigest
+	prev := events.ZeroDigest
 	if from > 1 {
 		if len(msgs) == 0 || msgs[0].seq != from-1 {
 			return nil, from - 1, nil
 		}
 		prev, msgs = events.DigestBytes(msgs[0].body), msgs[1:]
 	}
+	return o.openAfter(from, prev, msgs, parallel)
+}
+
+// openAfter is like [opener.openChain], but msgs starts at from. prev is the digest of the entry
+// before it, or empty to skip that check.
+func (o *opener) openAfter(from uint64, prev events.Digest, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
+	next := from
 	open := func(i int) (events.Stored, error) { return o.open(msgs[i]) }
 	switch past := isBulkRead(msgs); {
 	case past && parallel:
@@ -89,7 +96,7 @@ func (o *opener) openChain(from uint64, msgs []message, parallel bool) (out []ev
 		if err != nil {
 			return out, 0, err
 		}
-		if err := checkLink(prev, s); err != nil {
+		if err := checkLink(prev, s); err != nil && prev != "" {
 			return out, 0, err
 		}
 		out, prev, next = append(out, s), s.SHA256, next+1

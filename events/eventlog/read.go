@@ -21,7 +21,7 @@ func (s *Stream) Read(ctx context.Context, from uint64, limit int) (out []events
 		limit = fetchMessages - 1
 	}
 	for range maxReadAttempts {
-		if out, err = s.readOnce(ctx, from, limit, everything); !errors.Is(err, errGetTimeout) {
+		if out, err = s.readAnywhere(ctx, from, limit, everything); !errors.Is(err, errGetTimeout) {
 			break
 		}
 	}
@@ -30,7 +30,9 @@ func (s *Stream) Read(ctx context.Context, from uint64, limit int) (out []events
 
 // readOnce starts reading at the predecessor of the requested entry. This verifies the chain, and
 // distinguishes the end of the log from a truncated log.
-func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everything bool) ([]events.Stored, error) {
+//
+// If mayBePurged is set, it returns errPurged instead of investigating a missing first message.
+func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everything, mayBePurged bool) ([]events.Stored, error) {
 	first := from
 	if from > 1 {
 		first, limit = from-1, limit+1
@@ -38,6 +40,9 @@ func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everythin
 	msgs, err := s.fetch(ctx, first, limit)
 	if err != nil {
 		return nil, err
+	}
+	if mayBePurged && len(msgs) > 0 && msgs[0].seq > first {
+		return nil, errPurged
 	}
 	out, _, err := s.opener.openChain(from, msgs, everything)
 	if len(out) > 0 {

@@ -56,11 +56,20 @@ func (s *Stream) CheckReplicas(ctx context.Context, c ReplicaCheck) ([]Replica, 
 		all = append(all, Replica{Server: peer.Name})
 	}
 	slices.SortFunc(all, func(a, b Replica) int { return strings.Compare(a.Server, b.Server) })
-	err = s.visitReplicas(ctx, currentServers(info), 1, func(server string, consumer jetstream.Consumer) bool {
+	first := uint64(1)
+	if isPurgeable(info.Config) {
+		first = max(info.State.FirstSeq, 1)
+	}
+	err = s.visitReplicas(ctx, currentServers(info), first, func(server string, consumer jetstream.Consumer) bool {
 		r := &all[slices.IndexFunc(all, func(r Replica) bool { return r.Server == server })]
 		var failed error
-		if c.Contents || consumer.CachedInfo().NumPending < info.State.LastSeq {
-			r.Damage, failed = s.findDamage(ctx, server, consumer, info.State.LastSeq, c.Pace)
+		if c.Contents || consumer.CachedInfo().NumPending < info.State.LastSeq-first+1 {
+			r.Damage, failed = s.findDamage(ctx, server, consumer, first, info.State.LastSeq, c.Pace)
+		}
+		if r.Damage != "" && isPurgeable(info.Config) { // a concurrent purge looks like damage
+			if now, err := s.info(ctx); err != nil || now.State.FirstSeq != info.State.FirstSeq {
+				r.Damage, failed = "", errPurged
+			}
 		}
 		r.Checked = failed == nil
 		return true
@@ -138,16 +147,19 @@ func (s *Stream) pull(ctx context.Context, consumer jetstream.Consumer, delivere
 
 // findDamage reads one server's entries up to the given sequence number, and describes the first
 // damaged one.
-func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstream.Consumer, end uint64, pace func()) (damage string, err error) {
-	last, prev := uint64(0), events.ZeroDigest
+func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstream.Consumer, first, end uint64, pace func()) (damage string, err error) {
+	last, prev := first-1, events.ZeroDigest
+	if first > 1 {
+		prev = "" // the predecessor is archived
+	}
 	for empty := 0; last < end; {
-		msgs, err := s.pull(ctx, consumer, last, end-last)
+		msgs, err := s.pull(ctx, consumer, last-first+1, end-last)
 		if err != nil {
 			return "", err
 		}
 		if len(msgs) == 0 {
 			if empty++; empty == maxReadAttempts {
-				return s.explainStall(ctx, server, consumer, last)
+				return s.explainStall(ctx, server, consumer, first, last)
 			}
 			continue
 		}
@@ -172,14 +184,14 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 
 // explainStall determines why a consumer has stopped delivering. It reports damage only if the
 // server responds, has sent nothing more, and is current according to the leader.
-func (s *Stream) explainStall(ctx context.Context, server string, consumer jetstream.Consumer, last uint64) (damage string, err error) {
+func (s *Stream) explainStall(ctx context.Context, server string, consumer jetstream.Consumer, first, last uint64) (damage string, err error) {
 	within, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
 	defer cancel()
 	state, err := consumer.Info(within)
 	if err != nil {
 		return "", err
 	}
-	if state.Delivered.Consumer != last {
+	if state.Delivered.Consumer != last-first+1 {
 		return "", errInTransit
 	}
 	info, err := s.info(ctx)

@@ -25,6 +25,7 @@ type Stream struct {
 	cfg     Config
 	initial Status // status at the time of attaching
 	opener  *opener
+	prefix  prefixCache
 
 	appended  appendNotifier
 	appending chan struct{} // semaphore that allows one append at a time
@@ -86,10 +87,11 @@ func Attach(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, e
 	if err != nil {
 		return nil, fmt.Errorf("attach: %w", infoError(cfg.stream(), err))
 	}
-	if err := check(stream.CachedInfo(), cfg); err != nil {
+	s := newStream(js, stream, cfg)
+	if err := s.validate(ctx, stream.CachedInfo()); err != nil {
 		return nil, err
 	}
-	return newStream(js, stream, cfg), nil
+	return s, nil
 }
 
 func newStream(js jetstream.JetStream, stream jetstream.Stream, cfg Config) *Stream {
@@ -131,7 +133,7 @@ func (s *Stream) Check(ctx context.Context) error {
 	if !info.Created.Equal(s.initial.Created) {
 		return &Distrust{Reason: "stream " + wire.LogStream + " was replaced by another stream"}
 	}
-	return check(info, s.cfg)
+	return s.validate(ctx, info)
 }
 
 // maxReadAttempts limits the attempts of a read-only request that times out. A stalled machine can

@@ -85,6 +85,9 @@ func (t *tailer) catchUp(ctx context.Context) error {
 		switch {
 		case errors.As(err, &d):
 			return &fatalError{d}
+		case errors.Is(err, ErrArchive) && t.s.cfg.Poll > 0:
+			// a node waits for the archive, but a command must not
+			return &fatalError{err}
 		case err != nil || len(entries) == 0:
 			return err
 		}

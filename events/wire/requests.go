@@ -62,6 +62,7 @@ func Verbs() []Verb {
 		RunCancel, RunFinish, RunGet, OperationList, LedgerStatus, EffectHistory, LedgerConfirm, DenialsRead,
 		TaskList, PayloadShred, ProofInclusion, ProofConsistency, LedgerUsage, LedgerUpgrade, EffectResponse,
 		LedgerPause, LedgerResume,
+		ArchiveRun, ArchiveStatus,
 	}
 }
 

@@ -30,6 +30,7 @@ type log interface {
 type End struct {
 	Seq, Events uint64
 	SHA256      events.Digest
+	Archived    uint64 // the last archived entry, or 0
 }
 
 // Config configures a feed and its stream. Zero values select defaults.

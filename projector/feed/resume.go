@@ -37,7 +37,7 @@ func (f *Feed) resume(ctx context.Context, stream jetstream.Stream) (cursor, err
 	if state.LastSeq >= compareCount {
 		first = max(first, state.LastSeq-compareCount+1)
 	}
-	at, err := f.find(ctx, first)
+	at, err := f.find(ctx, first, state.LastSeq)
 	if err != nil || state.Msgs == 0 {
 		return at, err
 	}
@@ -97,13 +97,22 @@ func (f *Feed) explainShortLog(ctx context.Context, last uint64) error {
 
 // find returns the cursor for an event number. It counts back from the end of the log, so it reads
 // only as many entries as the feed lags.
-func (f *Feed) find(ctx context.Context, number uint64) (cursor, error) {
+//
+// It stops early at the archive if the feed, which ends at last, has all archived events.
+func (f *Feed) find(ctx context.Context, number, last uint64) (cursor, error) {
 	end := f.cfg.End()
 	if number > end.Events {
 		return cursor{number: number, seq: end.Seq + 1}, nil
 	}
 	for end.Seq > 0 {
-		sizes, err := f.eventCounts(ctx, max(end.Seq, readBatch)-readBatch+1, end.Seq)
+		if end.Seq == end.Archived && end.Events <= last {
+			return cursor{number: end.Events + 1, seq: end.Seq + 1}, nil
+		}
+		from := max(end.Seq, readBatch) - readBatch + 1
+		if end.Seq > end.Archived {
+			from = max(from, end.Archived+1)
+		}
+		sizes, err := f.eventCounts(ctx, from, end.Seq)
 		if err != nil {
 			return cursor{}, err
 		}

@@ -41,6 +41,26 @@ export interface ApprovalRequest {
   reason?: string;
 }
 
+export interface Archive {
+  enabled: boolean;
+  dir?: string;
+  keep_ms: number;
+  reason?: string;
+  segments: number;
+  bytes: number;
+  archived: number;
+  first_seq: number;
+  last_seq: number;
+  stream_bytes: number;
+  removed?: number;
+  more?: boolean;
+  position: string;
+}
+
+export interface ArchiveRunRequest {
+  keep_ms?: number;
+}
+
 export interface Attempt {
   attempt_id: string;
   method: Method;
@@ -1040,4 +1060,6 @@ export interface Verbs {
   "effect.response": { request: ResponseRequest; reply: Response };
   "ledger.pause": { request: With<PauseRequest, "reason">; reply: PauseReply };
   "ledger.resume": { request: PauseRequest; reply: PauseReply };
+  "archive.run": { request: ArchiveRunRequest; reply: Archive };
+  "archive.status": { request: EmptyRequest; reply: Archive };
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
 )
@@ -29,6 +30,7 @@ type Identity struct {
 	Trust     *tls.Config // if nil, the system's roots are used
 	TrustFile string      // the file that Trust was read from, if the user specified one
 	API       API         // if it has a URL, it is used instead of NATS
+	Archive   string      // the directory of archived entries; if empty, the log specifies it
 }
 
 // Dial connects to the ledger. The error matches [ErrNotRunning] if the connection fails and no
@@ -128,7 +130,7 @@ func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, fun
 			refuse(client.ErrDenied)
 		}
 	})
-	log, err := eventlog.Attach(attaching, js, eventlog.Config{Poll: pollInterval, Copy: stream})
+	log, err := eventlog.Attach(attaching, js, eventlog.Config{Poll: pollInterval, Copy: stream, Archive: archive.NewSegments(i.Archive)})
 	if err != nil {
 		c.Close()
 		if errors.Is(context.Cause(attaching), client.ErrDenied) {

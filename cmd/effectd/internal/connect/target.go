@@ -27,6 +27,9 @@ type Target struct {
 	NKey  string // file with the user's seed
 	TLSCA string // file with the certificates to trust
 	API   API
+	// Archive is the directory of archived entries. By default, it is taken from the data
+	// directory's settings, or else from the log.
+	Archive string
 }
 
 // user splits [Target.As] into tenant and name. An omitted part is empty.
@@ -129,7 +132,21 @@ func (t Target) OpenLiveLog(ctx context.Context) (eventlog.Log, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	if who.Archive = t.Archive; who.Archive == "" && who.Dir != "" {
+		who.Archive = ArchiveDir(who.Dir, "")
+	}
 	return who.OpenLog(ctx, "")
+}
+
+// ArchiveDir returns the archive's directory in a ledger's settings. It returns "" if there is
+// none, or if the settings cannot be read.
+func ArchiveDir(data, config string) string {
+	h, err := home.Open(data, config)
+	if err != nil {
+		return ""
+	}
+	c, _ := h.LoadConfig()
+	return c.Archive.Dir
 }
 
 // findUser returns the user with the given name, or else the only user who has the role of that

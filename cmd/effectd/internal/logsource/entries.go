@@ -40,6 +40,9 @@ type Entries struct {
 // FromLog returns the entries of an open log. [Entries.Close] calls closeLog.
 func FromLog(log eventlog.Log, closeLog func()) *Entries { return &Entries{Log: log, close: closeLog} }
 
+// FromFile returns the entries of an open file, which can be read only once.
+func FromFile(file *archive.Reader) *Entries { return &Entries{File: file, close: file.Close} }
+
 // Open opens the source. The caller must close the result.
 func (s Source) Open(ctx context.Context) (*Entries, error) {
 	if s.Backup != "" || s.Export != "" {
@@ -64,7 +67,7 @@ func (s Source) Open(ctx context.Context) (*Entries, error) {
 
 func (s Source) openFile() (*archive.Reader, error) {
 	if s.Backup != "" {
-		return archive.OpenBackup(s.Backup)
+		return archive.OpenBackupWith(s.Backup, archive.NewSegments(s.Ledger.Archive))
 	}
 	return archive.Open(s.Export)
 }

@@ -1,0 +1,145 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// archiveCmd groups the commands for the archive.
+type archiveCmd struct {
+	Enable archiveEnableCmd `cmd:"" help:"Migrate the log to a stream that archived entries can leave. All nodes must be stopped."`
+	Run    archiveRunCmd    `cmd:"" help:"Move old entries from the stream to the archive now."`
+	Status archiveStatusCmd `cmd:"" help:"Show what is archived, and why nothing is being archived."`
+}
+
+// archiveEnableCmd migrates the log of a stopped ledger.
+type archiveEnableCmd struct{ nodeFlags }
+
+// Run implements the command.
+func (c *archiveEnableCmd) Run(e *env) error {
+	bars := newProgress(e.err)
+	defer bars.end()
+	o, err := c.options(e, slog.New(slog.DiscardHandler), bars)
+	if err != nil {
+		return err
+	}
+	m, err := embedded.EnableArchive(e.ctx, o)
+	bars.end()
+	switch {
+	case errors.Is(err, home.ErrLocked):
+		return clierr.Hint(err, "stop all nodes of the ledger, and run the command again")
+	case errors.Is(err, embedded.ErrMigrating):
+		return clierr.Hint(err, "keep the data directory, which may have the only copy of the log; fix the cause, and run the same command again")
+	case err != nil:
+		return err
+	}
+	e.show(m, func(p *page) {
+		p.field("ledger", m.LedgerID)
+		p.field("archive", m.Dir)
+		p.field("old store", string(m.OldFingerprint))
+		p.field("new store", string(m.NewFingerprint))
+		if m.Former != "" {
+			p.line("The previous store is in " + m.Former + ". You can delete it once effectd verify passes.")
+		}
+		if m.Repeat {
+			p.line("Archiving was already enabled.")
+			return
+		}
+		p.line("Archiving is enabled. Give every node the same archive setting, and start the nodes.")
+	})
+	return nil
+}
+
+// archiveRunCmd archives entries now.
+type archiveRunCmd struct {
+	target
+	Keep string `placeholder:"30d" help:"Leave entries in the stream that are younger than this (default: archive.keep in effectd.yaml)."`
+}
+
+// Run implements the command.
+func (c *archiveRunCmd) Run(e *env) error {
+	var request wire.ArchiveRunRequest
+	if c.Keep != "" {
+		keep, err := home.ParseRetention(c.Keep)
+		if err != nil {
+			return clierr.Usage("--keep: "+err.Error(), "for example --keep 30d")
+		}
+		request.KeepMS = new(keep.Milliseconds())
+	}
+	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		began := e.now()
+		s, err := l.ArchiveRun(ctx, request)
+		keep, first := s.KeepMS, s.FirstSeq-s.Removed
+		if request.KeepMS != nil {
+			keep = *request.KeepMS
+		}
+		// the cutoff stays the same, so that a busy ledger cannot keep the run going
+		for err == nil && s.More {
+			s, err = l.ArchiveRun(ctx, wire.ArchiveRunRequest{KeepMS: new(min(keep+e.now().Sub(began).Milliseconds(), wire.MaxKeepMS))})
+		}
+		var refusal *wire.Error
+		if errors.As(err, &refusal) && refusal.Code == wire.Unsupported {
+			return clierr.Hint(err, "see docs/operations/archiving.md")
+		}
+		if err != nil {
+			return err
+		}
+		s.Removed = s.FirstSeq - first
+		e.show(s, func(p *page) {
+			archivePage(p, &s)
+			p.field("removed", count(int64(s.Removed), "entry", "entries"))
+		})
+		return nil
+	})
+}
+
+// archiveStatusCmd shows the archive. The exit code is 1 if it reports a problem.
+type archiveStatusCmd struct{ target }
+
+// Run implements the command.
+func (c *archiveStatusCmd) Run(e *env) error {
+	var s wire.Archive
+	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) (err error) {
+		s, err = l.ArchiveStatus(ctx)
+		return err
+	})
+	if errors.Is(err, connect.ErrNotRunning) {
+		s, err = embedded.ArchiveStatus(e.ctx, embedded.Options{Data: c.Data})
+	}
+	if err != nil {
+		return err
+	}
+	e.show(s, func(p *page) { archivePage(p, &s) })
+	if s.Reason != "" {
+		return exitRefused
+	}
+	return nil
+}
+
+func archivePage(p *page, s *wire.Archive) {
+	p.field("enabled", yesNo(s.Enabled))
+	p.field("problem", p.hint(s.Reason))
+	p.field("directory", s.Dir)
+	if keep := time.Duration(s.KeepMS) * time.Millisecond; s.Enabled && keep > 0 && keep%(24*time.Hour) == 0 {
+		p.field("keep", fmt.Sprintf("%dd", keep/(24*time.Hour)))
+	} else if s.Enabled {
+		p.field("keep", keep.String())
+	}
+	archived := "nothing"
+	if s.Archived > 0 {
+		archived = fmt.Sprintf("entries 1 to %d, in %s, %s", s.Archived, count(s.Segments, "segment", "segments"), size(s.Bytes))
+	}
+	p.field("archived", archived)
+	p.field("stream", fmt.Sprintf("entries %d to %d, %s", s.FirstSeq, s.LastSeq, size(s.StreamBytes)))
+}

@@ -1,0 +1,161 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// addArchive adds an archive to a ledger's settings, and returns its directory.
+func addArchive(t *testing.T, dir, keep string) string {
+	t.Helper()
+	segments := filepath.Join(t.TempDir(), "archive")
+	edit(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "\narchive: {dir: " + segments + ", keep: " + keep + "}\n" })
+	return segments
+}
+
+// The ledgers of versions 0.1.0 and 0.2.0 can be migrated and archived, and every command that
+// reads the log works across the boundary.
+func TestArchiveEarlierFormats(t *testing.T) {
+	t.Parallel()
+	for _, fixture := range []string{"format1.tgz", "format2.tgz"} {
+		t.Run(fixture, func(t *testing.T) {
+			if fixture == "format1.tgz" {
+				tiertest.System(t)
+			}
+			t.Parallel()
+			dir := unpackFixture(t, fixture)
+			data := filepath.Join(dir, "ledger")
+			do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", data)...) }
+			keys := decodeJSON[publicKeys](t, do("keys", "--json").want(t, 0))
+			key := append(keys.Former, strings.TrimSpace(do("keys", "--ledger").want(t, 0).out))[0]
+			do("archive", "enable").want(t, 1).wantStderr(t, "archive: {dir")
+			segments := addArchive(t, data, "36500d")
+			do("archive", "status").want(t, 1).wantStdout(t, "effectd archive enable")
+			m := decodeJSON[embedded.Migration](t, do("archive", "enable", "--json").want(t, 0))
+			if m.Repeat || m.OldFingerprint == m.NewFingerprint || exists(filepath.Join(data, "nats.new")) || m.Former != "" {
+				t.Fatalf("%+v", m)
+			}
+
+			node := serve(t, data)
+			do("archive", "enable").want(t, 1).wantStderr(t, "stop all nodes")
+			do("archive", "run", "--keep", "soon").want(t, 2)
+			do("archive", "run").want(t, 0).wantStdout(t, "nothing")
+			s := decodeJSON[wire.Archive](t, do("archive", "run", "--keep", "0s", "--json").want(t, 0))
+			if s.Removed == 0 || s.Removed != s.Archived || s.FirstSeq != s.Archived+1 {
+				t.Fatalf("%+v", s)
+			}
+			repeat := func() wire.Effect {
+				x := decodeJSON[wire.Effect](t, do("submit", "--json", "-t", "office", "-o", "charge", "--run-id", "monday", "--causal-id", "paid",
+					`{"account":"acct-1","amount":700}`).want(t, 0))
+				if !x.Repeat || x.Receipt.StoreFingerprint != m.OldFingerprint {
+					t.Fatalf("%+v", x)
+				}
+				return x
+			}
+			id := string(repeat().EffectID)
+			do("history", id).want(t, 0).wantStdout(t, "prepared", "settled")
+			for _, proof := range []string{filepath.Join(dir, "passport.json"),
+				writeFile(t, "receipt", do("receipt", id, "--json").want(t, 0).out), writeFile(t, "passport", do("export", "--effect", id).want(t, 0).out)} {
+				effectd(t, "verify", "--passport", proof, "--key", key).want(t, 0)
+			}
+			do("verify", "--head", "latest").want(t, 0)
+			do("replay", "--until", "5").want(t, 0)
+			do("watch", "--from", "1", "--count", "1").want(t, 0).wantStdout(t, "ledger-opened")
+			do("policy", "show").want(t, 0)
+			effectd(t, "verify", "--archive", segments, "--key", key).want(t, 0).wantStdout(t, fmt.Sprint(s.Archived, " entries"), "Every rule holds.")
+			stopNode(t, node)
+
+			export := filepath.Join(dir, "whole.jsonl")
+			do("export", "--out", export).want(t, 0)
+			do("rebuild").want(t, 0)
+			if err := os.RemoveAll(filepath.Join(data, "nats")); err != nil {
+				t.Fatal(err)
+			}
+			do("recover", "--export", export).want(t, 0)
+			node = serve(t, data)
+			repeat()
+			stopNode(t, node)
+
+			files, _ := filepath.Glob(filepath.Join(segments, "*.zst"))
+			if err := os.Remove(files[0]); err != nil {
+				t.Fatal(err)
+			}
+			effectd(t, "verify", "--archive", segments, "--key", key).want(t, 1).wantStderr(t, files[0])
+			do("archive", "status").want(t, 1).wantStdout(t, filepath.Base(files[0]))
+			for _, command := range []string{"verify", "rebuild", "replay", "export"} {
+				do(command).want(t, 4).wantStderr(t, files[0])
+			}
+		})
+	}
+}
+
+// M11, M13: kill -9 during a migration and during archiving loses nothing and repeats nothing.
+func TestArchiveKilled(t *testing.T) {
+	tiertest.Soak(t)
+	test := func(t *testing.T, dir string, flags ...string) {
+		service := withCharge(t, dir)
+		do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+		charge := func(n int) {
+			eventually(t, "the effect settles", func() bool {
+				return do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", fmt.Sprint(n), "--wait", "terminal", `{"account":"alice","amount":1}`).code == 0
+			})
+		}
+		node := serve(t, dir, flags...)
+		do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+		charge(0)
+		stopNode(t, node)
+		segments := addArchive(t, dir, "30d")
+		enable := append([]string{"archive", "enable", "--data", dir}, flags...)
+		for after, err := 10*time.Millisecond, os.ErrInvalid; err != nil && after < time.Minute; after += after / 8 {
+			cmd := exec.Command(binary(t), enable...)
+			if err := cmd.Start(); err != nil {
+				t.Fatal(err)
+			}
+			timer := time.AfterFunc(after, func() { _ = cmd.Process.Kill() })
+			err = cmd.Wait()
+			timer.Stop()
+		}
+		effectd(t, enable...).want(t, 0)
+		const kills = 12
+		for n := 1; n <= kills; n++ {
+			node := serveProcess(t, dir, flags...)
+			charge(n)
+			run := invocation{}.background(t, strings.NewReader(""), discard{}, "archive", "run", "--keep", "0s", "--data", dir)
+			// varies the step at which the node dies
+			time.Sleep(time.Duration(n*n) * time.Millisecond)
+			node.signal(t, syscall.SIGKILL)
+			run.signal(t, syscall.SIGINT)
+		}
+		serve(t, dir, flags...)
+		for n := range kills + 1 {
+			charge(n)
+		}
+		do("archive", "run", "--keep", "0s").want(t, 0)
+		do("verify").want(t, 0)
+		do("verify", "--archive", segments).want(t, 0)
+		if n, again := service.Charges(); n != kills+1 || again != 0 {
+			t.Errorf("%d charges, %d sent again", n, again)
+		}
+	}
+	t.Run("embedded", func(t *testing.T) { test(t, ledgerDir(t)) })
+	t.Run("cluster", func(t *testing.T) {
+		c := startRunbookCluster(t, "")
+		edit(t, filepath.Join(c.data, "effectd.yaml"), func(text string) string { return strings.Replace(text, noFailover, "", 1) })
+		test(t, c.data, c.flags()...)
+	})
+}
+
+type discard struct{}
+
+func (discard) Write(p []byte) (int, error) { return len(p), nil }
+func (discard) Close() error                { return nil }

@@ -1,0 +1,260 @@
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// withArchive completes the configuration of a log with the ledger's archive.
+func withArchive(c eventlog.Config, settings home.Config) eventlog.Config {
+	c.Archive, c.Purgeable = archive.NewSegments(settings.Archive.Dir), settings.Archive.Dir != ""
+	return c
+}
+
+func (n *Node) newArchiver() *archiver {
+	d := n.dir
+	return &archiver{home: d.home, config: d.config.Archive, logger: n.logger, ledger: n.ledger, log: n.store.log, projection: n.store.projection,
+		problems: &n.monitor.Problems, step: d.opts.step, mark: n.store.Mark, signer: n.checkpoints.documentKey, awaitCopies: n.awaitCopies,
+		redispatch: func() { n.sending.effects.LookAfter(math.MaxInt64) }, requests: make(chan archiveRequest)}
+}
+
+// feedTimeout is how long archiving waits for the feed before it reports that the feed is behind.
+const feedTimeout = 10 * time.Second
+
+// awaitCopies returns nil once the feed and this node's backup have the log up to head.
+func (n *Node) awaitCopies(ctx context.Context, head aggregate.Head) error {
+	if n.backup != nil {
+		if err := n.backup.update(ctx); err != nil {
+			return fmt.Errorf("the backup does not have the entries yet: %w", err)
+		}
+	}
+	for began := time.Now(); !n.dir.opts.NoFeed; {
+		s := n.feed.Status(ctx)
+		switch {
+		case s.Last >= head.Events:
+			return nil
+		case time.Since(began) > feedTimeout:
+			return fmt.Errorf("the feed does not have the entries yet: %s", cmp.Or(s.Reason, "it is catching up"))
+		case !wait.For(ctx, 20*time.Millisecond):
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// documentKey returns the key that the log records as the ledger's, and the statements that lead to
+// it from the first key.
+func (c *checkpoints) documentKey(ctx context.Context) (key *checkpoint.Key, successors []string, err error) {
+	if key, err = c.home.HeadKey(); err != nil {
+		return nil, nil, fmt.Errorf("%w; copy %s from the node where you ran effectd init", err, c.home.HeadKeyFile())
+	}
+	if err := c.recordKeyChanges(ctx); err != nil {
+		return nil, nil, err
+	}
+	head := c.ledger.State().Head()
+	if public := key.Verifier.String(); c.signer == nil || public != c.signer.Verifier().String() || head.HeadKey() != "" && public != head.HeadKey() {
+		return nil, nil, fmt.Errorf("%s is not the key that signs the log's heads; copy the current key there, and restart this node", c.home.HeadKeyFile())
+	}
+	for _, k := range head.Keys {
+		if k.Key == events.KeyOfHeads && k.Statement != "" {
+			successors = append(successors, k.Statement)
+		}
+	}
+	return key, successors, nil
+}
+
+// archiveReplyTimeout is how long archive.run waits for a pass, which then continues.
+const archiveReplyTimeout = 15 * time.Second
+
+// serveRun serves archive.run.
+func (a *archiver) serveRun(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+	if user, known := a.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); !known || user.Role != events.RoleOperator {
+		return nil, wire.NewError(wire.Forbidden, "only an operator may archive the log")
+	}
+	request, refusal := wire.Decode[wire.ArchiveRunRequest](r.Body)
+	switch {
+	case refusal != nil:
+		return nil, refusal
+	case a.ledger.Distrusted() != "":
+		return nil, eventlog.Refusal(a.ledger.Distrusted())
+	case a.config.Dir == "":
+		return nil, archiveRefusal(checkArchivable(a.config, 0, eventlog.Status{}, events.Archived{}))
+	case !a.ledger.HasWriter():
+		return nil, leadership.StandbyError()
+	}
+	keep := time.Duration(a.config.Keep)
+	if request.KeepMS != nil {
+		keep = time.Duration(*request.KeepMS) * time.Millisecond
+	}
+	before, err := a.log.Status(ctx)
+	if err != nil {
+		return nil, archiveRefusal(err)
+	}
+	more, err := a.request(ctx, a.ledger.Instant().Add(-keep))
+	if err != nil {
+		return nil, archiveRefusal(err)
+	}
+	s, refusal := a.status(ctx)
+	s.Removed, s.More = max(s.FirstSeq, before.FirstSeq)-before.FirstSeq, more
+	return s, refusal
+}
+
+// request runs one pass. It reports more if the pass has not finished in time.
+func (a *archiver) request(ctx context.Context, cutoff events.Instant) (more bool, err error) {
+	timeout := time.NewTimer(archiveReplyTimeout)
+	defer timeout.Stop()
+	r := archiveRequest{cutoff, make(chan error, 1)}
+	for requests := a.requests; ; {
+		select {
+		case requests <- r:
+			requests = nil
+		case err := <-r.done:
+			return false, err
+		case <-timeout.C:
+			return true, nil
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
+}
+
+func archiveRefusal(err error) *wire.Error {
+	var refusal *wire.Error
+	if errors.As(err, &refusal) {
+		return refusal
+	}
+	return wire.NewError(wire.LedgerUnavailable, "archiving has stopped: "+err.Error())
+}
+
+// serveStatus serves archive.status.
+func (a *archiver) serveStatus(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+	if user, known := a.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); !known || user.Role != events.RoleOperator && user.Role != events.RoleAuditor {
+		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor may read the archive's status")
+	}
+	if _, refusal := wire.Decode[wire.EmptyRequest](r.Body); refusal != nil {
+		return nil, refusal
+	}
+	return a.status(ctx)
+}
+
+func (a *archiver) status(ctx context.Context) (*wire.Archive, *wire.Error) {
+	if a.log == nil {
+		return &wire.Archive{}, eventlog.Refusal(a.ledger.Distrusted())
+	}
+	stream, err := a.log.Status(ctx)
+	if err != nil {
+		return &wire.Archive{}, wire.NewError(wire.LedgerUnavailable, err.Error())
+	}
+	state := a.ledger.State()
+	s := describeArchive(a.config, state.Format(), stream, state.Head().Archived)
+	s.Position = state.Head().Last
+	for _, failed := range []*error{a.failure.Load(), a.damage.Load()} {
+		if failed != nil && s.Reason == "" {
+			s.Reason = (*failed).Error()
+		}
+	}
+	if reason := a.ledger.Distrusted(); reason != "" && s.Enabled {
+		s.Reason = "the ledger is not trusted: " + reason
+	}
+	return &s, nil
+}
+
+// describeArchive returns the status of an archive, as far as its files show it.
+func describeArchive(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) wire.Archive {
+	s := wire.Archive{Enabled: c.Dir != "" && stream.Purgeable, Dir: cmp.Or(c.Dir, newest.Dir), KeepMS: time.Duration(c.Keep).Milliseconds(),
+		Archived: newest.Last, FirstSeq: stream.FirstSeq, LastSeq: stream.LastSeq, StreamBytes: int64(stream.Bytes)}
+	var err error
+	s.Segments, s.Bytes, err = archive.Measure(s.Dir, newest)
+	if c.Dir != "" || stream.Purgeable {
+		err = cmp.Or(checkArchivable(c, format, stream, newest), err)
+	}
+	if err != nil {
+		s.Reason = err.Error()
+	}
+	return s
+}
+
+// ArchiveStatus describes the archive of a stopped node.
+func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error) {
+	n, err := openOffline(opts)
+	if err != nil {
+		return s, err
+	}
+	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
+	log, err := n.openLog(ctx)
+	if err != nil {
+		return s, err
+	}
+	stream, err := log.Status(ctx)
+	if err != nil {
+		return s, err
+	}
+	last, err := eventlog.Seen(ctx, log, stream.LastSeq)
+	if err != nil {
+		return s, err
+	}
+	var newest events.Archived
+	if stream.Purgeable {
+		if newest, err = log.Archived(ctx); err != nil {
+			return s, err
+		}
+	}
+	format := last.V
+	if !n.connections.isShared() {
+		format = events.NewestLogFormat // the next start upgrades the log
+	}
+	s = describeArchive(n.dir.config.Archive, format, stream, newest)
+	s.Position = events.Position{Seq: last.Seq, Index: len(last.Events) - 1}
+	return s, nil
+}
+
+// checkArchiveEnd distrusts a log that lacks entries that the archive has (M12). It reads only the
+// newest manifest. If that cannot be read, archiving reports it.
+func checkArchiveEnd(ctx context.Context, log eventlog.Log, stream eventlog.Status, dir string, ledger events.LedgerID) error {
+	if dir == "" {
+		return nil
+	}
+	m, _ := archive.Newest(dir)
+	if m == nil || m.LedgerID != ledger || m.Last < stream.FirstSeq {
+		return nil
+	}
+	return checkMark(ctx, log, stream.LastSeq, "the archive in "+dir, m.Last, m.LastSHA256)
+}
+
+// checkSegments verifies the segments that are needed to read a log from its beginning.
+func checkSegments(ctx context.Context, log *eventlog.Stream, c home.Config) error {
+	stream, err := log.Status(ctx)
+	if err != nil || stream.FirstSeq <= 1 {
+		return err
+	}
+	newest, err := log.Archived(ctx)
+	if err != nil {
+		return err
+	}
+	dir := cmp.Or(c.Archive.Dir, newest.Dir)
+	err = archive.Walk(dir, newest, 1, func(m *archive.Manifest) error {
+		if m.First >= stream.FirstSeq {
+			return nil
+		}
+		return archive.VerifySegment(ctx, dir, m)
+	})
+	if err != nil {
+		return eventlog.ArchiveError(err)
+	}
+	return nil
+}

@@ -1,0 +1,34 @@
+package embedded_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// M11: while the archive's disk is full, nothing is removed and the ledger keeps working.
+func TestFullArchiveDisk(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	onEachServer(t, tiertest.Soak, func(t *testing.T, create func() *archivingRig) {
+		disk := smallDisk(t, 8)
+		a := create()
+		a.archive = disk
+		a.write("effectd.yaml", "replicas: 1\narchive: {dir: "+disk+"}\n")
+		a.enable()
+		a.start()
+		before := a.archiveAll()
+		a.charge(1)
+		freeSpace := fillDisk(t, disk)
+		_, err := a.tryArchive()
+		if s := a.archiveStatus(); err == nil || !strings.Contains(s.Reason, "no space") || s.FirstSeq != before.FirstSeq {
+			t.Fatalf("%+v, %v", s, err)
+		}
+		a.charge(1)
+		freeSpace()
+		a.archiveAll()
+		a.checkRepeats()
+		a.wholeLog()
+	})
+}

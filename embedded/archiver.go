@@ -1,0 +1,406 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector"
+)
+
+// An archiver moves old entries from the stream to the archive while the node leads (M11). Each
+// segment passes through these steps, and the next pass resumes after a crash at any of them:
+//
+//	copied    the feed and the backup have the entries
+//	written   the entries are in a temporary file    the next pass deletes it
+//	stored    the segment is durable and verified    the next pass replaces it
+//	published its manifest exists                    the next pass verifies and records it
+//	recorded  the log has the archived event         the next pass verifies and purges
+//	anchored  the anchor and the projection have it
+//	purged    the entries have left the stream
+type archiver struct {
+	home       *home.Home
+	config     home.ArchiveConfig
+	logger     *slog.Logger
+	ledger     *leadership.Authority
+	log        *eventlog.Stream
+	projection *projector.Projection
+	problems   *monitor.Problems
+	step       stepHook
+
+	// mark writes the anchor.
+	mark func(ctx context.Context, seq uint64, sha events.Digest) error
+	// signer returns the ledger's current key, and the statements that lead to it.
+	signer func(context.Context) (*checkpoint.Key, []string, error)
+	// awaitCopies returns nil once the feed and the backup have the log up to a head.
+	awaitCopies func(context.Context, aggregate.Head) error
+	// redispatch queues all admitted effects, whose entries the dispatch consumer may have missed.
+	redispatch func()
+
+	requests chan archiveRequest
+	failure  atomic.Pointer[error] // why the last pass failed, or nil
+	damage   atomic.Pointer[error] // why the last scrub failed, or nil
+
+	// oldest caches the time of the oldest entry after a segment. Only run uses it.
+	oldest struct {
+		after uint64
+		time  events.Instant
+	}
+}
+
+// A stepHook is called after each step of archiving or of a migration. Tests return an error from
+// it to stop there. It may be nil.
+type stepHook func(step string) error
+
+func (h stepHook) after(step string, err error) error {
+	if h == nil || err != nil {
+		return err
+	}
+	return h(step)
+}
+
+// An archiveRequest asks for one pass. done must have space for its result.
+type archiveRequest struct {
+	cutoff events.Instant
+	done   chan error
+}
+
+const (
+	archiveProblem       = "archive"
+	archiveDamageProblem = "archive_content"
+	// archiveRetryDelay is the backoff after a failed pass, which may have written a whole segment.
+	archiveRetryDelay = 5 * time.Second
+)
+
+// slack returns how long entries may be overdue before a pass begins, so that they share a segment.
+func (a *archiver) slack() time.Duration {
+	return min(max(time.Duration(a.config.Keep)/30, 2*time.Second), time.Hour)
+}
+
+// run archives entries when they are due or when an operator requests it, until ctx is canceled.
+func (a *archiver) run(ctx context.Context) {
+	defer a.report(nil)
+	interval := min(a.slack()/4, archiveRetryDelay)
+	timer := time.NewTimer(interval)
+	defer timer.Stop()
+	for {
+		var err error
+		var done chan error
+		select {
+		case <-ctx.Done():
+			return
+		case r := <-a.requests:
+			err, done = a.pass(ctx, r.cutoff, r.cutoff), r.done
+		case <-timer.C:
+			cutoff := a.ledger.Instant().Add(-time.Duration(a.config.Keep))
+			err = a.pass(ctx, cutoff.Add(-a.slack()), cutoff)
+		}
+		if ctx.Err() == nil {
+			a.report(err)
+		}
+		if done != nil {
+			done <- err
+		}
+		if timer.Reset(interval); err != nil {
+			timer.Reset(archiveRetryDelay)
+		}
+	}
+}
+
+// report publishes the result of a pass, and logs the first of consecutive failures.
+func (a *archiver) report(err error) {
+	if err == nil {
+		a.failure.Store(nil)
+		a.problems.Clear(archiveProblem)
+		return
+	}
+	if a.failure.Swap(&err) == nil {
+		a.logger.Warn("cannot archive; no entries are removed from the stream", "error", err)
+	}
+	a.problems.Raise(monitor.Problem{Check: archiveProblem, Warning: true, Message: "no entries are being archived: " + err.Error()})
+}
+
+// pass finishes any interrupted work. If an entry is as old as due, it then archives all entries
+// that are as old as cutoff.
+func (a *archiver) pass(ctx context.Context, due, cutoff events.Instant) error {
+	if reason := a.ledger.Distrusted(); reason != "" {
+		return eventlog.Refusal(reason)
+	}
+	status, err := a.log.Status(ctx)
+	if err != nil {
+		return err
+	}
+	state := a.ledger.State()
+	head := state.Head()
+	if err := checkArchivable(a.config, state.Format(), status, head.Archived); err != nil {
+		return err
+	}
+	if status.FirstSeq <= head.Archived.Last {
+		err := a.awaitCopies(ctx, head)
+		if err == nil {
+			err = a.verifyOrRewrite(ctx, head.Archived, status.FirstSeq)
+		}
+		if err == nil {
+			err = a.purge(ctx, head.Archived.Last)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for newest := head.Archived; ; due = cutoff {
+		m, err := a.nextSegment(ctx, head, newest, due, cutoff)
+		if m == nil || err != nil {
+			return err
+		}
+		newest = m.Event(a.config.Dir)
+		if err := archive.Commit(a.config.Dir, m); err != nil {
+			return err
+		}
+		if err := a.step.after("recorded", a.ledger.DoSystem(ctx, aggregate.RecordArchived{Segment: newest})); err != nil {
+			return err
+		}
+		if err := a.purge(ctx, m.Last); err != nil {
+			return err
+		}
+		a.logger.Debug("archived entries", "first", m.First, "last", m.Last, "bytes", m.Bytes())
+	}
+}
+
+// checkArchivable returns why no entries can be archived, or nil. It detects an unmounted or
+// replaced directory by the newest manifest.
+func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) error {
+	switch {
+	case c.Dir == "":
+		return wire.NewError(wire.Unsupported, "this node has no archive; set archive.dir in effectd.yaml and restart the node")
+	case format < 3:
+		return aggregate.ArchiveUnsupported()
+	case !stream.Purgeable:
+		return wire.NewError(wire.Unsupported, "the log's stream refuses purges; stop all nodes and run effectd archive enable")
+	}
+	info, err := os.Stat(c.Dir)
+	if err == nil && !info.IsDir() {
+		err = fmt.Errorf("%s is not a directory", c.Dir)
+	}
+	if err != nil {
+		return fmt.Errorf("the archive directory is unavailable: %w; mount or create it", err)
+	}
+	return archive.Walk(c.Dir, newest, newest.Last, func(*archive.Manifest) error { return nil })
+}
+
+// nextSegment returns the manifest of the verified segment after newest, or nil if none is due. The
+// segment ends at or before head, and the feed and the backup have its entries.
+func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest events.Archived, due, cutoff events.Instant) (*archive.Manifest, error) {
+	m, err := archive.ReadManifest(a.config.Dir, newest.Last+1)
+	if err == nil {
+		err = a.checkUnrecorded(ctx, m, newest)
+	}
+	if m != nil || !errors.Is(err, os.ErrNotExist) {
+		if err != nil {
+			return nil, fmt.Errorf("the archive has a segment after entry %d that the log does not record and cannot use: %w; if "+
+				"the directory belongs to this ledger, move that segment's files elsewhere", newest.Last, err)
+		}
+		return m, a.awaitCopies(ctx, a.ledger.State().Head())
+	}
+	if oldest, err := a.oldestAfter(ctx, newest.Last, head.Seq); err != nil || oldest > due {
+		return nil, err
+	}
+	if err := a.step.after("copied", a.awaitCopies(ctx, head)); err != nil {
+		return nil, err
+	}
+	return a.write(ctx, head, newest, cutoff)
+}
+
+// checkUnrecorded verifies a segment that an interrupted pass has published.
+func (a *archiver) checkUnrecorded(ctx context.Context, m *archive.Manifest, newest events.Archived) error {
+	keys, err := a.home.HeadKeys()
+	switch {
+	case m.LedgerID != a.home.LedgerID():
+		return errors.New("it belongs to another ledger")
+	case err != nil:
+		return err
+	case !m.Follows(newest) || !m.IsSignedBy(keys...):
+		return errors.New("its manifest does not continue the archive, or is not signed with this ledger's key")
+	}
+	e, err := eventlog.Seen(ctx, a.log, m.Last)
+	if err == nil && e.SHA256 != m.LastSHA256 {
+		err = fmt.Errorf("its entry %d differs from the log's", m.Last)
+	}
+	if err != nil {
+		return err
+	}
+	return archive.VerifySegment(ctx, a.config.Dir, m)
+}
+
+// oldestAfter returns the time of the oldest entry after a segment, up to end, or
+// [aggregate.Never]. It skips archived events, because an idle ledger would otherwise archive them
+// forever.
+func (a *archiver) oldestAfter(ctx context.Context, last, end uint64) (events.Instant, error) {
+	if a.oldest.after == last && a.oldest.time != 0 {
+		return a.oldest.time, nil
+	}
+	for seq := last + 1; seq <= end; seq++ {
+		e, err := eventlog.Seen(ctx, a.log, seq)
+		if err != nil {
+			return 0, err
+		}
+		if len(e.Events) > 1 || e.Events[0].Type != events.TypeArchived {
+			a.oldest.after, a.oldest.time = last, e.Time
+			return e.Time, nil
+		}
+	}
+	return aggregate.Never, nil
+}
+
+// write stores and publishes a segment with the entries after newest that are as old as cutoff.
+func (a *archiver) write(ctx context.Context, head aggregate.Head, newest events.Archived, cutoff events.Instant) (*archive.Manifest, error) {
+	key, successors, err := a.signer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	w, err := archive.NewSegment(a.config.Dir, head.LedgerID, newest)
+	if err != nil {
+		return nil, fmt.Errorf("write to the archive directory: %w", err)
+	}
+	defer w.Close()
+	err = a.fill(ctx, w, head.Seq, func(body []byte) bool { return !w.IsFull() && archive.HeaderOf(body).Time <= cutoff })
+	if err == nil {
+		err = a.checkEnd(ctx, w, head)
+	}
+	if err = a.step.after("written", err); err == nil {
+		err = a.step.after("stored", w.Store(ctx))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("write the segment after entry %d: %w", newest.Last, err)
+	}
+	m, err := w.Publish(key, successors)
+	return m, a.step.after("published", err)
+}
+
+// fill adds entries up to end to a segment, until wants returns false.
+func (a *archiver) fill(ctx context.Context, w *archive.SegmentWriter, end uint64, wants func(body []byte) bool) error {
+	for last, _ := w.Last(); last < end; {
+		bodies, err := a.log.Bodies(ctx, last+1)
+		if err != nil {
+			return err
+		}
+		for _, body := range bodies[:min(uint64(len(bodies)), end-last)] {
+			if !wants(body) {
+				return nil
+			}
+			if err := w.Add(body); err != nil {
+				return err
+			}
+			last++
+		}
+	}
+	return nil
+}
+
+// checkEnd verifies the last entry of a segment, which no other entry in the segment vouches for.
+func (a *archiver) checkEnd(ctx context.Context, w *archive.SegmentWriter, head aggregate.Head) error {
+	last, sha := w.Last()
+	want := head.SHA256
+	if last < head.Seq {
+		next, err := eventlog.Seen(ctx, a.log, last+1)
+		if err != nil {
+			return err
+		}
+		want = next.Prev
+	}
+	if sha != want {
+		return fmt.Errorf("entry %d does not continue the log's hash chain", last)
+	}
+	return nil
+}
+
+// verifyOrRewrite verifies the recorded segments whose entries are still in the stream, which
+// begins at first. It rewrites a damaged segment if the stream has all of its entries, as it does
+// after a restore.
+func (a *archiver) verifyOrRewrite(ctx context.Context, newest events.Archived, first uint64) error {
+	dir := a.config.Dir
+	return archive.Walk(dir, newest, first, func(m *archive.Manifest) error {
+		damage := archive.VerifySegment(ctx, dir, m)
+		if m.First < first || !errors.Is(damage, archive.ErrAltered) && !errors.Is(damage, os.ErrNotExist) {
+			return damage
+		}
+		e, err := eventlog.Seen(ctx, a.log, m.First)
+		if err != nil {
+			return err
+		}
+		w, err := archive.NewSegment(dir, m.LedgerID, events.Archived{Last: m.First - 1, LastSHA256: e.Prev})
+		if err != nil {
+			return err
+		}
+		defer w.Close()
+		if err = a.fill(ctx, w, m.Last, func([]byte) bool { return true }); err == nil {
+			err = w.Store(ctx)
+		}
+		if err != nil {
+			return errors.Join(damage, err)
+		}
+		a.logger.Warn("rewrote a damaged segment from the stream", "damage", damage)
+		return archive.VerifySegment(ctx, dir, m)
+	})
+}
+
+// purge removes recorded and verified entries from the stream. The anchor and the projection first
+// move past them, so that the next start needs no segment.
+func (a *archiver) purge(ctx context.Context, last uint64) error {
+	head := a.ledger.State().Head()
+	err := a.mark(ctx, head.Seq, head.SHA256)
+	if err == nil {
+		err = a.projection.AwaitPosition(ctx, events.Position{Seq: head.Seq})
+	}
+	if err == nil {
+		err = a.projection.Sync()
+	}
+	if err := a.step.after("anchored", err); err != nil {
+		return err
+	}
+	defer a.redispatch() // a purge that gets no reply may still happen
+	return a.step.after("purged", a.log.Purge(ctx, last))
+}
+
+// firstArchiveScrub is the longest time before a node first scrubs the archive, and between two
+// scrubs of a damaged archive.
+const firstArchiveScrub = 10 * time.Minute
+
+// scrub periodically verifies every segment. Damage is reported, but does not stop the ledger,
+// because decisions do not depend on segments.
+func (a *archiver) scrub(ctx context.Context, interval time.Duration) {
+	for next := min(interval, firstArchiveScrub); wait.For(ctx, next); {
+		newest := a.ledger.State().Head().Archived
+		dir := archive.NewSegments(a.config.Dir).Dir(newest)
+		err := archive.Walk(dir, newest, 1, func(m *archive.Manifest) error {
+			began := time.Now()
+			// leaves most of the processor to requests
+			defer func() { wait.For(ctx, 4*time.Since(began)) }()
+			return archive.VerifySegment(ctx, dir, m)
+		})
+		switch {
+		case ctx.Err() != nil:
+		case err == nil:
+			next = interval
+			a.damage.Store(nil)
+			a.problems.Clear(archiveDamageProblem)
+		default:
+			next = min(interval, firstArchiveScrub)
+			a.damage.Store(&err)
+			a.problems.Raise(monitor.Problem{Check: archiveDamageProblem, Message: "the archive is damaged: " + err.Error()})
+		}
+	}
+}

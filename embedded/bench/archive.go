@@ -1,0 +1,188 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// ArchiveGrowth compares a growing ledger that archives its log with one that does not.
+type ArchiveGrowth struct {
+	InFlight int     `json:"in_flight"`
+	Tenths   []Tenth `json:"tenths"` // of the ledger that archives
+	// EffectsPerS includes the time to archive every entry. Ratio divides it by UnarchivedPerS.
+	EffectsPerS    float64 `json:"effects_per_s"`
+	UnarchivedPerS float64 `json:"unarchived_per_s"`
+	Ratio          float64 `json:"ratio"`
+	// MaxStreamBytes is the largest size of the log's stream on disk.
+	MaxStreamBytes        int64   `json:"max_stream_bytes"`
+	ArchiveBytesPerEffect float64 `json:"archive_bytes_per_effect"`
+	// OtherBytesPerEffect is the size of the projection and the Merkle tree, which keep growing.
+	OtherBytesPerEffect float64 `json:"other_bytes_per_effect"`
+	PeakResidentBytes   int64   `json:"peak_resident_bytes"`
+	// FirstStartMS and StartMS are the times from process start to ready, after a kill at the end
+	// of the first and of the last tenth.
+	FirstStartMS float64 `json:"first_start_ms"`
+	StartMS      float64 `json:"start_ms"`
+	VerifyMS     float64 `json:"verify_ms"`
+}
+
+const (
+	// boundedFeed keeps the feed, which the server also rereads after a kill, at one size.
+	boundedFeed = "feed_bytes: 64MiB\n"
+	archiving   = "archive: {dir: archive, keep: 1s}\n"
+)
+
+// GrowArchived grows two ledgers to o.Effects effects, one tenth at a time and in alternating
+// order. One of them archives its log.
+func GrowArchived(ctx context.Context, o GrowthOptions) (result ArchiveGrowth, err error) {
+	o.InFlight = cmp.Or(o.InFlight, 256)
+	if o.Effects < tenths || o.InFlight < 1 || o.InFlight > MaxInFlight {
+		return result, fmt.Errorf("the run needs at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
+	}
+	dir, remove, err := Options{Dir: o.Dir}.scratch()
+	if err != nil {
+		return result, err
+	}
+	a := &archiveRun{with: growthRun{GrowthOptions: o, data: filepath.Join(dir, "with"), settings: boundedFeed, archives: true},
+		without: growthRun{GrowthOptions: o, data: filepath.Join(dir, "without"), settings: boundedFeed}}
+	a.out.InFlight = o.InFlight
+	if err = errors.Join(a.run(ctx), a.with.close(), a.without.close(), remove()); err != nil {
+		return result, fmt.Errorf("bench: %w", err)
+	}
+	return a.out, nil
+}
+
+type archiveRun struct {
+	with, without        growthRun
+	archived, unarchived sample
+	out                  ArchiveGrowth
+}
+
+func (a *archiveRun) run(ctx context.Context) error {
+	g, out := &a.with, &a.out
+	if err := errors.Join(g.open(ctx), a.without.open(ctx)); err != nil {
+		return err
+	}
+	first, second := a.growWith, a.growWithout
+	for n := range tenths {
+		g.Progress(fmt.Sprintf("%d effects", g.Effects/tenths*(n+1)), n, tenths+1)
+		if err := first(ctx, n); err != nil {
+			return err
+		}
+		if err := second(ctx, n); err != nil {
+			return err
+		}
+		first, second = second, first
+	}
+	g.Progress("verify", tenths, tenths+1)
+	g.node.Kill()
+	out.EffectsPerS, out.UnarchivedPerS = rate(a.archived.within, a.archived.elapsed), rate(a.unarchived.within, a.unarchived.elapsed)
+	out.Ratio = quotient(out.EffectsPerS, out.UnarchivedPerS, 3)
+	var sizes [3]int64
+	for i, name := range []string{"archive", "projection", "tree"} {
+		var err error
+		if sizes[i], err = sizeOf(filepath.Join(g.data, name)); err != nil {
+			return err
+		}
+	}
+	out.ArchiveBytesPerEffect = quotient(float64(sizes[0]), float64(g.settled), 1)
+	out.OtherBytesPerEffect = quotient(float64(sizes[1]+sizes[2]), float64(g.settled), 1)
+	began := time.Now()
+	if output, err := exec.CommandContext(ctx, g.Program, "verify", "--data", g.data).CombinedOutput(); err != nil {
+		return fmt.Errorf("verify: %w: %s", err, output)
+	}
+	out.VerifyMS = milliseconds(time.Since(began))
+	return nil
+}
+
+func (a *archiveRun) growWithout(ctx context.Context, n int) error {
+	s, err := a.without.settle(ctx, fmt.Sprint("tenth-", n), a.without.Effects/tenths)
+	s.latencies = nil
+	a.unarchived.add(s)
+	return err
+}
+
+// growWith settles the nth tenth of the effects, and archives them. It kills the node after the
+// first and the last tenth, while the stream still has the newest entries.
+func (a *archiveRun) growWith(ctx context.Context, n int) error {
+	g := &a.with
+	stop := a.watchStream(ctx)
+	s, err := g.settle(ctx, fmt.Sprint("tenth-", n), g.Effects/tenths)
+	if stop(); err != nil {
+		return err
+	}
+	t := Tenth{Effects: g.settled, SettledMS: quantilesOf(s.latencies)}
+	if t.ResidentBytes, err = g.node.Resident(); err != nil {
+		return err
+	}
+	if n == 0 || n == tenths-1 {
+		if err := a.restart(ctx); err != nil {
+			return err
+		}
+	}
+	began := time.Now()
+	if err := a.archiveAll(ctx); err != nil {
+		return err
+	}
+	s.elapsed, s.latencies = s.elapsed+time.Since(began), nil
+	a.archived.add(s)
+	t.EffectsPerS = rate(s.within, s.elapsed)
+	t.DiskBytes, err = sizeOf(g.data)
+	a.out.Tenths = append(a.out.Tenths, t)
+	return err
+}
+
+// watchStream records the largest size of the stream until stop is called.
+func (a *archiveRun) watchStream(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	measure := func() {
+		size, _ := sizeOf(filepath.Join(a.with.data, "nats", "jetstream", natsserver.LedgerAccount, "streams", wire.LogStream))
+		a.out.MaxStreamBytes = max(a.out.MaxStreamBytes, size)
+	}
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for wait.For(ctx, 100*time.Millisecond) {
+			measure()
+		}
+	})
+	return func() { cancel(); watching.Wait(); measure() }
+}
+
+// restart kills the node, and measures its next start.
+func (a *archiveRun) restart(ctx context.Context) error {
+	peak, err := a.with.node.Peak()
+	if err != nil {
+		return err
+	}
+	a.with.node.Kill()
+	began := time.Now()
+	err = a.with.start(ctx)
+	a.out.PeakResidentBytes, a.out.StartMS = max(a.out.PeakResidentBytes, peak), milliseconds(time.Since(began))
+	a.out.FirstStartMS = cmp.Or(a.out.FirstStartMS, a.out.StartMS)
+	return err
+}
+
+// archiveAll archives the remaining entries, so that the other ledger's turn does not pay for them.
+func (a *archiveRun) archiveAll(ctx context.Context) error {
+	c, err := client.Dial(a.with.node.Ready.NATSURL, filepath.Join(a.with.data, "keys", string(operator)+".nk"), home.DefaultTenant, operator)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for s := (wire.Archive{More: true}); s.More && err == nil; {
+		s, err = c.ArchiveRun(ctx, wire.ArchiveRunRequest{KeepMS: new(int64)})
+	}
+	return err
+}

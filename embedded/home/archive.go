@@ -1,0 +1,71 @@
+package home
+
+import (
+	"errors"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/goccy/go-yaml/ast"
+)
+
+// ArchiveConfig configures the archive, to which old entries move from the log's stream.
+type ArchiveConfig struct {
+	// Dir is the directory of the segments. Every node must be able to read it (default: no
+	// archive).
+	Dir string `yaml:"dir"`
+	// Keep is how long entries stay in the stream (default 30 days).
+	Keep Retention `yaml:"keep"`
+}
+
+func (c ArchiveConfig) validate() error {
+	if c.Dir == "" && c.Keep != 0 {
+		return errors.New("archive.dir: required, because archive.keep is set")
+	}
+	return nil
+}
+
+func (c ArchiveConfig) withDefaults() ArchiveConfig {
+	if c.Dir != "" {
+		setDefault(&c.Keep, Retention(30*day))
+	}
+	return c
+}
+
+// A Retention is a duration that may be written in days, such as 30d.
+type Retention time.Duration
+
+const (
+	day          = 24 * time.Hour
+	maxRetention = 100 * 365 * day
+)
+
+// ParseRetention parses a whole number of days, or a duration, of at most a hundred years.
+func ParseRetention(text string) (time.Duration, error) {
+	d, err := time.ParseDuration(text)
+	if digits, isDays := strings.CutSuffix(text, "d"); isDays {
+		var days uint64
+		days, err = strconv.ParseUint(digits, 10, 16)
+		d = time.Duration(days) * day
+	}
+	if err != nil || d < 0 || d > maxRetention {
+		return 0, errors.New("expected a duration between 0s and 100 years, such as 30d, 12h or 0s")
+	}
+	return d, nil
+}
+
+// UnmarshalYAML parses a retention. It stores 0s as one nanosecond, because zero selects the
+// default.
+func (r *Retention) UnmarshalYAML(node ast.Node) error {
+	d, err := ParseRetention(scalar(node))
+	if err != nil {
+		return valueError(node, err.Error())
+	}
+	*r = Retention(max(d, 1))
+	return nil
+}
+
+// MigrationFile returns the path of the file that exists while effectd archive enable replaces the
+// stream on an external server.
+func (h *Home) MigrationFile() string { return filepath.Join(h.dir, "archive-enable.json") }

@@ -1,0 +1,202 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/projector/anchor"
+)
+
+// migrationSource is the source that a ledger-recovered event records for [EnableArchive].
+const migrationSource = "archive enable"
+
+// Migration describes the result of [EnableArchive].
+type Migration struct {
+	LedgerID string `json:"ledger_id"`
+	Dir      string `json:"dir"` // the archive's directory
+	// Repeat reports that the stream allowed purges before this call.
+	Repeat         bool          `json:"repeat"`
+	OldFingerprint events.Digest `json:"old_fingerprint,omitzero"` // empty if Repeat is set
+	NewFingerprint events.Digest `json:"new_fingerprint"`
+	// Former is where the previous store was kept, if an interruption prevented its removal.
+	Former string `json:"former,omitzero"`
+}
+
+// EnableArchive replaces the log's stream with a copy that allows purges, and records both
+// fingerprints in the log. All nodes must be stopped. It creates the archive's directory, and does
+// nothing else if the stream already allows purges. After an interruption, call it again (M13).
+func EnableArchive(ctx context.Context, opts Options) (m Migration, err error) {
+	n, err := openOffline(opts)
+	if err != nil {
+		return m, err
+	}
+	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
+	d := n.dir
+	m = Migration{LedgerID: string(d.home.LedgerID()), Dir: d.config.Archive.Dir}
+	if m.Dir == "" {
+		return m, fmt.Errorf("%s has no archive; add archive: {dir: PATH, keep: 30d}", d.home.ConfigFile())
+	}
+	if err = d.checkLocation(); err == nil {
+		err = n.requireConfirmedPlace()
+	}
+	if err != nil {
+		return m, err
+	}
+	f, mark, err := n.newRecovery(migrationSource, false)
+	if err != nil {
+		return m, err
+	}
+	if d.opts.NATSURL == "" {
+		m.Former, err = f.migrateStore(ctx, mark)
+	} else {
+		err = f.migrateStream(ctx, mark)
+	}
+	if err != nil {
+		return m, err
+	}
+	m.NewFingerprint = n.anchor.Load().Fingerprint
+	if m.Repeat = m.NewFingerprint == mark.Fingerprint; !m.Repeat {
+		m.OldFingerprint = mark.Fingerprint
+	}
+	return m, nil
+}
+
+// makeArchiveDir creates the directory of an archive that has no segments yet. Later, a missing
+// directory means that its disk is not mounted.
+func makeArchiveDir(dir string, stream eventlog.Status) error {
+	if dir == "" || stream.FirstSeq > 1 {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		return fmt.Errorf("create the archive directory: %w", err)
+	}
+	return nil
+}
+
+// migrateStore builds a new store for the embedded server, as a recovery does (M10), and deletes
+// the old store. It returns where an old store was kept instead.
+func (f *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former string, err error) {
+	n, step := f.node, f.node.dir.opts.step
+	dirs := &storeDirs{current: n.dir.home.NATSDir(), next: n.dir.home.NATSDir() + ".new"}
+	// a swap in two renames was interrupted
+	if !pathExists(dirs.current) && pathExists(filepath.Join(dirs.next, recoveryMarker)) {
+		if err := os.Rename(dirs.next, dirs.current); err != nil {
+			return "", err
+		}
+	}
+	old, err := n.openLog(ctx)
+	if err != nil {
+		return "", err
+	}
+	status, err := n.checkMigrated(ctx, old, mark)
+	switch {
+	case err != nil:
+		return "", err
+	case status.Purgeable && !pathExists(filepath.Join(dirs.current, recoveryMarker)):
+		return "", nil
+	case status.Purgeable: // the other store may be the evidence of a recovery, so it is kept
+		err := dirs.finish()
+		return dirs.archived, err
+	}
+	f.dirs, err = prepareStoreDirs(n.dir.home, mark.Fingerprint)
+	if err := step.after("prepared", err); err != nil {
+		return "", fmt.Errorf("prepare the new store: %w", err)
+	}
+	f.migrated = &status
+	end, err := f.run(ctx, n.entriesOf(old, status.LastSeq))
+	if err != nil {
+		return "", errors.Join(err, f.dirs.abandon())
+	}
+	if err := step.after("filled", nil); err != nil {
+		return "", err
+	}
+	if err := step.after("swapped", f.dirs.swap()); err != nil {
+		return "", err
+	}
+	if err := step.after("anchored", n.resetAnchor(ctx, end)); err != nil {
+		return "", err
+	}
+	if err := os.RemoveAll(f.dirs.next); err != nil {
+		return "", err
+	}
+	if err := f.dirs.finish(); err != nil {
+		return "", err
+	}
+	return f.dirs.archived, nil
+}
+
+// checkMigrated verifies a log against the anchor, after following a migration that the log has
+// recorded. It then creates the archive's directory, and returns the stream's status.
+func (n *offlineNode) checkMigrated(ctx context.Context, log eventlog.Log, mark anchor.Mark) (status eventlog.Status, err error) {
+	if mark, err = followMigration(ctx, log, n.anchor, mark); err != nil {
+		return status, err
+	}
+	if status, err = checkAnchor(ctx, log, mark); err != nil {
+		return status, err
+	}
+	return status, makeArchiveDir(n.dir.config.Archive.Dir, status)
+}
+
+// entriesOf returns the entries of a log up to last.
+func (n *offlineNode) entriesOf(log eventlog.Log, last uint64) entrySource {
+	return func(ctx context.Context, use func(events.Stored) error) error {
+		return eachEntry(ctx, log, 1, last, func(s events.Stored) (bool, error) {
+			n.dir.opts.Progress("copy", s.Seq, last)
+			return true, use(s)
+		})
+	}
+}
+
+// eachEntry calls use for the entries from first to last, which are known to exist, until it
+// returns false or an error.
+func eachEntry(ctx context.Context, log eventlog.Log, first, last uint64, use func(events.Stored) (more bool, err error)) error {
+	for next := first; next <= last; {
+		entries, err := log.Read(ctx, next, 0)
+		if err == nil && len(entries) == 0 { // a lagging replica may report the end too early
+			entries = make([]events.Stored, 1)
+			entries[0], err = eventlog.Seen(ctx, log, next)
+		}
+		if err != nil {
+			return err
+		}
+		for _, s := range entries[:min(uint64(len(entries)), last-next+1)] {
+			if more, err := use(s); !more || err != nil {
+				return err
+			}
+			next++
+		}
+	}
+	return nil
+}
+
+// followMigration points the anchor at the log's stream if the log proves that [EnableArchive]
+// created that stream from the anchored one. It returns the anchor's mark. Other nodes therefore
+// need no command after a migration.
+func followMigration(ctx context.Context, log eventlog.Log, a *anchor.Anchor, mark anchor.Mark) (anchor.Mark, error) {
+	status, err := log.Status(ctx)
+	current := status.Fingerprint(mark.LedgerID)
+	if err != nil || !status.Purgeable || current == mark.Fingerprint || status.LastSeq <= mark.Seq {
+		return mark, err
+	}
+	if err := checkMark(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256); err != nil {
+		return mark, err
+	}
+	followed := mark
+	err = eachEntry(ctx, log, mark.Seq+1, status.LastSeq, func(s events.Stored) (bool, error) {
+		for i := range s.Events {
+			if d, ok := s.Events[i].Data.(events.LedgerRecovered); ok && d.From == migrationSource && d.OldFingerprint == mark.Fingerprint && d.NewFingerprint == current {
+				followed.Fingerprint, followed.Seq, followed.SHA256 = current, s.Seq, s.SHA256
+			}
+		}
+		return followed == mark, nil
+	})
+	if err != nil || followed == mark {
+		return mark, err
+	}
+	return followed, a.Replace(ctx, followed)
+}

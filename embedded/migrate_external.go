@@ -1,0 +1,267 @@
+package embedded
+
+import (
+	"context"
+	"encoding/json" // the stream's configuration is written for it
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector/anchor"
+)
+
+// fencedSubject replaces the subject of a stream that is being migrated, so that no node can append
+// to it after it was copied.
+const fencedSubject = wire.LogSubject + ".migrating"
+
+// ErrMigrating is returned when [EnableArchive] was interrupted on an external server.
+var ErrMigrating = errors.New("effectd archive enable has not finished")
+
+// A streamMigration replaces the stream on an external server, which cannot rename a stream. The
+// next call resumes after a crash at any step (M13):
+//
+//	planned   the data directory has the new stream's configuration
+//	fenced    the old stream accepts no entries
+//	copied    the data directory has a durable copy, which was read back and audited
+//	deleted   the old stream is gone
+//	created   the new stream exists
+//	uploaded  it has all entries
+//	recorded  it has the ledger-recovered event
+//	anchored  the anchor has the new fingerprint; the plan and the copy are then deleted
+type streamMigration struct {
+	*recovery
+	js             jetstream.JetStream
+	step           stepHook
+	plan, copyFile string
+}
+
+// migrateStream replaces the stream on an external server.
+func (f *recovery) migrateStream(ctx context.Context, mark anchor.Mark) error {
+	n := f.node
+	if err := n.dial(ctx); err != nil {
+		return err
+	}
+	js, err := jetstream.New(n.connections.ledger)
+	if err != nil {
+		return err
+	}
+	plan := n.dir.home.MigrationFile()
+	m := &streamMigration{recovery: f, js: js, step: n.dir.opts.step, plan: plan,
+		copyFile: filepath.Join(n.dir.home.Dir(), "archive-enable.jsonl.zst")}
+	if err := m.run(ctx, mark); err != nil {
+		if pathExists(plan) {
+			return fmt.Errorf("%w: %w", ErrMigrating, err)
+		}
+		return err
+	}
+	return m.removeFiles()
+}
+
+func (m *streamMigration) run(ctx context.Context, mark anchor.Mark) error {
+	stream, err := m.js.Stream(ctx, wire.LogStream)
+	switch {
+	case errors.Is(err, jetstream.ErrStreamNotFound) && pathExists(m.copyFile):
+	case err != nil:
+		return fmt.Errorf("stream %s: %w", wire.LogStream, err)
+	case stream.CachedInfo().Config.DenyPurge:
+		if err := m.replaceWithCopy(ctx, stream.CachedInfo().Config, mark); err != nil {
+			return err
+		}
+	default:
+		log, err := m.attach(ctx)
+		if err == nil {
+			_, err = m.node.checkMigrated(ctx, log, mark)
+		}
+		if err == nil || !pathExists(m.copyFile) || !errors.Is(err, eventlog.ErrUntrusted) {
+			return err
+		}
+	}
+	return m.restore(ctx)
+}
+
+func (m *streamMigration) logConfig() eventlog.Config {
+	d := m.node.dir
+	return withArchive(eventlog.Config{LedgerID: d.home.LedgerID(), Replicas: d.config.Replicas}, d.config)
+}
+
+func (m *streamMigration) attach(ctx context.Context) (*eventlog.Stream, error) {
+	return eventlog.Attach(ctx, m.js, m.logConfig())
+}
+
+// replaceWithCopy copies the old stream to the data directory, and then deletes it. If the copy
+// fails, it leaves the ledger as it was.
+func (m *streamMigration) replaceWithCopy(ctx context.Context, config jetstream.StreamConfig, mark anchor.Mark) error {
+	d := m.node.dir
+	self := leadership.Identity{LedgerID: d.home.LedgerID(), Node: d.Name(), Incarnation: events.Incarnation(newID()), Program: Program}
+	if found, _ := leadership.HasLeader(ctx, leadership.NATS(m.node.connections.ledger), self, leadership.Timers{}); found {
+		return errors.New("a node of this ledger is running; stop all nodes first")
+	}
+	if len(config.Subjects) == 1 && config.Subjects[0] == fencedSubject {
+		if !pathExists(m.plan) {
+			return fmt.Errorf("%w in another data directory; run it there again", ErrMigrating)
+		}
+		config.Subjects = []string{wire.LogSubject}
+		// the checks below expect the log's subject
+		if _, err := m.js.UpdateStream(ctx, config); err != nil {
+			return err
+		}
+	}
+	old, err := m.attach(ctx)
+	if err == nil {
+		_, err = m.node.checkMigrated(ctx, old, mark)
+	}
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(eventlog.Purgeable(config, d.home.LedgerID()))
+	if err == nil {
+		err = atomicfile.Write(m.plan, text, 0o600)
+	}
+	if err := m.step.after("planned", err); err != nil {
+		return err
+	}
+	fenced := config
+	fenced.Subjects = []string{fencedSubject}
+	if err := m.step.after("fenced", errorOnly(m.js.UpdateStream(ctx, fenced))); err != nil {
+		return err
+	}
+	if err := m.copy(ctx, old); err != nil {
+		if _, failed := m.js.UpdateStream(context.WithoutCancel(ctx), config); failed != nil {
+			return errors.Join(err, failed)
+		}
+		return errors.Join(fmt.Errorf("copy the log; the ledger is unchanged: %w", err), m.removeFiles())
+	}
+	if err := m.step.after("copied", nil); err != nil {
+		return err
+	}
+	return m.step.after("deleted", m.js.DeleteStream(ctx, wire.LogStream))
+}
+
+// copy writes the whole log to the data directory, and audits the file.
+func (m *streamMigration) copy(ctx context.Context, old *eventlog.Stream) error {
+	last, err := old.Last(ctx)
+	if err != nil {
+		return err
+	}
+	// An earlier copy stays until it is replaced, because a deletion may still be in flight.
+	fresh := filepath.Join(filepath.Dir(m.copyFile), "archive-enable.tmp.zst")
+	defer os.Remove(fresh) //nolint:errcheck // the next attempt removes it
+	if err := os.RemoveAll(fresh); err != nil {
+		return err
+	}
+	w, err := archive.Append(fresh)
+	if err != nil {
+		return err
+	}
+	err = m.node.entriesOf(old, last)(ctx, func(s events.Stored) error { return errorOnly(w.Write(s.Body)) })
+	if err = errors.Join(err, w.Close()); err != nil {
+		return err
+	}
+	copied, err := m.audited(ctx, fresh)
+	if err != nil {
+		return err
+	}
+	if now, err := old.Last(ctx); err != nil || now != copied {
+		return errors.Join(errors.New("the log may have grown while it was copied; stop all nodes first"), err)
+	}
+	if err := os.Rename(fresh, m.copyFile); err != nil {
+		return err
+	}
+	return atomicfile.Sync(m.node.dir.home.Dir())
+}
+
+// audited verifies that an export has every entry that any node has published, and returns its last
+// sequence.
+func (m *streamMigration) audited(ctx context.Context, file string) (last uint64, err error) {
+	others, err := publishedMarks(ctx, m.js)
+	if err != nil {
+		return 0, err
+	}
+	m.seen = append(m.seen, others...)
+	return m.checkCopy(ctx, RecoverOptions{Entries: entriesIn(file)})
+}
+
+// restore creates the new stream, fills it from the copy, and records the migration.
+func (m *streamMigration) restore(ctx context.Context) error {
+	var config jetstream.StreamConfig
+	text, err := os.ReadFile(m.plan)
+	if err == nil {
+		err = json.Unmarshal(text, &config)
+	}
+	if err != nil {
+		return err
+	}
+	last, err := m.audited(ctx, m.copyFile)
+	if err != nil {
+		return err
+	}
+	if _, err = m.js.CreateStream(ctx, config); errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
+		err = nil // upload verifies the stream
+	}
+	if err := m.step.after("created", err); err != nil {
+		return err
+	}
+	if err := m.step.after("uploaded", m.upload(ctx, m.js, RecoverOptions{Entries: entriesIn(m.copyFile)}, last)); err != nil {
+		return err
+	}
+	if m.log, err = m.attach(ctx); err != nil {
+		return err
+	}
+	for err == nil && m.last < last { // the audit of the new stream provides the writer's state
+		err = m.checkNextBatch(ctx)
+		m.node.dir.opts.Progress("check", m.last, last)
+	}
+	if err == nil {
+		err = m.validate()
+	}
+	if err != nil {
+		return err
+	}
+	end, err := m.record(ctx)
+	if err := m.step.after("recorded", err); err != nil {
+		return err
+	}
+	return m.step.after("anchored", m.node.resetAnchor(ctx, end))
+}
+
+// removeFiles removes the copy and then the plan, which keeps the node from starting.
+func (m *streamMigration) removeFiles() error {
+	if err := os.RemoveAll(m.copyFile); err != nil {
+		return err
+	}
+	return os.RemoveAll(m.plan)
+}
+
+// entriesIn returns the entries of an export.
+func entriesIn(file string) entrySource {
+	return func(ctx context.Context, use func(events.Stored) error) error {
+		r, err := archive.Open(file)
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		for ctx.Err() == nil {
+			s, err := r.Entry()
+			if errors.Is(err, io.EOF) {
+				return nil
+			}
+			if err == nil {
+				err = use(s)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,73 @@
+package embedded
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+// An entrySource calls use for each entry of a copy of the log, in order from the first.
+type entrySource = func(ctx context.Context, use func(events.Stored) error) error
+
+// continueInArchive returns a source that continues a copy with any later entries that the archive
+// has. It stops silently where the archive is unreadable or has another history, and
+// [recovery.validate] decides whether the result is complete.
+func (n *offlineNode) continueInArchive(source entrySource) entrySource {
+	dir := n.dir.config.Archive.Dir
+	if dir == "" || source == nil {
+		return source
+	}
+	return func(ctx context.Context, use func(events.Stored) error) error {
+		last, sha := uint64(0), events.ZeroDigest
+		if err := source(ctx, func(s events.Stored) error { last, sha = s.Seq, s.SHA256; return use(s) }); err != nil {
+			return err
+		}
+		m, _ := archive.Newest(dir)
+		keys, _ := n.dir.home.HeadKeys()
+		if m == nil || !m.IsSignedBy(keys...) {
+			return nil
+		}
+		for segments := archive.NewSegments(dir); last < m.Last && ctx.Err() == nil; last++ {
+			var s events.Stored
+			bodies, err := segments.Bodies(m.Event(dir), last+1, 1)
+			if err == nil {
+				s, err = events.Open(bodies[0])
+			}
+			if err != nil || s.Prev != sha {
+				n.dir.opts.Logger.Warn("the archive does not continue the copy", "entry", last+1, "error", err)
+				break
+			}
+			if err := use(s); err != nil {
+				return err
+			}
+			sha = s.SHA256
+		}
+		return ctx.Err()
+	}
+}
+
+// appendRestored appends an entry to a log that is being restored. It repeats the purges that the
+// entry records, so that the stream needs no more space than the original. From the first segment
+// that cannot be verified, all entries stay in the stream.
+func (f *recovery) appendRestored(ctx context.Context, log *eventlog.Stream, s events.Stored) error {
+	dir := f.node.dir.config.Archive.Dir
+	if err := log.Append(ctx, s); err != nil || dir == "" || f.keepsAll {
+		return err
+	}
+	segment, found := eventlog.ArchivedIn(s.Body)
+	if !found {
+		return nil
+	}
+	status, err := log.Status(ctx)
+	if err != nil || !status.Purgeable {
+		return err
+	}
+	if err := archive.Verify(ctx, dir, segment, status.FirstSeq); err != nil {
+		f.node.dir.opts.Logger.Warn("keeping archived entries in the stream", "from", status.FirstSeq, "error", err)
+		f.keepsAll = true
+		return ctx.Err()
+	}
+	return log.Purge(ctx, segment.Last)
+}

@@ -1,0 +1,200 @@
+package archive
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/checkpoint"
+)
+
+// A Manifest describes one segment, and commits to the manifests before it (S2).
+type Manifest struct {
+	V          int             `json:"v"`
+	LedgerID   events.LedgerID `json:"ledger_id"`
+	First      uint64          `json:"first"`
+	Last       uint64          `json:"last"`
+	LastSHA256 events.Digest   `json:"last_sha256"` // digest of entry Last
+	// PreviousFirst and PreviousSHA256 identify the manifest before this one. They are zero in the
+	// first manifest.
+	PreviousFirst  uint64        `json:"previous_first,omitzero"`
+	PreviousSHA256 events.Digest `json:"previous_sha256,omitzero"`
+	Frames         []Frame       `json:"frames"`
+	// Successors contains the statements that lead from the ledger's first key to the signing key.
+	Successors []string `json:"successors,omitempty"`
+	// Signature signs the digest of the manifest without this member.
+	Signature string `json:"signature,omitzero"`
+
+	sha256 events.Digest // digest of the manifest's file
+	size   int64         // size of that file
+}
+
+// A Frame is one zstd frame of a segment. It contains whole entries, and can be verified and read
+// without the other frames.
+type Frame struct {
+	Last   uint64        `json:"last"`   // the frame's last entry
+	Bytes  int64         `json:"bytes"`  // compressed size
+	SHA256 events.Digest `json:"sha256"` // digest of the compressed bytes
+}
+
+const (
+	manifestSuffix = ".manifest.json"
+	segmentSuffix  = ".jsonl.zst"
+	// manifestKind is the kind of document that a manifest's signature is for.
+	manifestKind     = "archive manifest"
+	maxManifestBytes = 4 << 20
+)
+
+// namePrefix returns the prefix of all files of the segment that begins at an entry.
+func namePrefix(first uint64) string { return fmt.Sprintf("%012d", first) }
+
+func manifestPath(dir string, first uint64) string {
+	return filepath.Join(dir, namePrefix(first)+manifestSuffix)
+}
+
+// File returns the name of the segment's file. The name depends on the content, so concurrent
+// writers cannot replace each other's segments with different bytes (S1).
+func (m *Manifest) File() string {
+	return fmt.Sprintf("%s-%012d.%s%s", namePrefix(m.First), m.Last, events.DigestOf(m.Frames)[:12], segmentSuffix)
+}
+
+// Bytes returns the size of the segment's file.
+func (m *Manifest) Bytes() (size int64) {
+	for _, f := range m.Frames {
+		size += f.Bytes
+	}
+	return size
+}
+
+// Event returns the event that records the segment.
+func (m *Manifest) Event(dir string) events.Archived {
+	return events.Archived{Dir: dir, First: m.First, Last: m.Last, LastSHA256: m.LastSHA256, ManifestSHA256: m.sha256}
+}
+
+// Follows reports whether the manifest continues an archive whose newest segment is given.
+func (m *Manifest) Follows(newest events.Archived) bool {
+	return m.First == newest.Last+1 && m.PreviousFirst == newest.First && m.PreviousSHA256 == newest.ManifestSHA256
+}
+
+// IsSignedBy reports whether one of keys, or a successor of one, has signed the manifest.
+func (m *Manifest) IsSignedBy(keys ...checkpoint.Verifier) bool {
+	unsigned := *m
+	unsigned.Signature = ""
+	digest := events.DigestOf(&unsigned)
+	for _, trusted := range keys {
+		for _, key := range trusted.Follow(m.Successors) {
+			if key.Ledger == m.LedgerID && key.CheckDocument(m.Signature, manifestKind, digest) == nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// ReadManifest reads the manifest of the segment that begins at first. It does not prove that the
+// manifest is authentic. The error matches [os.ErrNotExist] if the file is missing.
+func ReadManifest(dir string, first uint64) (*Manifest, error) {
+	path := manifestPath(dir, first)
+	f, _, err := openRegular(path, "manifest")
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxManifestBytes))
+	if err != nil {
+		return nil, err
+	}
+	if err := events.Newer(text, events.Format); err != nil {
+		return nil, fmt.Errorf("manifest %s: %w", path, err)
+	}
+	m := &Manifest{sha256: events.DigestBytes(text), size: int64(len(text))}
+	if json.Unmarshal(text, m) != nil || m.First != first || !m.isWellFormed() || string(text) != string(m.encode()) {
+		return nil, alteredError("manifest", path)
+	}
+	return m, nil
+}
+
+func (m *Manifest) encode() []byte { return append(events.CanonicalOf(m), '\n') }
+
+func (m *Manifest) isWellFormed() bool {
+	last := m.First - 1
+	for _, f := range m.Frames {
+		if f.Last <= last || f.Bytes <= 0 || f.Bytes > maxFrameBytes {
+			return false
+		}
+		last = f.Last
+	}
+	return m.V == events.Format && m.First > 0 && len(m.Frames) > 0 && last == m.Last && m.Last <= uint64(events.MaxAmount) &&
+		m.PreviousFirst < m.First && (m.PreviousFirst == 0) == (m.First == 1)
+}
+
+// readPinned is like [ReadManifest], but requires the file to have the given digest.
+func readPinned(dir string, first uint64, sha events.Digest) (*Manifest, error) {
+	m, err := ReadManifest(dir, first)
+	if err == nil && m.sha256 != sha {
+		return nil, alteredError("manifest", manifestPath(dir, first))
+	}
+	return m, err
+}
+
+// Newest returns the manifest with the highest sequence in a directory, or nil if there is none.
+// It does not prove that the manifest is authentic.
+func Newest(dir string) (*Manifest, error) {
+	first, err := highestFirst(dir, manifestSuffix)
+	if err != nil || first == 0 {
+		return nil, err
+	}
+	return ReadManifest(dir, first)
+}
+
+// highestFirst returns the highest first entry among the files with a suffix, or 0.
+func highestFirst(dir, suffix string) (highest uint64, err error) {
+	files, err := os.ReadDir(dir)
+	for _, f := range files {
+		if name, ok := strings.CutSuffix(f.Name(), suffix); ok {
+			digits, _, _ := strings.Cut(name, "-")
+			if first, err := strconv.ParseUint(digits, 10, 53); err == nil && digits == namePrefix(first) {
+				highest = max(highest, first)
+			}
+		}
+	}
+	return highest, err
+}
+
+// openRegular opens a regular file, and returns its size. what describes the file in errors.
+func openRegular(path, what string) (*os.File, int64, error) {
+	info, err := os.Stat(path) // first, because opening a pipe would block
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return nil, 0, missingError{what + " " + path}
+	case err != nil:
+		return nil, 0, err
+	case !info.Mode().IsRegular():
+		return nil, 0, fmt.Errorf("%s %s is not a regular file", what, path)
+	}
+	f, err := os.Open(path)
+	return f, info.Size(), err
+}
+
+type missingError struct{ what string }
+
+func (e missingError) Error() string {
+	return e.what + " is missing; mount the archive directory, or restore the file from a copy of the archive"
+}
+
+func (missingError) Unwrap() error { return os.ErrNotExist }
+
+// ErrAltered is matched by the error for a segment or manifest that has changed since it was
+// written.
+var ErrAltered = errors.New("was altered")
+
+func alteredError(what, path string) error {
+	return fmt.Errorf("%s %s %w; restore the file from a copy of the archive", what, path, ErrAltered)
+}

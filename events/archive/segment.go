@@ -1,0 +1,274 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/checkpoint"
+)
+
+const (
+	// frameBytes is the uncompressed size at which a frame ends. Reading one entry decompresses
+	// its whole frame.
+	frameBytes = 1 << 20
+	// maxFrameBytes limits a frame, which ends with an entry of any size.
+	maxFrameBytes = frameBytes + maxLineBytes
+	// SegmentBytes is the uncompressed size at which a segment is full.
+	SegmentBytes = 32 << 20
+)
+
+// The options are valid, so the constructors cannot fail.
+var (
+	frameEncoder = sync.OnceValue(func() *zstd.Encoder {
+		z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(frameBytes))
+		return z
+	})
+	frameDecoder = sync.OnceValue(func() *zstd.Decoder {
+		z, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(2), zstd.WithDecoderMaxMemory(maxFrameBytes))
+		return z
+	})
+)
+
+// A Header contains the members of an entry other than its events.
+type Header struct {
+	LedgerID events.LedgerID `json:"ledger_id"`
+	Prev     events.Digest   `json:"prev"`
+	Seq      uint64          `json:"seq"`
+	Time     events.Instant  `json:"time"`
+}
+
+// HeaderOf reads the header from an entry's stored bytes, without decoding the events. The header
+// is zero if the bytes are malformed.
+func HeaderOf(body []byte) (h Header) {
+	at := bytes.LastIndex(body, []byte(`],"ledger_id":`)) // the events come first
+	if at < 0 || json.Unmarshal(append([]byte{'{'}, body[at+2:]...), &h) != nil {
+		return Header{}
+	}
+	return h
+}
+
+// A SegmentWriter writes one segment. Readers ignore it until [SegmentWriter.Publish] has created
+// its manifest. It is not safe for concurrent use.
+type SegmentWriter struct {
+	dir      string
+	file     *os.File
+	manifest Manifest
+	text     []byte // lines of the next frame
+	frame    []byte // buffer for the compressed frame
+	bytes    int    // uncompressed size of all entries
+}
+
+// NewSegment begins the segment after newest, which is zero for an empty archive. It never creates
+// the directory, because a missing directory may be an unmounted disk. The caller must call Close.
+func NewSegment(dir string, ledger events.LedgerID, newest events.Archived) (*SegmentWriter, error) {
+	w := &SegmentWriter{dir: dir, manifest: Manifest{V: events.Format, LedgerID: ledger, First: newest.Last + 1, Last: newest.Last,
+		LastSHA256: newest.LastSHA256, PreviousFirst: newest.First, PreviousSHA256: newest.ManifestSHA256}}
+	if newest.Last == 0 {
+		w.manifest.LastSHA256 = events.ZeroDigest
+	}
+	// A crash may have left files that fill the disk. A concurrent writer fails if it loses them.
+	if err := removeUnpublished(dir, w.manifest.First, func(name string) bool { return strings.HasSuffix(name, temporarySuffix) }); err != nil {
+		return nil, err
+	}
+	var err error
+	w.file, err = createTemporary(dir, w.manifest.First)
+	return w, err
+}
+
+const temporarySuffix = ".tmp"
+
+// createTemporary creates a file that the directory's group may read, because nodes and auditors
+// may run as different users.
+func createTemporary(dir string, first uint64) (*os.File, error) {
+	f, err := os.CreateTemp(dir, namePrefix(first)+"-*"+temporarySuffix)
+	if err == nil {
+		_ = f.Chmod(0o640) // some network file systems have no modes
+	}
+	return f, err
+}
+
+// removeUnpublished removes the matching files that attempts to write a segment have left.
+func removeUnpublished(dir string, first uint64, match func(name string) bool) error {
+	files, err := os.ReadDir(dir)
+	for _, f := range files {
+		if strings.HasPrefix(f.Name(), namePrefix(first)+"-") && match(f.Name()) {
+			if failed := os.Remove(filepath.Join(dir, f.Name())); !errors.Is(failed, os.ErrNotExist) {
+				err = errors.Join(err, failed)
+			}
+		}
+	}
+	return err
+}
+
+// Add appends the stored bytes of the next entry. It fails unless they continue the hash chain.
+func (w *SegmentWriter) Add(body []byte) error {
+	m := &w.manifest
+	if h := HeaderOf(body); h.Seq != m.Last+1 || h.Prev != m.LastSHA256 || h.LedgerID != m.LedgerID || bytes.IndexByte(body, '\n') >= 0 {
+		return fmt.Errorf("entry %d does not continue the log's hash chain", m.Last+1)
+	}
+	m.Last, m.LastSHA256 = m.Last+1, events.DigestBytes(body)
+	w.text, w.bytes = append(append(w.text, body...), '\n'), w.bytes+len(body)+1
+	if len(w.text) < frameBytes {
+		return nil
+	}
+	return w.endFrame()
+}
+
+func (w *SegmentWriter) endFrame() error {
+	if len(w.text) == 0 {
+		return nil
+	}
+	w.frame, w.text = frameEncoder().EncodeAll(w.text, w.frame[:0]), w.text[:0]
+	w.manifest.Frames = append(w.manifest.Frames, Frame{Last: w.manifest.Last, Bytes: int64(len(w.frame)), SHA256: events.DigestBytes(w.frame)})
+	_, err := w.file.Write(w.frame)
+	return err
+}
+
+// Last returns the sequence and the digest of the last entry that was added.
+func (w *SegmentWriter) Last() (uint64, events.Digest) { return w.manifest.Last, w.manifest.LastSHA256 }
+
+// IsFull reports whether the segment has reached [SegmentBytes].
+func (w *SegmentWriter) IsFull() bool { return w.bytes >= SegmentBytes }
+
+// Store makes the segment's file durable under its final name, and verifies it by reading it back.
+func (w *SegmentWriter) Store(ctx context.Context) error {
+	if err := w.endFrame(); err != nil {
+		return err
+	}
+	if err := errors.Join(w.file.Sync(), w.file.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(w.file.Name(), filepath.Join(w.dir, w.manifest.File())); err != nil {
+		return err
+	}
+	if err := atomicfile.Sync(w.dir); err != nil {
+		return err
+	}
+	return VerifySegment(ctx, w.dir, &w.manifest)
+}
+
+// Publish signs the manifest of a stored segment, creates it durably, and reads it back. It fails
+// if another writer has published a manifest for the same first entry (S1).
+func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (_ *Manifest, err error) {
+	m := w.manifest
+	m.Successors = successors
+	if m.Signature, err = key.SignDocument(manifestKind, events.DigestOf(&m)); err != nil {
+		return nil, err
+	}
+	f, err := createTemporary(w.dir, m.First)
+	if err != nil {
+		return nil, err
+	}
+	defer os.Remove(f.Name()) //nolint:errcheck // the next attempt removes it
+	text := m.encode()
+	_, err = f.Write(text)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return nil, err
+	}
+	if err := createFrom(f.Name(), manifestPath(w.dir, m.First)); err != nil {
+		return nil, err
+	}
+	return readPinned(w.dir, m.First, events.DigestBytes(text))
+}
+
+// createFrom gives a file a second name, unless that name exists. On a file system without hard
+// links, the check and the rename are separate steps.
+func createFrom(file, name string) error {
+	err := os.Link(file, name)
+	if err == nil || errors.Is(err, os.ErrExist) {
+		return err
+	}
+	if _, found := os.Lstat(name); !errors.Is(found, os.ErrNotExist) {
+		return err
+	}
+	return os.Rename(file, name)
+}
+
+// Close removes the temporary file of a segment that was not stored.
+func (w *SegmentWriter) Close() {
+	_ = w.file.Close()           // Store has checked the result, if it matters
+	_ = os.Remove(w.file.Name()) // the next attempt removes it
+}
+
+// Commit makes a published manifest durable, and removes the files of other attempts to write its
+// segment. Call it before the log records the segment.
+func Commit(dir string, m *Manifest) error {
+	own := m.File()
+	return errors.Join(removeUnpublished(dir, m.First, func(name string) bool {
+		return name != own && (strings.HasSuffix(name, temporarySuffix) || strings.HasSuffix(name, segmentSuffix))
+	}), atomicfile.Sync(dir))
+}
+
+// segment is the open file of a manifest.
+type segment struct {
+	*os.File
+	manifest *Manifest
+}
+
+func openSegment(dir string, m *Manifest) (segment, error) {
+	path := filepath.Join(dir, m.File())
+	f, size, err := openRegular(path, "segment")
+	if err == nil && size != m.Bytes() {
+		err = errors.Join(alteredError("segment", path), f.Close())
+	}
+	return segment{f, m}, err
+}
+
+// frame returns the entries in frame i, after verifying its digest (S3).
+func (s segment) frame(i int) (bodies [][]byte, err error) {
+	offset, first := int64(0), s.manifest.First
+	for _, f := range s.manifest.Frames[:i] {
+		offset, first = offset+f.Bytes, f.Last+1
+	}
+	f := s.manifest.Frames[i]
+	compressed := make([]byte, f.Bytes)
+	if _, err := s.ReadAt(compressed, offset); err != nil {
+		return nil, fmt.Errorf("read segment %s: %w", s.Name(), err)
+	}
+	if events.DigestBytes(compressed) != f.SHA256 {
+		return nil, alteredError("segment", s.Name())
+	}
+	text, err := frameDecoder().DecodeAll(compressed, nil)
+	if err != nil || uint64(bytes.Count(text, []byte{'\n'})) != f.Last-first+1 || text[len(text)-1] != '\n' {
+		return nil, alteredError("segment", s.Name())
+	}
+	return bytes.Split(text[:len(text)-1], []byte{'\n'}), nil
+}
+
+// VerifySegment reads a whole segment, and verifies that it contains the chain of entries that its
+// manifest describes.
+func VerifySegment(ctx context.Context, dir string, m *Manifest) error {
+	s, err := openSegment(dir, m)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	next, prev := m.First, events.Digest("")
+	for i := range m.Frames {
+		bodies, err := s.frame(i)
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return err
+		}
+		for _, body := range bodies {
+			if h := HeaderOf(body); h.Seq != next || prev != "" && h.Prev != prev || h.LedgerID != m.LedgerID {
+				return alteredError("segment", s.Name())
+			}
+			next, prev = next+1, events.DigestBytes(body)
+		}
+	}
+	if prev != m.LastSHA256 {
+		return alteredError("segment", s.Name())
+	}
+	return nil
+}

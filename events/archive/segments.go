@@ -1,0 +1,196 @@
+package archive
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sort"
+	"sync"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+// Segments reads the entries in an archive directory. It implements [eventlog.Archive], and is safe
+// for concurrent use.
+type Segments struct {
+	dir string
+
+	mu sync.Mutex
+	// pins contains the digests of the manifests that are known to be authentic, sorted by their
+	// first entry.
+	pins []pin
+	// recent is the frame that was read last, because most reads are sequential.
+	recent struct {
+		first  uint64
+		bodies [][]byte
+	}
+}
+
+type pin struct {
+	first  uint64
+	sha256 events.Digest
+}
+
+// NewSegments returns a reader for the archive of one log. If dir is empty, it reads the directory
+// that the log records.
+func NewSegments(dir string) *Segments { return &Segments{dir: dir} }
+
+// Dir returns the directory of an archive whose newest segment is given.
+func (s *Segments) Dir(newest events.Archived) string { return cmp.Or(s.dir, newest.Dir) }
+
+// Bodies implements [eventlog.Archive].
+func (s *Segments) Bodies(newest events.Archived, from uint64, limit int) ([][]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := &s.recent
+	if from < r.first || from >= r.first+uint64(len(r.bodies)) {
+		m, err := s.find(newest, from)
+		if err != nil {
+			return nil, err
+		}
+		file, err := openSegment(s.Dir(newest), m)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		i := sort.Search(len(m.Frames), func(i int) bool { return m.Frames[i].Last >= from })
+		bodies, err := file.frame(i)
+		if err != nil {
+			return nil, err
+		}
+		r.first, r.bodies = m.Frames[i].Last+1-uint64(len(bodies)), bodies
+	}
+	found := r.bodies[from-r.first:]
+	found = slices.Clone(found[:min(len(found), limit)])
+	for i := range found {
+		found[i] = bytes.Clone(found[i]) // an entry that is retained must not retain its frame
+	}
+	return found, nil
+}
+
+// find returns the authentic manifest of the segment that contains an entry. It follows the chain
+// back from the nearest later manifest whose digest is known (S3).
+func (s *Segments) find(newest events.Archived, seq uint64) (*Manifest, error) {
+	if seq == 0 || seq > newest.Last {
+		return nil, fmt.Errorf("entry %d is not archived", seq)
+	}
+	dir := s.Dir(newest)
+	s.pin(newest.First, newest.ManifestSHA256)
+	i := sort.Search(len(s.pins), func(i int) bool { return s.pins[i].first > seq })
+	if i > 0 {
+		m, err := readPinned(dir, s.pins[i-1].first, s.pins[i-1].sha256)
+		if i == len(s.pins) || err == nil && seq <= m.Last {
+			return m, err
+		}
+	}
+	for next := s.pins[i]; ; {
+		m, err := readPinned(dir, next.first, next.sha256)
+		switch {
+		case err != nil:
+			return nil, err
+		case seq > m.Last:
+			return nil, alteredError("manifest", manifestPath(dir, m.First))
+		case seq >= m.First:
+			return m, nil
+		}
+		next = pin{m.PreviousFirst, m.PreviousSHA256}
+		s.pin(next.first, next.sha256)
+	}
+}
+
+func (s *Segments) pin(first uint64, sha events.Digest) {
+	if i, known := slices.BinarySearchFunc(s.pins, first, func(p pin, first uint64) int { return cmp.Compare(p.first, first) }); !known {
+		s.pins = slices.Insert(s.pins, i, pin{first, sha})
+	}
+}
+
+// Walk calls visit with the authentic manifest of each segment that has an entry at or after from,
+// newest first. It stops at the first error.
+func Walk(dir string, newest events.Archived, from uint64, visit func(*Manifest) error) error {
+	for next, last := (pin{newest.First, newest.ManifestSHA256}), newest.Last; last >= max(from, 1); {
+		m, err := readPinned(dir, next.first, next.sha256)
+		if err == nil && m.Last != last {
+			err = alteredError("manifest", manifestPath(dir, m.First))
+		}
+		if err == nil {
+			err = visit(m)
+		}
+		if err != nil {
+			return err
+		}
+		next, last = pin{m.PreviousFirst, m.PreviousSHA256}, m.First-1
+	}
+	return nil
+}
+
+// Verify reads and verifies each segment that has an entry at or after from.
+func Verify(ctx context.Context, dir string, newest events.Archived, from uint64) error {
+	return Walk(dir, newest, from, func(m *Manifest) error { return VerifySegment(ctx, dir, m) })
+}
+
+// Measure returns the number of segments and their size, including the manifests. It verifies the
+// manifests and the size of each segment, but reads no segment.
+func Measure(dir string, newest events.Archived) (segments, size int64, err error) {
+	var damage error
+	err = Walk(dir, newest, 1, func(m *Manifest) error {
+		segments, size = segments+1, size+m.Bytes()+m.size
+		file, err := openSegment(dir, m)
+		if err == nil {
+			err = file.Close()
+		}
+		damage = cmp.Or(err, damage)
+		return nil
+	})
+	return segments, size, cmp.Or(err, damage)
+}
+
+// OpenSegments opens a whole archive without its log. One of keys, or a successor, must have signed
+// the newest manifest, which commits to all others. Only the log can prove that the archive has no
+// later segments.
+func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
+	m, err := Newest(dir)
+	if err != nil {
+		return nil, err
+	}
+	stored, err := highestFirst(dir, segmentSuffix)
+	switch {
+	case err != nil:
+		return nil, err
+	case stored > 0 && (m == nil || stored > m.Last):
+		return nil, fmt.Errorf("manifest %s is missing; restore it from a copy of the archive or, if archiving was "+
+			"interrupted, run effectd archive run", manifestPath(dir, stored))
+	case m == nil:
+		return nil, fmt.Errorf("%s contains no segments", dir)
+	case !m.IsSignedBy(keys...):
+		return nil, fmt.Errorf("%w: manifest %s was altered, or was signed with another key; after a rotation, use the "+
+			"ledger's first key", checkpoint.ErrInvalid, manifestPath(dir, m.First))
+	}
+	r := &Reader{read: &countingReader{}, size: int64(m.Last)}
+	next := NewSegments(dir).sequence(m.Event(dir), m.Last)
+	r.next = func() ([]byte, error) {
+		r.read.n++ // progress is counted in entries
+		return next()
+	}
+	return r, nil
+}
+
+// sequence returns a function that yields the entries from 1 to last, and then io.EOF.
+func (s *Segments) sequence(newest events.Archived, last uint64) func() ([]byte, error) {
+	seq := uint64(1)
+	return func() ([]byte, error) {
+		if seq > last {
+			return nil, io.EOF
+		}
+		bodies, err := s.Bodies(newest, seq, 1)
+		if err != nil {
+			return nil, eventlog.ArchiveError(err)
+		}
+		seq++
+		return bodies[0], nil
+	}
+}

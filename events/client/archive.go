@@ -1,0 +1,18 @@
+package client
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+// ArchiveRun moves old entries from the stream to the archive. The ledger stops after a few
+// seconds, so call it again while the reply has More set.
+func (c *Client) ArchiveRun(ctx context.Context, r wire.ArchiveRunRequest) (wire.Archive, error) {
+	return Call[wire.ArchiveRunRequest, wire.Archive](ctx, c, wire.ArchiveRun, r)
+}
+
+// ArchiveStatus describes the archive.
+func (c *Client) ArchiveStatus(ctx context.Context) (wire.Archive, error) {
+	return Call[wire.EmptyRequest, wire.Archive](ctx, c, wire.ArchiveStatus, wire.EmptyRequest{})
+}

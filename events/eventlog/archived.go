@@ -1,0 +1,371 @@
+package eventlog
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events"
+)
+
+// ErrArchive is returned, together with [ErrUnavailable], when an archived entry cannot be read. It
+// does not match [ErrUntrusted], because the stream is intact and the file can be restored.
+var ErrArchive = errors.New("cannot read the archive")
+
+// An Archive serves the entries that have left the stream.
+type Archive interface {
+	// Bodies returns the stored bytes of one to limit consecutive entries starting at from, which
+	// is at most newest.Last. It must verify them against newest.
+	Bodies(newest events.Archived, from uint64, limit int) ([][]byte, error)
+}
+
+// ArchiveError returns the error for an archive that cannot be read.
+func ArchiveError(cause error) error { return archiveError{cause} }
+
+type archiveError struct{ cause error }
+
+func (e archiveError) Error() string   { return ErrArchive.Error() + ": " + e.cause.Error() }
+func (e archiveError) Unwrap() []error { return []error{ErrArchive, ErrUnavailable, e.cause} }
+
+// purgeableKey is the stream metadata key that marks a stream whose entries may be archived.
+const purgeableKey = "effectd_archive"
+
+func isPurgeable(c jetstream.StreamConfig) bool {
+	return !c.DenyPurge && c.Metadata[purgeableKey] != ""
+}
+
+// Purgeable returns the configuration of a stream like c for a ledger that archives its entries.
+func Purgeable(c jetstream.StreamConfig, ledger events.LedgerID) jetstream.StreamConfig {
+	metadata := map[string]string{purgeableKey: "1"}
+	for key, value := range c.Metadata {
+		metadata[key] = value
+	}
+	if ledger != "" {
+		metadata[ledgerIDKey] = string(ledger)
+	}
+	c.Metadata, c.DenyPurge = metadata, false
+	return c
+}
+
+// A prefix is the part of the log that is known to have left the stream.
+type prefix struct {
+	first  uint64          // the stream's first sequence
+	newest events.Archived // covers every entry before first
+}
+
+// prefixCache tracks the prefix, which only grows.
+type prefixCache struct {
+	known    atomic.Pointer[prefix] // nil while the stream is not known to have been purged
+	scanning sync.Mutex
+}
+
+func (c *prefixCache) load() prefix {
+	if p := c.known.Load(); p != nil {
+		return *p
+	}
+	return prefix{first: 1}
+}
+
+// First returns the first entry that is not known to have left the stream. It sends no request.
+func (s *Stream) First() uint64 { return s.prefix.load().first }
+
+// mayLosePrefix reports whether archived entries may have left this stream.
+func (s *Stream) mayLosePrefix() bool { return s.initial.Purgeable || s.cfg.Copy != "" }
+
+// notePrefix verifies that an archived event covers all entries before the stream's first (L7).
+func (s *Stream) notePrefix(ctx context.Context, state jetstream.StreamState) (prefix, error) {
+	s.prefix.scanning.Lock()
+	defer s.prefix.scanning.Unlock()
+	p := s.prefix.load()
+	if state.FirstSeq <= p.first {
+		return p, nil
+	}
+	for state.FirstSeq > p.newest.Last+1 {
+		var err error
+		if p.newest, err = s.findArchived(ctx, state); err != nil {
+			return p, err
+		}
+		if state.FirstSeq <= p.newest.Last+1 {
+			break
+		}
+		// A concurrent purge may have removed the event. A later event then covers it.
+		info, err := s.info(ctx)
+		if err != nil {
+			return p, err
+		}
+		if info.State.FirstSeq <= state.FirstSeq {
+			return p, distrust(p.newest.Last+1, "missing: stream %s begins at entry %d, but the log does not record the "+
+				"earlier entries as archived", s.cfg.stream(), state.FirstSeq)
+		}
+		state = info.State
+	}
+	p.first = state.FirstSeq
+	s.prefix.known.Store(&p)
+	return p, nil
+}
+
+// currentPrefix asks the stream leader for the prefix.
+func (s *Stream) currentPrefix(ctx context.Context) (prefix, error) {
+	info, err := s.info(ctx)
+	if err != nil {
+		return prefix{}, err
+	}
+	return s.notePrefix(ctx, info.State)
+}
+
+// scanWindow is the number of entries by which findArchived steps back.
+const scanWindow = 64
+
+// findArchived returns the newest archived event in the stream, or zero if there is none. That
+// event never leaves the stream, because it follows the entries that it covers.
+func (s *Stream) findArchived(ctx context.Context, state jetstream.StreamState) (newest events.Archived, err error) {
+	for end := state.LastSeq; end >= max(state.FirstSeq, 1) && newest.Last == 0; {
+		begin := max(state.FirstSeq, max(end, scanWindow)-scanWindow+1)
+		for next := begin; next <= end; {
+			msgs, err := s.consecutive(ctx, next, int(end-next+1))
+			if err != nil {
+				return newest, err
+			}
+			for _, m := range msgs {
+				if found, ok := ArchivedIn(m.body); ok {
+					newest = found
+				}
+			}
+			next += uint64(max(len(msgs), 1)) // reads report a missing entry
+		}
+		end = begin - 1
+	}
+	return newest, nil
+}
+
+// ArchivedIn returns the last archived event in the stored bytes of an entry. It decodes only an
+// entry that may have one.
+func ArchivedIn(body []byte) (found events.Archived, ok bool) {
+	if !bytes.Contains(body, []byte(`"type":"`+events.TypeArchived+`"`)) {
+		return found, false
+	}
+	e, _ := events.Open(body) // an entry that does not decode has no events
+	for i := range e.Events {
+		if d, is := e.Events[i].Data.(events.Archived); is {
+			found, ok = d, true
+		}
+	}
+	return found, ok
+}
+
+// consecutive returns up to limit consecutive messages starting at from. It returns none only if
+// the stream leader does not have that message.
+func (s *Stream) consecutive(ctx context.Context, from uint64, limit int) ([]message, error) {
+	msgs, err := s.fetch(ctx, from, limit)
+	if err != nil && !errors.Is(err, errGetTimeout) {
+		return nil, err
+	}
+	n := 0
+	for n < len(msgs) && msgs[n].seq == from+uint64(n) {
+		n++
+	}
+	if n > 0 {
+		return msgs[:n], nil
+	}
+	m, there, err := s.getFromLeader(ctx, from)
+	if err != nil || !there {
+		return nil, err
+	}
+	return []message{m}, nil
+}
+
+// Bodies returns the stored bytes of at least one consecutive entry in the stream, starting at
+// from. It does not decode them, so the caller must verify their chain.
+func (s *Stream) Bodies(ctx context.Context, from uint64) (bodies [][]byte, err error) {
+	msgs, err := s.consecutive(ctx, from, fetchMessages)
+	if err == nil && len(msgs) == 0 { // the leader's replica may be damaged
+		var e events.Stored
+		e, err = Seen(ctx, s, from)
+		msgs = []message{{from, e.Body}}
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range msgs {
+		bodies = append(bodies, m.body)
+	}
+	return bodies, nil
+}
+
+// errPurged is returned by a read whose first entry may have left the stream.
+var errPurged = errors.New("the entry may have been archived")
+
+// readAnywhere reads from the archive or from the stream. If a purge overtakes the read, it reads
+// again.
+func (s *Stream) readAnywhere(ctx context.Context, from uint64, limit int, everything bool) ([]events.Stored, error) {
+	for p, isCurrent := s.prefix.load(), false; ; isCurrent = true {
+		var out []events.Stored
+		var err error
+		switch {
+		case from < p.first:
+			return s.readArchived(p, from, limit, everything)
+		case from == p.first && from > 1:
+			out, err = s.readFirst(ctx, p, limit, everything)
+		default:
+			out, err = s.readOnce(ctx, from, limit, everything, s.mayLosePrefix() && !isCurrent)
+		}
+		purged := errors.Is(err, errPurged)
+		if !purged && (!s.mayLosePrefix() || !errors.Is(err, ErrUntrusted)) {
+			return out, err
+		}
+		current, failed := s.currentPrefix(ctx)
+		switch {
+		case errors.Is(failed, ErrUntrusted) && from > s.initial.FirstSeq:
+			current = p // Salvage reads the entries after the damage
+		case failed != nil:
+			return nil, failed
+		}
+		if current.first == p.first && !purged {
+			return out, err
+		}
+		p = current
+	}
+}
+
+// readFirst reads from the stream's first entry, whose predecessor is archived.
+func (s *Stream) readFirst(ctx context.Context, p prefix, limit int, everything bool) ([]events.Stored, error) {
+	msgs, err := s.consecutive(ctx, p.first, limit)
+	if err != nil {
+		return nil, err
+	}
+	if len(msgs) == 0 {
+		if msgs = s.firstFromReplicas(ctx, p.first); len(msgs) == 0 {
+			return nil, distrust(p.first, "missing")
+		}
+	}
+	var prev events.Digest // unknown while the purge of the newest segment is pending
+	if p.newest.Last+1 == p.first {
+		prev = p.newest.LastSHA256
+	}
+	out, _, err := s.opener.openAfter(p.first, prev, msgs, everything)
+	if len(out) > 0 {
+		return out, nil // the next read reports any later problem
+	}
+	return nil, err
+}
+
+// firstFromReplicas returns the stream's first message from any server that has it, or nothing.
+func (s *Stream) firstFromReplicas(ctx context.Context, first uint64) (found []message) {
+	info, err := s.info(ctx)
+	if err != nil || s.cfg.Poll > 0 || s.cfg.Copy != "" || s.initial.Replicas <= 1 || info.State.FirstSeq != first {
+		return nil
+	}
+	// the caller reports the gap
+	_ = s.visitReplicas(ctx, currentServers(info), first, func(_ string, consumer jetstream.Consumer) bool {
+		if msgs, err := s.pull(ctx, consumer, 0, 1); err == nil && len(msgs) > 0 && msgs[0].seq == first {
+			found = msgs
+		}
+		return found == nil
+	})
+	return found
+}
+
+// readArchived reads entries that have left the stream.
+func (s *Stream) readArchived(p prefix, from uint64, limit int, everything bool) ([]events.Stored, error) {
+	if s.cfg.Archive == nil {
+		return nil, ArchiveError(fmt.Errorf("entry %d is archived in %s, and this reader has no archive", from, p.newest.Dir))
+	}
+	bodies, err := s.cfg.Archive.Bodies(p.newest, from, limit)
+	if err != nil {
+		return nil, ArchiveError(err)
+	}
+	msgs := make([]message, len(bodies))
+	for i, body := range bodies {
+		msgs[i] = message{from + uint64(i), body}
+	}
+	out, _, err := s.opener.openAfter(from, "", msgs, everything)
+	if len(out) > 0 {
+		return out, nil
+	}
+	return nil, err
+}
+
+// checkArchivedSlot is like [Stream.checkSlot] for an entry whose predecessor is not in the stream.
+// A writer that was paused may find that its sequence was taken and archived long ago.
+func (s *Stream) checkArchivedSlot(ctx context.Context, e events.Stored) (slotState, error) {
+	p, err := s.currentPrefix(ctx)
+	switch {
+	case err != nil || e.Seq > p.first:
+		return slotPrevMissing, err
+	case p.first == 1: // the log is empty
+		return slotFree, nil
+	}
+	stored, err := Seen(ctx, s, e.Seq)
+	if err == nil && bytes.Equal(stored.Body, e.Body) {
+		return slotOurs, nil
+	}
+	return slotTaken, err
+}
+
+// validate is like check, but accepts a missing prefix that the log records as archived (L7).
+func (s *Stream) validate(ctx context.Context, info *jetstream.StreamInfo) error {
+	first := info.State.FirstSeq
+	if first <= 1 || !s.mayLosePrefix() {
+		return check(info, s.cfg)
+	}
+	if _, err := s.notePrefix(ctx, info.State); err != nil {
+		return err
+	}
+	whole := *info
+	whole.State.FirstSeq, whole.State.Msgs = 1, info.State.Msgs+first-1
+	// a server that is killed during a purge may report these
+	if lost := info.State.Lost; lost != nil {
+		whole.State.Lost = &jetstream.LostStreamData{Msgs: slices.DeleteFunc(slices.Clone(lost.Msgs), func(seq uint64) bool { return seq < first })}
+	}
+	return check(&whole, s.cfg)
+}
+
+// Archived returns the newest archived event in the stream, or zero if there is none. If there is
+// none, it has read the whole stream.
+func (s *Stream) Archived(ctx context.Context) (events.Archived, error) {
+	info, err := s.info(ctx)
+	if err != nil {
+		return events.Archived{}, err
+	}
+	return s.findArchived(ctx, info.State)
+}
+
+// purgeTimeout limits the wait for a purge, which deletes and rewrites files.
+const purgeTimeout = 20 * time.Second
+
+// Purge removes the entries up to and including last from the stream. It fails unless the stream
+// contains an archived event that covers them (L7). The caller must have verified their segments.
+func (s *Stream) Purge(ctx context.Context, last uint64) error {
+	if err := s.Check(ctx); err != nil {
+		return err
+	}
+	if last < s.prefix.load().first {
+		return nil
+	}
+	newest, err := s.Archived(ctx)
+	switch {
+	case err != nil:
+		return err
+	case newest.Last < last:
+		return fmt.Errorf("purge the log up to entry %d: the log records entries as archived only up to %d", last, newest.Last)
+	}
+	s.prefix.scanning.Lock()
+	if p := s.prefix.load(); newest.Last > p.newest.Last { // spares the next read a scan
+		s.prefix.known.Store(&prefix{p.first, newest})
+	}
+	s.prefix.scanning.Unlock()
+	within, cancel := context.WithTimeout(ctx, purgeTimeout)
+	defer cancel()
+	if err := s.stream.Purge(within, jetstream.WithPurgeSequence(last+1)); err != nil {
+		return fmt.Errorf("purge the log up to entry %d: %w", last, err)
+	}
+	_, err = s.currentPrefix(ctx)
+	return err
+}
