@@ -298,3 +298,20 @@ func TestRefusalNamesPoliciesAndReasons(t *testing.T) {
 	}
 	wantRefusal(t, old.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)}), wire.Unsupported)
 }
+
+// A resubmission may be the first request that arrives, so it would repeat the contradicted effect.
+func TestContradictionStopsResubmissionOfADuplicate(t *testing.T) {
+	w := newBillWorld(t)
+	first := w.sent(refusingBill)
+	w.must(w.Report(first, events.OutcomeNoEffect, nil))
+	second := w.sent(refusingBill)
+	w.must(w.Report(second, events.OutcomeUnknown, nil))
+	w.must(w.Start(rehearsal.Operator, second, events.MethodResubmitSameKey))
+	w.must(w.Report(first, events.OutcomeSucceeded, nil))
+	if w.State.Revoked(w.State.Effect(second), w.At) == "" {
+		t.Error("a resubmission that was started before the contradiction may still be sent")
+	}
+	w.must(aggregate.Sweep{Limit: 10, Recheck: true})
+	wantRefusal(t, w.Do(w.Start(rehearsal.Operator, second, events.MethodResubmitSameKey)), wire.DuplicateEffect)
+	w.must(w.Start(rehearsal.Operator, second, events.MethodQuery))
+}

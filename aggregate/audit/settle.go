@@ -204,6 +204,9 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	}
 	a.checkOperator(ev, e, policy.ActionResubmit)
 	a.checkNotPaused(e, "resubmitted")
+	_, _, retaken := a.keyStatus(e, "")
+	a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the effect was resubmitted after a contradiction had given its business "+
+		"key back to another effect")
 	a.check(ruleAuthority, a.closeReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authorization")
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt's deadline is later than its task's expiry")
