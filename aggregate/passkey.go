@@ -53,6 +53,11 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 		}
 		return wire.FieldError(wire.InvalidRequest, "passkey", "is already registered for "+string(events.ActorOf(holder.Tenant, holder.Principal)))
 	}
+	for _, other := range t.s.Users() { // one key must not count as two approvers
+		if other.Identity() != u.Identity() && t.s.rules.hasSigningKey(other, c.Passkey.PublicKey, true) {
+			return wire.FieldError(wire.InvalidRequest, "passkey", "its key is already registered for "+string(events.ActorOf(other.Tenant, other.Principal)))
+		}
+	}
 	if len(has) >= MaxPasskeys {
 		return wire.FieldError(wire.InvalidRequest, "passkey", "the user already has 16 passkeys; remove one first")
 	}

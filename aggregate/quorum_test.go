@@ -169,3 +169,10 @@ func TestEveryApproverSignsTheLifts(t *testing.T) {
 		t.Error(*f)
 	}
 }
+
+func TestApproversCannotShareAPasskey(t *testing.T) {
+	w, phone := newControlled(t), rehearsal.NewDevice("phone", "https://ledger.example.org")
+	w.want("", w.AddPasskey(rehearsal.Ann, phone))
+	phone.ID = rehearsal.NewDevice("tablet", phone.Origin).ID
+	w.want(wire.InvalidRequest, w.AddPasskey(rehearsal.Ben, phone))
+}
