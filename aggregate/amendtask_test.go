@@ -148,3 +148,12 @@ func TestRemovedHolder(t *testing.T) {
 	}
 	s.pay("child", 1)
 }
+
+// A producer may pass on a holder whose user has not been added yet, and verify agrees.
+func TestHolderWithoutAUser(t *testing.T) {
+	s := newShop(t)
+	future := aggregate.Caller{Tenant: "main", Principal: "future"}
+	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Operator, "root", "", usd(100), rehearsal.Producer, future)))
+	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "root", usd(100), rehearsal.Producer, future)))
+	mustSucceed(t, s.amend(rehearsal.Producer, wire.TaskAmendRequest{TaskID: "child", Holders: []events.Actor{future.Actor()}}))
+}

@@ -70,11 +70,13 @@ func (e *effectRecord) ownedBy(u events.User) bool {
 // isOwned reports whether the user who prepared an effect still has the same name.
 func (a *Audit) isOwned(e *effectRecord) bool { return a.rules.isCurrent(e.actor(), e.Owner) }
 
-// mayUse reports whether the name's current user may use a task.
+// mayUse reports whether the name's current user may use a task. If the name has had no user since
+// it became a holder, that applies to its next user.
 func (a *Audit) mayUse(t *task, name events.Actor) bool {
 	generation, named := t.Holders[name]
 	granted := cmp.Or(t.Granted[name], t.Opened)
-	return named && a.rules.isCurrent(name, generation) && !a.isRemovedAfter(t, name, granted)
+	awaited := generation == len(a.rules.generations[name])
+	return named && (awaited || a.rules.isCurrent(name, generation)) && !a.isRemovedAfter(t, name, granted)
 }
 
 // openedBy reports whether the name's current user opened a task.
