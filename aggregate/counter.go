@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -26,10 +27,11 @@ type LimitScope struct {
 func (e *Effect) limitScope() LimitScope { return LimitScope{e.Prepared.Binding.Resource, e.Principal} }
 
 // subject returns the resource or principal whose counter applies, or "" if the limit has only one.
+// A resource is normalized, because a service may accept several spellings of it.
 func (l *Limit) subject(of LimitScope) string {
 	switch l.Per {
 	case events.PerResource:
-		return of.Resource
+		return operation.NormalizeKey(of.Resource)
 	case events.PerPrincipal:
 		return string(of.Principal)
 	}

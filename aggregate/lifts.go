@@ -81,6 +81,10 @@ func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
 		t.end(e, events.SystemActor, events.ReasonDuplicate)
 		return RefusalError(events.ReasonDuplicate)
 	}
+	if len(signed.Lifts.OrZero().Limits) > 0 && !t.s.mayRequestApproval(e) {
+		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement lifts a soft limit, but the policy does not permit "+
+			"request_approval for this effect; review the pending effect again, and sign its current statement")
+	}
 	if !signed.Lifts.OrZero().Covers(t.s.liftsFor(e, t.in.At)) {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement does not name everything that this approval "+
 			"must lift; review the pending effect again, and sign its current statement")

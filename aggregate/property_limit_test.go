@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -202,7 +203,7 @@ func (o *limitOracle) chain(e *oracleEffect) (ids []events.TaskID) {
 func (o *limitOracle) use(id events.TaskID, l oracleLimit, e *oracleEffect, counts func(*oracleEffect, oracleCost) bool) (sum int64) {
 	for _, other := range o.effects {
 		if !slices.Contains(o.chain(other), id) ||
-			l.Per == events.PerResource && other.prepared.Binding.Resource != e.prepared.Binding.Resource ||
+			l.Per == events.PerResource && !strings.EqualFold(other.prepared.Binding.Resource, e.prepared.Binding.Resource) ||
 			l.Per == events.PerPrincipal && other.prepared.Context.Principal != e.prepared.Context.Principal {
 			continue
 		}

@@ -277,3 +277,24 @@ func TestTaskTermsNeedFormat3(t *testing.T) {
 	open.Request.Limits = []events.TaskLimit{{Unit: "effects", Max: 1, Window: "day"}}
 	wantRefusal(t, w.Do(open), wire.Unsupported)
 }
+
+func TestSoftLimitIsNotLiftedWithoutRequestApproval(t *testing.T) {
+	s := newShop(t)
+	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 200, Window: "day", Over: events.OverApproval})
+	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: mayAskPolicy}))
+	id := mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 201)).EffectID
+	stale := s.Approve(rehearsal.Approver, id)
+	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: rehearsal.Policy}))
+	wantRefusal(t, s.Do(stale), wire.ApprovalInvalid)
+	mustSucceed(t, s.Do(s.Approve(rehearsal.Approver, id)))
+	wantRefusal(t, s.Do(s.Admit(rehearsal.Producer, id)), wire.LimitExceeded)
+}
+
+func TestSpellingsOfAResourceShareItsLimit(t *testing.T) {
+	s := newShop(t)
+	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day", Per: events.PerResource})
+	mustSucceed(t, s.submit(rehearsal.Producer, "t", "A", 40))
+	mustSucceed(t, s.submit(rehearsal.Producer, "t", "\uff41", 60)) // a fullwidth a
+	wantRefusal(t, s.submit(rehearsal.Producer, "t", "a", 1), wire.LimitExceeded)
+	s.wantUse("t", 100, 100)
+}

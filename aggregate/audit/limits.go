@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -86,7 +87,7 @@ func (a *Audit) usageOf(l limit, e *effectRecord) *usage {
 	name := fmt.Sprintf("%s/%d/", l.Since, l.Index)
 	switch l.Terms.Per {
 	case events.PerResource:
-		name += e.Prepared.Binding.Resource
+		name += operation.NormalizeKey(e.Prepared.Binding.Resource)
 	case events.PerPrincipal:
 		name += string(e.Prepared.Context.Principal)
 	}

@@ -26,6 +26,10 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 		"operation sends no secrets")
 	a.checkPermitExpiry(e, &p)
 	a.checkLifts(&p)
+	if len(auth.Lifts.OrZero().Limits) > 0 {
+		a.check(ruleBudget, a.rules.allows(policy.ActionRequestApproval, e.actor(), e), LimitOverdrawn, "the permit lifts a soft limit, "+
+			"but the logged policy does not allow the request_approval action")
+	}
 	a.check(ruleAuthority, a.lapseReason(e) == "", Unauthorized, "the permit was issued after the effect had lost its authorization")
 	switch auth.Kind {
 	case events.AuthorizationPolicy:

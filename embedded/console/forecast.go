@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 )
 
@@ -65,7 +66,7 @@ func (v *visit) reserve(a *approval, taken map[counter]int64) (after map[counter
 			}
 		}
 		for _, l := range v.state().LimitStatuses(t, v.now(), aggregate.LimitScope{Resource: a.Resource, Principal: a.Principal}) {
-			subject := map[events.LimitScope]string{events.PerResource: a.Resource, events.PerPrincipal: string(a.Principal)}[l.Per]
+			subject := map[events.LimitScope]string{events.PerResource: operation.NormalizeKey(a.Resource), events.PerPrincipal: string(a.Principal)}[l.Per]
 			n := need[l.Unit]
 			if n > 0 && l.LimitUse != nil && l.Used+add(counter{t.ID, l.TaskLimit, subject}, n) > l.Max && !a.Pending.Lifts.OrZero().HasLimit(t.ID, l.TaskLimit) {
 				shortfall = "exceeds a limit"
