@@ -24,7 +24,7 @@ func RefusalError(r events.Reason) *Error {
 	case events.ReasonContradicted:
 		return NewError(Revoked, "new evidence shows that an earlier attempt of the step may have taken effect")
 	case events.ReasonDuplicate:
-		return NewError(DuplicateEffect, "another effect has the same business key, and has happened or may still happen")
+		return NewError(DuplicateEffect, "another effect already held the same business key")
 	case events.ReasonContextMismatch:
 		return NewError(EffectContextMismatch, "the request's context differs from the context that the effect was prepared with")
 	}
@@ -38,7 +38,7 @@ func (e *Effect) RefusalError() *Error {
 	err.Effect = e
 	switch {
 	case e.Reason == events.ReasonDuplicate && e.DuplicateOf != "":
-		err.Message = "effect " + string(e.DuplicateOf) + " has the same business key, and has happened or may still happen"
+		err.Message = "effect " + string(e.DuplicateOf) + " already held the same business key"
 	case e.Reason == events.ReasonPolicyDenied && e.Refusal != nil && e.Refusal.Reason != "":
 		err.Message += ": " + e.Refusal.Reason
 	}

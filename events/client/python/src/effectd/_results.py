@@ -135,7 +135,7 @@ _REFUSALS = {
     ),
     "duplicate_effect": (
         "duplicate_effect",
-        "another effect has the same business key, and has happened or may still happen",
+        "another effect already held the same business key",
     ),
     None: (None, "the effect was refused; the ledger no longer stores the reason"),
 }
