@@ -85,9 +85,10 @@ func (m MCP) toolCall(contract *operation.Contract, in operation.Input) (*toolCa
 		}
 		// The endpoint stands for the transport settings and the values of their secrets.
 		id := events.DigestBytes(fmt.Appendf(nil, "%q %q %p", e.URL, e.Header, r.endpoint))
-		c.server = mcpcall.Server{ID: string(id), Post: func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer {
+		c.server = mcpcall.Server{ID: string(id), Operation: string(contract.Name), Version: contract.Version}
+		c.server.Post = func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer {
 			return c.post(ctx, *r, call, opts)
-		}}
+		}
 		return c, nil
 	}
 	p := contract.MCP
@@ -96,6 +97,7 @@ func (m MCP) toolCall(contract *operation.Contract, in operation.Input) (*toolCa
 		secretNames = contract.Secrets
 	}
 	c.server = mcpcall.Server{Command: p.Command, Dir: p.Dir, Env: slices.Concat(p.Env, rendered.SecretEnv),
+		Operation: string(contract.Name), Version: contract.Version,
 		ID:         fmt.Sprintf("%q %q %q %q", p.Command, p.Dir, slices.Sorted(slices.Values(p.Env)), slices.Sorted(slices.Values(secretNames))),
 		Credential: string(events.DigestBytes(fmt.Appendf(nil, "%q", slices.Sorted(slices.Values(rendered.SecretEnv)))))}
 	return c, nil

@@ -21,7 +21,8 @@
 //	    an HTTP error and a request for more input prove nothing, and are Lost.
 //	P5  Every Open lists the tools again, so a caller never compares a cached schema.
 //	P6  Sessions with equal settings share one server process, which runs until it fails, its
-//	    secrets change or the pool is closed. The pool stops it only after its last session ends.
+//	    secrets change, newer versions of all its operations use other settings, or the pool is
+//	    closed. The pool stops it only after its last session ends.
 //	P7  A server inherits no environment from this process, and gets no capabilities. Its
 //	    requests are refused, except for ping.
 //	P8  Details never include values of a call or its result. Only the error of a server that

@@ -14,6 +14,9 @@ import (
 type Server struct {
 	// ID identifies the server's settings, and Credential the values of its secrets (P6).
 	ID, Credential string
+	// Operation and Version identify the contract that uses the server (P6).
+	Operation string
+	Version   int64
 
 	Command []string // Command[0] is absolute
 	Dir     string   // if empty, the root directory
@@ -33,8 +36,15 @@ type Pool struct {
 
 	mu        sync.Mutex
 	links     map[string]*link
+	newest    map[string]serverUse // by operation
 	closed    bool
 	processes sync.WaitGroup
+}
+
+// A serverUse records which server the newest version of an operation has used.
+type serverUse struct {
+	version int64
+	id      string
 }
 
 // A link is the state that the sessions with one server share.
@@ -102,6 +112,7 @@ func (p *Pool) acquire(server Server) (s *Session, isNew bool) {
 	if p.closed {
 		return nil, false
 	}
+	p.retireSuperseded(server)
 	l := p.links[server.ID]
 	if l != nil && l.credential != server.Credential {
 		l.retired = true
@@ -118,6 +129,29 @@ func (p *Pool) acquire(server Server) (s *Session, isNew bool) {
 	l.users++
 	p.processes.Add(1) // keeps Close waiting while the session may start a process
 	return &Session{pool: p, server: server, link: l}, isNew
+}
+
+// retireSuperseded retires the server that an earlier version of the operation used, unless the
+// newest version of some operation still uses it. The caller must hold p.mu.
+func (p *Pool) retireSuperseded(server Server) {
+	previous, known := p.newest[server.Operation]
+	if known && server.Version <= previous.version {
+		return
+	}
+	if p.newest == nil {
+		p.newest = map[string]serverUse{}
+	}
+	p.newest[server.Operation] = serverUse{server.Version, server.ID}
+	for _, use := range p.newest {
+		if use.id == previous.id {
+			return
+		}
+	}
+	if l := p.links[previous.id]; known && l != nil {
+		delete(p.links, previous.id)
+		l.retired = true
+		l.stopIfUnused()
+	}
 }
 
 // retire keeps new sessions from using a link. The caller has a session on it.

@@ -56,6 +56,28 @@ func TestServerIsReplaced(t *testing.T) {
 	<-old.link.process.exited
 }
 
+// P6
+func TestSupersededServerIsStopped(t *testing.T) {
+	f := newFixture(t)
+	use := func(operation string, version int64, id string) *link {
+		f.server.Operation, f.server.Version, f.server.ID = operation, version, id
+		s := f.session()
+		defer s.Close()
+		return s.link
+	}
+	old := use("read", 1, "old")
+	use("write", 1, "old")
+	use("read", 2, "new")
+	if use("write", 1, "old") != old {
+		t.Error("a server that another operation uses was replaced")
+	}
+	current := use("write", 2, "new")
+	<-old.process.exited
+	if use("write", 1, "old"); use("read", 2, "new") != current {
+		t.Error("an earlier version replaced the current server")
+	}
+}
+
 // P7
 func TestEnvironmentIsNotInherited(t *testing.T) {
 	t.Setenv("NODE_SECRET", "hunter2")
