@@ -127,7 +127,7 @@ func resultFrom(step events.CausalID, answer client.Result, err error) Result {
 	case errors.Is(err, client.ErrInvalid) && errors.As(err, &refusal):
 		return refusedResult(step, refusal)
 	case errors.Is(err, client.ErrInvalid):
-		return refusedResult(step, wire.FieldError(wire.RecordTooLarge, "payload", "the request is larger than the NATS server accepts"))
+		return refusedResult(step, wire.FieldError(wire.RecordTooLarge, "payload", "the request is larger than the ledger accepts"))
 	case errors.Is(err, client.ErrNoAnswer):
 		return unansweredResult(step)
 	case errors.Is(err, client.ErrDenied):

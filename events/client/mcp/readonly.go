@@ -8,6 +8,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// readPrefix starts the generated step name of a read.
+const readPrefix = "read-"
+
 // read handles a call to a read_only operation, as a new effect. The request specifies the version,
 // so that a step that the model did not name can never reach a version that writes (T9).
 func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Result {
@@ -21,7 +24,7 @@ func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Res
 	if argErr != nil {
 		return refusedResult("", argErr).asRead()
 	}
-	step := events.CausalID("read-" + rand.Text())
+	step := events.CausalID(readPrefix + rand.Text())
 	r := s.submit(ctx, o.Name, &toolArgs{Step: step, Payload: a.Payload, Precondition: a.Precondition, version: o.Version})
 	if r.EffectID == "" {
 		r = r.asRead()

@@ -30,6 +30,7 @@ type fakeLedger struct {
 	operations atomic.Pointer[[]wire.Operation]
 	submitted  sync.Map // by causal id
 	silent     atomic.Bool
+	hasReads   atomic.Bool
 	response   atomic.Pointer[wire.Response] // of every effect
 	// called after the next operation list is built, before it is sent
 	delay atomic.Pointer[func()]
@@ -46,6 +47,11 @@ func (l *fakeLedger) serve(ctx context.Context, r endpoint.Request) (any, *wire.
 	case wire.TaskGet:
 		return wire.Task{TaskID: "t", Budgets: map[events.Unit]wire.Budget{"usd_cents": {Max: 5, Available: 5}}}, nil
 	case wire.EffectList:
+		// The first page contains only reads.
+		if req, _ := wire.Decode[wire.ListRequest](r.Body); req.Cursor == "" && l.hasReads.Load() {
+			read := wire.Effect{EffectID: "R", CausalID: readPrefix + "1", Operation: "look", Version: 1, State: wire.StateSettled}
+			return wire.List[wire.Effect]{Items: slices.Repeat([]wire.Effect{read}, maxListed), Cursor: "older"}, nil
+		}
 		return wire.List[wire.Effect]{Items: []wire.Effect{
 			{EffectID: "E2", CausalID: "pay#2", RetryNumber: 2, State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
 			{EffectID: "E1", CausalID: "pay", State: wire.StateSettled, Outcome: events.OutcomeNoEffect},
@@ -302,13 +308,16 @@ func TestPrecondition(t *testing.T) {
 // A restarted agent can list its steps, each by its latest attempt.
 func TestListOfSteps(t *testing.T) {
 	t.Parallel()
-	session, _ := connected(t)
+	session, ledger := connected(t)
+	ledger.operations.Store(&[]wire.Operation{{Name: "look", Version: 1, ReadOnly: true, Input: events.Raw(`{"type":"object"}`)}})
+	ledger.hasReads.Store(true)
 	r, err := session.CallTool(t.Context(), &sdk.CallToolParams{Name: toolStatus})
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	text := r.Content[0].(*sdk.TextContent).Text
-	if !strings.Contains(text, `step "pay": Done`) || !strings.Contains(text, `step "mail": The outcome is unknown`) || strings.Contains(text, "E1") {
+	if !strings.Contains(text, `step "pay": Done`) || !strings.Contains(text, `step "mail": The outcome is unknown`) ||
+		strings.Contains(text, "E1") || strings.Contains(text, readPrefix) || strings.Contains(text, "older") {
 		t.Error(text)
 	}
 }

@@ -11,12 +11,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxListed is the number of effects that effect_status reads for its list.
-const maxListed = 50
+const (
+	// maxListed is the number of effects that effect_status reports in its list.
+	maxListed = 50
+	// maxListPages limits how far effect_status searches for steps among the reads of a run.
+	maxListPages = 100
+)
 
 // steps lists the latest steps of the run, each by its latest attempt.
 func (s *Server) steps(ctx context.Context) (*sdk.CallToolResult, error) {
-	effects, more, err := s.latest(ctx, s.cfg.Run)
+	effects, more, err := s.latestSteps(ctx)
 	if err != nil {
 		return readFailure(err)
 	}
@@ -42,21 +46,49 @@ func (s *Server) steps(ctx context.Context) (*sdk.CallToolResult, error) {
 	return list.toolResult()
 }
 
-// latest returns the principal's newest effects, in one run or, if run is empty, in all.
-func (s *Server) latest(ctx context.Context, run events.RunID) (effects []wire.Effect, more bool, err error) {
-	page, err := s.cfg.Client.List(ctx, wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: run}, Limit: maxListed})
-	return page.Items, page.Cursor != "", err
+// latestSteps returns the newest effects of the run. It omits reads, which have no step that the
+// agent named, and which would otherwise push the steps that must not be repeated off the list.
+func (s *Server) latestSteps(ctx context.Context) (effects []wire.Effect, more bool, err error) {
+	cursor := ""
+	for range maxListPages {
+		page, err := s.listEffects(ctx, s.cfg.Run, cursor)
+		if err != nil && cursor == "" {
+			return nil, false, err
+		}
+		if err != nil {
+			break
+		}
+		for _, x := range page.Items {
+			switch {
+			case strings.HasPrefix(string(x.CausalID), readPrefix) && s.contractOf(ctx, &x).ReadOnly:
+			case len(effects) == maxListed:
+				return effects, true, nil
+			default:
+				effects = append(effects, x)
+			}
+		}
+		if cursor = page.Cursor; cursor == "" || len(effects) == maxListed {
+			break
+		}
+	}
+	return effects, cursor != "", nil
+}
+
+// listEffects returns a page of the principal's effects, newest first, in one run or, if run is
+// empty, in all.
+func (s *Server) listEffects(ctx context.Context, run events.RunID, cursor string) (wire.List[wire.Effect], error) {
+	return s.cfg.Client.List(ctx, wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: run}, Limit: maxListed, Cursor: cursor})
 }
 
 // warnOfNewRun logs a warning if the server starts a new default run for a principal who has used
 // another run. A step that was finished in that run would be done again in the new one.
 func (s *Server) warnOfNewRun(ctx context.Context) error {
-	own, _, err := s.latest(ctx, s.cfg.Run)
-	if err != nil || len(own) > 0 {
+	own, err := s.listEffects(ctx, s.cfg.Run, "")
+	if err != nil || len(own.Items) > 0 {
 		return err
 	}
-	others, _, err := s.latest(ctx, "")
-	if len(others) > 0 && others[0].RunID != s.cfg.Run && s.cfg.Run == RunOf(others[0].Principal, s.cfg.Task) {
+	all, err := s.listEffects(ctx, "", "")
+	if others := all.Items; len(others) > 0 && others[0].RunID != s.cfg.Run && s.cfg.Run == RunOf(others[0].Principal, s.cfg.Task) {
 		s.cfg.Logger.Warn("starting a new run: steps that were finished in an earlier run would be done again; "+
 			"to continue that run, restart with --run-id", "run", s.cfg.Run, "earlier_run", others[0].RunID)
 	}
