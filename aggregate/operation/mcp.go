@@ -65,7 +65,21 @@ func (c *compiler) mcp(n *node, top section, l *language) *MCP {
 		c.errorf(n.get("schema_sha256"), "must be 64 lower-case hexadecimal characters")
 	}
 	out.arguments = c.expression(n.get("body"), l, contentVars|varSecrets, types.MapKind)
+	c.checkToolGetsKey(out, top)
 	return out
+}
+
+// checkToolGetsKey reports settings that rely on an idempotency key that the tool never receives.
+// MCP has no place for the key except the arguments.
+func (c *compiler) checkToolGetsKey(m *MCP, top section) {
+	const remedy = "pass idempotency_key to the tool in adapter.body"
+	switch resubmit := top.get("reconcile").get("resubmit_same_key"); {
+	case m.arguments.reads("idempotency_key"):
+	case resubmit != nil && resubmit.value == true:
+		c.errorf(resubmit, "the tool does not receive the idempotency key, so it would act twice; %s", remedy)
+	case top.get("idempotency") != nil:
+		c.warn(top.get("idempotency"), "the tool does not receive the idempotency key, so it cannot recognize a repeated call", remedy)
+	}
 }
 
 func (c *compiler) stdioServer(out *MCP, s, top section, l *language) {

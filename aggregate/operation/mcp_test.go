@@ -56,6 +56,13 @@ func TestMCPFaults(t *testing.T) {
 	}
 }
 
+func TestToolIsResubmittedOnlyWithItsKey(t *testing.T) {
+	const resubmit = "idempotency: {scope: account, retention: 24h, concurrent: true, mismatch: rejected}\nreconcile: {resubmit_same_key: true}\n"
+	wantFault(t, tool("command: [/bin/server]", resubmit), "8 reconcile.resubmit_same_key: the tool does not receive")
+	wantFault(t, tool(`url: "http://localhost/", body: '{"a": payload.a}'`, resubmit), "8 reconcile.resubmit_same_key: the tool does not receive")
+	mustPropose(t, tool(`command: [/bin/server], body: '{"key": idempotency_key}'`, resubmit))
+}
+
 func TestParams(t *testing.T) {
 	const params = `params: '{?"a": payload.?a, ?"b": payload.?b}'`
 	text := post(params+"\nform_lists: repeat\n", "exposes: [a, b]\n")
