@@ -28,8 +28,8 @@ type (
 	// service declined), "partial" or "no_effect" (nothing happened; if Retryable is set, submit
 	// the same step with [Request.Retry] to try again). Cost is the amount charged to the task, by
 	// unit. ProviderRef is the service's identifier for the effect, and Evidence is the proof of
-	// the outcome. If Means is "accepted", the service has accepted the job but not yet completed
-	// it.
+	// the outcome. If Means is "accepted", the service has accepted the job, and Completion is
+	// nil until the job's own outcome is known.
 	Settled struct{ wire.Effect }
 
 	// Waiting means that the effect needs human approval and has not been sent. It is sent
@@ -94,7 +94,9 @@ func (r Refused) Snapshot() *wire.Effect { return r.Effect }
 
 func (r Settled) String() string {
 	text := string(r.Outcome)
-	if r.Means == events.MeansAccepted {
+	if c := r.Completion; c != nil {
+		text += " (accepted), completion: " + string(c.Outcome)
+	} else if r.Means == events.MeansAccepted {
 		text += " (accepted, not yet done)"
 	}
 	if r.ProviderRef != "" {

@@ -59,6 +59,14 @@ def test_invalid_request_is_not_sent(ledger, arguments, field):
     assert not ledger.requests
 
 
+def test_accepted_job_reports_its_completion():
+    job = effect(outcome="succeeded", means="accepted", completion={"outcome": "failed"})
+    http = httpx.Client(transport=httpx.MockTransport(lambda _: httpx.Response(200, json=job)))
+    result = effectd.Client("http://127.0.0.1", TOKEN, http_client=http).do(**ASK)
+    assert result.completion == "failed"
+    assert str(result) == "succeeded (accepted), completion: failed"
+
+
 def test_times_are_formatted_as_in_go(ledger):
     time = datetime(2026, 3, 1, 11, 0, 10, 500000, timezone(timedelta(hours=1)))
     pending = effect("prepared", permit={"state": "pending"})

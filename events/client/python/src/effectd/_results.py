@@ -14,7 +14,7 @@ Outcome: TypeAlias = Literal["succeeded", "failed", "partial", "no_effect"]
 class Settled:
     """The outcome is proven and final.
 
-    If `means` is "accepted", the service has accepted the job but not yet completed it. If
+    If `means` is "accepted", the service has accepted the job; see `completion` for its end. If
     `retryable` is true, nothing happened, and `do` with `retry=True` starts another attempt.
     """
 
@@ -30,9 +30,17 @@ class Settled:
     effect: dict[str, Any] = dataclasses.field(repr=False)
     """All members of the ledger's reply."""
 
+    @property
+    def completion(self) -> Outcome | None:
+        """The outcome of an accepted job, or None while it is not known."""
+        outcome: Outcome | None = self.effect.get("completion", {}).get("outcome")
+        return outcome
+
     def __str__(self) -> str:
         text: str = self.outcome
-        if self.means == "accepted":
+        if self.completion:
+            text += f" (accepted), completion: {self.completion}"
+        elif self.means == "accepted":
             text += " (accepted, not yet done)"
         if self.provider_ref:
             text += f", reference {self.provider_ref}"
