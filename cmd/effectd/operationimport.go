@@ -143,6 +143,10 @@ func (c *operationImportCmd) candidates(e *env) (all []*importer.Candidate, err 
 			return nil, clierr.Usage("--mcp-command: "+err.Error(), "effectd operation import --help")
 		}
 	}
+	if len(server.Env) > 0 && !e.json {
+		e.note("The values before the command are written to the files, and a node stores the files in its log permanently. " +
+			"If one is a credential, delete the files and pass its name with --secret instead.")
+	}
 	server.Secrets = c.Secret
 	secrets := operation.Held{}
 	for _, name := range c.Secret {
@@ -152,8 +156,8 @@ func (c *operationImportCmd) candidates(e *env) (all []*importer.Candidate, err 
 	}
 	tools, err := importer.ListTools(e.ctx, server, secrets, c.Timeout)
 	if err != nil {
-		return nil, clierr.Hint(errors.New(sanitize(err.Error())), "check the command or URL; the server gets no credentials "+
-			"or environment variables except those in --secret and before the command")
+		return nil, clierr.Hint(errors.New(sanitize(err.Error())), "check the command or URL; the server gets only the "+
+			"credentials in --secret and the settings before the command")
 	}
 	return importer.FromTools(server, tools, c.Prefix)
 }

@@ -18,6 +18,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+func TestImportWarnsThatSettingsAreLogged(t *testing.T) {
+	t.Parallel()
+	effectd(t, "operation", "import", "--mcp-command", "API_KEY=abc /bin/false", "--out", t.TempDir()).want(t, 1).wantStderr(t, "in its log permanently")
+}
+
 // A server with a URL and a token is imported and called, until its schema changes.
 func TestImportMCPURL(t *testing.T) {
 	t.Parallel()
