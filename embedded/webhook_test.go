@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -103,6 +105,27 @@ func TestWebhookSettlesUnknownEffect(t *testing.T) {
 	s.wantSends(t, 1)
 	r.stop()
 	checkProjection(t, r)
+}
+
+// A webhook is not acknowledged while the secret of its effect's version is missing.
+func TestWebhookNeedsSecretOfEffectsVersion(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	s.setHandler(dropConnection)
+	r := newWebhookRig(t, s, "key")
+	r.start()
+	r.openTask("shop", 10_000)
+	key := string(r.submit("run", "lost").IdempotencyKey)
+	r.write("operations/charge.yaml", strings.NewReplacer("version: 1", "version: 2", "URL", s.URL,
+		"reconcile:", strings.NewReplacer("SUBJECT", "key", "HOOK", "RENAMED").Replace(webhookSection)).Replace(chargeContract))
+	r.write("secrets/RENAMED", webhookSecret)
+	if err := os.Remove(filepath.Join(r.dir, "secrets", "HOOK")); err != nil {
+		t.Fatal(err)
+	}
+	r.reload()
+	r.deliver(webhookSecret, "paid", key, 503, "version 1")
+	r.write("secrets/HOOK", webhookSecret)
+	r.deliver(webhookSecret, "paid", key, 200, "recorded")
 }
 
 func TestWebhookOvertakesResponse(t *testing.T) {

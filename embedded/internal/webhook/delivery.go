@@ -3,6 +3,7 @@ package webhook
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -25,8 +26,10 @@ const (
 type delivery struct {
 	name     events.OperationName
 	verified []*operation.Contract // the versions whose secret has signed the request
-	request  *operation.WebhookRequest
-	digest   events.Digest // of the body
+	// keyless lists the digests of the versions for which this node has no valid secret.
+	keyless []events.Digest
+	request *operation.WebhookRequest
+	digest  events.Digest // of the body
 }
 
 // record finds the effect of a delivery, and submits the result that the effect's rules derive.
@@ -116,9 +119,11 @@ func isAnyRunning(s *aggregate.State, ids []events.EffectID) bool {
 	return slices.ContainsFunc(ids, func(id events.EffectID) bool { return isRunning(s.Effect(id)) }) || s.Unread() != nil
 }
 
-// find returns the effect that the delivery identifies according to the effect's own version (K2).
+// find returns the effect that the delivery identifies according to the effect's own version (K2). It
+// fails if this node cannot check the signature for that version.
 func (h *Handler) find(s *aggregate.State, d *delivery) (*aggregate.Effect, *operation.Contract, error) {
 	s = s.Reading()
+	var unverifiable error
 	for _, c := range d.verified {
 		candidates, err := h.candidates(s, c, c.Webhook.Subject(d.request))
 		if err = errors.Join(err, s.Unread()); err != nil {
@@ -127,11 +132,17 @@ func (h *Handler) find(s *aggregate.State, d *delivery) (*aggregate.Effect, *ope
 		if len(candidates) > 1 {
 			h.cfg.Logger.Warn("ignoring a webhook whose reference belongs to several effects", "operation", d.name, "effect_id", candidates[0].ID)
 		}
-		if len(candidates) == 1 && candidates[0].Prepared.Binding.OperationDigest == c.Digest && candidates[0].MayHaveBeenSent() {
+		if len(candidates) != 1 || !candidates[0].MayHaveBeenSent() {
+			continue
+		}
+		switch b := &candidates[0].Prepared.Binding; {
+		case b.OperationDigest == c.Digest:
 			return candidates[0], c, nil
+		case slices.Contains(d.keyless, b.OperationDigest):
+			unverifiable = fmt.Errorf("the effect has version %d, for which this node has no valid signing secret", b.OperationVersion)
 		}
 	}
-	return nil, nil, nil
+	return nil, nil, unverifiable
 }
 
 // candidates returns the effects that have the subject as their reference, or as their key in the

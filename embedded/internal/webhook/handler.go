@@ -140,6 +140,8 @@ func (h *Handler) receive(ctx context.Context, versions []*operation.Contract, h
 		}
 		if refusal == nil {
 			d.verified = append(d.verified, c)
+		} else if refusal.Code == wire.LedgerUnavailable {
+			d.keyless = append(d.keyless, c.Digest)
 		}
 	}
 	if len(d.verified) == 0 {
