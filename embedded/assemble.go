@@ -164,6 +164,7 @@ func (n *Node) newRules() *rulesync.Syncer {
 func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	reads := n.queries.Serve()
 	reads[wire.DenialsRead] = n.afterCatchUp(n.queue.listDenials)
+	reads[wire.LedgerReport] = withCurrencies(reads[wire.LedgerReport], n.dir.config.DisplayUnits())
 	reads[wire.LedgerUsage] = n.afterCatchUp(n.capacity.usage)
 	proofs := map[wire.Verb]endpoint.Serve{
 		wire.ProofInclusion:   n.checkpoints.proveInclusion(n.queries),

@@ -42,7 +42,7 @@ func (r *rig) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]any {
 		wire.PermitApprove:     r.decision("approver", waits.EffectID, p.Statement),
 		wire.PermitDeny:        r.decision("approver", waits.EffectID, p.DenyStatement),
 		wire.RunCancel:         wire.RunRequest{RunID: "r"}, wire.RunGet: wire.RunRequest{RunID: "r"},
-		wire.LedgerPause: wire.PauseRequest{Reason: "test"}, wire.LedgerResume: wire.PauseRequest{},
+		wire.LedgerPause: wire.PauseRequest{Reason: "test"}, wire.LedgerResume: wire.PauseRequest{}, wire.LedgerReport: wire.ReportRequest{},
 		wire.ArchiveRun: wire.ArchiveRunRequest{}, wire.ArchiveStatus: wire.EmptyRequest{},
 		wire.RunFinish:     wire.RunRequest{RunID: "r", Outcome: events.RunOutcomeCancelled},
 		wire.OperationList: wire.EmptyRequest{}, wire.LedgerStatus: wire.EmptyRequest{}, wire.LedgerConfirm: wire.EmptyRequest{}, wire.LedgerUpgrade: wire.EmptyRequest{},

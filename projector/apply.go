@@ -1,6 +1,7 @@
 package projector
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/effectd/effectd/aggregate"
@@ -61,8 +62,10 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, error) {
 	savedTrace, savedBacklog := p.trace, p.backlog
 	for i := range entries {
+		last, unread := lastRecords(p.base, &entries[i])
 		touched, err := p.applyNext(&entries[i])
-		if unread := p.base.Unread(); unread != nil {
+		charged := appendCharged(append(p.backlog.charged, last...), p.base, touched)
+		if unread = cmp.Or(unread, p.base.Unread()); unread != nil {
 			// roll back; the touched records are written again later
 			p.base, p.trace, p.backlog = p.State().Branch(), savedTrace, savedBacklog
 			return nil, unread
@@ -71,6 +74,7 @@ func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, err
 			return entries[:i], err
 		}
 		p.backlog.add(&entries[i], p.trace, touched)
+		p.backlog.charged = charged
 	}
 	return entries, nil
 }

@@ -34,8 +34,10 @@ type backlog struct {
 	touched map[aggregate.Key]struct{} // the set of changed records
 	// prepared is the set of effects that these entries created.
 	prepared map[events.EffectID]struct{}
-	events   int
-	bytes    int // total size of the bodies; decoded entries use several times as much
+	// charged lists the changed records of effects that can have a charge, in log order.
+	charged []*aggregate.Effect
+	events  int
+	bytes   int // total size of the bodies; decoded entries use several times as much
 }
 
 func (l *backlog) add(e *events.Stored, t aggregate.Trace, touched []aggregate.Key) {

@@ -16,6 +16,10 @@ func (p *Projection) batchBacklog() (*aggregate.State, error) {
 	if p.gathered == 0 {
 		p.batch.Reset()
 		p.changed, p.fresh, p.positions = map[aggregate.Key]struct{}{}, map[events.EffectID]struct{}{}, positions{}
+		p.charges = map[events.EffectID]charge{}
+	}
+	for _, e := range latestOfEach(pending.charged) {
+		p.charges[e.ID] = chargeOf(e)
 	}
 	p.gathered += pending.events
 	for id := range pending.prepared {
@@ -46,7 +50,7 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 	b, changed := p.batch, p.changed
 	tables := b.Len() >= p.window/ingestDivisor
 	from, to := p.stored.Reading(), state.Reading()
-	err = errors.Join(p.positions.store(b), p.updateIndexes(b, from, to), p.views.dicts.maybeAddDictionary(b, to, changed))
+	err = errors.Join(p.positions.store(b), p.updateIndexes(b, from, to), p.writeCharges(db, b), p.views.dicts.maybeAddDictionary(b, to, changed))
 	if err == nil && !tables {
 		err = p.writeRecords(b, to, changed)
 	}
@@ -57,7 +61,7 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 	}
 	p.unflushed += p.gathered
 	p.unviewed += p.gathered
-	p.gathered, p.changed, p.positions = 0, nil, nil
+	p.gathered, p.changed, p.positions, p.charges = 0, nil, nil, nil
 	flush := tables || p.unflushed >= flushEvents
 	if flush {
 		p.unflushed = 0

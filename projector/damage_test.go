@@ -49,7 +49,7 @@ func TestOpenFindsMissingRows(t *testing.T) {
 	head, _ := recordRow(t, w, 'h', "")
 	for name, change := range map[string]func(b *pebble.Batch) error{
 		"no format":    func(b *pebble.Batch) error { return b.Delete(formatKey(), nil) },
-		"other format": func(b *pebble.Batch) error { return b.Set(formatKey(), []byte("0"), nil) },
+		"other format": func(b *pebble.Batch) error { return b.Set(formatKey(), []byte("6"), nil) },
 		"no head":      func(b *pebble.Batch) error { return b.Delete(head, nil) },
 		"no effect":    func(b *pebble.Batch) error { k, _ := recordRow(t, w, 'e', string(id)); return b.Delete(k, nil) },
 		"older effect": func(b *pebble.Batch) error {
@@ -63,6 +63,8 @@ func TestOpenFindsMissingRows(t *testing.T) {
 			k, _ := recordRow(t, w, 'e', string(id))
 			return b.Set(k, []byte("x"), nil)
 		},
+		"no charge":       func(b *pebble.Batch) error { c := chargeOf(e); return b.Delete(c.key(id), nil) },
+		"no sums":         func(b *pebble.Batch) error { return b.DeleteRange([]byte{tableDaily}, []byte{tableDaily + 1}, nil) },
 		"no list row":     func(b *pebble.Batch) error { return b.Delete(listRows(e)[2], nil) },
 		"stale list row":  func(b *pebble.Batch) error { return b.Set(append(statePrefix("main", "unknown"), id...), nil, nil) },
 		"broken list row": func(b *pebble.Batch) error { return b.Set([]byte{tableTask, 200}, nil, nil) },

@@ -37,6 +37,9 @@
 //	P10 Every entry stores a trace of the resulting state. If two folds of a log diverge,
 //	    their traces match before the first diverging entry and differ from there on.
 //	    [Stored.Replayed] and [Stored.Beside] find that entry.
+//	P11 The charges of a task's effects, including collected ones, add up to its accounts, and each
+//	    sum equals the charges of its day or hour. A report reads only these rows and the state.
+//	    It reads single charges only for partial hours, or if the policy must see each effect.
 //
 // Entries are not synced individually, and Pebble's write-ahead log is disabled. A crash loses the
 // backlog and any unflushed data, which are then replayed from the log.
@@ -60,7 +63,10 @@
 //	I intent_sha256                       → effect
 //	K idempotency_key                     → effect
 //	D sequence (big-endian)               → trace after the entry (aggregate.Trace)
+//	E tenant, time, effect                → group, spending (the effect's charge)
+//	F tenant, day, group                  → spending; a group is an operation, task, principal and version
+//	G tenant, hour, group                 → spending
 //	Z number                              → compression dictionary for records
 //
-// Rows in P, N, B, I, K and D are kept as long as the log, even after an effect is collected.
+// Rows in P, N, B, I, K, D, E, F and G are kept as long as the log, even after an effect is collected.
 package projector

@@ -21,12 +21,14 @@ type filter struct {
 	task         events.TaskID
 	subtree      *subtree // if set, task includes its descendants
 	unindexed    wire.EffectFilter
+	search       aggregate.Search
 	ownOnly      bool           // the caller sees only its own effects
 	since, until events.Instant // creation time range [since, until); zero means unbounded
 }
 
 func filterOf(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
-	f := filter{caller: c, state: wire.State(r.State), operation: r.Operation, task: r.TaskID, unindexed: r.EffectFilter}
+	f := filter{caller: c, state: wire.State(r.State), operation: r.Operation, task: r.TaskID, unindexed: r.EffectFilter,
+		search: aggregate.SearchFor(r.Search)}
 	for _, bound := range []struct {
 		field, text string
 		at          *events.Instant
@@ -111,7 +113,7 @@ func (f *filter) digest() []byte {
 		times = append(times, 1)
 	}
 	sum := events.DigestBytes(keyOf(tableCreated, string(f.caller.Tenant), string(f.caller.Principal), string(f.state),
-		string(f.operation), string(f.task), string(times), string(events.CanonicalOf(&f.unindexed))))
+		string(f.operation), string(f.task), string(times), string(events.CanonicalOf(&f.unindexed))+f.search.String()))
 	return []byte(sum[:16])
 }
 

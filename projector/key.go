@@ -11,17 +11,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// format is the version of the key space and row encoding. A store with another version is rebuilt,
-// except for the previous version, which differs only in not compressing records.
+// The versions of the key space and row encoding. A store with another version is rebuilt.
 const (
-	format             = "6"
-	uncompressedFormat = "5"
+	format        = "7"
+	scratchFormat = "6" // a [Scratch] has only the records and their indexes
 )
-
-// isReadableFormat reports whether this version can read a store with the given format.
-func isReadableFormat(found []byte) bool {
-	return string(found) == format || string(found) == uncompressedFormat
-}
 
 // Tables other than the state records.
 const (
@@ -36,6 +30,9 @@ const (
 	tableIntent      byte = 'I'
 	tableIdempotency byte = 'K'
 	tableTrace       byte = 'D'
+	tableCharge      byte = 'E'
+	tableDaily       byte = 'F'
+	tableHourly      byte = 'G'
 	tableDictionary  byte = 'Z'
 	tableUser        byte = 'X' // used only by [Scratch]
 )
@@ -161,6 +158,7 @@ var tableNames = map[byte]string{
 	tableFormat: "format", tableCreated: "effects by creation", tableState: "effects by state", tableOperation: "effects by operation",
 	tableTask: "effects by task", tablePosition: "positions of effects", tableName: "effects by run and causal id",
 	tableNamed: "names of effects", tableIntent: "effects by intent", tableIdempotency: "effects by idempotency key", tableTrace: "traces",
+	tableCharge: "spending by effect", tableDaily: "spending by day", tableHourly: "spending by hour",
 	byte(aggregate.KindHead): "head", byte(aggregate.KindRules): "law", byte(aggregate.KindTask): "task", byte(aggregate.KindRun): "run",
 	byte(aggregate.KindCausal): "collected effect", byte(aggregate.KindEffect): "effect", byte(aggregate.KindTotal): "sums by operation",
 	byte(aggregate.KindTally): "sums by run", byte(aggregate.KindOpen): "open effects", byte(aggregate.KindHorizon): "effects by horizon",
@@ -176,6 +174,14 @@ func rowDifference(key []byte, how string) RowDifference {
 	switch key[0] {
 	case tableTrace:
 		d.ID = strconv.FormatUint(sequenceOf(rest), 10)
+	case tableCharge, tableDaily, tableHourly:
+		if tenant, rest, err := cutName(rest); err == nil && len(rest) >= 8 {
+			id := string(rest[8:])
+			if g, _, err := cutGroup(rest[8:]); key[0] != tableCharge && err == nil {
+				id = string(g.operation) + " " + string(g.task) + " " + string(g.principal)
+			}
+			d.ID = tenant + " " + events.Instant(sequenceOf(rest[:8])).String() + " " + id
+		}
 	case tablePosition:
 		id, at, err := cutName(rest)
 		if p, bad := positionOf(at); err == nil && bad == nil {

@@ -49,7 +49,7 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 		f.subtree.load(s)
 		out = newPage(s, &f, limit, func(e *aggregate.Effect) (*wire.Effect, int64) {
 			v := s.View(e, at)
-			if !f.matches(v) || !f.unindexed.Matches(v) || !s.MaySee(c, e) {
+			if !f.matches(v) || !f.unindexed.Matches(v) || !f.search.Matches(v) || !s.MaySee(c, e) {
 				return nil, 0
 			}
 			return v, e.Size
@@ -84,9 +84,9 @@ func (q *Queries) walk(f *filter, before events.EffectID, begin func(*aggregate.
 	err := q.projection.snapshot(func(s snapshot) error {
 		page := begin(s.state)
 		var readErr error
-		err := scanNewestFirst(s.rows, f.spans(before), func(id events.EffectID) bool {
+		err := scanNewestFirst(s.rows, f.spans(before), func(id events.EffectID, summary []byte) bool {
 			if !s.state.InMemory(id) {
-				out, err := f.rulesOut(s.rows, id)
+				out, err := f.rulesOut(s.rows, id, summary)
 				if readErr = err; out || err != nil {
 					return err == nil && page.skip(id)
 				}

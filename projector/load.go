@@ -47,14 +47,8 @@ func loadState(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggrega
 		return nil, errors.New("the store has no format version")
 	case err != nil:
 		return nil, err
-	case !isReadableFormat(found):
-		return nil, errors.New("the store has an unsupported format version")
-	}
-	// older versions cannot read the compressed records written from now on
-	if string(found) == uncompressedFormat {
-		if err := db.Set(formatKey(), []byte(format), pebble.NoSync); err != nil {
-			return nil, err
-		}
+	case string(found) != format:
+		return nil, errors.New("the store was created by another version of effectd")
 	}
 	state, err := aggregate.Restore(v.take(db, f, 0, ""), resident)
 	if err == nil && state.Seq() == 0 && state.Any() {
@@ -110,7 +104,7 @@ func check(db pebble.Reader, s *aggregate.State) error {
 	if want := int64(s.EffectCount()) * int64(len(listTables)); rows != want {
 		return fmt.Errorf("the list tables have %d rows instead of %d", rows, want)
 	}
-	return checkSecondaryRows(db, s)
+	return errors.Join(checkSecondaryRows(db, s), checkSums(db))
 }
 
 // checkSecondaryRows verifies that the secondary index rows match the records.

@@ -25,8 +25,8 @@ func (s span) options() *pebble.IterOptions {
 }
 
 // scanNewestFirst calls f with the effect ids of several spans, newest first, until f
-// returns false.
-func scanNewestFirst(rows pebble.Reader, spans []span, f func(events.EffectID) bool) (err error) {
+// returns false. It also passes the value of each row, which f must not retain.
+func scanNewestFirst(rows pebble.Reader, spans []span, f func(events.EffectID, []byte) bool) (err error) {
 	its := make([]*pebble.Iterator, 0, len(spans))
 	defer func() {
 		for _, it := range its {
@@ -44,8 +44,11 @@ func scanNewestFirst(rows pebble.Reader, spans []span, f func(events.EffectID) b
 	}
 	for {
 		i, id := greatestID(heads)
-		if id == "" || !f(events.EffectID(id)) {
+		if id == "" {
 			return nil
+		}
+		if value, err := its[i].ValueAndErr(); err != nil || !f(events.EffectID(id), value) {
+			return err
 		}
 		heads[i] = idAt(its[i], spans[i].prefix, its[i].Prev())
 	}

@@ -63,50 +63,6 @@ func TestRecordsAreCompressed(t *testing.T) {
 	}
 }
 
-// A store in the previous, uncompressed format is opened without a rebuild and upgraded to the
-// current format.
-func TestUncompressedStoreIsUpgraded(t *testing.T) {
-	w, dir := newWorld(t), t.TempDir()
-	w.settled()
-	waits := w.admitted()
-	p := open(t, dir, nil)
-	apply(t, p, w.entries...)
-	if err := p.flush(); err != nil {
-		t.Fatal(err)
-	}
-	before := digest(t, p)
-	b := p.db.NewBatch()
-	err := scan(p.db, nil, func(key, value []byte) error {
-		switch record, err := p.views.dicts.unpack(p.db, key, value); {
-		case err != nil:
-			return err
-		case key[0] == tableDictionary:
-			return b.Delete(key, nil)
-		case key[0] == tableFormat:
-			return b.Set(key, []byte(uncompressedFormat), nil)
-		default:
-			return b.Set(key, record, nil)
-		}
-	})
-	if err := errors.Join(err, b.Commit(pebble.NoSync), b.Close()); err != nil {
-		t.Fatal(err)
-	}
-	mustClose(t, p)
-	p = open(t, dir, nil)
-	defer mustClose(t, p)
-	if found, err := get(p.db, formatKey()); digest(t, p) != before || string(found) != format || err != nil {
-		t.Errorf("format %q, %v", found, err)
-	}
-	w.do(w.claim(waits))
-	for range 20 {
-		w.settled()
-	}
-	apply(t, p, w.entries[p.State().Seq():]...)
-	if _, _, dictionaries := sizes(t, p); dictionaries != 1 || digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
-		t.Errorf("%d dictionaries, or the rows differ from a rebuilt projection", dictionaries)
-	}
-}
-
 // A damaged compressed record, or a missing dictionary, is reported as corruption.
 func TestPackedDamage(t *testing.T) {
 	w := newWorld(t)

@@ -78,6 +78,7 @@ type Projection struct {
 	gathered    int                          // events in the batch
 	changed     map[aggregate.Key]struct{}   // records changed by those events
 	fresh       map[events.EffectID]struct{} // effects created by those events
+	charges     map[events.EffectID]charge   // the latest charges of the effects that they changed
 	positions   positions                    // positions of those events, by effect
 	window      int                          // defaults to catchUpWindow; smaller in tests
 	reopenDelay time.Duration                // defaults to minReopenDelay; shorter in tests

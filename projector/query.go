@@ -58,6 +58,7 @@ func (q *Queries) Serve() map[wire.Verb]endpoint.Serve {
 		wire.PermitPending: q.failOnUnread(endpoint.Decoded(q.pending)),
 		wire.TaskGet:       q.failOnUnread(endpoint.Decoded(q.task)),
 		wire.TaskList:      q.failOnUnread(endpoint.Decoded(q.tasks)),
+		wire.LedgerReport:  q.failOnUnread(endpoint.Decoded(q.report)),
 		wire.RunGet:        q.failOnUnread(endpoint.Decoded(q.run)),
 		wire.OperationList: endpoint.Decoded(q.operations),
 		wire.LedgerStatus:  endpoint.Decoded(q.status),

@@ -88,6 +88,7 @@ func (p *Projection) swapStore(ctx context.Context, l log, next *Projection) err
 	}
 	p.db, p.views, p.monitor, p.stored, p.backlog = next.db, next.views, next.monitor, next.stored, next.backlog
 	p.batch, p.gathered, p.changed, p.fresh, p.positions, p.unflushed = next.batch, next.gathered, next.changed, next.fresh, next.positions, next.unflushed
+	p.charges = next.charges
 	p.publishView(p.db)
 	p.base.Evict(p.latest.Load(), p.opts.Resident) // the previous view is closed
 	p.state.Store(p.base.Branch())

@@ -232,7 +232,7 @@ func (s *Scratch) Leave(state *aggregate.State) error {
 	if err := s.open(); err != nil {
 		return err
 	}
-	if err := errors.Join(s.commitPuts(), s.store(state, s.dirty), s.db.Set(formatKey(), []byte(format), pebble.NoSync), s.monitor.guard(s.db.Flush)); err != nil {
+	if err := errors.Join(s.commitPuts(), s.store(state, s.dirty), s.db.Set(formatKey(), []byte(scratchFormat), pebble.NoSync), s.monitor.guard(s.db.Flush)); err != nil {
 		return err
 	}
 	s.closed = true
@@ -246,7 +246,7 @@ func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
 		return nil, nil, errors.Join(err, s.Close())
 	}
 	found, err := get(s.db, formatKey())
-	if err == nil && string(found) != format {
+	if err == nil && string(found) != scratchFormat {
 		err = fmt.Errorf("%w: the store was created by another version of effectd", ErrRebuild)
 	}
 	if err == nil {

@@ -72,7 +72,7 @@ func (s *Stored) open(dir string) error {
 		return err
 	}
 	found, err := get(db, formatKey())
-	if errors.Is(err, pebble.ErrNotFound) || err == nil && !isReadableFormat(found) {
+	if errors.Is(err, pebble.ErrNotFound) || err == nil && string(found) != format {
 		return fmt.Errorf("%w: the store was created by another version of effectd", ErrRebuild)
 	}
 	if err != nil {

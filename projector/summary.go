@@ -2,7 +2,6 @@ package projector
 
 import (
 	"encoding/binary"
-	"errors"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -24,14 +23,22 @@ func summaryOf(e *aggregate.Effect) []byte {
 	if e.Settled != nil {
 		reason, outcome = e.Settled.Reason, e.Settled.Outcome
 	}
+	var settledRef, completedRef string
+	if e.Settled != nil {
+		settledRef = e.Settled.ProviderRef
+	}
+	if e.Completion != nil {
+		completedRef = e.Completion.ProviderRef
+	}
 	c := &e.Prepared.Context
 	return keyOf(tableCreated, string(binary.BigEndian.AppendUint64(nil, uint64(e.CreatedAt))), string(e.State), string(e.Operation()), string(e.TaskID()), string(c.RunID),
-		e.Prepared.Binding.Resource, string(outcome), string(reason), string(e.Principal), c.Subject)[1:]
+		e.Prepared.Binding.Resource, string(outcome), string(reason), string(e.Principal), c.Subject,
+		string(c.CausalID), e.BusinessKey(), settledRef, completedRef)[1:]
 }
 
 // readSummary decodes the output of [summaryOf].
 func readSummary(b []byte) (*wire.Effect, error) {
-	var all [10]string
+	var all [14]string
 	for i := range all {
 		var err error
 		if all[i], b, err = cutName(b); err != nil {
@@ -42,21 +49,21 @@ func readSummary(b []byte) (*wire.Effect, error) {
 		return nil, errMalformedName
 	}
 	return &wire.Effect{CreatedAt: events.Instant(binary.BigEndian.Uint64([]byte(all[0]))), State: wire.State(all[1]), Operation: events.OperationName(all[2]), TaskID: events.TaskID(all[3]),
-		RunID: events.RunID(all[4]), Resource: all[5], Outcome: events.Outcome(all[6]), Reason: events.Reason(all[7]), Principal: events.Principal(all[8]), Subject: all[9]}, nil
+		RunID: events.RunID(all[4]), Resource: all[5], Outcome: events.Outcome(all[6]), Reason: events.Reason(all[7]), Principal: events.Principal(all[8]), Subject: all[9],
+		CausalID: events.CausalID(all[10]), BusinessKey: all[11], ProviderRef: all[12], Completion: &wire.Completion{ProviderRef: all[13]}}, nil
 }
 
-// rulesOut reports whether an effect's summary proves that it does not match the filter.
-func (f *filter) rulesOut(rows pebble.Reader, id events.EffectID) (bool, error) {
-	value, err := get(rows, append(createdPrefix(f.caller.Tenant), id...))
-	if errors.Is(err, pebble.ErrNotFound) || err == nil && len(value) == 0 {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
+// rulesOut reports whether an effect's summary proves that it does not match the filter. If value
+// is empty, it looks the summary up.
+func (f *filter) rulesOut(rows pebble.Reader, id events.EffectID, value []byte) (_ bool, err error) {
+	if len(value) == 0 {
+		if value, err = getOptional(rows, append(createdPrefix(f.caller.Tenant), id...)); len(value) == 0 {
+			return false, err
+		}
 	}
 	is, err := readSummary(value)
 	if err != nil {
 		return false, err
 	}
-	return !f.matches(is) || !f.unindexed.Matches(is) || f.ownOnly && is.Principal != f.caller.Principal, nil
+	return !f.matches(is) || !f.unindexed.Matches(is) || !f.search.Matches(is) || f.ownOnly && is.Principal != f.caller.Principal, nil
 }

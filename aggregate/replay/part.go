@@ -15,6 +15,7 @@ type Part struct {
 	Operation events.OperationName
 	Since     events.Instant // created at or after
 	Until     events.Instant // created before
+	Search    aggregate.Search
 	wire.EffectFilter
 }
 

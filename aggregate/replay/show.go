@@ -76,7 +76,7 @@ func (m Moment) effects(part Part) []*wire.Effect {
 	var out []*wire.Effect
 	m.State.EachEffect(func(e *aggregate.Effect) bool {
 		if part.includesEffect(m.State, e) {
-			if v := m.State.View(e, m.Time); (part.State == "" || part.State == v.State) && part.Matches(v) {
+			if v := m.State.View(e, m.Time); (part.State == "" || part.State == v.State) && part.Matches(v) && part.Search.Matches(v) {
 				out = append(out, v)
 			}
 		}

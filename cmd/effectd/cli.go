@@ -39,6 +39,7 @@ type cli struct {
 	Approve     approveCmd     `cmd:"" group:"people" help:"Approve a pending effect with your signature."`
 	Deny        denyCmd        `cmd:"" group:"people" help:"Deny a pending effect with your signature, so that it is never sent."`
 	Task        taskCmd        `cmd:"" group:"people" help:"Open, show and close tasks, which hold the budgets for effects."`
+	Report      reportCmd      `cmd:"" group:"people" help:"Total the amounts spent and held, by day, month, task, operation or principal."`
 	Pause       pauseCmd       `cmd:"" group:"people" help:"Stop new requests and sends: all of them, or those of one operation, task or producer."`
 	Resume      resumeCmd      `cmd:"" group:"people" help:"Lift the pause with the same selector, so that waiting effects are sent."`
 	Revoke      revokeCmd      `cmd:"" group:"people" help:"Cancel any user's effect before it is sent."`

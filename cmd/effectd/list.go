@@ -1,9 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/aggregate/sheet"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -17,12 +21,14 @@ type listCmd struct {
 	Task      string `short:"t" placeholder:"ID" help:"Filter by task."`
 	RunID     string `name:"run-id" placeholder:"ID" help:"Filter by run."`
 	Resource  string `placeholder:"TEXT" help:"Filter by resource, as shown by effectd get."`
+	Search    string `placeholder:"TEXT" help:"Filter by a part of the resource, step, run, provider reference or business key, ignoring case."`
 	Outcome   string `enum:",succeeded,failed,partial,no_effect" default:"" placeholder:"OUTCOME" help:"Filter by outcome: succeeded, failed, partial or no_effect."`
 	Reason    string `placeholder:"WORD" help:"Filter by the reason why an effect is refused, settled or unknown, such as timeout."`
 	User      string `placeholder:"NAME" help:"Filter by the user who requested the effect."`
 	Subject   string `placeholder:"WHO" help:"Filter by the subject on whose behalf the effect was requested."`
 	Since     string `placeholder:"TIME|1h" help:"Show only effects created at or after this time, or this long ago."`
 	Until     string `placeholder:"TIME|1h" help:"Show only effects created before this time, or this long ago."`
+	CSV       bool   `name:"csv" help:"Print all matching effects as CSV for a spreadsheet."`
 	paging
 	asOf
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
@@ -30,8 +36,12 @@ type listCmd struct {
 
 // Run implements the command.
 func (c *listCmd) Run(e *env) error {
+	if c.CSV && c.Limit == defaultPageRows {
+		c.Limit = maxPageRows
+	}
+	c.All = c.All || c.CSV
 	r, err := c.request(e)
-	if err != nil {
+	if err := cmp.Or(checkCSV(e, c.CSV), err); err != nil {
 		return err
 	}
 	if c.AsOf != "" {
@@ -39,11 +49,12 @@ func (c *listCmd) Run(e *env) error {
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		var unknown []wire.Effect
+		var export sheet.Effects
 		err := c.eachPage(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
 			list, err := l.List(ctx, r)
 			if err == nil {
-				e.show(list, func(p *page) { effectRows(p, list.Items, e.now()) })
+				c.showPage(e, &export, list, list.Items, e.now())
 			}
 			for _, x := range list.Items {
 				if x.State == wire.StateUnknown && x.Acknowledged == nil {
@@ -52,16 +63,30 @@ func (c *listCmd) Run(e *env) error {
 			}
 			return list.Cursor, err
 		})
-		if len(unknown) > 0 {
+		if c.CSV && err == nil {
+			_, _ = e.out.Write(export.CSV()) // the sink records a write error
+		}
+		if len(unknown) > 0 && !c.CSV {
 			e.adviseUnknowns(unknown...)
 		}
 		return err
 	})
 }
 
+// showPage prints the effects of a reply or, with --csv, adds them to the export.
+func (c *listCmd) showPage(e *env, export *sheet.Effects, reply any, effects []wire.Effect, now time.Time) {
+	if !c.CSV {
+		e.show(reply, func(p *page) { effectRows(p, effects, now) })
+		return
+	}
+	for i := range effects {
+		export.Add(&effects[i])
+	}
+}
+
 func (c *listCmd) request(e *env) (wire.ListRequest, error) {
 	r := wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
-		Limit: c.Limit, MinPosition: c.MinPosition, EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID), Resource: c.Resource,
+		Search: c.Search, Limit: c.Limit, MinPosition: c.MinPosition, EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID), Resource: c.Resource,
 			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: events.Principal(c.User), Subject: c.Subject}}
 	var err error
 	if r.Since, err = parseTime("since", c.Since, e.now(), -1); err != nil {
@@ -78,15 +103,20 @@ func (c *listCmd) runAsOf(e *env, r wire.ListRequest) error {
 		return err
 	}
 	part := replay.Part{Tenant: c.tenant(), Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter}
+	part.Search = aggregate.SearchFor(r.Search)
 	part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
 	part.Until, _ = events.ParseInstant(r.Until)
+	var export sheet.Effects
 	err = c.eachPage(e, func(cursor string) (string, error) {
 		list := snapshot.List(part, events.EffectID(cursor), int(c.Limit))
-		e.show(list, func(p *page) { effectRows(p, deref(list.Items), snapshot.Time.Time()) })
+		c.showPage(e, &export, list, deref(list.Items), snapshot.Time.Time())
 		return list.Cursor, nil
 	})
 	if err != nil {
 		return err
+	}
+	if c.CSV {
+		_, _ = e.out.Write(export.CSV())
 	}
 	return e.reportDamage(damage)
 }

@@ -1,5 +1,11 @@
 package main
 
+// The default and the maximum of --limit.
+const (
+	defaultPageRows = 50
+	maxPageRows     = 500
+)
+
 // paging holds the pagination flags.
 type paging struct {
 	Limit  int64  `default:"50" placeholder:"N" help:"Maximum rows per page (default: ${default})."`

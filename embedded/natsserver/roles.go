@@ -22,14 +22,14 @@ var verbsByRole = map[events.Role][]wire.Verb{
 	events.RoleOperator: {
 		wire.TaskOpen, wire.TaskAmend, wire.TaskCloseVerb, wire.TaskGet, wire.TaskList,
 		wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.RunGet, wire.PermitRevoke, wire.LedgerConfirm,
-		wire.LedgerPause, wire.LedgerResume,
+		wire.LedgerPause, wire.LedgerResume, wire.LedgerReport,
 		wire.ArchiveRun, wire.ArchiveStatus,
 		wire.EffectResponse, wire.EffectReconcile, wire.EffectSettle, wire.EffectAcknowledge, wire.DenialsRead, wire.PayloadShred,
 		wire.ProofInclusion, wire.ProofConsistency, wire.LedgerUsage, wire.LedgerUpgrade,
 	},
 	events.RoleApprover: {wire.PermitPending, wire.PermitApprove, wire.PermitDeny, wire.EffectGet, wire.EffectList, wire.EffectHistory, wire.ProofInclusion},
 	events.RoleAuditor: {wire.EffectGet, wire.ArchiveStatus, wire.EffectList, wire.EffectHistory, wire.RunGet, wire.TaskGet, wire.TaskList, wire.DenialsRead,
-		wire.ProofInclusion, wire.ProofConsistency, wire.LedgerUsage},
+		wire.ProofInclusion, wire.ProofConsistency, wire.LedgerUsage, wire.LedgerReport},
 	events.RoleExecutor: {},
 }
 

@@ -61,7 +61,7 @@ func Verbs() []Verb {
 		PermitPending, PermitApprove, PermitDeny, PermitRevoke, EffectReconcile, EffectSettle, EffectAcknowledge,
 		RunCancel, RunFinish, RunGet, OperationList, LedgerStatus, EffectHistory, LedgerConfirm, DenialsRead,
 		TaskList, PayloadShred, ProofInclusion, ProofConsistency, LedgerUsage, LedgerUpgrade, EffectResponse,
-		LedgerPause, LedgerResume,
+		LedgerPause, LedgerResume, LedgerReport,
 		ArchiveRun, ArchiveStatus,
 	}
 }
@@ -172,6 +172,9 @@ type (
 		TaskID    events.TaskID        `json:"task_id,omitzero"`
 		Subtasks  bool                 `json:"subtasks,omitzero"` // include the descendants of TaskID
 		EffectFilter
+		// Search selects the effects whose resource, causal id, run id, provider reference or
+		// business key contains this text, ignoring case.
+		Search      string `json:"search,omitzero"`
 		Since       string `json:"since,omitzero"`
 		Until       string `json:"until,omitzero"`
 		Limit       int64  `json:"limit,omitzero"`

@@ -154,7 +154,7 @@ func (r *ListRequest) check() *Error {
 		}
 	}
 	return firstError(r.EffectFilter.check(), CheckOptionalToken("operation", r.Operation), CheckOptionalID("task_id", r.TaskID), CheckOptionalTime("since", r.Since),
-		CheckOptionalTime("until", r.Until), CheckAmount("limit", r.Limit), CheckPosition("min_position", r.MinPosition))
+		CheckOptionalTime("until", r.Until), CheckOptionalID("search", r.Search), CheckAmount("limit", r.Limit), CheckPosition("min_position", r.MinPosition))
 }
 
 func (r *HistoryRequest) check() *Error {

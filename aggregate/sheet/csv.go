@@ -1,0 +1,73 @@
+package sheet
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// A file is a CSV file under construction. Package encoding/csv cannot quote every text (S1).
+type file struct {
+	bytes []byte
+	inRow bool
+}
+
+// bare adds cells that need no quotes, such as numbers, dates and column names.
+func (f *file) bare(cells ...string) {
+	for _, c := range cells {
+		if f.inRow {
+			f.bytes = append(f.bytes, ',')
+		}
+		f.bytes, f.inRow = append(f.bytes, c...), true
+	}
+}
+
+// text adds cells with untrusted text.
+func (f *file) text(cells ...string) {
+	for _, c := range cells {
+		f.bare(quote(c))
+	}
+}
+
+func (f *file) endRow() { f.bytes, f.inRow = append(f.bytes, "\r\n"...), false }
+
+// finish returns the contents of the file (S3).
+func (f *file) finish() []byte {
+	if slices.ContainsFunc(f.bytes, func(b byte) bool { return b >= utf8.RuneSelf }) {
+		return append([]byte("\ufeff"), f.bytes...)
+	}
+	return f.bytes
+}
+
+func quote(text string) string {
+	if text == "" {
+		return ""
+	}
+	var b strings.Builder
+	b.WriteByte('"')
+	if isFormula(text) {
+		b.WriteByte('\'')
+	}
+	for _, r := range text {
+		switch {
+		case r == '"':
+			b.WriteString(`""`)
+		case unicode.IsControl(r):
+			fmt.Fprintf(&b, `\u%04x`, r)
+		default:
+			b.WriteRune(r)
+		}
+	}
+	b.WriteByte('"')
+	return b.String()
+}
+
+// isFormula reports whether a spreadsheet may evaluate text. Some ignore leading spaces, and some
+// accept the full-width operators.
+func isFormula(text string) bool {
+	text = strings.TrimLeftFunc(text, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) })
+	first, _ := utf8.DecodeRuneInString(text)
+	return strings.ContainsRune("=+-@＝＋－＠", first)
+}

@@ -1,0 +1,89 @@
+package sheet
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Effects collects effects for an export with one row for each effect. The columns depend on the
+// units of all effects. The zero value is an empty export.
+type Effects struct {
+	rows  []effectRow
+	units map[events.Unit]bool
+}
+
+type effectRow struct {
+	cells       string // the encoded columns before the amounts
+	spent, held events.Amounts
+}
+
+var effectColumns = []string{"created_at", "effect_id", "state", "outcome", "completion", "reason", "operation", "resource",
+	"task", "run_id", "causal_id", "principal", "subject", "provider_ref", "business_key"}
+
+// Add appends a row.
+func (e *Effects) Add(x *wire.Effect) {
+	var completion wire.Completion
+	if x.Completion != nil {
+		completion = *x.Completion
+	}
+	row := effectRow{spent: events.Amounts{}}
+	reason := x.Reason
+	if x.Unknown != nil {
+		reason = x.Unknown.Reason
+	}
+	var f file
+	f.bare(x.CreatedAt.Time().Format(time.RFC3339))
+	f.text(string(x.EffectID), string(x.State), string(x.Outcome), string(completion.Outcome), string(reason), string(x.Operation),
+		x.Resource, string(x.TaskID), string(x.RunID), string(x.CausalID), string(x.Principal), x.Subject,
+		cmp.Or(x.ProviderRef, completion.ProviderRef), x.BusinessKey)
+	row.cells = string(f.bytes)
+
+	costs := []events.Amounts{x.Cost, completion.Cost}
+	for _, c := range x.Contradicted {
+		costs = append(costs, c.Cost)
+	}
+	for _, cost := range costs {
+		for u, n := range cost {
+			row.spent[u] = min(row.spent[u]+n, events.MaxAmount)
+		}
+	}
+	if !x.State.Terminal() {
+		row.held = words.OwnLines(x.TaskID, x.Reservation)
+	}
+	if e.units == nil {
+		e.units = map[events.Unit]bool{}
+	}
+	for _, amounts := range []events.Amounts{row.spent, row.held, x.MaxCost} {
+		for u := range amounts {
+			e.units[u] = true
+		}
+	}
+	e.rows = append(e.rows, row)
+}
+
+// CSV returns the export. Each cost unit has the columns spent_UNIT and held_UNIT.
+func (e *Effects) CSV() []byte {
+	delete(e.units, aggregate.UnitEffects)
+	units := slices.Sorted(maps.Keys(e.units))
+	var f file
+	f.bare(effectColumns...)
+	for _, u := range units {
+		f.text("spent_"+string(u), "held_"+string(u))
+	}
+	f.endRow()
+	for _, row := range e.rows {
+		f.bare(row.cells)
+		for _, u := range units {
+			f.bare(words.Number(row.spent[u]), words.Number(row.held[u]))
+		}
+		f.endRow()
+	}
+	return f.finish()
+}

@@ -1,0 +1,97 @@
+package sheet
+
+import (
+	"bytes"
+	"encoding/csv"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+func reportOf(tasks ...events.TaskID) []byte {
+	r := wire.Report{Units: map[events.Unit]wire.Currency{"usd_cents": {Code: "USD", Exponent: 2}}}
+	for _, task := range tasks {
+		r.Items = append(r.Items, wire.ReportRow{Day: "2026-01-31", TaskID: task, Spending: wire.Spending{Unit: "usd_cents", Count: 2, Spent: 125005, Held: 7}})
+	}
+	return Report(&r, []wire.Dimension{wire.ByDay, wire.ByTask})
+}
+
+// S2, S3.
+func TestReport(t *testing.T) {
+	const want = "day,task,parent,unit,count,spent,held,unknown,currency,spent_decimal,held_decimal,unknown_decimal\r\n" +
+		`2026-01-31,"shop",,"usd_cents",2,125005,7,0,"USD",1250.05,0.07,0.00` + "\r\n"
+	if got := string(reportOf("shop")); got != want {
+		t.Errorf("got\n%s", got)
+	}
+	if got := string(reportOf("café")); got != "\ufeff"+strings.Replace(want, "shop", "café", 1) {
+		t.Errorf("got\n%q", got)
+	}
+}
+
+// S1, S4.
+func TestTextStaysText(t *testing.T) {
+	for text, want := range map[events.TaskID]string{
+		"=1+1": "'=1+1", "+1": "'+1", "-1": "'-1", "@SUM(A1)": "'@SUM(A1)", " =1": "' =1", "＝1": "'＝1", "\t=1": `'\u0009=1`,
+		`a",=1+1,"b`: `a",=1+1,"b`, "a\n=1": `a\u000a=1`, "\x1b[2J": `\u001b[2J`, "a=1": "a=1", "日本語": "日本語",
+	} {
+		rows, err := csv.NewReader(bytes.NewReader(reportOf(text))).ReadAll()
+		if err != nil || len(rows) != 2 || rows[1][1] != want {
+			t.Errorf("%q: got %q, %v", text, rows, err)
+		}
+	}
+}
+
+func TestEffects(t *testing.T) {
+	var e Effects
+	reservation := []events.ReservationLine{{TaskID: "a", Unit: "effects", Amount: 1}, {TaskID: "a", Unit: "yen", Amount: 9}, {TaskID: "top", Unit: "yen", Amount: 9}}
+	e.Add(&wire.Effect{EffectID: "E1", State: wire.StateUnknown, Unknown: &wire.Unknown{Reason: events.ReasonTimeout}, TaskID: "a", Reservation: reservation})
+	e.Add(&wire.Effect{EffectID: "E2", State: wire.StateSettled, Outcome: events.OutcomeSucceeded, TaskID: "a", Resource: "=1+1", Reservation: reservation,
+		Cost: events.Amounts{"calls": 1}, Contradicted: []events.Contradicted{{Cost: events.Amounts{"calls": 2}}},
+		Completion: &wire.Completion{Outcome: events.OutcomeFailed, ProviderRef: "job", Cost: events.Amounts{"calls": 4}}})
+	want := strings.Join(effectColumns, ",") + `,"spent_calls","held_calls","spent_yen","held_yen"` + "\r\n" +
+		`1970-01-01T00:00:00Z,"E1","unknown",,,"timeout",,,"a",,,,,,,0,0,0,9` + "\r\n" +
+		`1970-01-01T00:00:00Z,"E2","settled","succeeded","failed",,,"'=1+1","a",,,,,"job",,7,0,0,0` + "\r\n"
+	if got := string(e.CSV()); got != want {
+		t.Errorf("got\n%s", got)
+	}
+}
+
+// S1 and S3 with a real spreadsheet and its default settings.
+func TestLibreOffice(t *testing.T) {
+	tiertest.Soak(t)
+	program, err := exec.LookPath("soffice")
+	if err != nil {
+		t.Skip("needs LibreOffice: .ci/tools --thorough installs it")
+	}
+	dir := t.TempDir()
+	// The last row is not escaped, which shows that this import evaluates formulas.
+	text := append(reportOf("=1+1", "Zürich 日本語", "a;=2+2"), "=3+3\r\n"...)
+	if err := os.WriteFile(filepath.Join(dir, "report.csv"), text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	convert := exec.CommandContext(t.Context(), program, "-env:UserInstallation=file://"+dir, "--headless", "--convert-to", "fods", "report.csv")
+	convert.Dir = dir
+	if out, err := convert.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	document, err := os.ReadFile(filepath.Join(dir, "report.fods"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, cells, _ := strings.Cut(string(document), "<office:body>")
+	for _, want := range []string{"<text:p>day</text:p>", "=1+1</text:p>", "<text:p>Zürich 日本語</text:p>", "<text:p>a;=2+2</text:p>",
+		`office:value="1250.05"`, `table:formula="of:=3+3"`} {
+		if !strings.Contains(cells, want) {
+			t.Errorf("the document lacks %s", want)
+		}
+	}
+	if strings.Count(cells, "table:formula") != 1 || t.Failed() {
+		t.Errorf("want exactly one formula in\n%s", cells)
+	}
+}

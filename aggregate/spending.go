@@ -1,0 +1,60 @@
+package aggregate
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// ChargedAt returns the time at which reports count an effect. That is the time of its admission
+// or, if only another copy of the ledger can have admitted it, the time at which it was prepared.
+// It is zero for an effect that has never been able to cost anything, and never changes after that.
+func (e *Effect) ChargedAt() events.Instant {
+	switch {
+	case e.Admission != nil:
+		return e.Admission.Receipt.CommittedAt
+	case e.Unknown != nil || e.Settled != nil:
+		return e.CreatedAt
+	}
+	return 0
+}
+
+// Spending returns the amounts that an effect contributes to the accounts of its task and of every
+// ancestor, ordered by unit.
+func (e *Effect) Spending() (all []wire.Spending) {
+	if e.Settled != nil {
+		for u, amount := range e.spent() {
+			all = append(all, wire.Spending{Unit: u, Count: 1, Spent: clampAmount(amount)})
+		}
+	}
+	if e.holdsReservation() {
+		for _, l := range e.reservation() {
+			if l.TaskID != e.TaskID() {
+				continue
+			}
+			held := wire.Spending{Unit: l.Unit, Count: 1, Held: l.Amount}
+			if e.State == wire.StateUnknown {
+				held.Unknown = l.Amount
+			}
+			all = append(all, held)
+		}
+	}
+	slices.SortFunc(all, func(a, b wire.Spending) int { return cmp.Compare(a.Unit, b.Unit) })
+	return all
+}
+
+// Observable returns which effects of an operation's version [State.MaySee] allows for an operator
+// or auditor. If task is not empty, it considers only the effects of exactly that task.
+func (s *State) Observable(who events.User, name events.OperationName, version int64, task events.TaskID) policy.Coverage {
+	op := s.Operation(name, version)
+	if op == nil {
+		return policy.CoversAll
+	}
+	versions := s.versions(name)
+	return s.rules.policy.Coverage(policy.Request{Action: policy.ActionObserve, Tenant: who.Tenant, Principal: who.Principal,
+		Role: who.Role, Operation: name, Context: policy.Context{Task: task, Version: version, Lacks: versions.Lack,
+			Free: versions.Free, Supports: s.visibleGuarantees(op.Contract)}})
+}

@@ -1,0 +1,31 @@
+package words
+
+import (
+	"strings"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// UnitsOf returns the currencies that a report specifies.
+func UnitsOf(r *wire.Report) Units {
+	units := Units{}
+	for u, c := range r.Units {
+		units[u] = Currency(c)
+	}
+	return units
+}
+
+// Restriction explains, without a capital or period, why a report may be incomplete.
+func Restriction(operations []events.OperationName) string {
+	const most = 8
+	var names []string
+	for _, name := range operations[:min(len(operations), most)] {
+		names = append(names, string(name))
+	}
+	text := strings.Join(names, ", ")
+	if len(operations) > most {
+		text += " and " + Count(len(operations)-most, "other operation", "other operations")
+	}
+	return "these figures may be incomplete, because the policy limits which effects of " + text + " you may observe"
+}

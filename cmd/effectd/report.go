@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/sheet"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// reportCmd totals spending.
+type reportCmd struct {
+	target
+	Since string           `placeholder:"TIME|1h" help:"Count only effects admitted at or after this time or date (UTC), or this long ago."`
+	Until string           `placeholder:"TIME|1h" help:"Count only effects admitted before this time or date (UTC), or this long ago."`
+	By    []wire.Dimension `enum:"day,month,task,operation,principal" placeholder:"GROUP" help:"Group by day, month, task, operation or principal. Separate several with commas."`
+	// a pointer, so that an unset shell variable does not select the whole tenant
+	Task *string `short:"t" placeholder:"ID" help:"Count only this task and its descendants."`
+	CSV  bool    `name:"csv" help:"Print CSV for a spreadsheet."`
+}
+
+// Run implements the command.
+func (c *reportCmd) Run(e *env) error {
+	r, err := c.request(e)
+	if err != nil {
+		return err
+	}
+	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		report, err := wire.ReadWholeReport(r, func(r wire.ReportRequest) (wire.Report, error) { return l.Report(ctx, r) })
+		if err != nil {
+			return err
+		}
+		if c.CSV {
+			_, _ = e.out.Write(sheet.Report(&report, c.By)) // the sink records a write error
+		} else {
+			e.show(report, func(p *page) { reportRows(p, &report, c.By) })
+		}
+		if !e.json && slices.ContainsFunc(report.Items, func(r wire.ReportRow) bool { return r.Parent != "" }) {
+			e.note("a task includes its descendants, so only the rows without a parent add up to the total")
+		}
+		if len(report.Restricted) > 0 {
+			e.note("warning: %s", words.Restriction(report.Restricted))
+		}
+		return nil
+	})
+}
+
+func (c *reportCmd) request(e *env) (r wire.ReportRequest, err error) {
+	if err := checkCSV(e, c.CSV); err != nil {
+		return r, err
+	}
+	if c.Task != nil {
+		if r.TaskID = events.TaskID(*c.Task); r.TaskID == "" {
+			return r, clierr.Usage("the value of --task is empty", "specify a task, or omit the flag to count all tasks")
+		}
+	}
+	r.By = c.By
+	if r.Since, err = parseTime("since", c.Since, e.now(), -1); err != nil {
+		return r, err
+	}
+	r.Until, err = parseTime("until", c.Until, e.now(), -1)
+	return r, err
+}
+
+// checkCSV rejects --csv together with --json.
+func checkCSV(e *env, csv bool) error {
+	if csv && e.json {
+		return clierr.Usage("--csv and --json cannot be combined", "choose one format")
+	}
+	return nil
+}
+
+// reportRows shows the rows of a report, followed by its totals if it is grouped.
+func reportRows(p *page, r *wire.Report, by []wire.Dimension) {
+	if len(r.Totals) == 0 {
+		p.line("nothing was spent or is held")
+		return
+	}
+	units := words.UnitsOf(r)
+	figures := func(labels []string, s wire.Spending) {
+		amount := func(n int64) string {
+			if _, known := units.Currency(s.Unit); known {
+				return strings.ReplaceAll(units.Format(s.Unit, n), "\u202f", "")
+			}
+			return words.Number(n)
+		}
+		p.row(append(slices.Clone(labels), string(s.Unit), words.Number(s.Count), amount(s.Spent), amount(s.Held), amount(s.Unknown))...)
+	}
+	var labels []string
+	for _, d := range by {
+		if labels = append(labels, strings.ToUpper(string(d))); d == wire.ByTask {
+			labels = append(labels, "PARENT")
+		}
+	}
+	p.row(append(slices.Clone(labels), "UNIT", "COUNT", "SPENT", "HELD", "UNKNOWN")...)
+	for i := range r.Items {
+		labels = labels[:0]
+		for _, d := range by {
+			if labels = append(labels, r.Items[i].Label(d)); d == wire.ByTask {
+				labels = append(labels, string(r.Items[i].Parent))
+			}
+		}
+		figures(labels, r.Items[i].Spending)
+	}
+	if len(by) > 0 {
+		clear(labels)
+		labels[0] = "(total)"
+		for _, total := range r.Totals {
+			figures(labels, total)
+		}
+	}
+}

@@ -1,0 +1,138 @@
+package wire
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/effectd/effectd/events"
+)
+
+// LedgerReport totals the spending of the caller's tenant.
+const LedgerReport Verb = "ledger.report"
+
+// A Dimension is an attribute by which a report groups effects.
+type Dimension string
+
+// The dimensions. Days and months are in UTC.
+const (
+	ByDay       Dimension = "day"
+	ByMonth     Dimension = "month"
+	ByTask      Dimension = "task"
+	ByOperation Dimension = "operation"
+	ByPrincipal Dimension = "principal"
+)
+
+// MaxReportRows is the maximum and default number of rows in a page of a report.
+const MaxReportRows = 5000
+
+// ReportRequest selects the effects that were admitted in [Since, Until), and groups them.
+type ReportRequest struct {
+	Since       string        `json:"since,omitzero"`
+	Until       string        `json:"until,omitzero"`
+	By          []Dimension   `json:"by,omitempty"`
+	TaskID      events.TaskID `json:"task_id,omitzero"` // includes the task's descendants
+	Limit       int64         `json:"limit,omitzero"`
+	Cursor      string        `json:"cursor,omitzero"`
+	MinPosition string        `json:"min_position,omitzero"`
+}
+
+func (r *ReportRequest) check() *Error {
+	for i, d := range r.By {
+		if refusal := CheckOneOf("by", d, ByDay, ByMonth, ByTask, ByOperation, ByPrincipal); refusal != nil {
+			return refusal
+		}
+		if slices.Contains(r.By[:i], d) {
+			return FieldError(InvalidRequest, "by", "lists "+string(d)+" twice")
+		}
+	}
+	if r.Limit < 0 || r.Limit > MaxReportRows {
+		return FieldError(InvalidRequest, "limit", "must be an integer from 1 to "+strconv.Itoa(MaxReportRows))
+	}
+	return firstError(CheckOptionalTime("since", r.Since), CheckOptionalTime("until", r.Until),
+		CheckOptionalID("task_id", r.TaskID), CheckPosition("min_position", r.MinPosition))
+}
+
+// A Spending totals some effects in one unit. Like a [Budget], it stops at [events.MaxAmount].
+type Spending struct {
+	Unit events.Unit `json:"unit"`
+	// Count is the number of effects that hold a reservation or were charged in the unit.
+	Count   int64 `json:"count"`
+	Spent   int64 `json:"spent"`
+	Held    int64 `json:"held"`    // reserved by unsettled effects
+	Unknown int64 `json:"unknown"` // the part of Held that unknown effects reserve
+}
+
+// Add adds the figures of other to s.
+func (s *Spending) Add(other Spending) {
+	s.Count = min(s.Count+other.Count, events.MaxAmount)
+	s.Spent = min(s.Spent+other.Spent, events.MaxAmount)
+	s.Held = min(s.Held+other.Held, events.MaxAmount)
+	s.Unknown = min(s.Unknown+other.Unknown, events.MaxAmount)
+}
+
+// A ReportRow totals one group in one unit. Only the requested dimensions are set.
+type ReportRow struct {
+	Day   string `json:"day,omitzero"`   // such as 2026-01-31
+	Month string `json:"month,omitzero"` // such as 2026-01
+	// A task's row includes its descendants, which also have their own rows.
+	TaskID    events.TaskID        `json:"task_id,omitzero"`
+	Parent    events.TaskID        `json:"parent,omitzero"` // absent for the report's topmost tasks
+	Operation events.OperationName `json:"operation,omitzero"`
+	Principal events.Principal     `json:"principal,omitzero"`
+	Spending
+}
+
+// Label returns the row's value in a dimension.
+func (r *ReportRow) Label(d Dimension) string {
+	switch d {
+	case ByDay:
+		return r.Day
+	case ByMonth:
+		return r.Month
+	case ByTask:
+		return string(r.TaskID)
+	case ByOperation:
+		return string(r.Operation)
+	case ByPrincipal:
+		return string(r.Principal)
+	}
+	return ""
+}
+
+// A Currency specifies how to display a unit. An amount n is worth n / 10^Exponent of the currency.
+type Currency struct {
+	Code     string `json:"currency"`
+	Exponent int    `json:"exponent"`
+}
+
+// Report is the reply of ledger.report.
+type Report struct {
+	// Items is ordered by the requested dimensions, and then by unit.
+	Items []ReportRow `json:"items"`
+	// Totals covers all pages, and counts each effect once. It is ordered by unit.
+	Totals []Spending `json:"totals"`
+	// Units has the currency of each unit for which the node knows one.
+	Units map[events.Unit]Currency `json:"units,omitempty"`
+	// Restricted lists the operations for which the policy may hide effects from the caller. Hidden
+	// effects are not counted.
+	Restricted []events.OperationName `json:"restricted,omitempty"`
+	Cursor     string                 `json:"cursor,omitzero"`
+	Position   events.Position        `json:"position"`
+}
+
+// ReadWholeReport requests every page of a report with readPage, and joins their rows. The other
+// members are those of the last page. On a busy ledger, later pages reflect a later position.
+func ReadWholeReport(r ReportRequest, readPage func(ReportRequest) (Report, error)) (Report, error) {
+	var rows []ReportRow
+	for {
+		page, err := readPage(r)
+		if err != nil {
+			return Report{}, err
+		}
+		rows = append(rows, page.Items...)
+		if r.Cursor = page.Cursor; r.Cursor == "" {
+			page.Items = rows
+			return page, nil
+		}
+	}
+}

@@ -1,0 +1,321 @@
+package projector
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file maintains the rows from which reports are computed (P11).
+
+// A period is a table of sums, and the length of time that each of its rows covers.
+type period struct {
+	table  byte
+	length events.Instant
+}
+
+// periods lists the tables of sums, longest period first.
+var periods = [...]period{{tableDaily, events.Instant(24 * time.Hour)}, {tableHourly, events.Instant(time.Hour)}}
+
+func (p period) start(at events.Instant) events.Instant { return at - at%p.length }
+
+// A group contains the effects that share a row of sums in each period.
+type group struct {
+	operation events.OperationName
+	version   int64
+	task      events.TaskID
+	principal events.Principal
+}
+
+func appendName[S ~string](b []byte, name S) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(name))), name...)
+}
+
+func (g group) append(b []byte) []byte {
+	b = appendName(appendName(appendName(b, g.operation), g.task), g.principal)
+	return binary.AppendUvarint(b, uint64(g.version))
+}
+
+var errMalformedSpending = fmt.Errorf("%w: a row of spending is malformed", pebble.ErrCorruption)
+
+// cutGroup removes an encoded group from the front of b.
+func cutGroup(b []byte) (g group, rest []byte, err error) {
+	var names [3]string
+	for i := range names {
+		if names[i], b, err = cutName(b); err != nil {
+			return g, nil, errMalformedSpending
+		}
+	}
+	version, size := binary.Uvarint(b)
+	if size <= 0 {
+		return g, nil, errMalformedSpending
+	}
+	return group{events.OperationName(names[0]), int64(version), events.TaskID(names[1]), events.Principal(names[2])}, b[size:], nil
+}
+
+// sums is the spending of some effects, ordered by unit.
+type sums []wire.Spending
+
+// add adds other to s, or subtracts it if sign is -1.
+func (s sums) add(other sums, sign int64) sums {
+	for _, o := range other {
+		i, found := slices.BinarySearchFunc(s, o.Unit, func(x wire.Spending, u events.Unit) int { return cmp.Compare(x.Unit, u) })
+		if !found {
+			s = slices.Insert(s, i, wire.Spending{Unit: o.Unit})
+		}
+		// Only Spent is capped. It never decreases, so the result does not depend on the order (P2).
+		x := &s[i]
+		x.Count, x.Held, x.Unknown = x.Count+sign*o.Count, x.Held+sign*o.Held, x.Unknown+sign*o.Unknown
+		x.Spent = min(x.Spent+sign*o.Spent, events.MaxAmount)
+	}
+	return s
+}
+
+// append encodes the units that have effects.
+func (s sums) append(b []byte) []byte {
+	for _, x := range s {
+		if x.Count == 0 {
+			continue
+		}
+		b = appendName(b, x.Unit)
+		for _, n := range [...]int64{x.Count, x.Spent, x.Held, x.Unknown} {
+			b = binary.AppendUvarint(b, uint64(n))
+		}
+	}
+	return b
+}
+
+// readSums appends the sums that b encodes to s.
+func readSums(s sums, b []byte) (sums, error) {
+	for len(b) > 0 {
+		unit, rest, err := cutName(b)
+		if err != nil {
+			return nil, errMalformedSpending
+		}
+		x := wire.Spending{Unit: events.Unit(unit)}
+		for _, to := range [...]*int64{&x.Count, &x.Spent, &x.Held, &x.Unknown} {
+			n, size := binary.Uvarint(rest)
+			if size <= 0 {
+				return nil, errMalformedSpending
+			}
+			*to, rest = int64(n), rest[size:]
+		}
+		s, b = append(s, x), rest
+	}
+	return s, nil
+}
+
+// timeKey returns the prefix of a tenant's rows for an instant in a table of spending.
+func timeKey(table byte, tenant events.Tenant, at events.Instant) []byte {
+	return binary.BigEndian.AppendUint64(keyOf(table, string(tenant)), uint64(at))
+}
+
+// A charge is the spending of one effect.
+type charge struct {
+	tenant events.Tenant
+	at     events.Instant
+	group  group
+	sums   sums
+}
+
+func chargeOf(e *aggregate.Effect) charge {
+	return charge{e.Tenant, e.ChargedAt(), group{e.Operation(), e.Prepared.Binding.OperationVersion, e.TaskID(), e.Principal}, e.Spending()}
+}
+
+func (c *charge) key(id events.EffectID) []byte {
+	return append(timeKey(tableCharge, c.tenant, c.at), id...)
+}
+
+// value returns the charge's row, or nil if it has none.
+func (c *charge) value() []byte {
+	if len(c.sums) == 0 {
+		return nil
+	}
+	return c.sums.append(c.group.append(make([]byte, 0, 96)))
+}
+
+// A bucket identifies a row of sums.
+type bucket struct {
+	table  byte
+	tenant events.Tenant
+	start  events.Instant
+	group  group
+}
+
+func (b bucket) key() []byte { return b.group.append(timeKey(b.table, b.tenant, b.start)) }
+
+// addTo adds an amount to the charge's bucket in each period.
+func (c *charge) addTo(buckets map[bucket]sums, amount sums) {
+	for _, p := range periods {
+		b := bucket{p.table, c.tenant, p.start(c.at), c.group}
+		buckets[b] = buckets[b].add(amount, +1)
+	}
+}
+
+// appendCharged appends the records among touched that can have a charge.
+func appendCharged(to []*aggregate.Effect, s *aggregate.State, touched []aggregate.Key) []*aggregate.Effect {
+	for _, k := range touched {
+		if k.Kind != aggregate.KindEffect {
+			continue
+		}
+		if e := s.Effect(events.EffectID(k.ID)); e != nil && e.ChargedAt() != 0 {
+			to = append(to, e)
+		}
+	}
+	return to
+}
+
+// latestOfEach returns the last of the given records of each effect.
+func latestOfEach(records []*aggregate.Effect) map[events.EffectID]*aggregate.Effect {
+	latest := map[events.EffectID]*aggregate.Effect{}
+	for _, e := range records {
+		latest[e.ID] = e
+	}
+	return latest
+}
+
+// lastRecords returns the final records of the effects that an entry both changes and collects,
+// because no state after a whole entry contains them. s is the state before the entry.
+func lastRecords(s *aggregate.State, e *events.Stored) (last []*aggregate.Effect, _ error) {
+	var branch *aggregate.State
+	applied := 0
+	for i := range e.Events {
+		collected, ok := e.Events[i].Data.(events.Collected)
+		if !ok {
+			continue
+		}
+		for j := range i {
+			id := e.Events[j].EffectID
+			if id == "" || !slices.Contains(collected.Effects, id) {
+				continue
+			}
+			if aggregate.Follows(s, e) != nil {
+				return nil, nil //nolint:nilerr // the entry is rejected when it is applied
+			}
+			if branch == nil {
+				branch = s.Branch()
+			}
+			for ; applied < i; applied++ {
+				branch.ApplyEvent(e, applied)
+			}
+			last = appendCharged(last, branch, []aggregate.Key{{Kind: aggregate.KindEffect, ID: string(id)}})
+			if err := branch.Unread(); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return last, nil
+}
+
+// writeCharges adds the changed charges to b, and the resulting changes of the sums in rows.
+func (p *Projection) writeCharges(rows pebble.Reader, b *pebble.Batch) error {
+	changes := map[bucket]sums{}
+	for id, c := range p.charges {
+		key, value := c.key(id), c.value()
+		var old []byte
+		if _, fresh := p.fresh[id]; !fresh {
+			var err error
+			if old, err = getOptional(rows, key); err != nil {
+				return err
+			}
+		}
+		if bytes.Equal(old, value) {
+			continue
+		}
+		change := c.sums
+		if old != nil {
+			_, before, err := readCharge(nil, old)
+			if err != nil {
+				return err
+			}
+			change = change.add(before, -1)
+		}
+		c.addTo(changes, change)
+		if err := setOrDelete(b, key, value); err != nil {
+			return err
+		}
+	}
+	for bucket, change := range changes {
+		key := bucket.key()
+		old, err := getOptional(rows, key)
+		if err != nil {
+			return err
+		}
+		before, err := readSums(nil, old)
+		if err != nil {
+			return err
+		}
+		if err := setOrDelete(b, key, before.add(change, +1).append(nil)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readCharge decodes the row of a charge, and appends its sums to s.
+func readCharge(s sums, value []byte) (group, sums, error) {
+	g, rest, err := cutGroup(value)
+	if err == nil {
+		s, err = readSums(s, rest)
+	}
+	return g, s, err
+}
+
+// getOptional returns the value of a row, or nil if it does not exist.
+func getOptional(rows pebble.Reader, key []byte) ([]byte, error) {
+	value, err := get(rows, key)
+	if errors.Is(err, pebble.ErrNotFound) {
+		return nil, nil
+	}
+	return value, err
+}
+
+func setOrDelete(b *pebble.Batch, key, value []byte) error {
+	if len(value) == 0 {
+		return b.Delete(key, nil)
+	}
+	return b.Set(key, value, nil)
+}
+
+// checkSums verifies that the rows of sums match the charges.
+func checkSums(rows pebble.Reader) error {
+	want := map[bucket]sums{}
+	err := scan(rows, []byte{tableCharge}, func(rest, value []byte) error {
+		tenant, rest, err := cutName(rest)
+		if err != nil || len(rest) < 8 {
+			return errMalformedSpending
+		}
+		c := charge{tenant: events.Tenant(tenant), at: events.Instant(binary.BigEndian.Uint64(rest))}
+		c.group, c.sums, err = readCharge(nil, value)
+		c.addTo(want, c.sums)
+		return err
+	})
+	missing := make(map[string][]byte, len(want))
+	for b, s := range want {
+		missing[string(b.key())] = s.append(nil)
+	}
+	for _, p := range periods {
+		err = errors.Join(err, scan(rows, []byte{p.table}, func(rest, value []byte) error {
+			key := string(p.table) + string(rest)
+			if !bytes.Equal(missing[key], value) {
+				return errors.New("a sum of spending does not match its effects")
+			}
+			delete(missing, key)
+			return nil
+		}))
+	}
+	if err == nil && len(missing) > 0 {
+		return errors.New("sums of spending are missing")
+	}
+	return err
+}

@@ -1,0 +1,334 @@
+package projector
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// report serves ledger.report (P11).
+func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportRequest) (any, *wire.Error) {
+	period, refusal := filterOf(c, wire.ListRequest{Since: r.Since, Until: r.Until})
+	if refusal != nil {
+		return nil, refusal
+	}
+	if period.until == 0 {
+		period.until = aggregate.Never
+	}
+	if period.until < period.since {
+		return nil, wire.FieldError(wire.InvalidRequest, "until", "must not be before since")
+	}
+	table, refusal := newReportTable(c, r)
+	if refusal != nil {
+		return nil, refusal
+	}
+	if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
+		return nil, refusal
+	}
+	var out *wire.Report
+	err := q.projection.snapshot(func(s snapshot) error {
+		user, known := s.state.User(c.Actor())
+		switch {
+		case !known:
+			refusal = wire.NotInTable()
+		case user.Role != events.RoleOperator && user.Role != events.RoleAuditor:
+			refusal = wire.NewError(wire.Forbidden, "only operators and auditors may read reports")
+		case r.TaskID != "" && s.state.Task(c.Tenant, r.TaskID) == nil:
+			refusal = wire.NoSuchTask("task_id")
+		}
+		if refusal != nil {
+			return nil
+		}
+		x := &reportScan{snapshot: s, caller: c, user: user, root: r.TaskID, table: table,
+			chains: map[events.TaskID][]events.TaskID{}, coverages: map[group]policy.Coverage{}}
+		err := x.addPeriod(ctx, period.since, period.until)
+		out = table.page()
+		out.Restricted, out.Position = x.restrictedOperations(), s.state.Head().Last
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, unreadableError(err)
+	case refusal != nil:
+		return nil, refusal
+	}
+	return out, nil
+}
+
+// A reportScan adds the spending that a caller may see to a table.
+type reportScan struct {
+	snapshot
+	caller aggregate.Caller
+	user   events.User
+	root   events.TaskID // if set, only this task and its descendants are counted
+	table  *reportTable
+
+	chains    map[events.TaskID][]events.TaskID // cache of chain
+	coverages map[group]policy.Coverage         // cache of coverage
+	undecided bool                              // a group needs a decision for each effect
+}
+
+// addPeriod adds the effects that were charged in [from, to).
+func (x *reportScan) addPeriod(ctx context.Context, from, to events.Instant) error {
+	if err := x.addSums(ctx, periods[:], from, to); err != nil || !x.undecided {
+		return err
+	}
+	// The policy needs the effect's record, so a collected effect stays hidden.
+	return x.scan(ctx, tableCharge, from, to, func(at events.Instant, g group, s sums, id []byte) {
+		if x.isSelected(g) && x.coverage(g) == policy.CoversSome && x.state.MaySee(x.caller, x.state.Effect(events.EffectID(id))) {
+			x.add(at, g, s)
+		}
+	})
+}
+
+// addSums adds the groups that the caller may see in full. It covers as much of [from, to) as
+// possible with the longest period, and the rest with shorter periods and single charges.
+func (x *reportScan) addSums(ctx context.Context, left []period, from, to events.Instant) error {
+	add := func(at events.Instant, g group, s sums, _ []byte) {
+		if !x.isSelected(g) {
+			return
+		}
+		switch x.coverage(g) {
+		case policy.CoversAll:
+			x.add(at, g, s)
+		case policy.CoversSome:
+			x.undecided = true
+		case policy.CoversNone:
+		}
+	}
+	if len(left) == 0 {
+		return x.scan(ctx, tableCharge, from, to, add)
+	}
+	p := left[0]
+	first, end := p.start(from+p.length-1), p.start(to)
+	if first >= end {
+		return x.addSums(ctx, left[1:], from, to)
+	}
+	return errors.Join(x.addSums(ctx, left[1:], from, first), x.scan(ctx, p.table, first, end, add), x.addSums(ctx, left[1:], end, to))
+}
+
+// scan calls f for each row of a table of spending in [from, to). f must not retain s or effect,
+// which is set only for a charge.
+func (x *reportScan) scan(ctx context.Context, table byte, from, to events.Instant, f func(at events.Instant, g group, s sums, effect []byte)) error {
+	if from >= to {
+		return nil
+	}
+	lower := timeKey(table, x.caller.Tenant, from)
+	it, err := x.rows.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: timeKey(table, x.caller.Tenant, to)})
+	if err != nil {
+		return err
+	}
+	var s sums
+	for valid := it.First(); valid && err == nil; valid = it.Next() {
+		var value []byte
+		if value, err = it.ValueAndErr(); err != nil {
+			break
+		}
+		var g group
+		var effect []byte
+		if rest := it.Key()[len(lower):]; table == tableCharge {
+			effect = rest
+			g, s, err = readCharge(s[:0], value)
+		} else if g, _, err = cutGroup(rest); err == nil {
+			s, err = readSums(s[:0], value)
+		}
+		if err == nil {
+			f(events.Instant(binary.BigEndian.Uint64(it.Key()[len(lower)-8:])), g, s, effect)
+			err = ctx.Err()
+		}
+	}
+	return errors.Join(err, it.Error(), it.Close())
+}
+
+func (x *reportScan) isSelected(g group) bool { return x.root == "" || x.chain(g.task) != nil }
+
+// chain returns a task and its ancestors up to the root of the report. It returns nil for a task
+// outside of the report.
+func (x *reportScan) chain(id events.TaskID) []events.TaskID {
+	chain, known := x.chains[id]
+	if known {
+		return chain
+	}
+	switch task := x.state.Task(x.caller.Tenant, id); {
+	case task == nil:
+	case id == x.root, task.Parent == "" && x.root == "":
+		chain = []events.TaskID{id}
+	case task.Parent != "":
+		if above := x.chain(task.Parent); above != nil {
+			chain = append([]events.TaskID{id}, above...)
+		}
+	}
+	x.chains[id] = chain
+	return chain
+}
+
+// coverage returns which effects of a group the caller may see. Most policies ignore the task, so
+// it first tries to decide for all tasks.
+func (x *reportScan) coverage(g group) (c policy.Coverage) {
+	for _, task := range [...]events.TaskID{"", g.task} {
+		key := group{operation: g.operation, version: g.version, task: task}
+		var known bool
+		if c, known = x.coverages[key]; !known {
+			c = x.state.Observable(x.user, g.operation, g.version, task)
+			x.coverages[key] = c
+		}
+		if c != policy.CoversSome {
+			break
+		}
+	}
+	return c
+}
+
+// restrictedOperations depends only on the rules, so it does not reveal hidden effects (P7).
+func (x *reportScan) restrictedOperations() (names []events.OperationName) {
+	for _, o := range x.state.Operations() {
+		if x.coverage(group{operation: o.Contract.Name, version: o.Contract.Version}) != policy.CoversAll {
+			names = append(names, o.Contract.Name)
+		}
+	}
+	return slices.Compact(names)
+}
+
+func (x *reportScan) add(at events.Instant, g group, s sums) {
+	row := wire.ReportRow{Operation: g.operation, Principal: g.principal}
+	x.table.addTotals(s)
+	if !slices.Contains(x.table.by, wire.ByTask) {
+		x.table.add(at, row, s)
+		return
+	}
+	chain := x.chain(g.task)
+	for i, task := range chain {
+		if row.TaskID, row.Parent = task, ""; i+1 < len(chain) {
+			row.Parent = chain[i+1]
+		}
+		x.table.add(at, row, s)
+	}
+}
+
+// A reportTable accumulates one page of a report. It keeps at most twice the rows of a page.
+type reportTable struct {
+	by     []wire.Dimension
+	limit  int
+	digest string // identifies the query in a cursor
+	// Rows are identified and ordered by keys that join their labels and unit.
+	after  string // the last key of the previous page
+	before string // if set, the rows from this key on belong to later pages
+	rows   map[string]*wire.ReportRow
+	totals map[events.Unit]*wire.Spending
+
+	key  []byte         // reused by add
+	day  events.Instant // the day that date describes
+	date string
+}
+
+func newReportTable(c aggregate.Caller, r wire.ReportRequest) (*reportTable, *wire.Error) {
+	t := &reportTable{by: r.By, limit: int(r.Limit), rows: map[string]*wire.ReportRow{}, totals: map[events.Unit]*wire.Spending{}}
+	if t.limit == 0 {
+		t.limit = wire.MaxReportRows
+	}
+	query := wire.ReportRequest{Since: r.Since, Until: r.Until, By: r.By, TaskID: r.TaskID}
+	t.digest = string(events.DigestBytes(append(events.CanonicalOf(&query), c.Actor()...))[:16])
+	if r.Cursor != "" {
+		raw, err := base64.RawURLEncoding.DecodeString(r.Cursor)
+		var ours bool
+		if t.after, ours = strings.CutPrefix(string(raw), t.digest); err != nil || !ours {
+			return nil, wire.FieldError(wire.InvalidRequest, "cursor", "does not belong to this query")
+		}
+	}
+	return t, nil
+}
+
+func (t *reportTable) addTotals(s sums) {
+	for _, x := range s {
+		if t.totals[x.Unit] == nil {
+			t.totals[x.Unit] = &wire.Spending{Unit: x.Unit}
+		}
+		t.totals[x.Unit].Add(x)
+	}
+}
+
+// add adds s to the rows that have the labels of `of` and the date of `at`.
+func (t *reportTable) add(at events.Instant, of wire.ReportRow, s sums) {
+	if day := periods[0].start(at); day != t.day || t.date == "" {
+		t.day, t.date = day, at.Time().Format(time.DateOnly)
+	}
+	var row wire.ReportRow
+	t.key = t.key[:0]
+	for _, d := range t.by {
+		switch d {
+		case wire.ByDay:
+			row.Day = t.date
+		case wire.ByMonth:
+			row.Month = t.date[:len("2006-01")]
+		case wire.ByTask:
+			row.TaskID, row.Parent = of.TaskID, of.Parent
+		case wire.ByOperation:
+			row.Operation = of.Operation
+		case wire.ByPrincipal:
+			row.Principal = of.Principal
+		}
+		t.key = append(append(t.key, row.Label(d)...), 0) // labels contain no control characters
+	}
+	labels := len(t.key)
+	for _, x := range s {
+		t.key = append(t.key[:labels], x.Unit...)
+		if string(t.key) <= t.after || t.before != "" && string(t.key) >= t.before {
+			continue
+		}
+		sum := t.rows[string(t.key)]
+		if sum == nil {
+			sum = new(row)
+			sum.Unit, t.rows[string(t.key)] = x.Unit, sum
+		}
+		sum.Add(x)
+		if len(t.rows) > 2*t.limit {
+			t.trim()
+		}
+	}
+}
+
+// trim drops the rows that cannot be on this page, and returns the keys of the others in order.
+func (t *reportTable) trim() []string {
+	keys := slices.Sorted(maps.Keys(t.rows))
+	if len(keys) <= t.limit {
+		return keys
+	}
+	t.before = keys[t.limit]
+	for _, k := range keys[t.limit:] {
+		delete(t.rows, k)
+	}
+	return keys[:t.limit]
+}
+
+// maxReportBytes limits the encoded rows of a page, so that the reply fits in a message.
+const maxReportBytes = 1 << 20
+
+func (t *reportTable) page() *wire.Report {
+	out := &wire.Report{}
+	for _, u := range slices.Sorted(maps.Keys(t.totals)) {
+		out.Totals = append(out.Totals, *t.totals[u])
+	}
+	keys, size := t.trim(), 0
+	for _, k := range keys {
+		if size += len(events.CanonicalOf(t.rows[k])); size > maxReportBytes {
+			break
+		}
+		out.Items = append(out.Items, *t.rows[k])
+	}
+	if n := len(out.Items); n < len(keys) || t.before != "" {
+		out.Cursor = base64.RawURLEncoding.EncodeToString([]byte(t.digest + keys[n-1]))
+	}
+	return out
+}
