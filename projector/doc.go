@@ -64,9 +64,9 @@
 //	K idempotency_key                     → effect
 //	D sequence (big-endian)               → trace after the entry (aggregate.Trace)
 //	E tenant, time, effect                → group, spending (the effect's charge)
-//	F tenant, day, group                  → spending; a group is an operation, task, principal and version
-//	G tenant, hour, group                 → spending
+//	Q tenant, day, group                  → spending; a group is an operation, task, principal and version
+//	R tenant, hour, group                 → spending
 //	Z number                              → compression dictionary for records
 //
-// Rows in P, N, B, I, K, D, E, F and G are kept as long as the log, even after an effect is collected.
+// Rows in P, N, B, I, K, D, E, Q and R are kept as long as the log, even after an effect is collected.
 package projector

@@ -31,8 +31,8 @@ const (
 	tableIdempotency byte = 'K'
 	tableTrace       byte = 'D'
 	tableCharge      byte = 'E'
-	tableDaily       byte = 'F'
-	tableHourly      byte = 'G'
+	tableDaily       byte = 'Q'
+	tableHourly      byte = 'R'
 	tableDictionary  byte = 'Z'
 	tableUser        byte = 'X' // used only by [Scratch]
 )

@@ -153,12 +153,29 @@ func (w *world) reportResult(id events.EffectID, o events.Outcome, means events.
 	return r
 }
 
+// spendInEveryWay returns a completed, a contradicted, an overrun and an unknown effect.
+func (w *world) spendInEveryWay() (ids []events.EffectID) {
+	for _, task := range []events.TaskID{"a-deep", "a", "alone", "a-deep"} {
+		ids = append(ids, w.must(w.prepare(producer, "charge", task, "producer", true))[0].EffectID)
+		w.must(w.claim(ids[len(ids)-1]))
+	}
+	w.must(w.reportResult(ids[0], events.OutcomeSucceeded, events.MeansAccepted, 2), w.report(ids[1], events.OutcomeNoEffect),
+		w.reportResult(ids[2], events.OutcomeSucceeded, "", 9), w.report(ids[3], events.OutcomeUnknown))
+	w.must(aggregate.StartAttempt{Caller: operator, EffectID: ids[0], Dispatcher: dispatcher}, w.reportResult(ids[1], events.OutcomeSucceeded, "", 3))
+	w.must(aggregate.EndAttempt{EffectID: ids[0], AttemptID: w.state.Effect(ids[0]).Running().AttemptID, Result: aggregate.Result{
+		Outcome: events.OutcomeSucceeded, Reason: events.ReasonReconciled, Evidence: events.Evidence{Source: "query"}, Cost: events.Amounts{"usd_cents": 8}}})
+	if w.state.Effect(ids[0]).Completion == nil || len(w.state.Effect(ids[1]).Contradicted) != 1 || w.state.Task("main", "top").Accounts["usd_cents"].Spent != 11 {
+		w.tb.Fatal("the completion or the contradiction was not charged")
+	}
+	return ids
+}
+
 // spendRandomly admits and advances effects in a tree of tasks, over days and across a month's end.
 func (w *world) spendRandomly(t *rapid.T, n int) {
-	var claimed []events.EffectID
+	claimed := w.spendInEveryWay()
 	for range n {
 		w.at = w.at.Add(rapid.SampledFrom([]time.Duration{0, 0, time.Minute, 25 * time.Minute, 5 * time.Hour}).Draw(t, "pause"))
-		if len(claimed) == 0 || rapid.Bool().Draw(t, "new") {
+		if rapid.Bool().Draw(t, "new") {
 			who := rapid.SampledFrom([]aggregate.Caller{producer, otherProducer}).Draw(t, "who")
 			task := rapid.SampledFrom([]events.TaskID{"top", "a", "a-deep", "a-deep", "alone"}).Draw(t, "task")
 			if d := w.do(w.prepare(who, "charge", task, events.RunID(who.Principal), true))[0]; d.Refusal == nil {
@@ -193,7 +210,6 @@ func newTreeWorld(tb testing.TB) *world {
 // P11: reports equal an independent count from the log and the tasks' accounts, for any period,
 // grouping and page size, wherever the backlog was stored, and after collection.
 func TestReportMatchesLog(t *testing.T) {
-	seen := map[events.Type]bool{}
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newTreeWorld(t)
 		w.spendRandomly(rt, rapid.IntRange(1, 16).Draw(rt, "steps"))
@@ -203,16 +219,13 @@ func TestReportMatchesLog(t *testing.T) {
 		}
 		if rapid.Bool().Draw(rt, "collect") {
 			w.at = w.at.Add(2000 * time.Hour)
-			w.do(aggregate.Collect{Limit: 100})
+			w.must(aggregate.Collect{Limit: 100})
 		}
 		p := open(rt, "p", vfs.NewMem())
 		defer mustClose(rt, p)
 		for _, e := range w.entries {
 			if apply(rt, p, e); rapid.IntRange(0, 4).Draw(rt, "store") == 4 {
 				p.drain()
-			}
-			for _, ev := range e.Events {
-				seen[ev.Type] = true
 			}
 		}
 		q := NewQueries(p, nil, fakeNode(0)) // a report never reads the log
@@ -238,11 +251,6 @@ func TestReportMatchesLog(t *testing.T) {
 			rt.Fatal(err)
 		}
 	})
-	for _, want := range []events.Type{events.TypeUnknown, events.TypeCompleted, events.TypeContradicted, events.TypeCollected} {
-		if !seen[want] {
-			t.Errorf("no log had the event %s", want)
-		}
-	}
 }
 
 // checkAgainstTasks compares the report by task with the accounts of every task.

@@ -6,6 +6,6 @@
 //	    and all text is quoted, so that no other separator can start a new cell.
 //	S2  Amounts are exact.
 //	S3  A file that contains non-ASCII text starts with a byte order mark, without which
-//	    spreadsheets assume a legacy encoding.
+//	    some spreadsheets assume a legacy encoding.
 //	S4  The output contains no control characters that a terminal would interpret.
 package sheet

@@ -62,7 +62,8 @@ func TestEffects(t *testing.T) {
 	}
 }
 
-// S1 and S3 with a real spreadsheet and its default settings.
+// S1 and S3 with a real spreadsheet. It splits at commas and semicolons. Only its import dialog
+// detects the encoding, so the test specifies UTF-8.
 func TestLibreOffice(t *testing.T) {
 	tiertest.Soak(t)
 	program, err := exec.LookPath("soffice")
@@ -75,7 +76,8 @@ func TestLibreOffice(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "report.csv"), text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	convert := exec.CommandContext(t.Context(), program, "-env:UserInstallation=file://"+dir, "--headless", "--convert-to", "fods", "report.csv")
+	convert := exec.CommandContext(t.Context(), program, "-env:UserInstallation=file://"+dir, "--headless",
+		"--infilter=CSV:44/59,34,76", "--convert-to", "fods", "report.csv")
 	convert.Dir = dir
 	if out, err := convert.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -92,6 +94,6 @@ func TestLibreOffice(t *testing.T) {
 		}
 	}
 	if strings.Count(cells, "table:formula") != 1 || t.Failed() {
-		t.Errorf("want exactly one formula in\n%s", cells)
+		t.Errorf("want exactly one formula in\n%.5000s", cells)
 	}
 }

@@ -82,6 +82,7 @@ func BenchmarkPages(b *testing.B) {
 	}
 	for _, page := range []struct{ name, who, path string }{
 		{"needs", "operator", "/"}, {"effects", "operator", "/effects"}, {"filtered", "operator", "/effects?state=settled&resource=nobody"},
+		{"spend", "operator", "/spend"}, {"search", "operator", "/effects?search=nobody"},
 		{"subtree", "operator", "/effects?task=company"}, {"effect", "operator", "/effects/" + string(w.unknown())},
 		{"approvals", "operator", "/approvals"}, {"tasks", "operator", "/tasks"}, {"task", "operator", "/task?id=company"},
 		{"operations", "operator", "/operations"}, {"operation", "operator", "/operations/op00"}, {"pause", "operator", "/pause?scope=tenant:"},

@@ -113,6 +113,8 @@ func New(c Config) (*Console, error) {
 		"POST /approvals/sign":         (*visit).submitSigned,
 		"GET /tasks":                   (*visit).tasks,
 		"GET /task":                    (*visit).task,
+		"GET /spend":                   (*visit).spend,
+		"GET /spend.csv":               (*visit).exportSpending,
 		"GET /operations":              (*visit).operations,
 		"GET /operations/{name}":       (*visit).operation,
 		"GET /log":                     (*visit).log,

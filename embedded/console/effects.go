@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"net/url"
 	"strings"
 
@@ -29,7 +30,7 @@ func (effectsPage) Outcomes() []events.Outcome {
 // parseFilter reads the list filter from a query string or form.
 func parseFilter(q url.Values) wire.ListRequest {
 	return wire.ListRequest{State: q.Get("state"), Operation: events.OperationName(q.Get("operation")), TaskID: events.TaskID(q.Get("task")),
-		Subtasks: q.Get("task") != "", Since: q.Get("since"), Until: q.Get("until"), Cursor: q.Get("cursor"),
+		Subtasks: q.Get("task") != "", Search: q.Get("search"), Since: q.Get("since"), Until: q.Get("until"), Cursor: q.Get("cursor"),
 		EffectFilter: wire.EffectFilter{RunID: events.RunID(q.Get("run")), Resource: q.Get("resource"), Outcome: events.Outcome(q.Get("outcome")),
 			Reason: events.Reason(q.Get("reason")), Principal: events.Principal(q.Get("principal")), Subject: q.Get("subject")}}
 }
@@ -46,14 +47,15 @@ func (b effectsPage) BulkActions(p *page) []action {
 func (v *visit) effects() {
 	q := v.r.URL.Query()
 	q.Set("resource", strings.TrimSpace(q.Get("resource")))
-	if id := v.findEffect(q.Get("resource")); id != "" && v.past == nil {
+	q.Set("search", strings.TrimSpace(q.Get("search")))
+	if id := v.findEffect(cmp.Or(q.Get("search"), q.Get("resource"))); id != "" && v.past == nil {
 		v.redirect("/effects/" + url.PathEscape(string(id)))
 		return
 	}
 	body := effectsPage{Filter: parseFilter(q), Operations: v.operationNames()}
 	none := wire.ListRequest{Cursor: body.Filter.Cursor}
 	body.Filtered = body.Filter != none
-	list, refusal := v.list(body.Filter)
+	list, refusal := v.search(body.Filter)
 	if refusal != nil {
 		body.Refusal = refusal
 	} else {
@@ -63,7 +65,7 @@ func (v *visit) effects() {
 			body.Older = "/effects?" + q.Encode()
 		}
 	}
-	v.show("effects", page{Title: "Effects", Here: "/effects", Live: body.Filter.Cursor == "", Body: body})
+	v.show("effects", page{Title: "Effects", Here: "/effects", Live: body.Filter.Cursor == "" && body.Filter.Search == "", Body: body})
 }
 
 // operationNames returns the names of all operations in the ledger.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -262,6 +263,9 @@ func (w *fixture) checkFigures() {
 			w.assertText(page, from, "%s spent", spent)
 			w.assertText(page, from, "%s reserved", held)
 		}
+		year := time.Now().Year()
+		spend := operator.page(fmt.Sprintf("/spend?from=%d-01-01&to=%d-12-31&task=%s", year-1, year+1, task))
+		w.assertText(spend, `class="totals"`, "%s spent · %s held, all unknown", spent, held)
 	}
 	// The root task has no effects of its own.
 	if n := strings.Count(operator.page("/effects?task=company"), `<tr id=`); n != 50 {

@@ -28,6 +28,30 @@ func (v *visit) findEffect(text string) events.EffectID {
 	return x.EffectID
 }
 
+// Limits of a search.
+const (
+	searchResults = 50
+	searchPages   = 10 // each scans 10,000 effects
+)
+
+// search is like [visit.list]. If r has a search text, it continues past short pages, because the
+// effect that somebody looks for is often old.
+func (v *visit) search(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
+	var found []*wire.Effect
+	for n := 1; ; n++ {
+		r.Limit = int64(searchResults - len(found))
+		list, refusal := v.list(r)
+		if refusal != nil {
+			return nil, refusal
+		}
+		found, r.Cursor = append(found, list.Items...), list.Cursor
+		if r.Search == "" || r.Cursor == "" || len(found) == searchResults || n == searchPages {
+			list.Items = found
+			return list, nil
+		}
+	}
+}
+
 // idLength is the length of a ULID.
 const idLength = 26
 

@@ -119,6 +119,9 @@ func (p *page) Entries() []navEntry {
 	if p.may(wire.TaskList) {
 		all = append(all, navEntry{"Tasks", "/tasks", "t"})
 	}
+	if p.May(wire.LedgerReport) {
+		all = append(all, navEntry{"Spend", "/spend", "s"})
+	}
 	all = append(all, navEntry{"Operations", "/operations", "o"})
 	if p.readsLog() {
 		all = append(all, navEntry{"Policy", "/policy", "p"}, navEntry{"Log", "/log", "l"})
@@ -169,7 +172,7 @@ func (p *page) Params() (all []field) {
 }
 
 // CanViewPast reports whether the user may view past states.
-func (p *page) CanViewPast() bool { return p.readsLog() }
+func (p *page) CanViewPast() bool { return p.readsLog() && p.Here != "/spend" }
 
 // SignedIn reports whether a user is signed in.
 func (p *page) SignedIn() bool { return p.visit != nil }

@@ -48,7 +48,8 @@ func (v *visit) list(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error)
 	if v.past == nil {
 		return call[*wire.List[*wire.Effect]](v, wire.EffectList, r)
 	}
-	part := replay.Part{Tenant: v.who.Tenant, Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter}
+	part := replay.Part{Tenant: v.who.Tenant, Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter,
+		Search: aggregate.SearchFor(r.Search)}
 	for field, at := range map[string]*events.Instant{r.Since: &part.Since, r.Until: &part.Until} {
 		var err error
 		if field == "" {

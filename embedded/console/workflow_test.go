@@ -125,7 +125,7 @@ func TestPagesAreAccessible(t *testing.T) {
 		{"approver", "/", "/approvals", batch, w.invite("approver")},
 		{"auditor", "/log", "/policy", "/?at=1s"},
 		{"operator", "/effects", "/effects?state=unknown", "/effects/" + string(w.unknown()), "/approvals", "/tasks", "/task?id=shop",
-			"/task/amend?id=shop", "/operations", "/operations/charge", "/pause", "/nowhere", "/"},
+			"/task/amend?id=shop", "/operations", "/operations/charge", "/pause", "/spend", "/effects?search=mallory", "/nowhere", "/"},
 	} {
 		b.signIn(user[0])
 		for _, path := range user[1:] {

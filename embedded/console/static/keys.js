@@ -32,9 +32,9 @@ function move(by) {
 }
 
 function find() {
-  const field = document.getElementById("resource");
+  const field = document.getElementById("search");
   if (field) field.select();
-  else location.href = "/effects#resource";
+  else location.href = "/effects#search";
 }
 
 document.addEventListener("keydown", (e) => {
@@ -58,7 +58,7 @@ function closeMenus(e) {
 }
 document.addEventListener("click", closeMenus);
 document.addEventListener("keydown", closeMenus);
-if (location.hash === "#resource") document.getElementById("resource")?.focus();
+if (location.hash === "#search") document.getElementById("search")?.focus();
 
 function addCopyButtons() {
   for (const pre of document.querySelectorAll(".copy")) {

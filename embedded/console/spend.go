@@ -1,0 +1,263 @@
+package console
+
+import (
+	"cmp"
+	"mime"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/sheet"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A dateRange is a range of whole days in UTC. It includes both ends.
+type dateRange struct{ from, to time.Time }
+
+func (r dateRange) From() string { return r.from.Format(time.DateOnly) }
+func (r dateRange) To() string   { return r.to.Format(time.DateOnly) }
+
+// A preset is a range that one click selects.
+type preset struct {
+	Name string
+	dateRange
+}
+
+// presetsAt returns the presets for a time. The first is the default.
+func presetsAt(now time.Time) []preset {
+	today := now.Truncate(24 * time.Hour)
+	month, year := today.AddDate(0, 0, 1-today.Day()), today.AddDate(0, 0, 1-today.YearDay())
+	return []preset{
+		{"This month", dateRange{month, month.AddDate(0, 1, -1)}},
+		{"Last month", dateRange{month.AddDate(0, -1, 0), month.AddDate(0, 0, -1)}},
+		{"Last 30 days", dateRange{today.AddDate(0, 0, -29), today}},
+		{"This year", dateRange{year, year.AddDate(1, 0, -1)}},
+	}
+}
+
+// maxRangeYears bounds the number of columns in the chart.
+const maxRangeYears = 10
+
+// parseRange reads the parameters "from" and "to". An absent one is taken from r.
+func parseRange(q url.Values, r dateRange) (dateRange, *wire.Error) {
+	for _, end := range []struct {
+		name string
+		day  *time.Time
+	}{{"from", &r.from}, {"to", &r.to}} {
+		text := q.Get(end.name)
+		if text == "" {
+			continue
+		}
+		day, err := time.Parse(time.DateOnly, text)
+		if err != nil || day.Year() <= 1970 || day.Year() >= 2200 {
+			return r, wire.FieldError(wire.InvalidRequest, end.name, "must be a date from 1971 to 2199, such as 2026-01-31")
+		}
+		*end.day = day
+	}
+	switch {
+	case r.to.Before(r.from):
+		return r, wire.NewError(wire.InvalidRequest, "the last day is before the first day")
+	case !r.to.Before(r.from.AddDate(maxRangeYears, 0, 0)):
+		return r, wire.NewError(wire.InvalidRequest, "the range is longer than 10 years; choose a shorter one")
+	}
+	return r, nil
+}
+
+// spendPage shows the spending of a range of days.
+type spendPage struct {
+	dateRange
+	Presets []preset
+	Task    events.TaskID
+	Refusal *wire.Error
+	Warning string
+
+	Totals []wire.Spending
+	// The chart and the breakdowns show one unit.
+	Unit       events.Unit
+	UnitName   string
+	Chart      spendChart
+	Tasks      []taskSpending
+	MoreTasks  bool
+	Operations []wire.ReportRow
+}
+
+// A taskSpending is a row of the breakdown by task.
+type taskSpending struct {
+	wire.ReportRow
+	Depth int // levels of indentation
+}
+
+// spendQuery reads the page's selection from the URL.
+func (v *visit) spendQuery() *spendPage {
+	q := v.r.URL.Query()
+	p := &spendPage{Presets: presetsAt(v.node.Now().Time()), Task: events.TaskID(q.Get("task")), Unit: events.Unit(q.Get("unit"))}
+	p.dateRange, p.Refusal = parseRange(q, p.Presets[0].dateRange)
+	return p
+}
+
+// canReport reports whether the page may be shown. Otherwise it renders the refusal.
+func (v *visit) canReport() bool {
+	switch {
+	case !v.may(wire.LedgerReport):
+		v.refuse(wire.NewError(wire.Forbidden, "only operators and auditors may read reports"))
+	case v.past != nil:
+		v.refuse(wire.NewError(wire.Unsupported, "reports are not available for a past state; go back to now, and choose a range of days"))
+	default:
+		return true
+	}
+	return false
+}
+
+func (p *spendPage) request(by ...wire.Dimension) wire.ReportRequest {
+	return wire.ReportRequest{Since: p.From(), Until: p.to.AddDate(0, 0, 1).Format(time.DateOnly), TaskID: p.Task, By: by}
+}
+
+// wholeReport returns all pages of a report.
+func (v *visit) wholeReport(r wire.ReportRequest) (whole wire.Report, refusal *wire.Error) {
+	whole, _ = wire.ReadWholeReport(r, func(r wire.ReportRequest) (wire.Report, error) {
+		var page *wire.Report
+		if page, refusal = call[*wire.Report](v, wire.LedgerReport, r); refusal != nil {
+			return wire.Report{}, refusal
+		}
+		return *page, nil
+	})
+	return whole, refusal
+}
+
+// spend shows the Spend page.
+func (v *visit) spend() {
+	if !v.canReport() {
+		return
+	}
+	p := v.spendQuery()
+	if p.Refusal == nil {
+		p.Refusal = v.loadSpending(p)
+	}
+	v.show("spend", page{Title: "Spend", Here: "/spend", Live: true, Body: p})
+}
+
+func (v *visit) loadSpending(p *spendPage) *wire.Error {
+	report, refusal := v.wholeReport(p.request(p.Step(), wire.ByOperation))
+	if refusal != nil {
+		return refusal
+	}
+	if len(report.Restricted) > 0 {
+		p.Warning = "T" + words.Restriction(report.Restricted)[1:] + "."
+	}
+	if p.Totals = report.Totals; len(p.Totals) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(p.Totals, func(a, b wire.Spending) int { return v.unitRank(a.Unit) - v.unitRank(b.Unit) })
+	if !slices.ContainsFunc(p.Totals, func(s wire.Spending) bool { return s.Unit == p.Unit }) {
+		p.Unit = p.Totals[0].Unit
+	}
+	currency, _ := v.units.Currency(p.Unit)
+	p.UnitName = cmp.Or(currency.Code, string(p.Unit))
+	isOtherUnit := func(r wire.ReportRow) bool { return r.Unit != p.Unit }
+	rows := slices.DeleteFunc(report.Items, isOtherUnit)
+	p.Chart = newSpendChart(p.dateRange, rows, func(n int64) string { return v.axisLabel(p.Unit, n) })
+	p.Operations = sumByOperation(rows)
+
+	// One page is enough, because each row is complete and only a few are shown.
+	byTask, refusal := call[*wire.Report](v, wire.LedgerReport, p.request(wire.ByTask))
+	if refusal != nil {
+		return refusal
+	}
+	p.Tasks = taskTree(slices.DeleteFunc(byTask.Items, isOtherUnit))
+	p.MoreTasks = byTask.Cursor != "" || len(p.Tasks) > maxSpendTasks
+	p.Tasks = p.Tasks[:min(len(p.Tasks), maxSpendTasks)]
+	return nil
+}
+
+const maxSpendTasks = 50
+
+// unitRank orders currencies first, and the count of effects last.
+func (v *visit) unitRank(u events.Unit) int {
+	switch _, isCurrency := v.units.Currency(u); {
+	case isCurrency:
+		return 0
+	case u == countOfEffects:
+		return 2
+	}
+	return 1
+}
+
+// axisLabel formats an amount without its unit, and without decimals if they are all zero.
+func (v *visit) axisLabel(u events.Unit, n int64) string {
+	c, isCurrency := v.units.Currency(u)
+	if !isCurrency {
+		return words.Number(n)
+	}
+	text := strings.TrimPrefix(v.units.Format(u, n), c.Code+" ")
+	return strings.TrimSuffix(text, "."+strings.Repeat("0", c.Exponent))
+}
+
+func largestFirst(a, b wire.ReportRow) int { return cmp.Compare(b.Spent+b.Held, a.Spent+a.Held) }
+
+// sumByOperation returns one row for each operation, largest first.
+func sumByOperation(rows []wire.ReportRow) (sums []wire.ReportRow) {
+	for _, r := range slices.SortedFunc(slices.Values(rows), func(a, b wire.ReportRow) int { return cmp.Compare(a.Operation, b.Operation) }) {
+		if len(sums) == 0 || sums[len(sums)-1].Operation != r.Operation {
+			sums = append(sums, wire.ReportRow{Operation: r.Operation, Spending: wire.Spending{Unit: r.Unit}})
+		}
+		sums[len(sums)-1].Add(r.Spending)
+	}
+	slices.SortStableFunc(sums, largestFirst)
+	return sums
+}
+
+// taskTree orders rows so that each task is followed by its subtasks, largest first.
+func taskTree(rows []wire.ReportRow) (tree []taskSpending) {
+	listed := map[events.TaskID]bool{}
+	for _, r := range rows {
+		listed[r.TaskID] = true
+	}
+	slices.SortStableFunc(rows, largestFirst)
+	children := map[events.TaskID][]wire.ReportRow{}
+	for _, r := range rows {
+		if !listed[r.Parent] {
+			r.Parent = ""
+		}
+		children[r.Parent] = append(children[r.Parent], r)
+	}
+	var add func(parent events.TaskID, depth int)
+	add = func(parent events.TaskID, depth int) {
+		for _, r := range children[parent] {
+			tree = append(tree, taskSpending{r, min(depth, 3)})
+			add(r.TaskID, depth+1)
+		}
+	}
+	add("", 0)
+	return tree
+}
+
+// exportSpending serves the page's selection as CSV, grouped by the parameter "by".
+func (v *visit) exportSpending() {
+	if !v.canReport() {
+		return
+	}
+	p := v.spendQuery()
+	var by []wire.Dimension
+	for d := range strings.SplitSeq(cmp.Or(v.r.URL.Query().Get("by"), "day,operation"), ",") {
+		by = append(by, wire.Dimension(d))
+	}
+	var report wire.Report
+	if p.Refusal == nil {
+		report, p.Refusal = v.wholeReport(p.request(by...))
+	}
+	if p.Refusal != nil {
+		v.refuse(p.Refusal)
+		return
+	}
+	name := []string{"spend", string(p.Task), p.From(), p.To(), "by"}
+	for _, d := range by {
+		name = append(name, string(d))
+	}
+	file := strings.Join(slices.DeleteFunc(name, func(part string) bool { return part == "" }), "_") + ".csv"
+	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	v.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file}))
+	_, _ = v.w.Write(sheet.Report(&report, by))
+}

@@ -1,0 +1,241 @@
+package console_test
+
+import (
+	"context"
+	"encoding/csv"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	cdpbrowser "github.com/chromedp/cdproto/browser"
+	"github.com/chromedp/chromedp"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/embedded/console"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+	"github.com/effectd/effectd/projector"
+)
+
+// A simulatedNode serves a real projection of a simulated log, which can span months.
+type simulatedNode struct {
+	console.Node
+	world    *rehearsal.World
+	handlers map[wire.Verb]endpoint.Serve
+}
+
+func (n *simulatedNode) State() *aggregate.State      { return n.world.State }
+func (n *simulatedNode) Fresh(context.Context)        {}
+func (n *simulatedNode) Now() events.Instant          { return n.world.At }
+func (n *simulatedNode) Health() console.Health       { return console.Health{Node: rehearsal.Node} }
+func (n *simulatedNode) Standing() projector.Standing { return projector.Standing{Trusted: true} }
+func (n *simulatedNode) Acknowledged() uint64         { return 0 }
+func (n *simulatedNode) Distrust(string)              {}
+
+func (n *simulatedNode) Await(ctx context.Context, _ uint64) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func (n *simulatedNode) Ask(r endpoint.Request) (any, *wire.Error) {
+	return n.handlers[r.Verb](context.Background(), r)
+}
+
+// newSpendingFixture returns a console on February 10, with spending on every day since January 1.
+// It also returns the cents that the task "Zürich" and its subtask spent in January.
+func newSpendingFixture(t *testing.T) (_ *fixture, january int64) {
+	w := rehearsal.New()
+	do := func(c aggregate.Command) events.EffectID {
+		d := w.Do(c)
+		if d.Refusal != nil {
+			t.Fatal(d.Refusal)
+		}
+		return d.EffectID
+	}
+	do(aggregate.ChangePolicy{Text: `permit (principal, action, resource);`})
+	tasks := [][2]events.TaskID{{"company"}, {"Zürich", "company"}, {"=1+1", "Zürich"}, {"<b>support</b>", "company"}}
+	for _, task := range tasks {
+		open := w.OpenTask(rehearsal.Operator, task[0], task[1], events.Amounts{"usd_cents": 1e9, "wires": 1000}, rehearsal.Producer)
+		open.ExpiresAt = rehearsal.Start.Add(60 * 24 * time.Hour)
+		do(open)
+	}
+	for i := range 3 * 41 {
+		// the first and the last second of each day, and noon
+		w.At = rehearsal.Start.Add(time.Duration(i/3)*24*time.Hour + []time.Duration{time.Second, 12 * time.Hour, 24*time.Hour - time.Second}[i%3])
+		task, cents := tasks[1+(i+i/3)%3][0], int64(5000+i*i*7919%90_000)
+		submit := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: task, Operation: []events.OperationName{"charge", "wire"}[i%4/3],
+			Payload: events.CanonicalOf(map[string]any{"account": "a", "amount": cents}), SealedContext: rehearsal.Sealed("run", events.CausalID(strconv.Itoa(i)))})
+		submit.Admit = true
+		id := do(submit)
+		do(w.Claim(id))
+		if i%29 == 28 {
+			do(w.Report(id, events.OutcomeUnknown, nil))
+			continue
+		}
+		do(w.Report(id, events.OutcomeSucceeded, nil))
+		if i < 3*31 && task != tasks[3][0] {
+			january += cents
+		}
+	}
+
+	p, err := projector.Open(t.TempDir(), projector.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = p.Close() })
+	if err := p.ApplyMany(t.Context(), w.Entries); err != nil {
+		t.Fatal(err)
+	}
+	node := &simulatedNode{world: w}
+	node.handlers = projector.NewQueries(p, nil, node).Serve()
+	c, err := console.New(console.Config{Node: node, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(c)
+	t.Cleanup(server.Close)
+	t.Cleanup(c.Close)
+	f := &fixture{TB: t, dir: t.TempDir(), url: server.URL}
+	for _, who := range []aggregate.Caller{rehearsal.Auditor, rehearsal.Approver} {
+		seed, _ := rehearsal.Key(who).Seed()
+		f.write("keys/"+string(who.Principal)+".nk", string(seed))
+	}
+	return f, january
+}
+
+// spentCents sums the column "spent" of a CSV file that is grouped by day and operation.
+func spentCents(t *testing.T, text string) (cents int64) {
+	t.Helper()
+	rows, err := csv.NewReader(strings.NewReader(text)).ReadAll()
+	if err != nil || len(rows) == 0 || strings.Join(rows[0][:5], ",") != "day,operation,unit,count,spent" {
+		t.Fatalf("%v\n%s", err, text)
+	}
+	for _, row := range rows {
+		if row[2] == "usd_cents" {
+			n, _ := strconv.ParseInt(row[4], 10, 64)
+			cents += n
+		}
+	}
+	return cents
+}
+
+func TestSpendPage(t *testing.T) {
+	t.Parallel()
+	w, january := newSpendingFixture(t)
+	b := w.signedIn("auditor")
+	const query = "?from=2026-01-01&to=2026-01-31&task=Z%C3%BCrich"
+	page, usd := b.page("/spend"+query), fmt.Sprintf("USD %d.%02d", january/100, january%100)
+	w.assertText(page, `class="totals"`, "%s spent", usd)
+	w.assertText(page, `id="by-task"`, "%s", usd)
+	w.assertText(page, `id="by-task"`, "=1+1")
+	if days := strings.Count(page, `<rect class="spent"`); days != 31 || strings.Contains(page, "support") {
+		t.Errorf("the chart has %d days, or the page has another task:\n%s", days, page)
+	}
+	if got := spentCents(t, b.page("/spend.csv"+query)); got != january {
+		t.Errorf("the file has %d cents instead of %d", got, january)
+	}
+	if text := b.page("/spend.csv" + query + "&by=task"); !strings.HasPrefix(text, "\ufefftask,parent,") || !strings.Contains(text, `"'=1+1","Zürich"`) {
+		t.Errorf("the file by task is\n%s", text)
+	}
+	if page := b.page("/spend?from=2026-01-01&to=2026-12-31&unit=wires"); strings.Count(page, `<rect class="spent"`) != 2 || strings.Contains(page, "<b>support") {
+		t.Errorf("a year does not have two columns, or a name is not escaped:\n%s", page)
+	}
+	for query, want := range map[string]string{
+		"from=2025-01-01&to=2025-01-31": "No spending", "from=yesterday": "must be a date", "from=2026-02-02&to=2026-02-01": "before the first day",
+		"from=1971-01-01": "longer than 10 years", "task=nothing": "no such task",
+	} {
+		w.assertText(b.page("/spend?"+query), `id="main"`, "%s", want)
+	}
+	for _, path := range []string{"/spend", "/spend.csv"} {
+		if status, _ := w.signedIn("approver").get(path); status != http.StatusForbidden {
+			t.Errorf("%s as an approver: %d", path, status)
+		}
+	}
+	if status, _ := b.get("/spend.csv?by=week"); status != http.StatusBadRequest {
+		t.Errorf("an unknown group: %d", status)
+	}
+}
+
+// Finance exports last month's spending for a task. EFFECTD_SPEND_PICTURES names a directory for
+// screenshots.
+func TestExportSpendingInBrowser(t *testing.T) {
+	tiertest.System(t)
+	w, january := newSpendingFixture(t)
+	b, downloads := chromium(w), t.TempDir()
+	if _, err := chromedp.Call(b.ctx, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: downloads}); err != nil {
+		t.Fatal(err)
+	}
+	b.signIn("auditor")
+	b.click(`//nav//a[.="Spend"]`)
+	b.click(`//a[.="Last month"]`)
+	if dir := os.Getenv("EFFECTD_SPEND_PICTURES"); dir != "" {
+		for _, width := range []int64{390, 1200} {
+			for _, dark := range []bool{true, false} {
+				b.setViewport(width, dark)
+				b.screenshot(filepath.Join(dir, fmt.Sprintf("spend-%d-%t.png", width, dark)), true)
+			}
+		}
+	}
+	b.click(`//a[.="Zürich"]`)
+	b.run(chromedp.Click("#download"))
+	for deadline := time.Now().Add(waitTimeout); ; wait.For(t.Context(), 20*time.Millisecond) {
+		// the browser renames the file when it is complete
+		files, _ := filepath.Glob(filepath.Join(downloads, "spend_Z*rich_2026-01-01_2026-01-31_by_day_operation.csv"))
+		if len(files) == 0 && time.Now().Before(deadline) {
+			continue
+		}
+		if len(files) != 1 {
+			t.Fatal(os.ReadDir(downloads))
+		}
+		text, err := os.ReadFile(files[0])
+		if got := spentCents(t, string(text)); err != nil || got != january {
+			t.Errorf("the file has %d cents instead of %d: %v", got, january, err)
+		}
+		return
+	}
+}
+
+// A search finds a part of each name of an effect, and limits an action on all matching effects.
+func TestSearchEffects(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t, func(w *fixture) {
+		w.write("operations/bill.yaml", strings.NewReplacer("name: note", "name: bill", "ROOT", t.TempDir()).Replace(noteContract)+`unique: {key: "invoice/${payload.text}"}
+exposes: [text]`)
+	})
+	paid := w.pay("shop", "payroll-march", "salary-0042", "Müller", 100)
+	waits := w.pay("shop", "other", "first", "alice", 6000)
+	w.pay("shop", "other", "second", "bob", 6000)
+	bill, err := w.submit("shop", "bill", "x", map[string]any{"text": "INV-2026-77"}, wire.WaitTerminal)
+	if err != nil || paid.ProviderRef == "" {
+		t.Fatal(paid.ProviderRef, err)
+	}
+	b := w.signedIn("operator")
+	for text, want := range map[string]events.EffectID{"MÜLL": paid.EffectID, "ary-004": paid.EffectID, "roll-ma": paid.EffectID,
+		paid.ProviderRef: paid.EffectID, " Inv-2026 ": bill.EffectID} {
+		if page := b.page("/effects?search=" + url.QueryEscape(text)); strings.Count(page, "<tr id=") != 1 || !strings.Contains(page, "e-"+string(want)) {
+			t.Errorf("%q does not find exactly %s:\n%s", text, want, page)
+		}
+	}
+	w.assertText(b.page("/effects?search=nothing"), "", "No matching effects")
+	if status, _ := b.get("/effects?search=" + string(paid.IdempotencyKey)); status != http.StatusSeeOther || b.location != "/effects/"+string(paid.EffectID) {
+		t.Errorf("an idempotency key leads to %d %s", status, b.location)
+	}
+	form := formOf(b.page("/effects?state=prepared&search=alic"), `class="many"`)
+	form.Set("all", "1")
+	form.Set("do", "revoke")
+	if _, page := b.post("/act", form); !strings.Contains(page, string(waits.EffectID)) || strings.Contains(page, "bob") {
+		t.Errorf("the action does not cover exactly the match:\n%s", page)
+	}
+}
