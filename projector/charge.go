@@ -73,7 +73,8 @@ func (s sums) add(other sums, sign int64) sums {
 		if !found {
 			s = slices.Insert(s, i, wire.Spending{Unit: o.Unit})
 		}
-		// Only Spent is capped. It never decreases, so the result does not depend on the order (P2).
+		// Only Spent is capped. It never decreases, so the result does not depend on the order
+		// (P2).
 		x := &s[i]
 		x.Count, x.Held, x.Unknown = x.Count+sign*o.Count, x.Held+sign*o.Held, x.Unknown+sign*o.Unknown
 		x.Spent = min(x.Spent+sign*o.Spent, events.MaxAmount)

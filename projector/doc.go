@@ -68,5 +68,6 @@
 //	R tenant, hour, group                 → spending
 //	Z number                              → compression dictionary for records
 //
-// Rows in P, N, B, I, K, D, E, Q and R are kept as long as the log, even after an effect is collected.
+// Rows in P, N, B, I, K, D, E, Q and R are kept as long as the log, even after an effect is
+// collected.
 package projector

@@ -25,10 +25,10 @@ func TestReport(t *testing.T) {
 	wantOutput(do("report"), "nothing was spent")
 	do("task", "open", "shop", "-b", "usd_cents=9000", "--holder", "main/producer").want(t, 0)
 	do("task", "open", "=1+1", "--parent", "shop", "-b", "usd_cents=900", "--holder", "main/producer", "--expires", "10m").want(t, 0)
-	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--step", "1", `{"account":"Zoë","amount":1250}`).want(t, 0)
-	do("submit", "-t", "=1+1", "-o", "charge", "--run-id", "r", "--step", "2", `{"account":"b","amount":30}`).want(t, 0)
+	do("submit", "--wait", "terminal", "-t", "shop", "-o", "charge", "--run-id", "r", "--step", "1", `{"account":"Zoë","amount":1250}`).want(t, 0)
+	do("submit", "--wait", "terminal", "-t", "=1+1", "-o", "charge", "--run-id", "r", "--step", "2", `{"account":"b","amount":30}`).want(t, 0)
 	service.LoseNext()
-	do("submit", "-t", "=1+1", "-o", "charge", "--run-id", "r", "--step", "3", `{"account":"c","amount":7}`)
+	do("submit", "--wait", "terminal", "-t", "=1+1", "-o", "charge", "--run-id", "r", "--step", "3", `{"account":"c","amount":7}`)
 
 	budget := decodeJSON[wire.Task](t, do("task", "get", "shop", "--json").want(t, 0)).Budgets["usd_cents"]
 	report := decodeJSON[wire.Report](t, do("report", "--task", "shop", "--since", "1h", "--as", "auditor", "--json").want(t, 0))

@@ -168,8 +168,8 @@ func TestSpendPage(t *testing.T) {
 	}
 }
 
-// Finance exports last month's spending for a task. EFFECTD_SPEND_PICTURES names a directory for
-// screenshots.
+// Finance exports last month's spending for a task. If EFFECTD_SPEND_PICTURES names a directory, it
+// saves screenshots there, including the one in docs/guides/reports.md.
 func TestExportSpendingInBrowser(t *testing.T) {
 	tiertest.System(t)
 	w, january := newSpendingFixture(t)
@@ -187,6 +187,7 @@ func TestExportSpendingInBrowser(t *testing.T) {
 				b.screenshot(filepath.Join(dir, fmt.Sprintf("spend-%d-%t.png", width, dark)), true)
 			}
 		}
+		b.screenshot(filepath.Join(dir, "console-spend.png"), false)
 	}
 	b.click(`//a[.="Zürich"]`)
 	b.run(chromedp.Click("#download"))

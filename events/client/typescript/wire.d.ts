@@ -187,6 +187,11 @@ export interface Contradicted {
   outcome: Outcome;
 }
 
+export interface Currency {
+  currency: string;
+  exponent: number;
+}
+
 export interface Decided {
   effect_id?: string;
   state?: State;
@@ -560,6 +565,7 @@ export interface ListRequest {
   reason?: string;
   principal?: string;
   subject?: string;
+  search?: string;
   since?: string;
   until?: string;
   limit?: number;
@@ -769,6 +775,39 @@ export interface Refusal {
   reason?: string;
 }
 
+export interface Report {
+  items: ReportRow[];
+  totals: Spending[];
+  units?: Record<string, Currency>;
+  restricted?: string[];
+  cursor?: string;
+  position: string;
+}
+
+export interface ReportRequest {
+  since?: string;
+  until?: string;
+  by?: string[];
+  task_id?: string;
+  limit?: number;
+  cursor?: string;
+  min_position?: string;
+}
+
+export interface ReportRow {
+  day?: string;
+  month?: string;
+  task_id?: string;
+  parent?: string;
+  operation?: string;
+  principal?: string;
+  unit: string;
+  count: number;
+  spent: number;
+  held: number;
+  unknown: number;
+}
+
 export interface ReservationLine {
   amount: number;
   task_id: string;
@@ -831,6 +870,14 @@ export interface SettleRequest {
   signature?: string;
   public_key?: string;
   webauthn?: WebAuthn;
+}
+
+export interface Spending {
+  unit: string;
+  count: number;
+  spent: number;
+  held: number;
+  unknown: number;
 }
 
 export type State = "prepared" | "permitted" | "refused" | "admitted" | "dispatched" | "unknown" | "settled";
@@ -1060,6 +1107,7 @@ export interface Verbs {
   "effect.response": { request: ResponseRequest; reply: Response };
   "ledger.pause": { request: With<PauseRequest, "reason">; reply: PauseReply };
   "ledger.resume": { request: PauseRequest; reply: PauseReply };
+  "ledger.report": { request: ReportRequest; reply: Report };
   "archive.run": { request: ArchiveRunRequest; reply: Archive };
   "archive.status": { request: EmptyRequest; reply: Archive };
 }
