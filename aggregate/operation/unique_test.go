@@ -87,20 +87,20 @@ func TestValuesOfAKeyStayApart(t *testing.T) {
 // A key is logged and displayed, so it must not depend on the rest of a protected payload.
 func TestInvalidUniqueIsRejected(t *testing.T) {
 	for declaration, want := range map[string]string{
-		`{key: "${payload.iban}"}`:                          "must be in exposes",
-		`{key: "${payload['iban']}"}`:                       "must be in exposes",
+		`{key: "${payload.iban}"}`:                          "must be listed in",
+		`{key: "${payload['iban']}"}`:                       "must be listed in",
 		`{key: "${payload.?iban.orValue('')}"}`:             "unique.key",
-		`{key: "${has(payload.iban) ? 'a' : 'b'}"}`:         "must be in exposes",
+		`{key: "${has(payload.iban) ? 'a' : 'b'}"}`:         "must be listed in",
 		`{key: "${[payload].map(p, p.iban)[0]}"}`:           "whole payload",
 		`{key: "${payload[payload.vendor]}"}`:               "whole payload",
 		`{key: "${effect_id}"}`:                             "unique.key",
 		`{key: "a\u200b${payload.invoice}"}`:                "invisible",
 		`{within: 30d}`:                                     "unique.key: missing",
 		`{key: "${payload.invoice}", within: 0s}`:           "unique.within",
-		`{key: "${payload.invoice}", within: a month}`:      "want a duration",
+		`{key: "${payload.invoice}", within: a month}`:      "must be a duration",
 		`{key: "${payload.invoice}", duplicate: ignore}`:    "one of refuse, approval",
 		`{key: "${payload.invoice}", duplicates: approval}`: "unknown key",
-		`"${payload.invoice}"`:                              "want a mapping",
+		`"${payload.invoice}"`:                              "must be a mapping",
 	} {
 		if _, err := operation.Propose("pay.yaml", []byte(uniqueBase+"unique: "+declaration)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", declaration, err, want)

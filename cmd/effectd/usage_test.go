@@ -85,6 +85,7 @@ func TestWithoutLedger(t *testing.T) {
 		"task open": "x", "task get": "x", "task close": "x", "operation retire": "x 1", "policy test": "usage_test.go",
 		"user add": "x --role producer", "user rotate": "x", "user remove": "x", "user invite": "x", "user remove-passkey": "x x",
 		"keys rotate": "heads", "recover": "--export usage_test.go", "move": "--to x",
+		"task amend": "x --budget usd_cents=1", "pause": "--reason x", "user token": "x", "user remove-token": "x x",
 	}
 	for _, leaf := range parser.Model.Leaves(true) {
 		name := strings.TrimPrefix(leaf.FullPath(), "effectd ")
