@@ -225,12 +225,15 @@ func readsOwnWrites(t *testing.T) {
 	id := w.admitted()
 	q := NewQueries(p, w.log, fakeNode(len(w.entries)))
 	reads := map[wire.Verb]string{wire.EffectGet: byID(id), wire.EffectHistory: byID(id), wire.EffectList: "{}", wire.PermitPending: "{}", wire.TaskGet: `{"task_id":"root"}`,
-		wire.TaskList: "{}", wire.RunGet: `{"run_id":"r1"}`, wire.OperationList: "{}", wire.LedgerStatus: "{}"}
+		wire.TaskList: "{}", wire.RunGet: `{"run_id":"r1"}`, wire.OperationList: "{}", wire.LedgerStatus: "{}", wire.LedgerReport: "{}"}
 	answered := make(chan wire.Verb, len(reads))
 	for verb := range q.Serve() {
 		who := producer
-		if verb == wire.PermitPending {
+		switch verb {
+		case wire.PermitPending:
 			who = approver
+		case wire.LedgerReport:
+			who = operator
 		}
 		go func() {
 			if _, refusal := call(q, who, verb, reads[verb]); refusal != nil {

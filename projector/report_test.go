@@ -305,6 +305,27 @@ func TestReportEdges(t *testing.T) {
 	}
 }
 
+// P11: an effect that only another copy of the ledger can have admitted counts once it is unknown.
+func TestReportAfterMissingHistory(t *testing.T) {
+	w := newWorld(t)
+	id := w.must(w.prepare(producer, "charge", "root", "r1", false))[0].EffectID
+	w.must(aggregate.ConfirmPlace{HistoryMissing: true, Since: w.at})
+	w.must(aggregate.LoseTrack{Limit: 10})
+	p, q := projectWorld(t, w)
+	if got := wholeReport(t, q, operator, wire.ReportRequest{}).Totals; len(got) != 2 || got[1].Unknown != 5 {
+		t.Fatalf("got %+v", got)
+	}
+	w.at = w.at.Add(48 * time.Hour)
+	w.must(aggregate.StartAttempt{Caller: operator, EffectID: id, Dispatcher: dispatcher})
+	w.must(aggregate.EndAttempt{EffectID: id, AttemptID: w.state.Effect(id).Running().AttemptID,
+		Result: aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonReconciled, Evidence: events.Evidence{Source: "query"}}})
+	apply(t, p, w.entries[p.State().Seq():]...)
+	if got := wholeReport(t, q, operator, wire.ReportRequest{Until: "2026-01-02"}).Totals; len(got) != 2 || got[1].Spent != 5 {
+		t.Errorf("got %+v", got)
+	}
+	checkAgainstTasks(t, q, w)
+}
+
 // P7: a report counts only effects that its caller may see.
 func TestReportScope(t *testing.T) {
 	w := newTreeWorld(t)
@@ -432,6 +453,7 @@ func BenchmarkReport(b *testing.B) {
 				{"odd", `{"since":"2026-01-01T07:31:00Z","until":"2026-01-31T19:31:00Z"}`},
 			} {
 				b.Run(c[0], func(b *testing.B) {
+					defer reportCPU(b, cpuTime())
 					for b.Loop() {
 						if r := mustCall[*wire.Report](b, q, operator, wire.LedgerReport, c[1]); c[0] != "odd" && r.Totals[0].Spent != int64(n) {
 							b.Fatal(r.Totals)
@@ -440,6 +462,7 @@ func BenchmarkReport(b *testing.B) {
 				})
 			}
 			b.Run("search", func(b *testing.B) {
+				defer reportCPU(b, cpuTime())
 				for b.Loop() {
 					for r, first := (wire.ListRequest{Search: "nothing"}), true; first || r.Cursor != ""; first = false {
 						r.Cursor = mustCall[*wire.List[*wire.Effect]](b, q, operator, wire.EffectList, string(events.CanonicalOf(r))).Cursor
@@ -448,6 +471,11 @@ func BenchmarkReport(b *testing.B) {
 			})
 		})
 	}
+}
+
+// reportCPU reports the CPU time since began, which depends less on other programs than wall time.
+func reportCPU(b *testing.B, began time.Duration) {
+	b.ReportMetric((cpuTime()-began).Seconds()*1000/float64(b.N), "cpu-ms/op")
 }
 
 // spendMonth projects n effects that are spread evenly over January 2026.

@@ -58,3 +58,20 @@ func TestReport(t *testing.T) {
 	do("report", "--task", "nothing").want(t, 1)
 	do("report", "--as", "producer").want(t, 1)
 }
+
+// The projection of a released version has no spending, so the node rebuilds it.
+func TestReportOfReleasedLedger(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(unpackFixture(t, "format2.tgz"), "ledger")
+	serve(t, dir)
+	rows := decodeJSON[wire.Report](t, effectd(t, "report", "--by", "task", "--json", "--data", dir).want(t, 0)).Items
+	if len(rows) == 0 {
+		t.Fatal("the report is empty")
+	}
+	for _, row := range rows {
+		want := decodeJSON[wire.Task](t, effectd(t, "task", "get", string(row.TaskID), "--json", "--data", dir).want(t, 0)).Budgets[row.Unit]
+		if row.Spent != want.Spent || row.Held != want.Reserved || row.Unknown != want.Unknown {
+			t.Errorf("reported %+v, but the budget is %+v", row, want)
+		}
+	}
+}
