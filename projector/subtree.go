@@ -19,7 +19,7 @@ type subtree struct {
 // Limits on enumerating a subtree. Tasks have no index by parent.
 const (
 	maxMergedTasks  = 64
-	maxScannedTasks = 2000
+	maxScannedTasks = pageScan
 )
 
 // load binds the subtree to the state that a page is read from.

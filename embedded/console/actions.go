@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"math"
 	"net/url"
 	"slices"
 	"strings"
@@ -194,7 +193,7 @@ func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Er
 		return nil, wire.FieldError(wire.InvalidRequest, "state", "an action on all matching effects needs the state of open effects")
 	}
 	r.Reason = events.Reason(form.Get("seen")) // the "reason" field is the reason for the action
-	all, refusal = v.latest(r, math.MaxInt)
+	all, refusal = v.listAll(r)
 	if status := form.Get("status"); status != "" {
 		all = slices.DeleteFunc(all, func(x *wire.Effect) bool { return words.Number(statusOf(x)) != status })
 	}

@@ -52,9 +52,9 @@ func (v *visit) lapsed() (all []*wire.Effect) {
 
 // needs serves the "Needs you" page.
 func (v *visit) needs() {
-	body := &needsPage{Pauses: v.pauses(), Waiting: v.inbox("", maxShown), Lapsed: v.lapsed()}
-	if v.past == nil { // past health is not recorded
-		body.Health = v.health()
+	body := &needsPage{Pauses: v.pauses(), Waiting: v.inbox("", maxShown)}
+	if v.past == nil { // a past state has no health, and no index of expired effects
+		body.Health, body.Lapsed = v.health(), v.lapsed()
 	}
 	body.Incidents, body.Unknown = v.incidents(body.Health.Failing)
 	v.eachOpen(wire.StatePermitted, func(x *wire.Effect) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -119,17 +120,37 @@ func (v *visit) operationRows() []*operationRow {
 // operations lists the contracts with the outcomes of their latest effects.
 func (v *visit) operations() {
 	body := operationsPage{Items: v.operationRows()}
-	for _, row := range body.Items {
+	if refusal := v.tallyRecent(body.Items); refusal != nil {
+		v.refuse(refusal)
+		return
+	}
+	v.show("operations", page{Title: "Operations", Here: "/operations", Live: true, Body: body})
+}
+
+// tallyRecent sets Recent in each row.
+func (v *visit) tallyRecent(rows []*operationRow) *wire.Error {
+	if v.past != nil { // a past state has no indexes, so scan it only once
+		byName := map[events.OperationName]*tally{}
+		for _, row := range rows {
+			byName[row.Name] = &row.Recent
+		}
+		for _, x := range v.past.then.List(replay.Part{Tenant: v.who.Tenant}, "", 0).Items {
+			if t := byName[x.Operation]; t != nil && t.All() < recentInList {
+				t.add(x)
+			}
+		}
+		return nil
+	}
+	for _, row := range rows {
 		recent, refusal := v.recent(row.Name, recentInList)
 		if refusal != nil {
-			v.refuse(refusal)
-			return
+			return refusal
 		}
 		for _, x := range recent {
 			row.Recent.add(x)
 		}
 	}
-	v.show("operations", page{Title: "Operations", Here: "/operations", Live: true, Body: body})
+	return nil
 }
 
 // recent returns the latest n effects of an operation. A role that cannot list effects gets none,

@@ -66,8 +66,9 @@ func (v *visit) list(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error)
 	return v.past.then.List(part, events.EffectID(r.Cursor), limit), nil
 }
 
-// latest returns the newest n effects that match r. It returns fewer only if no more match, because
-// it follows the cursor of a page that ended early.
+// latest returns the newest n effects that match r, without gaps. It follows the cursor of a page
+// that ended early, but stops at a page that scanned its limit without a match, so that a rare match
+// never costs a scan of the whole ledger. A caller must label the result with its length.
 func (v *visit) latest(r wire.ListRequest, n int) (all []*wire.Effect, _ *wire.Error) {
 	for len(all) < n {
 		r.Limit = int64(min(n-len(all), maxListPage))
@@ -75,11 +76,24 @@ func (v *visit) latest(r wire.ListRequest, n int) (all []*wire.Effect, _ *wire.E
 		if refusal != nil {
 			return nil, refusal
 		}
-		if all, r.Cursor = append(all, list.Items...), list.Cursor; r.Cursor == "" {
+		if all, r.Cursor = append(all, list.Items...), list.Cursor; r.Cursor == "" || len(list.Items) == 0 {
 			break
 		}
 	}
 	return all, nil
+}
+
+// listAll returns every effect that matches r.
+func (v *visit) listAll(r wire.ListRequest) (all []*wire.Effect, _ *wire.Error) {
+	for r.Limit = maxListPage; ; {
+		list, refusal := v.list(r)
+		if refusal != nil {
+			return nil, refusal
+		}
+		if all, r.Cursor = append(all, list.Items...), list.Cursor; r.Cursor == "" {
+			return all, nil
+		}
+	}
 }
 
 // maxListPage is the largest limit that the list verbs accept.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -16,6 +17,15 @@ type actionResult struct {
 	*wire.Effect
 	Refusal *wire.Error
 	Verdict verdict
+}
+
+// Explanation returns the result of the last query if the effect is still unknown, and otherwise the
+// verdict.
+func (r actionResult) Explanation() string {
+	if n := len(r.Attempts); n > 0 && r.State == wire.StateUnknown {
+		return words.Attempt(&r.Attempts[n-1], string(r.Attempts[n-1].Result))
+	}
+	return r.Verdict.Words
 }
 
 // A verdict says in a few words what an action achieved. It never claims more than the effect's

@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"fmt"
 	"html"
 	"net/http"
 	"net/url"
@@ -127,6 +128,52 @@ func TestSeveralApproversAndRefusal(t *testing.T) {
 	b := w.signedIn("operator")
 	b.assertPage("/effects/"+string(refused.EffectID), "the effect: this account is blocked", "no-mallory")
 	b.assertPage("/effects", "policy denied: this account is blocked")
+}
+
+// A task lists its descendants' effects, also if it has too many subtasks to merge their indexes.
+func TestTaskIncludesDescendants(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	b := w.signedIn("operator")
+	w.open("other", 100)
+	w.openUnder("shop", "a/../b", 100)
+	inside, outside := w.pay("a/../b", "r", "1", "alice", 1).EffectID, w.pay("other", "r", "2", "bob", 1).EffectID
+	for _, siblings := range []int{0, 70} {
+		for i := range siblings {
+			w.openUnder("shop", events.TaskID(fmt.Sprint("till-", i)), 100)
+		}
+		for _, path := range []string{"/effects?task=shop", "/task?id=shop", "/task?id=a%2F..%2Fb"} {
+			b.assertPage(path, string(inside), "!"+string(outside))
+		}
+	}
+}
+
+// A past state shows the budgets, pauses and counts of its time, and offers no actions.
+func TestPastTaskAndOperations(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	at := fmt.Sprint("at=", w.pay("shop", "r", "1", "alice", 100).Position.Seq)
+	w.pay("shop", "r", "2", "bob", 200)
+	w.pause(wire.PauseScope{})
+	b := w.signedIn("auditor")
+	for strings.Contains(b.page("/?"+at), "Reading the log") { // each request waits for the replay
+	}
+	w.assertText(b.page("/task?id=shop&"+at), "", "USD 1.00 spent")
+	w.assertText(b.page("/operations?"+at), "<b>charge", "1 on record. 1 of the last 1 succeeded")
+	b.assertPage("/task?id=shop&"+at, "account/alice", "!account/bob", "!paused")
+	b.assertPage("/task?id=shop", "account/bob", "Sending is paused", "!Amend…")
+}
+
+// A producer gets neither an operator's actions nor counts that include others' effects.
+func TestProducerPages(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	w.payUnknown("r", "1", "alice", 100)
+	w.pay("shop", "r", "2", "bob", 6000)
+	b := w.signedIn("producer")
+	for _, path := range []string{"/", "/effects", "/approvals", "/tasks", "/task?id=shop", "/operations", "/operations/charge"} {
+		b.assertPage(path, "!Pause…", `!value="reconcile"`, "!on record")
+	}
 }
 
 // addApprover adds an approver before the node starts.
