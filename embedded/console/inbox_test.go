@@ -63,7 +63,7 @@ func (a approver) sign(page string) string {
 	maps.Copy(form, passkeyForm(*a.device.Sign(form.Get("statement"))))
 	status, text := a.post("/approvals/sign", form)
 	if status == http.StatusSeeOther {
-		return a.page("/effects/" + form.Get("effect") + "?history")
+		return a.page(a.location)
 	}
 	return text
 }
@@ -122,6 +122,18 @@ func TestApprovedEffectThatExpired(t *testing.T) {
 		}
 	}
 	w.assertText(w.signedIn("operator").page("/"), `id="lapsed"`, "account/alice")
+}
+
+// An approver who may not observe effects can still sign them, and learns the result.
+func TestApproverWithoutObserve(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t, func(w *fixture) {
+		w.policy += `forbid (principal in Role::"approver", action == Action::"observe", resource);`
+	})
+	a := w.approver("approver")
+	x := w.pay("shop", "r", "1", "alice", 6000)
+	w.assertText(a.page("/approvals"), "", "USD 60.00 in 1 effect that awaits your approval")
+	w.assertText(a.sign(a.review(x)), "", "Done: ")
 }
 
 const invoiceContract = `

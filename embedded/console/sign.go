@@ -116,7 +116,11 @@ func (v *visit) submitSigned() {
 		r.EffectID = events.EffectID(ids[0])
 		x, refusal := call[*wire.Effect](v, verb, r)
 		v.session.setNotice(v.decisionNotice(verb, x, refusal))
-		v.redirect("/effects/" + url.PathEscape(ids[0]))
+		if e := v.state().Effect(r.EffectID); e != nil && v.canSee(e) {
+			v.redirect("/effects/" + url.PathEscape(ids[0]))
+		} else { // the policy can let an approver sign an effect without observing it
+			v.redirect("/approvals")
+		}
 		return
 	}
 	stated := make([]wire.Stated, len(ids))
