@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"cmp"
 	"fmt"
 	"html"
 	"io"
@@ -97,6 +98,7 @@ func newLargeFixture(t testing.TB, size, pending int) *fixture {
 
 // A loggedEffect is the little that checkFigures needs to know about an effect.
 type loggedEffect struct {
+	id        events.EffectID
 	operation events.OperationName
 	task      events.TaskID
 	state     wire.State
@@ -134,14 +136,14 @@ func (w *fixture) events(yield func(*events.Event) bool) {
 	}
 }
 
-// loggedEffects folds the log without the ledger's code. The newest effect comes first.
+// loggedEffects folds the log without the ledger's code. The highest ID comes first, as in lists.
 func (w *fixture) loggedEffects() (all []*loggedEffect) {
 	byID := map[events.EffectID]*loggedEffect{}
 	for ev := range w.events {
 		e := byID[ev.EffectID]
 		switch d := ev.Data.(type) {
 		case events.Prepared:
-			e = &loggedEffect{operation: d.Binding.Operation, task: d.Binding.TaskID, state: wire.StatePrepared, cents: d.Binding.MaxCost["usd_cents"]}
+			e = &loggedEffect{id: ev.EffectID, operation: d.Binding.Operation, task: d.Binding.TaskID, state: wire.StatePrepared, cents: d.Binding.MaxCost["usd_cents"]}
 			byID[ev.EffectID], all = e, append(all, e)
 		case events.Unknown:
 			e.state, e.cause = wire.StateUnknown, strings.ReplaceAll(string(d.Reason), "_", " ")
@@ -153,7 +155,7 @@ func (w *fixture) loggedEffects() (all []*loggedEffect) {
 		default: // the fixture leaves no effect in another state
 		}
 	}
-	slices.Reverse(all)
+	slices.SortFunc(all, func(a, b *loggedEffect) int { return cmp.Compare(b.id, a.id) })
 	return all
 }
 
