@@ -20,10 +20,12 @@ import (
 // verbAPI forwards a request of the HTTP API to the leader. The message contains the request's body
 // unchanged, so the leader refuses invalid JSON in the same way as it does over NATS. The leader
 // also checks the token again, because the standby may not have read its revocation yet.
+const verbAPI wire.NodeVerb = "api"
+
+// The headers of a forwarded request.
 const (
-	verbAPI         wire.NodeVerb = "api"
-	headerVerb                    = "Effectd-Verb"
-	headerTokenHash               = "Effectd-Token-Sha256"
+	headerVerb      = "Effectd-Verb"
+	headerTokenHash = "Effectd-Token-Sha256"
 )
 
 // forward sends a request to the leader, and counts it against this node's quotas while it waits.

@@ -248,6 +248,8 @@ func fill(t *rapid.T, v reflect.Value) {
 		v.SetBool(rapid.Bool().Draw(t, "bool"))
 	case reflect.Int, reflect.Int64:
 		v.SetInt(rapid.Int64Range(-MaxAmount, MaxAmount).Draw(t, "int"))
+	case reflect.Uint64:
+		v.SetUint(rapid.Uint64Range(0, uint64(MaxAmount)).Draw(t, "uint"))
 	case reflect.Pointer:
 		if rapid.Bool().Draw(t, "present") {
 			v.Set(reflect.New(v.Type().Elem()))

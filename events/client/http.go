@@ -140,7 +140,7 @@ func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) 
 	if err != nil {
 		return nil, fmt.Errorf("%w from %s: %w", ErrNoAnswer, request.URL.Host, err)
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }()
 	var body bytes.Buffer
 	body.Grow(int(min(max(response.ContentLength, 0), wire.MaxHTTPBody)) + bytes.MinRead)
 	if _, err := body.ReadFrom(io.LimitReader(response.Body, 2*wire.MaxHTTPBody)); err != nil {
