@@ -94,7 +94,7 @@ func (a *archiver) serveRun(ctx context.Context, r endpoint.Request) (any, *wire
 		return nil, eventlog.Refusal(a.ledger.Distrusted())
 	case a.config.Dir == "":
 		return nil, archiveRefusal(checkArchivable(a.config, 0, eventlog.Status{}, events.Archived{}))
-	case !a.ledger.HasWriter():
+	case !a.ledger.IsLeader():
 		return nil, leadership.StandbyError()
 	}
 	keep := time.Duration(a.config.Keep)

@@ -293,6 +293,7 @@ func (a *archivingRig) finishMigration() {
 
 // M12: without its archive, or with a damaged one, a ledger removes nothing and repeats nothing.
 func TestDamagedArchive(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	onEachServer(t, tiertest.Soak, func(t *testing.T, create func() *archivingRig) {
 		a := create()
@@ -369,6 +370,7 @@ func TestDamagedArchive(t *testing.T) {
 
 // M11: nothing is removed until the backup has it.
 func TestArchivingWaitsForBackup(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	backup := filepath.Join(t.TempDir(), "backup")
 	a := startArchiving(t, "backup: "+backup+"\nbackup_every: 24h\n")
@@ -390,6 +392,7 @@ func TestArchivingWaitsForBackup(t *testing.T) {
 // An unknown effect can be reconciled after its entries were archived. The archive can be verified
 // with the ledger's first key after a rotation, and an idle ledger writes no more segments.
 func TestArchivedUnknownEffect(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	a := startArchiving(t, "")
 	first := a.verifier()
@@ -487,6 +490,7 @@ func TestArchiveAheadOfLog(t *testing.T) {
 
 // A restore repeats the purges, unless a segment is damaged. Archiving then rewrites that segment.
 func TestRestoreWithArchive(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	a := startArchiving(t, "")
 	s := a.archiveAll()

@@ -120,14 +120,15 @@ func (s *Stream) currentPrefix(ctx context.Context) (prefix, error) {
 	return s.notePrefix(ctx, info.State)
 }
 
-// scanWindow is the number of entries by which findArchived steps back.
-const scanWindow = 64
+// maxScanWindow is the most entries by which findArchived steps back. It begins with a few, because
+// the event is usually near the end.
+const maxScanWindow = 256
 
 // findArchived returns the newest archived event in the stream, or zero if there is none. That
 // event never leaves the stream, because it follows the entries that it covers.
 func (s *Stream) findArchived(ctx context.Context, state jetstream.StreamState) (newest events.Archived, err error) {
-	for end := state.LastSeq; end >= max(state.FirstSeq, 1) && newest.Last == 0; {
-		begin := max(state.FirstSeq, max(end, scanWindow)-scanWindow+1)
+	for end, window := state.LastSeq, uint64(4); end >= max(state.FirstSeq, 1) && newest.Last == 0; window = min(2*window, maxScanWindow) {
+		begin := max(state.FirstSeq, max(end, window)-window+1)
 		for next := begin; next <= end; {
 			msgs, err := s.consecutive(ctx, next, int(end-next+1))
 			if err != nil {
