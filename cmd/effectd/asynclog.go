@@ -2,8 +2,8 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"io"
+	"log/slog"
 	"sync/atomic"
 	"time"
 )
@@ -12,7 +12,8 @@ import (
 // node never waits for its log. If the buffer is full, lines are dropped and counted.
 type asyncLog struct {
 	to      io.Writer
-	lines   chan []byte // nil marks the end
+	direct  *slog.Logger // writes to the writer without buffering
+	lines   chan []byte  // nil marks the end
 	dropped atomic.Int64
 	done    chan struct{}
 }
@@ -22,8 +23,8 @@ const (
 	flushTimeout  = time.Second
 )
 
-func newAsyncLog(to io.Writer) *asyncLog {
-	l := &asyncLog{to: to, lines: make(chan []byte, bufferedLines), done: make(chan struct{})}
+func newAsyncLog(to io.Writer, format logFormat) *asyncLog {
+	l := &asyncLog{to: to, direct: format.logger(to, slog.LevelWarn), lines: make(chan []byte, bufferedLines), done: make(chan struct{})}
 	go l.drain()
 	return l
 }
@@ -32,7 +33,7 @@ func (l *asyncLog) drain() {
 	defer close(l.done)
 	for line := range l.lines {
 		if n := l.dropped.Swap(0); n > 0 {
-			_, _ = fmt.Fprintf(l.to, "level=WARN msg=\"dropped log lines because the output was blocked\" lines=%d\n", n)
+			l.direct.Warn("dropped log lines because the output was blocked", "lines", n)
 		}
 		if line == nil {
 			return

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/url"
@@ -39,6 +40,8 @@ type serveCmd struct {
 	API     string `name:"api" placeholder:"HOST:PORT" help:"Additional address that serves only the HTTP API, webhooks, /livez and /readyz. An address other than loopback needs tls or api.url in effectd.yaml."`
 	Metrics string `placeholder:"HOST:PORT" help:"Additional address for /livez, /readyz and /metrics. Remote clients need the token in keys/metrics.token to read /metrics."`
 	Verbose bool   `short:"v" help:"Enable debug logging."`
+
+	LogFormat logFormat `enum:"text,json" default:"text" env:"EFFECTD_LOG_FORMAT" placeholder:"text|json" help:"Format of the log on standard error (default: ${default})."`
 }
 
 // Run implements the command.
@@ -47,10 +50,19 @@ func (c *serveCmd) Run(e *env) error {
 	if c.Verbose {
 		level = slog.LevelDebug
 	}
-	lines := newAsyncLog(e.err)
+	lines := newAsyncLog(e.err, c.LogFormat)
 	defer lines.flush()
-	log := slog.New(slog.NewTextHandler(lines, &slog.HandlerOptions{Level: level}))
-	bars := newProgress(e.err)
+	log := c.LogFormat.logger(lines, level)
+	if c.LogFormat != jsonLog {
+		return c.serve(e, log, newProgress(e.err))
+	}
+	if err := c.serve(e, log, newProgress(io.Discard)); err != nil {
+		return e.failToLog(log, err)
+	}
+	return nil
+}
+
+func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 	o, err := c.options(e, log, bars)
 	if err != nil {
 		return err
