@@ -48,7 +48,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err = n.dial(ctx); err != nil {
 		return r, err
 	}
-	js, err := jetstream.New(n.connections.ledger)
+	js, err := n.connections.jetStream()
 	if err != nil {
 		return r, err
 	}

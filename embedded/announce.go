@@ -32,7 +32,8 @@ func (a *announcer) announce(last nodefile.Reload) error {
 		External: a.connections.isShared(), Standby: !a.hasWriter(),
 		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeysByUser(state), Tokens: state.Tokens(), APIURL: a.apiURL, Reload: last}
 	if info.External {
-		info.TLSCA = d.config.TLS.CA
+		s := a.connections.settings
+		info.TLSCA, info.Creds, info.ClientCert, info.ClientKey, info.JSDomain = s.CA, s.Creds, s.Cert, s.Key, s.Domain
 	}
 	if a.connections.cert != nil {
 		own := a.connections.cert.current.Load()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
@@ -119,7 +118,7 @@ func (n *Node) connect(ctx context.Context) (err error) {
 	if err = n.connections.checkMaxPayload(natsserver.MaxPayload); err != nil {
 		n.logger.Warn("the NATS server's max_payload is too small for a long user list", "error", err)
 	}
-	if n.js, err = jetstream.New(n.connections.ledger); err != nil || !n.connections.isShared() {
+	if n.js, err = n.connections.jetStream(); err != nil || !n.connections.isShared() {
 		return err
 	}
 	found, err := leadership.HasLeader(ctx, leadership.NATS(n.connections.ledger), n.identity(), n.timers())

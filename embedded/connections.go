@@ -14,11 +14,13 @@ import (
 	"sync/atomic"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/natsconn"
 )
 
 // ErrServer is returned when the external server is unreachable, rejects the ledger's key, or does
@@ -35,12 +37,13 @@ const minMaxPayload = 1 << 20
 // connections contains the node's NATS connections. The log and the replies to users use separate
 // connections, so that a reply subject chosen by a user cannot reach the log.
 type connections struct {
-	url     string
-	server  *natsserver.Server // nil if the server is external
-	cert    *serverCert        // nil unless the embedded server uses TLS
-	ledger  *nats.Conn
-	feed    *nats.Conn // same user as ledger; separate so that the feed does not delay the log
-	replies *nats.Conn
+	url      string
+	settings natsconn.Settings  // of an external server, with absolute paths
+	server   *natsserver.Server // nil if the server is external
+	cert     *serverCert        // nil unless the embedded server uses TLS
+	ledger   *nats.Conn
+	feed     *nats.Conn // same user as ledger; separate so that the feed does not delay the log
+	replies  *nats.Conn
 	// dispatch opens a connection for one send to executors.
 	dispatch func(context.Context, ...nats.Option) (*nats.Conn, error)
 }
@@ -89,27 +92,41 @@ func startEmbedded(ctx context.Context, o Options, store string, cfg home.Config
 }
 
 func dialExternal(ctx context.Context, o Options, t home.TLSConfig) (*connections, error) {
-	var secure []nats.Option
-	if t.CA != "" {
-		trust, err := home.TrustFile(t.CA)
-		if err != nil {
-			return nil, err
+	l := &connections{url: o.NATSURL, settings: o.NATS.Or(natsconn.Settings{CA: t.CA})}
+	for _, file := range []*string{&l.settings.Creds, &l.settings.CA, &l.settings.Cert, &l.settings.Key} {
+		if abs, err := filepath.Abs(*file); err == nil && *file != "" {
+			*file = abs
 		}
-		secure = append(secure, nats.Secure(trust))
+	}
+	if _, err := l.settings.TLS(nil); err != nil {
+		return nil, err
 	}
 	keys, err := home.LoadServiceKeys(o.NKeyFile)
 	if err != nil {
 		return nil, err
 	}
-	l := &connections{url: o.NATSURL}
-	l.dispatch = func(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
-		return natsserver.Dial(ctx, o.NATSURL, natsserver.Dispatch, keys[natsserver.Dispatch], o.Logger, slices.Concat(secure, opts)...)
+	options := map[natsserver.Service][]nats.Option{}
+	for _, s := range natsserver.Services() {
+		options[s] = []nats.Option{l.settings.TLSOption()}
+		if l.settings.Creds != "" {
+			creds, err := natsserver.Credentials(l.settings.Creds, keys[s])
+			if err != nil {
+				return nil, fmt.Errorf("credentials for the node's %s connection: %w", s, err)
+			}
+			options[s] = append(options[s], creds)
+		}
 	}
-	if l.ledger, err = natsserver.Dial(ctx, o.NATSURL, natsserver.Ledger, keys[natsserver.Ledger], o.Logger, secure...); err == nil {
-		l.feed, err = natsserver.Dial(ctx, o.NATSURL, natsserver.Ledger, keys[natsserver.Ledger], o.Logger, secure...)
+	dial := func(ctx context.Context, s natsserver.Service, more ...nats.Option) (*nats.Conn, error) {
+		return natsserver.Dial(ctx, o.NATSURL, s, keys[s], o.Logger, slices.Concat(options[s], more)...)
+	}
+	l.dispatch = func(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
+		return dial(ctx, natsserver.Dispatch, opts...)
+	}
+	if l.ledger, err = dial(ctx, natsserver.Ledger); err == nil {
+		l.feed, err = dial(ctx, natsserver.Ledger)
 	}
 	if err == nil {
-		l.replies, err = natsserver.Dial(ctx, o.NATSURL, natsserver.Answer, keys[natsserver.Answer], o.Logger, secure...)
+		l.replies, err = dial(ctx, natsserver.Answer)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrServer, err), l.close(ctx))
@@ -137,6 +154,11 @@ func LetsIn(ctx context.Context, o Options) error {
 		return err
 	}
 	return l.close(ctx)
+}
+
+// jetStream returns the JetStream API on the ledger's connection.
+func (c *connections) jetStream() (jetstream.JetStream, error) {
+	return natsconn.JetStream(c.ledger, c.settings.Domain)
 }
 
 // isShared reports whether the server is external, so that other nodes may share the log.

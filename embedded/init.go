@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -30,10 +31,12 @@ var ErrReplicas = errors.New("the NATS server cannot provide the configured numb
 
 // InitOptions configures [Init].
 type InitOptions struct {
-	Data     string
-	NATSURL  string // if set, the log is on this external server
-	NKeyFile string // seed file of the ledger's NATS user; by default it is created in Data
-	Profile  string // limits profile: [home.ProfileService], or local by default
+	Data    string
+	NATSURL string // if set, the log is on this external server
+	// seed file of the ledger's NATS user; by default it is created in Data
+	NKeyFile string
+	NATS     natsconn.Settings // what else the external server requires
+	Profile  string            // limits profile: [home.ProfileService], or local by default
 	Logger   *slog.Logger
 }
 
@@ -52,7 +55,7 @@ type InitResult struct {
 // An interrupted Init can be resumed, so an external server can be configured between two calls.
 // Until the server is configured, Init returns [ErrServer].
 func Init(ctx context.Context, o InitOptions) (InitResult, error) {
-	opts := Options{Data: o.Data, Listen: "127.0.0.1:0", NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, Logger: o.Logger}.withDefaults()
+	opts := Options{Data: o.Data, Listen: "127.0.0.1:0", NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, NATS: o.NATS, Logger: o.Logger}.withDefaults()
 	begin := home.InitOptions{Policy: policy.Default, Now: time.Now(), External: o.NATSURL != ""}
 	if o.Profile == home.ProfileService {
 		free := int64(0)
@@ -122,7 +125,7 @@ const (
 )
 
 func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.Config) error {
-	js, err := jetstream.New(conns.ledger)
+	js, err := conns.jetStream()
 	if err != nil {
 		return err
 	}

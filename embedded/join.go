@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
@@ -17,6 +16,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -25,7 +25,9 @@ type JoinOptions struct {
 	Data     string
 	NATSURL  string // the server that stores the log
 	NKeyFile string // seed file of the ledger's NATS user
-	CA       string // CA file for the server's certificate; if empty, the system roots are used
+	// CA file for the server's certificate; if empty, the system roots are used
+	CA   string
+	NATS natsconn.Settings // what else the server requires
 	// Archive is the archive's directory on this machine. If it is empty, the node reads the
 	// directory that the log records, and archives nothing while it leads.
 	Archive string
@@ -46,7 +48,7 @@ type JoinResult struct {
 // verifies the whole log and records its end in the anchor. If verification fails, Join fails. An
 // interrupted Join can be resumed.
 func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
-	opts := Options{Data: o.Data, NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, Logger: o.Logger, Progress: o.Progress}.withDefaults()
+	opts := Options{Data: o.Data, NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, NATS: o.NATS, Logger: o.Logger, Progress: o.Progress}.withDefaults()
 	conns, err := dialExternal(ctx, opts, home.TLSConfig{CA: o.CA})
 	if err != nil {
 		return r, err
@@ -55,7 +57,7 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	if err := conns.checkMaxPayload(natsserver.MaxPayload); err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
-	js, err := jetstream.New(conns.ledger)
+	js, err := conns.jetStream()
 	if err != nil {
 		return r, err
 	}

@@ -51,7 +51,7 @@ func (f *recovery) migrateStream(ctx context.Context, mark anchor.Mark) error {
 	if err := n.dial(ctx); err != nil {
 		return err
 	}
-	js, err := jetstream.New(n.connections.ledger)
+	js, err := n.connections.jetStream()
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -58,7 +57,7 @@ func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(
 }
 
 func (n *offlineNode) openDamaged(ctx context.Context, why *eventlog.Distrust) (eventlog.Log, error) {
-	js, err := jetstream.New(n.connections.ledger)
+	js, err := n.connections.jetStream()
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +92,7 @@ func (n *offlineNode) openLog(ctx context.Context) (_ *eventlog.Stream, err erro
 	if err != nil {
 		return nil, err
 	}
-	js, err := jetstream.New(n.connections.ledger)
+	js, err := n.connections.jetStream()
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/natsconn"
 )
 
 // Options configures a node. Zero values select the defaults.
@@ -20,7 +21,9 @@ type Options struct {
 	// HOST:PORT of the embedded server; default 127.0.0.1:4222, port 0 picks a free one
 	Listen   string
 	NATSURL  string // if set, this external server replaces the embedded server
-	NKeyFile string // seed file of the ledger's user on the external server
+	NKeyFile string // seed file of the ledger's user on the external server; default NATS.Creds
+	// NATS specifies what else the external server requires. NATS.CA overrides tls.ca.
+	NATS natsconn.Settings
 	// Console and Metrics are HOST:PORT addresses that serve health checks and metrics. Console
 	// also serves the web console. An empty address is not served. If ConsoleAnyPort is set and the
 	// port of Console is in use, another port is chosen.
@@ -62,6 +65,7 @@ func (o Options) tracer() trace.Tracer {
 
 func (o Options) withDefaults() Options {
 	o.Config = cmp.Or(o.Config, o.Data)
+	o.NKeyFile = cmp.Or(o.NKeyFile, o.NATS.Creds)
 	o.Listen = cmp.Or(o.Listen, "127.0.0.1:4222")
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Progress == nil {

@@ -277,7 +277,7 @@ func (f *recovery) salvage(ctx context.Context) error {
 		n.dir.opts.Logger.Warn("cannot salvage any entries from the damaged store", "error", err)
 		return ctx.Err()
 	}
-	js, err := jetstream.New(conns.ledger)
+	js, err := conns.jetStream()
 	if err != nil {
 		return err
 	}

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events/eventlog"
@@ -132,7 +130,7 @@ func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport
 		return r, err
 	}
 	defer func() { err = errors.Join(err, conns.close(ctx)) }()
-	js, err := jetstream.New(conns.ledger)
+	js, err := conns.jetStream()
 	if err != nil {
 		return r, err
 	}

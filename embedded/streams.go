@@ -142,7 +142,7 @@ func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
 		Await: func(ctx context.Context, seq uint64) error {
 			return s.projection.AwaitPosition(ctx, events.Position{Seq: seq})
 		},
-		Opened: n.feedOpened, Traces: traces, Logger: n.logger}
+		Opened: n.feedOpened, Domain: n.connections.settings.Domain, Traces: traces, Logger: n.logger}
 	if n.connections.server != nil {
 		cfg.Frames = func() (io.WriteCloser, error) { return n.connections.server.Frames(natsserver.Ledger) }
 	}

@@ -24,6 +24,7 @@ type consoleCmd struct {
 	As     string `group:"where" placeholder:"USER" help:"Sign in as this user: NAME or TENANT/NAME (default: the operator, or the name of the --nkey file)."`
 	URL    string `group:"where" name:"url" placeholder:"URL" help:"Sign in to the console at this address instead of the local node. Requires --nkey."`
 	NKey   string `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the user's nkey seed."`
+	Creds  string `group:"where" name:"creds" placeholder:"FILE" type:"existingfile" help:"Credentials file with the user's seed, instead of --nkey."`
 	TLSCA  string `group:"where" name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the console (default: the running node's certificate, or the system roots)."`
 	NoOpen bool   `help:"Print the link without opening a browser."`
 }
@@ -63,8 +64,8 @@ func (c *consoleCmd) Run(e *env) error {
 // resolve returns the user, the console address to request the link from, and the public address to
 // print.
 func (c *consoleCmd) resolve() (who connect.Identity, at, public string, err error) {
-	t := target{data: c.data, As: c.As, NKey: c.NKey, TLSCA: c.TLSCA}
-	if (c.URL == "") != (c.NKey == "") {
+	t := target{data: c.data, As: c.As, NKey: cmp.Or(c.NKey, c.Creds), Server: natsFlags{TLSCA: c.TLSCA}}
+	if (c.URL == "") != (t.NKey == "") {
 		return who, "", "", clierr.Usage("--url and --nkey must be used together", "pass both, or specify a data directory with --data DIR")
 	}
 	if c.URL != "" {

@@ -10,13 +10,15 @@ import (
 // doctorCmd runs the checks in package doctor and prints the results.
 type doctorCmd struct {
 	data
-	Config   string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
-	Anchor   string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
-	Bisect   bool   `help:"Instead of the usual checks, find the first entry at which the projection diverges from a replay of the log, or from another data directory's projection."`
-	NATS     string `name:"nats" placeholder:"URL" help:"External NATS servers to check (default: the servers that the running node uses)."`
-	NKey     string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for those servers (default: keys/ledger.nk in the data directory)."`
-	Replicas bool   `help:"Read the whole log from every server in the cluster, regardless of its size, and fail if a server cannot be read."`
-	Other    string `arg:"" optional:"" type:"existingdir" placeholder:"DIR" help:"With --bisect: another data directory to compare with."`
+	Config string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
+	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
+	Bisect bool   `help:"Instead of the usual checks, find the first entry at which the projection diverges from a replay of the log, or from another data directory's projection."`
+	NATS   string `name:"nats" placeholder:"URL" help:"External NATS servers to check (default: the servers that the running node uses)."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for those servers (default: keys/ledger.nk in the data directory)."`
+	natsFlags
+	Monitors []string `name:"nats-monitor" placeholder:"URL" help:"Monitoring addresses of the external servers, such as http://nats-1:8222, to check that they sync every write."`
+	Replicas bool     `help:"Read the whole log from every server in the cluster, regardless of its size, and fail if a server cannot be read."`
+	Other    string   `arg:"" optional:"" type:"existingdir" placeholder:"DIR" help:"With --bisect: another data directory to compare with."`
 }
 
 // Validate rejects a directory argument without --bisect. kong calls it.
@@ -53,7 +55,7 @@ func (c *doctorCmd) Run(e *env) error {
 }
 
 func (c *doctorCmd) examine(e *env) []doctor.Diagnosis {
-	d := doctor.Doctor{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATS: c.NATS, NKey: c.NKey, Replicas: c.Replicas, Now: e.now, Getenv: e.getenv}
+	d := doctor.Doctor{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATS: c.NATS, NKey: c.NKey, Settings: c.settings(), Monitors: c.Monitors, Replicas: c.Replicas, Now: e.now, Getenv: e.getenv}
 	if c.Bisect {
 		log := source{target: target{data: c.data}}
 		return []doctor.Diagnosis{d.Bisect(log.log(e, "replay"), c.Other)}

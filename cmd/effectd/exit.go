@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -266,6 +267,12 @@ func adviceFor(err error, refusal *wire.Error) string {
 	var untrusted *tls.CertificateVerificationError
 	if errors.As(err, &untrusted) {
 		return "pass the server's CA certificate with --tls-ca FILE, and use a host name that the certificate covers"
+	}
+	if strings.Contains(refusal.Message, "remote error: tls: ") && strings.Contains(refusal.Message, "certificate") {
+		return "the server requires a client certificate that it trusts: --tls-cert FILE --tls-key FILE"
+	}
+	if errors.Is(err, natsconn.ErrNoJWT) {
+		return "run the output of effectd nats-config --nsc, which writes the credentials files, and then push both accounts with nsc push"
 	}
 	if errors.Is(err, client.ErrDenied) {
 		return "the NATS server rejected this user; run effectd doctor; with --nkey, --as TENANT/NAME must match the key's user"

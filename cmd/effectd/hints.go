@@ -133,7 +133,7 @@ func (e *env) rememberProducer(role events.Role, who connect.Identity) {
 // as printed.
 
 // inheritedFlagNames lists the flags that select the ledger and the user.
-var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", "nkey", "tls-ca", "api-url", "api-token-file"}
+var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", "nkey", "creds", "tls-ca", "tls-cert", "tls-key", "js-domain", "api-url", "api-token-file"}
 
 // inheritedFlags returns the connection flags that are set on the command line. It skips --data for
 // the `join` command, because that directory is unusable until the command succeeds.
@@ -226,7 +226,7 @@ func (e *env) flagsFor(command *kong.Node, follows string) (flags string) {
 		case strings.Contains(follows, "--"+f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag) || f.Name == "as" && needsOtherRole:
 		case strings.HasPrefix(f.Name, "api-") && role == events.RoleAuditor:
 			// these commands read the log
-		case (f.Name == "nkey" || f.Name == "api-token-file") && needsOtherRole:
+		case (f.Name == "nkey" || f.Name == "creds" || f.Name == "api-token-file") && needsOtherRole:
 			flags += " --" + f.Name + " FILE"
 		default:
 			flags += " --" + f.Name + " " + shellWord(f.Target.String())
@@ -245,7 +245,7 @@ func (e *env) role() events.Role {
 		switch f.Name {
 		case "as":
 			name = name[strings.LastIndexByte(name, '/')+1:]
-		case "nkey":
+		case "nkey", "creds":
 			name = strings.TrimSuffix(filepath.Base(name), filepath.Ext(name))
 		default:
 			continue

@@ -15,22 +15,23 @@ type initCmd struct {
 	data
 	NATS string `name:"nats" placeholder:"URL" help:"Create the log on this NATS server instead of the embedded one."`
 	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"With --nats: file with the ledger's nkey seed (default: keys/ledger.nk in the data directory, generated if missing)."`
+	natsFlags
 
 	Profile string      `enum:"service,local" default:"service" help:"Capacity profile: \"service\" is limited only by log size and disk space; \"local\" is limited to 10,000 effects and 64 MiB (default: ${default})."`
 	Example exampleName `placeholder:"NAME" help:"Add an example operation: note (default), which publishes notes as files, or stripe-payment, stripe-refund, paypal-payout, twilio-sms, resend-email, github-merge, s3-put, s3-delete, kubernetes-delete, x402-settle, x402-payment, card-payment, refund, email, delete-object."`
 }
 
-// Validate rejects --nkey without --nats. kong calls it.
+// Validate rejects connection flags without --nats. kong calls it.
 func (c *initCmd) Validate() error {
 	if c.NATS == "" && c.NKey != "" {
 		return clierr.Usage("--nkey requires --nats", "effectd init --help")
 	}
-	return nil
+	return c.check(c.NATS)
 }
 
 // Run implements the command.
 func (c *initCmd) Run(e *env) error {
-	created, err := embedded.Init(e.ctx, embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, Profile: c.Profile})
+	created, err := embedded.Init(e.ctx, embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(), Profile: c.Profile})
 	if err != nil {
 		return c.hint(err)
 	}
@@ -54,7 +55,7 @@ func (c *initCmd) Run(e *env) error {
 		p.line("")
 		serve := "effectd serve --data " + shellWord(created.Data)
 		if c.NATS != "" {
-			serve += " --nats " + c.NATS + " --nkey " + created.NKeyFile
+			serve += c.commandLine(c.NATS, created.NKeyFile)
 		}
 		if example == "" {
 			p.line("Add operation files to " + created.Data + "/operations, then run: " + serve)
@@ -77,15 +78,19 @@ func (c *initCmd) hint(err error) error {
 	if c.NKey != "" {
 		key = " --nkey " + shellWord(c.NKey)
 	}
-	retry := fmt.Sprintf("effectd init --data %s --nats %s%s", shellWord(c.Data), shellWord(c.NATS), key)
+	retry := "effectd init --data " + shellWord(c.Data) + c.commandLine(c.NATS, c.NKey)
 	replicas := fmt.Sprintf("replicas: 1 in %s/effectd.yaml", c.Data)
 	switch {
+	case c.Creds != "" && (errors.Is(err, embedded.ErrServer) || errors.Is(err, eventlog.ErrUnavailable)):
+		return clierr.Hint(err, `run the output of effectd nats-config --nsc, push both accounts to the server with nsc push, then retry:
+      %s`, retry)
 	case errors.Is(err, embedded.ErrServer), errors.Is(err, eventlog.ErrUnavailable):
 		return clierr.Hint(err, `the keys were generated and will be reused; configure the server with them, then retry:
       effectd nats-config --data %s%s --store STREAMS-DIR > effectd.conf
       nats-server -c effectd.conf
       %s
-    a single server can store only one copy of the log, so for a single server first set %s`, shellWord(c.Data), key, retry, replicas)
+    a single server can store only one copy of the log, so for a single server first set %s
+    for an existing configuration or operator mode, see --accounts-only and --nsc in effectd nats-config --help`, shellWord(c.Data), key, retry, replicas)
 	case errors.Is(err, embedded.ErrReplicas):
 		return clierr.Hint(err, `use a cluster with at least that many servers, or set %s if one copy is enough; then retry:
       %s`, replicas, retry)

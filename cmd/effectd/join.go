@@ -11,17 +11,20 @@ import (
 // joinCmd creates the data directory for an additional node of a ledger.
 type joinCmd struct {
 	data
-	NATS    string `name:"nats" required:"" placeholder:"URL" help:"NATS server that stores the log."`
-	NKey    string `name:"nkey" required:"" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
-	TLSCA   string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the server (default: the system roots)."`
+	NATS string `name:"nats" required:"" placeholder:"URL" help:"NATS server that stores the log."`
+	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
+	natsFlags
 	Archive string `placeholder:"DIR" type:"existingdir" help:"Directory of the archive on this machine, which is saved in effectd.yaml (default: read the directory that the log records)."`
 }
 
 // Run implements the command.
 func (c *joinCmd) Run(e *env) error {
+	if err := c.checkWithKey(c.NATS, c.NKey); err != nil {
+		return err
+	}
 	bars := newProgress(e.err)
 	defer bars.end()
-	joined, err := embedded.Join(e.ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, Archive: c.Archive, Progress: bars.step})
+	joined, err := embedded.Join(e.ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, NATS: c.settings(), Archive: c.Archive, Progress: bars.step})
 	bars.end()
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		return clierr.Hint(err, "the log failed verification, so nothing was created here; for details, run this on an "+
@@ -35,7 +38,7 @@ func (c *joinCmd) Run(e *env) error {
 		p.field("directory", joined.Data)
 		p.field("log checked", "up to "+joined.Checked.String())
 		p.line("")
-		p.line("Copy the operations' secrets to " + joined.Data + "/secrets, then run: effectd serve --data " + shellWord(joined.Data) + " --nats " + shellWord(c.NATS) + " --nkey " + shellWord(c.NKey))
+		p.line("Copy the operations' secrets to " + joined.Data + "/secrets, then run: effectd serve --data " + shellWord(joined.Data) + c.commandLine(c.NATS, c.NKey))
 	})
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/nodefile"
 )
 
@@ -88,6 +89,11 @@ func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.Ke
 	if err != nil {
 		return changed, "", err
 	}
+	if _, missing := os.Stat(natsconn.CredsFile(file)); missing == nil {
+		defer func() {
+			next += `; in operator mode, follow "Rotate the ledger's key" in docs/operations/existing-nats.md`
+		}()
+	}
 	isEmbedded := !h.Elsewhere() && left == nil // the node uses its embedded server
 	if c.Finish && !isEmbedded {
 		if err := c.checkServerAccepts(e, h, h.NextLedgerKeyFile(file)); err != nil {
@@ -128,7 +134,7 @@ func (c *keysRotateCmd) checkServerAccepts(e *env, h *home.Home, next string) er
 	if err != nil {
 		return err
 	}
-	err = embedded.LetsIn(e.ctx, embedded.Options{Data: c.Data, Config: node.Config, NATSURL: node.NATSURL, NKeyFile: next, Logger: slog.New(slog.DiscardHandler)})
+	err = embedded.LetsIn(e.ctx, embedded.Options{Data: c.Data, Config: node.Config, NATSURL: node.NATSURL, NKeyFile: next, NATS: node.Settings(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return clierr.Hint(fmt.Errorf("connect with the new key: %w", err), "first reload the NATS servers with the output of "+
 			"effectd nats-config, so that they accept both keys")

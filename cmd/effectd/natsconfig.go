@@ -3,9 +3,12 @@ package main
 import (
 	"encoding/json" // the JetStream types are designed for this package
 	"fmt"
+	"path/filepath"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events/eventlog"
 )
 
@@ -16,6 +19,27 @@ type natsConfigCmd struct {
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed (default: keys/ledger.nk in the data directory, generated if missing)."`
 	Store  string `placeholder:"DIR" help:"Directory for the server's streams. If omitted, the server stores them in the temporary directory."`
 	Stream bool   `help:"Print the configuration of the log's stream instead. \"effectd init\" creates this stream, or uses a stream that was created from this output."`
+
+	AccountsOnly bool   `xor:"output" help:"Print only effectd's two accounts, to include in the accounts block of an existing configuration."`
+	NSC          bool   `name:"nsc" xor:"output" help:"Print a shell script of nsc commands, for servers in operator mode. The script also writes the credentials files."`
+	Account      string `placeholder:"NAME" help:"Name of the account that contains the streams (default: EFFECTD)."`
+	UsersAccount string `placeholder:"NAME" help:"Name of the account that contains the users (default: the other account's name with the suffix _USERS)."`
+	JSDomain     string `name:"js-domain" placeholder:"NAME" help:"JetStream domain of the servers. Needed if any node or command uses --js-domain."`
+}
+
+func (c *natsConfigCmd) accounts() natsserver.Accounts {
+	return natsserver.Accounts{Ledger: c.Account, Users: c.UsersAccount, Domain: c.JSDomain}
+}
+
+// Validate checks the names, and rejects flags that the output would ignore. kong calls it.
+func (c *natsConfigCmd) Validate() error {
+	if (c.AccountsOnly || c.NSC) && (c.Store != "" || c.Stream) {
+		return clierr.Usage("--store and --stream cannot be used with --accounts-only or --nsc", "")
+	}
+	if err := c.accounts().Validate(); err != nil {
+		return clierr.Usage(err.Error(), "")
+	}
+	return nil
 }
 
 // Run implements the command.
@@ -50,7 +74,25 @@ func (c *natsConfigCmd) server(h *home.Home) (string, error) {
 			return "", err
 		}
 	}
-	return h.ServerConfig(file, c.Store)
+	l, err := h.ServerLayout(file)
+	if err != nil {
+		return "", err
+	}
+	l.StoreDir, l.Accounts = c.Store, c.accounts()
+	switch {
+	case c.AccountsOnly:
+		return natsserver.AccountsConfig(l)
+	case c.NSC:
+		var files natsserver.KeyFiles
+		if files.Ledger, err = filepath.Abs(file); err == nil {
+			files.Users, err = h.KeyFiles(l.Users)
+		}
+		if err != nil {
+			return "", err
+		}
+		return natsserver.NSCScript(l, h.LedgerID(), files)
+	}
+	return natsserver.Config(l)
 }
 
 func (c *natsConfigCmd) stream(e *env, h *home.Home) error {

@@ -31,7 +31,8 @@ type recoverCmd struct {
 	NATS         string `name:"nats" placeholder:"URL" help:"External NATS server to restore the log to. If no source is specified, use the log that is already on that server. Requires --nkey."`
 	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
 	AcceptLoss   bool   `name:"accept-loss" help:"Recover even if entries are missing or the anchor is lost. Nothing is sent until you run effectd ledger confirm-place."`
-	TLSCA        string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"With --mirror: PEM file with CA certificates to verify the server (default: the system roots)."`
+	natsFlags
+	MirrorServer natsFlags `embed:"" prefix:"mirror-"`
 }
 
 // Run implements the command.
@@ -75,14 +76,23 @@ func (c *recoverCmd) nextStep(err error) string {
 func (c *recoverCmd) hasCopy() bool { return c.Backup != "" || c.Export != "" || c.Mirror != "" }
 
 func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err error) {
-	if (c.Mirror == "") != (c.MirrorNKey == "") || (c.NATS == "") != (c.NKey == "") {
-		return r, clierr.Usage("--mirror must be used with --mirror-nkey, and --nats with --nkey", "effectd recover --help")
+	if c.Mirror != "" && c.MirrorServer.TLSCA == "" { // --tls-ca predates --mirror-tls-ca
+		c.MirrorServer.TLSCA, c.TLSCA = c.TLSCA, ""
+	}
+	if c.NATS == "" {
+		c.TLSCA = ""
+	}
+	if err := c.check(c.NATS); err != nil {
+		return r, err
+	}
+	if (c.Mirror == "") != (c.MirrorNKey+c.MirrorServer.Creds == "") || (c.NATS == "") != (c.NKey+c.Creds == "") {
+		return r, clierr.Usage("--mirror must be used with --mirror-nkey, and --nats with --nkey; --mirror-creds and --creds can replace the keys", "effectd recover --help")
 	}
 	if !c.hasCopy() && c.NATS == "" && !c.AcceptLoss {
 		return r, clierr.Usage("specify a source to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")
 	}
 	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
-	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, Logger: log, Progress: bars.step}
+	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(), Logger: log, Progress: bars.step}
 	if c.NATS != "" && !c.hasCopy() && c.AcceptLoss {
 		return embedded.AdoptWithLoss(e.ctx, opts)
 	}
@@ -110,7 +120,7 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 // open opens the copy, and returns its entries and its kind.
 func (c *recoverCmd) open(e *env) (*logsource.Entries, string, error) {
 	if c.Mirror != "" {
-		who, err := (&target{NATS: c.Mirror, NKey: c.MirrorNKey, TLSCA: c.TLSCA}).identity(events.RoleAuditor)
+		who, err := (&target{NATS: c.Mirror, NKey: c.MirrorNKey, Server: c.MirrorServer}).identity(events.RoleAuditor)
 		if err != nil {
 			return nil, "", err
 		}
@@ -139,7 +149,7 @@ func recoveredPage(p *page, r *embedded.Recovered, by *recoverCmd) {
 	}
 	next := "effectd serve --data " + shellWord(r.Data)
 	if by.NATS != "" {
-		next += " --nats " + shellWord(by.NATS) + " --nkey " + shellWord(by.NKey)
+		next += by.commandLine(by.NATS, by.NKey)
 	}
 	if r.Unconfirmed && by.NATS != "" {
 		p.line("The log may be missing effects that were already sent. Start a node, which will be read-only: " + next)

@@ -21,15 +21,16 @@ type nodeFlags struct {
 	data
 	Config string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor, ideally on another disk (default: inside the data directory)."`
-	NATS   string `name:"nats" placeholder:"URL" help:"Use this NATS server instead of the embedded one. Requires --nkey."`
+	NATS   string `name:"nats" placeholder:"URL" help:"Use this NATS server instead of the embedded one. Separate several URLs with commas. Requires --nkey or --creds."`
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
+	natsFlags
 }
 
 func (f *nodeFlags) options(e *env, log *slog.Logger, p *progress) (embedded.Options, error) {
-	if (f.NATS == "") != (f.NKey == "") {
-		return embedded.Options{}, clierr.Usage("--nats and --nkey must be used together", "effectd nats-config --help")
+	if err := f.checkWithKey(f.NATS, f.NKey); err != nil {
+		return embedded.Options{}, err
 	}
-	return embedded.Options{Data: f.Data, Config: f.Config, Anchor: f.Anchor, NATSURL: f.NATS, NKeyFile: f.NKey, Logger: log, Progress: p.step}, nil
+	return embedded.Options{Data: f.Data, Config: f.Config, Anchor: f.Anchor, NATSURL: f.NATS, NKeyFile: f.NKey, NATS: f.settings(), Logger: log, Progress: p.step}, nil
 }
 
 // serveCmd runs the node until it is signaled or fails.

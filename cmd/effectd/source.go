@@ -29,7 +29,7 @@ func (s *source) open(e *env) (*logsource.Entries, error) {
 // false.
 func (s *source) read(e *env, what string, use func(*events.Stored) (more bool, err error)) error {
 	log, err := s.open(e)
-	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && (s.As != "" || s.NKey != "") {
+	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && (s.As != "" || s.NKey != "" || s.Server.Creds != "") {
 		return clierr.Hint(err, "reading the log requires the role %s: --as %s", events.RoleAuditor, events.RoleAuditor)
 	}
 	if err != nil {

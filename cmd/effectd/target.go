@@ -25,10 +25,10 @@ type data struct {
 // target holds the flags that select the ledger and the user.
 type target struct {
 	data
-	As    string `group:"where" placeholder:"USER" help:"Act as this user: NAME or TENANT/NAME (default: the user with the role that the command needs, or the name of the --nkey file)."`
-	NATS  string `group:"where" name:"nats" placeholder:"URL" help:"Connect to the ledger on this NATS server instead of the local node. Requires --nkey."`
-	NKey  string `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed to connect and sign with."`
-	TLSCA string `group:"where" name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the server (default: the running node's certificate, or the system roots)."`
+	As     string    `group:"where" placeholder:"USER" help:"Act as this user: NAME or TENANT/NAME (default: the user with the role that the command needs, or the name of the --nkey or --creds file)."`
+	NATS   string    `group:"where" name:"nats" placeholder:"URL" help:"Connect to the ledger on this NATS server instead of the local node. Separate several URLs with commas. Requires --nkey or --creds."`
+	NKey   string    `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed to connect and sign with."`
+	Server natsFlags `embed:"" group:"where"`
 
 	APIURL       string `group:"where" name:"api-url" placeholder:"URL" help:"Connect to this HTTP API instead of the local node (default: $$EFFECTD_URL, unless --data or --nats is given)."`
 	APITokenFile string `group:"where" name:"api-token-file" placeholder:"FILE" type:"existingfile" help:"File with the token for the HTTP API (default: the token in $$EFFECTD_TOKEN)."`
@@ -49,7 +49,7 @@ func (t *target) readEnvironment(e *env) {
 }
 
 func (t *target) resolver() connect.Target {
-	return connect.Target{Data: t.Data, As: t.As, NATS: t.NATS, NKey: t.NKey, TLSCA: t.TLSCA,
+	return connect.Target{Data: t.Data, As: t.As, NATS: t.NATS, NKey: t.NKey, Settings: t.Server.settings(),
 		API: connect.API{URL: t.APIURL, TokenFile: t.APITokenFile, Token: t.apiToken}}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/natsconn"
 )
 
 // userCmd groups the commands for users.
@@ -99,6 +100,10 @@ func checkUserCanConnect(h *home.Home, u events.User) error {
 	if err == nil {
 		c.Close()
 	}
+	if who.Settings.Creds != "" && (errors.Is(err, natsconn.ErrNoJWT) || errors.Is(err, client.ErrDenied)) {
+		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the user cannot connect yet: %w", err),
+			"run the output of this command, and push the users' account with nsc push: effectd nats-config --nsc --data %s", shellWord(h.Dir()))
+	}
 	if errors.Is(err, client.ErrDenied) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the NATS server rejects the connection: %w", err),
 			"regenerate the server's configuration and reload it: effectd nats-config --data %s", shellWord(h.Dir()))
@@ -153,7 +158,10 @@ func (c *userRemoveCmd) Run(e *env) error {
 		return clierr.Hint(err, "the user was removed from %s, but can still connect to the node; fix the error, then reload "+
 			"the node: effectd policy apply", h.UsersFile())
 	}
-	if node.External {
+	if node.Creds != "" {
+		e.note("The ledger rejects this user, but the NATS server accepts their JWT until you run the output of this command and "+
+			"push the users' account: effectd nats-config --nsc --data %s", shellWord(h.Dir()))
+	} else if node.External {
 		e.note("The ledger rejects this user, but the NATS server accepts their connections until you regenerate and reload "+
 			"its configuration: effectd nats-config --data %s", shellWord(h.Dir()))
 	}

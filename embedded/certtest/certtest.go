@@ -38,13 +38,13 @@ func New(t testing.TB) *Authority {
 }
 
 // Issue writes server.pem and server.key to dir. The certificate is valid for name and 127.0.0.1
-// until the given time.
+// until the given time, and also as a client certificate.
 func (a *Authority) Issue(t testing.TB, dir, name string, until time.Time) {
 	t.Helper()
 	key := newKey(t)
 	text, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{SerialNumber: serial(t), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name},
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, NotBefore: time.Now().Add(-48 * time.Hour), NotAfter: until,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}, a.cert, &key.PublicKey, a.key)
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}, a.cert, &key.PublicKey, a.key)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,34 +4,67 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/events"
 )
 
 // ServerConfig returns the configuration for an external NATS server. It includes the ledger's
 // users, the service keys derived from keyFile, and the TLS certificate. If store is empty, the
 // owner must set store_dir.
 func (h *Home) ServerConfig(keyFile, store string) (string, error) {
-	users, err := h.Users()
+	l, err := h.ServerLayout(keyFile)
 	if err != nil {
 		return "", err
+	}
+	l.StoreDir = store
+	return natsserver.Config(l)
+}
+
+// ServerLayout returns the input from which [Home.ServerConfig] generates the configuration.
+func (h *Home) ServerLayout(keyFile string) (l natsserver.Layout, err error) {
+	users, err := h.Users()
+	if err != nil {
+		return l, err
 	}
 	public, err := publicServiceKeys(keyFile)
 	if err != nil {
-		return "", err
+		return l, err
 	}
 	next, err := publicServiceKeys(h.NextLedgerKeyFile(keyFile))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return "", err
+		return l, err
 	}
 	c, err := h.LoadConfig()
 	if err != nil {
-		return "", err
+		return l, err
 	}
-	return natsserver.Config(natsserver.Layout{Users: users, Services: public, NextServices: next, StoreDir: store, Certificate: c.TLS.Cert, Key: c.TLS.Key})
+	return natsserver.Layout{Users: users, Services: public, NextServices: next, Certificate: c.TLS.Cert, Key: c.TLS.Key}, nil
 }
+
+// KeyFiles returns the absolute path of each user's key file. For a user whose seed is elsewhere,
+// it returns a path that no key file uses.
+func (h *Home) KeyFiles(users []events.User) (map[events.Actor]string, error) {
+	files := map[events.Actor]string{}
+	for _, u := range users {
+		file := h.findSeedFile(u)
+		if file == "" {
+			file = filepath.Join(h.KeysDir(), string(u.Tenant)+"."+string(u.Principal)+".remote"+keySuffix)
+		}
+		file, err := filepath.Abs(file)
+		if err != nil {
+			return nil, err
+		}
+		files[events.ActorOf(u.Tenant, u.Principal)] = file
+	}
+	return files, nil
+}
+
+// SeedFile returns the path of a user's seed, or "" if it is not in this directory.
+func (h *Home) SeedFile(u events.User) string { return h.findSeedFile(u) }
 
 func publicServiceKeys(file string) (map[natsserver.Service]string, error) {
 	keys, err := LoadServiceKeys(file)

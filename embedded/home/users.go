@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/natsconn"
 )
 
 // Errors from changing the user list.
@@ -254,6 +255,12 @@ func saveBackup(file string) error {
 // DeleteKey deletes the seed of a removed user.
 func (h *Home) DeleteKey(removed events.User) error {
 	if file := h.findSeedFile(removed); file != "" {
+		// The credentials file contains the seed too.
+		if creds := natsconn.CredsFile(file); exists(creds) {
+			if err := removeFile(creds); err != nil {
+				return err
+			}
+		}
 		return removeFile(file)
 	}
 	return nil

@@ -30,49 +30,31 @@ type Layout struct {
 	// Certificate and Key are paths of PEM files on the server's machine. If they are empty, the
 	// owner must configure TLS.
 	Certificate, Key string
+	Accounts         Accounts
 }
 
 // Config returns a configuration for an external NATS server with the same accounts, users and
 // permissions as the embedded server.
 func Config(l Layout) (string, error) {
-	if err := CheckUsers(l.Users); err != nil {
+	members, err := l.members()
+	if err != nil {
 		return "", err
-	}
-	for _, s := range Services() {
-		if l.Services[s] == "" {
-			return "", fmt.Errorf("nats configuration: missing public key for service %s", s)
-		}
-	}
-	members := map[string][]string{}
-	for _, s := range Services() {
-		a := s.account()
-		members[a] = append(members[a], userText("effectd "+string(s), l.Services[s], PermissionsOfService(s)))
-		if next := l.NextServices[s]; next != "" {
-			members[a] = append(members[a], userText("effectd "+string(s)+", next key", next, PermissionsOfService(s)))
-		}
-	}
-	for _, u := range l.Users {
-		comment := fmt.Sprintf("%s/%s, %s", u.Tenant, u.Principal, u.Role)
-		if !u.ReadsLog() {
-			comment += " without log access"
-		}
-		members[UsersAccount] = append(members[UsersAccount], userText(comment, u.PublicKey, PermissionsOf(u)))
-		if u.FormerKey != "" {
-			members[UsersAccount] = append(members[UsersAccount], userText(comment+", previous key; regenerate this file after "+u.FormerUntil.String(), u.FormerKey, PermissionsOf(u)))
-		}
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "# NATS server configuration for effectd.\n# Add your own listen and cluster settings.\nmax_payload: %d\n\n", MaxPayload)
 	b.WriteString(tlsText(l))
 	b.WriteString("jetstream {\n")
 	b.WriteString("  # An acknowledged entry must be on disk.\n  sync_interval: always\n")
+	if l.Accounts.Domain != "" {
+		fmt.Fprintf(&b, "  domain: %q\n", l.Accounts.Domain)
+	}
 	if l.StoreDir != "" {
 		fmt.Fprintf(&b, "  store_dir: %s\n", strconv.Quote(l.StoreDir))
 	} else {
 		b.WriteString("  # Set store_dir, or the streams are stored in the temporary directory.\n  # store_dir: /var/lib/nats\n")
 	}
 	b.WriteString("}\n\n")
-	b.WriteString(accountsText(members))
+	b.WriteString(l.accountsBlock(members))
 	return b.String(), nil
 }
 
@@ -132,12 +114,18 @@ func tlsText(l Layout) string {
 	return fmt.Sprintf("tls {\n  cert_file: %s\n  key_file: %s\n}\n\n", strconv.Quote(l.Certificate), strconv.Quote(l.Key))
 }
 
-// accountsText returns the accounts block. The embedded server uses it with no members.
-func accountsText(members map[string][]string) string {
+// accountsBlock returns the accounts block. The embedded server uses it with no members.
+func (l Layout) accountsBlock(members []member) string {
+	return "accounts {\n" + l.accountsText(members) + "}\n"
+}
+
+// accountsText returns the content of the accounts block.
+func (l Layout) accountsText(members []member) string {
+	ledger, users := l.Accounts.names()
 	var b strings.Builder
-	fmt.Fprintf(&b, "accounts {\n  %s {\n    jetstream: enabled\n    exports: [\n", LedgerAccount)
-	for _, e := range exports() {
-		fmt.Fprintf(&b, "      {service: %s, accounts: [%s]", strconv.Quote(e.subject), UsersAccount)
+	fmt.Fprintf(&b, "  %s {\n    jetstream: enabled\n    exports: [\n", ledger)
+	for _, e := range l.exports() {
+		fmt.Fprintf(&b, "      {service: %s, accounts: [%s]", strconv.Quote(e.subject), users)
 		if e.stream {
 			b.WriteString(", response_type: stream")
 		}
@@ -147,30 +135,32 @@ func accountsText(members map[string][]string) string {
 		b.WriteString("}\n")
 	}
 	for _, subject := range streamExports {
-		fmt.Fprintf(&b, "      {stream: %s, accounts: [%s]}\n", strconv.Quote(subject), UsersAccount)
+		fmt.Fprintf(&b, "      {stream: %s, accounts: [%s]}\n", strconv.Quote(subject), users)
 	}
 	b.WriteString("    ]\n")
-	writeMembers(&b, members[LedgerAccount])
-	fmt.Fprintf(&b, "  }\n  %s {\n    imports: [\n", UsersAccount)
-	for _, e := range exports() {
-		fmt.Fprintf(&b, "      {service: {account: %s, subject: %s}}\n", LedgerAccount, strconv.Quote(e.subject))
+	writeMembers(&b, ledger, members)
+	fmt.Fprintf(&b, "  }\n  %s {\n    imports: [\n", users)
+	for _, e := range l.exports() {
+		fmt.Fprintf(&b, "      {service: {account: %s, subject: %s}}\n", ledger, strconv.Quote(e.subject))
 	}
 	for _, subject := range streamExports {
-		fmt.Fprintf(&b, "      {stream: {account: %s, subject: %s}}\n", LedgerAccount, strconv.Quote(subject))
+		fmt.Fprintf(&b, "      {stream: {account: %s, subject: %s}}\n", ledger, strconv.Quote(subject))
 	}
 	b.WriteString("    ]\n")
-	writeMembers(&b, members[UsersAccount])
-	b.WriteString("  }\n}\n")
+	writeMembers(&b, users, members)
+	b.WriteString("  }\n")
 	return b.String()
 }
 
-func writeMembers(b *strings.Builder, members []string) {
+func writeMembers(b *strings.Builder, account string, members []member) {
 	if len(members) == 0 {
 		return
 	}
 	b.WriteString("    users: [\n")
 	for _, m := range members {
-		b.WriteString(m)
+		if m.account == account {
+			b.WriteString(userText(m.comment, m.publicKey, m.permissions))
+		}
 	}
 	b.WriteString("    ]\n")
 }

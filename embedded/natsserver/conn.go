@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/natsconn"
 )
 
 // Conn opens an in-process connection for a service. The caller must close it.
@@ -35,6 +37,31 @@ func (s *Server) InProcessConn() (net.Conn, error) {
 // Dial connects a service to an external NATS server. The caller must close the connection.
 func Dial(ctx context.Context, url string, svc Service, key nkeys.KeyPair, log *slog.Logger, opts ...nats.Option) (*nats.Conn, error) {
 	return dial(ctx, url, svc, key, log, opts)
+}
+
+// Credentials returns an option for [Dial] that presents the key's JWT from a credentials file. It
+// fails if the file has none. The file is read again for each connection attempt. If it then lacks
+// the JWT, as during a rotation of the ledger's key, the previous JWT is used.
+func Credentials(file string, key nkeys.KeyPair) (nats.Option, error) {
+	public, err := key.PublicKey()
+	if err != nil {
+		return nil, err
+	}
+	first, err := natsconn.ReadJWT(file, public)
+	if err != nil {
+		return nil, err
+	}
+	var latest atomic.Pointer[string]
+	latest.Store(&first)
+	return func(o *nats.Options) error {
+		o.Nkey = ""
+		return nats.UserJWT(func() (string, error) {
+			if jwt, err := natsconn.ReadJWT(file, public); err == nil {
+				latest.Store(&jwt)
+			}
+			return *latest.Load(), nil
+		}, key.Sign)(o)
+	}, nil
 }
 
 // dial connects with the service's own inbox prefix. It disables the reconnect buffer, because a

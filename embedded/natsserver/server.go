@@ -155,7 +155,7 @@ func (o Options) withDefaults() Options {
 // build creates the server, its accounts and the initial key table. It does not start listening.
 func (s *Server) build(port int, users []events.User) error {
 	o, so := s.opts, &server.Options{}
-	if err := so.ProcessConfigString(accountsText(nil)); err != nil {
+	if err := so.ProcessConfigString(Layout{}.accountsBlock(nil)); err != nil {
 		return err
 	}
 	so.Host, so.Port = o.Host, port

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,10 +68,18 @@ var errConnectionLost = errors.New("connection lost before the reply arrived")
 // Dial connects to NATS as principal p of tenant t. url is one server URL or a comma-separated
 // list. seedFile contains the principal's nkey seed; if it is empty, Dial connects without a key.
 func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nats.Option) (*Client, error) {
+	return DialCreds(url, "", seedFile, t, p, opts...)
+}
+
+// DialCreds is like [Dial], and presents the JWT in credsFile to a server in operator mode. If
+// seedFile is empty, the seed is read from credsFile too. If credsFile is empty, it equals Dial.
+func DialCreds(url, credsFile, seedFile string, t events.Tenant, p events.Principal, opts ...nats.Option) (*Client, error) {
 	c := &Client{tenant: t, principal: p, calls: map[*call]struct{}{}, inFlight: make(chan struct{}, maxInFlight)}
 	all := []nats.Option{nats.Name("effectd client " + string(events.ActorOf(t, p))), nats.CustomInboxPrefix(wire.Inbox(t, p)), nats.ReconnectBufSize(-1)}
 	var connected atomic.Pointer[nats.Conn]
-	if seedFile != "" {
+	if credsFile != "" {
+		all = append(all, credsOption(credsFile, cmp.Or(seedFile, credsFile)))
+	} else if seedFile != "" {
 		key, err := nkeyOption(seedFile, &connected)
 		if err != nil {
 			return nil, err
@@ -78,7 +87,7 @@ func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nat
 		all = append(all, key)
 	}
 	o := nats.GetDefaultOptions()
-	o.Servers = strings.Split(url, ",")
+	o.Servers = strings.FieldsFunc(url, func(r rune) bool { return r == ',' || r == ' ' })
 	for _, opt := range append(all, opts...) {
 		if err := opt(&o); err != nil {
 			return nil, fmt.Errorf("connection option: %w", err)

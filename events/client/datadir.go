@@ -9,10 +9,11 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// fillFromDataDir sets the unset URL, TLS and KeyFile fields from the data directory.
+// fillFromDataDir sets the unset URL, TLS, KeyFile and CredsFile fields from the data directory.
 func (c *Config) fillFromDataDir(tenant events.Tenant, name events.Principal) error {
 	node, err := readNodeInfo(c.Data)
 	if err != nil {
@@ -26,8 +27,11 @@ func (c *Config) fillFromDataDir(tenant events.Tenant, name events.Principal) er
 			return fmt.Errorf("%s: %w", c.Data, err)
 		}
 	}
-	if c.KeyFile == "" {
+	if c.KeyFile == "" && c.CredsFile == "" {
 		c.KeyFile, err = findKeyFile(c.Data, tenant, name)
+	}
+	if c.CredsFile == "" && node.Creds != "" {
+		c.CredsFile = natsconn.CredsFile(c.KeyFile)
 	}
 	return err
 }

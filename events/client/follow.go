@@ -17,7 +17,7 @@ import (
 // URL may be empty, for a node that has not started yet.
 func FollowNode(dir string, trust bool) nats.Option {
 	return func(o *nats.Options) error {
-		dialer := &nodeDialer{dir: dir, firstURL: strings.Join(o.Servers, ","), Dialer: net.Dialer{Timeout: o.Timeout}}
+		dialer := &nodeDialer{dir: dir, firstURL: strings.Join(o.Servers, ","), Dialer: net.Dialer{Timeout: o.Timeout}, hasCert: o.TLSCertCB != nil}
 		if trust {
 			dialer.tls = &tls.Config{MinVersion: tls.VersionTLS12}
 			o.TLSConfig = dialer.tls
@@ -33,6 +33,7 @@ type nodeDialer struct {
 	dir      string
 	firstURL string
 	attempts int
+	hasCert  bool // an earlier option supplies the client certificate
 	// tls is nil if the caller supplied a TLS configuration. Dial may modify it safely, because
 	// nats.go holds the connection's lock while dialing and clones the configuration for the
 	// handshake.
@@ -70,6 +71,9 @@ func (d *nodeDialer) Dial(network, address string) (net.Conn, error) {
 		}
 		current = cmp.Or(current, new(tls.Config))
 		d.tls.RootCAs, d.tls.ServerName = current.RootCAs, cmp.Or(current.ServerName, host)
+		if !d.hasCert {
+			d.tls.GetClientCertificate = current.GetClientCertificate
+		}
 	}
 	return d.Dialer.Dial(network, address)
 }

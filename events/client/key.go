@@ -10,10 +10,11 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/natsconn"
 )
 
-// ReadKey reads a user's nkey seed from a file, tolerating the encodings and white space that
-// editors introduce. The caller should wipe the key pair after use.
+// ReadKey reads a user's nkey seed from a key file or a credentials file, tolerating the encodings
+// and white space that editors introduce. The caller should wipe the key pair after use.
 func ReadKey(file string) (nkeys.KeyPair, error) {
 	saved, err := os.ReadFile(file)
 	if err != nil {
@@ -64,6 +65,25 @@ func nkeyOption(file string, conn *atomic.Pointer[nats.Conn]) (nats.Option, erro
 		}
 		return key.Sign(nonce)
 	}), nil
+}
+
+// credsOption returns an option that authenticates with the key in keyFile and its JWT in
+// credsFile. Both files are read for each connection attempt.
+func credsOption(credsFile, keyFile string) nats.Option {
+	return nats.UserJWT(func() (string, error) {
+		public, err := publicKeyOf(keyFile)
+		if err != nil {
+			return "", err
+		}
+		return natsconn.ReadJWT(credsFile, public)
+	}, func(nonce []byte) ([]byte, error) {
+		key, err := ReadKey(keyFile)
+		if err != nil {
+			return nil, err
+		}
+		defer key.Wipe()
+		return key.Sign(nonce)
+	})
 }
 
 func publicKeyOf(file string) (string, error) {

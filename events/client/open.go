@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -20,16 +22,24 @@ import (
 type Config struct {
 	URL     string // NATS server URL, or a comma-separated list
 	KeyFile string // path of the user's nkey seed, as written by effectd init or effectd user add
-	// User is TENANT/NAME, or NAME for the tenant main. It defaults to the base name of KeyFile.
+	// CredsFile is the path of the user's credentials file, for a server in operator mode. If it
+	// contains the seed, KeyFile is not needed.
+	CredsFile string
+	// User is TENANT/NAME, or NAME for the tenant main. It defaults to the base name of KeyFile or
+	// CredsFile.
 	User string
 
 	// Data is the data directory of a node running on this machine. It provides the defaults for
-	// URL, KeyFile and TLS.
+	// URL, KeyFile, CredsFile and TLS.
 	Data string
 
 	// TLS configures verification of the server's certificate. If it is nil and the server requires
 	// TLS, the system roots are used.
 	TLS *tls.Config
+	// TLSCA, TLSCert and TLSKey are paths of PEM files with the roots that verify the server, a
+	// client certificate and its key. They take precedence over TLS. Like KeyFile and CredsFile,
+	// they are read again at each reconnect to NATS.
+	TLSCA, TLSCert, TLSKey string
 	// Options are additional options for the NATS connection.
 	Options []nats.Option
 
@@ -48,7 +58,12 @@ const defaultTenant = "main"
 // client reconnects automatically until Close is called. A client of the HTTP API connects only
 // when it sends a request.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
+	files := natsconn.Settings{CA: cfg.TLSCA, Cert: cfg.TLSCert, Key: cfg.TLSKey}
 	if cfg.APIURL != "" {
+		var err error
+		if cfg.TLS, err = files.TLS(cfg.TLS); err != nil {
+			return nil, fmt.Errorf("open: %w", err)
+		}
 		return openHTTP(cfg)
 	}
 	tenant, name, err := cfg.user()
@@ -68,11 +83,12 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if cfg.TLS != nil {
 		options = append(options, nats.Secure(cfg.TLS))
 	}
+	options = append(options, files.TLSOption())
 	if follow {
 		options = append(options, FollowNode(cfg.Data, trust))
 	}
 	c, err := dialContext(ctx, func() (*Client, error) {
-		return Dial(cfg.URL, cfg.KeyFile, tenant, name, append(options, cfg.Options...)...)
+		return DialCreds(cfg.URL, cfg.CredsFile, cfg.KeyFile, tenant, name, append(options, cfg.Options...)...)
 	})
 	if errors.Is(err, nats.ErrNoServers) {
 		return nil, fmt.Errorf("open: %w: cannot reach a NATS server at %s; start the node (effectd serve) or correct the URL", ErrUnreachable, cfg.URL)
@@ -113,8 +129,8 @@ func (c *Config) user() (events.Tenant, events.Principal, error) {
 	if !both {
 		tenant, name = defaultTenant, c.User
 	}
-	if name == "" && c.KeyFile != "" {
-		name = strings.TrimSuffix(filepath.Base(c.KeyFile), filepath.Ext(c.KeyFile))
+	if file := cmp.Or(c.KeyFile, c.CredsFile); name == "" && file != "" {
+		name = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
 	}
 	if name == "" {
 		return "", "", errors.New("no user specified; set User")

@@ -3,6 +3,7 @@
 package nodefile
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -41,7 +43,17 @@ type Info struct {
 	// Tokens lists the bearer tokens of all users.
 	Tokens []events.Token `json:"tokens,omitempty"`
 	APIURL string         `json:"api_url,omitzero"` // base URL of the HTTP API
+	// These are the node's settings for an external server, if it has them. The files are paths.
+	Creds      string `json:"nats_creds,omitzero"` // if set, users need a credentials file too
+	ClientCert string `json:"tls_client_cert,omitzero"`
+	ClientKey  string `json:"tls_client_key,omitzero"`
+	JSDomain   string `json:"js_domain,omitzero"`
 	Reload
+}
+
+// Settings returns the settings with which the node connects to an external server.
+func (i Info) Settings() natsconn.Settings {
+	return natsconn.Settings{Creds: i.Creds, CA: i.TLSCA, Cert: i.ClientCert, Key: i.ClientKey, Domain: i.JSDomain}
 }
 
 // Reload is the result of the last time that the node loaded its configuration files.
@@ -111,9 +123,18 @@ func Write(dir string, info Info) error {
 	return atomicfile.Write(filepath.Join(dir, Name), append(text, '\n'), 0o600)
 }
 
-// TLS returns the configuration that verifies the node's NATS server. It returns nil if the file
-// specifies no certificate.
+// TLS returns the configuration that verifies the node's NATS server and presents the node's client
+// certificate. It returns nil if the file specifies no certificate.
 func (i Info) TLS() (*tls.Config, error) {
+	c, err := i.trust()
+	if err == nil && i.ClientCert != "" {
+		c = cmp.Or(c, &tls.Config{MinVersion: tls.VersionTLS12})
+		c.GetClientCertificate = i.Settings().ClientCertificate
+	}
+	return c, err
+}
+
+func (i Info) trust() (*tls.Config, error) {
 	certificates := []byte(i.TLSCert)
 	if i.TLSCert == "" && i.TLSCA != "" {
 		var err error

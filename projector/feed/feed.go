@@ -15,6 +15,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -39,6 +40,7 @@ type Config struct {
 	Replicas int           // defaults to 1
 	MaxBytes int64         // the oldest messages are dropped beyond it; 0 means no limit
 	MaxAge   time.Duration // 0 means no limit
+	Domain   string        // the JetStream domain, if any
 	// KeepLimits applies MaxBytes and MaxAge only when the stream is created. The limits of an
 	// existing stream are left to another node.
 	KeepLimits bool
@@ -92,7 +94,7 @@ func New(nc *nats.Conn, l log, c Config) (*Feed, error) {
 	c.Wait = cmp.Or(c.Wait, defaultWait)
 	c.Traces = cmp.Or(c.Traces, &Traces{})
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
-	js, err := jetstream.New(nc)
+	js, err := natsconn.JetStream(nc, c.Domain)
 	if err != nil {
 		return nil, fmt.Errorf("feed: %w", err)
 	}

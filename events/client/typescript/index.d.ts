@@ -18,7 +18,7 @@ export type * as wire from "./wire.js";
  */
 export function open(config: Config): Promise<Client>;
 
-/** The ledger to connect to and the user. Set exactly one of `keyFile`, `seed` and `data`. */
+/** The ledger to connect to and the user. Set exactly one of `keyFile`, `seed` and `data`, or only `credsFile`. */
 export interface Config {
   /** One or more NATS server URLs (default: `nats://127.0.0.1:4222`). */
   url?: string | string[];
@@ -26,6 +26,14 @@ export interface Config {
   user?: string;
   /** The path of the user's key file, as written by `effectd user add`. */
   keyFile?: string;
+  /** The path of the user's credentials file, for a NATS server in operator mode. */
+  credsFile?: string;
+  /** The path of a PEM file with the CA certificates that verify the server. */
+  tlsCa?: string;
+  /** The path of a PEM file with a client certificate. Every file is read again at each reconnect. */
+  tlsCert?: string;
+  /** The path of a PEM file with the private key of `tlsCert`. */
+  tlsKey?: string;
   /** The nkey seed itself, for example from a secret store. */
   seed?: string;
   /** The data directory of a local node. It provides the URL and the key of `user`. */

@@ -3,13 +3,11 @@ package connect
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -18,6 +16,7 @@ import (
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/natsconn"
 )
 
 // An Identity is a user together with the address and key to connect with.
@@ -26,11 +25,11 @@ type Identity struct {
 	SeedFile  string
 	Tenant    events.Tenant
 	Principal events.Principal
-	Dir       string      // the data directory that supplied URL, if any
-	Trust     *tls.Config // if nil, the system's roots are used
-	TrustFile string      // the file that Trust was read from, if the user specified one
-	API       API         // if it has a URL, it is used instead of NATS
-	Archive   string      // the directory of archived entries; if empty, the log specifies it
+	Dir       string            // the data directory that supplied URL, if any
+	Trust     *tls.Config       // if nil, the system's roots are used
+	Settings  natsconn.Settings // its TLS files are those that the user specified
+	API       API               // if it has a URL, it is used instead of NATS
+	Archive   string            // the directory of archived entries; if empty, the log specifies it
 }
 
 // Dial connects to the ledger. The error matches [ErrNotRunning] if the connection fails and no
@@ -40,11 +39,7 @@ func (i Identity) Dial() (*client.Client, error) {
 	if i.API.URL != "" {
 		return i.dialAPI()
 	}
-	var options []nats.Option
-	if i.Trust != nil {
-		options = append(options, nats.Secure(i.Trust))
-	}
-	c, err := client.Dial(i.URL, i.SeedFile, i.Tenant, i.Principal, options...)
+	c, err := i.dialNATS()
 	switch {
 	case err == nil:
 		return c, nil
@@ -52,6 +47,15 @@ func (i Identity) Dial() (*client.Client, error) {
 		return nil, clierr.Hint(fmt.Errorf("%w: the previous node process was killed", ErrNotRunning), "restart it: effectd serve")
 	}
 	return nil, fmt.Errorf("connect to %s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
+}
+
+func (i Identity) dialNATS(more ...nats.Option) (*client.Client, error) {
+	var options []nats.Option
+	if i.Trust != nil {
+		options = append(options, nats.Secure(i.Trust))
+	}
+	options = append(options, i.Settings.TLSOption())
+	return client.DialCreds(i.URL, i.Settings.Creds, i.SeedFile, i.Tenant, i.Principal, append(options, more...)...)
 }
 
 // DialPersistently is like [Identity.Dial], for a long-running command. It reconnects indefinitely,
@@ -62,26 +66,14 @@ func (i Identity) DialPersistently(onUnreachable func(error)) (*client.Client, e
 		return i.dialAPI()
 	}
 	var options []nats.Option
-	if i.Trust != nil {
-		options = append(options, nats.Secure(i.Trust))
-	}
-	if i.TrustFile != "" {
-		options = append(options, nats.ClientTLSConfig(nil, func() (*x509.CertPool, error) {
-			trust, err := home.TrustFile(i.TrustFile)
-			if err != nil {
-				return nil, err
-			}
-			return trust.RootCAs, nil
-		}))
-	}
 	if i.Dir != "" {
-		options = append(options, client.FollowNode(i.Dir, i.TrustFile == ""))
+		options = append(options, client.FollowNode(i.Dir, true))
 	}
 	options = append(options, nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond), nats.IgnoreAuthErrorAbort())
-	c, err := client.Dial(i.URL, i.SeedFile, i.Tenant, i.Principal, options...)
+	c, err := i.dialNATS(options...)
 	if errors.Is(err, client.ErrUnreachable) && !errors.Is(err, nats.ErrTLS) {
 		onUnreachable(err)
-		c, err = client.Dial(i.URL, i.SeedFile, i.Tenant, i.Principal, append(options, nats.RetryOnFailedConnect(true))...)
+		c, err = i.dialNATS(append(options, nats.RetryOnFailedConnect(true))...)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
@@ -118,7 +110,7 @@ func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, fun
 	if err != nil {
 		return nil, nil, err
 	}
-	js, err := jetstream.New(c.Conn())
+	js, err := natsconn.JetStream(c.Conn(), i.Settings.Domain)
 	if err != nil {
 		c.Close()
 		return nil, nil, fmt.Errorf("open the log: %w", err)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,16 +18,17 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/natsconn"
 )
 
 // A Target specifies a ledger and a user, as the command line's flags do.
 type Target struct {
-	Data  string // the data directory, which is used unless NATS and NKey are set
-	As    string // NAME or TENANT/NAME
-	NATS  string // URL of a NATS server
-	NKey  string // file with the user's seed
-	TLSCA string // file with the certificates to trust
-	API   API
+	Data     string            // the data directory, which is used unless NATS and NKey are set
+	As       string            // NAME or TENANT/NAME
+	NATS     string            // URL of a NATS server
+	NKey     string            // file with the user's seed
+	Settings natsconn.Settings // overrides the settings of the directory's node
+	API      API
 	// Archive is the directory of archived entries. By default, it is taken from the data
 	// directory's settings, or else from the log.
 	Archive string
@@ -54,24 +56,32 @@ func (t Target) Tenant() events.Tenant {
 // error matches [ErrNotRunning] if no node has announced itself in the data directory. The returned
 // identity is then complete except for the node's address and certificate.
 func (t Target) Identity(role events.Role) (who Identity, err error) {
+	if err := t.Settings.Validate(); err != nil {
+		return who, clierr.Usage(err.Error(), "check --tls-cert, --tls-key and --js-domain")
+	}
+	t.NKey = cmp.Or(t.NKey, t.Settings.Creds)
 	switch {
 	case t.API.URL != "" || t.API.TokenFile != "":
 		who, err = t.tokenUser()
 	case t.NATS == "" && t.NKey == "":
 		who, err = t.local(role)
 	case t.NATS == "" || t.NKey == "":
-		err = clierr.Usage("--nats and --nkey must be used together", "pass both, or specify a data directory with --data DIR")
+		err = clierr.Usage("--nats and --nkey must be used together, or --nats and --creds", "pass both, or specify a data directory with --data DIR")
 	default:
 		_, name := t.user()
 		name = cmp.Or(name, strings.TrimSuffix(filepath.Base(t.NKey), filepath.Ext(t.NKey)))
 		who = Identity{URL: t.NATS, SeedFile: t.NKey, Tenant: t.Tenant(), Principal: events.Principal(name)}
 	}
-	if (err == nil || errors.Is(err, ErrNotRunning)) && t.TLSCA != "" {
-		trust, err := home.TrustFile(t.TLSCA)
+	if err == nil || errors.Is(err, ErrNotRunning) {
+		who.Settings = t.Settings.Or(who.Settings)
+		if t.Settings.CA != "" && who.Trust != nil {
+			who.Trust.ServerName = "" // verify the host of the URL
+		}
+		trust, err := who.Settings.TLS(who.Trust)
 		if err != nil {
 			return Identity{}, err
 		}
-		who.Trust, who.TrustFile = trust, t.TLSCA
+		who.Trust = trust
 	}
 	return who, err
 }
@@ -93,10 +103,14 @@ func (t Target) local(role events.Role) (Identity, error) {
 	}
 	who := Identity{SeedFile: file, Tenant: u.Tenant, Principal: u.Principal, Dir: h.Dir()}
 	node, err := Node(h)
+	creds := natsconn.CredsFile(file)
+	if _, missing := os.Stat(creds); node.Creds != "" || err != nil && missing == nil {
+		who.Settings.Creds = creds
+	}
 	if err != nil {
 		return who, err
 	}
-	who.URL = node.NATSURL
+	who.URL, who.Settings.Domain = node.NATSURL, node.JSDomain
 	who.Trust, err = node.TLS()
 	return who, err
 }
@@ -107,6 +121,7 @@ func (t Target) ExplainDenial(role events.Role, err error) error {
 	if t.API.URL != "" {
 		return t.explainAPIError(role, err)
 	}
+	t.NKey = cmp.Or(t.NKey, t.Settings.Creds)
 	if !errors.Is(err, client.ErrDenied) || t.As == "" && t.NKey == "" {
 		return err
 	}

@@ -6,6 +6,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/effectd/effectd/events/natsconn"
 )
 
 // A Doctor checks one data directory.
@@ -16,7 +18,9 @@ type Doctor struct {
 	// NATS and NKey are the external servers and the ledger's key there. By default they are the
 	// running node's servers and keys/ledger.nk.
 	NATS, NKey string
-	Replicas   bool // read every entry from each server, even if the log is large
+	Settings   natsconn.Settings // overrides the running node's settings
+	Monitors   []string          // URLs of the servers' monitoring endpoints
+	Replicas   bool              // read every entry from each server, even if the log is large
 	Now        func() time.Time
 	Getenv     func(name string) string
 }

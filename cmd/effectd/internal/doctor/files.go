@@ -53,6 +53,13 @@ func checkKeys(h *home.Home) Diagnosis {
 	if err != nil || len(files) == 0 {
 		return fault("keys", "no keys in "+h.KeysDir(), "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
 	}
+	// the pattern is as valid as the one above
+	creds, _ := filepath.Glob(filepath.Join(h.KeysDir(), "*.creds"))
+	for _, file := range creds {
+		if _, err := home.PublicKeyOf(file); err == nil { // it contains a seed
+			files = append(files, file)
+		}
+	}
 	if _, err := os.Stat(h.HeadKeyFile()); err == nil {
 		files = append(files, h.HeadKeyFile())
 	}

@@ -6,29 +6,35 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/natsconn"
 )
 
-// checkServers checks the account limits and the replicas on external servers. It needs the
-// servers' URL and the ledger's key. If either is missing, the check is skipped unless the user
-// requested it.
+// checkServers checks the account limits, permissions, syncing and replicas of external servers. It
+// needs the servers' URL and the ledger's key. If either is missing, the check is skipped unless
+// the user requested it.
 func (c *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diagnosis) {
-	url, key := c.NATS, cmp.Or(c.NKey, filepath.Join(h.KeysDir(), "ledger.nk"))
-	if node, err := connect.Node(h); url == "" && err == nil && node.External {
-		url = node.NATSURL
+	url, settings := c.NATS, c.Settings
+	if node, err := connect.Node(h); err == nil && node.External && (url == "" || url == node.NATSURL) {
+		url, settings = node.NATSURL, settings.Or(node.Settings())
 	}
-	requested := c.Replicas || c.NATS != "" || c.NKey != ""
+	key := cmp.Or(c.NKey, filepath.Join(h.KeysDir(), "ledger.nk"))
+	if _, err := home.PublicKeyOf(settings.Creds); err == nil && c.NKey == "" {
+		key = settings.Creds
+	}
+	requested := c.Replicas || c.NATS != "" || c.NKey != "" || c.Settings != natsconn.Settings{} || len(c.Monitors) > 0
 	if _, err := os.Stat(key); url == "" || err != nil {
 		if requested {
 			return []Diagnosis{fault("replicas", "not compared: the URL of the NATS servers or the ledger's key is unknown", "add --nats URL --nkey FILE")}
 		}
 		return nil
 	}
-	o := embedded.Options{Data: c.Data, Config: c.Config, NATSURL: url, NKeyFile: key, Logger: slog.New(slog.DiscardHandler)}
+	o := embedded.Options{Data: c.Data, Config: c.Config, NATSURL: url, NKeyFile: key, NATS: settings, Logger: slog.New(slog.DiscardHandler)}
 	report, err := embedded.CheckServers(ctx, o, c.Replicas)
 	if report.Limits != nil {
 		found = append(found, fault("account", report.Limits.Error(), embedded.AccountRemedy))
@@ -40,6 +46,7 @@ func (c *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diagno
 	if err != nil {
 		return append(found, unchecked("replicas", "not compared: "+err.Error(), ""))
 	}
+	found = slices.Concat(found, checkPermissions(ctx, h, o), c.checkSync(ctx, report.Replicas))
 	var intact []string
 	for _, r := range report.Replicas {
 		switch {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/go-json-experiment/json"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -21,6 +20,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector/anchor"
 	"github.com/effectd/effectd/projector/heads"
@@ -112,7 +112,7 @@ func requestHead(ctx context.Context, t connect.Target) (signed wire.Consistency
 	if signed, err = l.Consistency(ctx, wire.ConsistencyRequest{}); err == nil || l.Conn() == nil {
 		return signed, t.ExplainDenial(events.RoleAuditor, err)
 	}
-	js, err := jetstream.New(l.Conn())
+	js, err := natsconn.JetStream(l.Conn(), who.Settings.Domain)
 	if err == nil {
 		signed.Head, err = heads.Newest(ctx, js)
 	}

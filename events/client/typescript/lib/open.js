@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { basename, extname, join } from "node:path";
-import { connect, errors, nkeyAuthenticator } from "@nats-io/transport-node";
+import { connect, errors, jwtAuthenticator, nkeyAuthenticator, nkeys } from "@nats-io/transport-node";
 import { Client } from "./client.js";
 import { Denied, InvalidRequest, Unreachable } from "./errors.js";
 import { Connection } from "./connection.js";
@@ -13,13 +13,13 @@ const attempts = 5;
  * @returns {Promise<import("../index.js").Client>}
  */
 export async function open(config) {
-  const { url, tenant, user, key, tls } = resolveConfig(config);
+  const { url, tenant, user, authenticator, tls } = resolveConfig(config);
   /** @type {import("@nats-io/transport-node").NodeConnectionOptions} */
   const options = {
-    servers: url.split(","),
+    servers: splitServers(url),
     name: `effectd client ${tenant}/${user}`,
     inboxPrefix: `_INBOX.${tenant}.${user}`,
-    authenticator: nkeyAuthenticator(key),
+    authenticator,
     maxReconnectAttempts: -1,
     reconnectTimeWait: 250,
     ignoreAuthErrorAbort: true, // a starting server may not have loaded its users yet
@@ -30,7 +30,7 @@ export async function open(config) {
   for (let attempt = 1; ; attempt++) {
     try {
       const nats = await connect(options);
-      if (config.data !== undefined && config.url === undefined && !config.nats?.servers) void follow(nats, config.data, url, tls);
+      if (config.data !== undefined && config.url === undefined && !config.nats?.servers) void follow(nats, config.data, url, tls, tlsFiles(config));
       return new Client(new Connection(nats, tenant, user));
     } catch (error) {
       const text = error instanceof Error ? error.message : String(error);
@@ -51,47 +51,95 @@ export async function open(config) {
  * @param {string} data
  * @param {string} url
  * @param {object} [tls] the options that the library reads for each handshake
+ * @param {object} [files] the caller's TLS files, which override the node's
  */
-async function follow(nats, data, url, tls) {
+async function follow(nats, data, url, tls, files) {
   for await (const status of nats.status()) {
     if (status.type !== "disconnect" && status.type !== "reconnecting") continue;
     try {
       const node = readNodeInfo(data);
-      if (node.url !== url) nats.setServers((url = node.url).split(","));
-      if (tls) Object.assign(tls, node.tls);
+      if (node.url !== url) nats.setServers(splitServers((url = node.url)));
+      if (tls) Object.assign(tls, node.tls, files);
     } catch {} // the node has not restarted yet
   }
 }
 
+/** @param {string} url one URL, or a comma-separated list */
+function splitServers(url) {
+  return url.split(/[,\s]+/).filter(Boolean);
+}
+
 /**
- * Resolves the URL, user and key. The key file is reread on each reconnect, to support rotation.
+ * Returns the caller's TLS files as options of the NATS library, which reads them for each handshake.
+ *
+ * @param {import("../index.js").Config} config
+ */
+function tlsFiles({ tlsCa, tlsCert, tlsKey }) {
+  if (!tlsCert !== !tlsKey) throw new InvalidRequest("tlsCert", "set both tlsCert and tlsKey, or neither");
+  if (!tlsCa && !tlsCert) return undefined;
+  return { ...(tlsCa && { caFile: tlsCa }), ...(tlsCert && { certFile: tlsCert, keyFile: tlsKey }) };
+}
+
+/**
+ * Resolves the URL, user and credentials. The files are reread on each reconnect, to support rotation.
  *
  * @param {import("../index.js").Config} config
  */
 function resolveConfig(config) {
-  const { data, keyFile, seed } = config;
+  const { data, seed } = config;
+  const keyFile = config.keyFile ?? (data === undefined && seed === undefined ? config.credsFile : undefined);
   if ([data, keyFile, seed].filter((given) => given !== undefined).length !== 1) {
-    throw new InvalidRequest("keyFile", "set exactly one of keyFile, seed and data");
+    throw new InvalidRequest("keyFile", "set exactly one of keyFile, seed and data, or only credsFile");
   }
   const named = config.user ?? (keyFile && basename(keyFile, extname(keyFile)));
   if (!named) throw new InvalidRequest("user", "is required: NAME or TENANT/NAME");
   const [tenant, user] = named.includes("/") ? named.split("/", 2) : ["main", named];
   const node = data === undefined ? undefined : readNodeInfo(data);
   const file = keyFile ?? findKeyFile(join(data ?? "", "keys"), tenant, user);
-  let key = seed === undefined ? readKey(file) : parseSeed(seed, "seed");
-  const currentKey = () => {
-    try {
-      if (seed === undefined) key = readKey(file);
-    } catch {} // the previous key may still be valid
-    return key;
+  const credsFile = config.credsFile ?? (node?.needsCreds ? file.replace(/\.nk$/, ".creds") : undefined);
+  const read = () => {
+    const key = seed === undefined ? readKey(file) : parseSeed(seed, "seed");
+    return { key, jwt: credsFile === undefined ? undefined : readJwt(credsFile, key) };
   };
+  let current = read();
+  /** @type {import("@nats-io/transport-node").Authenticator} */
+  const authenticator = (nonce) => {
+    try {
+      current = read();
+    } catch {} // the previous credentials may still be valid
+    return (current.jwt ? jwtAuthenticator(current.jwt, current.key) : nkeyAuthenticator(current.key))(nonce);
+  };
+  const files = tlsFiles(config);
   return {
-    url: config.url ?? node?.url ?? "nats://127.0.0.1:4222",
+    url: String(config.url ?? node?.url ?? "nats://127.0.0.1:4222"),
     tenant,
     user,
-    key: currentKey,
-    tls: node?.tls,
+    authenticator,
+    tls: files ? { ...node?.tls, ...files } : node?.tls,
   };
+}
+
+/**
+ * Returns the JWT that a credentials file has for a key.
+ *
+ * @param {string} file
+ * @param {Uint8Array} seed
+ */
+function readJwt(file, seed) {
+  const publicKey = nkeys.fromSeed(seed).getPublicKey();
+  const next = "The output of effectd nats-config --nsc writes credentials files";
+  let text;
+  try {
+    text = readFileSync(file, "utf8");
+  } catch (cause) {
+    throw new InvalidRequest("credsFile", `${cause instanceof Error ? cause.message : cause}. ${next}`);
+  }
+  for (const word of text.split(/\s+/)) {
+    try {
+      if (JSON.parse(Buffer.from(word.split(".")[1], "base64url").toString()).sub === publicKey) return word;
+    } catch {} // not a JWT
+  }
+  throw new InvalidRequest("credsFile", `${file} has no user JWT for the key ${publicKey}. ${next}`);
 }
 
 /**
@@ -143,10 +191,12 @@ function readNodeInfo(data) {
   } catch (cause) {
     throw new Unreachable(`no node is running on ${data}; start one with effectd serve --data ${data}`, { cause });
   }
-  const { nats_url: url, data: home, tls_cert: cert, tls_ca: caFile, tls_name: servername } = JSON.parse(text);
+  const info = JSON.parse(text);
+  const { nats_url: url, data: home, tls_cert: cert, tls_name: servername } = info;
   if (isDifferentDirectory(home, data)) throw new Unreachable(`no node is running on ${data}, which is a copy of ${home}`);
   const own = { ca: cert, servername, allowPartialTrustChain: true }; // pin the certificate, regardless of its issuer
-  return { url, tls: cert ? own : caFile ? { caFile } : undefined };
+  const external = tlsFiles({ tlsCa: info.tls_ca, tlsCert: info.tls_client_cert, tlsKey: info.tls_client_key });
+  return { url, tls: cert ? own : external, needsCreds: Boolean(info.nats_creds) };
 }
 
 /**

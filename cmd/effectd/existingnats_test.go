@@ -1,0 +1,350 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/embedded/certtest"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// An existingNATS is a ledger whose log is on a server that has other accounts too.
+type existingNATS struct {
+	*testing.T
+	dir    string
+	server *backgroundCmd
+	url    string
+}
+
+func newExistingNATS(t *testing.T) *existingNATS {
+	t.Helper()
+	needNATSServer(t)
+	x := &existingNATS{T: t, dir: filepath.Join(t.TempDir(), "it's $data")}
+	x.do("init", "--nats", "nats://127.0.0.1:1").want(t, 1).wantStderr(t, "--accounts-only", "--nsc")
+	writeTo(t, x.dir, "effectd.yaml", singleReplica)
+	return x
+}
+
+func (x *existingNATS) do(args ...string) cmdResult {
+	x.Helper()
+	return effectd(x.T, append(args, "--data", x.dir)...)
+}
+
+func (x *existingNATS) key(name string) string { return filepath.Join(x.dir, "keys", name) }
+
+// charge runs one effect, and verifies the log.
+func (x *existingNATS) charge(step string) {
+	x.Helper()
+	r := x.do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", step, "--wait", "terminal", "--timeout", "60s", `{"account":"a","amount":1}`)
+	if e := decodeJSON[wire.Effect](x.T, r.want(x.T, 0)); e.Outcome != events.OutcomeSucceeded {
+		x.Fatalf("%+v", e)
+	}
+	x.do("verify").want(x.T, 0)
+}
+
+// wantConfined checks that a producer can act neither as another user nor on the log (N2, N3).
+func (x *existingNATS) wantConfined(cfg client.Config) {
+	x.Helper()
+	cfg.Options = []nats.Option{nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})}
+	c, err := client.Open(x.Context(), cfg)
+	if err != nil {
+		x.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Status(x.Context()); err != nil {
+		x.Fatal(err)
+	}
+	nc := c.Conn()
+	for _, subject := range []string{wire.LogSubject, wire.APISubject("main", "operator", wire.TaskOpen), wire.RequestsSubject("main", "other"),
+		"$JS.API.STREAM.DELETE.EFFECTS", "$JS.hub.API.STREAM.DELETE.EFFECTS"} {
+		if err := errors.Join(nc.Publish(subject, nil), nc.FlushTimeout(waitTimeout)); err != nil {
+			x.Fatal(err)
+		}
+		if err := nc.LastError(); !errors.Is(err, nats.ErrPermissionViolation) || !strings.Contains(err.Error(), strings.TrimPrefix(subject, "$JS.hub")) {
+			x.Errorf("publish to %s: %v", subject, err)
+		}
+	}
+	// The stream acknowledges in order, so the second reply follows the one that is aimed at the
+	// log.
+	queue := wire.RequestsSubject("main", "producer")
+	if err := nc.PublishRequest(queue, wire.LogSubject, nil); err != nil {
+		x.Fatal(err)
+	}
+	if _, err := nc.Request(queue, nil, waitTimeout); err != nil {
+		x.Fatal(err)
+	}
+	x.do("verify").want(x.T, 0)
+}
+
+// wantTypeScript checks that the TypeScript client reaches the ledger with a configuration.
+func (x *existingNATS) wantTypeScript(config string) {
+	x.Helper()
+	cmd := exec.CommandContext(x.Context(), "node", "--input-type=module", "--eval", `
+		import { open } from "@effectd/client";
+		const effectd = await open(`+config+`);
+		console.log((await effectd.wait({ run: "none", step: "s" }).catch((error) => error)).code);
+		await effectd.close();`)
+	cmd.Dir = nodeProject(x.T)
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "unknown_effect") {
+		x.Errorf("open(%s): %v\n%s", config, err, out)
+	}
+}
+
+func awaitStatus(t *testing.T, c *client.Client) {
+	t.Helper()
+	eventually(t, "the client has reconnected", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := c.Status(ctx)
+		return err == nil
+	})
+}
+
+// A ledger runs in operator mode next to another account, from the printed nsc commands (SPEC 12).
+func TestOperatorMode(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	_, err := exec.LookPath("nsc")
+	skipUnless(t, err == nil, "nsc")
+	x, store := newExistingNATS(t), t.TempDir()
+	shell := func(script string) (string, error) {
+		cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+		cmd.Dir = store
+		cmd.Env = append(os.Environ(), "HOME="+store, "XDG_CONFIG_HOME="+store, "XDG_DATA_HOME="+store, "NSC_HOME="+store, "NKEYS_PATH="+filepath.Join(store, "keys"))
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	sh := func(script string) {
+		t.Helper()
+		if out, err := shell(script); err != nil {
+			t.Fatalf("%v\n%s", err, out[max(0, len(out)-3000):])
+		}
+	}
+	script := func(names ...string) string {
+		return "sh " + writeFile(t, "accounts.sh", x.do(append([]string{"nats-config", "--nsc"}, names...)...).want(t, 0).out)
+	}
+	apply := func() {
+		t.Helper()
+		sh(script("--account", "PAY") + "; nsc push --account PAY; nsc push --account PAY_USERS")
+	}
+	sh("nsc add operator --sys --generate-signing-key --name company; nsc edit operator --require-signing-keys; nsc edit account --name SYS --sk generate; " +
+		"nsc add account SHOP; nsc edit account --name SHOP --sk generate; nsc add user --account SHOP web; nsc generate creds --account SHOP --name web -o web.creds; " +
+		"nsc generate config --nats-resolver --config-file resolver.conf")
+	resolver, err := os.ReadFile(filepath.Join(store, "resolver.conf"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	x.server, x.url = startNATS(t, strings.Replace(string(resolver), "'./jwt'", fmt.Sprintf("%q", t.TempDir()), 1)+
+		fmt.Sprintf("\nmax_payload: 2MB\njetstream { store_dir: %q }\n", t.TempDir()))
+	sh("nsc edit operator --account-jwt-server-url " + x.url + "; nsc push --account SHOP")
+	if out, err := shell(script("--account", "SHOP")); err == nil || !strings.Contains(out, "does not belong to this ledger") {
+		t.Fatalf("the script used another account: %v\n%s", err, out)
+	}
+	apply()
+	if out, err := shell(script()); err == nil || !strings.Contains(out, "as in the first run") {
+		t.Fatalf("the script moved the ledger to other accounts: %v\n%s", err, out)
+	}
+
+	flags := []string{"--nats", "nats://127.0.0.1:1, " + x.url, "--creds", x.key("ledger.creds")}
+	x.do("init", "--nats", x.url, "--creds", x.key("producer.creds")).want(t, 1).wantStderr(t, "no user JWT", "--nsc")
+	x.do(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--creds")
+	withCharge(t, x.dir)
+	writeTo(t, x.dir, "operations/ship.yaml", codeBlocks(docPage(t, "adapters.md"), "yaml")[0])
+	edit(t, filepath.Join(x.dir, "policy.cedar"), func(policy string) string {
+		return policy + `permit (principal in Role::"producer", action == Action::"request_approval", resource);
+			forbid (principal, action == Action::"commit", resource == Operation::"ship");`
+	})
+	node := serve(t, x.dir, flags...)
+	x.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+	x.charge("first")
+	x.wantConfined(client.Config{URL: x.url, CredsFile: x.key("producer.creds")})
+	x.wantTypeScript(fmt.Sprintf("{ url: [%q], credsFile: %q }", x.url, x.key("producer.creds")))
+	x.wantTypeScript(fmt.Sprintf("{ data: %q, user: 'producer' }", x.dir))
+	effectd(t, "verify", "--nats", x.url, "--creds", x.key("auditor.creds")).want(t, 0)
+	effectd(t, "ledger", "status", "--nats", x.url, "--creds", x.key("producer.creds"), "--as", "operator").want(t, 1)
+	x.do("doctor").want(t, 0).wantStdout(t, "5 of 5 users", "a client cannot check", "--nats-monitor")
+	effectd(t, append([]string{"join", "--data", filepath.Join(t.TempDir(), "second")}, flags...)...).want(t, 0)
+
+	// An approver signs with the seed in a credentials file, and an executor performs the effect.
+	executor, err := client.Open(t.Context(), client.Config{URL: x.url, CredsFile: x.key("executor.creds")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer executor.Close()
+	if _, err := executor.Conn().QueueSubscribe(wire.ExecSubject("main", "ship"), wire.ExecQueue, func(m *nats.Msg) {
+		var r wire.ExecRequest
+		_ = json.Unmarshal(m.Data, &r)
+		_ = m.Respond(fmt.Appendf(nil, `{"effect_id":%q,"status":0,"result":{"parcel":"p"}}`, r.EffectID))
+	}); errors.Join(err, executor.Conn().FlushTimeout(waitTimeout)) != nil {
+		t.Fatal("cannot subscribe:", err)
+	}
+	id := string(decodeJSON[wire.Effect](t, x.do("submit", "--json", "-t", "shop", "-o", "ship", "--wait", "none", `{"order":"7"}`).want(t, 0)).EffectID)
+	effectd(t, "approve", id, "--yes", "--nats", x.url, "--creds", x.key("approver.creds")).want(t, 0)
+	x.do("get", id, "--wait", "terminal").want(t, 0).wantStdout(t, "succeeded")
+
+	// The other account reaches nothing, even with unrestricted permissions.
+	web, err := nats.Connect(x.url, nats.UserCredentials(filepath.Join(store, "web.creds")), nats.Timeout(waitTimeout))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer web.Close()
+	for _, subject := range []string{wire.LogSubject, wire.APISubject("main", "operator", wire.LedgerStatus)} {
+		if _, err := web.Request(subject, nil, waitTimeout); !errors.Is(err, nats.ErrNoResponders) {
+			t.Errorf("request to %s from another account: %v", subject, err)
+		}
+	}
+
+	// A second run revokes a rotated key, and a running client picks up the new credentials (C1).
+	text, err := os.ReadFile(x.key("producer.creds"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	former := writeFile(t, "producer.creds", string(text))
+	running, err := client.Open(t.Context(), client.Config{URL: x.url, CredsFile: x.key("producer.creds")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer running.Close()
+	x.do("user", "rotate", "producer").want(t, 1).wantStderr(t, "cannot connect yet", "--nsc")
+	x.do("user", "remove", "executor").want(t, 0).wantStderr(t, "--nsc")
+	if exists(x.key("executor.creds")) {
+		t.Error("the removed user's seed is still in its credentials file")
+	}
+	h, err := home.Open(x.dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, err := h.CredentialKey(x.key("ledger.nk"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	x.do("keys", "rotate", "ledger").want(t, 0).wantStdout(t, "operator mode")
+	apply()
+	eventually(t, "the previous key is revoked", func() bool {
+		return effectd(t, "ledger", "status", "--nats", x.url, "--creds", former).code != 0
+	})
+	if err := running.Conn().ForceReconnect(); err != nil {
+		t.Fatal(err)
+	}
+	awaitStatus(t, running)
+
+	// Secret fingerprints survive a rotation of the ledger's key (C2).
+	x.do("keys", "rotate", "ledger", "--finish").want(t, 0)
+	node.signal(t, syscall.SIGTERM)
+	apply()
+	if after, err := h.CredentialKey(x.key("ledger.creds")); err != nil || !slices.Equal(before, after) {
+		t.Errorf("the key for secret fingerprints changed: %v", err)
+	}
+	serve(t, x.dir, flags...)
+	x.charge("second")
+
+	// doctor detects a JWT with excess permissions.
+	public, err := home.PublicKeyOf(x.key("approver.nk"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sh("nsc add user --account PAY --name wide --public-key " + public + "; nsc describe user --account PAY --name wide --raw > " + shellWord(x.key("approver.creds")))
+	x.do("doctor").want(t, 1).wantStdout(t, "main/approver can publish to effects.log", "can subscribe to", "same account as the log")
+	x.do("verify").want(t, 0)
+}
+
+// A ledger runs from merged accounts on a server with a domain and client certificates (SPEC 12).
+func TestMergedAccounts(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	x, ca, serverDir, clientDir := newExistingNATS(t), certtest.New(t), t.TempDir(), t.TempDir()
+	tomorrow := time.Now().Add(24 * time.Hour)
+	ca.Issue(t, serverDir, "localhost", tomorrow)
+	ca.Issue(t, clientDir, "client.test", tomorrow)
+	cert, key := filepath.Join(clientDir, "server.pem"), filepath.Join(clientDir, "server.key")
+	accounts := x.do("nats-config", "--accounts-only", "--account", "pay-ledger", "--users-account", "pay-users", "--js-domain", "hub").want(t, 0).out
+	// startNATS uses a sibling directory
+	included, err := filepath.Rel(t.TempDir(), writeFile(t, "accounts.conf", accounts))
+	if err != nil {
+		t.Fatal(err)
+	}
+	x.server, x.url = startNATS(t, fmt.Sprintf(`server_name: hub-1
+		max_payload: 2MB
+		http: "127.0.0.1:-1"
+		ports_file_dir: %q
+		jetstream { domain: hub, store_dir: %q }
+		tls { cert_file: %q, key_file: %q, ca_file: %q, verify: true, timeout: 60 }
+		accounts {
+			SHOP { jetstream: enabled, users: [{user: web, password: web}] }
+			include %q
+		}`, serverDir, t.TempDir(), filepath.Join(serverDir, "server.pem"), filepath.Join(serverDir, "server.key"), ca.File, included))
+
+	secure := []string{"--nats", "nats://127.0.0.1:1," + x.url, "--tls-ca", ca.File, "--tls-cert", cert, "--tls-key", key}
+	flags := slices.Concat(secure, []string{"--js-domain", "hub", "--nkey", x.key("ledger.nk")})
+	x.do(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--tls-cert", "--js-domain hub")
+	withCharge(t, x.dir)
+	serve(t, x.dir, flags...)
+	x.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+	x.charge("first")
+	x.do("denials").want(t, 0)
+	remote := client.Config{URL: x.url, KeyFile: x.key("producer.nk"), TLSCA: ca.File, TLSCert: cert, TLSKey: key}
+	x.wantConfined(remote)
+	x.wantConfined(client.Config{Data: x.dir, User: "producer"})
+	x.wantTypeScript(fmt.Sprintf("{ url: %q, keyFile: %q, tlsCa: %q, tlsCert: %q, tlsKey: %q }", x.url, remote.KeyFile, ca.File, cert, key))
+	x.wantTypeScript(fmt.Sprintf("{ data: %q, user: 'producer' }", x.dir))
+	verify := []string{"verify", "--nkey", x.key("auditor.nk")}
+	effectd(t, slices.Concat(verify, secure, []string{"--js-domain", "hub"})...).want(t, 0)
+	effectd(t, slices.Concat(verify, secure, []string{"--js-domain", "other"})...).want(t, 1)
+	effectd(t, append(verify, "--nats", x.url, "--tls-ca", ca.File)...).want(t, 4)
+
+	var ports struct {
+		Monitoring []string `json:"monitoring"`
+	}
+	files, err := filepath.Glob(filepath.Join(serverDir, "*.ports"))
+	if err != nil || len(files) != 1 {
+		t.Fatal(files, err)
+	}
+	readJSON(t, files[0], &ports)
+	x.do("doctor", "--nats-monitor", ports.Monitoring[0]).want(t, 0).wantStdout(t, "5 of 5 users", "hub-1 does not sync every write")
+
+	// A client presents the certificate that is in the file when it reconnects (C1).
+	running, err := client.Open(t.Context(), remote)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer running.Close()
+	certtest.New(t).Issue(t, clientDir, "stranger.test", tomorrow)
+	if err := running.Conn().ForceReconnect(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the server rejects the new certificate", func() bool { return running.Conn().LastError() != nil })
+	ca.Issue(t, clientDir, "renewed.test", tomorrow)
+	awaitStatus(t, running)
+}
+
+func TestExistingNATSUsage(t *testing.T) {
+	t.Parallel()
+	dir, file := filepath.Join(t.TempDir(), "data"), writeFile(t, "some.pem", "text")
+	for message, args := range map[string][]string{
+		"require --nats":      {"serve", "--tls-cert", file, "--tls-key", file},
+		"specified together":  {"init", "--nats", "nats://127.0.0.1:1", "--tls-cert", file},
+		"JetStream domain":    {"list", "--nats", "nats://127.0.0.1:1", "--creds", file, "--js-domain", "a.>"},
+		"--nats and --creds":  {"join", "--nats", "nats://127.0.0.1:1"},
+		"account name":        {"nats-config", "--nsc", "--account", "a;b"},
+		"both accounts":       {"nats-config", "--account", "A", "--users-account", "A"},
+		"cannot be used with": {"nats-config", "--accounts-only", "--store", dir},
+	} {
+		effectd(t, append(args, "--data", dir)...).want(t, 2).wantStderr(t, message)
+	}
+}

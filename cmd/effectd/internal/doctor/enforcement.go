@@ -1,0 +1,112 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+// checkPermissions checks that the external servers enforce the users' permissions, and states what
+// no client can check.
+func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (found []Diagnosis) {
+	const check = "permissions"
+	if !h.HoldsFiles() {
+		return []Diagnosis{ok(check, "not checked here, because the users' keys are on the node where the ledger was created")}
+	}
+	next := "load the current output of effectd nats-config on every server"
+	if o.NATS.Creds != "" {
+		next = "revoke any JWT with other permissions, run the output of effectd nats-config --nsc, and push both accounts"
+	}
+	r, err := embedded.CheckPermissions(ctx, o)
+	for _, excess := range r.Excess {
+		found = append(found, fault(check, "the NATS server does not enforce the ledger's permissions: "+excess, next))
+	}
+	for _, failure := range r.Failed {
+		found = append(found, warning(check, "not checked: "+failure, next))
+	}
+	switch {
+	case err != nil:
+		return append(found, warning(check, "not checked: "+err.Error(), ""))
+	case len(r.Excess) > 0:
+		return found
+	case r.Checked == 0:
+		return append(found, warning(check, "not checked: no key in "+h.KeysDir()+" could connect", ""))
+	}
+	return append(found, ok(check, fmt.Sprintf("%d of %d users are outside the log's account, and were denied the log's subject and a sample of another "+
+		"user's subjects; a client cannot check the other subjects, other servers, other keys that the accounts accept, or exports to other accounts", r.Checked, r.Users)))
+}
+
+// checkSync checks that the servers sync every write. Only their monitoring endpoints report that.
+func (c *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (found []Diagnosis) {
+	const check, askMonitor = "sync", "pass the monitoring address of each server with --nats-monitor URL"
+	if len(c.Monitors) == 0 {
+		return []Diagnosis{warning(check, "not checked: a client cannot tell whether the NATS servers have sync_interval: always", askMonitor)}
+	}
+	var seen, syncing []string
+	for _, address := range c.Monitors {
+		name, always, err := readSync(ctx, address)
+		switch {
+		case err != nil:
+			found = append(found, warning(check, "not checked: "+err.Error(), askMonitor))
+			continue
+		case always:
+			syncing = append(syncing, name)
+		default:
+			found = append(found, warning(check, "the NATS server "+name+" does not sync every write, so a power failure can lose acknowledged entries",
+				"set jetstream { sync_interval: always } and restart the server"))
+		}
+		seen = append(seen, name)
+	}
+	for _, r := range replicas {
+		if r.Server != "" && !slices.Contains(seen, r.Server) {
+			found = append(found, warning(check, "not checked: the NATS server "+r.Server+", which stores the log", askMonitor))
+		}
+	}
+	if len(syncing) > 0 {
+		found = append(found, ok(check, "every write is synced on "+strings.Join(syncing, ", ")))
+	}
+	return found
+}
+
+// readSync returns a server's name and whether it syncs every write, from its monitoring endpoint.
+func readSync(ctx context.Context, address string) (name string, always bool, err error) {
+	at, err := url.Parse(strings.TrimSuffix(strings.TrimRight(address, "/"), "/varz") + "/varz")
+	if err != nil || at.Scheme != "http" && at.Scheme != "https" {
+		return "", false, errors.New("a monitoring address must be an http:// or https:// URL")
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), http.NoBody)
+	if err != nil {
+		return "", false, err
+	}
+	request.Close = true
+	resp, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return "", false, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var varz struct {
+		Name      string `json:"server_name"`
+		JetStream struct {
+			Config *struct {
+				SyncAlways bool `json:"sync_always"`
+			} `json:"config"`
+		} `json:"jetstream"`
+	}
+	if err := json.UnmarshalRead(io.LimitReader(resp.Body, 16<<20), &varz); err != nil || varz.JetStream.Config == nil {
+		return "", false, fmt.Errorf("%s does not report a NATS server with JetStream (HTTP status %d)", at.Redacted(), resp.StatusCode)
+	}
+	return varz.Name, varz.JetStream.Config.SyncAlways, nil
+}

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/events/natsconn"
+)
+
+// natsFlags specify what an external NATS server requires of a connection, in addition to a key.
+type natsFlags struct {
+	Creds    string `name:"creds" placeholder:"FILE" type:"existingfile" help:"Credentials file for a NATS server in operator mode. If it contains the seed, no nkey file is needed."`
+	TLSCA    string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the server (default: those that the node uses, or the system roots)."`
+	TLSCert  string `name:"tls-cert" placeholder:"FILE" type:"existingfile" help:"PEM file with a client certificate for the server."`
+	TLSKey   string `name:"tls-key" placeholder:"FILE" type:"existingfile" help:"PEM file with the client certificate's private key."`
+	JSDomain string `name:"js-domain" placeholder:"NAME" help:"JetStream domain of the ledger's streams."`
+}
+
+func (f natsFlags) settings() natsconn.Settings {
+	return natsconn.Settings{Creds: f.Creds, CA: f.TLSCA, Cert: f.TLSCert, Key: f.TLSKey, Domain: f.JSDomain}
+}
+
+// check validates the flags of a command that uses the embedded server unless url is set.
+func (f natsFlags) check(url string) error {
+	if url == "" && f != (natsFlags{}) {
+		return clierr.Usage("--creds, --js-domain and the --tls flags require --nats", "pass --nats URL; for the embedded server's own certificate, set tls in effectd.yaml")
+	}
+	if err := f.settings().Validate(); err != nil {
+		return clierr.Usage(err.Error(), "check --tls-cert, --tls-key and --js-domain")
+	}
+	return nil
+}
+
+// checkWithKey is like check, and also requires a key if and only if url is set.
+func (f natsFlags) checkWithKey(url, nkey string) error {
+	if err := f.check(url); err != nil {
+		return err
+	}
+	if (url == "") != (nkey == "" && f.Creds == "") {
+		return clierr.Usage("--nats and --nkey must be used together, or --nats and --creds", "effectd nats-config --help")
+	}
+	return nil
+}
+
+// commandLine returns the flags that connect another command to the same server, with a leading
+// space.
+func (f natsFlags) commandLine(url, nkey string) (text string) {
+	if nkey == f.Creds {
+		nkey = ""
+	}
+	for _, flag := range [][2]string{{"nats", url}, {"nkey", nkey}, {"creds", f.Creds}, {"tls-ca", f.TLSCA}, {"tls-cert", f.TLSCert}, {"tls-key", f.TLSKey}, {"js-domain", f.JSDomain}} {
+		if flag[1] != "" {
+			text += " --" + flag[0] + " " + shellWord(flag[1])
+		}
+	}
+	return text
+}

@@ -1,0 +1,147 @@
+package natsserver
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/natsconn"
+)
+
+// Accounts specifies how effectd's accounts fit into an existing NATS installation.
+type Accounts struct {
+	Ledger string // name of the account with the streams; default [LedgerAccount]
+	Users  string // name of the account with the users; default Ledger with the suffix _USERS
+	Domain string // JetStream domain of the servers, if they have one
+}
+
+func (a Accounts) names() (ledger, users string) {
+	ledger = cmp.Or(a.Ledger, LedgerAccount)
+	return ledger, cmp.Or(a.Users, ledger+"_USERS")
+}
+
+var (
+	validAccount = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,127}$`)
+	// configKeywords are not read as names in a server's configuration.
+	configKeywords = []string{"true", "false", "on", "off", "yes", "no", "include"}
+)
+
+// Validate checks that the names are usable and distinct.
+func (a Accounts) Validate() error {
+	ledger, users := a.names()
+	for _, name := range []string{ledger, users} {
+		if !validAccount.MatchString(name) || slices.Contains(configKeywords, strings.ToLower(name)) {
+			return fmt.Errorf("account name %q: must be a letter followed by up to 127 characters from A-Z a-z 0-9 - _, "+
+				"and not a keyword of the NATS configuration", name)
+		}
+	}
+	if strings.EqualFold(ledger, users) {
+		return fmt.Errorf("both accounts are named %s, but users who share the streams' account could write to the log", ledger)
+	}
+	return natsconn.Settings{Domain: a.Domain}.Validate()
+}
+
+// inDomain returns the form of a JetStream API subject that specifies the domain. It returns false
+// for other subjects, and if there is no domain.
+func (a Accounts) inDomain(subject string) (string, bool) {
+	call, ok := strings.CutPrefix(subject, jetStreamAPI)
+	return "$JS." + a.Domain + ".API." + call, ok && a.Domain != ""
+}
+
+// withDomain adds the domain's form of each JetStream API subject to p. Both forms are needed,
+// because a server may map one to the other before it checks permissions.
+func (a Accounts) withDomain(p Permissions) Permissions {
+	for _, subject := range p.Publish {
+		if other, ok := a.inDomain(subject); ok {
+			p.Publish = append(p.Publish, other)
+		}
+	}
+	return p
+}
+
+// exports returns the result of [exports] with the domain's form of each JetStream API subject.
+func (l Layout) exports() []serviceExport {
+	all := exports()
+	for _, e := range all {
+		if other, ok := l.Accounts.inDomain(e.subject); ok {
+			e.subject = other
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// A member is one key that a server must accept.
+type member struct {
+	account     string
+	name        string
+	comment     string
+	publicKey   string
+	permissions Permissions
+	user        events.Actor // empty for a service
+	grant       string       // the user's properties that determine the permissions
+	former      bool         // the user's previous key
+}
+
+// members validates l, and returns its keys with their permissions. [Ledger] comes first. Every
+// output format is generated from this list.
+func (l Layout) members() (all []member, err error) {
+	if err := cmp.Or(CheckUsers(l.Users), l.Accounts.Validate()); err != nil {
+		return nil, err
+	}
+	ledger, users := l.Accounts.names()
+	for _, s := range Services() {
+		m := member{account: ledger, name: string(s), comment: "effectd " + string(s), publicKey: l.Services[s],
+			permissions: l.Accounts.withDomain(PermissionsOfService(s))}
+		if m.publicKey == "" {
+			return nil, fmt.Errorf("nats configuration: missing public key for service %s", s)
+		}
+		if s.account() == UsersAccount {
+			m.account = users
+		}
+		all = append(all, m)
+		if m.publicKey = l.NextServices[s]; m.publicKey != "" {
+			m.comment += ", next key"
+			all = append(all, m)
+		}
+	}
+	for _, u := range l.Users {
+		m := member{account: users, name: string(u.Tenant) + "." + string(u.Principal), comment: fmt.Sprintf("%s/%s, %s", u.Tenant, u.Principal, u.Role),
+			publicKey: u.PublicKey, permissions: l.Accounts.withDomain(PermissionsOf(u)), user: events.ActorOf(u.Tenant, u.Principal),
+			grant: fmt.Sprintf("%s %t %s", u.Role, u.ReadsLog(), slices.Sorted(slices.Values(u.Operations)))}
+		if !u.ReadsLog() {
+			m.comment += " without log access"
+		}
+		all = append(all, m)
+		if u.FormerKey != "" {
+			m.publicKey, m.former = u.FormerKey, true
+			m.comment += ", previous key; regenerate this file after " + u.FormerUntil.String()
+			all = append(all, m)
+		}
+	}
+	return all, nil
+}
+
+// requirements returns a comment with the settings that an existing server needs.
+func (l Layout) requirements() string {
+	domain := ""
+	if l.Accounts.Domain != "" {
+		domain = fmt.Sprintf(", domain: %q", l.Accounts.Domain)
+	}
+	return fmt.Sprintf("# Every server needs these settings, or higher limits:\n#   jetstream { sync_interval: always%s }\n#   max_payload: %d\n", domain, MaxPayload)
+}
+
+// AccountsConfig returns only the two accounts of [Config], for the accounts block of an existing
+// configuration.
+func AccountsConfig(l Layout) (string, error) {
+	members, err := l.members()
+	if err != nil {
+		return "", err
+	}
+	return "# effectd's NATS accounts. Include this file inside your accounts block: accounts { include effectd.conf }\n" +
+		"# No other account may have either name, because the later definition would replace the earlier one.\n" +
+		l.requirements() + l.accountsText(members), nil
+}

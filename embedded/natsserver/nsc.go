@@ -1,0 +1,134 @@
+package natsserver
+
+import (
+	"crypto/sha256"
+	_ "embed"
+	"fmt"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/natsconn"
+)
+
+// nscFunctions defines the shell functions that the commands from [NSCScript] call.
+//
+//go:embed nsc.sh
+var nscFunctions string
+
+// defaultControlLine is the server's default max_control_line, which limits the size of a JWT.
+const defaultControlLine = 4096
+
+// KeyFiles specifies where the script from [NSCScript] finds seeds. It writes each credentials file
+// next to the seed's file.
+type KeyFiles struct {
+	Ledger string
+	Users  map[events.Actor]string // the files need not exist
+}
+
+// NSCScript returns a POSIX shell script of nsc commands for a server in operator mode. The script
+// creates the same accounts, users and permissions as [Config], and revokes the users of an earlier
+// run that l no longer has. It contains no secret, and passes only public keys to nsc.
+func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
+	members, err := l.members()
+	if err != nil {
+		return "", err
+	}
+	var b strings.Builder
+	line := func(command string, words ...string) {
+		b.WriteString(command)
+		for _, w := range words {
+			b.WriteString(" " + shellQuote(w))
+		}
+		b.WriteString("\n")
+	}
+	b.WriteString("#!/bin/sh\n# Creates effectd's accounts and users under the current nsc operator. Run it again after a change.\n")
+	b.WriteString(l.requirements())
+	controlLine := 0
+	for _, m := range members {
+		controlLine = max(controlLine, connectSize(m.permissions))
+	}
+	if controlLine > defaultControlLine {
+		fmt.Fprintf(&b, "#   max_control_line: %d\n", (controlLine/defaultControlLine+1)*defaultControlLine)
+	}
+	ledger, users := l.Accounts.names()
+	fmt.Fprintf(&b, "set -eu\nledger=%s\nusers=%s\ntag=%s\n\n%s\n", shellQuote(ledger), shellQuote(users), shellQuote(strings.ToLower("effectd-"+string(id))), nscFunctions)
+
+	b.WriteString("check_account \"$ledger\"\ncheck_account \"$users\"\n")
+	line("check_first_run", natsconn.CredsFile(files.Ledger))
+	b.WriteString("add_account \"$ledger\" --js-disk-storage -1 --js-mem-storage -1\nadd_account \"$users\"\n\n")
+	for _, e := range l.exports() {
+		flags := "--service"
+		if e.stream {
+			flags += " --response-type Stream"
+		}
+		if e.threshold != "" {
+			flags += " --response-threshold " + e.threshold
+		}
+		fmt.Fprintf(&b, "share %s %s %s\n", nscName("service", e.subject), shellQuote(e.subject), flags)
+	}
+	for _, subject := range streamExports {
+		fmt.Fprintf(&b, "share %s %s\n", nscName("stream", subject), shellQuote(subject))
+	}
+
+	b.WriteString("\n")
+	for _, account := range []string{ledger, users} {
+		keep := []string{account}
+		for _, m := range members {
+			if m.account == account {
+				keep = append(keep, m.nscName())
+			}
+		}
+		line("revoke_others", keep...)
+	}
+	for _, m := range members {
+		fmt.Fprintf(&b, "\n# %s\n", m.comment)
+		line("forget_user", m.account, m.nscName())
+		fmt.Fprintf(&b, "nsc add user --account %s --name %s --public-key %s", m.account, m.nscName(), shellQuote(m.publicKey))
+		p := m.permissions.serverPermissions()
+		for _, list := range []struct {
+			flag     string
+			subjects []string
+		}{{"allow-pub", p.Publish.Allow}, {"deny-pub", p.Publish.Deny}, {"allow-sub", p.Subscribe.Allow}, {"deny-sub", p.Subscribe.Deny}} {
+			for _, subject := range list.subjects {
+				fmt.Fprintf(&b, " \\\n  --%s %s", list.flag, shellQuote(subject))
+			}
+		}
+		b.WriteString("\n")
+	}
+
+	b.WriteString("\n")
+	node := []string{natsconn.CredsFile(files.Ledger), files.Ledger}
+	for _, m := range members {
+		switch file := files.Users[m.user]; {
+		case m.user == "":
+			node = append(node, m.account, m.nscName())
+		case !m.former:
+			line("write_creds", natsconn.CredsFile(file), file, m.account, m.nscName())
+		}
+	}
+	line("write_creds", node...)
+	b.WriteString("\necho \"Next, update the servers: nsc push --account $ledger && nsc push --account $users\" >&2\n")
+	return b.String(), nil
+}
+
+// nscName returns the member's name in nsc. It changes with the member's key or grant, so that the
+// script revokes the JWTs that were issued before. It does not change with the verbs of a role, so
+// an upgrade of effectd revokes nothing.
+func (m member) nscName() string { return nscName(m.name, m.publicKey+" "+m.grant) }
+
+// nscName returns a name that ends in a digest of identity. It needs no quotes in a shell.
+func nscName(name, identity string) string {
+	digest := sha256.Sum256([]byte(identity))
+	return fmt.Sprintf("effectd.%s.%x", name, digest[:8])
+}
+
+// connectSize estimates the size in bytes of a CONNECT message whose JWT has the given permissions.
+func connectSize(p Permissions) int {
+	const otherClaims, otherFields = 700, 700
+	subjects := strings.Join(p.Publish, `","`) + strings.Join(p.Subscribe, `","`)
+	escapes := strings.Count(subjects, ">") * len("u003e")
+	return (len(subjects)+escapes+otherClaims)*4/3 + otherFields
+}
+
+// shellQuote returns s as one word in which a POSIX shell expands nothing.
+func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

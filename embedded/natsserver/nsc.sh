@@ -1,0 +1,100 @@
+# shellcheck shell=sh disable=SC2154
+umask 077
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+# check_account ACCOUNT fails if the account exists and does not belong to this ledger.
+check_account() {
+  if nsc describe account --name "$1" --json >"$work/$1.json" 2>/dev/null && ! grep -qF "\"$tag\"" "$work/$1.json"; then
+    echo "The account $1 exists and does not belong to this ledger. Choose other names with effectd nats-config" \
+      "--account and --users-account. If it was created for this ledger, run: nsc edit account --name $1 --tag $tag" >&2
+    exit 1
+  fi
+}
+
+# check_first_run FILE fails if the ledger has credentials for other accounts, where its log may be.
+check_first_run() {
+  if [ -e "$1" ] && ! grep -qF "\"$tag\"" "$work/$ledger.json"; then
+    echo "$1 exists, but the account $ledger does not. Use the same operator and the same flags of effectd nats-config" \
+      "as in the first run. To create new accounts anyway, move that file away." >&2
+    exit 1
+  fi
+}
+
+# add_account ACCOUNT [FLAG...] creates an account. An existing account keeps its limits.
+add_account() {
+  if ! grep -qF "\"$tag\"" "$work/$1.json"; then
+    nsc add account --name "$1"
+    nsc edit account --tag "$tag" --sk generate --name "$@"
+  fi
+}
+
+# share NAME SUBJECT [FLAG...] exports a subject from the ledger's account to only the users' account.
+share() {
+  name=$1 subject=$2
+  shift 2
+  if ! grep -qF "\"$name\"" "$work/$ledger.json"; then
+    nsc add export --account "$ledger" --name "$name" --subject "$subject" --private "$@"
+  fi
+  if ! grep -qF "\"$name\"" "$work/$users.json"; then
+    nsc generate activation --account "$ledger" --subject "$subject" --target-account "$users" --output-file "$work/$name"
+    nsc add import --account "$users" --name "$name" --token "$work/$name"
+  fi
+}
+
+# revoke_others ACCOUNT [USER...] revokes effectd's users in the account, except the listed ones.
+revoke_others() {
+  account=$1
+  shift
+  nsc list users --account "$account" --json >"$work/$account.users" 2>&1
+  revoked=
+  # shellcheck disable=SC2013 # names contain no spaces
+  for name in $(grep -oE '"effectd\.[a-z0-9_.-]+"' "$work/$account.users" | tr -d '"'); do
+    case " $* " in
+    *" $name "*) ;;
+    *)
+      nsc delete user --account "$account" --name "$name" --revoke
+      revoked=yes
+      ;;
+    esac
+  done
+  # A revocation also covers the JWTs that are issued for that key in the same second.
+  [ -z "$revoked" ] || sleep 1
+}
+
+# forget_user ACCOUNT USER lets nsc issue a new JWT for a user. Earlier JWTs stay valid.
+forget_user() {
+  if grep -qF "\"$2\"" "$work/$1.users"; then
+    nsc delete user --account "$1" --name "$2"
+  fi
+}
+
+jwt_block() {
+  jwt=$(nsc describe user --account "$1" --name "$2" --raw)
+  printf '%s\n' '-----BEGIN NATS USER JWT-----' "$jwt" '------END NATS USER JWT------' ''
+}
+
+# write_creds FILE KEY-FILE ACCOUNT USER [ACCOUNT USER...] writes a credentials file with each user's
+# JWT. It includes the seed if the key file is on this machine.
+write_creds() {
+  file=$1 key=$2
+  [ -d "$(dirname "$file")" ] || file=./$(basename "$file")
+  rm -f "$file.new"
+  {
+    jwt_block "$3" "$4"
+    if [ -e "$key" ]; then
+      echo '-----BEGIN USER NKEY SEED-----'
+      grep -oE 'SU[A-Z2-7]{56}' "$key" | grep -m 1 SU
+      printf '%s\n' '------END USER NKEY SEED------' ''
+      # After a rotation, the ledger's key file also has the key for secret fingerprints.
+      sed -n '/^# fingerprints /p' "$key"
+    fi
+    shift 4
+    while [ $# -gt 0 ]; do
+      jwt_block "$1" "$2"
+      shift 2
+    done
+  } >"$file.new"
+  mv "$file.new" "$file"
+  echo "wrote $file" >&2
+}

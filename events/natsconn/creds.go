@@ -1,0 +1,55 @@
+package natsconn
+
+import (
+	"bytes"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+)
+
+// ErrNoJWT is returned when a credentials file does not exist, or has no JWT for a key.
+var ErrNoJWT = errors.New("no user JWT")
+
+// CredsFile returns the path of the credentials file that belongs next to a key file.
+func CredsFile(keyFile string) string {
+	return strings.TrimSuffix(strings.TrimSuffix(keyFile, ".next"), ".nk") + ".creds"
+}
+
+// ReadJWT returns the JWT that a credentials file has for a public key. A node's file has one JWT
+// for each of its keys. ReadJWT does not verify the JWT, because the server does.
+func ReadJWT(file, publicKey string) (string, error) {
+	text, err := readText(file)
+	if errors.Is(err, os.ErrNotExist) {
+		return "", fmt.Errorf("%w: %w", ErrNoJWT, err)
+	}
+	if err != nil {
+		return "", fmt.Errorf("read credentials: %w", err)
+	}
+	defer clear(text)
+	for line := range bytes.Lines(text) {
+		if line = bytes.TrimSpace(line); subjectOf(line) == publicKey {
+			return string(line), nil
+		}
+	}
+	return "", fmt.Errorf("%w for the key %s in %s", ErrNoJWT, publicKey, file)
+}
+
+// subjectOf returns the subject of a JWT, or "" if line is not a JWT.
+func subjectOf(line []byte) string {
+	parts := bytes.SplitN(line, []byte("."), 4)
+	if len(parts) != 3 {
+		return ""
+	}
+	var claims struct {
+		Subject string `json:"sub"`
+	}
+	payload, err := base64.RawURLEncoding.AppendDecode(nil, parts[1])
+	if err != nil || json.Unmarshal(payload, &claims) != nil {
+		return ""
+	}
+	return claims.Subject
+}

@@ -1,0 +1,156 @@
+// Package natsconn has the settings that nodes, commands and clients share for connecting to an
+// existing NATS installation.
+//
+// Invariants:
+//
+//	C1  Every file is read again for each connection attempt, so a renewed certificate or JWT takes
+//	    effect at the next reconnect.
+//	C2  A JWT only admits a key to the server. The key alone identifies the user, signs approvals
+//	    and derives other keys, so a new JWT for the same key changes none of these.
+//	C3  No error contains the content of a credentials file or key file.
+package natsconn
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events"
+)
+
+// Settings specify what a server requires in addition to an nkey. Every field is optional.
+type Settings struct {
+	Creds  string // credentials file, for a server in operator mode
+	CA     string // PEM file with the roots that verify the server
+	Cert   string // PEM file with the client certificate and its chain
+	Key    string // PEM file with the key of Cert
+	Domain string // JetStream domain of the ledger's streams
+}
+
+// Or returns s with each unset setting taken from defaults.
+func (s Settings) Or(defaults Settings) Settings {
+	if s.Cert == "" && s.Key == "" {
+		s.Cert, s.Key = defaults.Cert, defaults.Key
+	}
+	s.Creds, s.CA, s.Domain = cmp.Or(s.Creds, defaults.Creds), cmp.Or(s.CA, defaults.CA), cmp.Or(s.Domain, defaults.Domain)
+	return s
+}
+
+var validDomain = regexp.MustCompile(`^[A-Za-z0-9_-]{0,64}$`)
+
+// Validate checks the settings without reading any file.
+func (s Settings) Validate() error {
+	if (s.Cert == "") != (s.Key == "") {
+		return errors.New("a client certificate and its key must be specified together")
+	}
+	if !validDomain.MatchString(s.Domain) {
+		return fmt.Errorf("JetStream domain %q: must be at most 64 characters from A-Z a-z 0-9 - _", s.Domain)
+	}
+	return nil
+}
+
+// JetStream returns the JetStream API of a domain, or of the connected server if domain is empty.
+func JetStream(nc *nats.Conn, domain string) (jetstream.JetStream, error) {
+	if domain == "" {
+		return jetstream.New(nc)
+	}
+	return jetstream.NewWithDomain(nc, domain)
+}
+
+// TLSOption returns an option that applies CA, Cert and Key on top of earlier options, and requires
+// TLS if any of them is set. The option fails if a file is unusable.
+func (s Settings) TLSOption() nats.Option {
+	return func(o *nats.Options) (err error) {
+		if s.CA == "" && s.Cert == "" && s.Key == "" {
+			return nil
+		}
+		if o.TLSConfig, err = s.TLS(o.TLSConfig); err != nil {
+			return err
+		}
+		o.Secure = true
+		if s.CA != "" {
+			o.RootCAsCB = s.roots
+		}
+		if s.Cert != "" {
+			o.TLSConfig.GetClientCertificate, o.TLSCertCB = nil, s.certificate
+		}
+		return nil
+	}
+}
+
+// TLS returns a copy of base, which may be nil, with CA, Cert and Key applied. The result reads the
+// client certificate for each handshake, but its roots are fixed.
+func (s Settings) TLS(base *tls.Config) (c *tls.Config, err error) {
+	if err := s.Validate(); err != nil {
+		return nil, err
+	}
+	if s.CA == "" && s.Cert == "" {
+		return base, nil
+	}
+	c = cmp.Or(base.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
+	if s.CA != "" {
+		if c.RootCAs, err = s.roots(); err != nil {
+			return nil, err
+		}
+	}
+	if s.Cert != "" {
+		if _, err := s.certificate(); err != nil {
+			return nil, err
+		}
+		c.GetClientCertificate = s.ClientCertificate
+	}
+	return c, nil
+}
+
+// ClientCertificate reads Cert and Key. It implements [tls.Config.GetClientCertificate].
+func (s Settings) ClientCertificate(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	c, err := s.certificate()
+	return &c, err
+}
+
+func (s Settings) certificate() (c tls.Certificate, err error) {
+	chain, err := readText(s.Cert)
+	if err != nil {
+		return c, fmt.Errorf("read the client certificate: %w", err)
+	}
+	key, err := readText(s.Key)
+	if err != nil {
+		return c, fmt.Errorf("read the client certificate's key: %w", err)
+	}
+	defer clear(key)
+	if c, err = tls.X509KeyPair(chain, key); err != nil {
+		return c, fmt.Errorf("client certificate %s with key %s: %w", s.Cert, s.Key, err)
+	}
+	return c, nil
+}
+
+func (s Settings) roots() (*x509.CertPool, error) {
+	text, err := readText(s.CA)
+	if err != nil {
+		return nil, fmt.Errorf("tls: %w", err)
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("tls: no PEM certificate found: %s", s.CA)
+	}
+	return pool, nil
+}
+
+func readText(file string) ([]byte, error) {
+	saved, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	text, err := events.PlainText(saved)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return text, nil
+}
