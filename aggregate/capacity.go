@@ -161,6 +161,18 @@ func (s *State) trimInconclusive(r Result) Result {
 	return r.trimmedTo(maxUnknownProof)
 }
 
+// trimPolicyErrors drops the last policy errors of a refusal until its event fits into endBytes.
+func trimPolicyErrors(d events.Refused) events.Refused {
+	const envelopeBytes = 1 << 10 // the rest of the event, without the ids that are reserved separately
+	for d.Errors != nil && encodedSize(&d) > endBytes-envelopeBytes {
+		kept := (*d.Errors)[:len(*d.Errors)-1]
+		if d.Errors = &kept; len(kept) == 0 {
+			d.Errors = nil
+		}
+	}
+	return d
+}
+
 // encodedSize returns the encoded size of a value in the log.
 func encodedSize(v any) (size int) {
 	events.UseCanonical(v, func(b []byte) { size = len(b) })

@@ -63,7 +63,7 @@ func (t *draft) endWithDetail(e *Effect, actor events.Actor, reason events.Reaso
 		if reason == events.ReasonPolicyDenied {
 			refused.Refusal = t.policyRefusal(e)
 		}
-		return t.emitFor(e, actor, refused)
+		return t.emitFor(e, actor, trimPolicyErrors(refused))
 	}
 	detail := "never claimed, so never sent"
 	if why != "" {

@@ -21,8 +21,8 @@ func (p *Policy) Reason(ids []string) string {
 	return strings.Join(texts, "; ")
 }
 
-// maxRefusalBytes limits both the policy ids and the reason of a refusal, so that it fits into the
-// space that the ledger reserves for the end of an effect.
+// maxRefusalBytes limits the encoded size of both the policy ids and the reason of a refusal, so
+// that it fits into the space that the ledger reserves for the end of an effect.
 const maxRefusalBytes = 1024
 
 // Refusal returns the forbid policies that refuse an effect, with their reasons, in the form that
@@ -43,15 +43,39 @@ func (p *Policy) Refusal(r Request, approvable bool) *events.Refusal {
 	if ids = slices.Compact(ids); len(ids) == 0 {
 		return nil
 	}
-	out, size := &events.Refusal{Reason: truncate(p.Reason(ids), maxRefusalBytes)}, 0
+	out, size := &events.Refusal{Reason: truncateEncoded(p.Reason(ids), maxRefusalBytes)}, 0
 	for _, id := range ids {
-		id = truncate(id, maxErrorLength)
-		if size += len(id) + len(`"",`); size > maxRefusalBytes {
+		id = truncateEncoded(id, maxErrorLength)
+		if size += encodedLength(id) + len(`"",`); size > maxRefusalBytes {
 			break
 		}
 		out.Policies = append(out.Policies, id)
 	}
 	return out
+}
+
+// truncateEncoded is like [truncate], but the limit applies to the text as escaped in JSON.
+func truncateEncoded(text string, limit int) string {
+	size := 0
+	for i, r := range text {
+		if size += encodedLength(string(r)); size > limit {
+			return text[:i] + "…"
+		}
+	}
+	return text
+}
+
+// encodedLength returns the length of text in canonical JSON, without the quotes around it.
+func encodedLength(text string) int {
+	length := len(text)
+	for _, c := range []byte(text) {
+		if strings.IndexByte("\"\\\b\f\n\r\t", c) >= 0 {
+			length++
+		} else if c < ' ' {
+			length += len(`\u0000`) - 1
+		}
+	}
+	return length
 }
 
 // truncate shortens text to limit bytes and an ellipsis.
