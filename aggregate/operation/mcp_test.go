@@ -47,6 +47,7 @@ func TestMCPFaults(t *testing.T) {
 		tool(stdio+", auth: none", ""):                                                "6 adapter.auth: unknown key",
 		tool(`url: "http://localhost/${payload.a}"`, ""):                              "6 adapter.url: ",
 		tool(`url: "http://localhost/", headers: {Mcp-Name: "x"}`, ""):                "6 adapter.headers.Mcp-Name: ",
+		tool(stdio, "read_only: true\ncost: {}\npause_after_unknown: 3\n"):            "7 read_only: cannot be combined with pause_after_unknown",
 		tool(stdio, "read_only: true\n"):                                              "7 read_only: requires",
 		tool(stdio, "read_only: true\ncost: {calls: 1}\n"):                            "7 read_only: requires",
 		tool(stdio, "read_only: true\ncost: {}\nunique: {key: \"k/${payload.a}\"}\n"): "7 read_only: cannot be combined with unique",

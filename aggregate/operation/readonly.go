@@ -14,6 +14,9 @@ func (c *compiler) readOnly(out *Contract, s section) {
 	if s.get("unique") != nil {
 		c.errorf(n, "cannot be combined with unique, because every read is a new effect; remove one of the two")
 	}
+	if s.get("pause_after_unknown") != nil {
+		c.errorf(n, "cannot be combined with pause_after_unknown, because a read is never unknown; remove one of the two")
+	}
 	if out.Kind == KindFile {
 		c.errorf(n, "not allowed for the file adapter, which always writes")
 	}

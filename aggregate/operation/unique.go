@@ -39,7 +39,7 @@ func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
 	u := &Unique{
 		Within:   c.duration(s.get("within"), time.Second, maxRetention, 0),
 		Approval: c.oneOf(s.get("duplicate"), "refuse", "approval") == "approval",
-		template: c.target(key, l, varPayload, exposes, func(string) func(string) (string, error) { return normalizeKeyPart }),
+		template: c.target(key, l, varPayload, exposes, func(string) func(string) (string, error) { return normalizeKeyValue }),
 	}
 	if u.template == nil {
 		return u
@@ -69,11 +69,11 @@ func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
 // another value. Without it, the values ("a/b", "c") and ("a", "b/c") would have the same key.
 func escapeSeparator(separator byte) func(string) (string, error) {
 	if separator >= utf8.RuneSelf || separator == '%' || separator != '_' && isWordChar(separator) {
-		return normalizeKeyPart
+		return normalizeKeyValue
 	}
 	escaper := strings.NewReplacer("%", "%25", string(rune(separator)), fmt.Sprintf("%%%02x", separator))
 	return func(value string) (string, error) {
-		value, err := normalizeKeyPart(value)
+		value, err := normalizeKeyValue(value)
 		return escaper.Replace(value), err
 	}
 }
@@ -117,6 +117,16 @@ func foldCherokee(r rune) rune {
 		return unicode.ToUpper(r)
 	}
 	return r
+}
+
+// normalizeKeyValue is like [normalizeKeyPart] for the value of an expression. It also rejects an
+// empty value, which identifies no action.
+func normalizeKeyValue(value string) (string, error) {
+	value, err := normalizeKeyPart(value)
+	if err == nil && value == "" {
+		return "", errors.New("a value is empty")
+	}
+	return value, err
 }
 
 // normalizeKeyPart normalizes a business key or one of its values. It rejects invisible characters,

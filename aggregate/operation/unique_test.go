@@ -54,7 +54,7 @@ func TestBusinessKeyIsNormalized(t *testing.T) {
 		}
 	}
 	for _, invoice := range []any{"sec\u200bret", "secret\u200d", "\ufeffsecret", "sec\u00adret", "sec\nret", "secret\x00", "secret\u3164", "secret\ufe0f",
-		"secret\u2800", "sec\u2028ret", "secret\U000e0041", "secret\u0378", "secret\ue000", "secret" + strings.Repeat("x", 1024), nil, []any{"secret"}} {
+		"secret\u2800", "sec\u2028ret", "secret\U000e0041", "secret\u0378", "secret\ue000", "secret" + strings.Repeat("x", 1024), nil, []any{"secret"}, "", " \u3000"} {
 		if key, err := businessKey(t, c, map[string]any{"invoice": invoice}); err == nil || strings.Contains(err.Error(), "sec") {
 			t.Errorf("%q: got %q, %v", invoice, key, err)
 		}
