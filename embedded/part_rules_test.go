@@ -91,6 +91,17 @@ func TestReloadConfigFiles(t *testing.T) {
 	policy(func(string) string { return text + "// first version\n" })
 	revised("saved elsewhere", revision+1)
 
+	// A misspelled annotation is refused only if the log does not have it yet.
+	text += "\n@approval(\"2\") forbid (principal, action, resource) when { false };"
+	policy(func(string) string { return text })
+	if err := s.rules.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "did you mean @approvals?") {
+		t.Errorf("reload of a misspelled annotation returned %v", err)
+	}
+	if err := s.ledger.DoSystem(t.Context(), aggregate.ChangePolicy{Text: text, Replaces: revision + 1}); err != nil {
+		t.Fatal(err)
+	}
+	revised("misspelled in the log", revision+2)
+
 	text, _, revision = s.ledger.State().Policy()
 	if err := s.ledger.DoSystem(t.Context(), aggregate.ChangePolicy{Text: text + "\n// by another node", Replaces: revision}); err != nil {
 		t.Fatal(err)

@@ -53,6 +53,33 @@ func (p *Policy) Quorums(commit Decision) (all []Quorum) {
 	return all
 }
 
+// UnmetQuorums returns a fault for each quorum for which no tenant has enough approvers in users.
+func (p *Policy) UnmetQuorums(users []events.User) (faults Faults) {
+	for _, n := range p.policies {
+		q, isQuorum := p.quorums[string(n.id)]
+		if !isQuorum {
+			continue
+		}
+		most, members := 0, map[events.Tenant]int{}
+		for _, u := range users {
+			if u.Role == events.RoleApprover && q.Includes(u) {
+				members[u.Tenant]++
+				most = max(most, members[u.Tenant])
+			}
+		}
+		if most >= q.Count {
+			continue
+		}
+		group, flag := "", ""
+		if q.Group != "" {
+			group, flag = " in the group "+q.Group, " --group "+q.Group
+		}
+		faults.add(n.policy.Position().Line, "too few approvers%s: this policy needs %d and the user list has %d, so its effects "+
+			"cannot be approved; add one: effectd user add NAME --role approver%s", group, q.Count, most, flag)
+	}
+	return faults.sorted()
+}
+
 // addQuorum records the quorum that one policy states, or the reason why it is invalid.
 func (p *Policy) addQuorum(id string, one *cedar.Policy) {
 	count, hasCount := one.Annotations()["approvals"]

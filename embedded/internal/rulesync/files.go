@@ -83,6 +83,24 @@ func (s *Syncer) checkContracts(contracts []*operation.Contract) error {
 	return errors.Join(errs...)
 }
 
+// checkAnnotations refuses a changed policy that has a misspelled annotation. For an unchanged
+// policy that is only a warning, so that a policy in the log cannot prevent a start.
+func (s *Syncer) checkAnnotations(text []byte, file source) error {
+	p, err := policy.Parse(text, nil)
+	if err != nil {
+		return err
+	}
+	faults := p.Misspellings()
+	if len(faults) == 0 {
+		return nil
+	}
+	if file.isChanged() {
+		return faults.In(file.file)
+	}
+	s.cfg.Logger.Warn("possible mistake in the policy", "warning", faults.In(file.file).Error())
+	return nil
+}
+
 // checkOperatorRemains refuses to remove the last operator, as an empty or missing file would.
 func (s *Syncer) checkOperatorRemains(users []events.User) error {
 	isOperator := func(u events.User) bool { return u.Role == events.RoleOperator }

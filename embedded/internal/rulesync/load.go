@@ -36,6 +36,9 @@ func (s *Syncer) load(ctx context.Context) error {
 	if err := errors.Join(users.checkBase(), policy.checkBase(), files.limits.checkBase()); err != nil {
 		return err
 	}
+	if err := s.checkAnnotations(p.policy, policy); err != nil {
+		return err
+	}
 	for _, older := range []source{users, policy, files.limits} {
 		if older.isBehind() {
 			s.cfg.Logger.Warn("the log has a newer revision than this file, and that revision applies; to update the file: "+older.fetch, "file", older.file,

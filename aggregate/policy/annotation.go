@@ -1,0 +1,64 @@
+package policy
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// knownAnnotations lists the annotations that have a meaning, each with the number of edits within
+// which another name counts as its misspelling.
+var knownAnnotations = []struct {
+	name  string
+	edits int
+}{{"approvals", 2}, {"approvers", 2}, {"reason", 1}, {"shows", 1}, {"id", 0}}
+
+// Misspellings returns a fault for each annotation whose name is close to a known one. Such an
+// annotation has no effect, although its author probably relies on it. [Parse] accepts it, because
+// a log may already contain it.
+func (p *Policy) Misspellings() (faults Faults) {
+	for _, n := range p.policies {
+		for _, name := range slices.Sorted(maps.Keys(n.policy.Annotations())) {
+			if meant := closestAnnotation(string(name)); meant != "" && meant != string(name) {
+				faults.add(n.policy.Position().Line, "unknown annotation @%s has no effect; did you mean @%s?", name, meant)
+			}
+		}
+	}
+	return faults.sorted()
+}
+
+// closestAnnotation returns the known annotation that name most resembles, or "" if none is close.
+func closestAnnotation(name string) (closest string) {
+	name, least := strings.ToLower(name), len(name)
+	for _, known := range knownAnnotations {
+		if len(name) > len(known.name)+known.edits {
+			continue
+		}
+		if d := editDistance(name, known.name); d <= known.edits && d < least {
+			closest, least = known.name, d
+		}
+	}
+	return closest
+}
+
+// editDistance returns the number of insertions, deletions, substitutions and swaps of adjacent
+// bytes that turn a into b.
+func editDistance(a, b string) int {
+	d := make([][]int, len(a)+1)
+	for i := range d {
+		d[i] = make([]int, len(b)+1)
+		for j := range d[i] {
+			switch {
+			case i == 0 || j == 0:
+				d[i][j] = i + j
+			case a[i-1] == b[j-1]:
+				d[i][j] = d[i-1][j-1]
+			case i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]:
+				d[i][j] = 1 + min(d[i-1][j], d[i][j-1], d[i-2][j-2])
+			default:
+				d[i][j] = 1 + min(d[i-1][j], d[i][j-1], d[i-1][j-1])
+			}
+		}
+	}
+	return d[len(a)][len(b)]
+}
