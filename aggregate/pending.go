@@ -63,9 +63,21 @@ func (s *State) approvalReason(producer events.User, contract *operation.Contrac
 		return reason
 	}
 	if len(commit.Determining) > 0 {
-		return "forbidden without approval by " + strings.Join(commit.Determining, ", ")
+		return "approval is required by " + policyNames(commit.Determining)
 	}
-	return "allowed with approval by " + strings.Join(approval.Determining, ", ")
+	return "approval may be requested under " + policyNames(approval.Determining)
+}
+
+// policyNames lists policy IDs so that they cannot be mistaken for approvers.
+func policyNames(ids []string) string {
+	if len(ids) == 0 {
+		return "no policy"
+	}
+	noun := "the policy"
+	if len(ids) > 1 {
+		noun = "the policies"
+	}
+	return noun + ` "` + strings.Join(ids, `", "`) + `"`
 }
 
 // ErrorWords describes the policies that could not be evaluated. It returns "" if there are none.

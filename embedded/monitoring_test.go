@@ -73,7 +73,7 @@ func TestHealthMatchesStatus(t *testing.T) {
 	}
 	eventually(t, "status reports the failing operation", func() bool {
 		troubles := strings.Join(r.status().Troubles, "\n")
-		return strings.Contains(troubles, "charge: the last 3 sends have failed") && strings.Contains(troubles, "401 Unauthorized")
+		return strings.Contains(troubles, "charge: the last 3 sends got no usable response") && strings.Contains(troubles, "401 Unauthorized; ")
 	})
 	if got := r.metric(`effectd_failing_sends{operation="charge"}`); got != "3" {
 		t.Errorf("%s sends fail, want 3", got)

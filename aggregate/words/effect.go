@@ -12,6 +12,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// AfterFailingSends is the advice that ends the report of an operation whose sends keep failing.
+const AfterFailingSends = "the service may have recovered since, because this report clears only with the next successful send, " +
+	"or an hour after the last send; once the service works, repeat the steps that ended as no_effect with effectd submit --retry, " +
+	"and resolve the unknown effects with effectd reconcile --all"
+
 // State describes an effect's state and the reason for it.
 func State(x *wire.Effect) string {
 	switch x.State {
@@ -52,7 +57,7 @@ func State(x *wire.Effect) string {
 
 func describeOutcome(o events.Outcome, m events.Means) string {
 	if m == events.MeansAccepted {
-		return string(o) + " (accepted, not yet done)"
+		return string(o) + " (accepted, completion not confirmed)"
 	}
 	return string(o)
 }

@@ -14,7 +14,7 @@ import (
 type admitCmd struct {
 	target
 	provenance
-	Effect        string `arg:"" optional:"" help:"Effect ID. Omit it to identify the effect by --run-id and --causal-id."`
+	Effect        string `arg:"" optional:"" help:"Effect ID. Omit it to identify the effect by --run-id and --step."`
 	BindingDigest string `name:"binding-digest" placeholder:"SHA256" help:"Expected digest of the binding (default: the digest stored in the ledger)."`
 }
 

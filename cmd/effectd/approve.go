@@ -221,12 +221,12 @@ func (e *env) reportDecided(l *client.Client, id events.EffectID, decision strin
 		return e.showEffect(&x, nil, false)
 	}
 	refusal := wire.NewError(wire.IllegalTransition, "the effect is not waiting for approval")
-	// it waits, but was not offered to this approver
-	if x.Permit != nil && x.Permit.Quorums != nil {
-		refusal = wire.NotEligible(*x.Permit.Quorums)
-	}
 	if x.State == wire.StateRefused {
 		refusal = x.RefusalError()
+	} else if x.Permit != nil && x.Permit.Quorums != nil { // it waits, but not for this approver
+		refusal = wire.NotEligible(*x.Permit.Quorums)
+		refusal.Effect = &x
+		return clierr.Hint(refusal, "ask a member of that group to decide; to list the users and their groups: effectd user list")
 	}
 	refusal.Effect = &x
 	return refusal

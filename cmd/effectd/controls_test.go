@@ -44,6 +44,11 @@ func TestPauseAndSeveralApprovers(t *testing.T) {
 	require("two")
 	do("policy", "check").want(t, 1).wantStderr(t, "policy.cedar:", `@approvals("2")`)
 	do("policy", "apply").want(t, 1).wantStderr(t, "policy.cedar", `@approvals("2")`)
+	require("3")
+	const tooFew = "too few approvers in the group finance: this policy needs 3 and the user list has 2"
+	do("policy", "check").want(t, 0).wantStdout(t, tooFew)
+	do("policy", "apply").want(t, 0).wantStderr(t, tooFew)
+	do("doctor").want(t, 0).wantStdout(t, tooFew)
 	require("2")
 	do("policy", "apply").want(t, 0)
 	do("task", "open", "shop", "-b", "usd_cents=100", "--holder", "main/producer").want(t, 0)
@@ -58,7 +63,8 @@ func TestPauseAndSeveralApprovers(t *testing.T) {
 		t.Errorf("%+v", r.Error)
 	}
 
-	do("approve", id, "--yes", "--as", "approver").want(t, 1).wantStderr(t, "forbidden", "group finance")
+	do("approve", id, "--yes", "--as", "approver").want(t, 1).wantStderr(t, "forbidden", "group finance", "ask a member of that group")
+	do("pending", "--as", "approver").want(t, 0).wantStderr(t, "another group", "--as NAME")
 	for range 2 {
 		wantOutput(do("approve", id, "--yes", "--as", "ann").want(t, 0), "waiting for approval", "1 of 2, by main/ann; requires 2 from finance")
 	}
@@ -67,6 +73,8 @@ func TestPauseAndSeveralApprovers(t *testing.T) {
 	do("approve", id, "--yes", "--as", "ben").want(t, 0)
 	wantOutput(do("get", id).want(t, 0), "held by", "paused", "under review", "2 of 2, by main/ann, main/ben")
 	wantOutput(do("ledger", "status").want(t, 0), "paused", "under review", "held", "1 effect of charge: paused")
+	wantOutput(do("ledger", "status").want(t, 0), "effectd resume", "--principal producer")
+	wantOutput(do("doctor").want(t, 0), "principal producer is paused", "effectd resume", "--principal producer")
 	wantOutput(do("replay").want(t, 0), "paused", "under review")
 
 	wantOutput(do("resume").want(t, 0), "had no pause", "in force", "principal producer")

@@ -15,7 +15,7 @@ import (
 // its run and causal id.
 type effectRef struct {
 	Effect   string `arg:"" optional:"" help:"Effect ID, idempotency key (also in the form that the service shows), or intent_sha256."`
-	RunID    string `name:"run-id" placeholder:"ID" help:"Run of the effect. Use with --causal-id instead of an effect ID."`
+	RunID    string `name:"run-id" placeholder:"ID" help:"Run of the effect. Use with --step instead of an effect ID."`
 	CausalID string `name:"causal-id" aliases:"step" placeholder:"ID" help:"Step of the effect (alias: --step). Use with --run-id instead of an effect ID."`
 }
 
@@ -25,9 +25,9 @@ func (w *effectRef) Validate() error { return validateEffectRef(w.Effect, w.RunI
 func validateEffectRef(effect, run, causal string) error {
 	switch {
 	case effect == "" && (run == "" || causal == ""):
-		return clierr.Usage("specify an effect ID, or both --run-id and --causal-id", "")
+		return clierr.Usage("specify an effect ID, or both --run-id and --step", "")
 	case effect != "" && (run != "" || causal != ""):
-		return clierr.Usage("specify either an effect ID or --run-id and --causal-id, not both", "")
+		return clierr.Usage("specify either an effect ID or --run-id and --step, not both", "")
 	}
 	return nil
 }

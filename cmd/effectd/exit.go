@@ -153,7 +153,7 @@ var adviceByCode = map[wire.Code]string{
 	wire.UnknownOperation:        "list the operations: effectd operation list; to load a new file in operations/: effectd policy apply",
 	wire.UnknownRun: "a run is created by its first effect, and belongs to the producer of that effect; select that producer " +
 		"with --as NAME",
-	wire.BindingMismatch: "this step was already used for a different request: effectd get --run-id RUN --causal-id " +
+	wire.BindingMismatch: "this step was already used for a different request: effectd get --run-id RUN --step " +
 		"ID; to repeat the step, submit the original request unchanged",
 	wire.PermitRequired:    "an approver must approve the effect: effectd pending, then effectd approve EFFECT",
 	wire.TooLate:           "wait for the effect's outcome: effectd get EFFECT --wait terminal",
@@ -170,7 +170,7 @@ var adviceByCode = map[wire.Code]string{
 		"expired, an operator can open another one for new work",
 	wire.TaskClosed: "first check the outcomes of the task's effects: effectd list; an operator can open " +
 		"another task for new work",
-	wire.Revoked:          "the effect was never sent; if you still need it, submit it with a new --causal-id",
+	wire.Revoked:          "the effect was never sent; if you still need it, submit it with a new --step",
 	wire.RunCancelled:     "first check the outcomes of the run's effects: effectd run get RUN; use another run only for new work",
 	wire.OperationRetired: "list the available operations: effectd operation list",
 	wire.RecordTooLarge:   "reduce the payload's size, for example by referring to a file instead of including its content",
@@ -184,7 +184,7 @@ var adviceByCode = map[wire.Code]string{
 		"expression or the payload",
 	wire.CapacityExhausted: "check which limit was reached: effectd ledger status, effectd ledger usage",
 	wire.QuotaExceeded:     "wait for some of this user's open effects to finish: effectd list",
-	wire.CommitUnknown:     "retry the same command with the same --run-id and --causal-id; this never repeats the effect",
+	wire.CommitUnknown:     "retry the same command with the same --run-id and --step; this never repeats the effect",
 	wire.LedgerUnavailable: "check that the node is running: effectd doctor; to start it: effectd serve",
 	wire.LedgerUntrusted: "nothing is written or sent until the ledger is trusted again; for the cause and the fix: " +
 		"effectd doctor",

@@ -167,11 +167,11 @@ func TestTables(t *testing.T) {
 func TestEmptyLists(t *testing.T) {
 	t.Parallel()
 	for says, write := range map[string]func(*page){
-		"no effects":                          func(p *page) { effectRows(p, nil, goldenNow) },
-		"no tasks":                            func(p *page) { treeRows(p, nil, goldenNow) },
-		"no effects are waiting for approval": func(p *page) { pendingRows(p, nil, goldenNow) },
-		"no operations":                       func(p *page) { operationRows(p, nil) },
-		"no denials":                          func(p *page) { denialRows(p, nil) },
+		"no effects": func(p *page) { effectRows(p, nil, goldenNow) },
+		"no tasks":   func(p *page) { treeRows(p, nil, goldenNow) },
+		"no effects are waiting for your approval": func(p *page) { pendingRows(p, nil, goldenNow) },
+		"no operations": func(p *page) { operationRows(p, nil) },
+		"no denials":    func(p *page) { denialRows(p, nil) },
 	} {
 		var b bytes.Buffer
 		p := newPage(&b)

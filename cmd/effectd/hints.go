@@ -37,7 +37,7 @@ func (e *env) placeholders(x *wire.Effect) placeholders {
 		}
 	}
 	if n["EFFECT"] == "" && n["RUN"] != "" && n["ID"] != "" {
-		n["EFFECT"] = "--run-id " + n["RUN"] + " --causal-id " + n["ID"]
+		n["EFFECT"] = "--run-id " + n["RUN"] + " --step " + n["ID"]
 	}
 	if x != nil {
 		n.set("EFFECT", string(x.EffectID))
@@ -55,8 +55,8 @@ func (n placeholders) setFromArg(v *kong.Value) {
 	if v.Name == "version" && v.Target.Kind() == reflect.Int64 && v.Target.Int() != 0 {
 		n["VERSION"] = fmt.Sprintf("v%d", v.Target.Int())
 	}
-	if word := placeholderByArg[v.Name]; word != "" && v.Target.Kind() == reflect.String {
-		n.set(word, v.Target.String())
+	if word, value := placeholderByArg[v.Name], reflect.Indirect(v.Target); word != "" && value.Kind() == reflect.String {
+		n.set(word, value.String())
 	}
 }
 
@@ -109,6 +109,14 @@ func (e *env) refuse(err error, refusal *wire.Error) {
 	n := e.placeholders(refusal.Effect)
 	detailed := n.nameMissing(refusal)
 	next := adviceFor(err, refusal)
+	switch {
+	case refusal.Code == wire.BudgetExceeded && strings.Contains(refusal.Message, "its parent's"):
+		next = "lower the budget, or raise the parent's first: effectd task amend PARENT --budget UNIT=N"
+	case refusal.Code == wire.BudgetExceeded:
+		n.set("TASK", taskShortOfBudget(refusal.Message))
+	case refusal.Code == wire.UnknownTask && roleByCommand[n["COMMAND"]] == events.RoleOperator && n["COMMAND"] != "task open":
+		next = "list the tasks: effectd task tree"
+	}
 	// If the user specified the directory, it is probably mistyped, and creating a new ledger there
 	// would hide the mistake.
 	if next == clierr.SpecifyDirectory && !e.hasDataFlag() {
@@ -156,7 +164,7 @@ var roleByCommand = map[string]events.Role{
 	"task open": events.RoleOperator, "task amend": events.RoleOperator, "task close": events.RoleOperator, "revoke": events.RoleOperator, "reconcile": events.RoleOperator,
 	"settle": events.RoleOperator, "acknowledge": events.RoleOperator, "ledger confirm-clock": events.RoleOperator,
 	"ledger upgrade": events.RoleOperator, "payload shred": events.RoleOperator,
-	"pause": events.RoleOperator, "resume": events.RoleOperator,
+	"pause": events.RoleOperator, "resume": events.RoleOperator, "archive run": events.RoleOperator,
 	"policy show": events.RoleAuditor, "watch": events.RoleAuditor, "verify": events.RoleAuditor, "replay": events.RoleAuditor,
 	"diff": events.RoleAuditor, "export": events.RoleAuditor, "witness": events.RoleAuditor,
 }

@@ -55,7 +55,7 @@ func TestHintsIncludeCommandArguments(t *testing.T) {
 	do("task", "open", "child", "--parent", "shpo").want(t, 1).wantStderr(t, "no such task: shpo", "effectd task open shpo")
 	do("submit", "-t", "shop", "-o", "charge", payload).want(t, 1).wantStderr(t, "budget_exceeded", "effectd task get shop")
 	do("get", "01MACRQ6YRCKG007VVH39X6ZKA").want(t, 1).wantStderr(t, "no such effect: 01MACRQ6YRCKG007VVH39X6ZKA")
-	do("get", "--run-id", "r 1", "--causal-id", "c").want(t, 1).wantStderr(t, "no such effect: --run-id 'r 1' --causal-id c")
+	do("get", "--run-id", "r 1", "--causal-id", "c").want(t, 1).wantStderr(t, "no such effect: --run-id 'r 1' --step c")
 	do("task", "get", "nothing").want(t, 1).wantStderr(t, "no such task: nothing")
 	do("run", "get", "never").want(t, 1).wantStderr(t, "no such run: never")
 	do("get", "01MACRQ6YRCKG007VVH39X6ZKA", "--min-position", "last").want(t, 1).wantStderr(t, "effectd get --help")

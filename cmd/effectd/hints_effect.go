@@ -90,7 +90,7 @@ func attemptHint(x *wire.Effect) string {
 		delay = "wait " + duration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requests, then "
 	}
 	return "the effect did not happen; to try again, " + delay + "submit the same request with --retry --run-id " +
-		shellWord(string(x.RunID)) + " --causal-id " + shellWord(stepOf(x))
+		shellWord(string(x.RunID)) + " --step " + shellWord(stepOf(x))
 }
 
 // stepOf returns the causal id under which the effect's step was submitted. Attempt n > 1 has that
@@ -119,9 +119,9 @@ func hintAfterAuthorityEnded(x *wire.Effect) string {
 	case duplicateHint(x) != "":
 		return duplicateHint(x)
 	case isContradicted(x):
-		return "this step may have taken effect after all, so do not submit it again; see the evidence: effectd get --run-id RUN --causal-id ID"
+		return "this step may have taken effect after all, so do not submit it again; see the evidence: effectd get --run-id RUN --step ID"
 	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:
-		return "the effect was never sent; if you still need it, submit it with a new --causal-id and a valid task, run and operation"
+		return "the effect was never sent; if you still need it, submit it with a new --step and a valid task, run and operation"
 	case x.State == wire.StateSettled:
 		return "see the effect's outcome: effectd get EFFECT"
 	}
@@ -135,6 +135,9 @@ func (e *env) adviseEffect(x *wire.Effect) {
 	}
 	if next := attemptHint(x); next != "" {
 		e.note("  → %s", next)
+	}
+	if next := admissionHint(x); next != "" && !e.json {
+		e.note("  → %s", sanitize(next))
 	}
 	if !e.json && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
 		e.note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)

@@ -80,7 +80,10 @@ func statusPage(p *page, s *wire.Status) {
 		p.field("clock", "NOT TRUSTED: writes are blocked until an operator confirms the clock")
 	}
 	p.field("dispatching", yesNo(s.Dispatching))
-	pauseFields(p, "paused", s.Pauses, s.Time.Time())
+	for i, pause := range s.Pauses {
+		pauseFields(p, "paused", s.Pauses[i:i+1], s.Time.Time())
+		p.row("", "→ to lift the pause: "+p.hint(display.ResumeCommand(pause.PauseScope)))
+	}
 	for _, trouble := range s.Troubles {
 		p.field("trouble", p.hint(trouble))
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"log/slog"
+	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -32,7 +33,11 @@ func (c *mcpCmd) Run(e *env) error {
 		return err
 	}
 	ledger, err := who.DialPersistently(func(err error) {
-		e.note("effectd: waiting for the ledger (%v); if no node is running, start one with effectd serve", err)
+		text := err.Error()
+		if !strings.Contains(text, "effectd serve") {
+			text += "; if no node is running, start one with effectd serve"
+		}
+		e.note("effectd: waiting for the ledger: %s", text)
 	})
 	if err != nil {
 		return err

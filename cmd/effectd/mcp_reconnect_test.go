@@ -31,3 +31,11 @@ func TestMCPServerFollowsNode(t *testing.T) {
 		node.signal(t, syscall.SIGTERM)
 	}
 }
+
+func TestMCPServerReportsMissingNodeOnce(t *testing.T) {
+	t.Parallel()
+	r := effectd(t, "mcp", "--task", "bills", "--data", ledgerDir(t))
+	if strings.Contains(r.err, "unreachable: ledger unreachable") || strings.Count(r.err, "effectd serve") != 1 {
+		t.Error(r.err)
+	}
+}

@@ -32,6 +32,10 @@ func (c *pendingCmd) Run(e *env) error {
 			list, err := l.Pending(ctx, r)
 			if err == nil {
 				e.show(list, func(p *page) { pendingRows(p, list.Pending, e.now()) })
+				if len(list.Pending) == 0 && cursor == "" && !e.json {
+					e.note("  → effects that need another group or another signature are not listed; to check for another approver: " +
+						"effectd pending --as NAME; to list all that you may see: effectd list --state prepared")
+				}
 			}
 			return list.Cursor, err
 		})
@@ -41,7 +45,7 @@ func (c *pendingCmd) Run(e *env) error {
 // pendingRows shows pending effects as a table.
 func pendingRows(p *page, items []wire.Pending, now time.Time) {
 	if len(items) == 0 {
-		p.line("no effects are waiting for approval")
+		p.line("no effects are waiting for your approval")
 		return
 	}
 	p.row("EFFECT", "WHAT", "PREVIEW", "WHY", "BUDGET", "LEFT")

@@ -134,6 +134,9 @@ func (c *policyFile) read(e *env, h *home.Home, file string) (*policy.Policy, []
 		return nil, nil, err
 	}
 	p, err := embedded.ReadPolicyFor(contracts, file)
+	if err == nil {
+		err = datadir.CheckAnnotations(h, file, p)
+	}
 	return p, contracts, err
 }
 
@@ -161,6 +164,7 @@ func (c *policyCheckCmd) Run(e *env) error {
 	for _, w := range policyWarnings(p, contracts) {
 		warnings = append(warnings, fmt.Sprintf("%s:%d: %s", file, w.Line, w.Says))
 	}
+	warnings = append(warnings, datadir.AnnotationWarnings(h, file, p, e.now())...)
 	e.show(struct {
 		File       string   `json:"file"`
 		Policies   int      `json:"policies"`
@@ -168,7 +172,7 @@ func (c *policyCheckCmd) Run(e *env) error {
 		Warnings   []string `json:"warnings"`
 	}{file, p.Len(), len(contracts), warnings}, func(out *page) {
 		for _, w := range warnings {
-			out.line("warning: " + w)
+			out.line("warning: " + out.hint(w))
 		}
 		out.line(file + ": " + count(p.Len(), "policy", "policies") + ", valid for " + count(len(contracts), "contract", "contracts"))
 	})
@@ -227,7 +231,11 @@ func (c *policyApplyCmd) Run(e *env) error {
 		}
 	}
 	contracts, _ := datadir.Contracts(e.ctx, h) // errors in the files were reported above
-	for _, w := range datadir.Warnings(contracts) {
+	warnings := datadir.Warnings(contracts)
+	if p, err := policy.Parse(text, nil); err == nil {
+		warnings = append(warnings, datadir.AnnotationWarnings(h, h.PolicyFile(), p, e.now())...)
+	}
+	for _, w := range warnings {
 		e.note("warning: %s", sanitize(w))
 	}
 	e.noteKeyWarnings(h.Dir(), contracts)

@@ -61,8 +61,8 @@ func TestSubmitRetry(t *testing.T) {
 	t.Parallel()
 	do, keys := scriptedLedger(t, retriedCharge, 429, 429, 200)
 	for _, args := range [][]string{submitStep(), submitStep(), submitStep("--retry")} {
-		r := do(args...).want(t, 1).wantStdout(t, "no_effect", "retryable").wantStderr(t, "--retry --run-id r --causal-id c\n")
-		if strings.Contains(r.err, "new --causal-id") {
+		r := do(args...).want(t, 1).wantStdout(t, "no_effect", "retryable").wantStderr(t, "--retry --run-id r --step c\n")
+		if strings.Contains(r.err, "new --step") {
 			t.Errorf("the hint suggests a new step: %s", r.err)
 		}
 	}
@@ -81,21 +81,21 @@ func TestSubmitRetry(t *testing.T) {
 	do("verify").want(t, 0)
 
 	do(submitStep("--retry", "--queue")...).want(t, 2).wantStderr(t, "--queue")
-	do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "{}").want(t, 2).wantStderr(t, "--causal-id")
+	do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "{}").want(t, 2).wantStderr(t, "--step")
 }
 
 func TestHintsAfterAnAttempt(t *testing.T) {
 	t.Parallel()
 	for want, x := range map[string]wire.Effect{
-		"--retry --run-id r --causal-id 'a#1'": {State: wire.StateRefused, Retryable: true, CausalID: "a#1#2", RetryNumber: 2},
-		"--retry --run-id r --causal-id 'a#2'": {State: wire.StateRefused, Retryable: true, CausalID: "a#2"},
-		"wait 1.5 s":                           {State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500},
-		"effectd get LATER":                    {State: wire.StateRefused, LatestAttempt: "LATER"},
-		"do not submit it again":               {State: wire.StateRefused, Reason: events.ReasonContradicted},
+		"--retry --run-id r --step 'a#1'": {State: wire.StateRefused, Retryable: true, CausalID: "a#1#2", RetryNumber: 2},
+		"--retry --run-id r --step 'a#2'": {State: wire.StateRefused, Retryable: true, CausalID: "a#2"},
+		"wait 1.5 s":                      {State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500},
+		"effectd get LATER":               {State: wire.StateRefused, LatestAttempt: "LATER"},
+		"do not submit it again":          {State: wire.StateRefused, Reason: events.ReasonContradicted},
 	} {
 		x.RunID = "r"
 		for code := range authorityEndedCodes {
-			if got := adviceForRefusal(&wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "new --causal-id") {
+			if got := adviceForRefusal(&wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "new --step") {
 				t.Errorf("%s: got %q, want %q", code, got, want)
 			}
 		}
@@ -166,7 +166,7 @@ func TestHintAfterFinalNoEffect(t *testing.T) {
 	t.Parallel()
 	do, _ := scriptedLedger(t, strings.Replace(retriedCharge, ", retry: true", "", 1), 429)
 	for _, args := range [][]string{submitStep(), submitStep("--retry")} {
-		if r := do(args...).want(t, 1).wantStderr(t, "new --causal-id"); strings.Contains(r.err, "--retry") {
+		if r := do(args...).want(t, 1).wantStderr(t, "new --step"); strings.Contains(r.err, "--retry") {
 			t.Errorf("the hint suggests a retry that would change nothing: %s", r.err)
 		}
 	}

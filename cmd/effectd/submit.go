@@ -70,7 +70,7 @@ func (w *effectFlags) request(e *env) (wire.PrepareRequest, error) {
 	}
 	if w.RunID == "" || w.CausalID == "" {
 		w.RunID, w.CausalID = cmp.Or(w.RunID, newID(e.now())), cmp.Or(w.CausalID, newID(e.now()))
-		e.note("to repeat this request: --run-id %s --causal-id %s", w.RunID, w.CausalID)
+		e.note("to repeat this request: --run-id %s --step %s", w.RunID, w.CausalID)
 	}
 	r.SealedContext = w.sealed()
 	return r, nil
@@ -130,7 +130,7 @@ type submitCmd struct {
 	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"When to return: immediately (none), once the effect is admitted, or once it has a result (terminal)."`
 	Timeout time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
 	Queue   bool          `help:"Add the request to the durable queue, and return without waiting for a decision."`
-	Retry   bool          `help:"Start a new attempt if the step's latest attempt is retryable; otherwise just repeat the request. Requires --run-id and --causal-id."`
+	Retry   bool          `help:"Start a new attempt if the step's latest attempt is retryable; otherwise just repeat the request. Requires --run-id and --step."`
 }
 
 // Validate checks the flags that --retry needs or excludes. kong calls it.
@@ -139,7 +139,7 @@ func (c *submitCmd) Validate() error {
 	case c.Retry && c.Queue:
 		return clierr.Usage("--retry cannot be used with --queue, which may deliver a request twice", "")
 	case c.Retry && (c.RunID == "" || c.CausalID == ""):
-		return clierr.Usage("--retry requires the step's --run-id and --causal-id; without them, the request would create a new step", "")
+		return clierr.Usage("--retry requires the step's --run-id and --step; without them, the request would create a new step", "")
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func (c *submitCmd) Run(e *env) error {
 			if x.RetryNumber == events.MaxStepAttempts {
 				why = fmt.Sprintf("the step has used all %d attempts, and none of them took effect", events.MaxStepAttempts)
 			}
-			defer e.note("  → %s; if you still need it, submit it with a new --causal-id", why)
+			defer e.note("  → %s; if you still need it, submit it with a new --step", why)
 		}
 		return e.showEffect(&x, markMayBeDone(err), true)
 	})
@@ -206,7 +206,7 @@ func (c *submitCmd) queue(ctx context.Context, e *env, l *client.Client, r wire.
 	}
 	e.show(q, func(p *page) { p.field("queued", "request "+strconv.FormatUint(q.Seq, 10)+" of "+q.Stream) })
 	if !e.json {
-		e.note("to check the result: effectd get --run-id %s --causal-id %s, or effectd denials", *r.RunID, *r.CausalID)
+		e.note("to check the result: effectd get --run-id %s --step %s, or effectd denials", *r.RunID, *r.CausalID)
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func (c *submitCmd) queue(ctx context.Context, e *env, l *client.Client, r wire.
 // reflects its outcome.
 func (e *env) showEffect(x *wire.Effect, err error, awaited bool) error {
 	if err != nil {
-		return err
+		return e.explainDuplicate(err)
 	}
 	e.show(x, func(p *page) { effectPage(p, x, e.now()) })
 	e.adviseEffect(x)

@@ -39,7 +39,7 @@ func TestSubmitPrintsNextStep(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "secrets", payments.Token)); err != nil {
 		t.Fatal(err)
 	}
-	effectd(t, submit("small", `{"account":"alice","amount":15}`)...).want(t, 1).wantStdout(t, "no_effect").wantStderr(t, "did not happen", "--retry --run-id r --causal-id small")
+	effectd(t, submit("small", `{"account":"alice","amount":15}`)...).want(t, 1).wantStdout(t, "no_effect").wantStderr(t, "did not happen", "--retry --run-id r --step small")
 }
 
 type discardCloser struct{ io.Writer }

@@ -33,6 +33,7 @@ type target struct {
 	APIURL       string `group:"where" name:"api-url" placeholder:"URL" help:"Connect to this HTTP API instead of the local node (default: $$EFFECTD_URL, unless --data or --nats is given)."`
 	APITokenFile string `group:"where" name:"api-token-file" placeholder:"FILE" type:"existingfile" help:"File with the token for the HTTP API (default: the token in $$EFFECTD_TOKEN)."`
 	apiToken     string
+	isAPIFromEnv bool // the environment specifies both the URL and the token
 }
 
 // readEnvironment fills in the HTTP API from the environment. A flag that selects another ledger
@@ -41,6 +42,7 @@ func (t *target) readEnvironment(e *env) {
 	hasData := slices.ContainsFunc(e.connectionFlags, func(f *kong.Flag) bool { return f.Name == "data" })
 	if t.APIURL == "" && t.NATS == "" && (!hasData || t.APITokenFile != "") {
 		t.APIURL = e.getenv("EFFECTD_URL")
+		t.isAPIFromEnv = t.APIURL != "" && t.APITokenFile == ""
 	}
 	t.apiToken = e.getenv("EFFECTD_TOKEN")
 	if at, err := url.Parse(t.APIURL); err == nil && at.Scheme == "http" && !isLoopback(at.Hostname()) {
@@ -50,7 +52,7 @@ func (t *target) readEnvironment(e *env) {
 
 func (t *target) resolver() connect.Target {
 	return connect.Target{Data: t.Data, As: t.As, NATS: t.NATS, NKey: t.NKey, Settings: t.Server.settings(),
-		API: connect.API{URL: t.APIURL, TokenFile: t.APITokenFile, Token: t.apiToken}}
+		API: connect.API{URL: t.APIURL, TokenFile: t.APITokenFile, Token: t.apiToken, FromEnvironment: t.isAPIFromEnv}}
 }
 
 func (t *target) tenant() events.Tenant { return t.resolver().Tenant() }

@@ -62,9 +62,9 @@ func (c *taskOpenCmd) Run(e *env) error {
 // warnAboutTask warns about terms that are probably mistakes.
 func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t *wire.Task) {
 	c.warnIfNoProducer(e, t)
-	e.warnUnusedUnits(ctx, l, t)
+	unused := e.warnUnusedUnits(ctx, l, t)
 	for _, limit := range t.Limits {
-		if _, budgeted := t.Budgets[limit.Unit]; !budgeted {
+		if _, budgeted := t.Budgets[limit.Unit]; !budgeted && !slices.Contains(unused, limit.Unit) {
 			e.note("warning: the task has a limit but no budget in %s, so every effect that costs it is refused; add a budget: "+
 				"effectd task amend %s --budget %[1]s=N", limit.Unit, shellWord(string(t.TaskID)))
 		}
@@ -91,12 +91,12 @@ func (c *target) warnIfNoProducer(e *env, t *wire.Task) {
 		"--holder, such as main/producer")
 }
 
-// warnUnusedUnits warns about budget units that no operation uses, because they are probably
-// misspelled.
-func (e *env) warnUnusedUnits(ctx context.Context, l *client.Client, t *wire.Task) {
+// warnUnusedUnits warns about the task's units that no operation uses, because they are probably
+// misspelled. It returns those units.
+func (e *env) warnUnusedUnits(ctx context.Context, l *client.Client, t *wire.Task) (unused []events.Unit) {
 	registered, err := l.Operations(ctx)
 	if err != nil || len(registered.Items) == 0 {
-		return // there are no units to compare with
+		return nil // there are no units to compare with
 	}
 	costs := map[events.Unit]bool{operation.EffectsUnit: true}
 	for _, o := range registered.Items {
@@ -104,11 +104,18 @@ func (e *env) warnUnusedUnits(ctx context.Context, l *client.Client, t *wire.Tas
 			costs[u] = true
 		}
 	}
-	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
+	units := slices.AppendSeq(slices.Collect(maps.Keys(t.Budgets)), maps.Keys(t.Exposure))
+	for _, limit := range t.Limits {
+		units = append(units, limit.Unit)
+	}
+	slices.Sort(units)
+	for _, u := range slices.Compact(units) {
 		if !costs[u] {
+			unused = append(unused, u)
 			e.note("warning: no operation uses the unit %s; the units in use are: %s", sanitize(string(u)), joinUnits(slices.Sorted(maps.Keys(costs))))
 		}
 	}
+	return unused
 }
 
 func joinUnits(units []events.Unit) string {

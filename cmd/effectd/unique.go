@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
@@ -113,4 +115,34 @@ func duplicateHint(x *wire.Effect) string {
 		return "this effect was not sent, because the action was already requested; see its outcome: effectd get " + shellWord(string(x.DuplicateOf))
 	}
 	return "this effect was not sent, because the action was already requested; an operator can see by which effect: effectd get " + shellWord(string(x.EffectID))
+}
+
+// explainDuplicate adds a hint to err if it refuses the duplicate of an effect that failed at a
+// cost, because that effect never releases its business key.
+func (e *env) explainDuplicate(err error) error {
+	var refusal *wire.Error
+	if !errors.As(err, &refusal) || refusal.Code != wire.DuplicateEffect || refusal.Effect == nil || refusal.Effect.DuplicateOf == "" || e.ledger == nil {
+		return err
+	}
+	// a failed lookup only makes the hint less specific
+	first, _ := e.ledger.Get(e.ctx, wire.GetRequest{EffectID: refusal.Effect.DuplicateOf})
+	if !hasFailedAtCost(&first) {
+		return err
+	}
+	return clierr.Hint(err, "this effect was not sent; the earlier effect failed but was charged a cost, so it keeps the key permanently: "+
+		"effectd get %s; to repeat the action, set \"duplicate: approval\" under unique in a new version of the operation, submit the "+
+		"action with a new --step, and have it approved", first.EffectID)
+}
+
+// hasFailedAtCost reports whether an effect was settled as failed, undisputed, with a cost.
+func hasFailedAtCost(x *wire.Effect) bool {
+	if x.Outcome != events.OutcomeFailed || isContradicted(x) {
+		return false
+	}
+	for unit, amount := range x.Cost {
+		if unit != operation.EffectsUnit && amount > 0 {
+			return true
+		}
+	}
+	return false
 }

@@ -79,7 +79,11 @@ func TestChangedKeyIsReported(t *testing.T) {
 	serve(t, dir)
 	write("2", `unique: {key: "${payload.account}"}`)
 	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "effectd operation retire charge 1")
+	effectd(t, "doctor", "--data", dir).want(t, 0).wantStdout(t, "version 1 has no key", "past effects", "effectd operation retire")
 	effectd(t, "operation", "retire", "charge", "1", "--data", dir).want(t, 0)
+	if r := effectd(t, "doctor", "--data", dir).want(t, 0); strings.Contains(r.out, "has no key") {
+		t.Errorf("a warning although the version is retired: %s", r.out)
+	}
 	write("3", `unique: {key: "${payload.account}", within: 30d}`)
 	if r := effectd(t, "policy", "apply", "--data", dir).want(t, 0); strings.Contains(r.err, "unique") {
 		t.Errorf("a warning although the key is the same: %s", r.err)

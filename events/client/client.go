@@ -115,6 +115,9 @@ func DialCreds(url, credsFile, seedFile string, t events.Tenant, p events.Princi
 		if errors.Is(err, nats.ErrAuthorization) {
 			return nil, fmt.Errorf("connect: %w: %w", ErrDenied, err)
 		}
+		if errors.Is(err, ErrUnreachable) {
+			return nil, fmt.Errorf("connect: %w", err)
+		}
 		return nil, fmt.Errorf("connect: %w: %w", ErrUnreachable, err)
 	}
 	c.link = c.conn

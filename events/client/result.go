@@ -97,7 +97,7 @@ func (r Settled) String() string {
 	if c := r.Completion; c != nil {
 		text += " (accepted), completion: " + string(c.Outcome)
 	} else if r.Means == events.MeansAccepted {
-		text += " (accepted, not yet done)"
+		text += " (accepted, completion not confirmed)"
 	}
 	if r.ProviderRef != "" {
 		text += ", reference " + r.ProviderRef

@@ -58,6 +58,8 @@ func invalidField(err error) *Error {
 	switch {
 	case !errors.As(err, &semanticErr):
 		return NewError(InvalidRequest, "malformed request")
+	case errors.Is(err, json.ErrUnknownName) && semanticErr.JSONPointer == "/step":
+		return FieldError(InvalidRequest, "step", "unknown field; in a request, the step is called causal_id")
 	case errors.Is(err, json.ErrUnknownName):
 		return FieldError(InvalidRequest, fieldOf(semanticErr.JSONPointer), "unknown field")
 	}

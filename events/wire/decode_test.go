@@ -49,6 +49,7 @@ func TestDecodeRefuses(t *testing.T) {
 		{refusal[SubmitRequest], `null`, InvalidRequest, "", "the request must be a JSON object"},
 		{refusal[SubmitRequest], `[]`, InvalidRequest, "", "the request must be a JSON object"},
 		{refusal[SubmitRequest], submit + `,"s3cr3t_value":"s3cr3t"}`, InvalidRequest, "s3cr3t_value", "unknown field"},
+		{refusal[SubmitRequest], submit + `,"step":"a"}`, InvalidRequest, "step", "unknown field; in a request, the step is called causal_id"},
 		{refusal[SubmitRequest], submit + `,"Wait":"none"}`, InvalidRequest, "Wait", "unknown field"},
 		{refusal[SubmitRequest], submit + `,"` + strings.Repeat("é", 500) + `":1}`, InvalidRequest, strings.Repeat("é", 64) + "…", "unknown field"},
 		{refusal[SubmitRequest], submit + `,"version":"s3cr3t"}`, InvalidRequest, "version", "must be an integer"},

@@ -48,7 +48,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.operation }}: the last {{ $value }} sends have failed."
+          summary: "{{ $labels.operation }}: the last {{ $value }} sends got no usable response."
       - alert: EffectdLimitReached
         expr: effectd_limit_ratio >= 1
         for: 1m

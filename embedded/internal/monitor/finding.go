@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -41,12 +42,12 @@ func (v *View) Findings() []Finding {
 	}
 	all = append(all, v.limitFindings()...)
 	for _, f := range Failing(v.State, v.Now) {
-		sends := fmt.Sprintf("the last %d sends have failed, starting", f.Sends)
+		sends := fmt.Sprintf("the last %d sends got no usable response, starting", f.Sends)
 		if f.Sends == 1 {
-			sends = "the last send failed"
+			sends = "the last send got no usable response"
 		}
 		all = append(all, Finding{Alert: "EffectdOperationFails", Listed: true,
-			Message: fmt.Sprintf("%s: %s at %s: %s", f.Operation, sends, formatTime(f.Since.Time()), f.Detail)})
+			Message: fmt.Sprintf("%s: %s at %s: %s; %s", f.Operation, sends, formatTime(f.Since.Time()), f.Detail, words.AfterFailingSends)})
 	}
 	for _, p := range v.State.AllPauses() {
 		all = append(all, Finding{Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,

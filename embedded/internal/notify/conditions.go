@@ -90,9 +90,9 @@ func (n *Notifier) currentConditions() map[string]*Notice {
 	if n.Leads() && slices.Contains(n.On, home.NotifyUnknown) {
 		// the detail may contain a resource (N3)
 		for _, f := range monitor.Failing(n.State(), n.Now()) {
-			sends := fmt.Sprintf("The last %d sends of %s have failed, starting", f.Sends, f.Operation)
+			sends := fmt.Sprintf("The last %d sends of %s got no usable response, starting", f.Sends, f.Operation)
 			if f.Sends == 1 {
-				sends = fmt.Sprintf("The last send of %s failed", f.Operation)
+				sends = fmt.Sprintf("The last send of %s got no usable response", f.Operation)
 			}
 			all[fmt.Sprint(notifyFailing, " ", f.Operation, " ", f.Since.Time().UnixMilli())] = &Notice{On: notifyFailing, Title: "An operation is failing",
 				Operation: f.Operation, At: n.Now(), Link: n.Link("/"),

@@ -182,7 +182,7 @@ func (s *Server) withBudgets(ctx context.Context, r *sdk.ListToolsResult) *sdk.L
 		}
 		s.mu.Lock()
 		units := s.operations[t.Name].Units
-		if s.operations[t.Name].ReadOnly {
+		if len(units) == 0 { // every call spends one of this unit
 			units = []events.Unit{"effects"}
 		}
 		s.mu.Unlock()
@@ -201,9 +201,6 @@ func remainingText(t *wire.Task, units []events.Unit) string {
 	left := make([]string, len(units))
 	for i, u := range units {
 		left[i] = string(u) + " " + strconv.FormatInt(t.Budgets[u].Available, 10)
-	}
-	if len(units) == 0 {
-		return "It uses none of the budget."
 	}
 	return "Remaining budget: " + strings.Join(left, ", ") + "."
 }

@@ -19,6 +19,8 @@ type API struct {
 	URL       string
 	TokenFile string
 	Token     string // used if TokenFile is empty
+	// FromEnvironment is set if the environment specifies both the URL and the token.
+	FromEnvironment bool
 }
 
 // IsRemote reports whether the target specifies a ledger without its data directory.
@@ -68,6 +70,9 @@ func (t Target) explainAPIError(role events.Role, err error) error {
 	switch {
 	case errors.As(err, new(*clierr.HintError)), errors.As(err, new(*tls.CertificateVerificationError)), errors.Is(err, client.ErrNoAnswer):
 		return err
+	case refusal.Code == wire.Forbidden && t.API.FromEnvironment:
+		return clierr.Hint(err, "EFFECTD_URL and EFFECTD_TOKEN in the environment chose the user; override them with --data DIR, or "+
+			"use the token of a user who may do this, such as one with the role %s", role)
 	case refusal.Code == wire.Forbidden:
 		return clierr.Hint(err, "use the token of a user who may do this, such as one with the role %s", role)
 	case errors.Is(err, client.ErrNeedsNATS):

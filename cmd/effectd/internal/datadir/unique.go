@@ -96,23 +96,13 @@ func loggedVersions(ctx context.Context, target connect.Target) (all []Version) 
 // KeyWarnings compares the business key of c with the earlier versions of its operation in others.
 // It warns if the key differs from the previous key, and about each active version that a producer
 // could request in order to avoid the key.
-func KeyWarnings(c *operation.Contract, others []Version) (warnings []operation.Doubt) {
-	this := VersionOf(c)
-	warn := func(says, next string) {
-		line, column := c.UniquePosition()
-		warnings = append(warnings, operation.Doubt{Line: line, Column: column, Key: "unique.key", Says: says, Next: next, Warning: true})
-	}
+func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
+	this, warnings := VersionOf(c), KeyBypasses(c, others)
+	warn := func(says, next string) { warnings = append(warnings, keyWarning(c, says, next)) }
 	var previous Version
 	for _, v := range others {
-		if v.Name != this.Name || v.Number >= this.Number {
-			continue
-		}
-		if v.Number > previous.Number {
+		if v.Name == this.Name && v.Number < this.Number && v.Number > previous.Number {
 			previous = v
-		}
-		if v.Active && v.Key == "" && this.Key != "" {
-			warn(fmt.Sprintf("version %d has no key, so a producer that requests that version can repeat an action", v.Number),
-				fmt.Sprintf("retire it: effectd operation retire %s %d", v.Name, v.Number))
 		}
 	}
 	switch {
@@ -125,4 +115,23 @@ func KeyWarnings(c *operation.Contract, others []Version) (warnings []operation.
 			"recognized", previous.Key, previous.Number, this.Key), "make sure that both expressions give the same key for the same action")
 	}
 	return warnings
+}
+
+// KeyBypasses warns about each earlier version in others that is active and lacks the business key
+// that c declares.
+func KeyBypasses(c *operation.Contract, others []Version) (warnings []operation.Doubt) {
+	for _, v := range others {
+		if c.Unique != nil && v.Name == c.Name && v.Number < c.Version && v.Active && v.Key == "" {
+			warnings = append(warnings, keyWarning(c,
+				fmt.Sprintf("version %d has no key, so a producer that requests that version can repeat an action; its past effects "+
+					"have no key either, so their actions can be repeated once more even after it is retired", v.Number),
+				fmt.Sprintf("retire it: effectd operation retire %s %d", v.Name, v.Number)))
+		}
+	}
+	return warnings
+}
+
+func keyWarning(c *operation.Contract, says, next string) operation.Doubt {
+	line, column := c.UniquePosition()
+	return operation.Doubt{Line: line, Column: column, Key: "unique.key", Says: says, Next: next, Warning: true}
 }

@@ -69,7 +69,7 @@ func (c *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all = append(all, d, checkKeys(h), checkUsers(h), c.checkStore(h), checkDisk(h, cfg))
 	all = append(all, checkTLS(h, cfg.TLS, c.Now())...)
 	contracts, found := c.checkOperations(ctx, h)
-	all = append(append(all, found...), checkPolicyFile(h))
+	all = slices.Concat(all, found, c.checkBusinessKeys(ctx, h, contracts), c.checkPolicyFile(h))
 	all = append(all, checkAuditors(h, contracts)...)
 	all = append(all, c.checkSecrets(h, contracts)...)
 	all = append(all, checkPrograms(contracts)...)

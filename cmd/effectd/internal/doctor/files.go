@@ -181,17 +181,39 @@ func (c *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operatio
 	return contracts, all
 }
 
+// checkBusinessKeys warns about the operation versions with which a producer can bypass the
+// business key of a later version.
+func (c *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contracts []*operation.Contract) (found []Diagnosis) {
+	retired, _ := h.Retired() // checkVersions reports an error
+	versions := slices.DeleteFunc(datadir.Versions(ctx, c.Data, contracts), func(v datadir.Version) bool {
+		return slices.ContainsFunc(retired, func(r home.Retired) bool { return r.Operation == v.Name && r.Version == v.Number })
+	})
+	for _, contract := range contracts {
+		for _, w := range datadir.KeyBypasses(contract, versions) {
+			if d := warning("unique", string(contract.Name)+": "+w.Says, w.Next); !slices.Contains(found, d) {
+				found = append(found, d)
+			}
+		}
+	}
+	return found
+}
+
 // checkPolicyFile parses the policy. Unknown operations are not an error, because the policy may
 // refer to registered operations whose files are gone.
-func checkPolicyFile(h *home.Home) Diagnosis {
+func (c *Doctor) checkPolicyFile(h *home.Home) []Diagnosis {
 	text, err := home.ReadPolicy(h.PolicyFile())
 	if err != nil {
-		return fault("policy", err.Error(), "fix or restore the file; without a policy, nothing is allowed")
+		return []Diagnosis{fault("policy", err.Error(), "fix or restore the file; without a policy, nothing is allowed")}
 	}
-	if _, err := policy.Parse(text, nil); err != nil {
-		return fault("policy", strings.ReplaceAll(err.Error(), "\n", "; "), "fix "+h.PolicyFile()+", then run effectd policy check")
+	p, err := policy.Parse(text, nil)
+	if err != nil {
+		return []Diagnosis{fault("policy", strings.ReplaceAll(err.Error(), "\n", "; "), "fix "+h.PolicyFile()+", then run effectd policy check")}
 	}
-	return ok("policy", h.PolicyFile())
+	found := []Diagnosis{ok("policy", h.PolicyFile())}
+	for _, w := range datadir.AnnotationWarnings(h, h.PolicyFile(), p, c.Now()) {
+		found = append(found, warning("policy", w, ""))
+	}
+	return found
 }
 
 // checkSecrets checks the secrets and keys that the contracts need.

@@ -61,8 +61,11 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 		found = append(found, warning("configuration", datadir.DescribePending(h, node), "restart the node"))
 	}
 	for _, trouble := range s.Troubles {
-		found = append(found, fault("ledger", trouble, "the node recovers automatically once the cause is fixed; finished "+
-			"effects are not sent again"))
+		found = append(found, troubleDiagnosis(trouble))
+	}
+	for _, p := range s.Pauses {
+		found = append(found, warning("pause", p.Describe()+" is paused, by "+string(p.By)+" since "+display.Time(p.Since)+": "+p.Reason,
+			"to lift the pause: "+display.ResumeCommand(p.PauseScope)))
 	}
 	for _, w := range s.Warnings {
 		found = append(found, warning("ledger", w, ""))
@@ -76,6 +79,14 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 		registered[embedded.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
 	}
 	return append(found, append(checkHistoryGap(list.Items), checkVersions(h, contracts, registered))...)
+}
+
+// troubleDiagnosis returns the diagnosis for one of the troubles in the ledger's status.
+func troubleDiagnosis(trouble string) Diagnosis {
+	if problem, isFailing := strings.CutSuffix(trouble, "; "+words.AfterFailingSends); isFailing {
+		return fault("ledger", problem, words.AfterFailingSends)
+	}
+	return fault("ledger", trouble, "the node recovers automatically once the cause is fixed; finished effects are not sent again")
 }
 
 // checkHistoryGap warns of operations that stop accepting effects because a part of the ledger's
@@ -226,6 +237,8 @@ func checkTrust(s *wire.Status) Diagnosis {
 		return warning("ledger", "trusted, but not dispatching", "see the faults below")
 	case !s.Dispatching:
 		return warning("ledger", "trusted, but not dispatching", "check the node's log")
+	case len(s.Pauses) > 0:
+		return ok("ledger", "trusted, at position "+s.Position.String()+"; paused effects are not sent")
 	}
 	return ok("ledger", "trusted, dispatching, at position "+s.Position.String())
 }

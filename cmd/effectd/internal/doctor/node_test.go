@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -26,6 +27,15 @@ func TestBlockedFeedIsWarning(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 	if d := checkFeed(&wire.Feed{Behind: 5}); d.Verdict != "ok" {
+		t.Errorf("%+v", d)
+	}
+}
+
+// Failing sends do not recover automatically, so they get their own next step.
+func TestFailingSendsNameTheRetry(t *testing.T) {
+	t.Parallel()
+	d := troubleDiagnosis("charge: why; " + words.AfterFailingSends)
+	if d.Verdict != Fault || d.Says != "charge: why" || !strings.Contains(d.Do, "submit --retry") || strings.Contains(d.Do, "automatically") {
 		t.Errorf("%+v", d)
 	}
 }

@@ -100,7 +100,7 @@ def test_revoked_token_is_denied(flavor, node):
     with connect(flavor, node.url, issued["token"]) as client:
         assert client.call("ledger.status")["trusted"]
         node.cli("user", "remove-token", "producer", issued["id"])
-        with pytest.raises(effectd.Denied):
+        with pytest.raises(effectd.Denied, match=r"get a new token .*, then retry"):
             client.do(**charge("revoked"))
 
 

@@ -58,8 +58,8 @@ NEXT: dict[str | None, str] = {
     "pause",
     "limit_exceeded": "the cost exceeds a limit of the task; retry the same step when the limit "
     "has reset or has been raised, with retry=True in case the effect has expired by then",
-    "duplicate_effect": "another effect already covers this action; check its outcome, and do not "
-    "submit the action under another step",
+    "duplicate_effect": "this action was already requested; check the earlier effect's outcome, "
+    "and do not submit the action under another step",
     "unknown_verb": f"correct the URL of the HTTP API; then retry the same step{_EARLIER}",
     "method_not_allowed": "a proxy must not change the request's method; then retry the same "
     f"step{_EARLIER}",

@@ -170,9 +170,11 @@ class _StepCall:
         kind = Denied if isinstance(cause, Denied) else Unreachable
         if self.verb != "effect.submit":
             return kind(f"{label}: {cause}")
+        retry = "retry with the same run and step"
+        if kind is Denied:
+            retry = f"get a new token (effectd user token NAME), then {retry}"
         if self.maybe_processed:
             return NoAnswer(
-                f"{label}: it may have been done; retry with the same run and step, never with "
-                f"different ones: {cause}"
+                f"{label}: it may have been done; {retry}, never with different ones: {cause}"
             )
-        return kind(f"{label}: this call had no effect; retry with the same run and step: {cause}")
+        return kind(f"{label}: this call had no effect; {retry}: {cause}")

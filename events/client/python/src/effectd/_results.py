@@ -41,7 +41,7 @@ class Settled:
         if self.completion:
             text += f" (accepted), completion: {self.completion}"
         elif self.means == "accepted":
-            text += " (accepted, not yet done)"
+            text += " (accepted, completion not confirmed)"
         if self.provider_ref:
             text += f", reference {self.provider_ref}"
         if self.cost:

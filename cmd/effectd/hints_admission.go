@@ -1,0 +1,44 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+// The log records a refused admission only as a code and a message, so the hints take the task from
+// the message. That task may be an ancestor of the effect's task.
+var (
+	shortBudgetPattern = regexp.MustCompile(`^task (.+) has (?:-?\d+ left and the effect may cost \d+$|no budget in this unit, only in )`)
+	shortLimitPattern  = regexp.MustCompile(`^the ([a-z ]*)limit [^ /]+/(\S+) of task (.+) has -?\d+ left and the effect may cost `)
+)
+
+// taskShortOfBudget returns the task in the message of a budget_exceeded error, or "".
+func taskShortOfBudget(message string) string {
+	if m := shortBudgetPattern.FindStringSubmatch(message); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
+// admissionHint returns the hint for a permitted effect whose admission was refused, or "" for any
+// other effect.
+func admissionHint(x *wire.Effect) string {
+	if x.State != wire.StatePermitted || x.AdmitError == nil {
+		return ""
+	}
+	unit, message, _ := strings.Cut(x.AdmitError.Message, ": ")
+	remedy := "remove the cause"
+	if task := taskShortOfBudget(message); task != "" {
+		remedy = "an operator can raise the budget: effectd task amend " + shellWord(task) + " --budget " + unit + "=N"
+	} else if m := shortLimitPattern.FindStringSubmatch(message); m != nil {
+		flag := " --limit "
+		if m[1] == "soft " {
+			flag = " --approve-above "
+		}
+		remedy = "an operator can raise the limit: effectd task amend " + shellWord(m[3]) + flag + unit + "=N/" + m[2]
+	}
+	return "the effect is not sent automatically; " + remedy + "; then the producer repeats the request with --run-id " +
+		shellWord(string(x.RunID)) + " --step " + shellWord(stepOf(x)) + ", and adds --retry if the effect has expired by then"
+}

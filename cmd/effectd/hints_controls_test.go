@@ -1,0 +1,97 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// An approved effect that an ancestor cannot pay for leads to that ancestor, and then to a repeat.
+func TestHintsNameTheTaskThatIsShort(t *testing.T) {
+	t.Parallel()
+	dir := ledgerDir(t)
+	withCharge(t, dir)
+	edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
+		return text + `permit (principal, action == Action::"request_approval", resource);
+forbid (principal, action == Action::"commit", resource);`
+	})
+	serve(t, dir)
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	submit := func(wait string) cmdResult {
+		t.Helper()
+		return do("submit", "--json", "-t", "child", "-o", "charge", "--run-id", "r", "--step", "s", "--wait", wait, `{"account":"a","amount":50}`)
+	}
+	do("task", "open", "root", "-b", "usd_cents=100", "--holder", "main/producer").want(t, 0)
+	do("task", "open", "child", "--parent", "root", "-b", "usd_cents=200").want(t, 1).wantStderr(t, "root --budget")
+	do("task", "open", "child", "--parent", "root", "-b", "usd_cents=100", "--holder", "main/producer").want(t, 0)
+	id := string(decodeJSON[wire.Effect](t, submit("none").want(t, 0)).EffectID)
+
+	do("task", "amend", "root", "--limit", "usd_cents=10/day").want(t, 0)
+	do("approve", id, "--yes").want(t, 0).wantStderr(t, "root --limit usd_cents=N/day", "repeats the request with --run-id r --step s")
+	do("task", "amend", "root", "--remove-limit", "usd_cents/day", "-b", "usd_cents=10").want(t, 0)
+	submit("terminal").want(t, 1).wantStderr(t, "root --budget")
+	do("get", id).want(t, 0).wantStderr(t, "root --budget usd_cents=N")
+	do("task", "amend", "root", "-b", "usd_cents=100").want(t, 0)
+	submit("terminal").want(t, 0)
+
+	r := do("task", "open", "bad", "-b", "usd_cents=50", "--limit", "usd_cent=5/day").want(t, 0).wantStderr(t, "no operation uses the unit usd_cent;")
+	if strings.Contains(r.err, "add a budget") {
+		t.Error(r.err)
+	}
+	do("task", "open", "unfunded", "--limit", "usd_cents=5/day").want(t, 0).wantStderr(t, "add a budget")
+	do("pause", "--task", "nosuch", "--reason", "x").want(t, 1).wantStderr(t, "no such task: nosuch", "effectd task tree")
+}
+
+// The hint for the duplicate of a charged failure gives a way to repeat the action, which works.
+func TestDuplicateOfAFailureAtACost(t *testing.T) {
+	t.Parallel()
+	do, _ := scriptedLedger(t, strings.Replace(retriedCharge, "cost: {}", `cost: {usd_cents: "5"}`, 1)+`unique: {key: "${payload.account}"}`, 400, 200)
+	do("task", "amend", "shop", "-b", "usd_cents=100").want(t, 0)
+	do(submitFor("first", "a", "--wait", "terminal")...).want(t, 1).wantStdout(t, "failed")
+	do(submitFor("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "keeps the key permanently", "duplicate: approval")
+
+	policyFile := decodeJSON[map[string]any](t, do("policy", "check", "--json"))["file"].(string)
+	edit(t, filepath.Join(filepath.Dir(policyFile), "operations", "charge.yaml"), strings.NewReplacer(
+		"version: 1", "version: 2", `account}"}`, `account}", duplicate: approval}`).Replace)
+	do("policy", "apply").want(t, 0)
+	do(submitFor("third", "a", "--wait", "none")...).want(t, 0)
+	do("approve", "--yes", "--run-id", "third", "--step", "third").want(t, 0)
+	do(submitFor("third", "a", "--wait", "terminal")...).want(t, 0)
+}
+
+// A misspelled annotation is refused in a proposed policy, but only reported in a loaded one.
+func TestMisspelledAnnotation(t *testing.T) {
+	t.Parallel()
+	dir := ledgerDir(t)
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	node := serve(t, dir)
+	file := filepath.Join(dir, "policy.cedar")
+	edit(t, file, func(text string) string {
+		return text + `@approval("2") forbid (principal, action == Action::"commit", resource);`
+	})
+	const want = "did you mean @approvals?"
+	do("policy", "check").want(t, 1).wantStderr(t, "policy.cedar:", want)
+	do("policy", "apply").want(t, 1).wantStderr(t, "policy.cedar:", want)
+	stopNode(t, node)
+	do("policy", "apply").want(t, 1).wantStderr(t, want)
+
+	// Record the file as loaded, as a version without this check would have.
+	h, err := home.Open(dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := h.Rebase(func(b *home.Basis) { b.Policy.SHA256 = events.DigestBytes(events.SavedAnew(text)) }); err != nil {
+		t.Fatal(err)
+	}
+	do("policy", "check").want(t, 0).wantStdout(t, "warning", want)
+	do("doctor").want(t, 0).wantStdout(t, want)
+}

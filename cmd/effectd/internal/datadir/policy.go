@@ -1,0 +1,43 @@
+package datadir
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// CheckAnnotations returns an error if the policy p, which was read from file, has a misspelled
+// annotation. Like a node, it accepts a policy that is unchanged since it was last loaded.
+func CheckAnnotations(h *home.Home, file string, p *policy.Policy) error {
+	faults := p.Misspellings()
+	if len(faults) == 0 {
+		return nil
+	}
+	text, err := home.ReadPolicy(file)
+	if err != nil {
+		return err
+	}
+	basis, err := h.Basis()
+	if err != nil || basis.Policy.SHA256 == events.DigestBytes(events.SavedAnew(text)) {
+		return err
+	}
+	return faults.In(file)
+}
+
+// AnnotationWarnings describes the misspelled annotations of the policy p, which was read from
+// file, and the quorums that the users of the directory cannot meet.
+func AnnotationWarnings(h *home.Home, file string, p *policy.Policy, now time.Time) (warnings []string) {
+	faults := p.Misspellings()
+	if users, err := h.Users(); err == nil { // the check of the user list reports an error
+		users = slices.DeleteFunc(users, func(u events.User) bool { return u.Expired(events.InstantOf(now)) })
+		faults = append(faults, p.UnmetQuorums(users)...)
+	}
+	for _, f := range faults {
+		warnings = append(warnings, fmt.Sprintf("%s:%d: %s", file, f.Line, f.Says))
+	}
+	return warnings
+}

@@ -1,0 +1,11 @@
+package display
+
+import "github.com/effectd/effectd/events/wire"
+
+// ResumeCommand returns the command that lifts the pause of a scope.
+func ResumeCommand(s wire.PauseScope) string {
+	if flag, name := s.Selector(); name != "" {
+		return "effectd resume --" + flag + " " + ShellWord(name)
+	}
+	return "effectd resume"
+}
