@@ -92,7 +92,8 @@ func TestDivergenceIsFound(t *testing.T) {
 	if err := b.Compare(t.Context(), w.each, func(d RowDifference) { tables[d.Table]++ }); err != nil {
 		t.Fatal(err)
 	}
-	if tables["effect"] != 1 || tables["task"] != 1 || uint64(tables["traces"]) != b.Seq()-wrong+1 || len(tables) != 3 {
+	if tables["effect"] != 1 || tables["task"] != 1 || uint64(tables["traces"]) != b.Seq()-wrong+1 ||
+		tables["spending by effect"] != 1 || len(tables) != 6 {
 		t.Errorf("rows that differ: %v", tables)
 	}
 	if err := a.Compare(t.Context(), w.each, func(d RowDifference) { t.Errorf("%+v", d) }); err != nil {
