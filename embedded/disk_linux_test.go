@@ -165,10 +165,15 @@ func TestResponsesSurviveFullDisk(t *testing.T) {
 	}
 	freeSpace()
 	s.setHandler(nil)
+	var after wire.Effect
 	eventually(t, "the node accepts effects again", func() bool {
-		e, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "after", 5), Wait: wire.WaitTerminal})
-		return err == nil && e.Outcome == events.OutcomeSucceeded
+		var err error
+		if after, err = producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "after", 5), Wait: wire.WaitTerminal}); err != nil {
+			t.Log(err)
+		}
+		return err == nil
 	})
+	wantSettled(t, after, events.OutcomeSucceeded)
 	close(room)
 	for _, id := range ids {
 		var e wire.Effect
