@@ -152,10 +152,10 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 		t.Error("something was written")
 	}
 
-	// Each role can use its verbs. Verbs that end an effect, task or run go last.
+	// Each role can use its verbs. Verbs that amend or end something go last.
 	order := slices.Clone(verbs)
 	last := func(v wire.Verb) int {
-		return slices.Index([]wire.Verb{wire.PermitDeny, wire.PermitRevoke, wire.EffectWithdraw, wire.TaskCloseVerb, wire.EffectSettle, wire.RunCancel, wire.RunFinish,
+		return slices.Index([]wire.Verb{wire.TaskAmend, wire.PermitDeny, wire.PermitRevoke, wire.EffectWithdraw, wire.TaskCloseVerb, wire.EffectSettle, wire.RunCancel, wire.RunFinish,
 			wire.LedgerPause}, v)
 	}
 	slices.SortStableFunc(order, func(a, b wire.Verb) int { return last(a) - last(b) })
