@@ -75,8 +75,8 @@ func (t *draft) admit(e *Effect) *wire.Error {
 }
 
 // consumePermit admits an authorized effect if its run, the budgets and the limits allow it.
-// Otherwise it records the refusal. A duplicate ends, because its only permit does not lift the
-// business key.
+// Otherwise it records the refusal. An unapproved duplicate is ended, because an effect gets only
+// one permit and this permit does not allow a duplicate.
 func (t *draft) consumePermit(e *Effect) *wire.Error {
 	if t.s.isUnapprovedDuplicate(e, t.in.At) {
 		t.end(e, events.SystemActor, events.ReasonDuplicate)
@@ -139,8 +139,8 @@ func (s *State) endReason(e *Effect, at events.Instant) events.Reason {
 }
 
 // isApprovalRevoked reports whether the effect's approver, or the passkey that signed the approval,
-// has been removed, or whether too few approvals are left. Removing a stolen key thus stops every
-// unsent effect that depends on it.
+// has been removed, or whether too few approvals are left. Removing a stolen key therefore stops
+// every unsent effect that was approved with that key.
 func (s *State) isApprovalRevoked(e *Effect, at events.Instant) bool {
 	if s.Format() < 2 || e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
 		return false
@@ -166,8 +166,9 @@ func (s *State) isForbidden(e *Effect, at events.Instant) bool {
 	return !waitsOrApproved || !approval.Allow
 }
 
-// lapseReason is the irreversible part of [State.endReason], which reads show immediately. It
-// ignores the policy, which may be changed back before the effect's end is recorded.
+// lapseReason is like [State.endReason], but returns only irreversible reasons, which reads can
+// show before the log records them. It ignores the policy, because a policy change may be reverted
+// before the effect's end is recorded.
 func (s *State) lapseReason(e *Effect, at events.Instant) events.Reason {
 	if at >= e.ExpiresAt() {
 		return events.ReasonExpired

@@ -20,13 +20,15 @@ type AmendTask struct {
 	Location *time.Location
 }
 
-// Amendments summarizes the amendments of a task. It is replaced, never modified.
+// Amendments summarizes the amendments of a task. The value is immutable, so each amendment creates
+// a new one.
 type Amendments struct {
 	Revision   int64 `json:"revision"`
 	ByOperator bool  `json:"by_operator,omitzero"` // an operator has amended the task
 	// Original contains the terms with which the task was opened.
 	Original events.TaskOpened `json:"original"`
-	// Granted and Removed record where each name last became a holder, and last ceased to be one.
+	// Granted and Removed contain the log positions at which each name was last added to and last
+	// removed from the task's holders.
 	Granted map[events.Actor]events.Position `json:"granted,omitempty"`
 	Removed map[events.Actor]events.Position `json:"removed,omitempty"`
 }
@@ -39,7 +41,8 @@ func (t *Task) Revision() int64 {
 	return t.Amended.Revision
 }
 
-// decide amends a task. A request that changes nothing is a repeat, whatever its revision.
+// decide amends a task. A request that changes nothing is treated as a repeat, even if it specifies
+// an outdated revision.
 func (c AmendTask) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleOperator, events.RoleProducer)
 	if refusal != nil {
@@ -96,7 +99,8 @@ func (c AmendTask) checkProducer(t *draft, chain []*Task) *wire.Error {
 	return nil
 }
 
-// changes returns the requested terms that differ from the task's, and whether there are any.
+// changes returns the requested terms that differ from the task's current terms, and reports
+// whether any differ.
 func (c AmendTask) changes(t *draft, chain []*Task) (d events.TaskAmended, changes bool) {
 	r, task := &c.Request, chain[0]
 	d.Revision, d.Budgets, d.Exposure = task.Revision()+1, maps.Clone(r.Budgets), maps.Clone(r.Exposure)
@@ -129,7 +133,8 @@ func (c AmendTask) changes(t *draft, chain []*Task) (d events.TaskAmended, chang
 	return d, len(d.Budgets)+len(d.Exposure)+len(d.Holders) > 0 || d.Limits != nil || d.ExpiresAt != 0 || d.Zone != nil
 }
 
-// sameZone reports whether two zones have the same name, and the same offsets from an instant on.
+// sameZone reports whether two time zones have the same name and, from the given time onward, the
+// same offsets.
 func sameZone(a, b *events.Zone, at events.Instant) bool {
 	x, y := offsetsFrom(a, at), offsetsFrom(b, at)
 	return a.String() == b.String() && x[0].Seconds == y[0].Seconds && slices.Equal(x[1:], y[1:])
@@ -166,8 +171,8 @@ func (s *State) amendTask(ev *events.Event, pos events.Position, d events.TaskAm
 		user, _ := s.User(ev.Actor)
 		a.Revision, a.ByOperator = t.Revision()+1, a.ByOperator || user.Role == events.RoleOperator
 		if len(d.Holders) > 0 {
-			a.Granted = mark(a.Granted, d.Holders, pos, func(h events.Actor) bool { return !s.Holds(t, h) })
-			a.Removed = mark(a.Removed, t.Holders, pos, func(h events.Actor) bool { return !slices.Contains(d.Holders, h) })
+			a.Granted = withPosition(a.Granted, d.Holders, pos, func(h events.Actor) bool { return !s.Holds(t, h) })
+			a.Removed = withPosition(a.Removed, t.Holders, pos, func(h events.Actor) bool { return !slices.Contains(d.Holders, h) })
 			t.Holders = d.Holders
 			s.head.Retractions++
 		}
@@ -196,8 +201,8 @@ func (s *State) amendTask(ev *events.Event, pos events.Position, d events.TaskAm
 	s.countUnsettled(s.Task(ev.Tenant, ev.TaskID), added)
 }
 
-// mark returns a copy of positions in which the selected names are at pos.
-func mark(positions map[events.Actor]events.Position, names []events.Actor, pos events.Position, selects func(events.Actor) bool) map[events.Actor]events.Position {
+// withPosition returns a copy of positions in which each selected name maps to pos.
+func withPosition(positions map[events.Actor]events.Position, names []events.Actor, pos events.Position, selects func(events.Actor) bool) map[events.Actor]events.Position {
 	next := map[events.Actor]events.Position{}
 	maps.Copy(next, positions)
 	for _, name := range names {
@@ -231,9 +236,9 @@ func (t *Task) grantedAt(name events.Actor) events.Position {
 	return t.Opened
 }
 
-// isRemovedAfter reports whether a name was removed from the holders of any task in a chain after a
-// position. A removal reaches the descendants, because a producer could otherwise keep spending
-// through a child that it had opened.
+// isRemovedAfter reports whether a name was removed from the holders of any task in a chain after
+// the given log position. A removal also applies to the task's descendants, because a producer
+// could otherwise keep spending through a child task that it had opened.
 func isRemovedAfter(chain []*Task, name events.Actor, pos events.Position) bool {
 	return slices.ContainsFunc(chain, func(t *Task) bool { return t.Amended != nil && pos.Less(t.Amended.Removed[name]) })
 }

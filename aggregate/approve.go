@@ -48,7 +48,7 @@ func (c Approve) decide(t *draft) *wire.Error {
 		return nil
 	}
 	permit := t.approvalPermit(e, c, statement)
-	permit.Authorization.Approvals = votes.digestsBesides(user)
+	permit.Authorization.Approvals = votes.digestsExcept(user)
 	e = t.emitFor(e, c.Actor(), events.Permitted{Permit: *permit})
 	if e.Prepared.OnPermit == events.OnPermitAdmit {
 		_ = t.consumePermit(e) // a refusal is recorded in the log

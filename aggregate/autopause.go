@@ -22,18 +22,21 @@ func (s *State) pauseThreshold(e *Effect) int64 {
 	return 0
 }
 
-// countUnknown folds an unknown event of the effect was into [Head.Unknowns].
+// countUnknown updates [Head.Unknowns] when an effect's outcome becomes unknown. `was` is the
+// effect's record before the event.
 func (s *State) countUnknown(was *Effect, reason events.Reason) {
 	if was.State != wire.StateDispatched || reason == events.ReasonHistoryMissing || s.pauseThreshold(was) == 0 {
 		return
 	}
-	counts := make(map[string]int64, len(s.head.Unknowns)+1) // branches share the old map
+	// copy the map, because other branches of the state share it
+	counts := make(map[string]int64, len(s.head.Unknowns)+1)
 	maps.Copy(counts, s.head.Unknowns)
 	counts[unknownsKey(was.Tenant, was.Operation())]++
 	s.head.Unknowns = counts
 }
 
-// countSettled folds a settlement of the effect was into [Head.Unknowns].
+// countSettled updates [Head.Unknowns] when an effect is settled. `was` is the effect's record
+// before the event.
 func (h *Head) countSettled(was *Effect) {
 	if len(h.Unknowns) > 0 && was.State == wire.StateDispatched {
 		h.resetUnknowns(was.Tenant, was.Operation())
@@ -47,8 +50,9 @@ func (h *Head) resetUnknowns(t events.Tenant, o events.OperationName) {
 	}
 }
 
-// markUnknown records that a send has no proven outcome. If that reaches the contract's threshold,
-// it pauses the operation in the same entry, so that no claim can come between the two events.
+// markUnknown records that a send has no proven outcome. If the number of consecutive unknown
+// outcomes reaches the contract's threshold, it also pauses the operation in the same entry, so
+// that no effect can be claimed between the two events.
 func (t *draft) markUnknown(e *Effect, d events.Unknown) {
 	t.emitFor(e, events.SystemActor, d)
 	threshold, count := t.s.pauseThreshold(e), t.s.head.Unknowns[unknownsKey(e.Tenant, e.Operation())]

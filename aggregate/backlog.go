@@ -26,7 +26,8 @@ func (s *State) countBacklog(before, after *Effect) {
 }
 
 // backlogReserve returns the part of live_bytes that a principal's new effects must leave free for
-// other principals. Without it, one producer whose service is slow would fill the ledger for all.
+// other principals. Without this reserve, one producer with a slow service could use up the
+// ledger's whole capacity.
 func (s *State) backlogReserve(principal events.Actor) int64 {
 	if count, _ := s.backlog.Get(string(principal)); count <= smallBacklog || s.Format() < 3 {
 		return 0
@@ -35,7 +36,7 @@ func (s *State) backlogReserve(principal events.Actor) int64 {
 }
 
 // BacklogReserve returns the part of live_bytes that the principal with the most unsettled effects
-// must leave free. It is 0 if every principal has only a few.
+// must leave free. It returns 0 if every principal has only a small backlog.
 func (s *State) BacklogReserve() (bytes int64) {
 	s.backlog.Scan(func(principal string, _ int64) bool {
 		bytes = s.backlogReserve(events.Actor(principal))

@@ -11,9 +11,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// reserve computes an effect's reservation in its task and every ancestor, or returns the first
-// shortfall. It checks tasks from the effect's own up to the root, units in name order, and the
-// budget before the exposure cap. See [draft.admission] before rewording its errors.
+// reserve computes an effect's reservation in its task and every ancestor, or returns an error for
+// the first shortfall. It checks the tasks from the effect's own task up to the root, and the units
+// in name order. For each unit, it checks the budget before the exposure cap. See [draft.admission]
+// before rewording its errors.
 func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wire.Error) {
 	lines := linesInChainOrder(e, chain)
 	for i, task := range chain {
@@ -189,8 +190,8 @@ func (s *State) spend(tenant events.Tenant, id events.TaskID, cost, overrun even
 	}
 }
 
-// clampAmount caps a sum at the maximum amount. Services can report any cost repeatedly, and an
-// account that overflowed would have free budget again.
+// clampAmount caps a sum at the maximum amount. Without the cap, a service that repeatedly reports
+// huge costs could overflow an account, which would then appear to have free budget.
 func clampAmount(sum int64) int64 { return min(sum, events.MaxAmount) }
 
 // changeTask replaces a task's record with a copy modified by f.

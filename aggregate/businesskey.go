@@ -14,8 +14,9 @@ import (
 // A businessKey is the record of one business key in a tenant and operation (A11). It contains
 // everything that a decision needs, so it outlives the collection of its effects.
 type businessKey struct {
-	// Holders are the effects that may have happened, in the order in which they took the key.
-	// There are several only after an approved duplicate, a contradiction or missing history.
+	// Holders are the effects with this key that may have happened, in the order in which they
+	// acquired the key. A key has several holders only after an approved duplicate, a contradiction
+	// or a gap in the history.
 	Holders []keyHolder `json:"holders,omitempty"`
 	changed uint64
 }
@@ -26,18 +27,18 @@ type keyHolder struct {
 	Contradicted events.Position  `json:"contradicted,omitzero"`
 	EffectID     events.EffectID  `json:"effect_id"`
 	Principal    events.Principal `json:"principal"`
-	// Until is the time at which the key is released. It is zero if there is no such time.
+	// Until is the time at which the key is released. It is zero if no release is scheduled.
 	Until  events.Instant `json:"until,omitzero"`
 	UserID string         `json:"user_id"`
 }
 
 func (h keyHolder) holdsAt(at events.Instant) bool { return h.Until == 0 || at < h.Until }
 
-// Duplicate identifies the effect that held the business key when a later effect was refused as its
-// duplicate, or was approved in spite of it.
+// Duplicate identifies the effect that held the business key when a later effect was refused as a
+// duplicate, or was approved as a deliberate duplicate.
 type Duplicate struct {
 	Of events.EffectID `json:"of"`
-	// SameProducer reports that the later effect's producer may see that effect.
+	// SameProducer reports that the producer of the later effect may see the earlier effect.
 	SameProducer bool `json:"same_producer,omitzero"`
 }
 
@@ -70,15 +71,16 @@ func (s *State) allowsDuplicates(e *Effect) bool {
 	return op != nil && op.Contract.Unique != nil && op.Contract.Unique.Approval
 }
 
-// isUnapprovedDuplicate reports whether another effect holds e's business key, and e's permit names
-// none of the holders.
+// isUnapprovedDuplicate reports whether another effect holds e's business key, and e's permit does
+// not allow e to duplicate any of the holders.
 func (s *State) isUnapprovedDuplicate(e *Effect, at events.Instant) bool {
 	others := s.otherHolders(e, at)
 	return len(others) > 0 && !slices.ContainsFunc(others, func(h keyHolder) bool { return h.EffectID == e.lifted().DuplicateOf })
 }
 
-// isKeyRetaken reports whether a contradiction has given e's business key back to another effect
-// since e was prepared. Neither the producer nor an approver can have known of that evidence.
+// isKeyRetaken reports whether another effect has reacquired e's business key through a
+// contradiction since e was prepared. In that case, e's producer and approvers acted without
+// knowing the contradicting evidence.
 func (s *State) isKeyRetaken(e *Effect, at events.Instant) bool {
 	return slices.ContainsFunc(s.otherHolders(e, at), func(h keyHolder) bool { return e.PreparedIn.Less(h.Contradicted) })
 }
@@ -111,13 +113,13 @@ func (s *State) foldBusinessKey(e *Effect, ev *events.Event, pos events.Position
 		s.updateHolder(e, ev.Time, events.Position{})
 	case events.Contradicted:
 		s.updateHolder(e, ev.Time, pos)
-		s.head.Retractions++ // so that a sweep ends the unclaimed duplicates
-	default: // changes nothing about the key
+		s.head.Retractions++ // triggers a sweep that ends the unclaimed duplicates
+	default: // other events do not affect the key
 	}
 }
 
-// noteDuplicate records in e which effect it duplicates: the named holder of its key, or the first
-// if named is empty.
+// noteDuplicate records in e which effect it duplicates. That is the key holder with the id
+// `named`, or the first holder if `named` is empty.
 func (s *State) noteDuplicate(e *Effect, named events.EffectID, at events.Instant) {
 	for _, h := range s.otherHolders(e, at) {
 		if named == "" || h.EffectID == named {
@@ -127,8 +129,8 @@ func (s *State) noteDuplicate(e *Effect, named events.EffectID, at events.Instan
 	}
 }
 
-// updateHolder makes e take, keep or release its business key. contradicted is zero unless the
-// event is a contradiction.
+// updateHolder updates whether e holds its business key. `contradicted` is the event's position if
+// the event is a contradiction, and zero otherwise.
 func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.Position) {
 	id, next := e.keyRecordID(), &businessKey{changed: s.head.Last.Seq}
 	if old := findRecord(s, s.keys, KindBusinessKey, id); old != nil {
@@ -153,8 +155,8 @@ func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.P
 	s.touch(KindBusinessKey, id)
 }
 
-// hasKeyRecord reports whether the record of e's business key exists if e has taken the key, and
-// lists e while e is unsettled.
+// hasKeyRecord reports whether the record of e's business key is intact. The record must exist if e
+// has acquired the key, and must list e as a holder while e is unsettled.
 func (s *State) hasKeyRecord(e *Effect) bool {
 	if e.BusinessKey() == "" || e.Admission == nil && e.Unknown == nil {
 		return true
@@ -175,7 +177,7 @@ func (s *State) evictKeys(seq uint64) {
 	s.keys = kept
 }
 
-// keyRetention returns how long a success of e holds its business key. Zero means without end.
+// keyRetention returns how long e holds its business key after it succeeds. Zero means forever.
 func (s *State) keyRetention(e *Effect) time.Duration {
 	if op := s.contract(&e.Prepared.Binding); op != nil && op.Contract.Unique != nil {
 		return op.Contract.Unique.Within
@@ -209,8 +211,9 @@ func (e *Effect) hasSuccess() bool {
 	return e.Settled.Outcome == events.OutcomeSucceeded
 }
 
-// failedAtZeroCost reports whether the final result of an accepted job releases its business key as
-// a failure. A unit that the result does not measure counts as it was charged at the acceptance.
+// failedAtZeroCost reports whether an accepted job failed without any cost, which releases its
+// business key. For a unit that the result does not measure, it uses the amount that was charged
+// when the job was accepted.
 func (e *Effect) failedAtZeroCost(r Result) bool {
 	if e.BusinessKey() == "" || r.Outcome != events.OutcomeFailed || r.CostInvalid {
 		return false
@@ -230,8 +233,9 @@ func isZero(cost events.Amounts) bool {
 	return true
 }
 
-// DuplicateOf returns the effect that e duplicates, or "" if there is none or the caller may not
-// see it. For an effect that waits for an approval, that is the current holder of its key.
+// DuplicateOf returns the id of the effect that e duplicates, or "" if there is none or the caller
+// may not see it. If e is waiting for approval, the result is the current holder of e's business
+// key.
 func (s *State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID {
 	d := s.duplicate(e, at)
 	switch {
@@ -242,7 +246,7 @@ func (s *State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.Effec
 	}
 	first := s.Effect(d.Of)
 	if user, _ := s.User(c.Actor()); first == nil && user.Role != events.RoleProducer || s.MaySee(c, first) {
-		return d.Of // of a collected effect, only the id is left
+		return d.Of // the effect was collected, so only its id remains
 	}
 	return ""
 }

@@ -70,9 +70,9 @@ func (s *State) Held() int64 {
 	return s.head.LiveBytes + s.reservedSpace
 }
 
-// maxHeld returns the limit on [State.Held] for a command that increases it. New work must leave
-// 1/16 of the capacity free for attempts, acknowledgements and contradictions, because their number
-// is unpredictable.
+// maxHeld returns the limit on [State.Held] for a command that increases the held bytes. New work
+// must leave 1/16 of the capacity free for attempts, acknowledgements and contradictions, because
+// the number of those events is unpredictable.
 func (s *State) maxHeld(c Command) int64 {
 	limit := s.head.Limits.LiveBytes
 	if limit <= 0 || s.Format() < 2 {
@@ -135,7 +135,8 @@ func (s *State) fork() State {
 	return before
 }
 
-// bounded returns r without the parts that the log must not or cannot store for the effect.
+// bounded returns a copy of r without the parts that the log must not or cannot store for the
+// effect.
 func (s *State) bounded(e *Effect, r Result) Result {
 	result, sealed := r.Evidence.Result, r.Evidence.ResultSealed
 	r.Evidence.Result, r.Evidence.ResultSealed = nil, "" // these have separate limits

@@ -107,9 +107,9 @@ const maxConfirmDelay = 5 * time.Second
 // wasStoredLate reports whether a spooled result that is already in the log was stored late.
 //
 // The entry's timestamp does not reveal the delay, because an entry that was decided just before an
-// outage keeps its time when it is stored afterwards. If the dispatcher is still running, a report
-// from its spool shows that it has been waiting until now. If it has restarted, it may merely have
-// failed to delete the spooled copy.
+// outage keeps its timestamp even if it is stored after the outage. If the dispatcher is still
+// running, a report from its spool shows that the dispatcher has been waiting until now. If the
+// dispatcher has restarted, it may merely have failed to delete the spooled copy.
 func (t *draft) wasStoredLate(e *Effect, r Result) bool {
 	return t.s.Format() >= 3 && !t.s.incarnationEnded(e.Claim.Dispatcher) && t.in.At.Sub(r.Evidence.At) >= maxConfirmDelay
 }
@@ -152,7 +152,8 @@ func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleOptions)
 	}
 	cost, overrun, invalid := chargedCost(e, r)
 	if r.Outcome == events.OutcomeNoEffect && e.Claim != nil && t.s.isRead(e) {
-		cost[UnitEffects] = 1 // otherwise reads that fail would be unlimited
+		// charge a failed read too, so that the budget limits the number of reads
+		cost[UnitEffects] = 1
 	}
 	settled := events.Settled{Outcome: r.Outcome, Means: r.Means, Reason: r.Reason, Evidence: r.Evidence, Cost: cost,
 		CostInvalid: invalid, Overrun: overrun, ProviderRef: r.ProviderRef, Late: as.late, AuditIncomplete: as.auditIncomplete, AttemptID: as.attempt}
@@ -235,8 +236,9 @@ func (t *draft) markLost(e *Effect) {
 	t.markUnknown(e, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended, Evidence: &evidence})
 }
 
-// incarnationEnded reports whether the log contains a later incarnation of the same node. Only one
-// process can use a data directory, so the earlier incarnation has exited.
+// incarnationEnded reports whether the log contains a later incarnation of the dispatcher's node.
+// Only one process at a time can use a data directory, so a later incarnation proves that the
+// dispatcher has exited.
 func (s *State) incarnationEnded(d events.Dispatcher) bool {
 	_, ended := s.endedAt(d)
 	return ended

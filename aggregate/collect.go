@@ -36,8 +36,9 @@ func (c Collect) decide(t *draft) *wire.Error {
 }
 
 // horizon returns the time after which nothing can refer to a terminal record, because its binding
-// and task have expired and the service has forgotten its key. It returns zero for other records.
-// It uses the task's expiry as of the binding, so that an amendment does not invalidate the index.
+// and task have expired and the service has forgotten its idempotency key. It returns zero for a
+// non-terminal record. It uses the expiry that the task had when the effect was prepared, so that
+// amending the task does not invalidate the horizon index.
 func (s *State) horizon(e *Effect) events.Instant {
 	if e == nil || !e.isFinished() {
 		return 0
@@ -115,8 +116,9 @@ func (s *State) CollectableAt(at ...events.Instant) []int64 {
 	return n
 }
 
-// Crowded reports whether three quarters of the record limit or the byte limit are used. The ledger
-// collects automatically only then, so that records stay available for inspection.
+// Crowded reports whether at least three quarters of the record limit or the byte limit are used.
+// The ledger collects records automatically only while it is crowded, so that they stay available
+// for inspection as long as possible.
 func (s *State) Crowded() bool {
 	l := s.head.Limits
 	return isCrowded(s.records, l.EffectRecords) || isCrowded(s.Held(), l.LiveBytes)

@@ -59,8 +59,8 @@ type (
 	// ChangePolicy replaces the owner's policy. An identical text is a no-op.
 	ChangePolicy struct {
 		Text string
-		// Replaces is the revision that Text is based on. The command is refused if another
-		// revision is in force. Zero disables the check.
+		// Replaces is the policy revision that Text is based on. The command is refused if the
+		// current revision is different. Zero disables the check.
 		Replaces int64
 	}
 	// ChangeAccess replaces the user list. An identical list is a no-op.

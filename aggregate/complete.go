@@ -38,8 +38,8 @@ func (e *Effect) isConsistentWith(r Result) bool {
 	return r.Outcome == e.Settled.Outcome || e.isOvertakenAcceptance(r)
 }
 
-// complete records the final result of an accepted job, once. The effect's outcome does not change,
-// and nothing is refunded.
+// complete records the final result of an accepted job, unless one is already recorded. The
+// effect's outcome does not change, and nothing is refunded.
 func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptions) {
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
 		e = t.emitFor(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})

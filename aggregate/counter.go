@@ -11,14 +11,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A Limit is a limit of a task. Its ID selects its counters. An amendment keeps the ID if it
-// changes only the maximum, and IDs are never reused, so a new limit starts with empty counters.
+// A Limit is one of a task's limits. Its ID identifies the counters that track its usage. An
+// amendment keeps the ID if it changes only the maximum. IDs are never reused, so a new limit
+// starts with empty counters.
 type Limit struct {
 	events.TaskLimit
 	ID int64 `json:"id"`
 }
 
-// A LimitScope selects the counter of a limit per resource or per principal.
+// A LimitScope selects which counter applies when a limit is tracked per resource or per principal.
 type LimitScope struct {
 	Resource  string
 	Principal events.Principal
@@ -26,8 +27,9 @@ type LimitScope struct {
 
 func (e *Effect) limitScope() LimitScope { return LimitScope{e.Prepared.Binding.Resource, e.Principal} }
 
-// subject returns the resource or principal whose counter applies, or "" if the limit has only one.
-// A resource is normalized, because a service may accept several spellings of it.
+// subject returns the resource or principal whose counter applies, or "" if the limit has a single
+// counter. A resource name is normalized, because a service may accept several spellings of the
+// same resource.
 func (l *Limit) subject(of LimitScope) string {
 	switch l.Per {
 	case events.PerResource:
@@ -38,8 +40,8 @@ func (l *Limit) subject(of LimitScope) string {
 	return ""
 }
 
-// A counter records the use of one limit, for one resource or principal if the limit has a scope.
-// It can be evicted at any time.
+// A counter records the usage of one limit. If the limit has a scope, there is one counter per
+// resource or principal. A counter can be evicted from memory at any time.
 type counter struct {
 	Held    int64    `json:"held,omitzero"`     // the maximum cost of the unsettled effects
 	Buckets []bucket `json:"buckets,omitempty"` // settled costs, in ascending order of Until
@@ -47,13 +49,13 @@ type counter struct {
 	changed uint64   // sequence number of the last change
 }
 
-// A bucket is the settled cost that counts until one instant.
+// A bucket is the sum of the settled costs that leave a limit's window at the same time.
 type bucket struct {
 	Until  events.Instant `json:"until"`
 	Amount int64          `json:"amount"`
 }
 
-// current returns the buckets that count at an instant.
+// current returns the buckets that are still within the limit's window at the given time.
 func (c *counter) current(at events.Instant) []bucket {
 	buckets := c.Buckets
 	for len(buckets) > 0 && buckets[0].Until <= at {
@@ -62,7 +64,7 @@ func (c *counter) current(at events.Instant) []bucket {
 	return buckets
 }
 
-// used returns the amount that counts at an instant.
+// used returns the amount that counts against the limit at the given time.
 func (c *counter) used(at events.Instant) int64 {
 	sum := c.Held
 	for _, b := range c.current(at) {
@@ -71,8 +73,9 @@ func (c *counter) used(at events.Instant) int64 {
 	return clampAmount(sum)
 }
 
-// fallsTo returns the time from which at most the given amount counts, unless an effect is admitted
-// or settled first. It returns zero if the unsettled effects alone hold more.
+// fallsTo returns the time at which the usage drops to the given amount or below, assuming that no
+// effect is admitted or settled before then. It returns zero if the unsettled effects alone hold
+// more than that amount.
 func (c *counter) fallsTo(amount int64, at events.Instant) events.Instant {
 	if amount -= c.Held; amount < 0 {
 		return 0
@@ -139,8 +142,9 @@ func (e *Effect) heldAmount(u events.Unit) int64 {
 	return e.maxAmount(u)
 }
 
-// admittedAt returns the time at which the effect's cost counts. If this log has no admission,
-// because another copy of the ledger may have admitted the effect, that is when it became unknown.
+// admittedAt returns the time at which limits count the effect's cost, which is normally the time
+// of its admission. If only another copy of the ledger may have admitted the effect, it returns the
+// time at which the outcome became unknown.
 func (e *Effect) admittedAt() events.Instant {
 	switch {
 	case e.Admission != nil:
@@ -151,8 +155,8 @@ func (e *Effect) admittedAt() events.Instant {
 	return e.CreatedAt
 }
 
-// countEvent updates the counters of an effect's task and its ancestors for an event that changed
-// the effect from old to e.
+// countEvent updates the counters of an effect's task and its ancestors after an event. `old` and
+// `e` are the effect's records before and after the event.
 func (s *State) countEvent(old, e *Effect, data events.Data) {
 	var cost events.Amounts
 	switch d := data.(type) {
@@ -163,7 +167,7 @@ func (s *State) countEvent(old, e *Effect, data events.Data) {
 		cost = d.Cost
 	case events.Contradicted:
 		cost = d.Cost
-	default: // holds and costs nothing more
+	default: // other events change neither the held amount nor the cost
 		return
 	}
 	happened := old.Settled == nil && e.Settled != nil && e.Settled.Outcome != events.OutcomeNoEffect
@@ -192,7 +196,8 @@ func (s *State) countEvent(old, e *Effect, data events.Data) {
 	}
 }
 
-// countUnsettled adds the unsettled effects of a task and its descendants to new limits.
+// countUnsettled initializes the counters of newly added limits with the unsettled effects of the
+// task and its descendants.
 func (s *State) countUnsettled(task *Task, added []Limit) {
 	if len(added) == 0 || task.Accounts[UnitEffects].Reserved == 0 {
 		return
@@ -213,7 +218,8 @@ func (s *State) countUnsettled(task *Task, added []Limit) {
 	}
 }
 
-// checkCounters compares the amounts that the current limits hold with the unsettled effects.
+// checkCounters verifies that the held amount in each counter of a current limit matches the
+// unsettled effects.
 func (s *State) checkCounters() (errs []error) {
 	want, current := map[string]int64{}, map[string]bool{}
 	s.EachTask(func(t *Task) bool {

@@ -6,9 +6,9 @@ import (
 )
 
 // Credential identifies the secrets that a send would present to the service. It is a keyed
-// fingerprint and never contains the secrets. A permit binds it, so that an effect permitted for
-// one account is not sent with another account's token. The rules request it through
-// [Decision.Credential] once everything else permits the effect.
+// fingerprint and never contains the secrets. The permit records the fingerprint, so that an effect
+// permitted for one account is not sent with another account's token. The rules request it through
+// [Decision.Credential] after the effect has passed all other checks.
 type Credential struct {
 	By     events.Digest // digest of the contract that lists the secrets
 	SHA256 events.Digest // empty if this node has no fingerprint key

@@ -39,8 +39,8 @@ type Decision struct {
 	Collected *Causal
 	// Repeat reports that the request created nothing.
 	Repeat bool
-	// Frozen reports a repeated request whose context differs from the sealed context. It does not
-	// advance the effect, so the caller has nothing to wait for.
+	// Frozen reports that the request is a repeat whose context differs from the sealed context.
+	// Such a request does not advance the effect, so the caller has nothing to wait for.
 	Frozen bool
 	// Seal asks the caller to perform the next step of [Prepare.Sealing] for a protected payload
 	// and resubmit the command. Nothing was decided.
@@ -48,7 +48,8 @@ type Decision struct {
 	// SealAs is the digest under which the payload must be stored. It is set for a retry, which
 	// shares the sealed payload of the first attempt.
 	SealAs events.Digest
-	// References are the values that the expressions of Preview read.
+	// References are the values from referenced effects that the expressions of the Preview
+	// contract read.
 	References events.References
 	// Preview, if set, asks the caller to fetch this contract's preview into [Prepare.Reading] and
 	// resubmit the command. Nothing was decided.
@@ -101,7 +102,7 @@ func (t *draft) id() string {
 	return t.d.ID.String()
 }
 
-// subject supplies the common fields of an event.
+// A subject contains the envelope fields that all events share, such as the tenant and the actor.
 type subject struct {
 	tenant    events.Tenant
 	actor     events.Actor

@@ -16,7 +16,7 @@ type Effect struct {
 	State     wire.State       `json:"state"`
 	Prepared  *events.Prepared `json:"prepared"` // never changed once it is set
 
-	Approvals    []Approval     `json:"approvals,omitempty"` // one for each user
+	Approvals    []Approval     `json:"approvals,omitempty"` // at most one per user
 	Permit       *events.Permit `json:"permit,omitzero"`
 	PermitSHA256 events.Digest  `json:"permit_sha256,omitzero"`
 	// why the approval did not admit the effect; log format 1 only
@@ -39,7 +39,8 @@ type Effect struct {
 	PreparedIn events.Position `json:"prepared_in,omitzero"`
 	// TaskExpiresAt is the task's expiry when the effect was prepared, if it had been amended.
 	TaskExpiresAt events.Instant `json:"task_expires_at,omitzero"`
-	// ExpectsResult reports that the contract records results, for which space is reserved.
+	// ExpectsResult reports that the contract records results, so the ledger reserves space for the
+	// effect's result.
 	ExpectsResult bool `json:"expects_result,omitzero"`
 	// FoundByReference reports that webhooks identify the effect by its provider reference.
 	FoundByReference bool       `json:"found_by_reference,omitzero"`
@@ -195,7 +196,8 @@ func (e *Effect) beforeAdmission() bool {
 	return e != nil && (e.State == wire.StatePrepared || e.State == wire.StatePermitted)
 }
 
-// beforeClaim reports whether the effect can still be ended without a send.
+// beforeClaim reports whether the effect is open and unclaimed, so that it can still be ended
+// without being sent.
 func (e *Effect) beforeClaim() bool {
 	return e.beforeAdmission() || e != nil && e.State == wire.StateAdmitted
 }

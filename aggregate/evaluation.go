@@ -15,7 +15,7 @@ import (
 // with the inputs that it read from the state, and is reused only if those inputs are unchanged.
 type evaluation struct {
 	contract *operation.Contract
-	invalid  *wire.Error // from validating the payload
+	invalid  *wire.Error // the error from validating the payload, if any
 
 	references events.References
 	terms      *contractTerms // nil if the payload is invalid or the references were refused

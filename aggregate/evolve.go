@@ -216,7 +216,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 	case events.Completed:
 		e.Completion, e.Polling = &Completion{Completed: d, At: ev.Time}, nil
 		s.spend(e.Tenant, e.TaskID(), d.Cost, d.Cost)
-	default: // not about a single effect, so evolve folds it
+	default: // evolve handles the events that do not concern a single effect
 		return
 	}
 	s.foldBusinessKey(&e, ev, pos)

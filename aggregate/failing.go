@@ -41,7 +41,8 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 		return
 	}
 	before, known := h.Failing[ev.Operation]
-	// Only a read is settled by a response that no rule matches, such as "no such file".
+	// A response that no rule matches, such as "no such file", is expected if it settled the
+	// effect. That happens only for read-only operations.
 	isExpected := reason == events.ReasonClassified || reason == events.ReasonUnclassified && ev.Type == events.TypeSettled
 	works := isExpected && !isServiceFailure(proof.Status)
 	if works && !known {

@@ -95,9 +95,9 @@ func (s *State) mayBeSentByCopy(e *Effect) bool {
 	return s.head.Gap != nil && (e.beforeClaim() || e.State == wire.StateDispatched) && e.Position.Less(s.head.Gap.Position)
 }
 
-// needsAmendment reports whether an effect exceeds a budget or exposure cap even if every
-// reservation is released, so that only an amendment can have let another copy of the ledger admit
-// it. Before format 3 it is false.
+// needsAmendment reports whether an effect would exceed a budget or exposure cap even if every
+// reservation were released. Another copy of the ledger could have admitted such an effect only
+// after amending the task. It always returns false before log format 3.
 func (s *State) needsAmendment(e *Effect) bool {
 	if s.Format() < 3 {
 		return false
@@ -133,8 +133,9 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 // effect reserves its maximum cost, even beyond the budget, because the other copy may have spent
 // that amount.
 //
-// An effect that needs an amendment reserves nothing. If it was sent, a lost top-up paid for it, so
-// holding its cost against the old budget would block the task for no reason.
+// An effect that needs an amendment reserves nothing. If it was sent, it was paid for by a budget
+// increase that is missing from this log, so holding its cost against the old budget would block
+// the task for no reason.
 func (c LoseTrack) decide(t *draft) *wire.Error {
 	for _, id := range t.s.Astray(c.Limit) {
 		e := t.s.Effect(id)
@@ -156,9 +157,11 @@ const Never events.Instant = math.MaxInt64
 
 // Recognized returns the time until which an operation's service deduplicates requests from the
 // missing history. After that time the operation accepts no new effects, because the service could
-// repeat one. The result is the start of the gap if the service guarantees nothing or the
-// operation has business keys, which the gap has lost. It is [Never] if there is no gap or the
-// owner has allowed the operation.
+// execute a request twice.
+//
+// The result is the start of the gap if the service guarantees no deduplication, or if the
+// operation has business keys, because the keys acquired during the gap are lost. The result is
+// [Never] if there is no gap or the owner has allowed the operation.
 func (s *State) Recognized(c *operation.Contract) events.Instant {
 	return s.head.Gap.deduplicatedUntil(c, Never)
 }

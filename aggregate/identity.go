@@ -18,9 +18,9 @@ type Tenure struct {
 	At     events.Instant  `json:"at"` // ledger time of the change
 }
 
-// sameUser finds the first tenure of the name that matches the predicate, and reports whether it
-// belongs to the name's current user. If no tenure matches, it returns true, because the name has
-// not changed hands since.
+// sameUser finds the name's first tenure that matches the predicate, and reports whether that
+// tenure belongs to the name's current user. If no tenure matches, the name has not been
+// reassigned, so it returns true.
 func (s *State) sameUser(name events.Actor, past func(Tenure) bool) bool {
 	former := s.rules.former[name]
 	i := slices.IndexFunc(former, past)

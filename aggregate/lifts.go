@@ -10,29 +10,31 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Some of the owner's controls make an effect wait for an approval even if the policy allows it.
-// The statement that the approver signs names what it lifts, and the permit records that. The
-// controls are checked three times: when the effect is prepared, at the approval, and at admission.
-// Only the last check is atomic with the admission. It refuses whatever the permit does not lift,
-// because an effect has only one permit.
+// Some of the owner's controls, such as soft limits and business keys, make an effect wait for an
+// approval even if the policy allows the effect. The approver's signed statement lists the controls
+// that the approval lifts (overrides), and the permit records them. The controls are checked when
+// the effect is prepared, approved and admitted. Only the last check is atomic with the admission.
+// That check refuses an effect that violates a control which its permit does not lift, because an
+// effect gets only one permit.
 
-// A passage is the decision of the owner's controls about a new effect that the policy does not
-// deny.
-type passage struct {
-	refusal events.Reason // if set, the effect ends
-	waits   bool          // the effect needs an approval, whatever the policy allows
+// A gateResult is the result of applying the owner's controls to a new effect that the policy does
+// not deny.
+type gateResult struct {
+	refusal events.Reason // if set, the effect is refused for this reason
+	waits   bool          // the effect needs an approval even if the policy allows it
 }
 
 // gate applies the owner's controls to a new effect.
-func (t *draft) gate(e *Effect, producer events.User) passage {
+func (t *draft) gate(e *Effect, producer events.User) gateResult {
 	if len(t.s.otherHolders(e, t.in.At)) == 0 {
-		return passage{waits: len(t.s.liftableLimits(e, t.in.At)) > 0}
+		return gateResult{waits: len(t.s.liftableLimits(e, t.in.At)) > 0}
 	}
-	// The contract's declaration suffices to ask a person, unless a policy forbids that.
+	// If the contract allows duplicates, the effect may wait for approval unless a policy
+	// explicitly forbids requesting one.
 	if asked, _ := t.s.requestApproval(e, producer); !t.s.allowsDuplicates(e) || !asked.Allow && len(asked.Determining) > 0 {
-		return passage{refusal: events.ReasonDuplicate}
+		return gateResult{refusal: events.ReasonDuplicate}
 	}
-	return passage{waits: true}
+	return gateResult{waits: true}
 }
 
 // requestApproval evaluates the policy for the action request_approval.
@@ -41,7 +43,7 @@ func (s *State) requestApproval(e *Effect, producer events.User) (policy.Decisio
 	return s.authorize(policy.ActionRequestApproval, producer, contract, s.policyContext(e, contract))
 }
 
-// liftsFor returns what an approval of e must lift at the given time.
+// liftsFor returns the controls that an approval of e must override at the given time.
 func (s *State) liftsFor(e *Effect, at events.Instant) (needed events.Lifts) {
 	if others := s.otherHolders(e, at); len(others) > 0 && s.allowsDuplicates(e) {
 		needed.DuplicateOf = others[0].EffectID
@@ -50,7 +52,7 @@ func (s *State) liftsFor(e *Effect, at events.Instant) (needed events.Lifts) {
 	return needed
 }
 
-// lifted returns what the effect's permit lifts.
+// lifted returns the controls that the effect's permit overrides.
 func (e *Effect) lifted() events.Lifts {
 	if e.Permit == nil {
 		return events.Lifts{}
@@ -58,7 +60,8 @@ func (e *Effect) lifted() events.Lifts {
 	return e.Permit.Authorization.Lifts.OrZero()
 }
 
-// isLiftable reports whether a statement about e may contain its lifts at all.
+// isLiftable reports whether the controls that the signed statement overrides can be overridden for
+// e.
 func (s *State) isLiftable(e *Effect, signed policy.Statement) bool {
 	if signed.Lifts == nil {
 		return true
@@ -74,8 +77,9 @@ func (s *State) isLiftable(e *Effect, signed policy.Statement) bool {
 	return s.Format() >= 3 && signed.Decision == policy.DecisionApprove
 }
 
-// checkLifts applies the owner's controls to an approval of e. It ends a duplicate that no approval
-// can allow. If the statement lifts too little, the effect keeps waiting.
+// checkLifts applies the owner's controls to an approval of e. It ends e if e is a duplicate that
+// no approval can allow. If the statement does not override every control that blocks e, the effect
+// keeps waiting.
 func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
 	if !t.s.allowsDuplicates(e) && t.s.isUnapprovedDuplicate(e, t.in.At) {
 		t.end(e, events.SystemActor, events.ReasonDuplicate)

@@ -121,8 +121,9 @@ func checkHolderTenants(want events.Tenant, holders []events.Actor) *wire.Error 
 	return nil
 }
 
-// capsFor returns the caps that a parent, which may be nil, puts on a child. For an existing child
-// they are those of the time when it was opened, so that a repeated request still matches it.
+// capsFor returns the caps that a parent, which may be nil, imposes on a child task. For an
+// existing child, it returns the caps that applied when the child was opened, so that a repeated
+// request still matches the child.
 func capsFor(parent, child *Task) *ChildCaps {
 	switch {
 	case parent == nil:
@@ -135,7 +136,7 @@ func capsFor(parent, child *Task) *ChildCaps {
 	return &ChildCaps{parent.Amended.Original.ExpiresAt, parent.Amended.Original.Budgets[UnitEffects]}
 }
 
-// wasOpenedAs reports whether o repeats the terms with which the task was opened.
+// wasOpenedAs reports whether o has the same terms that the task was originally opened with.
 func (t *Task) wasOpenedAs(o *events.TaskOpened) bool {
 	was := t.original()
 	same := was.ExpiresAt == o.ExpiresAt

@@ -67,7 +67,7 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// Signs reports whether a role signs statements.
+// Signs reports whether users with the role sign statements.
 func Signs(r events.Role) bool { return r == events.RoleApprover || r == events.RoleOperator }
 
 // decide removes a user's passkey, for example after the device is lost.

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// MaxPauses is the number of pauses in a tenant at which no further task or principal can be
-// paused. An operation and the whole tenant can always be paused.
+// MaxPauses is the maximum number of pauses in a tenant. It restricts only pauses of tasks and
+// principals, so an operation or the whole tenant can always be paused.
 const MaxPauses = 256
 
 // Pause stops new requests, claims and resubmissions in a scope of the caller's tenant.
@@ -86,7 +86,8 @@ func (k pauseKey) subject(actor events.Actor) subject {
 	return subject{tenant: k.tenant, actor: actor, operation: k.scope.Operation, task: k.scope.TaskID}
 }
 
-// checkScopeExists refuses a misspelled name, because its pause would stop nothing.
+// checkScopeExists refuses a scope that does not exist, because a pause with a misspelled name
+// would silently have no effect.
 func (s *State) checkScopeExists(k pauseKey) *wire.Error {
 	switch scope := k.scope; {
 	case scope.Operation != "" && len(s.rules.versions[scope.Operation]) == 0:
@@ -133,7 +134,7 @@ func pausedError(p *wire.Pause) *wire.Error {
 
 func describePause(p *wire.Pause) string { return p.Describe() + " is paused: " + p.Reason }
 
-// showPause marks an admitted effect that waits for a resume.
+// showPause adds the pause to the view of an admitted effect that is blocked by a pause.
 func (s *State) showPause(e *Effect, v *wire.Effect) {
 	if e.State != wire.StateAdmitted {
 		return
@@ -161,7 +162,7 @@ func (s *State) Pauses(tenant events.Tenant) []wire.Pause {
 }
 
 // PausesSeenBy returns the pauses of the caller's tenant, oldest first. For a producer or an
-// executor, it omits those of other principals and of tasks that the caller may not read.
+// executor, it omits the pauses of other principals and of tasks that the caller may not read.
 func (s *State) PausesSeenBy(c Caller) []wire.Pause {
 	all := s.Pauses(c.Tenant)
 	if role := s.rules.users[c.Actor()].Role; role != events.RoleProducer && role != events.RoleExecutor {
@@ -172,7 +173,8 @@ func (s *State) PausesSeenBy(c Caller) []wire.Pause {
 	})
 }
 
-// PausedBacklog counts the admitted effects of a tenant that wait for a resume, by operation.
+// PausedBacklog returns, for each operation, the number of a tenant's admitted effects that are
+// blocked by a pause.
 func (s *State) PausedBacklog(tenant events.Tenant) (all []wire.Held) {
 	if len(s.rules.pauses) == 0 {
 		return nil
@@ -190,14 +192,15 @@ func (s *State) PausedBacklog(tenant events.Tenant) (all []wire.Held) {
 	return all
 }
 
-// pause folds a pause.
+// pause applies a Paused event to the state.
 func (s *State) pause(ev *events.Event, d events.Paused) {
 	scope := wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}
 	s.setRules(s.rules.withPauses(wire.Pause{Tenant: ev.Tenant, PauseScope: scope, Reason: d.Reason, By: ev.Actor, Since: ev.Time,
 		AfterUnknown: d.AfterUnknown}))
 }
 
-// resume folds a resume. Resuming an operation also restarts its count of unknown outcomes.
+// resume applies a Resumed event to the state. Resuming an operation also resets its count of
+// unknown outcomes.
 func (s *State) resume(ev *events.Event, d events.Resumed) {
 	n := s.rules.withPauses()
 	delete(n.pauses, pauseKey{ev.Tenant, wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}})
@@ -205,7 +208,8 @@ func (s *State) resume(ev *events.Event, d events.Resumed) {
 	s.head.resetUnknowns(ev.Tenant, ev.Operation)
 }
 
-// withPauses returns rules with a private copy of the pauses, to which it adds the given ones.
+// withPauses returns a copy of the rules that has its own map of pauses, including the added
+// pauses.
 func (l *rules) withPauses(added ...wire.Pause) *rules {
 	n := *l
 	n.pauses = make(map[pauseKey]*wire.Pause, len(l.pauses)+len(added))

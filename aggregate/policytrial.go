@@ -52,8 +52,9 @@ const deny = "deny"
 
 func denyVerdict() wire.Verdict { return wire.Verdict{Decision: deny, Determining: []string{}} }
 
-// mergeVerdict adds the decision for the next action to v. The first allowed action becomes the
-// verdict. Until then, v keeps the first policies that forbid an action.
+// mergeVerdict merges the policy's decision about one action into v. The first allowed action
+// becomes the verdict. While no action is allowed, v lists the policies that forbade the first
+// forbidden action.
 func mergeVerdict(v *wire.Verdict, action string, d policy.Decision) {
 	switch {
 	case v.Decision != deny:

@@ -11,7 +11,7 @@ import (
 type Polling struct {
 	Next  events.Instant `json:"next"`
 	Until events.Instant `json:"until"`
-	Polls int            `json:"polls,omitzero"` // started so far
+	Polls int            `json:"polls,omitzero"` // number of polls started so far
 }
 
 // maxPollDelay is the longest time between two polls.

@@ -259,7 +259,8 @@ func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Pre
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
 	t.verdict = c.evaluatePolicy(t.s, user, about, t.s.contract(&p.Binding).Contract)
 	permit, approvalRequest := t.policyPermit(about, chain, c.Credential), t.verdict.approvalRequest
-	ends := events.ReasonPolicyDenied // the reason, if there is neither a permit nor a request
+	// the refusal reason, used if the effect gets neither a permit nor an approval request
+	ends := events.ReasonPolicyDenied
 	if permit != nil || approvalRequest != nil {
 		if passage := t.gate(about, user); passage.refusal != "" {
 			permit, approvalRequest, ends = nil, nil, passage.refusal

@@ -10,18 +10,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An Approval is a recorded signature after which the effect still needed other approvers.
+// An Approval is one approver's recorded signature for an effect that needed further approvals at
+// the time.
 type Approval struct {
 	Approver        events.Actor  `json:"approver"`
 	UserID          string        `json:"user_id"`
 	PublicKey       string        `json:"public_key"`
 	Passkey         bool          `json:"passkey,omitzero"`
 	StatementSHA256 events.Digest `json:"statement_sha256"`
-	Lifts           *events.Lifts `json:"lifts,omitzero"` // as in the statement
+	// the controls that the statement overrides
+	Lifts *events.Lifts `json:"lifts,omitzero"`
 }
 
-// addApproval folds an approval. It replaces an earlier one by the same user, which had lost its
-// validity.
+// addApproval applies an Approved event to the effect. It replaces any earlier approval by the same
+// user, which must have become invalid.
 func (e *Effect) addApproval(by events.Actor, d events.Approved) {
 	others := slices.DeleteFunc(slices.Clone(e.Approvals), func(a Approval) bool { return a.UserID == d.UserID })
 	signed, _ := policy.ParseStatement(d.Statement) // an invalid statement lifts nothing
@@ -55,7 +57,8 @@ type ballot struct {
 	signers   []events.User // the user of each approval; distinct by identity
 }
 
-// ballot returns the ballot of an effect at the given time, without the approval in its permit.
+// ballot returns the ballot of an effect at the given time. The ballot excludes the final approval,
+// which is stored in the permit.
 func (s *State) ballot(e *Effect, at events.Instant) ballot {
 	if e.Permit != nil || len(e.Approvals) == 0 {
 		return s.ballotLifting(e, at, e.lifted())
@@ -63,8 +66,9 @@ func (s *State) ballot(e *Effect, at events.Instant) ballot {
 	return s.ballotLifting(e, at, s.liftsFor(e, at))
 }
 
-// ballotLifting returns the ballot for a permit that lifts the given controls. An approval counts
-// only if its statement names them all, because its approver was not shown the others.
+// ballotLifting returns the ballot for a permit that overrides the given controls. An approval
+// counts only if its statement lists all of those controls, because an approver cannot consent to
+// an override that was not shown.
 func (s *State) ballotLifting(e *Effect, at events.Instant, lifts events.Lifts) ballot {
 	b := ballot{quorums: s.quorums(e)}
 	for _, a := range e.Approvals {
@@ -96,8 +100,8 @@ func (b ballot) count(q policy.Quorum) (n int) {
 	return n
 }
 
-// isCompleteWith reports whether every quorum is met once u has approved too. A user who has signed
-// before counts once.
+// isCompleteWith reports whether every quorum would be met if u also approved. If u has already
+// signed, u is counted only once.
 func (b ballot) isCompleteWith(u events.User) bool {
 	if !b.hasSigned(u) {
 		b.signers = append(slices.Clip(b.signers), u)
@@ -105,12 +109,13 @@ func (b ballot) isCompleteWith(u events.User) bool {
 	return !slices.ContainsFunc(b.quorums, func(q policy.Quorum) bool { return b.count(q) < q.Count })
 }
 
-// waitsForOthers reports whether u has approved, and signing again would not issue the permit.
-// Signing again does issue it if the quorums have been lowered since.
+// waitsForOthers reports whether u has already approved and the effect still needs other approvers.
+// It returns false if the quorums have since been lowered so far that signing again would issue the
+// permit.
 func (b ballot) waitsForOthers(u events.User) bool { return b.hasSigned(u) && !b.isCompleteWith(u) }
 
-// needed returns the valid approvals plus the missing ones. It assumes that no future approver is
-// in two of the groups.
+// needed returns the total number of approvals that the effect needs, including the valid approvals
+// so far. It assumes that each future approver belongs to only one of the groups.
 func (b ballot) needed() int {
 	missing := map[string]int{}
 	for _, q := range b.quorums {
@@ -125,8 +130,8 @@ func (b ballot) needed() int {
 	return len(b.signers) + max(inGroups, missing[""], 1)
 }
 
-// digestsBesides returns the statement digests of the approvals by users other than u.
-func (b ballot) digestsBesides(u events.User) (all []events.Digest) {
+// digestsExcept returns the statement digests of the approvals by users other than u.
+func (b ballot) digestsExcept(u events.User) (all []events.Digest) {
 	for _, a := range b.approvals {
 		if a.UserID != u.Identity() {
 			all = append(all, a.StatementSHA256)
@@ -172,7 +177,8 @@ func (t *draft) recordApproval(e *Effect, c Approve, u events.User, b ballot) {
 	}
 }
 
-// showApprovals adds to an effect's permit who has signed, and who still can.
+// showApprovals adds the users who have approved an effect, and the users who still can, to the
+// view of its permit.
 func (s *State) showApprovals(e *Effect, p *wire.Permit, at events.Instant) {
 	var signed []events.Actor
 	switch {

@@ -8,8 +8,9 @@ func (s *State) isRead(e *Effect) bool {
 	return op != nil && op.Contract.ReadOnly
 }
 
-// endRead settles a claimed read whose send proved nothing. The contract proves no_effect, and the
-// reason records why there is no other outcome.
+// endRead settles a claimed read-only effect whose send was inconclusive. The outcome is no_effect,
+// because the contract states that the operation changes nothing. The reason records why the send
+// was inconclusive.
 func (t *draft) endRead(e *Effect, why events.Reason, evidence events.Evidence, auditIncomplete bool) {
 	t.prove(e, events.SystemActor, Result{Outcome: events.OutcomeNoEffect, Reason: why, Evidence: evidence},
 		settleOptions{auditIncomplete: auditIncomplete})

@@ -32,7 +32,7 @@ const (
 	// KindTotal and KindTally can be derived from the log, but not from the other records
 	KindTotal Kind = 's'
 	KindTally Kind = 'y'
-	// KindCounter is the use of one limit of a task.
+	// KindCounter records the usage of one limit of a task.
 	KindCounter Kind = 'm'
 )
 

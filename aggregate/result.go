@@ -24,9 +24,9 @@ type Result struct {
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 }
 
-// In returns the result without the fields that the given log format cannot store. A report of
-// processes that are still running is always kept, so that an older reader rejects the result
-// instead of ignoring them.
+// In returns the result without the fields that the given log format cannot store. Evidence that
+// processes are still running is always kept, so that an older reader rejects the result instead of
+// overlooking those processes.
 func (r Result) In(format int) Result {
 	if format < 2 && r.isQuiescent() {
 		r.Evidence.Cleanup = nil
@@ -40,8 +40,9 @@ func (r Result) In(format int) Result {
 	return r
 }
 
-// isEmbeddable reports whether a result is canonical JSON that stays within [events.MaxDepth]
-// inside any message. Readers refuse a deeper message, and would lose the outcome with the result.
+// isEmbeddable reports whether a result is canonical JSON that can be embedded in any message
+// without exceeding [events.MaxDepth]. Readers reject a more deeply nested message, so they would
+// lose the outcome along with the result.
 func isEmbeddable(result events.Raw) bool {
 	if len(result) == 0 {
 		return true
@@ -52,10 +53,11 @@ func isEmbeddable(result events.Raw) bool {
 	return err == nil && string(canonical) == nested
 }
 
-// isQuiescent reports whether no request or process of the send can still act.
+// isQuiescent reports whether every request and process that the send started has finished.
 func (r Result) isQuiescent() bool { return r.Evidence.Cleanup == nil || r.Evidence.Cleanup.Over }
 
-// NotSent is the error for a request of which provably no byte was sent.
+// NotSent is the error for a request that is known to have failed before any of its bytes were
+// sent.
 type NotSent string
 
 func (e NotSent) Error() string { return string(e) }

@@ -27,7 +27,7 @@ func (s *State) step(c *Causal) step {
 	first := c
 	if c.Retry != nil {
 		if first = s.Causal(c.Tenant, c.RunID, c.Retry.FirstCausalID); first == nil {
-			return step{c} // the read failed, which Unread reports
+			return step{c} // reading the record failed; State.Unread reports the error
 		}
 	}
 	all := step{first}
@@ -97,7 +97,8 @@ func (s *State) isRetryable(p step, e *Effect, at events.Instant) bool {
 	if p.latest().EffectID != e.ID || len(p) == events.MaxStepAttempts || !s.endedRetryably(e, at) {
 		return false
 	}
-	// Retries never cross a gap, so if e was prepared before the gap, so was the whole step.
+	// A step is never retried across a gap, so if e was prepared before the gap, all earlier
+	// attempts were too.
 	if gap := s.head.Gap; gap != nil && e.PreparedIn.Less(gap.Position) {
 		return false
 	}

@@ -25,7 +25,8 @@ type rules struct {
 	digest   events.Digest // digest of the policy text
 	text     string
 	policy   *policy.Policy
-	// The policy has @approvals or @approvers, and was logged in a format that enforces them.
+	// hasQuorums is true if the policy has @approvals or @approvers, and was logged in a format
+	// that enforces those annotations.
 	hasQuorums bool
 }
 
@@ -153,7 +154,7 @@ func (s *State) authorize(action string, who events.User, o *operation.Contract,
 }
 
 // MayAsk reports whether the policy could let a producer commit, or request approval for, some
-// effect of an operation. A false result holds for every payload.
+// effect of an operation. If it returns false, the policy denies the operation for every payload.
 func (s *State) MayAsk(who events.User, o *Operation) bool {
 	k := o.Contract
 	if s.Format() < 2 { // format 1 uses plain Cedar, which skips policies that fail to evaluate

@@ -70,7 +70,7 @@ func (s *State) Evict(to Snapshot, limit int) {
 		s.causal.Delete(causalKey(c.Tenant, c.RunID, c.CausalID))
 	}
 	s.evictKeys(seq)
-	// keep an active run for one more round, since its next step would reload it
+	// keep an active run until the next eviction, because its next step would reload it
 	idleSince := s.evicted
 	if limit == 0 {
 		idleSince = seq

@@ -9,9 +9,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ChargedAt returns the time at which reports count an effect. That is the time of its admission
-// or, if only another copy of the ledger can have admitted it, the time at which it was prepared.
-// It is zero for an effect that has never been able to cost anything, and never changes after that.
+// ChargedAt returns the time at which reports count an effect's cost. That is the time of its
+// admission or, if only another copy of the ledger can have admitted it, the time at which it was
+// prepared. The result is zero until the effect can incur a cost. Once it is nonzero, it never
+// changes.
 func (e *Effect) ChargedAt() events.Instant {
 	switch {
 	case e.Admission != nil:
@@ -46,8 +47,9 @@ func (e *Effect) Spending() (all []wire.Spending) {
 	return all
 }
 
-// Observable returns which effects of an operation's version [State.MaySee] allows for an operator
-// or auditor. If task is not empty, it considers only the effects of exactly that task.
+// Observable reports which effects of an operation version an operator or auditor may read
+// according to [State.MaySee]. If task is not empty, it considers only the effects of exactly that
+// task.
 func (s *State) Observable(who events.User, name events.OperationName, version int64, task events.TaskID) policy.Coverage {
 	op := s.Operation(name, version)
 	if op == nil {

@@ -81,8 +81,8 @@ type Head struct {
 	LiveBytes   int64 `json:"live_bytes"` // encoded size of the live effects' events
 	// Failing contains the operations whose last send failed; see [Head.FailingAt].
 	Failing map[events.OperationName]Failing `json:"failing,omitempty"`
-	// Unknowns counts the consecutive unknown outcomes toward pause_after_unknown, by
-	// "tenant/operation".
+	// Unknowns maps "tenant/operation" to the number of consecutive unknown outcomes, which is
+	// compared with the contract's pause_after_unknown.
 	Unknowns map[string]int64 `json:"unknowns,omitempty"`
 	// Last is the position of the last event, which replies report.
 	Last events.Position `json:"last"`

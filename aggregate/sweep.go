@@ -115,7 +115,8 @@ func (t *draft) expire(e *Effect) {
 }
 
 // interrupt ends an abandoned attempt as inconclusive. An interrupted query does not count toward
-// the limit. An interrupted resubmission does, because it may have been sent.
+// the attempt limit. An interrupted resubmission does count, because its request may have been
+// sent.
 func (t *draft) interrupt(e *Effect, why string) {
 	a := e.Running()
 	t.emitFor(e, events.SystemActor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptInconclusive,

@@ -46,7 +46,8 @@ type Task struct {
 	changed uint64 // sequence number of the last change
 }
 
-// ChildCaps are the terms of a parent that shape a request for a child.
+// ChildCaps are the terms of a parent task that cap the expiry and the default budget of a new
+// child task.
 type ChildCaps struct {
 	ExpiresAt events.Instant `json:"expires_at"`
 	Effects   int64          `json:"effects"`

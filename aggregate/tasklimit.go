@@ -14,8 +14,9 @@ import (
 // An excess is a limit that admitting an effect would exceed.
 type excess struct {
 	wire.LimitStatus
-	want   int64
-	fitsAt events.Instant // when the effect will fit; zero if waiting alone is not enough
+	want int64
+	// when the effect will be within the limit; zero if waiting alone is not enough
+	fitsAt events.Instant
 }
 
 // excesses returns the limits of a task and its ancestors that admitting an effect would exceed. A
@@ -44,7 +45,7 @@ func (s *State) exceededLimits(e *Effect, at events.Instant) (all []wire.LimitSt
 	return all
 }
 
-// liftableLimits returns the soft limits that an effect would exceed. It returns none if the policy
+// liftableLimits returns the soft limits that an effect would exceed. It returns nil if the policy
 // does not let the producer request approval, because such an effect is refused at admission.
 func (s *State) liftableLimits(e *Effect, at events.Instant) (all []events.LiftedLimit) {
 	for _, l := range s.exceededLimits(e, at) {
@@ -64,7 +65,8 @@ func (s *State) mayRequestApproval(e *Effect) bool {
 	return asked.Allow
 }
 
-// limitReason tells an approver which limits an effect exceeds, or returns "".
+// limitReason returns a message for approvers that lists the limits which an effect exceeds, or ""
+// if there are none.
 func limitReason(p *wire.Pending) string {
 	var reasons []string
 	for _, l := range p.Limits {
@@ -85,9 +87,9 @@ func limitName(l *wire.LimitStatus) string {
 	return fmt.Sprintf("the %s %s of task %s", kind, l.TaskLimit, l.TaskID)
 }
 
-// checkLimits refuses an effect that would exceed a limit that its permit does not lift (A12). Of
-// several, it reports the one that delays the effect longest, so that a retry after the reported
-// delay can succeed.
+// checkLimits refuses an effect that would exceed a limit that its permit does not override (A12).
+// If several limits would be exceeded, it reports the limit that delays the effect longest, so that
+// a retry after the reported delay can succeed.
 func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
 	all := slices.DeleteFunc(t.s.excesses(e, chain, t.in.At), func(x excess) bool { return e.lifted().HasLimit(x.TaskID, x.TaskLimit) })
 	if len(all) == 0 {
@@ -121,7 +123,7 @@ func (x *excess) refusal(at events.Instant) *wire.Error {
 	return refusal
 }
 
-// limitStatus describes a limit, with the use that c records unless c is nil.
+// limitStatus describes a limit. If c is not nil, the status includes the usage recorded in c.
 func limitStatus(task *Task, l *Limit, c *counter, at events.Instant) wire.LimitStatus {
 	status := wire.LimitStatus{TaskLimit: l.TaskLimit, TaskID: task.ID}
 	if c == nil {
@@ -137,8 +139,9 @@ func limitStatus(task *Task, l *Limit, c *counter, at events.Instant) wire.Limit
 	return status
 }
 
-// LimitStatuses returns a task's own limits at an instant. A limit per resource or principal has a
-// use only if the scope selects one.
+// LimitStatuses returns the status of a task's own limits at the given time. For a limit per
+// resource or principal, the status includes the usage only if the scope specifies a resource or
+// principal.
 func (s *State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all []wire.LimitStatus) {
 	for i := range task.Limits {
 		l := &task.Limits[i]
@@ -152,7 +155,7 @@ func (s *State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all
 	return all
 }
 
-// limitTerms returns the task's limits as requests and events specify them.
+// limitTerms returns the task's limits in the form used by requests and events.
 func (t *Task) limitTerms() (terms []events.TaskLimit) {
 	for _, l := range t.Limits {
 		terms = append(terms, l.TaskLimit)
@@ -160,8 +163,8 @@ func (t *Task) limitTerms() (terms []events.TaskLimit) {
 	return terms
 }
 
-// setLimits replaces the task's limits as of its current revision, and returns the new ones among
-// them.
+// setLimits replaces the task's limits at its current revision, and returns the limits that were
+// added.
 func (t *Task) setLimits(terms []events.TaskLimit) (added []Limit) {
 	before := t.Limits
 	t.Limits = nil

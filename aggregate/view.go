@@ -111,7 +111,7 @@ func (s *State) CollectedView(c *Causal) *wire.Effect {
 // TaskView returns the reply for a task at the time of the last entry.
 func (s *State) TaskView(t *Task) *wire.Task { return s.TaskViewAt(t, s.head.Time, LimitScope{}) }
 
-// ScopeOf returns the scope in which a caller sees limits by default. A producer sees its own use.
+// ScopeOf returns the default scope in which a caller sees limits. A producer sees its own usage.
 func (s *State) ScopeOf(c Caller) LimitScope {
 	if user, _ := s.User(c.Actor()); user.Role == events.RoleProducer {
 		return LimitScope{Principal: c.Principal}
@@ -119,7 +119,8 @@ func (s *State) ScopeOf(c Caller) LimitScope {
 	return LimitScope{}
 }
 
-// TaskViewAt returns the reply for a task, with the use of its limits at the given ledger time.
+// TaskViewAt returns the reply for a task, including the usage of its limits at the given ledger
+// time.
 func (s *State) TaskViewAt(t *Task, at events.Instant, of LimitScope) *wire.Task {
 	v := &wire.Task{TaskID: t.ID, Parent: t.Parent, Holders: s.holders(t), ExpiresAt: t.ExpiresAt, Closed: t.Closed, Exposure: t.Exposure, Require: t.Require,
 		Budgets: map[events.Unit]wire.Budget{}, Revision: t.Revision(), Limits: s.LimitStatuses(t, at, of), Position: s.head.Last}

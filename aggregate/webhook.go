@@ -11,8 +11,9 @@ import (
 // SourceWebhook is the source of evidence that a service has sent by webhook.
 const SourceWebhook = "webhook"
 
-// ReportWebhook carries the result that a verified webhook proves about an effect. Webhooks are
-// repeated and reordered, so a result that adds nothing is a repeat and leaves no event.
+// ReportWebhook carries the result that a verified webhook proves about an effect. Services
+// redeliver and reorder webhooks, so a result with no new information is treated as a repeat and
+// emits no event.
 type ReportWebhook struct {
 	EffectID events.EffectID
 	Result   Result
@@ -32,7 +33,8 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 	switch {
 	case r.Outcome == events.OutcomeUnknown:
 	case e.State == wire.StateDispatched && !r.isFinal():
-		// The response may report what became of the job, which must not count as a contradiction.
+		// Wait for the send to finish, because its response may also report the job's status, which
+		// must not count as a contradiction.
 		return wire.NewError(wire.LedgerUnavailable, "the effect is still being sent; deliver the webhook again")
 	case e.State != wire.StateSettled:
 		t.prove(e, events.SystemActor, r, settleOptions{})
@@ -50,14 +52,15 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 // history.
 func (e *Effect) MayHaveBeenSent() bool { return e.Claim != nil || e.Unknown != nil }
 
-// isOvertakenAcceptance reports whether r is the acceptance of a job whose end is already recorded,
-// and one of the two came by webhook. Webhooks are not ordered, so that is not a contradiction.
+// isOvertakenAcceptance reports whether r is the acceptance of a job whose final result is already
+// recorded, and either result arrived by webhook. Webhooks can arrive out of order, so such an
+// acceptance is not a contradiction.
 func (e *Effect) isOvertakenAcceptance(r Result) bool {
 	return r.Means == events.MeansAccepted && e.Settled.Outcome != events.OutcomeNoEffect &&
 		(r.Evidence.Source == SourceWebhook || e.Settled.Evidence.Source == SourceWebhook)
 }
 
-// referenceRow returns the id of the [KindReference] row of an effect, or "" if it has none.
+// referenceRow returns the id of the effect's [KindReference] row, or "" if the effect has none.
 func (e *Effect) referenceRow() string {
 	if !e.FoundByReference || e.ProviderRef() == "" {
 		return ""

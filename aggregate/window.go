@@ -17,7 +17,8 @@ func countsUntil(w events.Window, zone *events.Zone, admitted events.Instant) ev
 	}
 	offsets := offsetsFrom(zone, admitted)
 	next := nextWallBoundary(w, admitted.Add(offsetOf(offsets[0])).Time())
-	if w == events.WindowHour { // an hour that the clock repeats is two windows
+	// an hour that repeats when the clock is set back counts as two windows
+	if w == events.WindowHour {
 		return next.Add(-offsetOf(offsets[0]))
 	}
 	// The period ends when the clock first shows the boundary, or jumps past it.

@@ -52,7 +52,8 @@ func (a *Audit) checkTaskAmended(ev *events.Event, d events.TaskAmended) {
 	}
 }
 
-// setHolders replaces the holders of a task. A name that is listed again goes to its current user.
+// setHolders replaces the holders of a task. Each listed name refers to its current user, even if
+// the name was already a holder.
 func (a *Audit) setHolders(tenant events.Tenant, t *task, holders []events.Actor) {
 	if t.Granted == nil {
 		t.Granted = map[events.Actor]events.Position{}
@@ -74,7 +75,8 @@ func (a *Audit) setHolders(tenant events.Tenant, t *task, holders []events.Actor
 	}
 }
 
-// isRemovedAfter reports whether a task or one of its ancestors lost a holder after a position.
+// isRemovedAfter reports whether the name was removed from the holders of a task or of any ancestor
+// after the given log position.
 func (a *Audit) isRemovedAfter(t *task, name events.Actor, pos events.Position) bool {
 	_, ancestors := a.books.chain(t.Tenant, t.Parent)
 	return pos.Less(t.Removed[name]) || slices.ContainsFunc(ancestors, func(t *task) bool { return pos.Less(t.Removed[name]) })

@@ -32,14 +32,15 @@ type task struct {
 	Beyond  events.Amounts     `json:"beyond,omitzero"`
 	Require []events.Guarantee `json:"require,omitempty"`
 
-	Tenant  events.Tenant       `json:"tenant"`
-	Limits  []limit             `json:"limits,omitempty"`
-	Offsets []events.ZoneOffset `json:"offsets,omitempty"` // of the time zone; none for UTC
+	Tenant events.Tenant `json:"tenant"`
+	Limits []limit       `json:"limits,omitempty"`
+	// offsets of the task's time zone; empty for UTC
+	Offsets []events.ZoneOffset `json:"offsets,omitempty"`
 
 	Amendments int64           `json:"amendments,omitzero"`
 	Locked     bool            `json:"locked,omitzero"` // an operator has amended the task
 	Opened     events.Position `json:"opened"`
-	// where an amendment last added or removed each holder
+	// log positions at which an amendment last added or removed each holder
 	Granted map[events.Actor]events.Position `json:"granted,omitempty"`
 	Removed map[events.Actor]events.Position `json:"removed,omitempty"`
 }

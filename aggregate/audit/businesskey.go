@@ -10,14 +10,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// keyRecord is the audit's record of one business key, by the effects that have not released it.
+// keyRecord is the audit's record of the effects that currently hold one business key.
 type keyRecord struct {
 	Holds map[events.EffectID]keyHold `json:"holds,omitempty"`
 }
 
 // A keyHold is one effect's hold on a business key.
 type keyHold struct {
-	Until events.Instant `json:"until,omitzero"` // zero if the hold has no end
+	Until events.Instant `json:"until,omitzero"` // zero if the hold never expires
 	// position of the effect's latest contradiction
 	Contradicted events.Position `json:"contradicted,omitzero"`
 }
@@ -27,7 +27,8 @@ func (e *effectRecord) keyName() string {
 	return string(e.Tenant) + "\x00" + string(b.Operation) + "\x00" + b.BusinessKey
 }
 
-// uniqueOf returns the declaration in an effect's contract, or the zero value if there is none.
+// uniqueOf returns the business key declaration of an effect's contract, or the zero value if there
+// is none.
 func (a *Audit) uniqueOf(e *effectRecord) operation.Unique {
 	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && c.Unique != nil {
 		return *c.Unique
@@ -47,8 +48,8 @@ func (a *Audit) checkBusinessKey(e *effectRecord, c *contract, payload operation
 	e.PreparedIn = a.at
 }
 
-// keyStatus reports whether another effect holds e's business key, whether the effect named is
-// one of them, and whether one of them was contradicted after e was prepared.
+// keyStatus reports whether other effects hold e's business key, whether the effect with the id
+// `named` is one of those holders, and whether any of them was contradicted after e was prepared.
 func (a *Audit) keyStatus(e *effectRecord, named events.EffectID) (held, byNamed, retaken bool) {
 	if e.Prepared.Binding.BusinessKey == "" {
 		return false, false, false
@@ -63,7 +64,7 @@ func (a *Audit) keyStatus(e *effectRecord, named events.EffectID) (held, byNamed
 	return held, byNamed, retaken
 }
 
-// approvedDuplicateOf returns the effect that e may duplicate by its permit, or "".
+// approvedDuplicateOf returns the effect that e's permit allows e to duplicate, or "".
 func (a *Audit) approvedDuplicateOf(e *effectRecord) events.EffectID {
 	if e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval || !a.uniqueOf(e).Approval {
 		return ""
@@ -126,8 +127,8 @@ func (a *Audit) updateHold(ev *events.Event, e *effectRecord) {
 	a.keys.markChanged(name, k)
 }
 
-// finalOutcome returns the outcome of an effect or of its job, and whether that outcome cost
-// nothing. The outcome is unknown until the effect is settled and its job has completed.
+// finalOutcome returns the outcome of an effect or of its accepted job, and reports whether the
+// cost was zero. The outcome is unknown until the effect is settled and its job has completed.
 func (e *effectRecord) finalOutcome() (outcome events.Outcome, free bool) {
 	switch {
 	case e.Completed != nil:
@@ -142,11 +143,13 @@ func (e *effectRecord) finalOutcome() (outcome events.Outcome, free bool) {
 	return e.Settled.Outcome, free
 }
 
-// checkLifts checks that a permit lifts exactly what its approver signed.
+// checkLifts checks that a permit overrides exactly the controls listed in the approver's signed
+// statement.
 func (a *Audit) checkLifts(p *events.Permit) {
 	var signed policy.Statement
 	if p.Statement != "" {
-		signed, _ = policy.ParseStatement(p.Statement) // the signature check reports an error
+		// the signature check reports an invalid statement
+		signed, _ = policy.ParseStatement(p.Statement)
 	}
 	if p.Authorization.Lifts != nil || signed.Lifts != nil {
 		a.check(ruleDigests, p.Authorization.Kind == events.AuthorizationApproval && reflect.DeepEqual(p.Authorization.Lifts, signed.Lifts),
