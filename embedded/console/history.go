@@ -203,7 +203,7 @@ func (v *visit) loadPast() bool {
 	if exact != at { // pin the time, so that a reload shows the same state
 		q := v.r.URL.Query()
 		q.Set("at", exact)
-		v.redirect(v.r.URL.Path + "?" + q.Encode())
+		v.redirect(samePage(v.r, q.Encode()))
 		return false
 	}
 	m := v.history.moment(at, func(m *moment) { m.point = point })

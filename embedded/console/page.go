@@ -154,7 +154,7 @@ func (p *page) At() string {
 func (p *page) Present() string {
 	q := p.r.URL.Query()
 	q.Del("at")
-	return (&url.URL{Path: p.r.URL.Path, RawQuery: q.Encode()}).String()
+	return samePage(p.r, q.Encode())
 }
 
 // A field is a query parameter.

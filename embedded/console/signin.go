@@ -2,7 +2,6 @@ package console
 
 import (
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -100,6 +99,5 @@ func isCrossSiteNavigation(r *http.Request) bool {
 
 // reloadSameSite makes the browser request the same page again from the console's origin.
 func (s *Console) reloadSameSite(w http.ResponseWriter, r *http.Request) {
-	here := (&url.URL{Path: r.URL.Path, RawQuery: r.URL.RawQuery}).String()
-	s.render(w, http.StatusOK, "reload", &page{Title: "One moment", Body: here})
+	s.render(w, http.StatusOK, "reload", &page{Title: "One moment", Body: samePage(r, r.URL.RawQuery)})
 }
