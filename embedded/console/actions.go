@@ -200,6 +200,9 @@ func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Er
 	return all, refusal
 }
 
+// errNotAttempted is the result for an effect that a bulk action did not reach within bulkTimeout.
+var errNotAttempted = wire.NewError(wire.LedgerUnavailable, "not attempted because the bulk action ran out of time; try again")
+
 // actOnAll applies an action to each effect, with bounded concurrency.
 func (v *visit) actOnAll(d *action, items []*wire.Effect, form url.Values) []actionResult {
 	results := make([]actionResult, len(items))
@@ -210,7 +213,7 @@ func (v *visit) actOnAll(d *action, items []*wire.Effect, form url.Values) []act
 		sem <- struct{}{}
 		if time.Since(began) > bulkTimeout {
 			<-sem
-			results[i] = actionResult{Effect: x, Refusal: wire.NewError(wire.LedgerUnavailable, "not attempted because the bulk action ran out of time; try again")}
+			results[i] = actionResult{Effect: x, Refusal: errNotAttempted}
 			continue
 		}
 		all.Go(func() {

@@ -105,7 +105,13 @@ func badgeOf(x *wire.Effect) badge {
 	return badge{"over", "", string(x.State)}
 }
 
+// contradictedBadge replaces an outcome that later evidence disagrees with, because neither is proven.
+var contradictedBadge = badge{"bad", "!", "contradicted"}
+
 func outcomeBadge(x *wire.Effect) badge {
+	if len(x.Contradicted) > 0 {
+		return contradictedBadge
+	}
 	outcome := x.Outcome
 	if x.Completion != nil {
 		outcome = x.Completion.Outcome
@@ -194,13 +200,19 @@ func money(units words.Units, a events.Amounts) string {
 	return strings.Join(parts, ", ")
 }
 
-// displayCost returns an effect's final cost, its reservation, or else its maximum cost.
+// displayCost returns everything that an effect was charged, its reservation, or else its maximum
+// cost.
 func displayCost(x *wire.Effect) events.Amounts {
 	switch {
-	case x.Completion != nil:
-		return addAmounts(maps.Clone(x.Cost), x.Completion.Cost)
 	case x.State == wire.StateSettled:
-		return x.Cost
+		cost := maps.Clone(x.Cost)
+		if x.Completion != nil {
+			cost = addAmounts(cost, x.Completion.Cost)
+		}
+		for _, c := range x.Contradicted {
+			cost = addAmounts(cost, c.Cost)
+		}
+		return cost
 	case len(x.Reservation) > 0:
 		return words.OwnLines(x.TaskID, x.Reservation)
 	}

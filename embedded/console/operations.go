@@ -38,11 +38,16 @@ func (o operationRow) Guarantees() (all []string) {
 
 // A tally counts effects by outcome.
 type tally struct {
-	Good, Bad, Unknown, NoEffect, Open int64
+	Good, Bad, Contradicted, Unknown, NoEffect, Open int64
 }
 
 func (t *tally) add(x *wire.Effect) {
-	switch badgeOf(x).Kind {
+	b := badgeOf(x)
+	if b == contradictedBadge {
+		t.Contradicted++
+		return
+	}
+	switch b.Kind {
 	case "good":
 		t.Good++
 	case "bad":
@@ -57,7 +62,9 @@ func (t *tally) add(x *wire.Effect) {
 }
 
 // All returns the total count.
-func (t tally) All() int64 { return t.Good + t.Bad + t.Unknown + t.NoEffect + t.Open }
+func (t tally) All() int64 {
+	return t.Good + t.Bad + t.Contradicted + t.Unknown + t.NoEffect + t.Open
+}
 
 // Parts returns the consecutive segments of a stacked bar of width 100.
 func (t tally) Parts() (all []part) {
@@ -65,7 +72,7 @@ func (t tally) Parts() (all []part) {
 	for _, p := range []struct {
 		kind string
 		n    int64
-	}{{"good", t.Good}, {"open", t.Open}, {"over", t.NoEffect}, {"bad", t.Bad}, {"unknown", t.Unknown}} {
+	}{{"good", t.Good}, {"open", t.Open}, {"over", t.NoEffect}, {"bad", t.Bad + t.Contradicted}, {"unknown", t.Unknown}} {
 		if p.n > 0 {
 			width := 100 * float64(p.n) / float64(t.All())
 			all = append(all, part{p.kind, from, width, p.n})

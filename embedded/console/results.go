@@ -40,6 +40,8 @@ func verdictOf(verb wire.Verb, x *wire.Effect, refusal *wire.Error) verdict {
 	switch {
 	case refusal != nil && (refusal.Code == wire.CommitUnknown || refusal.Code == wire.WaitTimeout):
 		return verdict{Words: "unconfirmed"}
+	case refusal == errNotAttempted:
+		return verdict{Words: "not attempted"}
 	case refusal != nil:
 		return verdict{Words: "refused by the ledger"}
 	case verb == wire.PermitApprove:
@@ -54,7 +56,7 @@ func verdictOf(verb wire.Verb, x *wire.Effect, refusal *wire.Error) verdict {
 		return verdict{"acknowledged", true}
 	case x.State == wire.StateUnknown:
 		return verdict{Words: "still unknown"}
-	case x.Outcome == events.OutcomeNoEffect:
+	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
 		return verdict{"had no effect", true}
 	}
 	b := badgeOf(x)
@@ -80,7 +82,7 @@ func approvalVerdict(x *wire.Effect) verdict {
 		return verdict{Words: "with an unknown outcome"}
 	case x.State == wire.StateRefused:
 		return verdict{Words: notSent + spaced(x.Reason)}
-	case x.Outcome == events.OutcomeNoEffect:
+	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
 		return verdict{Words: "without effect"}
 	case b.Kind == "bad":
 		return verdict{Words: "sent, but " + b.Word}

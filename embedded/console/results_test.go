@@ -1,0 +1,35 @@
+package console
+
+import (
+	"testing"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A contradicted effect shows everything that its task was charged, and no page presents its first
+// outcome as proven.
+func TestContradictedEffect(t *testing.T) {
+	t.Parallel()
+	x := &wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect,
+		Contradicted: []events.Contradicted{{Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"usd_cents": 700}}}}
+	if got := money(nil, displayCost(x)); got != "USD 7.00" {
+		t.Errorf("the cost is %s", got)
+	}
+	var counts tally
+	if counts.add(x); counts != (tally{Contradicted: 1}) || counts.All() != 1 {
+		t.Errorf("the tally is %+v", counts)
+	}
+	if got := verdictOf(wire.EffectReconcile, x, nil); got != (verdict{Words: "contradicted"}) {
+		t.Errorf("the verdict is %+v", got)
+	}
+}
+
+// The summary does not blame the ledger for a request that the console never sent.
+func TestResultsOfUnattemptedEffects(t *testing.T) {
+	t.Parallel()
+	page := newResultsPage("", wire.EffectReconcile, []actionResult{{Effect: &wire.Effect{}, Refusal: errNotAttempted}})
+	if page.Summary != "1 not attempted" {
+		t.Errorf("the summary is %q", page.Summary)
+	}
+}
