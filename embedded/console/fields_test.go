@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // Rows keep every value, and different documents get different rows.
@@ -31,5 +32,23 @@ func TestRowsOf(t *testing.T) {
 	wide := `{"` + strings.Repeat("k", 10_000) + `":[` + strings.Repeat("1,", 10_000) + `1]}`
 	if size := len(fmt.Sprint(rowsOf(events.Raw(wide)))); size > 2*len(wide) {
 		t.Errorf("%d bytes of JSON become %d bytes of rows", len(wide), size)
+	}
+}
+
+// An approver learns that a preview failed, or what it guarantees.
+func TestPreview(t *testing.T) {
+	t.Parallel()
+	pages, err := parsePages(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, data := range map[string]any{
+		"The preview failed: status 503": &wire.Pending{Previewed: &events.Previewed{Failed: "status 503"}},
+		"Guarantees: &lt;nothing&gt;":    &wire.Effect{Preview: events.Raw(`{"a":1}`), Previewed: &events.Previewed{At: 1, Guarantees: "<nothing>"}},
+	} {
+		var page strings.Builder
+		if err := pages["sign"].ExecuteTemplate(&page, "preview", data); err != nil || !strings.Contains(page.String(), want) {
+			t.Errorf("want %q in %q: %v", want, page.String(), err)
+		}
 	}
 }
