@@ -121,7 +121,22 @@ func TestApprovedEffectThatExpired(t *testing.T) {
 			t.Fatal("the effect does not expire")
 		}
 	}
-	w.assertText(w.signedIn("operator").page("/"), `id="lapsed"`, "account/alice")
+	b := w.signedIn("operator")
+	w.assertText(b.page("/"), `id="lapsed"`, "account/alice")
+
+	// A full page of effects that expire without a decision does not hide it.
+	for i := range 100 {
+		run, step := events.RunID("undecided"), events.CausalID(fmt.Sprint(i))
+		var err error
+		x, err = w.producer.Submit(t.Context(), wire.SubmitRequest{Wait: wire.WaitNone, PrepareRequest: wire.PrepareRequest{TaskID: "shop",
+			Operation: "charge", Payload: events.Raw(`{"account":"bob","amount":7000}`), ExpiresInMS: 1000,
+			SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.awaitTerminal(x)
+	w.assertText(b.page("/"), `id="lapsed"`, "account/alice")
 }
 
 // An approver who may not observe effects can still sign them, and learns the result.

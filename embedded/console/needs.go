@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -32,19 +33,31 @@ func (p *needsPage) Calm() bool {
 // lapsedFor is how long the page lists an approved effect that expired unsent.
 const lapsedFor = 24 * time.Hour
 
+// The search for such effects reads at most lapsedPages pages of lapsedPage expired effects.
+const (
+	lapsedPage  = 100
+	lapsedPages = 10
+)
+
 // lapsed returns some of the latest effects that a person approved and that were never admitted.
-// The approver expects them to have happened.
+// The approver expects them to have happened. Effects that expired without a decision can be far more
+// numerous, so it continues until a page has no effect that expired within lapsedFor.
 func (v *visit) lapsed() (all []*wire.Effect) {
-	r := wire.ListRequest{State: string(wire.StateRefused), Limit: 100}
+	r := wire.ListRequest{State: string(wire.StateRefused), Limit: lapsedPage}
 	r.Reason = events.ReasonExpired
-	list, refusal := v.list(r)
-	if refusal != nil {
-		return nil // the role cannot list effects, or the node's health reports the cause
-	}
-	for _, x := range list.Items {
-		if x.Permit != nil && x.Permit.Kind == events.AuthorizationApproval && x.LatestAttempt == "" &&
-			v.now().Sub(x.UpdatedAt) < lapsedFor && len(all) < maxShown {
-			all = append(all, x)
+	for range lapsedPages {
+		list, refusal := v.list(r)
+		if refusal != nil {
+			break // the role cannot list effects, or the node's health reports the cause
+		}
+		recent := slices.DeleteFunc(list.Items, func(x *wire.Effect) bool { return v.now().Sub(x.ExpiresAt) >= lapsedFor })
+		for _, x := range recent {
+			if x.Permit != nil && x.Permit.Kind == events.AuthorizationApproval && x.LatestAttempt == "" && len(all) < maxShown {
+				all = append(all, x)
+			}
+		}
+		if r.Cursor = list.Cursor; r.Cursor == "" || len(recent) == 0 || len(all) == maxShown {
+			break
 		}
 	}
 	return all
