@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/natsconn"
@@ -104,15 +105,24 @@ func checkUser(ctx context.Context, conns *connections, key string, u, other eve
 		}
 		return sub.Unsubscribe()
 	}
-	for _, forbidden := range []struct {
+	type attempt struct {
 		verb, subject string
 		try           func(string) error
-	}{
+	}
+	// No executor serves this tenant.
+	job := wire.ExecSubject(events.Tenant("doctor-"+strings.ToLower(rand.Text())), "none")
+	attempts := []attempt{
 		{"can publish to", wire.LogSubject, publish},
 		{"can publish to", wire.APISubject(other.Tenant, other.Principal, wire.LedgerStatus), publish},
 		{"can publish to", wire.RequestsSubject(other.Tenant, other.Principal), publish},
 		{"can subscribe to", wire.Inbox(other.Tenant, other.Principal) + ".doctor", subscribe},
-	} {
+		{"can publish to", job, publish},
+		{"can subscribe to", job, subscribe},
+	}
+	if u.Role != events.RoleExecutor {
+		attempts = append(attempts, attempt{"can publish to", wire.Inbox(events.SystemTenant, events.Principal(natsserver.Dispatch)) + ".doctor", publish})
+	}
+	for _, forbidden := range attempts {
 		if err := errors.Join(forbidden.try(forbidden.subject), nc.FlushTimeout(client.Patience)); err != nil {
 			return excess, err
 		}

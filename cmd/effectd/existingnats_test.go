@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -161,6 +162,8 @@ func TestOperatorMode(t *testing.T) {
 		t.Fatalf("the script moved the ledger to other accounts: %v\n%s", err, out)
 	}
 
+	sh("nsc describe jwt --file " + shellWord(x.key("producer.creds")) + " --json | grep -q WEBSOCKET")
+
 	flags := []string{"--nats", "nats://127.0.0.1:1, " + x.url, "--creds", x.key("ledger.creds")}
 	x.do("init", "--nats", x.url, "--creds", x.key("producer.creds")).want(t, 1).wantStderr(t, "no user JWT", "--nsc")
 	x.do(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--creds")
@@ -260,8 +263,14 @@ func TestOperatorMode(t *testing.T) {
 		t.Fatal(err)
 	}
 	sh("nsc add user --account PAY --name wide --public-key " + public + "; nsc describe user --account PAY --name wide --raw > " + shellWord(x.key("approver.creds")))
-	x.do("doctor").want(t, 1).wantStdout(t, "main/approver can publish to effects.log", "can subscribe to", "same account as the log")
+	x.do("doctor").want(t, 1).wantStdout(t, "main/approver can publish to effects.log", "can subscribe to effects.exec.", "same account as the log")
 	x.do("verify").want(t, 0)
+
+	// The script refuses a store without the users, because it could not revoke their keys.
+	sh("rm -r $(find . -type d -path '*/accounts/PAY/users')")
+	if out, err := shell(script("--account", "PAY")); err == nil || !strings.Contains(out, "would not be revoked") {
+		t.Errorf("the script accepted a store without users: %v\n%s", err, out)
+	}
 }
 
 // A ledger runs from merged accounts on a server with a domain and client certificates (SPEC 12).
@@ -331,6 +340,23 @@ func TestMergedAccounts(t *testing.T) {
 	eventually(t, "the server rejects the new certificate", func() bool { return running.Conn().LastError() != nil })
 	ca.Issue(t, clientDir, "renewed.test", tomorrow)
 	awaitStatus(t, running)
+}
+
+func TestNATSConfigDropsPreviousKeyAfterGrace(t *testing.T) {
+	t.Parallel()
+	dir := ledgerDir(t)
+	previous, err := home.PublicKeyOf(filepath.Join(dir, "keys", "producer.nk"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	effectd(t, "user", "rotate", "producer", "--grace", "1h", "--data", dir).want(t, 0)
+	effectd(t, "nats-config", "--nsc", "--data", dir).want(t, 0).wantStdout(t, previous)
+	edit(t, filepath.Join(dir, "users.yaml"), func(users string) string {
+		return regexp.MustCompile(`former_until: .*`).ReplaceAllString(users, `former_until: "2020-01-01T00:00:00Z"`)
+	})
+	if strings.Contains(effectd(t, "nats-config", "--nsc", "--data", dir).want(t, 0).out, previous) {
+		t.Error("the output still contains the previous key")
+	}
 }
 
 func TestExistingNATSUsage(t *testing.T) {

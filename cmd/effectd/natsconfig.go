@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 )
 
@@ -51,7 +52,7 @@ func (c *natsConfigCmd) Run(e *env) error {
 	if c.Stream {
 		return c.stream(e, h)
 	}
-	text, err := c.server(h)
+	text, err := c.server(h, events.InstantOf(e.now()))
 	if err != nil {
 		return err
 	}
@@ -66,7 +67,7 @@ func (c *natsConfigCmd) Run(e *env) error {
 }
 
 // server returns the configuration of accounts, users and permissions.
-func (c *natsConfigCmd) server(h *home.Home) (string, error) {
+func (c *natsConfigCmd) server(h *home.Home, now events.Instant) (string, error) {
 	file := c.NKey
 	if file == "" {
 		var err error
@@ -79,6 +80,12 @@ func (c *natsConfigCmd) server(h *home.Home) (string, error) {
 		return "", err
 	}
 	l.StoreDir, l.Accounts = c.Store, c.accounts()
+	for i := range l.Users {
+		// The user list keeps a previous key after its grace period.
+		if u := &l.Users[i]; u.FormerUntil <= now {
+			u.FormerKey, u.FormerUntil = "", 0
+		}
+	}
 	switch {
 	case c.AccountsOnly:
 		return natsserver.AccountsConfig(l)

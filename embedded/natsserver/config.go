@@ -19,6 +19,10 @@ const (
 // includes the entry's effects.
 const MaxPayload = 2 << 20
 
+// connectionTypes excludes leaf node connections, on which a server checks neither queue groups nor
+// the reply subjects between accounts.
+const connectionTypes = "STANDARD,WEBSOCKET"
+
 // Layout is the input from which [Config] generates an external server's configuration.
 type Layout struct {
 	Users    []events.User
@@ -168,7 +172,7 @@ func writeMembers(b *strings.Builder, account string, members []member) {
 func userText(comment, publicKey string, p Permissions) string {
 	perms := p.serverPermissions()
 	var b strings.Builder
-	fmt.Fprintf(&b, "      # %s\n      {nkey: %s, permissions: {\n", comment, publicKey)
+	fmt.Fprintf(&b, "      # %s\n      {nkey: %s, allowed_connection_types: [%s], permissions: {\n", comment, publicKey, connectionTypes)
 	for _, side := range []struct {
 		name  string
 		lists map[string][]string

@@ -148,6 +148,9 @@ func TestConfigHasTheSamePermissions(t *testing.T) {
 		if !reflect.DeepEqual(u.Permissions, want[u.Nkey]) {
 			t.Errorf("%s: %+v, want %+v", u.Nkey, u.Permissions, want[u.Nkey])
 		}
+		if _, leaf := u.AllowedConnectionTypes["LEAFNODE"]; leaf || len(u.AllowedConnectionTypes) != 2 {
+			t.Errorf("%s: connection types %v", u.Nkey, u.AllowedConnectionTypes)
+		}
 		if u.Permissions.Response != nil {
 			t.Errorf("%s: allow_responses", u.Nkey)
 		}

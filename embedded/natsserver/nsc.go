@@ -53,9 +53,10 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 	ledger, users := l.Accounts.names()
 	fmt.Fprintf(&b, "set -eu\nledger=%s\nusers=%s\ntag=%s\n\n%s\n", shellQuote(ledger), shellQuote(users), shellQuote(strings.ToLower("effectd-"+string(id))), nscFunctions)
 
-	b.WriteString("check_account \"$ledger\"\ncheck_account \"$users\"\n")
+	const jetStream = "--js-disk-storage -1 --js-mem-storage -1"
+	b.WriteString("check_account \"$ledger\" " + jetStream + "\ncheck_account \"$users\"\n")
 	line("check_first_run", natsconn.CredsFile(files.Ledger))
-	b.WriteString("add_account \"$ledger\" --js-disk-storage -1 --js-mem-storage -1\nadd_account \"$users\"\n\n")
+	b.WriteString("add_account \"$ledger\" " + jetStream + "\nadd_account \"$users\"\n\n")
 	for _, e := range l.exports() {
 		flags := "--service"
 		if e.stream {
@@ -93,10 +94,10 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 				fmt.Fprintf(&b, " \\\n  --%s %s", list.flag, shellQuote(subject))
 			}
 		}
-		b.WriteString("\n")
+		fmt.Fprintf(&b, "\nnsc edit user --account %s --name %s --conn-type %s\n", m.account, m.nscName(), connectionTypes)
 	}
 
-	b.WriteString("\n")
+	b.WriteString("\nmark_issued \"$ledger\"\nmark_issued \"$users\"\n")
 	node := []string{natsconn.CredsFile(files.Ledger), files.Ledger}
 	for _, m := range members {
 		switch file := files.Users[m.user]; {

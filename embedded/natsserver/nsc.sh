@@ -3,11 +3,11 @@ umask 077
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# check_account ACCOUNT fails if the account exists and does not belong to this ledger.
+# check_account ACCOUNT [FLAG...] fails if the account exists and does not belong to this ledger.
 check_account() {
   if nsc describe account --name "$1" --json >"$work/$1.json" 2>/dev/null && ! grep -qF "\"$tag\"" "$work/$1.json"; then
     echo "The account $1 exists and does not belong to this ledger. Choose other names with effectd nats-config" \
-      "--account and --users-account. If it was created for this ledger, run: nsc edit account --name $1 --tag $tag" >&2
+      "--account and --users-account. If it was created for this ledger, run: nsc edit account --tag $tag --sk generate --name $*" >&2
     exit 1
   fi
 }
@@ -47,6 +47,11 @@ revoke_others() {
   account=$1
   shift
   nsc list users --account "$account" --json >"$work/$account.users" 2>&1
+  if grep -qF "\"$tag-issued\"" "$work/$account.json" && ! grep -q '"effectd\.' "$work/$account.users"; then
+    echo "This nsc store lacks the users of $account, so removed keys would not be revoked. Use the store of the first run," \
+      "or revoke them with nsc revocations add-user and run: nsc edit account --name $account --rm-tag $tag-issued" >&2
+    exit 1
+  fi
   revoked=
   # shellcheck disable=SC2013 # names contain no spaces
   for name in $(grep -oE '"effectd\.[a-z0-9_.-]+"' "$work/$account.users" | tr -d '"'); do
@@ -66,6 +71,13 @@ revoke_others() {
 forget_user() {
   if grep -qF "\"$2\"" "$work/$1.users"; then
     nsc delete user --account "$1" --name "$2"
+  fi
+}
+
+# mark_issued ACCOUNT records in the account that it has users, because nsc pull does not fetch them.
+mark_issued() {
+  if ! grep -qF "\"$tag-issued\"" "$work/$1.json"; then
+    nsc edit account --name "$1" --tag "$tag-issued"
   fi
 }
 
