@@ -157,9 +157,9 @@ func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 	case events.TaskClosed:
 		a.checkTaskClosed(ev)
 	case events.Paused:
-		a.paused(ev, d)
+		a.checkPaused(ev, d)
 	case events.Resumed:
-		a.resumed(ev, d)
+		a.checkResumed(ev, d)
 	case events.RunCancelled:
 		a.checkRunCancelled(ev, d)
 	case events.RunFinished:

@@ -36,11 +36,12 @@ type effectRecord struct {
 	Since    events.Instant           `json:"since"` // when it was prepared
 	Permit   *events.Permit           `json:"permit,omitzero"`
 	Lines    []events.ReservationLine `json:"lines,omitempty"`
-	// when its cost counts against limits
+	// the time at which limits count the effect's cost
 	Reserved events.Instant `json:"reserved,omitzero"`
 
-	At          events.Position `json:"at"`                    // of the prepared event
-	TaskExpires events.Instant  `json:"task_expires,omitzero"` // when it was prepared
+	At events.Position `json:"at"` // position of the prepared event
+	// the task's expiry when the effect was prepared
+	TaskExpires events.Instant `json:"task_expires,omitzero"`
 
 	Approvals []approval `json:"approvals,omitempty"`
 
@@ -60,7 +61,7 @@ type effectRecord struct {
 	Completed *events.Completed `json:"completed,omitzero"`
 	Charged   events.Amounts    `json:"charged"`
 	Acked     bool              `json:"acked,omitzero"`
-	// was open when a gap in the history occurred
+	// the effect was open when a gap in the history occurred
 	Astray bool `json:"astray,omitzero"`
 	Lost   bool `json:"lost,omitzero"` // unknown because of a gap
 	// a result was spooled outside the log
@@ -75,17 +76,19 @@ type effectRecord struct {
 	Method  events.Method `json:"method,omitzero"`
 	Retried bool          `json:"retried,omitzero"` // a later attempt exists
 
-	// These two are set only if the effect has a business key.
+	// PreparedIn and LateSuccess are set only if the effect has a business key.
 	PreparedIn  events.Position `json:"prepared_in,omitzero"`
 	LateSuccess bool            `json:"late_success,omitzero"` // a contradiction reported a success
 
-	PollUntil events.Instant `json:"poll_until,omitzero"` // zero if no poll is left
+	// end of the polling period; zero if no polls remain
+	PollUntil events.Instant `json:"poll_until,omitzero"`
 	// time of the last poll, or of the acceptance
 	LastPoll events.Instant `json:"last_poll,omitzero"`
 	Polls    int            `json:"polls,omitzero"`
 	Polling  bool           `json:"polling,omitzero"` // the running attempt is a poll
 
-	Seen  countedStatus `json:"seen,omitzero"`  // the status under which its run counts it
+	// the status under which the effect is counted in its run
+	Seen  countedStatus `json:"seen,omitzero"`
 	Light bool          `json:"light,omitzero"` // stored in compact form; see [Audit.compact]
 
 	fields map[string]any // exposed payload fields, cached until the permit is checked
@@ -172,7 +175,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		a.checkPermitted(ev, e, d)
 		e.permitSums = s.permitDigests
 	case events.Approved:
-		a.approvalRecorded(ev, e, d)
+		a.checkPartialApproval(ev, e, d)
 	case events.Refused:
 		a.checkRefused(ev, e, d)
 		e.Refused = d.Reason
@@ -324,7 +327,8 @@ func (a *Audit) closeReason(e *effectRecord) events.Reason {
 }
 
 // isApprovalRevoked reports whether the effect's approver or approving passkey has been removed, or
-// too few approvals are left. That is irrelevant after the claim, because the effect has been sent.
+// too few approvals are left. A revocation is irrelevant after the claim, because the effect has
+// already been sent.
 func (a *Audit) isApprovalRevoked(e *effectRecord) bool {
 	if a.rules.format < 2 || e.Permit == nil || e.Claim != nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
 		return false

@@ -6,8 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// markOpenAtGap marks the effects that are open at a gap in the history. They can only become
-// unknown. Terminal effects are unaffected, whether or not they are in memory.
+// markOpenAtGap marks the effects that are open when a gap in the history occurs. The only valid
+// next state for these effects is unknown. Terminal effects are unaffected, whether or not they are
+// in memory.
 func (a *Audit) markOpenAtGap() {
 	a.head.Gaps++
 	for _, e := range a.effects.inMemory {
@@ -15,8 +16,8 @@ func (a *Audit) markOpenAtGap() {
 	}
 }
 
-// needsAmendment reports whether only an amendment can have let another copy of the ledger admit an
-// effect. From format 3 on, such an effect reserves nothing after a gap.
+// needsAmendment reports whether another copy of the ledger could have admitted an effect only
+// after amending its task. From log format 3 on, such an effect reserves nothing after a gap.
 func (a *Audit) needsAmendment(e *effectRecord) bool {
 	if a.head.Format < 3 {
 		return false

@@ -14,8 +14,9 @@ type expectedHead struct {
 	tree     checkpoint.Frontier
 	reached  bool
 	keepTree bool // keep updating the Merkle tree after the head is reached
-	// verified is the number of events that an earlier audit checked. A head within that range is
-	// compared with the stored sums, unless this is a different log.
+	// verified is the number of events that an earlier audit checked. A signed head within that
+	// range is compared with the digests that the earlier audit stored, unless the log turns out to
+	// be a different one.
 	verified int64
 }
 

@@ -11,27 +11,28 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// limit is a limit of a task. Since is the position at which it began to count.
+// A limit is the audit's record of one task limit. Since is the log position at which the limit
+// took effect.
 type limit struct {
 	Terms events.TaskLimit `json:"terms"`
 	Since events.Position  `json:"since"`
-	Index int              `json:"index"` // distinguishes the limits of one event
+	Index int              `json:"index"` // distinguishes limits that were added by the same event
 }
 
-// usage is the use of one limit by one resource, one principal or all effects.
+// usage tracks how much of one limit is used by one resource, one principal or all effects.
 type usage struct {
 	Held  int64    `json:"held"`
 	Costs []expiry `json:"costs,omitempty"`
 }
 
-// expiry is a settled amount that counts until an instant.
+// An expiry is a settled amount with the time at which it leaves the limit's window.
 type expiry struct {
 	Amount int64          `json:"amount"`
 	Until  events.Instant `json:"until"`
 }
 
-// setLimits checks and replaces the limits of a task. A limit whose maximum alone changes keeps its
-// usage. A new limit starts with the unsettled effects.
+// setLimits checks and replaces the limits of a task. A limit keeps its usage if only its maximum
+// changes. The usage of a new limit starts with the reservations of the unsettled effects.
 func (a *Audit) setLimits(key taskKey, t *task, terms []events.TaskLimit) {
 	a.requireFormat3("a limit on a task")
 	if !a.check(ruleBudget, wire.CheckLimits(terms) == nil, LimitOverdrawn, "a limit is malformed") {
@@ -60,7 +61,8 @@ func (a *Audit) setLimits(key taskKey, t *task, terms []events.TaskLimit) {
 	}
 }
 
-// setZone checks and replaces the time zone of a task. Only the log's offsets are used.
+// setZone checks and replaces the time zone of a task. It uses the UTC offsets recorded in the log,
+// never the machine's time zone database.
 func (a *Audit) setZone(t *task, zone *events.Zone) {
 	const maxOffset = 15 * 60 * 60
 	a.requireFormat3("a time zone")
@@ -163,7 +165,7 @@ func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
 	})
 }
 
-// windowEnd returns the time from which a cost that was admitted at an instant no longer counts.
+// windowEnd returns the time at which a cost that was admitted at the given time leaves the window.
 func windowEnd(w events.Window, offsets []events.ZoneOffset, at events.Instant) events.Instant {
 	if length, rolls := w.Rolling(); rolls {
 		width := int64(length) / events.WindowBuckets
@@ -177,15 +179,16 @@ func windowEnd(w events.Window, offsets []events.ZoneOffset, at events.Instant) 
 	for w == events.WindowWeek && next.Weekday() != time.Monday || w == events.WindowMonth && next.Day() != 1 {
 		next = next.AddDate(0, 0, 1)
 	}
-	for wall.Before(next) { // advance to the boundary, and read the clock again at each change
+	// advance to the boundary, recomputing the local time whenever the UTC offset changes
+	for wall.Before(next) {
 		at = min(at.Add(next.Sub(wall)), changes)
 		wall, changes = wallClock(offsets, at)
 	}
 	return at
 }
 
-// wallClock returns the local time at an instant, expressed as UTC, and the time at which the
-// offset changes next.
+// wallClock returns the local time at the given instant, expressed as UTC, and the time at which
+// the UTC offset next changes.
 func wallClock(offsets []events.ZoneOffset, at events.Instant) (wall time.Time, changes events.Instant) {
 	wall = at.Time()
 	for i, o := range offsets {

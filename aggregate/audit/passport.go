@@ -13,8 +13,8 @@ import (
 )
 
 // Passport verifies the logged history of one effect, or the receipt of its admission, using only
-// the ledger's public key. Rules that need the rest of the log, such as budgets and policy, have
-// nothing to check.
+// the ledger's public key. Rules that need the rest of the log, such as those for budgets and
+// policy, are reported as having nothing to check.
 func Passport(p *wire.Passport, key checkpoint.Verifier) Report {
 	a := New()
 	// the newest format's rules cover the earlier formats

@@ -9,7 +9,7 @@ import (
 // pauses is the audit's record of the pauses in force. Its keys come from [scopeKey].
 type pauses struct {
 	InForce map[string]bool `json:"in_force,omitempty"`
-	// consecutive unknown outcomes, by the scope of their operation
+	// number of consecutive unknown outcomes, keyed by the operation's scope
 	Unknowns map[string]int64 `json:"unknowns,omitempty"`
 	// due is the scope that the next event must pause, or "". It is empty between entries.
 	due string
@@ -19,8 +19,9 @@ func scopeKey(tenant events.Tenant, o events.OperationName, task events.TaskID, 
 	return strings.Join([]string{string(tenant), string(o), string(task), string(p)}, "\x00")
 }
 
-// paused checks that an operator paused the scope, or that the contract required the ledger to.
-func (a *Audit) paused(ev *events.Event, d events.Paused) {
+// checkPaused checks that a pause was made by an operator, or by the ledger because the contract
+// required an automatic pause.
+func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
 	p, key := &a.head.Pauses, a.pauseScope(ev, d.Principal)
 	a.check(ruleTransitions, !p.InForce[key], IllegalTransition, "the scope is already paused")
 	if ev.Actor == events.SystemActor || d.AfterUnknown != 0 {
@@ -36,8 +37,8 @@ func (a *Audit) paused(ev *events.Event, d events.Paused) {
 	p.InForce[key] = true
 }
 
-// resumed checks that an operator lifted a pause that was in force.
-func (a *Audit) resumed(ev *events.Event, d events.Resumed) {
+// checkResumed checks that a resume was made by an operator, and that the scope was paused.
+func (a *Audit) checkResumed(ev *events.Event, d events.Resumed) {
 	p, key := &a.head.Pauses, a.pauseScope(ev, d.Principal)
 	a.check(ruleTransitions, p.InForce[key], IllegalTransition, "the resumed scope is not paused")
 	a.role(ev.Actor, ev.Tenant, events.RoleOperator)
@@ -72,8 +73,8 @@ func (a *Audit) checkNotPaused(e *effectRecord, action string) {
 	a.check(ruleAuthority, !paused, PauseIgnored, "the effect was "+action+" while a pause covered it")
 }
 
-// countSend counts the first result of a send toward pause_after_unknown. Call it before the effect
-// advances.
+// countSend updates the operation's count of consecutive unknown outcomes with the first result of
+// a send. Call it before the effect advances to its next stage.
 func (a *Audit) countSend(ev *events.Event, e *effectRecord) {
 	p, b := &a.head.Pauses, &e.Prepared.Binding
 	switch {
@@ -95,8 +96,8 @@ func (a *Audit) countSend(ev *events.Event, e *effectRecord) {
 	}
 }
 
-// checkDuePause checks that an automatic pause directly follows the event at index i, if that event
-// made one due.
+// checkDuePause checks that, if the event at index i triggered an automatic pause, the next event
+// records that pause.
 func (a *Audit) checkDuePause(e *events.Stored, i int) {
 	p := &a.head.Pauses
 	if p.due == "" {

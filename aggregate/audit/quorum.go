@@ -25,9 +25,10 @@ func (e *effectRecord) addApproval(by events.Actor, d events.Approved) {
 			Lifts: liftsOf(d)})
 }
 
-// liftsOf returns what an approval's statement lifts, or nil.
+// liftsOf returns the controls that an approval's statement overrides, or nil.
 func liftsOf(d events.Approved) *events.Lifts {
-	signed, _ := policy.ParseStatement(d.Statement) // the signature check reports an error
+	// the signature check reports an invalid statement
+	signed, _ := policy.ParseStatement(d.Statement)
 	return signed.Lifts
 }
 
@@ -35,8 +36,8 @@ func signatureOf(d events.Approved) policy.Signed {
 	return policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn, Batch: d.Batch}
 }
 
-// approvalRecorded checks an approval after which the effect still waits.
-func (a *Audit) approvalRecorded(ev *events.Event, e *effectRecord, d events.Approved) {
+// checkPartialApproval checks an approval that leaves the effect waiting for further approvals.
+func (a *Audit) checkPartialApproval(ev *events.Event, e *effectRecord, d events.Approved) {
 	a.requireFormat3("an approval without a permit")
 	a.checkAuthority(e)
 	if u, ok := a.role(ev.Actor, e.Tenant, events.RoleApprover); ok {
@@ -63,7 +64,8 @@ func (l *rules) quorums(e *effectRecord) []policy.Quorum {
 	return l.policy.Quorums(l.policy.DecideIn(l.format, l.policyRequest(policy.ActionCommit, e.actor(), e, c)))
 }
 
-// checkEligible checks that an approver is in a group that the effect needs, if it needs any.
+// checkEligible checks that an approver belongs to one of the groups whose approval the effect
+// requires, if there are any.
 func (a *Audit) checkEligible(e *effectRecord, u events.User) {
 	if quorums := a.rules.quorums(e); len(quorums) > 0 {
 		a.check(ruleAuthority, slices.ContainsFunc(quorums, func(q policy.Quorum) bool { return isMember(u, q.Group) }), Unauthorized,
@@ -75,8 +77,8 @@ func isMember(u events.User, group string) bool {
 	return group == "" || slices.Contains(u.Groups, group)
 }
 
-// signers returns the users whose recorded approvals are still valid and name all of lifts, by
-// identity.
+// signers returns the users whose recorded approvals are still valid and override all of the given
+// controls. The map is keyed by user identity.
 func (a *Audit) signers(e *effectRecord, lifts *events.Lifts) map[string]events.User {
 	all := map[string]events.User{}
 	for _, x := range e.Approvals {
@@ -89,8 +91,8 @@ func (a *Audit) signers(e *effectRecord, lifts *events.Lifts) map[string]events.
 	return all
 }
 
-// missingQuorum describes a quorum that the valid approvals and last together do not meet, for a
-// permit with the given lifts. It returns "" if they meet all.
+// missingQuorum describes a quorum that is not met by the valid approvals plus the approval of
+// `last`, for a permit that overrides the given controls. It returns "" if every quorum is met.
 func (a *Audit) missingQuorum(e *effectRecord, last events.User, lifts *events.Lifts) string {
 	quorums := a.rules.quorums(e)
 	if len(quorums) == 0 {

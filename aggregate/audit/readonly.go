@@ -13,8 +13,9 @@ func (a *Audit) isRead(e *effectRecord) bool {
 	return c != nil && c.ReadOnly
 }
 
-// checkNoEffectCost checks the cost of a no_effect outcome. A claimed read spends one of "effects", and
-// anything else spends nothing. Without the contract, as in a passport, either is accepted.
+// checkNoEffectCost checks the cost of a no_effect outcome. A claimed read-only effect spends one
+// unit of "effects", and any other effect spends nothing. If the contract is unavailable, as in a
+// passport, both costs are accepted.
 func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 	isFree := len(d.Cost) == 0
 	isOneRead := e.Claim != nil && maps.Equal(d.Cost, events.Amounts{aggregate.UnitEffects: 1})
@@ -27,7 +28,8 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 	}
 }
 
-// checkLostSend checks that the loss of a dispatcher settles only a read.
+// checkLostSend checks that an effect which was settled because its dispatcher was lost is
+// read-only.
 func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 	if d.Reason == events.ReasonDispatcherLost {
 		a.check(ruleContracts, a.isRead(e) && d.Outcome == events.OutcomeNoEffect, ContractMismatch,
@@ -35,7 +37,8 @@ func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 	}
 }
 
-// checkUnknownRead checks that only a gap in the history makes a read unknown.
+// checkUnknownRead checks that a read-only effect becomes unknown only because of a gap in the
+// history.
 func (a *Audit) checkUnknownRead(e *effectRecord, d events.Unknown) {
 	if a.isRead(e) {
 		a.check(ruleContracts, d.Reason == events.ReasonHistoryMissing, ContractMismatch, "a read without a response must end as no_effect")

@@ -43,20 +43,21 @@ const (
 	RetryUnfounded     Code = "retry_unfounded"     // the earlier attempts do not allow this retry
 	ReceiptMismatch    Code = "receipt_mismatch"    // the receipt does not match the admission
 	ClaimMismatch      Code = "claim_mismatch"      // the contract or rules do not allow the claim
-	PauseIgnored       Code = "pause_ignored"       // a pause was not observed, or not recorded
-	TooFewApprovers    Code = "too_few_approvers"   // a policy requires more distinct approvers
-	ResultNoIntent     Code = "result_without_intent"
-	IntentNoResult     Code = "intent_without_result" // collected before it was settled
-	IntentMismatch     Code = "intent_commitment_mismatch"
-	ReservationWrong   Code = "reservation_mismatch" // wrong tasks, units or amounts
-	BudgetOverdrawn    Code = "budget_overdrawn"     //
-	ExposureOverdrawn  Code = "exposure_overdrawn"   //
-	LimitOverdrawn     Code = "limit_overdrawn"      // a limit over time is exceeded or malformed
+	// a pause was ignored, or a required pause is missing
+	PauseIgnored      Code = "pause_ignored"
+	TooFewApprovers   Code = "too_few_approvers" // a policy requires more distinct approvers
+	ResultNoIntent    Code = "result_without_intent"
+	IntentNoResult    Code = "intent_without_result" // collected before it was settled
+	IntentMismatch    Code = "intent_commitment_mismatch"
+	ReservationWrong  Code = "reservation_mismatch" // wrong tasks, units or amounts
+	BudgetOverdrawn   Code = "budget_overdrawn"     //
+	ExposureOverdrawn Code = "exposure_overdrawn"   //
+	LimitOverdrawn    Code = "limit_overdrawn"      // a limit over time is exceeded or malformed
 	// the charge contradicts the bound or the outcome
 	CostMismatch   Code = "cost_mismatch"
 	BooksDiffer    Code = "books_differ"    // the folded accounts differ from the log
 	CollectedEarly Code = "collected_early" // something could still refer to the record
-	// another effect held the business key, and no approval named it
+	// another effect held the business key, and no approval allowed the duplicate
 	DuplicateBusinessKey Code = "duplicate_business_key"
 	HeadMismatch         Code = "head_mismatch" // the log does not match the signed head
 )

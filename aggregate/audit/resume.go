@@ -90,8 +90,8 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 	a.report.Rules[ruleHead] = Rule{Name: ruleNames[ruleHead]}
 	a.effects.resume(s.Lives)
 	a.runs.resume(s.Runs)
-	a.keys.resume(nil)   // all are in the store
-	a.usages.resume(nil) // all of them are in the store
+	a.keys.resume(nil)   // all records are in the store
+	a.usages.resume(nil) // all records are in the store
 	a.resumeSeq, a.report.Before = s.Head.Seq, s.Head.Seq
 	return a, nil
 }

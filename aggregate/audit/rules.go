@@ -24,7 +24,8 @@ type rules struct {
 	revision int64                       // revision of the policy
 	digest   events.Digest
 	policy   *policy.Policy
-	// The policy has @approvals or @approvers, and was logged in a format that enforces them.
+	// hasQuorums is true if the policy has @approvals or @approvers, and was logged in a format
+	// that enforces those annotations.
 	hasQuorums bool
 	contracts  map[version]*contract
 	versions   map[events.OperationName]operation.Versions

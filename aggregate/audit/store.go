@@ -61,8 +61,8 @@ type records[T any] struct {
 	restore  func(*T) error
 	inMemory map[string]*T
 	idle     []string // candidates for eviction
-	// last is the greatest evicted name. Effect ids ascend, so a new id needs no store lookup
-	// unless an earlier audit filled the store.
+	// last is the greatest name that has been evicted. Effect ids ascend, so a greater id is known
+	// to be new without a store lookup, unless an earlier audit filled the store.
 	last    string
 	resumed bool
 }

@@ -63,7 +63,8 @@ func (a *Audit) checkChildTask(ev *events.Event, d events.TaskOpened, opener eve
 	a.checkWithinParent(parent, opener, d.Budgets, d.Holders, d.ExpiresAt)
 }
 
-// checkWithinParent checks the terms that a user gives to a child against its parent's.
+// checkWithinParent checks that the budgets and holders that a user gives to a child task do not
+// exceed those of its parent.
 func (a *Audit) checkWithinParent(parent *task, by events.User, budgets events.Amounts, holders []events.Actor, expires events.Instant) {
 	a.check(ruleBudget, expires <= parent.Expires, BudgetOverdrawn, "the child task expires later than its parent")
 	for unit, limit := range budgets {

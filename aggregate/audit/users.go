@@ -71,7 +71,7 @@ func (e *effectRecord) ownedBy(u events.User) bool {
 func (a *Audit) isOwned(e *effectRecord) bool { return a.rules.isCurrent(e.actor(), e.Owner) }
 
 // mayUse reports whether the name's current user may use a task. If the name has had no user since
-// it became a holder, that applies to its next user.
+// it became a holder, the result applies to the name's next user.
 func (a *Audit) mayUse(t *task, name events.Actor) bool {
 	generation, named := t.Holders[name]
 	granted := cmp.Or(t.Granted[name], t.Opened)

@@ -10,7 +10,8 @@ import (
 // maxBatchAge is the maximum age of a batch's ledger time when its entry is appended.
 const maxBatchAge = 500 * time.Millisecond
 
-// maxDecideTime is how long the writer decides commands before it closes their batch (W12).
+// maxDecideTime is the maximum time that the writer spends deciding the commands of one batch
+// (W12).
 const maxDecideTime = 25 * time.Millisecond
 
 // A batch is a group of commands whose events form one entry.

@@ -31,7 +31,8 @@ func (l *Ledger) checkCapacity(t *batch, c aggregate.Command) *wire.Error {
 	if left >= maxSpace(c) { // fast path that needs no lookups
 		return nil
 	}
-	// A full log can still be paused, but repeated pauses must not use up the space for results.
+	// Pauses are allowed while the log is full, but repeated pauses must not use up the space
+	// reserved for results.
 	_, pauses := c.(aggregate.Pause)
 	if bytes, effects := newWorkSize(t.branch, c, t.at); bytes > 0 && left < bytes+effects*admittedBytes || pauses && left < -spareBytes/2 {
 		return wire.NewError(wire.CapacityExhausted, "the log has reached its maximum size")
@@ -82,7 +83,8 @@ func newWorkSize(s *aggregate.State, c aggregate.Command, at events.Instant) (by
 		if e := s.Effect(c.EffectID); e != nil && e.Tenant == c.Tenant && e.State == wire.StatePrepared {
 			return small + 2*int64(len(c.Signed.Statement)+len(c.Signed.Batch)), 1
 		}
-	case aggregate.StartAttempt: // beyond the attempts for which space is reserved
+	case aggregate.StartAttempt:
+		// an attempt may exceed the number of attempts for which space is reserved
 		if e := s.Effect(c.EffectID); e != nil && e.Tenant == c.Tenant && (e.Accepted() || len(e.Attempts) >= aggregate.MaxAttempts) {
 			return small, 0
 		}

@@ -14,12 +14,13 @@ type Reading struct {
 }
 
 // MaxClockStep is the largest tolerated jump of the wall clock relative to the monotonic clock. It
-// also limits how far in the future the last entry may be at startup. Beyond it, writes stop.
+// also limits how far in the future the last entry may be at startup. If either bound is exceeded,
+// the ledger stops writing.
 const MaxClockStep = 5 * time.Second
 
-// clock provides ledger time, which is max(wall clock, time of the last entry + monotonic time
-// since). It ignores an untrusted wall clock, because reads would otherwise show effects as expired
-// that are valid again once the clock is corrected. It is safe for concurrent use.
+// A clock provides ledger time, which is max(wall clock, time of the last entry + monotonic time
+// since that entry). It ignores an untrusted wall clock. Otherwise reads could show an effect as
+// expired, and then as valid again once the clock is corrected. It is safe for concurrent use.
 type clock struct {
 	read func() Reading
 

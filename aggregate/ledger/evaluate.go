@@ -20,15 +20,16 @@ const (
 	contentionWindow = time.Minute
 	// A principal may spend at most 1/evaluationShare of the time on costly evaluations.
 	evaluationShare = 4
-	// evaluationBurst is how far a principal may exceed its share before its evaluations are
-	// delayed. It keeps an ordinary evaluation that was preempted from causing a delay.
+	// evaluationBurst is how far a principal may exceed its CPU share before its evaluations are
+	// delayed. This allowance prevents a delay when an ordinary evaluation is slow only because it
+	// was preempted.
 	evaluationBurst = 50 * time.Millisecond
 )
 
-// evaluationLimiter lets each principal evaluate one payload at a time (W11). While another
-// principal is active, a principal may spend only a quarter of the time on costly evaluations. A
-// goroutine that computes without pause would delay other requests by the scheduler's time slice,
-// which is twenty times their usual latency.
+// An evaluationLimiter lets each principal evaluate one payload at a time (W11). While another
+// principal is active, a principal may spend only a quarter of the time on costly evaluations.
+// Without that limit, a CPU-bound goroutine would delay other requests by the scheduler's time
+// slice, which is twenty times their usual latency.
 type evaluationLimiter struct {
 	turns sync.Map // maps events.Actor to *evaluationTurn
 
@@ -78,7 +79,7 @@ func (e *evaluationLimiter) run(who events.Actor, maxWait time.Duration, evaluat
 	}
 	evaluate()
 	if took := time.Since(start); contended && took > costlyEvaluation {
-		// The cap keeps a stalled machine from locking a principal out.
+		// Cap the penalty, so that one evaluation on a stalled machine cannot lock a principal out.
 		turn.paidAt = later(turn.paidAt, start).Add(min(evaluationShare*took, took+maxEvaluationWait/3))
 	}
 	return true

@@ -4,7 +4,8 @@ import (
 	"context"
 	"strconv"
 	"time"
-	_ "time/tzdata" // the writer must know every zone, also on a machine without a database
+	// the writer must resolve every time zone, even on a machine without a zone database
+	_ "time/tzdata"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events/wire"
@@ -39,8 +40,9 @@ func (e *Endpoints) taskAmend(ctx context.Context, c aggregate.Caller, r wire.Ta
 	return e.task(ctx, c, aggregate.AmendTask{Caller: c, Request: r, ExpiresAt: at, Location: location})
 }
 
-// loadLocation returns the time zone with an IANA name, or nil if the name is empty. It refuses the
-// names for the machine's own zone, whose meaning would depend on which node is the leader.
+// loadLocation returns the time zone with the given IANA name, or nil if the name is empty. It
+// refuses names that refer to the machine's local zone, because their meaning would depend on which
+// node is the leader.
 func loadLocation(name string) (*time.Location, *wire.Error) {
 	if name == "" {
 		return nil, nil

@@ -137,8 +137,8 @@ func (l *Ledger) checkLeader(c aggregate.Command) *wire.Error {
 
 func refused(e *wire.Error) Outcome { return Outcome{Decision: aggregate.Decision{Refusal: e}} }
 
-// begin opens a new batch. If an append is in flight, the batch builds on the state that it will
-// produce. Otherwise it builds on the published state.
+// begin opens a new batch. If an append is in flight, the batch builds on the state that the append
+// will produce. Otherwise the batch builds on the published state.
 func (w *writeLoop) begin() *batch {
 	base := w.state.Load()
 	if w.inFlight != nil {
@@ -196,7 +196,7 @@ func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 		return
 	}
 	w.appended.Add(-t.size)
-	if w.open != nil { // it was decided on a state that is not in the log
+	if w.open != nil { // the open batch was decided on a state that never reached the log
 		w.requeued = slices.Concat(w.open.commands, w.requeued)
 		w.open = nil
 	}
@@ -240,7 +240,8 @@ func (l *Ledger) fail(batch []*pending, err error) {
 		refusal = l.fatalErr.Load()
 	case errors.Is(err, eventlog.ErrFull):
 		refusal = wire.NewError(wire.CapacityExhausted, "the log is full; nothing was written")
-	case errors.Is(err, eventlog.ErrTooLarge) && len(batch) == 1: // it would never fit
+	case errors.Is(err, eventlog.ErrTooLarge) && len(batch) == 1:
+		// the command's entry can never fit
 		refusal = wire.NewError(wire.RecordTooLarge, "the entry exceeds the NATS server's maximum message size, so nothing "+
 			"was written; raise the server's max_payload")
 	case errors.Is(err, eventlog.ErrUnavailable), errors.Is(err, eventlog.ErrClosed):

@@ -27,12 +27,13 @@ type Exec struct {
 
 // Idempotency describes how the service treats requests that repeat an idempotency key.
 type Idempotency struct {
-	Header             string // header that carries the key; only for kind http
-	Scope              string
-	Retention          time.Duration
-	Concurrent         bool
-	MismatchRejected   bool // the service rejects a known key with a different payload
-	MismatchReplayed   bool // the service replays its first response instead, and does nothing
+	Header           string // header that carries the key; only for kind http
+	Scope            string
+	Retention        time.Duration
+	Concurrent       bool
+	MismatchRejected bool // the service rejects a known key with a different payload
+	// the service replays its first response for a known key with a different payload
+	MismatchReplayed   bool
 	coversResubmission bool
 	form               *keyForm // how the key is formatted for the service; nil leaves it unchanged
 }

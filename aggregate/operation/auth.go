@@ -30,30 +30,30 @@ const (
 type Auth struct {
 	Kind string
 
-	// Kind basic.
+	// Fields for the kind "basic".
 	User     Identity
 	Password string // name of a secret; if empty, the password is empty
 
-	// Kind oauth2.
+	// Fields for the kind "oauth2".
 	Grant    string
 	TokenURL string
 	Scopes   []string
 	Header   string // header that carries the bare token; if empty, "Authorization: Bearer TOKEN"
 
-	// Grant client_credentials.
+	// Fields for the grant "client_credentials".
 	ClientID     Identity
 	ClientSecret string // name of a secret
 	ClientAuth   string
 	Params       [][2]string // additional form parameters of the token request
 
-	// Grant jwt_bearer.
+	// Fields for the grant "jwt_bearer".
 	Issuer   Identity
 	Key      string // name of the secret that holds an RSA private key in PEM
 	KeyID    string // optional kid header
 	Subject  string // optional sub claim
 	Audience string // aud claim; the default is TokenURL
 
-	// Kind aws_sigv4.
+	// Fields for the kind "aws_sigv4".
 	Service, Region string
 	AccessKeyID     string // name of a secret
 	SecretAccessKey string // name of a secret

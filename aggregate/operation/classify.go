@@ -48,7 +48,8 @@ type Verdict struct {
 	Result events.Raw
 	// ResultError explains why the rule's result is missing. It never affects the outcome.
 	ResultError string
-	// Incomplete explains why a query that did not find the effect proves nothing (O13).
+	// Incomplete explains why the result is inconclusive when a query did not find the effect
+	// (O13).
 	Incomplete string
 }
 

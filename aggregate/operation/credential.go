@@ -57,9 +57,10 @@ func (c *Contract) AsksWithSecrets() bool {
 	return c.Reconcile != nil && c.Reconcile.query != nil && len(c.Reconcile.query.secrets) > 0
 }
 
-// Fingerprint returns an HMAC of the secrets that a send uses. A holder of the key can compare
-// fingerprints, but they cannot be brute-forced without it. A missing secret and an empty secret
-// produce different fingerprints. The result is empty if the send uses no secrets or key is empty.
+// Fingerprint returns an HMAC of the secrets that a send uses. Anyone with the key can compare
+// fingerprints, but the secrets cannot be brute-forced without the key. A missing secret and an
+// empty secret produce different fingerprints. The result is empty if the send uses no secrets or
+// key is empty.
 func (c *Contract) Fingerprint(key []byte, secret func(name string) (string, bool)) events.Digest {
 	if !c.ShowsSecrets() || len(key) == 0 {
 		return ""
@@ -93,8 +94,8 @@ func (c *Contract) Credential(secret func(name string) (string, bool)) events.Di
 	}{events.Format, values})
 }
 
-// Held is a snapshot of a contract's secrets. Reading them only once ensures that the values that
-// are compared are the values that are sent.
+// Held is a snapshot of a contract's secrets. The secrets are read only once, so that a request
+// sends the same values that were checked against its fingerprint.
 type Held map[string]string
 
 // Hold returns a snapshot of the declared secrets. It omits secrets that have no value.

@@ -24,8 +24,9 @@ const (
 	maxRepeatedConstant = 64      // bytes in a constant that `replace` or `join` repeats
 )
 
-// deepSizes measures values for the memory limit since log format 3. CEL's default treats any value
-// that is nested more than five levels as too large, and earlier formats keep that (O11).
+// deepSizes measures values for the memory limit in log format 3 and later. Earlier formats keep
+// CEL's default calculator (O11), which treats any value that is nested more than five levels deep
+// as too large.
 var deepSizes = types.NewSizeCalculator(types.SizeCalculatorMaxDepth(events.MaxDepth + maxNesting))
 
 // A varSet is the set of variables that an expression may use.
@@ -73,7 +74,7 @@ type program struct {
 	secrets          []string // names of the secrets that it uses
 	fields           []string // top-level payload fields that it uses
 	usesWholePayload bool     // uses `payload` without selecting a field
-	canBlowUp        bool     // it repeats a string that is not a short constant
+	canBlowUp        bool     // the expression repeats a string that is not a short constant
 	uses             []variableUse
 	// convert is set if the result may be an optional or a timestamp, which is possible since
 	// format 3. convertDeep is set if such values may also be nested in lists or maps.

@@ -92,7 +92,8 @@ func (f *formEncoder) addMap(name string, members map[string]any, inList bool) e
 		return errRepeatedMap
 	}
 	for _, member := range slices.Sorted(maps.Keys(members)) {
-		// Services decode a name before they split it, so escaping a bracket would not help (O3).
+		// Services decode a parameter name before they split it at brackets, so escaping a bracket
+		// would not help (O3).
 		if member == "" || strings.ContainsAny(member, "[]") {
 			return errFormBrackets
 		}

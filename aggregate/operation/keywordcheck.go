@@ -6,7 +6,8 @@ import (
 )
 
 // JSON Schema allows keywords that have no effect, such as an unknown format or maxLength on a
-// number. A proposed contract must not contain them, because its author relies on the check (O2).
+// number. A proposed contract must not contain such keywords, because its author would rely on a
+// check that never happens (O2).
 
 // validatedFormats lists the values of the `format` keyword that are validated.
 var validatedFormats = []string{"date", "date-time", "duration", effectRef, "email", "hostname", "ipv4", "ipv6", "iri", "iri-reference", "json-pointer",

@@ -81,7 +81,8 @@ func xmlChildren(element, name ref.Val) ref.Val {
 }
 
 // allowNull rewrites `c ? "text" : null` and `o.orValue(null)` to use dyn(null). CEL's type checker
-// would reject them, but null is how an expression omits a form member or ends the pages.
+// would reject these expressions, but contracts need null to omit a form member or to indicate the
+// last page.
 func allowNull(tree *ast.AST) {
 	factory, id := ast.NewExprFactory(), ast.MaxID(tree)
 	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {

@@ -15,14 +15,16 @@ import (
 // KindMCP is the adapter kind that calls a tool of an MCP server. It exists since log format 3.
 const KindMCP = "mcp"
 
-// ToolChanged starts the detail of an effect that was not sent because the server's tool differs
-// from the contract's. One such effect makes its operation count as failing.
+// ToolChanged is the prefix of the detail text for an effect that was not sent because the server's
+// tool differs from the tool in the contract. A single such effect makes its operation count as
+// failing.
 const ToolChanged = "the MCP tool has changed: "
 
 // MCP identifies the tool that an operation of kind mcp calls.
 type MCP struct {
-	Tool         string
-	SchemaSHA256 events.Digest // of the tool's canonical inputSchema; empty if it is not pinned
+	Tool string
+	// digest of the tool's canonical inputSchema; empty if the schema is not pinned
+	SchemaSHA256 events.Digest
 
 	// The remaining fields describe a stdio server. They are empty if the server has a URL.
 
@@ -69,8 +71,8 @@ func (c *compiler) mcp(n *node, top section, l *language) *MCP {
 	return out
 }
 
-// checkToolGetsKey reports settings that rely on an idempotency key that the tool never receives.
-// MCP has no place for the key except the arguments.
+// checkToolGetsKey reports an error if a setting relies on an idempotency key that the tool never
+// receives. In MCP, the key can be passed only in the tool's arguments.
 func (c *compiler) checkToolGetsKey(m *MCP, top section) {
 	const remedy = "pass idempotency_key to the tool in adapter.body"
 	switch resubmit := top.get("reconcile").get("resubmit_same_key"); {

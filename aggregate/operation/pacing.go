@@ -24,7 +24,7 @@ func (r Rate) Interval() time.Duration {
 	return (r.Per + time.Duration(r.Count) - 1) / time.Duration(r.Count)
 }
 
-// String returns the rate as an operation file writes it, or "" without a limit.
+// String returns the rate in the syntax of an operation file, or "" if there is no limit.
 func (r Rate) String() string {
 	for unit, per := range rateUnits {
 		if per == r.Per {

@@ -80,8 +80,9 @@ func (f Finding) describeUncertainPage() string {
 // showsAbsenceAsLastPage reports whether the rules would conclude that the effect is absent if an
 // earlier page were the last one. This lets a not_found rule also test a field such as `has_more`.
 //
-// The headers and scalar fields that reconcile.query.next reads are copied from the last page. The
-// rest is unchanged, so the rules still examine the earlier page's items.
+// The headers and scalar fields that reconcile.query.next reads are copied from the last page into
+// the earlier page. All other fields are unchanged, so the rules still examine the earlier page's
+// items.
 func (c *Contract) showsAbsenceAsLastPage(page Response, last *scope) bool {
 	headers := map[string]string{}
 	maps.Copy(headers, page.Headers)

@@ -8,8 +8,9 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// params parses adapter.params, a map that is form-encoded into the URL's query. Unlike a template,
-// it can omit a parameter. It is part of the URL, so O4 applies.
+// params parses adapter.params, a map that is form-encoded into the URL's query string. Unlike a
+// URL template, the map can omit a parameter. The parameters are part of the URL, so O4 applies to
+// them.
 func (c *compiler) params(r *request, n *node, l *language, exposes []string) {
 	if r.params = c.expression(n, l, contentVars, types.MapKind); r.params == nil {
 		return

@@ -98,7 +98,8 @@ func (incompleteError) Unwrap() error { return ErrNoPrecondition }
 // checkValue checks a string that the service may compare. The label identifies it in errors.
 func (p *Precondition) checkValue(label, value string) error {
 	tags := entityTags(value)
-	// If-None-Match: * is not a wildcard in this sense: it forbids changing anything that exists.
+	// "If-None-Match: *" is allowed, because it forbids changing an existing resource instead of
+	// matching any version.
 	wildcard := slices.Contains(tags, "*") && !strings.EqualFold(p.Header, "If-None-Match")
 	switch {
 	case p.Required && (len(tags) == 0 || wildcard):
@@ -109,8 +110,9 @@ func (p *Precondition) checkValue(label, value string) error {
 	return nil
 }
 
-// neededMembers returns the members of the precondition without which the request can never be
-// built. A use does not count if it is conditional, tests with has() or selects with .?.
+// neededMembers returns the members of the precondition that are always required to build the
+// request. A member is not required if it is used only conditionally, tested with `has()` or
+// selected with `.?`.
 func (c *Contract) neededMembers() (names []string) {
 	if c.send == nil {
 		return nil

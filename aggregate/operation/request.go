@@ -14,16 +14,17 @@ type request struct {
 	method       string
 	scheme, host string // literal; a rendered URL must have exactly these
 	url          *template
-	params       *program // the adapter only: added to the URL's query; may be nil
-	headers      []header
-	body         *program // if nil, defaultBody applies
-	defaultBody  bool     // the payload is the body
-	encoding     string
-	repeatLists  bool       // form_lists: repeat
-	transport    *Transport // nil if nothing is set
-	next         *program   // queries only: the URL of the next page; may be nil
-	contentType  string     // used for a body if the headers set no Content-Type
-	secrets      []string   // names of the secrets that the request uses, sorted
+	// query parameters added to the URL; set only for the adapter's request, and may be nil
+	params      *program
+	headers     []header
+	body        *program // if nil, defaultBody applies
+	defaultBody bool     // the payload is the body
+	encoding    string
+	repeatLists bool       // form_lists: repeat
+	transport   *Transport // nil if nothing is set
+	next        *program   // queries only: the URL of the next page; may be nil
+	contentType string     // used for a body if the headers set no Content-Type
+	secrets     []string   // names of the secrets that the request uses, sorted
 }
 
 type header struct {

@@ -36,7 +36,8 @@ func (c *Contract) HoldBound(key []byte, bound events.Digest, secret func(name s
 			rotating = append(rotating, [2]string{name, value})
 		}
 	}
-	// Subsets come in ascending order, so the first match changes no secret unnecessarily.
+	// Subsets are tried in ascending order, so the first match uses a previous value only where
+	// necessary.
 	for _, subset := range nonEmptySubsets(len(rotating)) {
 		held := maps.Clone(current)
 		for i, previous := range rotating {

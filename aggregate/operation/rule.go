@@ -113,7 +113,7 @@ type Reconcile struct {
 	SettlingWindow       time.Duration
 	ResubmitSameKey      bool
 	Auto                 bool
-	// how long the ledger polls an accepted job; 0 for not at all
+	// how long the ledger polls an accepted job; 0 disables polling
 	AutoFor time.Duration
 
 	query *request
@@ -199,7 +199,8 @@ func defaultResubmitRules(outcomes []rule) []rule {
 	return out
 }
 
-// allRules returns the rules for the send, a resubmission, the query and webhooks. It may repeat a rule.
+// allRules returns the rules for the send, resubmissions, the query and webhooks. The result may
+// contain duplicates.
 func (c *Contract) allRules() []rule {
 	rules := slices.Concat(c.outcomes, c.resubmitRules)
 	if c.Reconcile != nil {

@@ -202,7 +202,7 @@ func numbersOf(all []*jsonschema.Schema) []any {
 		}
 	}
 	for _, s := range all { // the baseline must satisfy the schema
-		slices.SortStableFunc(out, func(a, b any) int { return fits(s, b) - fits(s, a) })
+		slices.SortStableFunc(out, func(a, b any) int { return fitScore(s, b) - fitScore(s, a) })
 	}
 	return out
 }
@@ -212,7 +212,7 @@ func decimalOf(r *big.Rat) json.Number {
 	return json.Number(strings.TrimSuffix(strings.TrimRight(text, "0"), "."))
 }
 
-func fits(s *jsonschema.Schema, v any) int {
+func fitScore(s *jsonschema.Schema, v any) int {
 	n, ok := new(big.Rat).SetString(string(v.(json.Number)))
 	outside := !ok || s.Minimum != nil && n.Cmp(s.Minimum) < 0 || s.Maximum != nil && n.Cmp(s.Maximum) > 0 ||
 		s.ExclusiveMinimum != nil && n.Cmp(s.ExclusiveMinimum) <= 0 || s.ExclusiveMaximum != nil && n.Cmp(s.ExclusiveMaximum) >= 0 ||

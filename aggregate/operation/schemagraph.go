@@ -11,8 +11,9 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// A subschema is a node of a compiled schema, prepared for a [validation]. The library checks the
-// keywords that apply no other schema, and the validation follows the rest.
+// A subschema is a node of a compiled schema, prepared for a [validation]. The schema library
+// checks the keywords that have no subschemas, and the validation itself evaluates the keywords
+// that do.
 type subschema struct {
 	*jsonschema.Schema
 	assertions *jsonschema.Schema // a copy without the keywords that apply other schemas
@@ -56,7 +57,8 @@ func newSchemaGraph(jc *jsonschema.Compiler, location string, doc any) (*schemaG
 	g.add(root)
 	for _, r := range g.resources {
 		for _, s := range r.anchors {
-			g.add(s) // any $dynamicRef may lead here, so count two uses
+			// any $dynamicRef may resolve to this schema, so count it as used more than once
+			g.add(s)
 			g.add(s)
 		}
 	}

@@ -21,7 +21,7 @@ import (
 // The zero Scrubber changes nothing. After the last secret is added, it is safe for concurrent use.
 type Scrubber struct {
 	needles map[string]needle
-	// lengths of the needles by their first minSecretLen bytes, longest first
+	// maps the first minSecretLen bytes of each needle to the needle lengths, longest first
 	lengths map[string][]int
 	filter  [64]uint64 // bit set over prefixHash, which saves most lookups in lengths
 	limit   int        // see scrubberWithin
@@ -30,7 +30,8 @@ type Scrubber struct {
 // A needle is one encoding of a secret.
 type needle struct {
 	placeholder string
-	// In base64, the character before and the one after may hold some bits of the secret.
+	// before and after are set if the adjacent base64 character on that side also encodes some bits
+	// of the secret.
 	before, after bool
 }
 
@@ -41,8 +42,8 @@ func (c *Contract) Scrubber(in Input, tokens ...string) *Scrubber {
 }
 
 // scrubberWithin returns a scrubber for strings of at most limit bytes, or of any length if limit
-// is 0. It omits secrets that are too long to occur in them, so that a send need not index its PEM
-// secrets.
+// is 0. It omits secrets that are too long to occur in such strings, which saves a send from
+// indexing long PEM secrets.
 func (c *Contract) scrubberWithin(limit int, in Input, tokens []string) *Scrubber {
 	s := &Scrubber{limit: limit}
 	if in.Secret != nil {
@@ -87,16 +88,17 @@ func (s *Scrubber) add(value, placeholder string) {
 	if len(value) < minSecretLen {
 		return
 	}
-	// No needle is shorter than this. The factor allows for the few entities that grow when
-	// decoded.
+	// Skip a secret whose shortest needle cannot fit within the limit. The factor allows for the
+	// few XML entities that grow when decoded.
 	if shortest := min(len(strings.TrimSpace(value)), maxNeedleLen); s.limit > 0 && shortest > s.limit*3/2 {
 		return
 	}
-	// A server trims a header value, and a form has + for a space.
+	// Also match the value as a server may echo it: trimmed like a header value, or with + for each
+	// space as in a form.
 	for _, plain := range []string{value, strings.TrimSpace(value), strings.ReplaceAll(value, " ", "+")} {
 		s.addNeedle(plain, needle{placeholder: placeholder})
 	}
-	// OAuth escapes a client secret before it encodes it (RFC 6749, section 2.3.1).
+	// OAuth URL-escapes a client secret before base64-encoding it (RFC 6749, section 2.3.1).
 	for _, plain := range slices.Compact([]string{value, url.QueryEscape(value)}) {
 		for offset := range 3 {
 			encoded := base64.RawStdEncoding.EncodeToString(append(make([]byte, offset), plain...))
@@ -110,8 +112,9 @@ func (s *Scrubber) add(value, placeholder string) {
 	}
 }
 
-// maxNeedleLen limits the work at each position of a text, because a producer chooses the hidden
-// fields of a payload. A longer value is searched in overlapping pieces, whose matches merge.
+// maxNeedleLen limits the length of a needle, and so the work at each position of a text. The limit
+// is needed because producers choose the hidden fields of a payload. A longer value is split into
+// overlapping needles, whose matches are merged.
 const maxNeedleLen = 128
 
 func (s *Scrubber) addNeedle(text string, n needle) {

@@ -25,7 +25,7 @@ const (
 	retainedSteps = 8  // a violation or a memoized result, which stays in memory
 	numberSteps   = 10 // converting a number to a rational
 	bytesPerStep  = 16 // scanning a string
-	matchPerStep  = 8  // instructions of a regular expression, times bytes of input
+	matchPerStep  = 8  // regular expression instructions multiplied by input bytes, per step
 )
 
 // fixedSteps returns the cost of visiting s with any value.

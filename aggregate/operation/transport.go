@@ -79,7 +79,7 @@ func (c *compiler) transport(s section, r, parent *request, l *language) *Transp
 		}
 	}
 	if n := s.get("proxy"); n != nil {
-		// another proxy must not get the inherited password
+		// do not send the inherited password to a different proxy
 		out.Proxy, out.ProxyAuth = c.proxy(n), ""
 	}
 	if n := s.get("proxy_auth"); n != nil {

@@ -8,8 +8,8 @@ import (
 	"unicode/utf16"
 )
 
-// An escaping is an encoding that a [Scrubber] undoes. Its decoder works on any text: it leaves
-// everything unchanged that is not a valid escape sequence.
+// An escaping is an encoding that a [Scrubber] undoes. Its decoder accepts any text, and leaves
+// everything except valid escape sequences unchanged.
 type escaping struct {
 	starts string // the bytes that can start an escape sequence
 	// unescape decodes the sequence at the start of s. It returns size 0 if there is none.

@@ -14,13 +14,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Unique declares which exposed fields identify the piece of business that an effect performs
-// (SPEC 7).
+// Unique declares an operation's business key: the exposed fields that identify a real-world
+// action, such as paying one invoice (SPEC 7).
 type Unique struct {
 	Key string // source of the key's template
-	// Within is how long a success holds the key. If it is zero, a success never releases it.
+	// Within is how long a successful effect holds the key. If it is zero, the key is held forever.
 	Within time.Duration
-	// Approval is set if a duplicate waits for an approval. Otherwise it is refused.
+	// Approval is true if a duplicate waits for an approval, and false if a duplicate is refused.
 	Approval bool
 
 	template     *template

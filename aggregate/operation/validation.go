@@ -11,11 +11,11 @@ import (
 )
 
 // A validation checks one payload against a schema. It applies each subschema to each value at most
-// once, and counts its work (O15). The library's own traversal does neither, and takes exponential
-// time for a recursive oneOf.
+// once, and meters its work (O15). The schema library's own traversal neither memoizes nor meters,
+// and takes exponential time for a recursive oneOf.
 type validation struct {
 	graph     *schemaGraph
-	left      int64 // steps; negative once the limit is exceeded
+	left      int64 // remaining steps; negative once the limit is exceeded
 	depthLeft int
 	memo      map[application]*schemaResult // a nil result marks an application in progress
 	cycles    int                           // number of reference cycles found so far
@@ -122,7 +122,7 @@ func (d *dynamicScope) resolve(ref *jsonschema.DynamicRef) *jsonschema.Schema {
 // A schemaResult is the result of applying a schema to a value.
 type schemaResult struct {
 	value      *instance
-	violations []jsonschema.ErrorKind // of the schema's own keywords
+	violations []jsonschema.ErrorKind // violations of the schema's own keywords
 	causes     []*schemaResult        // failed subschemas
 	// indexed by child; nil unless the graph tracks evaluated children
 	evaluated []bool
@@ -160,7 +160,8 @@ func (g *schemaGraph) validate(value any, steps int64, depth int) *schemaResult 
 	return f
 }
 
-// spend charges steps before the work is done, and reports whether the limit allows it.
+// spend deducts the steps for work that is about to be done, and reports whether the total is still
+// within the limit.
 func (x *validation) spend(steps int64) bool {
 	x.left = max(x.left-steps, -1)
 	return x.left >= 0
@@ -245,7 +246,8 @@ func (x *validation) evaluate(a application) *schemaResult {
 	return t.schemaResult
 }
 
-// checkAssertions reports false if the value fails in a way that makes the other keywords moot.
+// checkAssertions checks the keywords that have no subschemas. It returns false if the value fails
+// in a way that makes the remaining keywords irrelevant.
 func (t visit) checkAssertions() bool {
 	err := t.schema.assertions.Validate(t.schemaResult.value.value)
 	if err == nil {
@@ -380,7 +382,8 @@ func (t visit) checkItems(items []instance) {
 	}
 }
 
-// checkContent applies contentSchema. The assertions have reported content that does not decode.
+// checkContent applies contentSchema. It skips content that cannot be decoded, because
+// checkAssertions has already reported that.
 func (t visit) checkContent(text string) {
 	s := t.schema
 	if s.ContentSchema == nil || s.ContentMediaType == nil || !t.spend(int64(len(text))) {

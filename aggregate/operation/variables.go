@@ -13,7 +13,7 @@ type variableUse struct {
 	path        []string // the variable, then the member names that are selected from it
 	optional    bool     // the last member is selected with .? or [?]
 	tested      bool     // the last member is only the argument of has()
-	conditional bool     // it is evaluated only for some inputs
+	conditional bool     // the use is evaluated only for some inputs
 }
 
 // variableUses lists the uses of variables in a parsed expression. It omits comprehension

@@ -125,8 +125,8 @@ func NewWebhookRequest(headers map[string]string, body []byte) *WebhookRequest {
 	return &WebhookRequest{responseVars{Response: Response{Headers: headers, Body: body}}}
 }
 
-// Subject returns the idempotency key or the provider reference that the request is about, or "" if
-// it has none.
+// Subject returns the idempotency key or provider reference by which the request identifies its
+// effect, or "" if the request has none.
 func (w *Webhook) Subject(r *WebhookRequest) string {
 	value, err := w.subject.eval(&scope{response: &r.vars})
 	if err != nil {
@@ -152,8 +152,8 @@ func (w *Webhook) Proves(o events.Outcome) bool {
 	return w != nil && slices.ContainsFunc(w.rules, func(r rule) bool { return r.outcome == o })
 }
 
-// OutgoingSecrets returns the declared secrets without one that only verifies webhooks. Effects can
-// be sent while that secret is missing.
+// OutgoingSecrets returns the declared secrets, except for a secret that is used only to verify
+// webhooks. Effects can still be sent while that secret is missing.
 func (c *Contract) OutgoingSecrets() []string {
 	if c.Webhook == nil || c.isPassedToService(c.Webhook.Verify.Secret) {
 		return c.Secrets

@@ -5,7 +5,7 @@ import (
 	"github.com/cedar-policy/cedar-go/types"
 )
 
-// A Coverage specifies which requests of a group a policy allows.
+// A Coverage indicates whether a policy allows none, some or all of a group of requests.
 type Coverage int
 
 // The zero Coverage allows nothing.
@@ -15,9 +15,9 @@ const (
 	CoversAll
 )
 
-// Coverage decides r for all effects of one version of an operation and, if r has a task, of that
-// task. It ignores the rest of the context. A policy that reads none of the rest has the same
-// result for every effect.
+// Coverage decides r for all effects of one operation version or, if r specifies a task, for that
+// task's effects of the version. It ignores the other members of r's context. A policy that reads
+// none of those members has the same result for every effect in the group.
 func (p *Policy) Coverage(r Request) Coverage {
 	if p == nil {
 		return CoversNone
@@ -50,8 +50,8 @@ func (p *Policy) Coverage(r Request) Coverage {
 	return CoversNone
 }
 
-// takeVaryingReads reports whether a member of the context that differs within a group has been
-// read since the previous call. q may be nil.
+// takeVaryingReads reports whether a context member that varies within a group has been read since
+// the previous call. q may be nil.
 func (q *requestEnv) takeVaryingReads() bool {
 	if q == nil {
 		return false

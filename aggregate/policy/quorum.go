@@ -14,10 +14,11 @@ import (
 // MaxApprovals is the largest value of @approvals.
 const MaxApprovals = 16
 
-// A Quorum is the requirement that a forbid states with @approvals and @approvers. Its effects are
-// permitted only after Count distinct members of Group have approved.
+// A Quorum is the requirement that a `forbid` policy declares with @approvals and @approvers. An
+// effect that matches the policy is permitted only after Count distinct members of Group have
+// approved it.
 type Quorum struct {
-	Policy string // the forbid's ID
+	Policy string // ID of the `forbid` policy
 	Count  int
 	Group  string // if empty, every approver counts
 }
@@ -39,8 +40,8 @@ func (p *Policy) CheckQuorums() error {
 	return p.quorumFaults
 }
 
-// Quorums returns the quorums of the forbids that determined a decision on commit, sorted by policy
-// ID. That includes a forbid that could not be evaluated (P3).
+// Quorums returns the quorums of the `forbid` policies that determined a decision on the "commit"
+// action, sorted by policy ID. Policies that could not be evaluated are included (P3).
 func (p *Policy) Quorums(commit Decision) (all []Quorum) {
 	if !p.HasQuorums() || commit.Allow {
 		return nil
@@ -80,7 +81,8 @@ func (p *Policy) UnmetQuorums(users []events.User) (faults Faults) {
 	return faults.sorted()
 }
 
-// addQuorum records the quorum that one policy states, or the reason why it is invalid.
+// addQuorum records the quorum that one policy declares, or the reason why the declaration is
+// invalid.
 func (p *Policy) addQuorum(id string, one *cedar.Policy) {
 	count, hasCount := one.Annotations()["approvals"]
 	group, hasGroup := one.Annotations()["approvers"]
@@ -89,7 +91,7 @@ func (p *Policy) addQuorum(id string, one *cedar.Policy) {
 	}
 	q, line := Quorum{Policy: id, Count: 1, Group: string(group)}, one.Position().Line
 	if hasCount {
-		q.Count, _ = strconv.Atoi(string(count)) // the range check covers an error
+		q.Count, _ = strconv.Atoi(string(count)) // a parse error fails the range check below
 	}
 	switch {
 	case one.Effect() != cedar.Forbid || !coversCommit((*ast.Policy)(one.AST()).Action):

@@ -25,9 +25,9 @@ func (p *Policy) Reason(ids []string) string {
 // that it fits into the space that the ledger reserves for the end of an effect.
 const maxRefusalBytes = 1024
 
-// Refusal returns the forbid policies that refuse an effect, with their reasons, in the form that
-// the log stores. It returns nil if there are none. approvable reports whether an approval is
-// possible, which it is not for an effect that the policy has already permitted. Refusal ignores
+// Refusal returns the `forbid` policies that refuse an effect, with their reasons, in the form that
+// the log stores. It returns nil if there are none. Set approvable to false if an approval is no
+// longer possible, as for an effect that the policy has already permitted. Refusal ignores
 // r.Action.
 func (p *Policy) Refusal(r Request, approvable bool) *events.Refusal {
 	var ids []string

@@ -86,8 +86,8 @@ type meteredValue struct {
 	meter *comparisonMeter
 }
 
-// Equal implements [types.Value]. Once the limit is exceeded it always returns true, which ends the
-// search.
+// Equal implements [types.Value]. Once the comparison limit is exceeded, it always returns true, so
+// that the set stops searching for a matching item.
 func (v meteredValue) Equal(other types.Value) bool {
 	if v.meter.left -= v.cost; v.meter.left < 0 {
 		return true

@@ -64,8 +64,9 @@ func (i *Intake) Waiting(ctx context.Context) (uint64, error) {
 	return stream.CachedInfo().State.Msgs, nil
 }
 
-// The intake polls the stream. A plain subscription would keep producers from noticing that the
-// stream is missing, and a server allows only 1,000 consumers.
+// These constants control how the intake polls the stream. It polls because the alternatives do not
+// work: a plain subscription would keep producers from noticing that the stream is missing, and a
+// server allows only 1,000 consumers.
 const (
 	minPoll = 5 * time.Millisecond // after a new request
 	maxPoll = 100 * time.Millisecond
@@ -80,8 +81,8 @@ const (
 // removalGrace is how long a stopping intake keeps removing the requests that it has decided.
 const removalGrace = time.Second
 
-// Run processes requests until ctx is canceled, and returns when none is being decided. Only
-// principals with waiting requests have a worker (I9). That includes former producers, whose
+// Run processes requests until ctx is canceled, and returns once no request is being decided. It
+// starts a worker only for principals with waiting requests (I9), including former producers, whose
 // requests are denied.
 func (i *Intake) Run(ctx context.Context) {
 	for n := 0; i.Off() != ""; n++ {
@@ -126,7 +127,8 @@ func (i *Intake) Run(ctx context.Context) {
 	}
 }
 
-// hasRequestAfter reports false only if the stream has no request after seq.
+// hasRequestAfter reports whether the stream may have a request after seq. It returns false only if
+// there is definitely none.
 func (i *Intake) hasRequestAfter(ctx context.Context, seq uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()

@@ -120,7 +120,8 @@ func (l *worker) decide(ctx context.Context, header nats.Header, body []byte, at
 		if n == 0 {
 			l.log.Warn("cannot decide a queued request yet; retrying", "principal", l.caller.Actor(), "request", seq, "code", refusal.Code, "message", refusal.Message)
 		}
-		if refusal.Code == wire.Paused { // notice a resume within a second
+		// retry often enough to notice within a second that the pause was lifted
+		if refusal.Code == wire.Paused {
 			n = min(n, 4)
 		}
 		if err := backoff(ctx, n); err != nil {
@@ -139,8 +140,8 @@ func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header
 	return err
 }
 
-// remove deletes a request from the queue. It overwrites one that may contain a protected payload,
-// because a deleted message stays in the file for a while (I8).
+// remove deletes a request from the queue. If the request may contain a protected payload, it is
+// also overwritten, because a deleted message stays in the stream's file for a while (I8).
 func (l *worker) remove(ctx context.Context, seq uint64, o events.OperationName) error {
 	if l.ledger.Protects(o) {
 		err := l.requests.SecureDeleteMsg(ctx, seq)

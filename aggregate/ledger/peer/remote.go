@@ -20,8 +20,8 @@ import (
 
 // Config configures a [Remote]. Zero values select the defaults.
 type Config struct {
-	// Timeout limits the time until the local fold shows a decision (default 15 s). It exceeds the
-	// writer's timeout, so that the writer's reply is received.
+	// Timeout limits how long a request waits for its decision to appear in the local fold (default
+	// 15 s). It is longer than the writer's timeout, so that the writer's reply arrives first.
 	Timeout time.Duration
 	// Snapshot has the same meaning as in [ledger.Config].
 	Snapshot func() aggregate.Snapshot

@@ -37,7 +37,7 @@ func Serve(ctx context.Context, conn *nats.Conn, l decider, log *slog.Logger) er
 	defer leave()
 	s := &server{ledger: l, log: log, cancel: leave, slots: make(chan struct{}, maxInFlight)}
 	defer s.drain()
-	// so that later requests get "no responders"
+	// flush the unsubscribe, so that later requests fail with "no responders"
 	defer func() { _ = conn.FlushTimeout(flushWait) }()
 	id := l.State().Head().LedgerID
 	for _, verb := range wire.NodeVerbs() {

@@ -19,7 +19,7 @@ const (
 	maxEscapedBody = 1792 << 10
 )
 
-// A response is a service's response after [operation.Scrubber.Response].
+// A response is a service's response after [operation.Scrubber.Response] has removed its secrets.
 type response struct {
 	Status    int64             `json:"status"`
 	Headers   map[string]string `json:"headers"`

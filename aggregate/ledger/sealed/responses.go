@@ -56,9 +56,9 @@ func responseSubject(tenant events.Tenant, id events.EffectID) string {
 	return wire.PayloadPrefix + string(tenant) + ".response." + string(id)
 }
 
-// Keep stores the response that `scrub` returns in the background, if the contract keeps responses
-// for this outcome (S7). The outcome is empty if it is unknown, and the size is that of the
-// unscrubbed body.
+// Keep stores the response that `scrub` returns, if the contract keeps responses for this outcome.
+// The write happens in the background (S7). `outcome` is empty if the outcome is unknown, and
+// `size` is the size of the unscrubbed body.
 func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool) {
 	limit := c.ResponseLimit(outcome)
 	if limit == 0 {
@@ -128,7 +128,8 @@ func (r *Responses) write(ctx context.Context, subject string, kept storedRespon
 	}
 	for last := uint64(0); ; {
 		err := r.publish(ctx, subject, ciphertext, jetstream.WithMsgTTL(keep), jetstream.WithExpectLastSequencePerSubject(last))
-		if !errors.Is(err, jetstream.ErrKeyExists) { // the code for a wrong last sequence
+		// the server returns this error if the expected last sequence number does not match
+		if !errors.Is(err, jetstream.ErrKeyExists) {
 			return err
 		}
 		switch m, err := r.last(ctx, subject); {

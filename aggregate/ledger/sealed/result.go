@@ -62,8 +62,9 @@ func (s *Store) OpenResult(ctx context.Context, e *aggregate.Effect, sealed stri
 }
 
 // resultCipher derives the key for an effect's results from the stored ciphertext of its payload.
-// That ciphertext starts with a random nonce and exists nowhere else in the ledger, so after it
-// is overwritten the key cannot be derived again, even from the payload key and a guessed payload.
+// That ciphertext starts with a random nonce and exists nowhere else in the ledger. Once the
+// ciphertext is overwritten, the key cannot be derived again, even with the payload key and a
+// correctly guessed payload.
 func (p unsealedPayload) resultCipher() (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, p.ciphertext, p.key.salt, "effectd result", 32)
 	if err != nil {

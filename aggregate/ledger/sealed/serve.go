@@ -65,7 +65,7 @@ func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// read returns an effect's stored response. It allows for another node that may still be writing
+// read returns an effect's stored response. It waits briefly if another node may still be writing
 // the response.
 func (r Reader) read(ctx context.Context, tenant events.Tenant, e *wire.Effect) (storedResponse, error) {
 	for deadline := min(e.UpdatedAt, r.Now()).Add(maxResponseWriteLag); ; {

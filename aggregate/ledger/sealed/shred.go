@@ -119,8 +119,8 @@ func (s *orphanGuard) nextRound() {
 	s.now, s.before = nil, s.now
 }
 
-// remove calls f to remove a payload, unless a request has found it again. It blocks such requests
-// while f runs.
+// remove calls f to remove an unreferenced payload, unless a repeated request is about to reuse the
+// payload. Such requests block while f runs.
 func (s *orphanGuard) remove(ref string, f func() error) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,7 +19,7 @@ type Config struct {
 	// ResponseBytes limits the size of all kept responses (default 256 MiB). If it is
 	// beside.AsItIs, an existing stream keeps its limit.
 	ResponseBytes int64
-	// ResponseKeep is how long a response is kept if its operation does not specify that
+	// ResponseKeep is how long a response is kept if its operation does not set response_keep
 	// (default 7 days).
 	ResponseKeep time.Duration
 }
