@@ -37,8 +37,8 @@ func (d *Dispatcher) Backlog() []wire.Held {
 	return groups
 }
 
-// isWaiting filters out effects that expired, were revoked or are paused, which stay queued until
-// their turn.
+// isWaiting reports whether a queued effect is still waiting to be sent. Expired, revoked and
+// paused effects are not, although they stay in the queue until their turn.
 func (d *Dispatcher) isWaiting(id events.EffectID) bool {
 	state := d.ledger.State()
 	return isClaimable(state, state.Effect(id))

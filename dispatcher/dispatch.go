@@ -24,7 +24,8 @@ const (
 	actionDone    nextAction = iota // no more work
 	actionRetry                     // retry after [Config.Retry]
 	actionRequeue                   // requeue until its operation's pacing allows it
-	actionPause                     // leave the scheduler until a resume
+	// remove the effect from the scheduler until the pause is lifted
+	actionPause
 )
 
 // dispatch verifies, claims, sends and reports one admitted effect.
@@ -134,7 +135,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	if !isBound && !d.cfg.Last() {
 		return ready, errors.New("a secret on this node differs from the value that the permit was issued for")
 	}
-	// a claim with a different fingerprint terminates the effect
+	// the ledger ends the effect if a claim has a different fingerprint than its permit
 	if !isBound || ready.credential == "" {
 		ready.credential = d.credential(s, o.Contract, ready.secrets)
 	}
@@ -153,7 +154,8 @@ func (d *Dispatcher) credential(s *aggregate.State, c *operation.Contract, held 
 	return c.Fingerprint(d.cfg.CredentialKey, held.Value)
 }
 
-// abandon settles an effect that this node cannot send. A standby leaves that to the leader.
+// abandon settles an effect that this node cannot send. On a standby, it leaves the effect to the
+// leader instead.
 func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, cause error) nextAction {
 	if !d.cfg.Last() {
 		d.cfg.Logger.Warn("cannot send effect from this node; leaving it to the leader", "effect_id", e.ID, "error", cause)
@@ -174,8 +176,8 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t task, e *aggregate.Effe
 	_, span := ledger.StartSpan(ctx, d.cfg.Tracer, "claim", e, began)
 	won, err := d.claim(ctx, e, nonce, ready)
 	if err != nil {
-		// The claim may be in the log, or may still be appended. Nothing is sent for it. The next
-		// attempt recognizes the claim by its nonce and resolves it.
+		// The claim may already be in the log, or may still be appended, so do not send the effect.
+		// The next dispatch attempt recognizes the claim by its nonce and resolves it.
 		return actionRetry
 	}
 	if won.Refusal != nil && won.Refusal.Code == wire.Paused {
@@ -252,8 +254,9 @@ func (d *Dispatcher) keepResponse(e *aggregate.Effect, ready renderedSend, x Exc
 	}, truncated)
 }
 
-// resolveOwnClaim resolves a claim whose append was not acknowledged. If the claim in the log has
-// one of this process's nonces, the effect was provably not sent.
+// resolveOwnClaim resolves a claim whose append was not acknowledged. This process sends only after
+// an acknowledgement, so if the logged claim has one of its nonces, the effect is known not to have
+// been sent.
 func (d *Dispatcher) resolveOwnClaim(e *aggregate.Effect) nextAction {
 	if e == nil || e.Claim == nil {
 		return actionDone

@@ -31,8 +31,8 @@ type Config struct {
 	Now      func() time.Time
 	Entropy  io.Reader // cryptographically secure source for nonces
 	Adapters map[string]Adapter
-	// Secret returns the value of a secret. For a rotation it is also called with NAME.previous and
-	// NAME_PREVIOUS.
+	// Secret returns the value of a secret. To support secret rotation, it is also called with the
+	// names NAME.previous and NAME_PREVIOUS.
 	Secret func(name string) (string, bool)
 	// CredentialKey is the HMAC key for the secret fingerprints in claims. All nodes of a ledger
 	// use the same key.
@@ -44,10 +44,10 @@ type Config struct {
 	// handled like errors from Payload. If nil, such results are dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
 	// KeepResponse is called for each response that the contract retains, before the result is
-	// reported. The outcome is empty if it is unknown, and `size` is the length of the body. The
-	// `scrub` callback returns the response without secrets. It is slow for a large body, and
-	// KeepResponse must not block, so call it in the background. If KeepResponse is nil, no
-	// response is stored.
+	// reported. `outcome` is empty if the outcome is unknown, and `size` is the length of the body.
+	// The `scrub` callback returns the response without secrets. KeepResponse must not block, so it
+	// should call `scrub`, which is slow for a large body, in the background. If KeepResponse is
+	// nil, no response is stored.
 	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
 	// Last reports whether this process is the leader. Only the leader sends paced effects or
 	// settles unsendable effects as no_effect. If nil, the process is always the leader.
@@ -155,7 +155,7 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 func (d *Dispatcher) addAdmitted() { d.LookAfter(math.MaxInt64) }
 
 // LookAfter queues the effects that were admitted before the given time and are still unclaimed.
-// The process that received their entries may have exited.
+// Such effects would otherwise never be sent if the process that received their entries has exited.
 func (d *Dispatcher) LookAfter(before events.Instant) {
 	if !d.active.Load() {
 		return

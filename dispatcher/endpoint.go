@@ -18,8 +18,8 @@ import (
 	"github.com/effectd/effectd/dispatcher/internal/auth"
 )
 
-// An endpoint is a contract's transport with the values of its secrets. It owns the OAuth tokens,
-// TLS sessions and idle connections that were obtained with them.
+// An endpoint combines a contract's transport settings with the values of their secrets. It owns
+// the OAuth tokens, TLS sessions and idle connections that were obtained with those secrets.
 type endpoint struct {
 	client  *httpcall.Client
 	auth    *operation.Auth   // nil without authentication
@@ -36,7 +36,8 @@ const maxEndpoints = 4096
 type endpointCache struct {
 	mu        sync.Mutex
 	endpoints map[fingerprint]*endpoint
-	// tokens are cached separately, because a send with keep_alive and its query share a token.
+	// Token sources are cached separately from endpoints, because a send with keep_alive and its
+	// query use different endpoints but share a token.
 	tokens map[fingerprint]*auth.TokenSource
 }
 
@@ -109,7 +110,8 @@ func newEndpoint(serviceURL string, t *operation.Transport, secrets operation.He
 	if a := t.Auth; a != nil && a.Kind == operation.AuthOAuth2 {
 		tokenClient := &httpcall.Client{RootCAs: client.RootCAs, Certificate: client.Certificate, Proxy: client.Proxy, ProxyAuth: client.ProxyAuth}
 		if t.TLS.CA != "" && urlOrigin(a.TokenURL) != urlOrigin(serviceURL) {
-			// A private service often has a public identity provider.
+			// Also trust the default roots for the token endpoint, because a service with a private
+			// CA often uses a public identity provider.
 			tokenClient.RootCAs = withCA(roots, ca)
 		}
 		e.tokens = auth.NewTokenSource(auth.OAuth{
@@ -125,7 +127,8 @@ func newEndpoint(serviceURL string, t *operation.Transport, secrets operation.He
 // system's roots.
 func withCA(roots *x509.CertPool, ca []byte) *x509.CertPool {
 	if roots == nil {
-		roots, _ = x509.SystemCertPool() // if they are unavailable, only the given CA is trusted
+		// if the system's roots are unavailable, only the given CA is trusted
+		roots, _ = x509.SystemCertPool()
 	}
 	roots = cmp.Or(roots, x509.NewCertPool()).Clone()
 	roots.AppendCertsFromPEM(ca)

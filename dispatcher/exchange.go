@@ -19,10 +19,10 @@ type Exchange struct {
 	// Result contains the evidence. If Answer is nil, it also contains the proven outcome, if any.
 	Result aggregate.Result
 
-	isWhole bool // Partial is a complete message, but not one that rules may classify
+	isWhole bool // Partial is a complete message, but the contract's rules must not classify it
 }
 
-// unsentExchange returns an exchange in which provably nothing was sent.
+// unsentExchange returns an exchange for a request that is known not to have been sent.
 func unsentExchange(evidence events.Evidence) Exchange {
 	return Exchange{Result: aggregate.Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent, Evidence: evidence}}
 }
@@ -46,8 +46,8 @@ type exchangeShot struct {
 	// nothing. close releases the resources that prepare acquired. Both may be nil.
 	prepare func(ctx context.Context, deadline time.Time) error
 	close   func()
-	// unsendable returns the error for which the effect ends without a claim, if prepare found one.
-	// It may be nil.
+	// unsendable returns the error, if prepare found one, that makes the effect end without being
+	// claimed. The function may be nil.
 	unsendable func() error
 }
 

@@ -64,8 +64,8 @@ func (x Exec) run(ctx context.Context, call execcall.Call, deadline time.Time) E
 	return lost
 }
 
-// trimSecretSuffix removes the tail of a secret from the start of front-truncated text, because
-// scrubbing recognizes only whole secrets.
+// trimSecretSuffix removes a partial secret from the start of text whose beginning was truncated.
+// Scrubbing would miss such a fragment, because it recognizes only whole secrets.
 func trimSecretSuffix(text string, secrets operation.Held) string {
 	longest := 0
 	for _, secret := range secrets {

@@ -44,8 +44,9 @@ func (h HTTP) Render(s Send) (Shot, error) {
 	return exchangeShot{send: s, roundTrip: r.send, prepare: r.prepare, close: r.close}, nil
 }
 
-// Ask sends one request outside of any claim, such as a query or a preview. If no complete response
-// arrives it returns an error, which is an [aggregate.NotSent] if provably nothing was sent.
+// Ask sends one request that needs no claim, such as a query or a preview. It returns an error if
+// no complete response arrives. The error is an [aggregate.NotSent] if the request is known not to
+// have been sent.
 func (h HTTP) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
 	r, err := h.request(call)
 	if err != nil {
@@ -84,7 +85,8 @@ func (r *httpRequest) options(deadline time.Time) httpcall.Options {
 	return httpcall.Options{Deadline: deadline, Now: r.adapter.Now, RootCAs: r.adapter.RootCAs, Client: r.endpoint.client, Shutdown: ErrShutdown}
 }
 
-// prepare fetches the OAuth token and, if the contract waits for its service, opens the connection.
+// prepare fetches the OAuth token. If the contract sets `on_unreachable: wait`, it also opens the
+// connection.
 func (r *httpRequest) prepare(ctx context.Context, deadline time.Time) error {
 	r.prepared = true
 	if tokens := r.endpoint.tokens; tokens != nil {

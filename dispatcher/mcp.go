@@ -21,7 +21,8 @@ type MCP struct {
 	pool *mcpcall.Pool
 }
 
-// NewMCP returns an adapter that reaches servers with a URL through http, and uses its clock.
+// NewMCP returns an MCP adapter. It uses the given HTTP adapter as its clock and to connect to
+// servers that have a URL.
 func NewMCP(http HTTP) MCP {
 	return MCP{http: http, pool: &mcpcall.Pool{Now: http.Now, Shutdown: ErrShutdown}}
 }
@@ -44,8 +45,8 @@ func (m MCP) Render(s Send) (Shot, error) {
 	return exchangeShot{send: s, roundTrip: c.send, prepare: prepare, close: c.close, unsendable: func() error { return c.failure }}, nil
 }
 
-// Tools lists the tools of a contract's server, which it reaches exactly as a send would. It calls
-// none of them.
+// Tools lists the tools of a contract's server without calling any of them. It connects to the
+// server exactly as a send would.
 func (m MCP) Tools(ctx context.Context, contract *operation.Contract, in operation.Input, deadline time.Time) ([]mcpcall.Tool, error) {
 	c, err := m.toolCall(contract, in)
 	if err != nil {
@@ -69,7 +70,7 @@ type toolCall struct {
 
 	session *mcpcall.Session // opened by prepare; may be nil
 	tool    mcpcall.Tool
-	failure error // of prepare
+	failure error // the error from prepare
 }
 
 func (m MCP) toolCall(contract *operation.Contract, in operation.Input) (*toolCall, error) {
@@ -83,7 +84,7 @@ func (m MCP) toolCall(contract *operation.Contract, in operation.Input) (*toolCa
 		if err != nil {
 			return nil, err
 		}
-		// The endpoint stands for the transport settings and the values of their secrets.
+		// The endpoint's pointer identifies the transport settings and the values of their secrets.
 		id := events.DigestBytes(fmt.Appendf(nil, "%q %q %p", e.URL, e.Header, r.endpoint))
 		c.server = mcpcall.Server{ID: string(id), Operation: string(contract.Name), Version: contract.Version}
 		c.server.Post = func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer {
@@ -103,7 +104,7 @@ func (m MCP) toolCall(contract *operation.Contract, in operation.Input) (*toolCa
 	return c, nil
 }
 
-// post sends one message of the session as a new copy of the contract's request.
+// post sends one message of the MCP session, using a fresh copy of the contract's HTTP request.
 func (c *toolCall) post(ctx context.Context, r httpRequest, call httpcall.Call, opts httpcall.Options) httpcall.Answer {
 	r.call.Header, r.call.Body = slices.Concat(r.call.Header, call.Header), call.Body
 	opts.RootCAs, opts.Client = r.adapter.RootCAs, r.endpoint.client
@@ -126,7 +127,8 @@ func (c *toolCall) prepare(ctx context.Context, deadline time.Time) {
 	c.failure = errors.New(strings.ToValidUTF8(text[:min(len(text), maxFailure)], ""))
 }
 
-// findTool returns the contract's tool. It fails if the tool is missing or has another schema.
+// findTool returns the tool that the contract specifies. It fails if the tool is missing or its
+// schema differs from the pinned schema.
 func findTool(tools []mcpcall.Tool, want *operation.MCP) (found mcpcall.Tool, err error) {
 	err = fmt.Errorf("%sthe server does not list %s", operation.ToolChanged, want.Tool)
 	for _, t := range tools {
@@ -151,7 +153,7 @@ func (c *toolCall) close() {
 
 func (c *toolCall) send(ctx context.Context, deadline time.Time) Exchange {
 	defer c.close()
-	if c.session == nil && c.failure == nil { // a resubmission is not prepared
+	if c.session == nil && c.failure == nil { // prepare has not been called for a resubmission
 		c.prepare(ctx, deadline)
 	}
 	if c.failure != nil {
@@ -159,7 +161,8 @@ func (c *toolCall) send(ctx context.Context, deadline time.Time) Exchange {
 	}
 	a := c.session.Call(ctx, c.tool, c.arguments, deadline)
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(c.adapter.http.Now()), Status: int64(a.Status), Detail: a.Detail}
-	delete(a.Headers, "mcp-session-id") // it would let a reader of the response use the session
+	// anyone who reads the stored response could otherwise use the session
+	delete(a.Headers, "mcp-session-id")
 	switch a.Sent {
 	case mcpcall.NotSent:
 		return unsentExchange(evidence)

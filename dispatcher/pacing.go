@@ -66,8 +66,8 @@ func (d *Dispatcher) markUnreachable(t task, ready renderedSend, cause string) {
 	}
 }
 
-// awaitSendTurn spaces out effects whose claims were acknowledged together. It uses at most half of
-// the time that is left for the send.
+// awaitSendTurn delays a send to keep within the rate when several claims were acknowledged
+// together. It waits for at most half of the time that is left until the deadline.
 func (d *Dispatcher) awaitSendTurn(ctx context.Context, t task, deadline time.Time) {
 	if delay := d.scheduler.reserve(t, stageSend); delay > 0 {
 		wait.For(ctx, min(delay, deadline.Sub(d.cfg.Now())/2))

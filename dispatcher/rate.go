@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 )
 
-// rateMargin is added to each period of a rate. Without it, a service that enforces the same rate
-// would reject a request whenever an earlier one was slower in transit.
+// rateMargin is added to each period of a rate. Without this margin, a service that enforces the
+// same rate would reject a request whenever network delay made an earlier request arrive late.
 const rateMargin = 40 * time.Millisecond
 
 // sendInterval returns the time between two sends, or zero if there is no rate.
@@ -21,17 +21,17 @@ func sendInterval(r operation.Rate) time.Duration {
 type stage int
 
 const (
-	stageStart stage = iota // before it gets a slot
-	stageClaim              // before its claim
-	stageSend               // before its first byte
+	stageStart stage = iota // before the effect gets a slot
+	stageClaim              // before the effect is claimed
+	stageSend               // before the first byte is sent
 	stages
 )
 
-// rateSlack is how far the stages before the send may run ahead of the rate. It keeps timer and
-// claim latency from lowering the rate.
+// rateSlack is how far the stages before the send may run ahead of the rate. This slack prevents
+// timer and claim latency from lowering the achieved rate.
 const rateSlack = 50 * time.Millisecond
 
-// A rateLimiter stores the time of the latest turn at each stage. It allows no burst.
+// A rateLimiter stores the time at which each stage was last reserved. It allows no bursts.
 type rateLimiter struct {
 	last     [stages]time.Time
 	interval [stages]time.Duration // the send interval of the effect that passed each stage last
@@ -40,22 +40,22 @@ type rateLimiter struct {
 // next returns the earliest time at which another effect may pass a stage.
 func (r *rateLimiter) next(s stage, interval time.Duration) time.Time { return r.last[s].Add(interval) }
 
-// reserve takes the next turn at a stage and returns how long to wait for it. A backlog at the
-// stage delays the earlier stages.
+// reserve reserves the next turn at a stage and returns how long the effect must wait for that
+// turn. A backlog at this stage also delays the earlier stages.
 func (r *rateLimiter) reserve(s stage, now time.Time, interval time.Duration) time.Duration {
 	earliest := now
 	if s != stageSend {
 		earliest = now.Add(-rateSlack)
 	}
-	// If an effect of a version with a higher rate passed the stage last, use its shorter interval
-	// instead of waiting a full interval again.
-	turn := later(r.next(s, min(interval, r.interval[s])), earliest)
+	// If the previous effect belonged to a version with a higher rate, wait only for that version's
+	// shorter interval.
+	turn := laterOf(r.next(s, min(interval, r.interval[s])), earliest)
 	r.last[s], r.interval[s] = turn, interval
 	if !turn.After(now) {
 		return 0
 	}
 	for earlier := range s {
-		r.last[earlier] = later(r.last[earlier], turn.Add(-rateSlack))
+		r.last[earlier] = laterOf(r.last[earlier], turn.Add(-rateSlack))
 	}
 	return turn.Sub(now)
 }
@@ -67,7 +67,7 @@ func (r *rateLimiter) refund(s stage, interval time.Duration) {
 	}
 }
 
-func later(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}

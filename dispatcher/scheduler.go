@@ -18,8 +18,8 @@ const (
 // the queue of its operation, where it occupies neither a slot nor a goroutine.
 type scheduler struct {
 	now func() time.Time
-	// start is called for an effect that got a slot. It is called under the lock, so that nothing
-	// starts after [scheduler.stop], and must not block.
+	// start is called for an effect that has received a slot, and must not block. It is called with
+	// the lock held, so that no effect starts after [scheduler.stop].
 	start func(task)
 
 	mu       sync.Mutex
@@ -38,10 +38,11 @@ type task struct {
 	route     route
 	slots     int
 	paced     bool          // the version sets rate or "on_unreachable: wait"
-	interval  time.Duration // between sends; zero without a rate
+	interval  time.Duration // minimum time between sends; zero if there is no rate limit
 }
 
-// A route identifies the effects that reach the service in the same way, and so fail together.
+// A route identifies a group of effects that connect to the service in the same way, so that a
+// connection failure affects all of them.
 type route struct {
 	version    int64
 	credential events.Digest
@@ -63,7 +64,7 @@ type operationQueue struct {
 	lanes      []*lane // in round-robin order
 	running    int
 	rate       rateLimiter
-	retryAfter time.Time   // paced effects wait until then
+	retryAfter time.Time   // paced effects are not sent before this time
 	timer      *time.Timer // calls fill when a delay expires
 }
 
@@ -86,9 +87,9 @@ type lane struct {
 	interval time.Duration // send interval of the route's version
 	waiting  fairQueue
 	running  int
-	until    time.Time     // no effect starts before then
+	until    time.Time     // no effect starts before this time
 	backoff  time.Duration // zero unless the route is unreachable
-	cause    string        // why it is unreachable
+	cause    string        // why the route is unreachable
 }
 
 func newScheduler(now func() time.Time, start func(task)) *scheduler {
@@ -133,7 +134,7 @@ func (w *scheduler) done(t task) {
 func (w *scheduler) requeue(t task, delay time.Duration) {
 	w.update(t, func(e *entry) {
 		e.release()
-		e.lane.until = later(e.lane.until, w.now().Add(delay))
+		e.lane.until = laterOf(e.lane.until, w.now().Add(delay))
 		e.lane.waiting.push(e)
 	})
 }
@@ -172,7 +173,7 @@ func (w *scheduler) markReachable(t task) {
 
 // delaySends blocks the paced effects of a running effect's operation for at least delay.
 func (w *scheduler) delaySends(t task, delay time.Duration) {
-	w.update(t, func(e *entry) { e.queue.retryAfter = later(e.queue.retryAfter, w.now().Add(delay)) })
+	w.update(t, func(e *entry) { e.queue.retryAfter = laterOf(e.queue.retryAfter, w.now().Add(delay)) })
 }
 
 // isDelayed reports whether [scheduler.delaySends] blocks a running effect.
@@ -235,9 +236,9 @@ func (w *scheduler) next(l *operationQueue) *entry {
 		if now.IsZero() {
 			now = w.now()
 		}
-		at := later(n.until, l.retryAfter)
+		at := laterOf(n.until, l.retryAfter)
 		if e.interval > 0 {
-			at = later(at, l.rate.next(stageStart, l.interval()))
+			at = laterOf(at, l.rate.next(stageStart, l.interval()))
 		}
 		if !at.After(now) {
 			return e

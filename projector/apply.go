@@ -79,8 +79,9 @@ func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, err
 	return entries, nil
 }
 
-// applyNext advances the state and the trace by one entry. It reuses the writer's state if there is
-// one, because folding the same bytes always gives the same state (P2).
+// applyNext advances the state and the trace by one entry. If the writer has already computed the
+// resulting state, applyNext reuses it, because folding the same bytes always gives the same state
+// (P2).
 func (p *Projection) applyNext(e *events.Stored) (touched []aggregate.Key, err error) {
 	if aggregate.Follows(p.base, e) == nil {
 		if s := p.opts.Folded(e.SHA256); s != nil {

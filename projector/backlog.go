@@ -79,8 +79,8 @@ func (p *Projection) drain() {
 	}
 }
 
-// spillBacklog empties the backlog. During catch-up it only adds it to the pending batch, until
-// that reaches the window size. Otherwise it stores it.
+// spillBacklog empties the backlog by writing it to the store. During catch-up, it only adds the
+// backlog to the pending batch until that batch reaches the window size.
 func (p *Projection) spillBacklog(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()

@@ -8,9 +8,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// batchBacklog moves the backlog's rows into the pending batch. Changed records are only noted,
-// because they may change again. gather returns the state after the backlog. The caller must hold
-// p.storing.
+// batchBacklog moves the backlog's rows into the pending batch, and returns the state after the
+// backlog. For changed records it notes only the keys, because the records may change again. The
+// caller must hold p.storing.
 func (p *Projection) batchBacklog() (*aggregate.State, error) {
 	state, pending := p.takeBacklog()
 	if p.gathered == 0 {

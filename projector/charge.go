@@ -18,7 +18,8 @@ import (
 
 // This file maintains the rows from which reports are computed (P11).
 
-// A period is a table of sums, and the length of time that each of its rows covers.
+// A period describes one table of pre-aggregated spending, and the length of time that each of its
+// rows covers.
 type period struct {
 	table  byte
 	length events.Instant
@@ -29,7 +30,7 @@ var periods = [...]period{{tableDaily, events.Instant(24 * time.Hour)}, {tableHo
 
 func (p period) start(at events.Instant) events.Instant { return at - at%p.length }
 
-// A group contains the effects that share a row of sums in each period.
+// A group identifies the effects whose spending is summed in the same row of each period.
 type group struct {
 	operation events.OperationName
 	version   int64
@@ -63,18 +64,18 @@ func cutGroup(b []byte) (g group, rest []byte, err error) {
 	return group{events.OperationName(names[0]), int64(version), events.TaskID(names[1]), events.Principal(names[2])}, b[size:], nil
 }
 
-// sums is the spending of some effects, ordered by unit.
+// sums is the total spending of a set of effects, with one element per unit in sorted order.
 type sums []wire.Spending
 
-// add adds other to s, or subtracts it if sign is -1.
+// add adds `other` to s, or subtracts it if sign is -1.
 func (s sums) add(other sums, sign int64) sums {
 	for _, o := range other {
 		i, found := slices.BinarySearchFunc(s, o.Unit, func(x wire.Spending, u events.Unit) int { return cmp.Compare(x.Unit, u) })
 		if !found {
 			s = slices.Insert(s, i, wire.Spending{Unit: o.Unit})
 		}
-		// Only Spent is capped. It never decreases, so the result does not depend on the order
-		// (P2).
+		// Only Spent is capped. Spent never decreases, so the capped result does not depend on the
+		// order of the additions (P2).
 		x := &s[i]
 		x.Count, x.Held, x.Unknown = x.Count+sign*o.Count, x.Held+sign*o.Held, x.Unknown+sign*o.Unknown
 		x.Spent = min(x.Spent+sign*o.Spent, events.MaxAmount)
@@ -82,7 +83,7 @@ func (s sums) add(other sums, sign int64) sums {
 	return s
 }
 
-// append encodes the units that have effects.
+// append appends the encoding of s to b, omitting units that have no effects.
 func (s sums) append(b []byte) []byte {
 	for _, x := range s {
 		if x.Count == 0 {
@@ -176,7 +177,7 @@ func appendCharged(to []*aggregate.Effect, s *aggregate.State, touched []aggrega
 	return to
 }
 
-// latestOfEach returns the last of the given records of each effect.
+// latestOfEach returns the last record of each effect in the given list.
 func latestOfEach(records []*aggregate.Effect) map[events.EffectID]*aggregate.Effect {
 	latest := map[events.EffectID]*aggregate.Effect{}
 	for _, e := range records {
@@ -185,8 +186,9 @@ func latestOfEach(records []*aggregate.Effect) map[events.EffectID]*aggregate.Ef
 	return latest
 }
 
-// lastRecords returns the final records of the effects that an entry both changes and collects,
-// because no state after a whole entry contains them. s is the state before the entry.
+// lastRecords returns the final records of the effects that an entry both changes and collects.
+// Those records appear neither in the state before the entry, which is s, nor in the state after
+// it.
 func lastRecords(s *aggregate.State, e *events.Stored) (last []*aggregate.Effect, _ error) {
 	var branch *aggregate.State
 	applied := 0
@@ -218,7 +220,8 @@ func lastRecords(s *aggregate.State, e *events.Stored) (last []*aggregate.Effect
 	return last, nil
 }
 
-// writeCharges adds the changed charges to b, and the resulting changes of the sums in rows.
+// writeCharges adds the changed charges to b, together with the updated sums. It reads the previous
+// values from `rows`.
 func (p *Projection) writeCharges(rows pebble.Reader, b *pebble.Batch) error {
 	changes := map[bucket]sums{}
 	for id, c := range p.charges {

@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// get serves effect.get. If the request has a wait, it blocks until the effect reaches that state.
+// get serves effect.get. If the request specifies a state to wait for, get blocks until the effect
+// reaches that state.
 func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest) (any, *wire.Error) {
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(r.TimeoutMS))
 	defer cancel()

@@ -36,7 +36,7 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	out := &wire.History{Position: v.Position}
 	size := 0
 	for _, at := range positions {
-		// applied after the view was taken, so it belongs to a later reply (P4)
+		// this event was applied after the view was taken, so it belongs to a later reply (P4)
 		if v.Position.Less(at) {
 			break
 		}

@@ -14,9 +14,9 @@ import (
 // Included returns the events of an effect that c may see, with their log positions and the
 // admission receipt. The caller adds the proofs.
 func (q *Queries) Included(ctx context.Context, c aggregate.Caller, r wire.InclusionRequest) (*wire.Inclusion, *wire.Error) {
-	before := q.projection.misses()
+	before := q.projection.currentMissCount()
 	found, refusal := q.included(ctx, c, r)
-	if q.projection.misses() != before {
+	if q.projection.currentMissCount() != before {
 		return nil, unreadableError(ErrUnread)
 	}
 	return found, refusal
@@ -48,7 +48,7 @@ func (q *Queries) included(ctx context.Context, c aggregate.Caller, r wire.Inclu
 			return nil, unreadableError(err)
 		}
 		if e.Events[at.Index].EffectID != r.EffectID {
-			continue // a collected event, which also lists other effects
+			continue // skip the Collected event, because it also lists other effects
 		}
 		if d, claimed := e.Events[at.Index].Data.(events.Dispatched); claimed {
 			out.Receipt = &d.Receipt // available even if the effect was collected

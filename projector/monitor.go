@@ -26,7 +26,7 @@ type storeMonitor struct {
 
 	mu     sync.Mutex
 	first  error
-	isDead bool // dead is closed
+	isDead bool // true once the `dead` channel is closed
 }
 
 func newStoreMonitor(o Options) *storeMonitor {

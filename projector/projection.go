@@ -72,7 +72,7 @@ type Projection struct {
 	waiters    waiters
 	stopped    atomic.Bool // set when the log is distrusted and no more entries are applied
 
-	storing     sync.Mutex                   // lock before applying
+	storing     sync.Mutex                   // acquired before the `applying` mutex
 	stored      *aggregate.State             // the state that the stored rows reflect
 	batch       *pebble.Batch                // the pending batch, reused between stores
 	gathered    int                          // events in the batch
@@ -85,7 +85,7 @@ type Projection struct {
 	unflushed   int                          // stored events that a crash would lose
 	unviewed    int                          // stored events that are not yet in the latest view
 
-	reading sync.RWMutex // held while the store is in use; lock before storing
+	reading sync.RWMutex // held while the store is in use; acquired before the `storing` mutex
 	db      *pebble.DB
 	views   *views // the open views of db
 	closing sync.Once
@@ -140,7 +140,7 @@ type missCount struct {
 	records int64
 }
 
-func (p *Projection) misses() missCount {
+func (p *Projection) currentMissCount() missCount {
 	p.reading.RLock()
 	defer p.reading.RUnlock()
 	return missCount{p.monitor, p.monitor.missed.Load()}

@@ -69,9 +69,9 @@ func (q *Queries) Serve() map[wire.Verb]endpoint.Serve {
 // unreadable terminal record would be reported as nonexistent.
 func (q *Queries) failOnUnread(serve endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		before := q.projection.misses()
+		before := q.projection.currentMissCount()
 		reply, refusal := serve(ctx, r)
-		if q.projection.misses() != before {
+		if q.projection.currentMissCount() != before {
 			return nil, unreadableError(ErrUnread)
 		}
 		return reply, refusal

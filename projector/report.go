@@ -67,7 +67,7 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 	return out, nil
 }
 
-// A reportScan adds the spending that a caller may see to a table.
+// A reportScan scans the spending that a caller may see, and adds it to a report table.
 type reportScan struct {
 	snapshot
 	caller aggregate.Caller
@@ -75,9 +75,10 @@ type reportScan struct {
 	root   events.TaskID // if set, only this task and its descendants are counted
 	table  *reportTable
 
-	chains    map[events.TaskID][]events.TaskID // cache of chain
-	coverages map[group]policy.Coverage         // cache of coverage
-	undecided bool                              // a group needs a decision for each effect
+	chains    map[events.TaskID][]events.TaskID // cached results of the chain method
+	coverages map[group]policy.Coverage         // cached results of the coverage method
+	// some group needs a separate policy decision for each effect
+	undecided bool
 }
 
 // addPeriod adds the effects that were charged in [from, to).
@@ -93,8 +94,9 @@ func (x *reportScan) addPeriod(ctx context.Context, from, to events.Instant) err
 	})
 }
 
-// addSums adds the groups that the caller may see in full. It covers as much of [from, to) as
-// possible with the longest period, and the rest with shorter periods and single charges.
+// addSums adds the spending of the groups whose effects are all visible to the caller. It covers as
+// much of [from, to) as possible with the longest period, and the rest with shorter periods and
+// individual charges.
 func (x *reportScan) addSums(ctx context.Context, left []period, from, to events.Instant) error {
 	add := func(at events.Instant, g group, s sums, _ []byte) {
 		if !x.isSelected(g) {
@@ -119,8 +121,8 @@ func (x *reportScan) addSums(ctx context.Context, left []period, from, to events
 	return errors.Join(x.addSums(ctx, left[1:], from, first), x.scan(ctx, p.table, first, end, add), x.addSums(ctx, left[1:], end, to))
 }
 
-// scan calls f for each row of a table of spending in [from, to). f must not retain s or effect,
-// which is set only for a charge.
+// scan calls f for each row of a spending table in [from, to). f must not retain `s` or `effect`.
+// `effect` is set only for rows of the charge table.
 func (x *reportScan) scan(ctx context.Context, table byte, from, to events.Instant, f func(at events.Instant, g group, s sums, effect []byte)) error {
 	if from >= to {
 		return nil
@@ -191,7 +193,9 @@ func (x *reportScan) coverage(g group) (c policy.Coverage) {
 	return c
 }
 
-// restrictedOperations depends only on the rules, so it does not reveal hidden effects (P7).
+// restrictedOperations returns the operations for which the policy may hide effects from the
+// caller. The result depends only on the rules, so it does not reveal whether hidden effects exist
+// (P7).
 func (x *reportScan) restrictedOperations() (names []events.OperationName) {
 	for _, o := range x.state.Operations() {
 		if x.coverage(group{operation: o.Contract.Name, version: o.Contract.Version}) != policy.CoversAll {
@@ -217,7 +221,8 @@ func (x *reportScan) add(at events.Instant, g group, s sums) {
 	}
 }
 
-// A reportTable accumulates one page of a report. It keeps at most twice the rows of a page.
+// A reportTable accumulates one page of a report. It keeps at most twice as many rows as fit on a
+// page.
 type reportTable struct {
 	by     []wire.Dimension
 	limit  int
@@ -229,7 +234,7 @@ type reportTable struct {
 	totals map[events.Unit]*wire.Spending
 
 	key  []byte         // reused by add
-	day  events.Instant // the day that date describes
+	day  events.Instant // the day for which `date` is cached
 	date string
 }
 
@@ -259,7 +264,7 @@ func (t *reportTable) addTotals(s sums) {
 	}
 }
 
-// add adds s to the rows that have the labels of `of` and the date of `at`.
+// add adds s to the rows whose labels match the given row and whose date matches the given time.
 func (t *reportTable) add(at events.Instant, of wire.ReportRow, s sums) {
 	if day := periods[0].start(at); day != t.day || t.date == "" {
 		t.day, t.date = day, at.Time().Format(time.DateOnly)

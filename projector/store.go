@@ -40,7 +40,7 @@ var (
 	// compressed.
 	scratchConfig = storeConfig{memTable: 16 << 20, cache: 44 << 20, uncompressed: true,
 		borders: []byte{byte(aggregate.KindHorizon), tableName, tableUser, tableUser + 1, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1}}
-	// isolates the tree's hashes
+	// keep the Merkle tree's hashes in separate files
 	rowsConfig = storeConfig{memTable: 1 << 20, cache: 3 << 20, borders: []byte{'h', 'h' + 1}}
 )
 

@@ -10,10 +10,11 @@ type subtree struct {
 	tenant events.Tenant
 	root   events.TaskID
 	state  *aggregate.State
-	// tasks lists the whole subtree, so that a list can merge the tasks' indexes. It is nil if that
-	// would be too expensive, and the list then scans another index.
+	// tasks lists every task in the subtree, so that a list query can merge their indexes. It is
+	// nil if enumerating the subtree would be too expensive, in which case the query scans another
+	// index.
 	tasks  []events.TaskID
-	inside map[events.TaskID]bool // cache of contains
+	inside map[events.TaskID]bool // cached results of the contains method
 }
 
 // Limits on enumerating a subtree. Tasks have no index by parent.

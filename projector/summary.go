@@ -53,8 +53,8 @@ func readSummary(b []byte) (*wire.Effect, error) {
 		CausalID: events.CausalID(all[10]), BusinessKey: all[11], ProviderRef: all[12], Completion: &wire.Completion{ProviderRef: all[13]}}, nil
 }
 
-// rulesOut reports whether an effect's summary proves that it does not match the filter. If value
-// is empty, it looks the summary up.
+// rulesOut reports whether an effect's summary proves that the effect does not match the filter. If
+// value is empty, it reads the summary from the store.
 func (f *filter) rulesOut(rows pebble.Reader, id events.EffectID, value []byte) (_ bool, err error) {
 	if len(value) == 0 {
 		if value, err = getOptional(rows, append(createdPrefix(f.caller.Tenant), id...)); len(value) == 0 {

@@ -23,10 +23,10 @@ const (
 	recordsTable = "temporary.000001.dbtmp"
 )
 
-// storeTables is equivalent to committing rows and the changed records in one batch. It writes two
-// sstables and ingests them atomically (P1), ordered after earlier commits, which also contain a
-// head. This is much cheaper for many rows, because they are sorted only once and no record is
-// buffered.
+// storeTables is equivalent to committing `rows` and the changed records in one batch. It writes
+// two sstables and ingests them atomically (P1). Pebble orders the ingestion after earlier commits,
+// because both write the head record. Ingestion is much cheaper for many rows, because they are
+// sorted only once and no record is buffered.
 func (p *Projection) storeTables(db *pebble.DB, rows *pebble.Batch, state *aggregate.State, changed map[aggregate.Key]struct{}) error {
 	// a new store's format row may not be durable yet
 	if err := rows.Set(formatKey(), []byte(format), nil); err != nil {

@@ -114,8 +114,8 @@ func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wi
 	}
 }
 
-// isUnchanged reports whether a view of an admitted effect is still current. Such a view does not
-// depend on the time.
+// isUnchanged reports whether a view of an admitted effect is still current. The view of an
+// admitted effect changes only with new events, not with time.
 func (p *Projection) isUnchanged(seen *wire.Effect) bool {
 	state := p.State()
 	if seen.State != wire.StateAdmitted || !state.InMemory(seen.EffectID) {
@@ -125,8 +125,8 @@ func (p *Projection) isUnchanged(seen *wire.Effect) bool {
 	return e != nil && !seen.Position.Less(e.Position)
 }
 
-// view returns the current view of an effect, or the given view if the projection has not reached
-// it yet. It reads rows only if the effect has been collected.
+// view returns the current view of an effect, or `seen` if the projection has not reached that
+// view's position yet. It reads rows only if the effect has been collected.
 func (p *Projection) view(seen *wire.Effect) (*wire.Effect, error) {
 	state := p.State()
 	if state.Head().Last.Less(seen.Position) {
@@ -142,7 +142,7 @@ func (p *Projection) view(seen *wire.Effect) (*wire.Effect, error) {
 	return state.CollectedView(c), nil
 }
 
-// AwaitPosition waits until the entry of a position is applied.
+// AwaitPosition blocks until the entry at the given position has been applied.
 func (p *Projection) AwaitPosition(ctx context.Context, at events.Position) error {
 	if p.State().Seq() >= at.Seq {
 		return nil

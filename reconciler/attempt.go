@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// An runningAttempt is one running attempt with the values that it needs.
+// A runningAttempt is one reconciliation attempt in progress, with the values that it needs.
 type runningAttempt struct {
 	effect   *aggregate.Effect
 	contract *operation.Contract
@@ -68,7 +68,8 @@ func (r *Reconciler) load(ctx context.Context, q *runningAttempt) error {
 	return nil
 }
 
-// query reads the pages of the contract's query, and checks the authority before each (R7).
+// query reads the pages of the contract's query. Before each page, it checks that the attempt is
+// still authorized (R7).
 func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Finding, error) {
 	rendered := false
 	found, err := q.contract.RunQuery(q.input, func(call operation.Call) (operation.Response, error) {
@@ -156,7 +157,7 @@ func (r *Reconciler) checkAuthority(e *aggregate.Effect) error {
 	if why := state.Revoked(now, at); why != "" {
 		return aggregate.NotSent("nothing was sent: " + why)
 	}
-	if state.Unread() != nil { // a canceled run would look like an open one
+	if state.Unread() != nil { // after a failed read, a canceled run would look like an open run
 		return aggregate.NotSent("cannot read a record that is needed to check the attempt's authority, so nothing was sent")
 	}
 	return nil

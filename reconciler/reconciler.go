@@ -19,8 +19,8 @@ import (
 type Config struct {
 	Self events.Dispatcher // this node and its incarnation
 	Now  func() time.Time
-	// Secret returns the value of a secret. For a rotation it is also called with NAME.previous and
-	// NAME_PREVIOUS.
+	// Secret returns the value of a secret. To support secret rotation, it is also called with the
+	// names NAME.previous and NAME_PREVIOUS.
 	Secret func(name string) (string, bool)
 	// CredentialKey is the key for fingerprinting secrets. All nodes of a ledger share it.
 	CredentialKey []byte
@@ -31,10 +31,10 @@ type Config struct {
 	// results are dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
 	// KeepResponse is called for the response to a resubmission if the contract retains it, before
-	// the attempt ends. The outcome is empty if it is unknown, and `size` is the length of the
-	// body. The `scrub` callback returns the response without secrets. It is slow for a large body,
-	// and KeepResponse must not block, so call it in the background. If KeepResponse is nil, no
-	// response is stored.
+	// the attempt ends. `outcome` is empty if the outcome is unknown, and `size` is the length of
+	// the body. The `scrub` callback returns the response without secrets. KeepResponse must not
+	// block, so it should call `scrub`, which is slow for a large body, in the background. If
+	// KeepResponse is nil, no response is stored.
 	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
 	// Tracer creates the spans of attempts. If nil, there are no spans.
 	Tracer trace.Tracer
@@ -82,7 +82,7 @@ func New(cfg Config, l decider, m marker) *Reconciler {
 }
 
 // Fingerprint returns the fingerprint of the secrets that a send under the contract would use now.
-// A permit binds it.
+// The ledger records this fingerprint in the permit.
 func (r *Reconciler) Fingerprint(c *operation.Contract) events.Digest {
 	return c.Fingerprint(r.cfg.CredentialKey, r.cfg.Secret)
 }
@@ -97,9 +97,9 @@ func (r *Reconciler) Credential(id events.EffectID) events.Digest {
 	return ""
 }
 
-// secrets returns the secret values that the effect was sent with or, if it was never claimed,
-// permitted with. During a rotation these may be the previous values. If they are no longer
-// available, it returns the current values.
+// secrets returns the secret values that the effect was sent with or, if it was never claimed, the
+// values that its permit recorded. During a rotation these may be the previous values. If those
+// values are no longer available, it returns the current values.
 func (r *Reconciler) secrets(e *aggregate.Effect, c *operation.Contract) operation.Held {
 	var bound events.Digest
 	if e.Claim != nil {
@@ -128,7 +128,7 @@ func (r *Reconciler) sameAccount(e *aggregate.Effect, c *operation.Contract, hel
 		return true
 	case e.Claim != nil:
 		return r.credential(e, c, held.Value) == e.Claim.CredentialSHA256
-	default: // it may have been sent by another copy of the ledger
+	default: // another copy of the ledger may have sent the effect
 		return e.Permit == nil || e.Permit.CredentialSHA256 == "" || e.Permit.CredentialSHA256 == c.Fingerprint(r.cfg.CredentialKey, held.Value)
 	}
 }

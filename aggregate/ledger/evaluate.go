@@ -80,12 +80,12 @@ func (e *evaluationLimiter) run(who events.Actor, maxWait time.Duration, evaluat
 	evaluate()
 	if took := time.Since(start); contended && took > costlyEvaluation {
 		// Cap the penalty, so that one evaluation on a stalled machine cannot lock a principal out.
-		turn.paidAt = later(turn.paidAt, start).Add(min(evaluationShare*took, took+maxEvaluationWait/3))
+		turn.paidAt = laterOf(turn.paidAt, start).Add(min(evaluationShare*took, took+maxEvaluationWait/3))
 	}
 	return true
 }
 
-func later(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}

@@ -106,8 +106,8 @@ func parse[S any](text string) (S, error) {
 
 // Check compares the statement with the expected one, field by field. The signer chooses IssuedAt,
 // which must lie between `since` (when the decision became possible) and want.IssuedAt (if set),
-// allowing for clock skew. Check ignores Lifts, because what an approval must lift depends on
-// the state of the ledger at the time of the permit.
+// allowing for clock skew. Check ignores Lifts, because the controls that an approval must override
+// depend on the ledger's state when the permit is issued.
 func (s Statement) Check(want Statement, since events.Instant) error {
 	var d mismatches
 	d.field("v", s.V == want.V)

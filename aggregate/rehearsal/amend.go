@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Zones are the time zones of a random walk, by name. In "Odd", a day ends 20 minutes after
-// [Start].
+// Zones maps names to the time zones that a random walk uses. In the zone "Odd", a day ends 20
+// minutes after [Start].
 var Zones = map[string]*time.Location{"UTC": time.UTC, "Odd": time.FixedZone("Odd", -20*60), "East": time.FixedZone("East", 5*3600+45*60)}
 
 // Amend converts a request into a command, as an endpoint does for a task without a time zone.
@@ -34,7 +34,7 @@ func (w *Walker) Amending() aggregate.Command {
 	if task != nil {
 		r.Revision = max(0, task.Revision()-int64(w.Pick(8)/7))
 	}
-	// Only descendants lose holders or time in a calm walk.
+	// If Calm is set, holders are removed and expiries shortened only for child tasks.
 	rough := !w.Calm || r.TaskID != "t"
 	switch w.Pick(10) {
 	case 0:
@@ -63,7 +63,8 @@ func (w *Walker) Amending() aggregate.Command {
 	return cmd
 }
 
-// limits returns most of a task's limits, with one added or changed.
+// limits returns a random variation of a task's limits, which keeps most of them and adds or
+// changes one.
 func (w *Walker) limits(task *aggregate.Task) *[]events.TaskLimit {
 	l := events.TaskLimit{Unit: "usd_cents", Max: []int64{100, 205, 1000, 6000}[w.Pick(4)],
 		Window: []events.Window{"3s", "90s", "10m", events.WindowHour, events.WindowDay}[w.Pick(5)],

@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// BillPolicy extends [Policy] by the operation bill, which needs an approval above 100 usd_cents.
+// BillPolicy is [Policy] plus the policies for the operation "bill", which needs an approval above
+// 100 usd_cents.
 const BillPolicy = Policy + billPolicies
 
 const billPolicies = `
@@ -20,12 +21,12 @@ permit(principal in Role::"producer", action in [Action::"commit", Action::"requ
 forbid(principal, action == Action::"commit", resource == Operation::"bill") when { context.max_cost.usd_cents > 100 };
 `
 
-// BillWithin is how long a success of version 1 or 2 of [Bill] holds its key.
+// BillWithin is how long a successful effect of version 1 or 2 of [Bill] holds its business key.
 const BillWithin = 2 * time.Minute
 
-// Bill returns a version of the operation bill, which is like [RetryingCharge] and has the account
-// as its business key. Version 1 refuses duplicates, and version 2 asks a person. Version 3 refuses
-// duplicates, and its successes never release their keys.
+// Bill returns a version of the operation "bill", which is like [RetryingCharge] but uses the
+// account as its business key. Version 1 refuses duplicates, and version 2 requires an approval for
+// them. Version 3 refuses duplicates, and its successful effects hold their keys forever.
 func Bill(version int64) *operation.Contract {
 	unique := map[int64]string{1: ", within: 2m", 2: ", within: 2m, duplicate: approval"}[version]
 	text := strings.Replace(RetryingCharge().Text, "name: charge\nversion: 3\n", fmt.Sprintf("name: bill\nversion: %d\n", version), 1)
@@ -52,7 +53,7 @@ func (w *Walker) Billing() aggregate.Command {
 	switch w.Pick(16) {
 	case 0, 1:
 		return w.Approve(Approver, w.pickEffect(wire.StatePrepared))
-	case 2: // a statement that is out of date, or was made up
+	case 2: // an outdated or fabricated statement
 		id := w.pickEffect(wire.StatePrepared)
 		return aggregate.Approve{Caller: Approver, EffectID: id, Signed: w.Signed(Approver, id, "approve", func(s map[string]any) {
 			if delete(s, "lifts"); w.Pick(2) == 0 {

@@ -89,7 +89,7 @@ func (w *World) statement(c aggregate.Caller, id events.EffectID, decision strin
 		text["binding_digest"], text["operation"], text["resource"] = e.Prepared.BindingDigest, b.Operation, b.Resource
 		text["max_cost"], text["expires_at"] = b.MaxCost, b.ExpiresAt
 		if p := w.State.Pending(c, e, w.At); p != nil && p.Lifts != nil && decision == "approve" {
-			text["lifts"] = p.Lifts // what the approver is shown
+			text["lifts"] = p.Lifts // the overrides that are shown to the approver
 		}
 	}
 	return text

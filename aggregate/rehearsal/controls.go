@@ -28,8 +28,8 @@ func Committee() []events.User {
 	return []events.User{row(Ann, "finance"), row(Ben, "finance"), row(Cal, "legal"), row(Dee, "finance", "legal")}
 }
 
-// Quorums returns policies under which every wire needs the given number of approvals from finance,
-// and a wire to the account "b" also needs one from legal.
+// Quorums returns policies under which every "wire" effect needs the given number of approvals from
+// the group "finance". A wire to the account "b" also needs one approval from the group "legal".
 func Quorums(finance int) string {
 	return fmt.Sprintf(`
 @id("finance") @approvals("%d") @approvers("finance")
@@ -39,7 +39,7 @@ forbid(principal, action == Action::"commit", resource == Operation::"wire") whe
 `, finance)
 }
 
-// FragileCharge returns version 9 of the operation charge, which is paused after two consecutive
+// FragileCharge returns version 9 of the operation "charge", which is paused after two consecutive
 // unknown outcomes.
 func FragileCharge() *operation.Contract {
 	return Contract(strings.Replace(fmt.Sprintf(charge, 9), "timeout: 2s\n", "timeout: 2s\npause_after_unknown: 2\n", 1))
@@ -56,8 +56,9 @@ func (w *World) AddControls() *World {
 // annsPhone is Ann's device, which is registered and removed from time to time.
 var annsPhone = NewDevice("ann's phone", "https://ledger.example.org")
 
-// withControls returns a random command about pauses or several approvers, or else c. A change of
-// the users or the policy keeps the controls, with variations.
+// withControls returns either c or a random command that exercises pauses or multiple approvers. If
+// c changes the users or the policy, the result keeps the committee and the quorums, with random
+// variations.
 func (w *Walker) withControls(c aggregate.Command) aggregate.Command {
 	switch c := c.(type) {
 	case aggregate.ChangeAccess:
@@ -66,7 +67,8 @@ func (w *Walker) withControls(c aggregate.Command) aggregate.Command {
 	case aggregate.ChangePolicy:
 		c.Text += Quorums(1 + w.Pick(3))
 		return c
-	case aggregate.OpenLedger: // the world has already moved on to its incarnation
+	case aggregate.OpenLedger:
+		// keep this command, because the world has already switched to the new incarnation
 		return c
 	default:
 	}
@@ -92,7 +94,7 @@ func (w *Walker) withControls(c aggregate.Command) aggregate.Command {
 	return c
 }
 
-// failingSend returns the next command that leads a charge to an unknown outcome.
+// failingSend returns the next command that moves a "charge" effect toward an unknown outcome.
 func (w *Walker) failingSend() aggregate.Command {
 	if e := w.State.Effect(w.pickEffect(wire.StateDispatched, wire.StateAdmitted)); e != nil && e.State == wire.StateDispatched {
 		return w.Report(e.ID, events.OutcomeUnknown, nil)
@@ -110,7 +112,8 @@ func (w *Walker) pauseScope() wire.PauseScope {
 // renamedAnn is the name under which Ann occasionally appears, with the same identity.
 var renamedAnn = aggregate.Caller{Tenant: "main", Principal: "anne"}
 
-// committee returns the [Committee]. Occasionally a member has left a group, is removed or renamed.
+// committee returns the [Committee]. Occasionally one member is removed from a group, deleted or
+// renamed.
 func (w *Walker) committee() []events.User {
 	users := Committee()
 	switch w.Pick(6) {

@@ -15,7 +15,7 @@ import (
 // RetryRule is the rule of [RetryingCharge] that allows a retry.
 const RetryRule = "outcomes[1]"
 
-// RetryingCharge returns version 3 of the operation charge, which needs log format 3. It allows a
+// RetryingCharge returns version 3 of the operation "charge", which needs log format 3. It allows a
 // retry after a 429, records results, and polls accepted jobs for 10 minutes.
 func RetryingCharge() *operation.Contract {
 	text := strings.Replace(fmt.Sprintf(charge, 3), "reconcile:\n", `  - {when: response.status == 429, outcome: no_effect, retry: true, result: response.json}

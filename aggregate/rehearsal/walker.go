@@ -16,10 +16,10 @@ type Walker struct {
 	// Calm omits the commands that end most effects, such as denying policies, removed users and
 	// closed root tasks. Effects then reach later states more often.
 	Calm bool
-	// Controls adds pauses and several approvers. It needs [World.AddControls].
+	// Controls adds commands for pauses and multiple approvers. It requires [World.AddControls].
 	Controls bool
 
-	requests []aggregate.Prepare // earlier requests, for repeating
+	requests []aggregate.Prepare // earlier requests, which the walker sometimes repeats
 }
 
 // Random returns a random command, which may be invalid.

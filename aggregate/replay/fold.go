@@ -123,8 +123,8 @@ func (f *Fold) Moments() ([]Moment, error) {
 	return f.Cut(), nil
 }
 
-// Cut is like [Fold.Moments] for a log that cannot be read further. For each point that was not
-// reached, it returns the last state before the damage.
+// Cut is like [Fold.Moments] for a damaged log that cannot be read to its end. For each point that
+// was not reached, it returns the last state before the damage.
 func (f *Fold) Cut() []Moment {
 	for i := range f.points {
 		if f.moments[i].State == nil {

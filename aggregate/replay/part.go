@@ -35,8 +35,8 @@ func (p Part) includesEffect(s *aggregate.State, e *aggregate.Effect) bool {
 	return t != nil && s.Under(t, p.Task)
 }
 
-// includesTask reports whether a task is in the part. If the part selects one effect, that means
-// the effect's task and its ancestors.
+// includesTask reports whether a task is in the part. If the part selects a single effect, it
+// includes only that effect's task and the task's ancestors.
 func (p Part) includesTask(s *aggregate.State, t *aggregate.Task) bool {
 	switch {
 	case p.Tenant != "" && t.Tenant != p.Tenant, p.Task != "" && !s.Under(t, p.Task):

@@ -83,8 +83,8 @@ func (p Point) Compare(e *events.Stored) int {
 	return -1
 }
 
-// within returns the number of the entry's events up to the point, and whether they reach the
-// point.
+// within returns the number of the entry's events up to the point, and reports whether the point is
+// reached after those events.
 func (p Point) within(e *events.Stored) (n int, reached bool) {
 	all := len(e.Events)
 	switch {

@@ -8,7 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// A file is a CSV file under construction. Package encoding/csv cannot quote every text (S1).
+// A file is a CSV file under construction. It does not use encoding/csv, which has no option to
+// quote all text cells (S1).
 type file struct {
 	bytes []byte
 	inRow bool

@@ -16,7 +16,8 @@ func UnitsOf(r *wire.Report) Units {
 	return units
 }
 
-// Restriction explains, without a capital or period, why a report may be incomplete.
+// Restriction returns a phrase that explains why a report may be incomplete. The phrase starts in
+// lower case and has no final period.
 func Restriction(operations []events.OperationName) string {
 	const most = 8
 	var names []string

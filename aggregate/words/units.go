@@ -20,8 +20,9 @@ type Currency struct {
 // Units maps units to their declared currencies. The nil map is valid and declares none.
 type Units map[events.Unit]Currency
 
-// Currency returns the currency in which a unit is displayed. Without a declaration, the exponent
-// is certain only for the cents of an ISO 4217 currency that has two decimals, such as usd_cents.
+// Currency returns the currency in which a unit is displayed. If the unit is not declared, the
+// currency is inferred only for the cents of an ISO 4217 currency with two decimals, such as
+// usd_cents.
 func (u Units) Currency(unit events.Unit) (Currency, bool) {
 	if c, declared := u[unit]; declared {
 		return c, true
@@ -31,7 +32,8 @@ func (u Units) Currency(unit events.Unit) (Currency, bool) {
 		return Currency{}, false
 	}
 	iso, err := currency.ParseISO(code)
-	// codes that start with X include metals and placeholders, for which the library assumes 2
+	// exclude codes that start with X, because they include metals and placeholders for which the
+	// library assumes two decimals
 	if decimals, _ := currency.Standard.Rounding(iso); err != nil || decimals != 2 || code[0] == 'x' {
 		return Currency{}, false
 	}
@@ -91,7 +93,8 @@ func (u Units) Parse(unit events.Unit, text string) (int64, error) {
 	return n, nil
 }
 
-// regularPlural matches nouns whose singular only lacks the final s, such as "emails" or "notes".
+// regularPlural matches plural nouns whose singular is formed by dropping the final s, such as
+// "emails" or "notes".
 var regularPlural = regexp.MustCompile(`[aeiou][a-z]*([^aeiosu_]|[^hisxz_]e)s$`)
 
 // singular returns the singular of a regular plural, and any other name unchanged.

@@ -25,8 +25,8 @@ type cgroup struct {
 // cgroupPrefix returns the common prefix of the names of an owner's cgroups.
 func cgroupPrefix(owner string) string { return "effectd-" + owner + "-" }
 
-// EndLeft kills the runs that an earlier process with the same owner left behind when it was
-// killed. The caller must ensure that the earlier process has exited.
+// EndLeft kills the programs that an earlier process with the same owner left running when that
+// process was killed. The caller must ensure that the earlier process has exited.
 func EndLeft(owner string) {
 	parent, err := ownCgroup()
 	if err != nil {

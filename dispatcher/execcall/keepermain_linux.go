@@ -76,7 +76,7 @@ func (f *processTree) supervise(program int) (out supervisorStatus) {
 	for {
 		ended, none := reap(program, &out.status)
 		if ended {
-			out.killed = len(descendants())
+			out.killed = len(descendantPIDs())
 			startKilling()
 		}
 		if none {
@@ -84,7 +84,7 @@ func (f *processTree) supervise(program int) (out supervisorStatus) {
 			return out
 		}
 		if killTick != nil {
-			for _, pid := range children(os.Getpid(), parentPIDs()) {
+			for _, pid := range childPIDs(os.Getpid(), parentPIDs()) {
 				_ = syscall.Kill(pid, syscall.SIGKILL)
 			}
 		}
@@ -137,7 +137,7 @@ func parentPIDs() map[int]int {
 	return out
 }
 
-func children(of int, parents map[int]int) (out []int) {
+func childPIDs(of int, parents map[int]int) (out []int) {
 	for pid, parent := range parents {
 		if parent == of {
 			out = append(out, pid)
@@ -146,12 +146,12 @@ func children(of int, parents map[int]int) (out []int) {
 	return out
 }
 
-// descendants returns the PIDs of all descendants of this process.
-func descendants() []int {
+// descendantPIDs returns the PIDs of all descendants of this process.
+func descendantPIDs() []int {
 	known := parentPIDs()
-	out := children(os.Getpid(), known)
+	out := childPIDs(os.Getpid(), known)
 	for i := 0; i < len(out); i++ {
-		out = append(out, children(out[i], known)...)
+		out = append(out, childPIDs(out[i], known)...)
 	}
 	return out
 }

@@ -23,7 +23,8 @@ func start(o runSpec) (run, error) {
 		if g.start(o.command()) == nil {
 			return g, nil
 		}
-		g.remove() // the supervisor will show whether the cgroup or the program caused the failure
+		// fall back to the supervisor, which fails too if the program itself is the cause
+		g.remove()
 	}
 	return startSupervised(o)
 }

@@ -130,8 +130,8 @@ func checkDeadline(ctx context.Context, opts Options) error {
 	return nil
 }
 
-// finish determines what the link or rename proves (W6). An error is not enough to prove failure,
-// because a network file system may have lost only the reply.
+// finish determines the outcome of the link or rename (W6). An error alone does not prove failure,
+// because a network file system may have performed the operation and lost only the reply.
 func (p *target) finish(moveErr error, sync func(*target) error) error {
 	if moveErr != nil {
 		if inPlace, err := p.isStagedFile(); err != nil || !inPlace && isAmbiguous(moveErr) {

@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockName is the file whose byte-range lock excludes writers on other machines. It is never
-// removed, because a second writer could then lock a new file while the first still holds the old.
+// lockName is the file whose byte-range lock excludes writers on other machines. The file is never
+// removed, because a second writer could then lock a new file while the first writer still holds
+// the lock on the old file.
 const lockName = ".effectd-lock"
 
 // lock locks the directory with flock. On a network file system, flock is local to this machine, so

@@ -14,7 +14,7 @@ import (
 type Call struct {
 	Method string
 	URL    string
-	Header [][2]string // name and value pairs, in the order of the contract
+	Header [][2]string // name and value pairs, in the order in which the contract lists them
 	Body   []byte      // not retained after the call
 }
 
@@ -67,9 +67,9 @@ type Options struct {
 	MaxHead int64
 	// MaxBody limits the response body, in bytes. Zero means 1 MiB.
 	MaxBody int64
-	// Until ends the response of a protocol that frames its own messages, and whose server may keep
-	// the body open. It receives each piece of the body, and reports whether the response is
-	// complete. It may be nil.
+	// Until, if not nil, detects the end of a response for protocols that frame their own messages
+	// and may keep the body open. It is called with each chunk of the body, and reports whether the
+	// response is complete.
 	Until func(piece []byte) bool
 }
 

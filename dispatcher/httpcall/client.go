@@ -23,8 +23,8 @@ type Client struct {
 	Proxy *url.URL
 	// ProxyAuth is "user:password" for the proxy. If empty, no credentials are sent.
 	ProxyAuth string
-	// KeepAlive is how long an idle connection may be reused (H9). If zero, each call opens its
-	// own.
+	// KeepAlive is how long an idle connection may be reused (H9). If it is zero, each call opens a
+	// new connection.
 	KeepAlive time.Duration
 
 	mu      sync.Mutex

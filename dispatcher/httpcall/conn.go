@@ -15,8 +15,8 @@ type Conn struct {
 	conn   *connection // nil after Do or Close
 }
 
-// Connect opens a connection to the origin of url, or takes an idle one from the client. It sends
-// no byte of a request. Call [Conn.Do] or [Conn.Close] afterwards.
+// Connect opens a connection to the origin of url, or takes an idle connection from the client. It
+// does not send any part of a request. Call [Conn.Do] or [Conn.Close] afterwards.
 func Connect(ctx context.Context, url string, opts Options) (*Conn, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
@@ -39,9 +39,9 @@ func Connect(ctx context.Context, url string, opts Options) (*Conn, error) {
 	return &Conn{to: to, client: opts.Client, conn: conn}, nil
 }
 
-// Do is like [Do], but uses the open connection. If the peer has closed it in the meantime, Do
-// opens another one, which is safe because no byte of the request has been written. A nil Conn has
-// no open connection.
+// Do is like [Do], but uses the open connection. If the peer has closed that connection in the
+// meantime, Do opens a new one, which is safe because no part of the request has been written. If c
+// is nil, Do always opens a connection.
 func (c *Conn) Do(ctx context.Context, call Call, opts Options) Answer {
 	if c != nil {
 		defer c.Close()
@@ -79,9 +79,10 @@ func connect(ctx context.Context, to origin, opts Options) (*connection, error) 
 // minAlertWait is the minimum time to wait for a server to reject a client certificate.
 const minAlertWait = 250 * time.Millisecond
 
-// awaitCertificateAlert gives the server time to reject the client's certificate, which in TLS 1.3
-// happens after the client's side of the handshake. It does not wait once the server has accepted
-// the certificate. It closes the connection if it fails.
+// awaitCertificateAlert gives the server time to reject the client's certificate. In TLS 1.3, a
+// rejection arrives only after the client has finished its side of the handshake. The method
+// returns immediately if the server is known to accept the certificate, and closes the connection
+// on error.
 func (c *connection) awaitCertificateAlert(ctx context.Context, wait time.Duration, opts Options) error {
 	if !c.certificateRequested || c.origin.certificateAccepted.Load() {
 		return nil

@@ -45,7 +45,8 @@ type connection struct {
 	// responded to a request since.
 	certificateRequested bool
 
-	idleUntil time.Time   // when reuse ends; zero until the first exchange is complete
+	// the connection is not reused after this time; zero until the first exchange is complete
+	idleUntil time.Time
 	expiry    *time.Timer // closes the connection while it is idle
 }
 

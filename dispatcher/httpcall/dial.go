@@ -12,8 +12,8 @@ import (
 	"net/http"
 )
 
-// dial opens a connection to the origin: TCP, then the proxy's tunnel, then TLS. None of that is
-// part of the request.
+// dial opens a connection to the origin by setting up TCP, the proxy tunnel and TLS, in that order.
+// None of these steps sends any part of the request.
 func dial(ctx context.Context, to origin, opts Options) (*connection, error) {
 	client := opts.Client
 	first, step := to, "connect"
@@ -70,7 +70,7 @@ func (c *connection) tunnel(ctx context.Context, to origin, opts Options) error 
 }
 
 // handshake starts TLS with the origin, and resumes a session if the client has one. crypto/tls
-// never sends early data over TCP, so a resumed handshake carries no byte of the request either.
+// never sends early data over TCP, so even a resumed handshake contains no part of the request.
 func (c *connection) handshake(ctx context.Context, to origin, opts Options) error {
 	client := opts.Client
 	secure := tls.Client(c.stream, &tls.Config{
@@ -89,7 +89,8 @@ func (c *connection) handshake(ctx context.Context, to origin, opts Options) err
 	}
 	c.stream = secure
 	if secure.ConnectionState().Version < tls.VersionTLS13 {
-		c.certificateRequested = false // the server has accepted it by completing the handshake
+		// the completed handshake shows that the server accepted the certificate
+		c.certificateRequested = false
 	}
 	return nil
 }

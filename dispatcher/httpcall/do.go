@@ -49,9 +49,11 @@ func send(ctx context.Context, ahead *Conn, call Call, opts Options) Answer {
 type connState int
 
 const (
-	broken   connState = iota // the request or the response is incomplete
-	finished                  // both are complete, and the service closes the connection
-	reusable                  // both are complete, and the service keeps the connection open
+	broken connState = iota // the request or the response is incomplete
+	// request and response are complete, and the service closes the connection
+	finished
+	// request and response are complete, and the service keeps the connection open
+	reusable
 )
 
 // exchange writes the request and reads the response concurrently, because a service may respond
@@ -61,7 +63,7 @@ func exchange(ctx context.Context, conn *connection, r *request, opts Options) (
 	go func() {
 		err := conn.send(ctx, r.wire, opts)
 		if !conn.hasStartedWriting() {
-			conn.interrupt() // there is nothing to wait for
+			conn.interrupt() // stop reading, because no response can arrive
 		}
 		written <- err
 	}()

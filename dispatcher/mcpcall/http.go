@@ -50,18 +50,19 @@ func answerOf(got httpcall.Answer, id int64) Answer {
 		if stream := (&eventScanner{id: id}); stream.scan(got.Body) {
 			return stream.response.answer()
 		}
-		return lost(events.ReasonResponseLost, "the event stream ended without a response")
+		return lostAnswer(events.ReasonResponseLost, "the event stream ended without a response")
 	}
 	if m := parseMessage(got.Body); m.responseID() == id {
 		return m.answer()
 	}
-	return lost(events.ReasonAdapterError, "the HTTP response does not contain a JSON-RPC response to the request")
+	return lostAnswer(events.ReasonAdapterError, "the HTTP response does not contain a JSON-RPC response to the request")
 }
 
-// callHeaders returns the headers in which the stateless protocol repeats parts of a call.
+// callHeaders returns the HTTP headers that the stateless protocol requires, which repeat parts of
+// the tool call.
 func callHeaders(tool Tool, arguments []byte) [][2]string {
 	var schema, value object
-	// the server refuses a call that lacks a header
+	// errors are ignored, because the server refuses a call with a missing header
 	_, _ = decode(tool.InputSchema, &schema), decode(arguments, &value)
 	return appendParamHeaders([][2]string{{"Mcp-Name", headerValue(tool.Name)}}, schema, value)
 }

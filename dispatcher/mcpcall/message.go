@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxMessage limits one message from a server, and the sum of the pages of its tools, in bytes.
+// maxMessage limits the size in bytes of one message from a server, and the total size of all pages
+// of its tool list.
 const maxMessage = 16 << 20
 
 // Values of [Answer.Sent].
@@ -30,14 +31,14 @@ type Answer struct {
 	// Body is the tool's result. If Sent is Lost, it is the complete message that arrived instead,
 	// or nil.
 	Body    []byte
-	Headers map[string]string // of the HTTP response, keyed by lower-case name
+	Headers map[string]string // HTTP response headers, keyed by lower-case name
 	Reason  events.Reason     // why the call is Lost
 	Detail  string            // description of the error
 }
 
 func notSent(detail string) Answer { return Answer{Sent: NotSent, Detail: detail} }
 
-func lost(why events.Reason, detail string) Answer { return Answer{Reason: why, Detail: detail} }
+func lostAnswer(why events.Reason, detail string) Answer { return Answer{Reason: why, Detail: detail} }
 
 type object = map[string]any
 
@@ -61,7 +62,8 @@ type message struct {
 	raw []byte
 }
 
-// decode accepts unpaired surrogates, which JavaScript servers produce when they cut a string.
+// decode unmarshals JSON. It accepts unpaired surrogates, which JavaScript servers produce when
+// they truncate a string.
 func decode(raw []byte, v any) error { return json.Unmarshal(raw, v, jsontext.AllowInvalidUTF8(true)) }
 
 // parseMessage returns nil if raw is not a message.
@@ -82,7 +84,7 @@ func (m *message) responseID() int64 {
 	return id
 }
 
-// answer converts a response (P4).
+// answer converts a JSON-RPC response to an [Answer] (P4).
 func (m *message) answer() Answer {
 	var result struct {
 		IsError    bool   `json:"isError"`
@@ -109,7 +111,7 @@ func (m *message) answer() Answer {
 type eventScanner struct {
 	id       int64
 	line     []byte // the incomplete line
-	data     []byte // of the incomplete event
+	data     []byte // data of the incomplete event
 	afterCR  bool
 	response *message
 }

@@ -36,7 +36,7 @@ type Pool struct {
 
 	mu        sync.Mutex
 	links     map[string]*link
-	newest    map[string]serverUse // by operation
+	newest    map[string]serverUse // keyed by operation name
 	closed    bool
 	processes sync.WaitGroup
 }
@@ -154,7 +154,7 @@ func (p *Pool) retireSuperseded(server Server) {
 	}
 }
 
-// retire keeps new sessions from using a link. The caller has a session on it.
+// retire prevents new sessions from using a link. The caller must have an open session on the link.
 func (p *Pool) retire(id string, l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

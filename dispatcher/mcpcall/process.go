@@ -60,7 +60,8 @@ func startProcess(pool *Pool, server Server) (*process, error) {
 	defer stdout.Close()
 	p := &process{pool: pool, stdin: toServer, stdout: fromServer, writing: make(chan struct{}, 1), notices: make(chan []byte, 64),
 		exited: make(chan struct{}), ended: make(chan struct{}), waiting: map[int64]chan *message{}}
-	// A launcher such as npx finds its interpreter in its own directory.
+	// Put the command's directory on PATH, because a launcher such as npx expects its interpreter
+	// there.
 	env := []string{"PATH=" + filepath.Dir(server.Command[0]) + ":/usr/local/bin:/usr/bin:/bin", "LANG=C.UTF-8"}
 	p.cmd = &exec.Cmd{Path: server.Command[0], Args: server.Command, Dir: cmp.Or(server.Dir, "/"), Env: append(env, server.Env...),
 		Stdin: stdin, Stdout: stdout, Stderr: &p.stderr, WaitDelay: stopGrace / 10, SysProcAttr: processAttributes()}
@@ -79,8 +80,8 @@ func startProcess(pool *Pool, server Server) (*process, error) {
 	return p, nil
 }
 
-// run starts the server and waits for it. It keeps its thread, because the kernel kills the server
-// when the thread that started it exits.
+// run starts the server and waits for it to exit. It stays locked to its OS thread, because the
+// kernel kills the server when the thread that started the server exits.
 func (p *process) run(started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -97,12 +98,13 @@ func (p *process) run(started chan<- error) {
 
 func (p *process) killGroup() { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) }
 
-// supervise writes notices until the server is stopped or its output ends, and then ends it.
+// supervise writes queued notices until the pool stops the server or the server's output ends. It
+// then terminates the server.
 func (p *process) supervise(stopping context.Context) {
 	for stopping.Err() == nil {
 		select {
 		case notice := <-p.notices:
-			// a later request notices a failure
+			// a write error is ignored, because the next request will detect it
 			_, _ = p.write(stopping, notice, p.pool.Now().Add(time.Minute))
 		case <-stopping.Done():
 		}
@@ -176,7 +178,8 @@ func (p *process) write(ctx context.Context, body []byte, deadline time.Time) (i
 	stop := context.AfterFunc(ctx, func() { _ = p.stdin.SetWriteDeadline(time.Unix(1, 0)); close(interrupted) })
 	defer func() {
 		if !stop() {
-			<-interrupted // it must not interrupt the next writer
+			// wait for the cancellation callback, so that it cannot interrupt the next writer
+			<-interrupted
 		}
 	}()
 	line := append(body, '\n')
@@ -209,9 +212,9 @@ func (p *process) exchange(ctx context.Context, id int64, body []byte, deadline 
 	case err != nil && n == 0:
 		return notSent(err.Error())
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return p.interrupted(ctx)
+		return p.interruptedAnswer(ctx)
 	case err != nil:
-		return lost(events.ReasonResponseLost, "the server closed its input during the request")
+		return lostAnswer(events.ReasonResponseLost, "the server closed its input during the request")
 	case id == 0:
 		return Answer{Sent: Answered}
 	}
@@ -226,22 +229,23 @@ func (p *process) exchange(ctx context.Context, id int64, body []byte, deadline 
 		return (<-response).answer()
 	case !isClosed(p.ended):
 		p.notify(`{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":%d}}`, id)
-		return p.interrupted(ctx)
+		return p.interruptedAnswer(ctx)
 	case errors.Is(p.readErr, bufio.ErrTooLong):
-		return lost(events.ReasonAdapterError, fmt.Sprintf("a message from the server exceeds %d MiB", maxMessage>>20))
+		return lostAnswer(events.ReasonAdapterError, fmt.Sprintf("a message from the server exceeds %d MiB", maxMessage>>20))
 	}
-	return lost(events.ReasonResponseLost, "the server exited or closed its output before it responded")
+	return lostAnswer(events.ReasonResponseLost, "the server exited or closed its output before it responded")
 }
 
-// interrupted returns the result of a request for which this side stopped waiting.
-func (p *process) interrupted(ctx context.Context) Answer {
+// interruptedAnswer returns the result of a request that timed out or was canceled before its response
+// arrived.
+func (p *process) interruptedAnswer(ctx context.Context) Answer {
 	switch {
 	case p.pool.Shutdown != nil && errors.Is(context.Cause(ctx), p.pool.Shutdown):
-		return lost(events.ReasonShutdown, "the node shut down before the server responded")
+		return lostAnswer(events.ReasonShutdown, "the node shut down before the server responded")
 	case errors.Is(ctx.Err(), context.Canceled):
-		return lost(events.ReasonAdapterError, "canceled before the server responded")
+		return lostAnswer(events.ReasonAdapterError, "canceled before the server responded")
 	}
-	return lost(events.ReasonTimeout, "the deadline passed before the server responded")
+	return lostAnswer(events.ReasonTimeout, "the deadline passed before the server responded")
 }
 
 // exitReport returns the exit status and standard error of a server whose handshake failed, as a

@@ -14,10 +14,11 @@ import (
 	"github.com/effectd/effectd/events/tracecontext"
 )
 
-// statelessVersion is the protocol version that has no initialize.
+// statelessVersion is the protocol version that has no `initialize` handshake.
 const statelessVersion = "2026-07-28"
 
-// initializeVersions are the supported protocol versions that have initialize, newest first.
+// initializeVersions are the supported protocol versions that use the `initialize` handshake,
+// newest first.
 var initializeVersions = []string{"2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"}
 
 // maxToolPages limits the pages of tools/list.
@@ -42,7 +43,7 @@ func (t Tool) SchemaSHA256() events.Digest {
 
 // A Session is one caller's use of a server. It is not safe for concurrent use.
 type Session struct {
-	Tools []Tool // as the server listed them when the session was opened
+	Tools []Tool // the server's tools at the time the session was opened
 
 	pool   *Pool
 	server Server

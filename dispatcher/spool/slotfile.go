@@ -77,8 +77,8 @@ func openSlotFile(fs vfs.FS, path string) (r *slotFile, headers []*slotHeader, e
 	if info.Size() == 0 {
 		disableCopyOnWrite(file)
 	}
-	// A crash during grow leaves slots without headers. Their blocks are allocated if a later slot
-	// has a header.
+	// A crash during grow leaves slots without headers. The blocks of such a slot are known to be
+	// allocated if a later slot has a header.
 	headerless := append(make([]byte, headerSize), paddingByte)
 	block := make([]byte, len(headerless))
 	for i := range int(info.Size() / slotSize) {

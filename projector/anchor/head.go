@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// headName is the file next to the anchor that contains the last signed head. No later head may
-// contradict it, so like the anchor it must survive rebuilds.
+// headName is the name of the file, next to the anchor, that contains the last signed head. No
+// later head may contradict that head, so the file must survive rebuilds, like the anchor.
 const headName = "signed-head"
 
 // SaveHead durably replaces the last signed head.

@@ -25,7 +25,7 @@ type messageBuilder struct {
 	// in wire order
 	headers []header
 	ledger  events.LedgerID
-	// each aliases the single value of a header
+	// each slice aliases the value of one header, so that it can be updated in place
 	id, lastSeq, lastID, position, entry, typ, source, subject, time, trace []string
 }
 

@@ -18,13 +18,13 @@ import (
 // publishWindow is the maximum number of unacknowledged messages.
 const publishWindow = 256
 
-// A publisher publishes one window at a time. The first message of a window carries an expected
-// sequence.
+// A publisher publishes messages one window at a time. The first message of a window carries its
+// expected sequence number.
 //
-// On an unreplicated stream, each further message expects the id of its predecessor, so the last
-// acknowledgement confirms the whole window. Replicas can disagree about that expectation during a
-// restart, so on a replicated stream every message carries an expected sequence and is
-// acknowledged.
+// On an unreplicated stream, each further message carries the id of its expected predecessor, so
+// the last acknowledgement confirms the whole window. Replicas can disagree about the last message
+// id during a restart, so on a replicated stream every message carries an expected sequence number
+// and is acknowledged.
 type publisher struct {
 	f       *Feed
 	ackEach bool // every message is acknowledged

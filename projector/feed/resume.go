@@ -44,8 +44,9 @@ func (f *Feed) resume(ctx context.Context, stream jetstream.Stream) (cursor, err
 	return f.compare(ctx, stream, at, state.LastSeq)
 }
 
-// awaitLogEvents waits until the log has as many events as the stream, since another node may have
-// written both. A partly read log proves nothing, because a paused node may be far behind.
+// awaitLogEvents waits until this node has read as many log events as the stream has messages,
+// because another node may have written both. A shorter log does not prove a mismatch, because this
+// node may be lagging after a pause.
 func (f *Feed) awaitLogEvents(ctx context.Context, last uint64) error {
 	timeout := time.NewTimer(2 * f.cfg.Wait)
 	defer timeout.Stop()

@@ -97,8 +97,8 @@ func (s *Signer) Own() bool {
 	return err == nil
 }
 
-// Sign signs the tree's current head if the tree has grown or the key has changed (J1). It first
-// calls the callback, which must durably record that the log contained the head's entry.
+// Sign signs the tree's current head if the tree has grown or the key has changed (J1). Before
+// signing, it calls `seen`, which must durably record that the log contained the head's entry.
 func (s *Signer) Sign(t tree, seen func(checkpoint.Head) error) error {
 	s.signing.Lock()
 	defer s.signing.Unlock()

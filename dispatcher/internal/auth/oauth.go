@@ -71,10 +71,11 @@ func (o OAuth) request(ctx context.Context) (*oauth2.Token, error) {
 	return grant.Token(ctx)
 }
 
-// A tokenEndpoint carries the requests of package oauth2 over httpcall, so that they use the
-// operation's proxy and certificates and nothing from the environment (A1).
+// A tokenEndpoint is an HTTP transport that sends the requests of package oauth2 through httpcall,
+// so that they use the operation's proxy and certificates instead of settings from the environment
+// (A1).
 type tokenEndpoint struct {
-	ctx    context.Context // package jwt does not pass its context on
+	ctx    context.Context // stored here because package jwt does not propagate its context
 	opts   httpcall.Options
 	called bool
 	last   httpcall.Answer
@@ -103,8 +104,8 @@ func (e *tokenEndpoint) RoundTrip(r *http.Request) (*http.Response, error) {
 // errorCodes are the error codes of RFC 6749, section 5.2.
 var errorCodes = []string{"invalid_request", "invalid_client", "invalid_grant", "unauthorized_client", "unsupported_grant_type", "invalid_scope"}
 
-// failure describes why no token was obtained. The errors of package oauth2 quote the response,
-// which may echo a secret, so they are not used (A4).
+// failure returns an error that explains why no token was obtained. It replaces the errors of
+// package oauth2, which quote the response and so may contain a secret (A4).
 func (e *tokenEndpoint) failure() error {
 	switch {
 	case !e.called:

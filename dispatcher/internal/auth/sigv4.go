@@ -31,7 +31,8 @@ func (s SigV4) Sign(ctx context.Context, call httpcall.Call, now time.Time) (sig
 	if err != nil {
 		return signed, "", errors.New("sign the request: malformed URL")
 	}
-	// The signer rebuilds the query, and omits the parameters that package url rejects.
+	// Escape semicolons, because the signer rebuilds the query and drops the parameters that
+	// package url rejects.
 	u.RawQuery = strings.ReplaceAll(u.RawQuery, ";", "%3B")
 	if _, err := url.ParseQuery(u.RawQuery); err != nil {
 		return signed, "", errors.New("sign the request: the URL's query is malformed; write a literal % as %25")
@@ -46,7 +47,8 @@ func (s SigV4) Sign(ctx context.Context, call httpcall.Call, now time.Time) (sig
 		u.RawPath = escapeS3Path(u.Path)
 		r.Header.Set("X-Amz-Content-Sha256", bodyHash)
 	}
-	// A signer caches derived keys by access key id, and so would miss a rotated secret.
+	// Create a signer for each call, because a signer caches derived keys by access key id and
+	// would miss a rotated secret.
 	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = isS3 })
 	credentials := aws.Credentials{AccessKeyID: s.AccessKeyID, SecretAccessKey: s.SecretAccessKey, SessionToken: s.SessionToken}
 	if err := signer.SignHTTP(ctx, credentials, r, bodyHash, s.Service, s.Region, now); err != nil {
