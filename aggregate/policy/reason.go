@@ -22,7 +22,7 @@ func (p *Policy) Reason(ids []string) string {
 }
 
 // maxRefusalBytes limits the encoded size of both the policy ids and the reason of a refusal, so
-// that it fits into the space that the ledger reserves for the end of an effect.
+// that the refusal fits into the space that the ledger reserves for an effect's final event.
 const maxRefusalBytes = 1024
 
 // Refusal returns the `forbid` policies that refuse an effect, with their reasons, in the form that
