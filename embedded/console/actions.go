@@ -190,7 +190,7 @@ func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Er
 	}
 	r := parseFilter(form)
 	if r.State == "" || wire.State(r.State).Terminal() {
-		return nil, wire.FieldError(wire.InvalidRequest, "state", "an action on all matching effects needs the state of open effects")
+		return nil, wire.FieldError(wire.InvalidRequest, "state", "to act on all matching effects, filter by a state that is not final")
 	}
 	r.Reason = events.Reason(form.Get("seen")) // the "reason" field is the reason for the action
 	all, refusal = v.listAll(r)

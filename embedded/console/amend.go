@@ -95,7 +95,7 @@ func (v *visit) submitAmendment(t *wire.Task) *wire.Error {
 	case refusal != nil:
 		return refusal
 	case amended.Repeat:
-		v.session.setNotice(&notice{Good: true, Text: "The form changed nothing."})
+		v.session.setNotice(&notice{Good: true, Text: "Nothing was changed, because the task already has these values."})
 	default:
 		v.session.setNotice(&notice{Good: true, Text: "The task is amended."})
 	}

@@ -27,7 +27,7 @@ func (v *visit) forecast(all []*approval) {
 			continue
 		}
 		if a.Pending.BusinessKey != "" && a.Pending.Duplicate == nil && keys[key] {
-			a.Shortfall = "duplicates another of these effects"
+			a.Shortfall = "duplicates another effect in this batch"
 			continue
 		}
 		var after map[counter]int64

@@ -104,7 +104,8 @@ func (v *visit) canReport() bool {
 	case !v.may(wire.LedgerReport):
 		v.refuse(wire.NewError(wire.Forbidden, "only operators and auditors may read reports"))
 	case v.past != nil:
-		v.refuse(wire.NewError(wire.Unsupported, "reports are not available for a past state; go back to now, and choose a range of days"))
+		v.refuse(wire.NewError(wire.Unsupported, "reports are not available while viewing a past state; return to the "+
+			"current state and choose a date range"))
 	default:
 		return true
 	}

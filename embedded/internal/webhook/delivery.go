@@ -84,7 +84,7 @@ func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effe
 		return nil, nil, err
 	}
 	if e, c, err = h.find(state, d); err == nil && e == nil && isAnyRunning(state, running) {
-		err = errors.New("a send that may return this reference is still running")
+		err = errors.New("no effect has this provider reference yet, but a send that may return it is still running")
 	}
 	return e, c, err
 }
@@ -139,7 +139,7 @@ func (h *Handler) find(s *aggregate.State, d *delivery) (*aggregate.Effect, *ope
 		case b.OperationDigest == c.Digest:
 			return candidates[0], c, nil
 		case slices.Contains(d.keyless, b.OperationDigest):
-			unverifiable = fmt.Errorf("the effect has version %d, for which this node has no valid signing secret", b.OperationVersion)
+			unverifiable = fmt.Errorf("the effect uses operation version %d, for which this node has no valid signing secret", b.OperationVersion)
 		}
 	}
 	return nil, nil, unverifiable

@@ -176,7 +176,8 @@ func (h *Handler) authenticate(c *operation.Contract, header http.Header, body [
 		}
 	}
 	if len(keys) == 0 {
-		return wire.NewError(wire.LedgerUnavailable, "this node has no valid signing secret for the operation; effectd doctor shows which is missing")
+		return wire.NewError(wire.LedgerUnavailable, "this node has no valid signing secret for the operation; run \"effectd "+
+			"doctor\" to see which secret is missing")
 	}
 	if err := verify(signature, keys, header, body, h.cfg.Now()); err != nil {
 		return wire.NewError(wire.Unauthenticated, err.Error())

@@ -132,7 +132,7 @@ func toolOf(name string, o catalogEntry) *sdk.Tool {
 	}
 	text = append(text, costText(o))
 	if u := o.Unique; u != nil {
-		duplicate := map[string]string{"refuse": "is refused", "approval": "waits for a person"}[u.Duplicate]
+		duplicate := map[string]string{"refuse": "is refused", "approval": "waits for a person's approval"}[u.Duplicate]
 		text = append(text, "An action is identified by "+u.Key+". A second request for it "+duplicate+", whatever its step.")
 	}
 	if len(o.lacks) > 0 {
@@ -141,7 +141,8 @@ func toolOf(name string, o catalogEntry) *sdk.Tool {
 	yes := true
 	hints := &sdk.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &yes}
 	if o.ReadOnly {
-		text = append(text, "It changes nothing and takes no step. Each call reads again, and spends one of the budget's effects.")
+		text = append(text, "This tool is read-only and has no step argument. Each call performs a new read, and spends 1 "+
+			"from the \"effects\" budget.")
 		hints = &sdk.ToolAnnotations{ReadOnlyHint: true, OpenWorldHint: &yes}
 	}
 	return &sdk.Tool{Name: name, Description: strings.Join(text, "\n"), InputSchema: inputSchema(&o.Operation), OutputSchema: jsontext.Value(resultSchema),

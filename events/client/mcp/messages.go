@@ -200,9 +200,10 @@ func adviceForCode(c wire.Code) string {
 		return "Sending is paused, and only an operator can resume it. Do not work around the pause with another step or tool. " + tellUser +
 			" After the pause, call again with the same step and the same payload."
 	case wire.PreconditionRequired:
-		return "Read the current state of the resource, and call the tool again with the same step and that state as precondition."
+		return "Read the current state of the resource, and call the tool again with the same step, passing that state in " +
+			"the \"precondition\" argument."
 	case wire.PreconditionUnsupported:
-		return "Call the tool again with the same step and without precondition."
+		return "Call the tool again with the same step and without the \"precondition\" argument."
 	case wire.PolicyDenied, wire.Forbidden, wire.Unsupported:
 		return "You cannot change this, and must not work around it with another tool. " + tellUser
 	case wire.TaskClosed, wire.Expired:

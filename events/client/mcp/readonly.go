@@ -19,7 +19,7 @@ func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Res
 		Precondition events.Raw `json:"precondition"`
 	}](arguments)
 	if argErr == nil && len(a.Payload) == 0 {
-		argErr = wire.FieldError(wire.InvalidRequest, "payload", "it is required")
+		argErr = wire.FieldError(wire.InvalidRequest, "payload", "is required")
 	}
 	if argErr != nil {
 		return refusedResult("", argErr).asRead()
@@ -37,7 +37,7 @@ func (r Result) asRead() Result {
 	const again = "This tool changes nothing, so you may call it again."
 	switch {
 	case r.Code == wire.InvalidRequest || r.Code == wire.InputSchemaViolation || r.Code == wire.InvalidPayload:
-		r.Next = "Correct the reported problem, and call the tool again. It takes payload, and no step."
+		r.Next = "Correct the reported problem, and call the tool again. It takes a \"payload\" argument, and no \"step\"."
 	case r.Outcome == events.OutcomeSucceeded:
 		r.Next = continuePlan
 	case r.Outcome == events.OutcomeNoEffect:

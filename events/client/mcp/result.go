@@ -149,7 +149,7 @@ func mismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
 	r.summary = "This call was NOT done, and nothing was sent for it. The step " + strconv.Quote(string(step)) +
 		" was already called with other arguments, or under another task."
-	r.Next = "Call effect_status for this step before you do anything else about it."
+	r.Next = "Call effect_status for this step before you take any further action on it."
 	if x := e.Effect; x != nil {
 		earlier := describe(x)
 		r.Earlier = &earlier

@@ -109,7 +109,7 @@ func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 	case previous.Key == "" || previous.Key == this.Key:
 	case this.Key == "":
 		warn(fmt.Sprintf("version %d had the key %q, and this version has none, so its effects are never duplicates", previous.Number, previous.Key),
-			"keep unique unless the action may be repeated")
+			"keep the \"unique\" section unless the action may be repeated")
 	default:
 		warn(fmt.Sprintf("the key expression changes from %q in version %d to %q, so a repeat of an earlier effect may not be "+
 			"recognized", previous.Key, previous.Number, this.Key), "make sure that both expressions give the same key for the same action")

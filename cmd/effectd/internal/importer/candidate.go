@@ -73,7 +73,7 @@ func (c *Candidate) File() (File, error) {
 			continue
 		}
 		if s.loosened > 0 {
-			d.notes = append(d.notes, "input is less strict than the source's schema")
+			d.notes = append(d.notes, "the generated input schema is less strict than the original schema")
 		}
 		return File{Text: text, Secrets: d.secrets, Origin: d.origin, Notes: d.notes}, c.verify(text, d)
 	}

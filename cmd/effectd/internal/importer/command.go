@@ -22,7 +22,7 @@ func ParseCommand(line string) (Server, error) {
 	}
 	program := slices.IndexFunc(words, func(word string) bool { return !assignment.MatchString(word) })
 	if program < 0 {
-		return Server{}, errors.New("the command has no program")
+		return Server{}, errors.New("the command does not specify a program to run")
 	}
 	s := Server{Env: words[:program], Command: words[program:]}
 	if s.Command[0], err = exec.LookPath(s.Command[0]); err != nil {

@@ -32,7 +32,7 @@ const (
 # The most that one effect can cost, or {} if it is free:
 #   cost: {usd_cents: payload.amount}
 #
-# The exposed fields that identify one piece of business, so that a new step cannot repeat it:
+# The exposed fields that identify one business action, so that a new step cannot repeat it:
 #   unique: {key: "invoice/${payload.invoice}", within: 30d}
 #
 # If the service acts only once for each key (a tool gets idempotency_key through adapter.body):
@@ -94,7 +94,7 @@ func (d *draft) exposed() (names []string) {
 		}
 	}
 	if len(names) < len(properties) || d.input["additionalProperties"] != false && (len(names) > 0 || len(d.input) > 2) {
-		d.notes = append(d.notes, "input allows fields that are not in exposes, which approvers do not see")
+		d.notes = append(d.notes, "the input schema allows fields that are not listed in \"exposes\", so approvers do not see them")
 	}
 	return names
 }

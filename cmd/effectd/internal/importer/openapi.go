@@ -83,7 +83,7 @@ func dereference(root, v any) (object, error) {
 	for range maxRefChain {
 		o, ok := v.(object)
 		if !ok {
-			return nil, errors.New("the document has another value where it needs an object")
+			return nil, errors.New("expected an object in the document, but found another type of value")
 		}
 		if o["$ref"] == nil {
 			return o, nil

@@ -77,7 +77,7 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 		if err := r.addParameter(p); err != nil && (p["required"] == true || p["in"] == "path") {
 			return nil, fmt.Errorf("the parameter %.100q %w", text(p["name"]), err)
 		} else if err != nil && len(r.notes) == maxNotes {
-			r.notes = append(r.notes, "more optional parameters are omitted")
+			r.notes = append(r.notes, "additional optional parameters are omitted")
 		} else if err != nil && len(r.notes) < maxNotes {
 			r.notes = append(r.notes, fmt.Sprintf("the optional parameter %.100q is omitted, because it %v", text(p["name"]), err))
 		}
@@ -161,7 +161,7 @@ func (r *requestBuilder) addParameter(p object) error {
 	}
 	switch {
 	case name == "" || r.fields[name] != nil:
-		return errors.New("has no name, or the name of another parameter")
+		return errors.New("has no name, or has the same name as another parameter")
 	case len(r.fields) >= maxExposed-1:
 		return errors.New("exceeds the number of fields that can be exposed")
 	case p["content"] != nil:
@@ -185,7 +185,7 @@ func (r *requestBuilder) addParameter(p object) error {
 	case p["in"] == "header" && isSimple && isRequired:
 		r.headers = append(r.headers, member{name, "${" + selector(name, false) + "}"})
 	case p["in"] == "header" && isSimple:
-		return errors.New("is a header, which an operation either always or never sends")
+		return errors.New("is a header, and an operation cannot send a header conditionally")
 	case p["in"] == "query" && isForm && isList && p["explode"] == false:
 		r.params = append(r.params, entry(name)+`.optMap(items, items.map(item, string(item)).join(","))`)
 	case p["in"] == "query" && (isDeepObject(p) || isForm && !(isList && r.indexed)):
