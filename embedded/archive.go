@@ -225,15 +225,25 @@ func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error
 
 // checkArchiveEnd distrusts a log that lacks entries that the archive has (M12). It reads only the
 // newest manifest. If that cannot be read, archiving reports it.
-func checkArchiveEnd(ctx context.Context, log eventlog.Log, stream eventlog.Status, dir string, ledger events.LedgerID) error {
+func checkArchiveEnd(ctx context.Context, log eventlog.Log, stream eventlog.Status, dir string, h *home.Home) error {
+	m := newestSegment(dir, h)
+	if m == nil || m.Last < stream.FirstSeq {
+		return nil
+	}
+	return checkMark(ctx, log, stream.LastSeq, "the archive in "+dir, m.Last, m.LastSHA256)
+}
+
+// newestSegment returns the ledger's newest manifest in a directory, or nil if there is none that
+// can be read. It checks the signature if this node has the ledger's key.
+func newestSegment(dir string, h *home.Home) *archive.Manifest {
 	if dir == "" {
 		return nil
 	}
 	m, _ := archive.Newest(dir)
-	if m == nil || m.LedgerID != ledger || m.Last < stream.FirstSeq {
+	if keys, err := h.HeadKeys(); m == nil || m.LedgerID != h.LedgerID() || err == nil && !m.IsSignedBy(keys...) {
 		return nil
 	}
-	return checkMark(ctx, log, stream.LastSeq, "the archive in "+dir, m.Last, m.LastSHA256)
+	return m
 }
 
 // checkSegments verifies the segments that are needed to read a log from its beginning.

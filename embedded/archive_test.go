@@ -482,8 +482,28 @@ func TestArchiveAheadOfLog(t *testing.T) {
 		t.Fatalf("%+v", ready)
 	}
 	a.stop()
-	r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(old)})
-	if m, _ := archive.Newest(a.archive); err != nil || r.LastGood.Seq != m.Last {
+
+	// If the archive is mounted only after the start, archiving detects it.
+	if err := os.Rename(a.archive, a.archive+".away"); err != nil {
+		t.Fatal(err)
+	}
+	a.start()
+	if err := os.Rename(a.archive+".away", a.archive); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.tryArchive(); err == nil || a.node.Ready().Trusted {
+		t.Fatalf("%v, %+v", err, a.node.Ready())
+	}
+	a.stop()
+
+	// The archive lacks the newest entries, so a recovery must record a loss.
+	o := embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(old)}
+	if _, err := embedded.Recover(t.Context(), o); !errors.Is(err, embedded.ErrIncomplete) {
+		t.Fatal(err)
+	}
+	o.AcceptLoss = true
+	r, err := embedded.Recover(t.Context(), o)
+	if m, _ := archive.Newest(a.archive); err != nil || r.LastGood.Seq != m.Last || !r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
 }
@@ -542,7 +562,10 @@ func TestArchiveWithSeveralNodes(t *testing.T) {
 	a.enable()
 	first.start()
 	a.archiveAll()
-	standby.start() // its anchor and its projection end in the archive
+	if err := embedded.Rebuild(t.Context(), standby.opts); err != nil {
+		t.Fatal(err)
+	}
+	standby.start() // its anchor ends in the archive
 	a.charge(1)
 	a.archiveAll()
 	for _, next := range []*rig{standby, x.join(first)} {

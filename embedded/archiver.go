@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
@@ -167,10 +168,13 @@ func (a *archiver) pass(ctx context.Context, due, cutoff events.Instant) error {
 			return err
 		}
 		newest = m.Event(a.config.Dir)
-		if err := archive.Commit(a.config.Dir, m); err != nil {
+		if err := atomicfile.Sync(a.config.Dir); err != nil { // makes the manifest durable
 			return err
 		}
-		if err := a.step.after("recorded", a.ledger.DoSystem(ctx, aggregate.RecordArchived{Segment: newest})); err != nil {
+		if err = a.ledger.DoSystem(ctx, aggregate.RecordArchived{Segment: newest}); err == nil {
+			err = archive.RemoveAttempts(a.config.Dir, m)
+		}
+		if err := a.step.after("recorded", err); err != nil {
 			return err
 		}
 		if err := a.purge(ctx, m.Last); err != nil {
@@ -208,6 +212,10 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 	if err == nil {
 		err = a.checkUnrecorded(ctx, m, newest)
 	}
+	if errors.Is(err, eventlog.ErrUntrusted) { // the start could not read the directory (M12)
+		a.ledger.Distrust(err.Error())
+		return nil, err
+	}
 	if m != nil || !errors.Is(err, os.ErrNotExist) {
 		if err != nil {
 			return nil, fmt.Errorf("the archive has a segment after entry %d that the log does not record and cannot use: %w; if "+
@@ -232,15 +240,18 @@ func (a *archiver) checkUnrecorded(ctx context.Context, m *archive.Manifest, new
 		return errors.New("it belongs to another ledger")
 	case err != nil:
 		return err
-	case !m.Follows(newest) || !m.IsSignedBy(keys...):
-		return errors.New("its manifest does not continue the archive, or is not signed with this ledger's key")
+	case !m.IsSignedBy(keys...):
+		return errors.New("its manifest is not signed with this ledger's key")
 	}
-	e, err := eventlog.Seen(ctx, a.log, m.Last)
-	if err == nil && e.SHA256 != m.LastSHA256 {
-		err = fmt.Errorf("its entry %d differs from the log's", m.Last)
+	last, err := a.log.Last(ctx)
+	if err == nil {
+		err = checkMark(ctx, a.log, last, "the archive in "+a.config.Dir, m.Last, m.LastSHA256)
 	}
 	if err != nil {
 		return err
+	}
+	if !m.Follows(newest) {
+		return errors.New("its manifest does not continue the archive")
 	}
 	return archive.VerifySegment(ctx, a.config.Dir, m)
 }

@@ -176,7 +176,7 @@ func eachEntry(ctx context.Context, log eventlog.Log, first, last uint64, use fu
 
 // followMigration points the anchor at the log's stream if the log proves that [EnableArchive]
 // created that stream from the anchored one. It returns the anchor's mark. Other nodes therefore
-// need no command after a migration.
+// need no command after a migration. If a is nil, nothing is written.
 func followMigration(ctx context.Context, log eventlog.Log, a *anchor.Anchor, mark anchor.Mark) (anchor.Mark, error) {
 	status, err := log.Status(ctx)
 	current := status.Fingerprint(mark.LedgerID)
@@ -197,6 +197,9 @@ func followMigration(ctx context.Context, log eventlog.Log, a *anchor.Anchor, ma
 	})
 	if err != nil || followed == mark {
 		return mark, err
+	}
+	if a == nil {
+		return followed, nil
 	}
 	return followed, a.Replace(ctx, followed)
 }

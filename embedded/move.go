@@ -152,6 +152,9 @@ func (n *offlineNode) copyTo(next, dir string) error {
 	if err != nil {
 		return err
 	}
+	if from := n.dir.config.Archive.Dir; from != c.Archive.Dir && c.Archive.Dir != "" && !isInside(n.dir.home.Dir(), from) {
+		return fmt.Errorf("archive.dir would refer to %s instead of %s; set it to an absolute path in effectd.yaml", c.Archive.Dir, from)
+	}
 	if err := h.SettleBeside(c, filepath.Base(dir), &home.Confirmation{Allowed: []events.OperationName{}}); err != nil {
 		return err
 	}

@@ -203,6 +203,9 @@ func CheckAnchor(ctx context.Context, opts Options, log eventlog.Log) error {
 	if mark.LedgerID != h.LedgerID() {
 		return distrust(0, "the anchor belongs to another ledger")
 	}
+	if mark, err = followMigration(ctx, log, nil, mark); err != nil {
+		return err
+	}
 	_, err = checkAnchor(ctx, log, mark)
 	return err
 }

@@ -119,6 +119,9 @@ func (n *offlineNode) newRecovery(from string, acceptLoss bool) (*recovery, anch
 	}
 	if err == nil {
 		f.seen, f.anchored = n.seenEntries(mark), mark.Fingerprint
+		if m := newestSegment(n.dir.config.Archive.Dir, n.dir.home); m != nil && m.Last > mark.Seq {
+			f.seen, f.archivedAhead = append(f.seen, seenEntry{"the archive", m.Last, m.LastSHA256}), m.Last
+		}
 	} else if !acceptLoss {
 		return nil, mark, incompleteError{err}
 	}
@@ -165,6 +168,8 @@ type recovery struct {
 	lossRecorded   bool           // another node has already recorded the loss in the log
 	time           events.Instant // time of the source's last entry
 	keepsAll       bool           // no more archived entries are purged from the new stream
+	// archivedAhead is the last archived entry if it is later than the anchor's, and otherwise 0.
+	archivedAhead uint64
 	// migrated is the status of the intact stream that is being copied, or nil in a recovery.
 	migrated *eventlog.Status
 }
@@ -318,6 +323,10 @@ func (f *recovery) validate() error {
 		if f.last < w.seq && !f.acceptLoss {
 			return incompleteError{distrust(f.last+1, fmt.Sprintf("%s ends at entry %d, but %s has recorded entry %d", f.from, f.last, w.source, w.seq))}
 		}
+	}
+	// The archive ends long before its log, and an anchor that is older still proves nothing.
+	if f.last <= f.archivedAhead && !f.acceptLoss {
+		return incompleteError{distrust(f.last+1, "the archive is ahead of the anchor, so the ledger had later entries than any source has")}
 	}
 	if first := f.audit.Report().First; first != nil && (f.acceptLoss || first.Position.Seq > f.seen[0].seq) {
 		return distrust(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))

@@ -182,7 +182,7 @@ func (s *store) checkHistory(ctx context.Context, mark anchor.Mark) error {
 	}
 	s.isPurgeable = status.Purgeable
 	head := s.projection.State().Head()
-	if err := checkArchiveEnd(ctx, s.log, status, cmp.Or(s.archiveDir, head.Archived.Dir), s.home.LedgerID()); err != nil {
+	if err := checkArchiveEnd(ctx, s.log, status, cmp.Or(s.archiveDir, head.Archived.Dir), s.home); err != nil {
 		return err
 	}
 	if err := checkMark(ctx, s.log, status.LastSeq, "the projection", head.Seq, head.SHA256); err != nil || status.Bytes > maxStartupScrubBytes {

@@ -158,7 +158,7 @@ func (w *SegmentWriter) Store(ctx context.Context) error {
 	return VerifySegment(ctx, w.dir, &w.manifest)
 }
 
-// Publish signs the manifest of a stored segment, creates it durably, and reads it back. It fails
+// Publish signs the manifest of a stored segment, creates it, and reads it back. It fails
 // if another writer has published a manifest for the same first entry (S1).
 func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (_ *Manifest, err error) {
 	m := w.manifest
@@ -201,13 +201,13 @@ func (w *SegmentWriter) Close() {
 	_ = os.Remove(w.file.Name()) // the next attempt removes it
 }
 
-// Commit makes a published manifest durable, and removes the files of other attempts to write its
-// segment. Call it before the log records the segment.
-func Commit(dir string, m *Manifest) error {
+// RemoveAttempts removes the files of other attempts to write a segment. Call it only after the log
+// has recorded the segment, because only the log proves which attempt counts.
+func RemoveAttempts(dir string, m *Manifest) error {
 	own := m.File()
-	return errors.Join(removeUnpublished(dir, m.First, func(name string) bool {
+	return removeUnpublished(dir, m.First, func(name string) bool {
 		return name != own && (strings.HasSuffix(name, temporarySuffix) || strings.HasSuffix(name, segmentSuffix))
-	}), atomicfile.Sync(dir))
+	})
 }
 
 // segment is the open file of a manifest.

@@ -153,7 +153,7 @@ func TestOneWriterPublishes(t *testing.T) {
 	if _, err := slow.Publish(key, nil); !errors.Is(err, os.ErrExist) {
 		t.Error(err)
 	}
-	if err := errors.Join(Commit(dir, m), Verify(t.Context(), dir, m.Event(dir), 1)); err != nil {
+	if err := errors.Join(RemoveAttempts(dir, m), Verify(t.Context(), dir, m.Event(dir), 1)); err != nil {
 		t.Fatal(err)
 	}
 	if files, _ := os.ReadDir(dir); len(files) != 2 {

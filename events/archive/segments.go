@@ -167,8 +167,8 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	case m == nil:
 		return nil, fmt.Errorf("%s contains no segments", dir)
 	case !m.IsSignedBy(keys...):
-		return nil, fmt.Errorf("%w: manifest %s was altered, or was signed with another key; after a rotation, use the "+
-			"ledger's first key", checkpoint.ErrInvalid, manifestPath(dir, m.First))
+		return nil, fmt.Errorf("%w: manifest %s was altered, or was signed with another key; try the other keys "+
+			"that effectd keys prints", checkpoint.ErrInvalid, manifestPath(dir, m.First))
 	}
 	r := &Reader{read: &countingReader{}, size: int64(m.Last)}
 	next := NewSegments(dir).sequence(m.Event(dir), m.Last)

@@ -223,6 +223,9 @@ func (s *Stream) readAnywhere(ctx context.Context, from uint64, limit int, every
 		}
 		current, failed := s.currentPrefix(ctx)
 		switch {
+		case errors.Is(failed, ErrUntrusted) && from == s.initial.FirstSeq && from > p.first:
+			// The damage may include the archived event. Salvage still reads what remains.
+			return s.readFirst(ctx, prefix{first: from}, limit, everything)
 		case errors.Is(failed, ErrUntrusted) && from > s.initial.FirstSeq:
 			current = p // Salvage reads the entries after the damage
 		case failed != nil:
@@ -347,8 +350,8 @@ func (s *Stream) Purge(ctx context.Context, last uint64) error {
 	if err := s.Check(ctx); err != nil {
 		return err
 	}
-	if last < s.prefix.load().first {
-		return nil
+	if status, err := s.Status(ctx); err != nil || last < status.FirstSeq {
+		return err
 	}
 	newest, err := s.Archived(ctx)
 	switch {

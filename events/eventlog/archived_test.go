@@ -126,4 +126,13 @@ func TestPurgedPrefix(t *testing.T) {
 	wantDistrust(t, err, 8)
 	_, err = Attach(ctx, connect(t, url), cfg)
 	wantDistrust(t, err, 8)
+	salvaged, err := Salvage(ctx, connect(t, url), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rest, err := salvaged.Read(ctx, 9, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sameEntries(t, rest, log[8:])
 }
