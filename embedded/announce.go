@@ -15,7 +15,8 @@ type announcer struct {
 	state       func() *aggregate.State
 	hasWriter   func() bool
 
-	// These are set before the first announcement. Both are empty if the node serves no console.
+	// These URLs are set before the first announcement. Both are empty if the node serves no
+	// console.
 	consoleURL      string // the URL that users open
 	localConsoleURL string // the URL on this machine
 

@@ -15,17 +15,18 @@ const tokenCheckInterval = 100 * time.Millisecond
 // apiNode adapts a [Node] to the HTTP API.
 type apiNode struct{ node *Node }
 
-// bearer returns the user of a token according to the newest state that this node knows.
-func (a apiNode) bearer(token events.Digest) (events.User, *wire.Error) {
+// tokenUser returns the user who owns a token, according to the newest state that this node has.
+func (a apiNode) tokenUser(token events.Digest) (events.User, *wire.Error) {
 	return a.node.newestState().Bearer(token, a.node.ledger.Instant())
 }
 
 // Authenticate returns a refusal unless the token is valid.
 func (a apiNode) Authenticate(ctx context.Context, token events.Digest) *wire.Error {
-	_, refusal := a.bearer(token)
-	if refusal != nil && a.node.connections.isShared() { // another node may have just added it
+	_, refusal := a.tokenUser(token)
+	// Another node may have just added the token.
+	if refusal != nil && a.node.connections.isShared() {
 		if refusal = a.catchUp(ctx); refusal == nil {
-			_, refusal = a.bearer(token)
+			_, refusal = a.tokenUser(token)
 		}
 	}
 	if refusal != nil {
@@ -78,17 +79,17 @@ func (a apiNode) isStandby() bool {
 // serveAs calls a handler with the token's user as the caller. If the token becomes invalid before
 // the handler returns, it cancels the handler and withholds the reply.
 func (a apiNode) serveAs(ctx context.Context, token events.Digest, r endpoint.Request, serve endpoint.Serve) (any, *wire.Error) {
-	user, refusal := a.bearer(token)
+	user, refusal := a.tokenUser(token)
 	if refusal != nil {
 		return nil, refusal
 	}
 	r.Tenant, r.Principal, r.Subject = user.Tenant, user.Principal, wire.APISubject(user.Tenant, user.Principal, r.Verb)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// Most requests finish within the first interval, and never start the goroutine.
+	// Most requests finish within the first interval, so the goroutine is rarely started.
 	defer time.AfterFunc(tokenCheckInterval, func() { a.cancelWhenInvalid(ctx, token, cancel) }).Stop()
 	reply, refusal := serve(ctx, r)
-	_, invalid := a.bearer(token)
+	_, invalid := a.tokenUser(token)
 	switch {
 	case invalid == nil:
 		return reply, refusal
@@ -103,7 +104,7 @@ func (a apiNode) cancelWhenInvalid(ctx context.Context, token events.Digest, can
 	tick := time.NewTicker(tokenCheckInterval)
 	defer tick.Stop()
 	for {
-		if _, invalid := a.bearer(token); invalid != nil {
+		if _, invalid := a.tokenUser(token); invalid != nil {
 			cancel()
 		}
 		select {

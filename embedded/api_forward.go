@@ -41,7 +41,7 @@ func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Re
 			}
 			return parseForwardedReply(m)
 		}, n.requests.limitInFlight), r)
-		// Without a responder the request reached no node, so it can be sent again.
+		// If there was no responder, the request reached no node, so it is safe to send again.
 		if !errors.Is(err, nats.ErrNoResponders) || time.Now().After(deadline) || !wait.For(ctx, tokenCheckInterval) {
 			return reply, refusal
 		}
@@ -49,21 +49,25 @@ func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Re
 	return n.requests.serveLocalUntil(ctx, r)
 }
 
-// askLeader sends a request once. It stops waiting for a leader that has been superseded.
+// askLeader sends a request to the leader once. It stops waiting for the reply if another node
+// becomes the leader.
 func (a apiNode) askLeader(ctx context.Context, token events.Digest, r endpoint.Request) (*nats.Msg, error) {
 	n := a.node
 	var waits struct {
 		TimeoutMS  int64 `json:"timeout_ms"`
 		DeadlineMS int64 `json:"deadline_ms"`
 	}
-	_ = json.Unmarshal(r.Body, &waits) // the leader refuses an invalid body at once
+	// The error can be ignored, because the leader refuses an invalid body immediately.
+	_ = json.Unmarshal(r.Body, &waits)
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout+wire.WaitFor(max(waits.TimeoutMS, waits.DeadlineMS)))
 	defer cancel()
 	leader := n.newestState().Head().Writer().Incarnation
 	go func() {
 		for wait.For(ctx, tokenCheckInterval) {
 			if n.newestState().Head().Writer().Incarnation != leader {
-				wait.For(ctx, time.Second) // a leader that has handed over still replies
+				// Wait briefly, because a leader that has handed over still replies to its
+				// requests.
+				wait.For(ctx, time.Second)
 				cancel()
 			}
 		}
@@ -99,7 +103,7 @@ func (a apiNode) serveStandbys(ctx context.Context) {
 		return
 	}
 	<-ctx.Done()
-	_ = sub.Drain() // it fails only on a closed connection
+	_ = sub.Drain() // Drain fails only if the connection is closed.
 }
 
 func (a apiNode) serveStandby(ctx context.Context, m *nats.Msg) {

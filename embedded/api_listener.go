@@ -27,7 +27,8 @@ func (n *Node) apiRoutes() map[string]http.Handler {
 	}
 }
 
-// checkAPIAddress refuses an address at which other machines would send tokens without TLS.
+// checkAPIAddress returns an error if other machines could send tokens to the API's address without
+// TLS.
 func (d *directory) checkAPIAddress() error {
 	if d.opts.API == "" {
 		return nil
@@ -36,12 +37,12 @@ func (d *directory) checkAPIAddress() error {
 		return fmt.Errorf("invalid address for the HTTP API: %w", err)
 	}
 	if Exposed("http://"+d.opts.API) && d.config.TLS.Cert == "" && !d.config.DeclaresProxy() {
-		return fmt.Errorf("cannot serve the HTTP API on %s: %s", d.opts.API, apiNeedsTLS)
+		return fmt.Errorf("cannot serve the HTTP API on %s: %s", d.opts.API, apiNeedsTLSMessage)
 	}
 	return nil
 }
 
-const apiNeedsTLS = "other machines could reach this address without TLS; configure \"tls\" in effectd.yaml, set api.url to " +
+const apiNeedsTLSMessage = "other machines could reach this address without TLS; configure \"tls\" in effectd.yaml, set api.url to " +
 	"the https:// URL of a proxy that terminates TLS, or listen on 127.0.0.1"
 
 // serveAPI starts the listener that serves only the API and health checks.
@@ -68,8 +69,9 @@ func (n *Node) serveAPI() error {
 	return nil
 }
 
-// loadAPICert loads the certificate if no embedded server has loaded it. Behind a proxy the files
-// may be missing, because tls then only configures the external NATS servers.
+// loadAPICert loads the TLS certificate, unless the embedded server has already loaded it. Behind a
+// proxy, the certificate files may be missing, because the "tls" setting then applies only to
+// connections to the external NATS servers.
 func (n *Node) loadAPICert() error {
 	if !n.connections.isShared() {
 		return nil
@@ -84,14 +86,15 @@ func (n *Node) loadAPICert() error {
 	return nil
 }
 
-// mountAPI adds the API to s. If other machines can reach s without TLS, and no proxy is declared,
-// every request is refused. The last listener that serves the API is announced.
+// mountAPI adds the API's routes to s. If other machines can reach s without TLS and no proxy is
+// configured, the routes refuse every request. If several listeners serve the API, node.json lists
+// the one that was mounted last.
 func (n *Node) mountAPI(s *web.Server, plainText bool) {
 	refused := plainText && !n.dir.config.DeclaresProxy()
 	for pattern, h := range n.apiRoutes() {
 		if refused {
 			h = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				httpapi.RefuseUnread(w, r, wire.NewError(wire.Forbidden, "the HTTP API is disabled because "+apiNeedsTLS))
+				httpapi.RefuseUnread(w, r, wire.NewError(wire.Forbidden, "the HTTP API is disabled because "+apiNeedsTLSMessage))
 			})
 		}
 		s.Handle(pattern, h)

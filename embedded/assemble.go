@@ -88,7 +88,8 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 		n.logger.Warn("the request queue is disabled", "reason", off)
 	}
 	n.notifier = n.newNotifier()
-	// A node that has just stepped down refuses a command at once, because no takeover is coming.
+	// A node that has just stepped down refuses commands immediately, because it is not about to
+	// take over.
 	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
 	n.requests = &requests{ledger: n.ledger, hasTakenOver: taken, traces: traces, tracer: d.opts.tracer(),
 		denials: denials.Noting, replied: observeReply(n.monitor), log: n.logger}
@@ -98,8 +99,8 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 	return n, nil
 }
 
-// connect starts or dials the NATS server. It fails if the directory has moved away, or if another
-// process leads under this node's name.
+// connect starts or dials the NATS server. It fails if the ledger was moved out of this directory,
+// or if another process is the leader under this node's name.
 func (n *Node) connect(ctx context.Context) (err error) {
 	d := n.dir
 	if err = errors.Join(d.checkLocation(), d.checkAPIAddress()); err != nil {
@@ -183,8 +184,8 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	return handlers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}
 }
 
-// newestState returns the ledger's state or the projection's, whichever is newer. On a standby,
-// either can lag.
+// newestState returns the ledger's state or the projection's state, whichever is newer. On a
+// standby, either can lag behind the other.
 func (n *Node) newestState() *aggregate.State {
 	decided, projected := n.ledger.State(), n.store.projection.State()
 	if projected.Seq() > decided.Seq() {

@@ -103,7 +103,7 @@ func (b *backup) write(ctx context.Context) error {
 		b.logStamp, b.payloadStamp, b.requestStamp, b.scrubbed = fileStamp{}, fileStamp{}, fileStamp{}, time.Now()
 	}
 	log := filepath.Join(b.dir, backupLog)
-	// check the log first, because the directory may belong to another ledger
+	// Check the log file first, because the directory may contain another ledger's backup.
 	if !b.logStamp.matches(log) {
 		if err := b.checkLogFile(ctx, log); err != nil {
 			return err
@@ -172,7 +172,7 @@ func (b *backup) appendPayloads(ctx context.Context) error {
 		}
 		last := fresh[len(fresh)-1]
 		if b.payloadSeq, b.payloadStamp = last.Seq, stampOf(file); last.Time >= newest {
-			return nil // the log in the backup refers to no later payload
+			return nil // The backed-up log does not refer to any later payload.
 		}
 	}
 }
@@ -249,7 +249,7 @@ func (f *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream) 
 		_, err := js.PublishMsg(ctx, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 		var refused *jetstream.APIError
 		if errors.As(err, &refused) && refused.ErrorCode == errCodeSubjectExists {
-			return nil // it was sealed again after it had been shredded
+			return nil // The payload was shredded and later sealed again.
 		}
 		n++
 		return err
@@ -272,9 +272,9 @@ const errCodeSubjectExists = 10077
 // restoredRequestsFile returns the file that stores restored requests until a node leads.
 func restoredRequestsFile(dir string) string { return filepath.Join(dir, "requests.restored") }
 
-// submitRestored decides the requests from a backup before those in the queue. Each request keeps
-// its original timestamp, because the ledger may have accepted it after the backup, and the service
-// must then deduplicate it.
+// submitRestored submits the requests that were restored from a backup, before any requests in the
+// queue. Each request keeps its original timestamp. The ledger may already have accepted the
+// request after the backup was taken, in which case the service must deduplicate it.
 func (q *queue) submitRestored(ctx context.Context) {
 	file := restoredRequestsFile(q.dir)
 	if _, err := archive.ReadMessages(file, func(m archive.Message) error {

@@ -21,7 +21,8 @@ import (
 type fileStamp struct{ info os.FileInfo }
 
 func stampOf(path string) fileStamp {
-	info, _ := os.Stat(path) // without info, the file is checked again
+	// If Stat fails, the stamp matches nothing, so the file is checked again.
+	info, _ := os.Stat(path)
 	return fileStamp{info}
 }
 
@@ -69,9 +70,9 @@ func (b *backup) foreignError() error {
 		"specify an empty directory", b.dir)
 }
 
-// checkPayloadFile finds the offset and the sequence at which the file of payloads continues. It
-// truncates the file before a damaged line, after saving a copy, so that the later payloads are
-// read from the stream again.
+// checkPayloadFile finds the file offset and the stream sequence at which to append the next
+// payload. If a line is damaged, it saves a copy of the file and truncates the original before that
+// line, so that the later payloads are read from the stream again.
 func (b *backup) checkPayloadFile(path string, stream jetstream.StreamState) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -80,7 +81,8 @@ func (b *backup) checkPayloadFile(path string, stream jetstream.StreamState) err
 	var last archive.Message
 	end, err := archive.ReadMessages(path, func(m archive.Message) error { last = m; return nil })
 	if errors.Is(err, archive.ErrDamaged) {
-		// The stream may no longer have the payloads after the damage.
+		// Keep a copy, because the stream may no longer contain the payloads that follow the
+		// damaged line.
 		kept := fmt.Sprintf("%s.damaged-%d", path, time.Now().UnixNano())
 		b.logger.Warn("rewriting a damaged backup file", "file", path, "copy", kept, "error", err)
 		var text []byte

@@ -13,10 +13,11 @@ import (
 const (
 	// largeRequestBytes is the size above which a request counts against its principal's bandwidth.
 	largeRequestBytes = 8 << 10
-	// principalBandwidth is the rate of large requests, in bytes per second, that a node decodes
-	// for one principal. It takes about a third of one processor.
+	// principalBandwidth is the rate, in bytes per second, at which a node decodes large requests
+	// from one principal. Decoding at this rate uses about a third of one CPU.
 	principalBandwidth = 24 << 20
-	// bandwidthBurst is the size of the largest message.
+	// bandwidthBurst is the rate limiter's burst size, which equals the size of the largest
+	// message.
 	bandwidthBurst = 2 << 20
 )
 

@@ -94,7 +94,8 @@ func (c *capacity) reopenStore(ctx context.Context) {
 
 func (c *capacity) measureOnce(ctx context.Context) {
 	c.diskFree.Store(max(c.freeDisk(), 1))
-	// Read this first, so that a concurrent append may be counted twice but is never missed.
+	// Read the counter before measuring the log, so that a concurrent append may be counted twice
+	// but is never missed.
 	appended := c.ledger.Appended()
 	status, err := c.log.Status(ctx)
 	if err != nil {
@@ -150,7 +151,8 @@ func freeDiskSpace(dir string) int64 {
 	return int64(disk.Bavail) * disk.Bsize
 }
 
-// isWritable tries a write, because a failed disk can report free space and still reject writes.
+// isWritable reports whether a test write succeeds. A failed disk can report free space and still
+// reject writes.
 func (c *capacity) isWritable() bool {
 	f, err := os.CreateTemp(c.home.Dir(), "probe-")
 	if err != nil {
@@ -201,7 +203,8 @@ func (c *capacity) logBytes(ctx context.Context) int64 {
 	return int64(status.Bytes)
 }
 
-// usageHorizons are the future offsets for which a usage report counts collectable records.
+// usageHorizons lists the durations from now at which a usage report counts the records that can be
+// garbage-collected.
 var usageHorizons = []time.Duration{0, time.Hour, 24 * time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour, 365 * 24 * time.Hour}
 
 // usage serves the ledger's resource usage, as visible to the caller's tenant.
@@ -215,7 +218,7 @@ func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Er
 		return nil, refusal
 	}
 	head := state.Head()
-	u := wire.UsageReply{Limits: head.Limits, Items: holdings(state, r.Tenant), LogKept: ledger.Kept(state), Payloads: c.payloads.Usage(ctx), Position: head.Last,
+	u := wire.UsageReply{Limits: head.Limits, Items: holdingsByPrincipal(state, r.Tenant), LogKept: ledger.Kept(state), Payloads: c.payloads.Usage(ctx), Position: head.Last,
 		Usage:    wire.Usage{EffectRecords: int64(state.EffectCount()), LiveBytes: head.LiveBytes, LogBytes: c.logBytes(ctx)},
 		LiveKept: state.Held() - head.LiveBytes}
 	u.LogFree = max(0, min(c.logCapacity().Free, u.Limits.LogBytes-u.Usage.LogBytes)-u.LogKept)
@@ -229,9 +232,9 @@ func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Er
 	return u, nil
 }
 
-// holdings totals a tenant's records by principal and operation. The records of all other tenants
-// are combined in one row.
-func holdings(s *aggregate.State, tenant events.Tenant) []wire.Holding {
+// holdingsByPrincipal totals a tenant's records by principal and operation. The records of all
+// other tenants are combined in one row.
+func holdingsByPrincipal(s *aggregate.State, tenant events.Tenant) []wire.Holding {
 	type owner struct {
 		principal events.Principal
 		operation events.OperationName

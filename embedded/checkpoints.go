@@ -29,8 +29,8 @@ import (
 )
 
 const (
-	// treeInterval is how often new entries are added to the tree. No reply waits for the tree, and
-	// at this interval the log still has the decoded entries cached.
+	// treeInterval is how often new entries are added to the Merkle tree. No reply waits for the
+	// tree. The interval is short enough that the decoded entries are still in the log's cache.
 	treeInterval = 100 * time.Millisecond
 	// minHeadInterval is the minimum time between two heads that are signed on demand, because each
 	// head costs several fsyncs on the log's disk.
@@ -61,7 +61,7 @@ type checkpoints struct {
 	mu          sync.Mutex
 	offReason   string              // why no heads are signed
 	pendingKeys []events.KeyChanged // changes that the log has not recorded yet
-	signed      chan struct{}       // closed at the next head
+	signed      chan struct{}       // closed when the next head is signed
 	lastSigned  time.Time           // when this incarnation last signed a head
 }
 
@@ -84,7 +84,7 @@ func (c *checkpoints) open(d *directory, replicas int) {
 // key at its first start.
 func openSigner(n *directory) (*heads.Signer, error) {
 	dir := n.opts.anchorDir(n.home)
-	if err := forgetHead(n, dir); err != nil {
+	if err := deleteStaleHead(n, dir); err != nil {
 		return nil, err
 	}
 	key, err := n.home.HeadKey()
@@ -105,10 +105,10 @@ func openSigner(n *directory) (*heads.Signer, error) {
 	return heads.NewSigner(key, vfs.Default, dir)
 }
 
-// forgetHead deletes the last head signed with the previous key if the ledger has a new key,
-// because that head may cover the missing history. This is repeated at every start until the log
-// records the new key.
-func forgetHead(n *directory, dir string) error {
+// deleteStaleHead deletes the last head that was signed with the previous key, if the ledger has a
+// new key. That head may cover entries that were lost. The deletion is repeated at every start
+// until the log records the new key.
+func deleteStaleHead(n *directory, dir string) error {
 	_, current, _, err := n.home.Place(n.config)
 	if err != nil || current.Confirmed == nil || current.Confirmed.HeadKey == "" {
 		return err
@@ -145,8 +145,8 @@ func (c *checkpoints) update(ctx context.Context, wanted bool) bool {
 		return true
 	}
 	err := c.growTree(ctx)
-	// Only the node that opened the ledger last signs, so that a former leader's heads are never
-	// ahead of its successor's.
+	// Only the node that most recently opened the ledger signs heads. This ensures that a former
+	// leader never signs a head that is ahead of the new leader's.
 	if err == nil && c.ledger.IsLeader() && c.projection.State().Head().Writer().Incarnation == c.incarnation {
 		if err = c.recordKeyChanges(ctx); err == nil && c.signer != nil {
 			err = c.signHead(ctx, wanted)
@@ -203,7 +203,7 @@ func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 func (c *checkpoints) sign(ctx context.Context) error {
 	before := c.signer.Last().Note
 	seen := func(h checkpoint.Head) error {
-		// the signing key may have just been rotated
+		// Record key changes first, because the signing key may have just been rotated.
 		if err := c.recordKeyChanges(ctx); err != nil {
 			return err
 		}
@@ -293,8 +293,9 @@ func (c *checkpoints) status(ctx context.Context, writes bool) wire.Heads {
 	return s
 }
 
-// awaitHead waits for a head that covers both the given position and the current leader's opening
-// of the ledger. An older head may lag behind a head that another node has served.
+// awaitHead blocks until a signed head covers both the given position and the entry with which the
+// current leader opened the ledger. An older head could be behind a head that another node has
+// already served.
 func (c *checkpoints) awaitHead(ctx context.Context, at events.Position, timeoutMS int64) *wire.Error {
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(timeoutMS))
 	defer cancel()
@@ -362,7 +363,8 @@ func (c *checkpoints) proveConsistency(ctx context.Context, r endpoint.Request) 
 	}
 	proof, err := c.signer.Continue(c.tree, request.Size)
 	if errors.Is(err, tree.ErrAbsent) {
-		// The caller has seen a longer log, so there is no proof. Reply with only the last head.
+		// The caller has seen a log that is longer than the latest head, so no consistency proof
+		// exists. Reply with only the head.
 		proof, err = &wire.Consistency{Head: c.signer.Last().Note, Size: request.Size, Hashes: []string{}}, nil
 	}
 	if proof != nil {

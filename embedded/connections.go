@@ -42,9 +42,11 @@ type connections struct {
 	server   *natsserver.Server // nil if the server is external
 	cert     *serverCert        // nil unless the embedded server uses TLS
 	ledger   *nats.Conn
-	feed     *nats.Conn // same user as ledger; separate so that the feed does not delay the log
-	replies  *nats.Conn
-	// dispatch opens a connection for one send to executors.
+	// connects as the same user as the ledger connection, but keeps feed traffic from delaying the
+	// log
+	feed    *nats.Conn
+	replies *nats.Conn
+	// dispatch opens a connection that is used to send one effect to executors.
 	dispatch func(context.Context, ...nats.Option) (*nats.Conn, error)
 }
 
@@ -67,8 +69,8 @@ func startEmbedded(ctx context.Context, o Options, store string, cfg home.Config
 		return nil, err
 	}
 	if _, err := os.Stat(filepath.Join(store, "jetstream")); err != nil {
-		// The server creates an empty store. The caller then finds no stream, and the anchor shows
-		// that one existed.
+		// Continue, because the server creates an empty store. The caller then detects the loss,
+		// because the anchor refers to a stream that does not exist.
 		o.Logger.Warn("the NATS store directory is missing", "error", err)
 	}
 	server, err := natsserver.Start(ctx, natsserver.Options{StoreDir: store, Host: host, Port: port, UsersLater: true, TLS: cert.config(), Logger: o.Logger})

@@ -31,8 +31,8 @@ func (s consoleNode) Ask(r endpoint.Request) (any, *wire.Error) {
 // State implements [console.Node].
 func (s consoleNode) State() *aggregate.State { return s.node.store.projection.State() }
 
-// Fresh implements [console.Node].
-// it fails only if the request is canceled or the node stops
+// Fresh implements [console.Node]. It ignores the error, which occurs only if the request is
+// canceled or the node stops.
 func (s consoleNode) Fresh(ctx context.Context) { _ = s.node.queries.Fresh(ctx) }
 
 // Now implements [console.Node].

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// forwardTimeout allows for the slowest command, a reconciliation attempt. catchUpTimeout is how
-// long the standby then waits until its projection shows the result.
+// forwardTimeout is long enough for the slowest command, which is a reconciliation attempt.
+// catchUpTimeout is how long the standby then waits for its projection to show the result.
 const (
 	forwardTimeout = 45 * time.Second
 	catchUpTimeout = 5 * time.Second
@@ -46,13 +46,14 @@ func (s consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
 	}
 	ctx, cancel = context.WithTimeout(context.Background(), catchUpTimeout)
 	defer cancel()
-	_ = s.Await(ctx, reply.Seq) // after a timeout, the page shows the result a moment later
+	// If the wait times out, the page shows the result at its next refresh.
+	_ = s.Await(ctx, reply.Seq)
 	return reply.Reply, nil
 }
 
-// forwardError returns the refusal for a request that the leader has not replied to. A request that
-// never left this node had no effect, because the connection does not buffer messages to send
-// later.
+// forwardError returns the refusal for a forwarded request that got no reply from the leader. A
+// request that could not be sent has had no effect, because the connection does not buffer messages
+// for later delivery.
 func forwardError(err error) *wire.Error {
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
@@ -80,7 +81,7 @@ func (n *Node) serveStandbys(ctx context.Context) {
 		return
 	}
 	<-ctx.Done()
-	_ = sub.Unsubscribe() // it fails only on a closed connection
+	_ = sub.Unsubscribe() // Unsubscribe fails only if the connection is closed.
 }
 
 // serveStandby serves one forwarded request, with the same middleware as a direct request.

@@ -25,8 +25,8 @@ const (
 
 // watchHealth keeps the node's problems current until ctx is canceled.
 func (n *Node) watchHealth(ctx context.Context) {
-	// conditions contains the node's role, limits and connection. Past failures are irrelevant once
-	// any of them changes.
+	// conditions contains the node's role, limits and connection state. When any of these changes,
+	// earlier failures are no longer reported.
 	type conditions struct {
 		leads      bool
 		limits     events.Limits
@@ -68,7 +68,7 @@ func (n *Node) checkHeads() {
 	n.monitor.Raise(problem)
 }
 
-// hasUnusedKey reports whether this node has a new key for heads that the log has not recorded.
+// hasUnusedKey reports whether this node has a new head-signing key that the log has not recorded.
 func (c *checkpoints) hasUnusedKey() bool {
 	recorded := c.ledger.State().Head().Keys
 	c.mu.Lock()
@@ -78,8 +78,8 @@ func (c *checkpoints) hasUnusedKey() bool {
 	})
 }
 
-// problems returns the problems of the node. It omits failed appends and refusals while another
-// finding in v reports their cause.
+// problems returns the node's current problems. It omits failed appends and refused requests if
+// another finding in v already reports their cause.
 func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	all := n.monitor.Current()
 	if err := n.store.projection.Fault(); err != nil {
@@ -114,9 +114,11 @@ func observeReply(m *monitor.Monitor) func(context.Context, endpoint.Request, *w
 			var request struct {
 				Operation events.OperationName `json:"operation"`
 			}
-			_ = json.Unmarshal(r.Body, &request) // other requests specify no operation
+			// The error is ignored, because not every request specifies an operation.
+			_ = json.Unmarshal(r.Body, &request)
 			m.Refusals.Full(request.Operation, refusal)
-		case ctx.Err() == nil: // otherwise the caller has given up, or the node is stopping
+		case ctx.Err() == nil:
+			// A canceled ctx means that the caller gave up or that the node is stopping.
 			m.Refusals.Replied(r.Verb, refusal)
 		}
 	}

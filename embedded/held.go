@@ -20,7 +20,8 @@ import (
 // verbHeld is the verb by which a standby asks the leader why effects are waiting.
 const verbHeld wire.NodeVerb = "held"
 
-// heldTimeout limits how long that request can delay a reply.
+// heldTimeout limits how long a standby delays its reply while it asks the leader why effects are
+// waiting.
 const heldTimeout = 500 * time.Millisecond
 
 type heldRequest struct {
@@ -33,8 +34,9 @@ type heldReply struct {
 	Backlog []wire.Held                   `json:"backlog,omitempty"`
 }
 
-// heldReasons adds to replies why admitted effects are waiting. The reasons are not in the log, and
-// only the leader queues the effects of paced operations, so a standby asks the leader.
+// heldReasons annotates replies with the reasons why admitted effects are waiting. The reasons are
+// not in the log, and only the leader queues the effects of rate-limited operations, so a standby
+// must ask the leader.
 type heldReasons struct {
 	dispatcher interface {
 		HeldBy(events.EffectID) (wire.Held, bool)
@@ -108,8 +110,8 @@ func (h *heldReasons) addBacklog(ctx context.Context, status *wire.Status) {
 	}
 }
 
-// lookUp returns the reasons that this node and the leader know. If the leader does not reply in
-// time, its reasons are missing.
+// lookUp returns the reasons for waiting that are known to this node and to the leader. If the
+// leader does not reply in time, the result contains only this node's reasons.
 func (h *heldReasons) lookUp(ctx context.Context, request heldRequest) heldReply {
 	reply := h.local(request)
 	if h.hasWriter() {
@@ -152,7 +154,7 @@ func (h *heldReasons) serveStandbys(ctx context.Context) {
 	sub, err := h.conn.Subscribe(h.subject, func(msg *nats.Msg) {
 		var request heldRequest
 		if strings.HasPrefix(msg.Reply, wire.InboxPrefix) && json.Unmarshal(msg.Data, &request) == nil {
-			// if this is lost, the standby omits the leader's reasons
+			// If the reply is lost, the standby omits the leader's reasons.
 			_ = msg.Respond(events.CanonicalOf(h.local(request)))
 		}
 	})
@@ -161,5 +163,5 @@ func (h *heldReasons) serveStandbys(ctx context.Context) {
 		return
 	}
 	<-ctx.Done()
-	_ = sub.Unsubscribe() // it fails only on a closed connection
+	_ = sub.Unsubscribe() // Unsubscribe fails only if the connection is closed.
 }

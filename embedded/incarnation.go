@@ -13,12 +13,13 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// ErrTwin is returned when another process runs under this node's name. The two cannot coexist,
-// because the log ends a node's claims when it records a later incarnation, while the other process
-// would keep sending.
+// ErrTwin is returned when another process is running under this node's name. Two such processes
+// cannot coexist. When the log records the newer incarnation, it ends the older incarnation's
+// claims, although that process may still be sending.
 var ErrTwin = leadership.ErrTwin
 
-// An incarnation is one start of a node. It records itself in the log when the node takes over.
+// An incarnation is one run of a node, from start to stop. It is recorded in the log when the node
+// becomes the leader.
 type incarnation struct {
 	self     events.Dispatcher
 	home     *home.Home
@@ -57,8 +58,8 @@ func (inc *incarnation) open(ctx context.Context, l *ledger.Ledger, limits event
 	return inc.recordConfirmation(ctx, l)
 }
 
-// upgrade continues the log in the newest format that this program writes. An operator requests it
-// once every node runs a version that can read that format.
+// upgrade switches the log to the newest format that this program can write. An operator requests
+// the upgrade after every node runs a version that can read that format.
 func (inc *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	if _, refusal := wire.Decode[wire.EmptyRequest](r.Body); refusal != nil {
 		return nil, refusal

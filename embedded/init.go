@@ -130,7 +130,7 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 		return err
 	}
 	if conns.isShared() {
-		// After any other error, creating the log fails with a more specific one.
+		// Other errors are ignored, because creating the log then fails with a more specific error.
 		if err := checkAccount(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
 			return err
 		}
@@ -188,6 +188,6 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 func runWriter(ctx context.Context, l *ledger.Ledger) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
-	go func() { defer close(done); _ = l.Run(ctx) }() // Run returns nil
+	go func() { defer close(done); _ = l.Run(ctx) }() // Run always returns nil.
 	return func() { cancel(); <-done }
 }

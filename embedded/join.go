@@ -40,7 +40,7 @@ type JoinOptions struct {
 type JoinResult struct {
 	LedgerID string `json:"ledger_id"`
 	Data     string `json:"data"`
-	// the verified end of the log, which the anchor records
+	// Checked is the verified end of the log, which the anchor records.
 	Checked events.Position `json:"checked"`
 }
 
@@ -101,7 +101,7 @@ func joinedSettings(replicas int, ca string) string {
 	return text + "\n# The node's name in the log, to which a unique ID is appended. Default: the host name.\n# node: node\n"
 }
 
-// auditLog audits the whole log, and returns m advanced to its end.
+// auditLog audits the whole log, and returns the mark m advanced to the end of the log.
 func auditLog(ctx context.Context, log *eventlog.Stream, m anchor.Mark, step func(done uint64)) (anchor.Mark, events.Position, error) {
 	end, a, scratch := events.Position{}, audit.New(), home.ScratchStore()
 	defer func() { _ = scratch.Close() }()

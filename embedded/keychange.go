@@ -32,7 +32,8 @@ func (c *checkpoints) reloadKeys() {
 	c.signer.Renew(key)
 }
 
-// recordKeyChanges records each key change in the log once. Format 1 has no event for that.
+// recordKeyChanges records each pending key change in the log exactly once. It skips a log of
+// format 1, which has no event for key changes.
 func (c *checkpoints) recordKeyChanges(ctx context.Context) error {
 	c.mu.Lock()
 	pending := c.pendingKeys
@@ -51,8 +52,9 @@ func (c *checkpoints) recordKeyChanges(ctx context.Context) error {
 	return nil
 }
 
-// successors returns the chain of statements from the first head key to the key that signed head.
-// The chain ends there, because a witness trusts only the last key in a chain.
+// successors returns the chain of key rotation statements from the first signing key to the key
+// that signed the given head. Later rotations are omitted, because a witness trusts only the last
+// key in a chain.
 func (c *checkpoints) successors(head string) (out []string) {
 	for _, k := range c.ledger.State().Head().Keys {
 		if k.Key != events.KeyOfHeads || k.Statement == "" {

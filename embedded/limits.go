@@ -46,8 +46,8 @@ func (c *capacity) limits() []monitor.Limit {
 	return all
 }
 
-// The free space that the ledger requires to admit one effect with a payload of 1 KiB. Larger
-// effects are refused earlier, which [monitor.Refusals] reports.
+// These constants are the free space that the ledger needs to admit one effect with a 1 KiB
+// payload. Larger effects are refused sooner, and [monitor.Refusals] reports those refusals.
 const (
 	logPerEffect  = 27 << 10
 	livePerEffect = 22 << 10
@@ -175,7 +175,8 @@ func queueLimit(ctx context.Context, s jetstream.Stream) monitor.Limit {
 	return all
 }
 
-// feedLag records when the log reached each event count that the feed has not reached yet.
+// feedLag records the time at which the log reached each event count. It keeps only the counts that
+// the feed has not reached yet.
 type feedLag []lagSample
 
 type lagSample struct {

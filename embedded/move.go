@@ -73,11 +73,13 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 	if err == nil {
 		err = os.Rename(next, dir)
 	}
-	// No node can start on a partial copy, because it has the tombstone and a temporary name.
+	// If the copy fails, no node can start on the partial result, because it contains the tombstone
+	// and has a temporary name.
 	if err != nil {
 		return r, errors.Join(fmt.Errorf("move: %w", err), os.RemoveAll(next), n.dir.home.Arrived())
 	}
-	return r, finishMove(dir) // even if this fails, the ledger is only in the new directory
+	// Even if finishMove fails, the ledger exists only in the new directory.
+	return r, finishMove(dir)
 }
 
 // isInside reports whether path is inside dir, following symbolic links.

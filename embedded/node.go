@@ -66,7 +66,7 @@ type Node struct {
 	apiCert     *serverCert // nil unless the API uses TLS and the NATS server is external
 
 	stopLeading context.CancelFunc // stops the leader's tasks
-	leadingDone chan struct{}      // closed when they have stopped
+	leadingDone chan struct{}      // closed when the leader's tasks have stopped
 	cancel      context.CancelFunc // stops the dispatcher and everything that follows the log
 	group       errgroup.Group
 	done        chan struct{}
@@ -130,7 +130,8 @@ func (n *Node) run(ctx context.Context) error {
 	return err
 }
 
-// begin takes over or follows the leader, if the log is trusted, and starts to serve requests.
+// begin starts serving requests. If the log is trusted, the node first becomes the leader or starts
+// following the current leader.
 func (n *Node) begin(ctx context.Context) error {
 	if err := n.member.Start(ctx); err != nil {
 		return err
@@ -162,7 +163,7 @@ func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
 	}
 }
 
-// follow starts the parts that follow the log.
+// follow starts the components that tail the log.
 func (n *Node) follow(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
 	places := n.dir.watchedPaths(!n.connections.isShared())
@@ -222,7 +223,8 @@ func (n *Node) leaderTasks() []func(context.Context) {
 	return tasks
 }
 
-// servePeers decides the commands of other nodes. If it fails, only this node can dispatch.
+// servePeers decides the commands that other nodes forward to the leader. If it fails, the other
+// nodes cannot dispatch effects.
 func (n *Node) servePeers(ctx context.Context) {
 	if err := peer.Serve(ctx, n.connections.ledger, n.ledger.Writer(), n.logger); err != nil {
 		n.logger.Error("cannot serve the requests of other nodes", "error", err)

@@ -17,7 +17,7 @@ func (n *Node) newNotifier() *notify.Notifier {
 	return notify.New(notify.Config{URL: c.URL, Format: c.Format, On: c.On.All(), MinAge: time.Duration(c.MinAge), File: filepath.Join(n.dir.home.Dir(), "notified.json"),
 		JetStream: n.js, State: n.store.projection.State, Now: n.ledger.Instant, Distrusted: n.ledger.Distrusted, Leads: n.Writes,
 		Link: func(path string) string {
-			// another node may serve the configured URL
+			// Prefer the configured console URL, even if another node serves it.
 			at := cmp.Or(n.dir.config.Console.URL, n.announcer.consoleURL)
 			if at == "" {
 				return ""

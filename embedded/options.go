@@ -18,7 +18,8 @@ type Options struct {
 	Data   string // the data directory
 	Config string // directory of operations/, policy.cedar, secrets/ and the users; default: Data
 	Anchor string // directory of the anchor; default: inside Data
-	// HOST:PORT of the embedded server; default 127.0.0.1:4222, port 0 picks a free one
+	// Listen is the HOST:PORT address of the embedded server. The default is 127.0.0.1:4222. Port 0
+	// selects a free port.
 	Listen   string
 	NATSURL  string // if set, this external server replaces the embedded server
 	NKeyFile string // seed file of the ledger's user on the external server; default NATS.Creds
@@ -30,13 +31,14 @@ type Options struct {
 	Console        string
 	ConsoleAnyPort bool
 	Metrics        string
-	// API is a HOST:PORT address that serves only the HTTP API and health checks. Console serves
-	// the API too. An address other than loopback needs tls or api.url in effectd.yaml.
+	// API is a HOST:PORT address that serves only the HTTP API and health checks. The Console
+	// address also serves the API. A non-loopback address requires the "tls" or "api.url" setting
+	// in effectd.yaml.
 	API    string
 	Logger *slog.Logger
 	// Adapters replaces or adds adapters by kind.
 	Adapters map[string]dispatcher.Adapter
-	// Progress is called during long-running work with the name of the work and how much is done.
+	// Progress is called during a long-running job with the job's name and its progress.
 	Progress func(what string, done, total uint64)
 	// NoFeed disables publishing to the feed, so that benchmarks can measure its cost.
 	NoFeed bool
@@ -45,8 +47,8 @@ type Options struct {
 	NoMetrics bool
 	// ShutdownBudget is how long a stopping node waits for sends in flight. The default is 30 s.
 	ShutdownBudget time.Duration
-	// FailoverTimeout overrides failover_timeout in effectd.yaml: how long the leader of several
-	// nodes may be silent before a standby takes over.
+	// FailoverTimeout is how long the leader may be silent before a standby takes over. It
+	// overrides failover_timeout in effectd.yaml.
 	FailoverTimeout time.Duration
 	// Traces receives the spans of each effect. If nil, no spans are created, and a request's trace
 	// context is propagated unchanged.
@@ -87,7 +89,7 @@ type Ready struct {
 	Ready   bool   `json:"ready"`
 	Trusted bool   `json:"trusted"`
 	Reason  string `json:"reason,omitzero"` // why the log is not trusted, and at which position
-	// the log is not damaged, but was written by a later version
+	// Newer is true if the log is intact, but was written by a later version of effectd.
 	Newer      bool   `json:"newer,omitzero"`
 	Standby    bool   `json:"standby,omitzero"` // another node is the leader
 	NATSURL    string `json:"nats_url"`

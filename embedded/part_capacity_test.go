@@ -56,11 +56,11 @@ func TestHoldings(t *testing.T) {
 	if d := w.Do(rehearsal.Submit(rehearsal.Other, "note", "{}", "o", "a")); d.Refusal != nil {
 		t.Fatal(d.Refusal)
 	}
-	own := holdings(w.State, "main")
+	own := holdingsByPrincipal(w.State, "main")
 	if len(own) != 2 || own[0].Principal != "producer" || own[0].Operation != "charge" || own[0].Records != 2 || own[0].Open != 2 || own[1].Principal != "other" {
 		t.Errorf("holdings of the same tenant = %+v", own)
 	}
-	foreign := holdings(w.State, "side")
+	foreign := holdingsByPrincipal(w.State, "side")
 	if want := (wire.Holding{Records: 3, Open: 3, Bytes: own[0].Bytes + own[1].Bytes}); len(foreign) != 1 || foreign[0] != want {
 		t.Errorf("another tenant reads %+v, want %+v", foreign, want)
 	}

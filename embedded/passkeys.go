@@ -28,7 +28,7 @@ func (s consoleNode) Register(ctx context.Context, secret string, p events.Passk
 	if err != nil {
 		return err
 	}
-	if err := n.rules.Announce(); err != nil { // the next reload writes it
+	if err := n.rules.Announce(); err != nil { // If this fails, the next reload writes node.json.
 		n.logger.Warn("cannot write the new passkey to node.json", "error", err)
 	}
 	return s.Await(ctx, n.ledger.State().Seq())

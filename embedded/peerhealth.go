@@ -18,8 +18,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// verbHealth is the verb under which every node publishes its [nodeReport]. Each node also replies
-// with it on the same subject followed by "-" and its incarnation.
+// verbHealth is the verb under which every node publishes its [nodeReport]. A node also returns its
+// report on request, on that subject with the suffix "-" and the node's incarnation.
 const verbHealth wire.NodeVerb = "health"
 
 const (
@@ -29,7 +29,7 @@ const (
 	reportLifetime = 5 * healthInterval
 )
 
-// A nodeReport contains the findings that only one node can observe.
+// A nodeReport contains a node's local findings, which other nodes cannot observe.
 type nodeReport struct {
 	Node         string             `json:"node"`
 	Incarnation  events.Incarnation `json:"incarnation"`
@@ -57,7 +57,8 @@ type peerHealth struct {
 
 func (p *peerHealth) subjectOf(i events.Incarnation) string { return p.subject + "-" + string(i) }
 
-// listen subscribes for as long as the connection is open, and introduces this node to the others.
+// listen subscribes to the health subjects until the connection is closed, and announces this node
+// to the other nodes.
 func (p *peerHealth) listen() error {
 	_, err := p.conn.Subscribe(p.subjectOf(p.self), func(msg *nats.Msg) {
 		if strings.HasPrefix(msg.Reply, wire.InboxPrefix) {
@@ -114,7 +115,7 @@ func (p *peerHealth) current(ctx context.Context) []nodeReport {
 			msg, err := p.conn.RequestWithContext(ctx, p.subjectOf(r.Incarnation), nil)
 			if err == nil {
 				p.record(msg.Data)
-			} else if errors.Is(err, nats.ErrNoResponders) { // it has stopped
+			} else if errors.Is(err, nats.ErrNoResponders) { // The node has stopped.
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				delete(p.reports, r.Incarnation)

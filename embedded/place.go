@@ -66,8 +66,9 @@ func (d *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, e
 	return unconfirmed, nil
 }
 
-// detectRollback detects that an older copy was restored over the directory: the log then ends
-// before an entry that the directory has seen. Restoring such a copy does not affect a shared log.
+// detectRollback detects that an older copy was restored over the directory, in which case the log
+// ends before an entry that the directory has seen. The check does not apply to a shared log, which
+// such a restore does not change.
 func (d *directory) detectRollback(head aggregate.Head, shared bool) error {
 	reached, err := d.home.Reached()
 	if err != nil || reached <= head.Seq || shared {
@@ -150,8 +151,8 @@ func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger
 	}
 	if confirmation := current.Confirmed; confirmation != nil {
 		if l.State().Format() < 2 && (confirmation.HistoryMissing || len(confirmation.Allowed) > 0) {
-			// Format 1 cannot record the confirmation, so upgrade the log. Open calls this function
-			// again.
+			// Format 1 cannot record the confirmation, so upgrade the log first. Open then calls
+			// recordConfirmation again.
 			return inc.Open(ctx, l, true)
 		}
 		c := aggregate.ConfirmPlace{HistoryMissing: confirmation.HistoryMissing, Since: confirmation.Since,
@@ -189,13 +190,13 @@ type ConfirmedPlace struct {
 	Reason         string         `json:"reason,omitzero"` // why a confirmation was needed
 	HistoryMissing bool           `json:"history_missing"`
 	Since          events.Instant `json:"since,omitzero"`
-	// effects that become unknown because they may have been sent
+	// Unknown is the number of effects that become unknown because they may have been sent.
 	Unknown int `json:"unknown"`
-	// operations that refuse new effects until they are explicitly allowed
+	// Refused lists the operations that refuse new effects until they are explicitly allowed.
 	Refused []events.OperationName `json:"refused,omitzero"`
-	// Until maps each of the other operations to the time at which it starts to refuse new effects.
-	// Before that time, its service still deduplicates the requests that are missing from the
-	// history.
+	// Until maps each operation that is not in Refused to the time at which it starts to refuse new
+	// effects. Before that time, the operation's service still deduplicates the requests that are
+	// missing from the history.
 	Until map[events.OperationName]events.Instant `json:"until,omitempty"`
 	// HeadKey is the ledger's new public key. The previous key may have signed the missing history.
 	HeadKey string `json:"head_key,omitzero"`
@@ -246,7 +247,7 @@ func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err e
 		confirmation.HistoryMissing, confirmation.Since = true, gap.From
 	case mismatch != "" && !whole && !o.External:
 		confirmation.HistoryMissing, confirmation.Since = true, head.Time
-	case mismatch != "" && !whole: // the other directory may still run
+	case mismatch != "" && !whole: // A node may still be running in the original directory.
 	default:
 		renew = false
 	}

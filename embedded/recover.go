@@ -47,7 +47,7 @@ type Recovered struct {
 	LastGood events.Position `json:"last_good"`
 	Own      uint64          `json:"own"`              // entries that only the damaged store had
 	Damaged  string          `json:"damaged,omitzero"` // where the damaged store was moved
-	// auxiliary streams that were missing and were recreated empty
+	// Fresh lists the auxiliary streams that were missing and were recreated empty.
 	Fresh []string      `json:"fresh,omitzero"`
 	Store events.Digest `json:"store_fingerprint"` // fingerprint of the new store
 	// Unconfirmed is true if the owner must confirm that the ledger continues without the missing
@@ -128,7 +128,8 @@ func (n *offlineNode) newRecovery(from string, acceptLoss bool) (*recovery, anch
 	return f, mark, nil
 }
 
-// A seenEntry is a log entry that another component has recorded.
+// A seenEntry identifies a log entry that the anchor, the projection or another node has recorded,
+// and that a recovered log must therefore contain.
 type seenEntry struct {
 	source string
 	seq    uint64
@@ -303,7 +304,8 @@ func (f *recovery) salvage(ctx context.Context) error {
 			break
 		}
 	}
-	if errors.Is(err, events.ErrNewer) { // continuing without such an entry would lose it
+	// Fail, because skipping an entry in a newer format would lose it.
+	if errors.Is(err, events.ErrNewer) {
 		return fmt.Errorf("recover: the damaged store: %w", err)
 	}
 	if err != nil {

@@ -105,8 +105,8 @@ func occupiedError(cause error) error {
 		wire.LogStream, cause)
 }
 
-// noteInterrupted marks the auxiliary streams that an interrupted restore has created, so that they
-// are filled from the backup again.
+// noteInterrupted marks the auxiliary streams that were created by an interrupted restore, so that
+// this restore fills them from the backup again.
 func (f *recovery) noteInterrupted(ctx context.Context, js jetstream.JetStream) error {
 	status, err := f.log.Status(ctx)
 	if err != nil || f.audit.State().Head().Fingerprint == status.Fingerprint(f.node.dir.home.LedgerID()) {

@@ -75,7 +75,8 @@ func (f *recovery) noteLoss() error {
 	if !f.historyMissing {
 		return nil
 	}
-	if !f.lossRecorded { // otherwise one confirmation applies to all nodes
+	// If another node has already recorded the loss, its confirmation applies to all nodes.
+	if !f.lossRecorded {
 		if err := h.Lose(f.node.dir.config, f.time); err != nil {
 			return err
 		}

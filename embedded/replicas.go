@@ -29,15 +29,15 @@ type replicaChecker interface {
 	Status(context.Context) (eventlog.Status, error)
 }
 
-// A replicaWatcher reports servers whose copy of the log is damaged. Each check compares the number
-// of entries. It also reads all entries at the start, at each scrub, while the log is small, and
-// while a server is known to be damaged.
+// A replicaWatcher reports servers whose replica of the log is damaged. Every check compares the
+// replicas' entry counts. A check also reads every entry at startup, at each scrub, while the log
+// is small, and while a replica is known to be damaged.
 type replicaWatcher struct {
 	log           replicaChecker
 	problems      *monitor.Problems
 	scrubInterval time.Duration
 
-	damage   map[string]string // by server
+	damage   map[string]string // description of the damage, by server name
 	unread   map[string]bool   // servers that the last complete read has skipped
 	scrubbed time.Time         // when the servers were last read completely
 }
@@ -75,10 +75,11 @@ func (w *replicaWatcher) check(ctx context.Context) error {
 		if c.Contents {
 			w.unread[r.Server] = !r.Checked
 		} else if r.Checked && w.unread[r.Server] {
-			// the server is back, so the next check reads it
+			// The server is available again, so make the next check read every entry.
 			w.scrubbed = time.Time{}
 		}
-		if !r.Checked { // going offline does not repair a server
+		// Keep any known damage, because a replica is not repaired by going offline.
+		if !r.Checked {
 			r.Damage = w.damage[r.Server]
 		}
 		if r.Damage != "" {
@@ -139,7 +140,7 @@ func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport
 			r.Limits = err
 		}
 	}
-	// the leader may be the damaged server
+	// Do not rely on the stream's leader, because its replica may be the damaged one.
 	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: h.LedgerID()})
 	if err != nil {
 		return r, err

@@ -31,7 +31,7 @@ type requests struct {
 	hasTakenOver func() bool // reports whether this node has completed its takeover
 	traces       *feed.Traces
 	tracer       trace.Tracer
-	// records denials that leave no entry in the log
+	// denials records refused requests that leave no entry in the log.
 	denials middleware
 	replied func(context.Context, endpoint.Request, *wire.Error) // observes each reply
 	log     *slog.Logger
@@ -191,8 +191,9 @@ func (q *requests) awaitTakeOver(ctx context.Context) *wire.Error {
 	return nil
 }
 
-// serve starts to serve requests, and returns once the server has registered the subscriptions. If
-// shared is not nil, every node receives every request, and shared selects the node that replies.
+// serve starts serving requests, and returns once the server has registered the subscriptions. If
+// `shared` is not nil, every node receives every request, and `shared` selects the node that
+// replies.
 func (q *requests) serve(ctx context.Context, conn *nats.Conn, a handlers, shared endpoint.Shared) error {
 	ctx, q.cancelWaits = context.WithCancel(context.WithoutCancel(ctx))
 	var err error
@@ -218,8 +219,9 @@ func (q *requests) serve(ctx context.Context, conn *nats.Conn, a handlers, share
 	return nil
 }
 
-// serveLocal serves a request that did not arrive over NATS, with the same middleware. It checks
-// the verbs of the user's role, which the NATS server enforces for other requests.
+// serveLocal serves a request that did not arrive over NATS, using the same middleware as a NATS
+// request. It also checks that the user's role may use the verb, because the NATS server has not
+// checked that.
 func (q *requests) serveLocal(r endpoint.Request) (any, *wire.Error) {
 	return q.serveLocalUntil(context.Background(), r)
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/effectd/effectd/projector/heads"
 )
 
-// The oldest supported nats-server. It added batched direct gets and per-message TTLs.
+// These constants are the oldest supported version of nats-server, which is the first with batched
+// direct gets and per-message TTLs.
 const minServerMajor, minServerMinor = 2, 11
 
 // ErrServerVersion is returned when an external server is older than effectd supports.
@@ -66,14 +67,15 @@ func checkAccount(ctx context.Context, js jetstream.JetStream, c home.Config) er
 	} else if len(account.Tiers) > 0 {
 		return nil // creating the log fails with the server's own explanation
 	}
-	if short := insufficientLimits(tier.Limits, streamSizes(c), copies); len(short) > 0 {
+	if short := describeInsufficientLimits(tier.Limits, streamSizes(c), copies); len(short) > 0 {
 		return fmt.Errorf("%w: %s", ErrAccountLimits, strings.Join(short, "; "))
 	}
 	return nil
 }
 
-// insufficientLimits describes the limits that are too low for streams of the given sizes.
-func insufficientLimits(l jetstream.AccountLimits, sizes map[string]int64, copies int64) (short []string) {
+// describeInsufficientLimits describes the account limits that are too low for streams of the given
+// sizes.
+func describeInsufficientLimits(l jetstream.AccountLimits, sizes map[string]int64, copies int64) (short []string) {
 	var total int64
 	for _, size := range sizes {
 		total += size * copies

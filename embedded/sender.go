@@ -73,7 +73,8 @@ func (s *sender) Replay(ctx context.Context) error { return s.effects.Replay(ctx
 // Enable implements [leadership.Dispatcher].
 func (s *sender) Enable() { s.enableOnce.Do(func() { close(s.enabled) }) }
 
-// reconcile runs the automatic queries of operations that have them.
+// reconcile automatically queries services about unknown effects, for the operations that are
+// configured to do so.
 func (s *sender) reconcile(ctx context.Context) { s.reconciler.Run(ctx, time.Second/4) }
 
 // dispatchUnclaimed dispatches the effects that another node received but did not claim, because

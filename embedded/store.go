@@ -26,8 +26,8 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// store is the ledger's log, together with the anchor and the projection. The ledger is trusted
-// while the three agree and the server reports no loss (SPEC 16).
+// store holds the ledger's log, its anchor and its projection. The ledger is trusted as long as all
+// three agree and the NATS server reports no lost messages (SPEC 16).
 type store struct {
 	home          *home.Home
 	scrubInterval time.Duration
@@ -59,8 +59,9 @@ func (h *storeHealth) silence() time.Duration {
 	return time.Since(processStart) - time.Duration(h.responded.Load())
 }
 
-// openStore opens the log, the anchor and the projection. distrust is the reason why they cannot be
-// trusted together. After a fatal error, nothing can be served. Releasing d closes the store.
+// openStore opens the log, the anchor and the projection. If they disagree, the `distrust` result
+// explains why, and the store can still serve reads. If the `fatal` result is not nil, the store is
+// unusable. Releasing d closes the store.
 func openStore(ctx context.Context, d *directory, conns *connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (s *store, distrust, fatal error) {
 	s = &store{home: d.home, scrubInterval: time.Duration(d.config.ScrubEvery), logger: d.opts.Logger, ledger: authority, problems: &m.Problems,
 		archiveDir: d.config.Archive.Dir}
@@ -74,7 +75,7 @@ func openStore(ctx context.Context, d *directory, conns *connections, js jetstre
 	if s.projection, fatal = openProjection(d.home.ProjectionDir(), d.home.LedgerID(), projector.Options{Now: authority.Instant, Logger: s.logger, Folded: authority.Folded}); fatal != nil {
 		return nil, nil, fatal
 	}
-	opened := s // a fatal error sets s to nil
+	opened := s // Keep a reference, because returning a fatal error sets s to nil.
 	d.onRelease(func(context.Context) error { return opened.projection.Close() })
 	var mark anchor.Mark
 	var err error
@@ -95,7 +96,8 @@ func openStore(ctx context.Context, d *directory, conns *connections, js jetstre
 		distrust = err
 	}
 	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
-		return nil, nil, distrust // a check that could not run proves no damage
+		// The check could not run, so the error is fatal and is not evidence of damage.
+		return nil, nil, distrust
 	}
 	return s, distrust, nil
 }
@@ -256,7 +258,7 @@ func (s *store) markEnd(ctx context.Context) {
 	if err := s.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
 		s.logger.Error("cannot write the anchor; no effects are claimed", "error", err)
 	} else if s.reached != head.Seq && s.home.Reach(head.Seq) == nil {
-		// the next call retries a failure
+		// If this write fails, the next call retries it.
 		s.reached = head.Seq
 	}
 }
@@ -336,7 +338,7 @@ type watchedPath struct {
 func (d *directory) watchedPaths(withLog bool) (all []watchedPath) {
 	paths := []string{d.opts.anchorDir(d.home), d.home.SpoolDir(), filepath.Join(d.home.SpoolDir(), spool.FileName)}
 	if withLog {
-		// the pattern is valid
+		// Glob cannot fail, because the pattern is valid.
 		log, _ := filepath.Glob(filepath.Join(d.home.NATSDir(), "jetstream", "*", "streams", wire.LogStream, "msgs"))
 		paths = append(paths, log...)
 	}

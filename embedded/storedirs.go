@@ -40,7 +40,8 @@ func prepareStoreDirs(h *home.Home, anchored events.Digest, without ...string) (
 	filling := pathExists(filepath.Join(s.next, recoveryMarker))
 	switch {
 	case !pathExists(s.current) && filling:
-		err = os.Rename(s.next, s.current) // it contains what remains of the other streams
+		// The new store contains the only remaining copy of the other streams.
+		err = os.Rename(s.next, s.current)
 	case filling:
 		err = os.RemoveAll(s.next)
 	case pathExists(s.next):

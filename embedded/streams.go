@@ -20,9 +20,9 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// streamLimits returns the settings with the size limits of the auxiliary streams. A node without
-// the owner's settings leaves the limits unchanged, because its defaults could truncate the
-// streams.
+// streamLimits returns the settings that specify the size limits of the auxiliary streams. On a
+// joined node, which does not have the ledger's settings, the result leaves the limits unchanged,
+// because applying the defaults could truncate the streams.
 func (d *directory) streamLimits() home.Config {
 	c := d.config
 	if !d.home.HoldsFiles() {

@@ -1,8 +1,8 @@
 package events
 
-// Approved records a signed approval after which the effect still needs other approvers. The
-// approval that completes the number is recorded in the [Permit] instead. The event's actor is the
-// approver, and the signature's members are those of a permit. Since log format 3.
+// Approved records a signed approval of an effect that still needs further approvals. The final
+// approval is recorded in the [Permit] instead. The event's actor is the approver, and the
+// signature fields are the same as in a permit. It was added in log format 3.
 type Approved struct {
 	Batch     string    `json:"batch,omitzero"`
 	PublicKey string    `json:"public_key"`

@@ -25,7 +25,7 @@ func findBoundsViolation(raw []byte, depth int) (problem string, offset int) {
 			i++
 		case c == '-' || c >= '0' && c <= '9':
 			n, exponent := numberLen(raw[i:])
-			// Fifteen characters without an exponent are always in bounds.
+			// A number with at most 15 characters and no exponent is always within bounds.
 			if n > 15 || exponent {
 				if problem := numberError(string(raw[i : i+n])); problem != "" {
 					return problem, i

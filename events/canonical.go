@@ -127,10 +127,10 @@ func appendCanonical(dst []byte, v any) ([]byte, error) {
 			return encode(dst, addressOf(v, value.Type()))
 		}
 	}
-	return appendByLibrary(dst, v)
+	return appendWithJSONLibrary(dst, v)
 }
 
-func appendByLibrary(dst []byte, v any) ([]byte, error) {
+func appendWithJSONLibrary(dst []byte, v any) ([]byte, error) {
 	b, err := json.Marshal(v, canonicalValueOptions)
 	if err != nil {
 		return dst, err

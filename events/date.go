@@ -5,12 +5,12 @@ import (
 	"regexp"
 )
 
-var dateOnly = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
+var datePattern = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
 
 // ParseTime parses a time in a request, a flag or a configuration file. It accepts the same times
 // as [ParseInstant], and a date such as 2026-12-01, which means the start of that day in UTC.
 func ParseTime(s string) (Instant, error) {
-	if !dateOnly.MatchString(s) {
+	if !datePattern.MatchString(s) {
 		return ParseInstant(s)
 	}
 	at, err := ParseInstant(s + "T00:00:00Z")

@@ -137,8 +137,8 @@ func quickHash(b []byte) uint64 {
 	return (binary.LittleEndian.Uint64(b[(len(b)-8)/2:])*odd>>32 + binary.LittleEndian.Uint64(b[len(b)-8:])) * odd
 }
 
-// integer reads an integer that every JSON implementation represents exactly. It leaves any further
-// digit or fraction in the input, where the caller rejects it.
+// integer reads an integer that is small enough for every JSON implementation to represent exactly.
+// Any further digits or fraction stay in the input, which makes the caller fail.
 func (r *reader) integer() (n int64, ok bool) {
 	digits, negative := cut(r.rest, '-')
 	length := 0
@@ -258,7 +258,7 @@ func decodeAmounts(r *reader, p unsafe.Pointer) bool {
 	}
 }
 
-// referencesDecoder returns the decoder of [References], whose values elem decodes.
+// referencesDecoder returns the decoder for [References]. It uses elem to decode each value.
 func referencesDecoder(elem decoder) decoder {
 	if elem == nil {
 		return nil

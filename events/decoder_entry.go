@@ -83,8 +83,8 @@ func (r *reader) event(e *Event) bool {
 	return ok
 }
 
-// commonPrefixes lists how the data of the five most common event types starts. It is set in init
-// to avoid an initialization cycle with dataDecoders.
+// commonPrefixes lists the prefixes with which the encoded data of the five most common event types
+// begins. It is set in init to avoid an initialization cycle with dataDecoders.
 var commonPrefixes []prefixGuess
 
 type prefixGuess struct {
@@ -121,7 +121,7 @@ func decodeData(r *reader, p unsafe.Pointer) bool {
 func fastDataDecoder[T Data]() func(*reader) (Data, bool) {
 	decode := sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[T](), layout{}) })
 	var zero T
-	// reusable, because the conversion to Data copies the value
+	// Values can be pooled, because the conversion to Data copies them.
 	pool := sync.Pool{New: func() any { return new(T) }}
 	return func(r *reader) (Data, bool) {
 		d := pool.Get().(*T)

@@ -13,7 +13,8 @@ type Context struct {
 	RunID       RunID     `json:"run_id"`
 	Service     string    `json:"service,omitzero"`
 	Session     string    `json:"session,omitzero"`
-	// on whose behalf the principal claims to act; since log format 2
+	// Subject is the person on whose behalf the principal claims to act. It was added in log format
+	// 2.
 	Subject string `json:"subject,omitzero"`
 	Tenant  Tenant `json:"tenant"`
 	V       int    `json:"v"`
@@ -56,11 +57,12 @@ type Binding struct {
 	V      int    `json:"v"`
 }
 
-// Retry links an effect to the earlier attempts of its step. Each of them provably had no effect.
+// Retry links an effect to the earlier attempts of its step. Every earlier attempt was proven to
+// have had no effect.
 type Retry struct {
 	FirstCausalID CausalID `json:"first_causal_id"`
-	// FirstClaimAt is the time of the step's first claim, from which the service's retention of
-	// the idempotency key counts. It is zero if no earlier attempt was claimed.
+	// FirstClaimAt is the time of the step's first claim. The service's retention period for the
+	// idempotency key starts at this time. It is zero if no earlier attempt was claimed.
 	FirstClaimAt  Instant  `json:"first_claim_at,omitzero"`
 	FirstEffectID EffectID `json:"first_effect_id"`
 	Number        int      `json:"number"` // 2 for the first retry
@@ -96,13 +98,13 @@ type Prepared struct {
 	Binding       Binding `json:"binding"`
 	BindingDigest Digest  `json:"binding_digest"`
 	Context       Context `json:"context"`
-	// for a protected payload, the fields that policy and approvers see
+	// Exposed contains the fields of a protected payload that the policy and approvers can see.
 	Exposed    Raw      `json:"exposed,omitzero"`
 	OnPermit   OnPermit `json:"on_permit"`
 	Payload    Raw      `json:"payload,omitzero"`
 	PayloadRef string   `json:"payload_ref,omitzero"`
 	Preview    Raw      `json:"preview,omitzero"` // the service's preview of the effect
-	// how the preview was obtained, or why it failed
+	// Previewed describes how the preview was obtained, or why it failed.
 	Previewed     *Previewed `json:"previewed,omitzero"`
 	RequestSHA256 Digest     `json:"request_sha256"`
 	// Require lists the guarantees that the request and its tasks require of the contract. Since
@@ -118,10 +120,10 @@ type Prepared struct {
 // proves only what the service reported at that time.
 type Previewed struct {
 	At Instant `json:"at"`
-	// the contract's description of what is rechecked at send time
+	// CheckedAgain is the contract's description of what the service checks again at send time.
 	CheckedAgain string `json:"checked_again,omitzero"`
 	Failed       string `json:"failed,omitzero"` // why there is no preview
-	// the contract's description of what the preview guarantees
+	// Guarantees is the contract's description of what the preview guarantees.
 	Guarantees string `json:"guarantees,omitzero"`
 	SHA256     Digest `json:"sha256,omitzero"` // digest of the service's response body
 }
@@ -144,7 +146,7 @@ type Authorization struct {
 	Determining  []string      `json:"determining"`
 	Errors       []PolicyError `json:"errors,omitzero"` // policies that could not be evaluated
 	Kind         string        `json:"kind"`            // "policy" or "approval"
-	// as in the signed statement; log format 3
+	// Lifts lists the controls that the signed approval overrides. It was added in log format 3.
 	Lifts           *Lifts `json:"lifts,omitzero"`
 	PolicyRevision  int64  `json:"policy_revision"`
 	PolicySHA256    Digest `json:"policy_sha256"`
@@ -161,10 +163,11 @@ const (
 // A Permit is a single-use authorization for exactly one effect and binding.
 type Permit struct {
 	Authorization Authorization `json:"authorization"`
-	// the batch statement that a passkey signed
+	// Batch is the batch statement that a passkey signed, if the approval covered several effects.
 	Batch         string `json:"batch,omitzero"`
 	BindingDigest Digest `json:"binding_digest"`
-	// keyed digest of the secrets that the send may use; since log format 2
+	// CredentialSHA256 is a keyed digest of the secrets that the send may use. It was added in log
+	// format 2.
 	CredentialSHA256 Digest    `json:"credential_sha256,omitzero"`
 	EffectID         EffectID  `json:"effect_id"`
 	ExpiresAt        Instant   `json:"expires_at"`
@@ -195,7 +198,8 @@ const (
 	ReasonTaskClosed       Reason = "task_closed"
 	ReasonRunCancelled     Reason = "run_cancelled"
 	ReasonOperationRetired Reason = "operation_retired"
-	// settled only: a secret differs from the permit's
+	// ReasonCredentialChanged means that a secret has changed since the permit was issued. It
+	// appears only in [Settled] events.
 	ReasonCredentialChanged Reason = "credential_changed"
 	ReasonContextMismatch   Reason = "effect_context_mismatch"
 )
@@ -213,14 +217,15 @@ const ReasonRunFinished Reason = "run_finished"
 
 // Reasons for a settled effect.
 const (
-	// a contract rule matched the response
+	// ReasonClassified means that a rule of the contract matched the response.
 	ReasonClassified Reason = "classified"
-	// provably no byte of the request was sent
+	// ReasonNotSent means that the adapter proved that no part of the request was sent.
 	ReasonNotSent Reason = "not_sent"
-	// a reconciliation attempt was conclusive
+	// ReasonReconciled means that a reconciliation attempt determined the outcome.
 	ReasonReconciled          Reason = "reconciled"
 	ReasonOperatorEstablished Reason = "operator_established" // stated by an operator with evidence
-	// before the claim: a secret is missing or the request cannot be built
+	// ReasonUnsendable means that the effect ended before it was claimed, because a secret is
+	// missing or the request cannot be built.
 	ReasonUnsendable Reason = "unsendable"
 )
 
@@ -259,7 +264,8 @@ type Refused struct {
 // A Refusal explains why the policy or an approver refused an effect.
 type Refusal struct {
 	Policies []string `json:"policies"` // the sorted ids of the forbid policies that matched
-	// the @reason annotations of those policies, or the reason that the approver gave
+	// Reason contains the @reason annotations of the matching policies, or the reason that the
+	// approver gave.
 	Reason string `json:"reason,omitzero"`
 }
 

@@ -221,7 +221,7 @@ func appendAny(dst []byte, v any) ([]byte, error) {
 	case []any:
 		return appendCanonical(dst, v)
 	default:
-		return appendByLibrary(dst, v)
+		return appendWithJSONLibrary(dst, v)
 	}
 }
 

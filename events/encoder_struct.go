@@ -86,7 +86,7 @@ func membersOf(t reflect.Type, at uintptr, within layout) (all []member, ok bool
 		case f.Anonymous || !f.IsExported() || name == "" || name == "-":
 			return nil, false
 		}
-		absent, known := omitTest(f.Type, options)
+		absent, known := omitPredicate(f.Type, options)
 		encode := makeEncoder(f.Type, within)
 		if !known || encode == nil {
 			return nil, false
@@ -97,13 +97,14 @@ func membersOf(t reflect.Type, at uintptr, within layout) (all []member, ok bool
 	return all, true
 }
 
-// omitTest returns the function that decides whether a field with these tag options is omitted.
-func omitTest(t reflect.Type, options string) (absent func(unsafe.Pointer) bool, known bool) {
+// omitPredicate returns the function that decides whether a field with these tag options is
+// omitted.
+func omitPredicate(t reflect.Type, options string) (absent func(unsafe.Pointer) bool, known bool) {
 	switch kind := t.Kind(); {
 	case options == "":
 		return nil, true
 	case options == "omitzero": // our IsZero methods are true only for the zero value
-		return zeroTest(t), true
+		return zeroPredicate(t), true
 	case options == "omitempty" && kind == reflect.Slice:
 		return func(p unsafe.Pointer) bool { return (*sliceHeader)(p).len == 0 }, t != rawType
 	case options == "omitempty" && kind == reflect.Map:
@@ -112,8 +113,8 @@ func omitTest(t reflect.Type, options string) (absent func(unsafe.Pointer) bool,
 	return nil, false
 }
 
-// zeroTest returns a function that reports whether a value of type t is zero.
-func zeroTest(t reflect.Type) func(unsafe.Pointer) bool {
+// zeroPredicate returns a function that reports whether a value of type t is zero.
+func zeroPredicate(t reflect.Type) func(unsafe.Pointer) bool {
 	switch t.Kind() {
 	case reflect.String:
 		return isZero[string]
@@ -123,7 +124,8 @@ func zeroTest(t reflect.Type) func(unsafe.Pointer) bool {
 		return isZero[int]
 	case reflect.Int64, reflect.Uint64:
 		return isZero[uint64]
-	case reflect.Pointer, reflect.Map, reflect.Slice: // each begins with a pointer
+	case reflect.Pointer, reflect.Map, reflect.Slice:
+		// Values of these kinds begin with a pointer, which is nil in the zero value.
 		return isZero[unsafe.Pointer]
 	}
 	return func(p unsafe.Pointer) bool { return reflect.NewAt(t, p).Elem().IsZero() }

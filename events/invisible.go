@@ -5,9 +5,9 @@ import (
 	"unicode"
 )
 
-// blanks lists characters that render as empty although no Unicode property marks them: the blank
-// Braille pattern, script-specific fillers and blanks, and the null notehead.
-var blanks = []rune{0x2800, 0x13441, 0x13442, 0x16fe4, 0x1d159}
+// blankRunes lists characters that render as empty although no Unicode property marks them: the
+// blank Braille pattern, script-specific fillers and blanks, and the null notehead.
+var blankRunes = []rune{0x2800, 0x13441, 0x13442, 0x16fe4, 0x1d159}
 
 // IsInvisible reports whether r is a control, format, ignorable or blank character. Spaces do not
 // count.
@@ -16,5 +16,5 @@ func IsInvisible(r rune) bool {
 		return r < ' '
 	}
 	return unicode.In(r, unicode.Cc, unicode.Cf, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector) ||
-		slices.Contains(blanks, r)
+		slices.Contains(blankRunes, r)
 }

@@ -6,8 +6,8 @@ import "slices"
 // statement, so an approval never lifts a control that the approver was not shown. Since log
 // format 3.
 type Lifts struct {
-	// DuplicateOf is an effect that holds the same business key. The approved effect may be
-	// admitted in addition to it.
+	// DuplicateOf is an earlier effect with the same business key. The approved effect may be
+	// admitted even though it duplicates that effect.
 	DuplicateOf EffectID `json:"duplicate_of,omitzero"`
 	// Limits are the soft limits that the effect may exceed.
 	Limits []LiftedLimit `json:"limits,omitempty"`
@@ -28,7 +28,7 @@ func (l Lifts) HasLimit(task TaskID, limit TaskLimit) bool {
 // IsZero reports whether l lifts nothing.
 func (l Lifts) IsZero() bool { return l.DuplicateOf == "" && len(l.Limits) == 0 }
 
-// Covers reports whether l lifts everything that needed names.
+// Covers reports whether l overrides every control that is listed in `needed`.
 func (l Lifts) Covers(needed Lifts) bool {
 	if slices.ContainsFunc(needed.Limits, func(x LiftedLimit) bool { return !l.HasLimit(x.TaskID, x.TaskLimit) }) {
 		return false

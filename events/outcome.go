@@ -95,16 +95,17 @@ type Evidence struct {
 	Detail    string   `json:"detail,omitzero"`    // human-readable description
 	Named     Raw      `json:"named,omitzero"`     // the values that the matched rule refers to
 	Reference string   `json:"reference,omitzero"` // operator: document, ticket, statement
-	// Result is the value of the matched rule's result expression, at most [MaxResult] bytes in
-	// addition to the rest. Since log format 3.
+	// Result is the value of the matched rule's result expression. It is limited to [MaxResult]
+	// bytes, which do not count toward the size limit of the other fields. It was added in log
+	// format 3.
 	Result Raw `json:"result,omitzero"`
 	// ResultSealed replaces Result if the payload is protected. It is the encrypted result in
 	// base64, at most [MaxSealedResult] bytes. Shredding the payload destroys its key.
 	ResultSealed string `json:"result_sealed,omitzero"`
-	// the contract's rule that matched, such as "outcomes[0]"
+	// Rule identifies the contract rule that matched, such as "outcomes[0]".
 	Rule   string `json:"rule,omitzero"`
 	SHA256 Digest `json:"sha256,omitzero"` // digest of the response body
-	// "adapter", "query", "resubmission", "webhook", "operator", "ledger"
+	// Source is one of "adapter", "query", "resubmission", "webhook", "operator" and "ledger".
 	Source string `json:"source"`
 	Status int64  `json:"status,omitzero"` // the service's status: HTTP code, exit code
 	Who    Actor  `json:"who,omitzero"`
@@ -119,7 +120,7 @@ const (
 // Cleanup reports how the processes started by one run of a program ended.
 type Cleanup struct {
 	By string `json:"by"` // the containment mechanism: "cgroup" or "subreaper"
-	// number of processes still running when the program exited
+	// Killed is the number of processes that were still running when the program exited.
 	Killed int  `json:"killed,omitzero"`
 	Over   bool `json:"over"` // all processes have provably exited
 }
@@ -128,17 +129,19 @@ type Cleanup struct {
 type Settled struct {
 	AttemptID AttemptID `json:"attempt_id,omitzero"`
 	// AuditIncomplete is set if the result was spooled while the ledger was unavailable.
-	AuditIncomplete bool     `json:"audit_incomplete,omitzero"`
-	Cost            Amounts  `json:"cost"` // per unit; for no_effect, at most the "effects" of a read
-	CostInvalid     bool     `json:"cost_invalid,omitzero"`
-	Evidence        Evidence `json:"evidence"`
-	Late            bool     `json:"late,omitzero"`
-	Means           Means    `json:"means,omitzero"`
-	Outcome         Outcome  `json:"outcome"`
-	Overrun         Amounts  `json:"overrun,omitempty"` // the part of cost above the reservation
-	ProviderRef     string   `json:"provider_ref,omitzero"`
-	PublicKey       string   `json:"public_key,omitzero"`
-	Reason          Reason   `json:"reason"`
+	AuditIncomplete bool `json:"audit_incomplete,omitzero"`
+	// cost per unit; for no_effect it is zero, except that a read may be charged in the "effects"
+	// unit
+	Cost        Amounts  `json:"cost"`
+	CostInvalid bool     `json:"cost_invalid,omitzero"`
+	Evidence    Evidence `json:"evidence"`
+	Late        bool     `json:"late,omitzero"`
+	Means       Means    `json:"means,omitzero"`
+	Outcome     Outcome  `json:"outcome"`
+	Overrun     Amounts  `json:"overrun,omitempty"` // the part of cost above the reservation
+	ProviderRef string   `json:"provider_ref,omitzero"`
+	PublicKey   string   `json:"public_key,omitzero"`
+	Reason      Reason   `json:"reason"`
 	// Retry records that the rule which proved no_effect allows another attempt. RetryAfterMS is
 	// the delay that the service requested. Both since log format 3.
 	Retry        bool      `json:"retry,omitzero"`
@@ -153,11 +156,12 @@ type Unknown struct {
 	AuditIncomplete bool      `json:"audit_incomplete,omitzero"`
 	Evidence        *Evidence `json:"evidence,omitzero"`
 	Reason          Reason    `json:"reason"`
-	// Reservation is the budget reserved from now on for an effect that was not admitted in this
-	// log.
+	// Reservation is the budget that this event reserves. It is set only for an effect whose
+	// admission is not in this log.
 	Reservation *Reservation `json:"reservation,omitzero"`
-	// SendEnded is set if the claiming incarnation recorded the end of its send or has provably
-	// exited. Nothing from this claim can still reach the service.
+	// SendEnded is set if the incarnation that claimed the effect has recorded the end of its send,
+	// or is proven to have exited. In that case no request from this claim can still reach the
+	// service.
 	SendEnded bool `json:"send_ended,omitzero"`
 }
 
@@ -238,7 +242,8 @@ type Completed struct {
 	Statement   string    `json:"statement,omitzero"`
 	WebAuthn    *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
 	// ZeroCost is set if a job with a business key failed and its final cost is zero, which
-	// releases the key. The charge at its acceptance is not refunded. Since log format 3.
+	// releases the key. The amount that was charged when the job was accepted is not refunded. It
+	// was added in log format 3.
 	ZeroCost bool `json:"zero_cost,omitzero"`
 }
 

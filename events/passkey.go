@@ -5,7 +5,7 @@ package events
 type Passkey struct {
 	AddedAt Instant `json:"added_at"`
 	ID      string  `json:"credential_id"` // base64url
-	// description of who invited the user to register it
+	// InvitedBy describes who invited the user to register the passkey.
 	InvitedBy string `json:"invited_by,omitzero"`
 	Origin    string `json:"origin"`     // such as "https://ledger.example.org"
 	PublicKey string `json:"public_key"` // SubjectPublicKeyInfo of RFC 5280, base64url

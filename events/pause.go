@@ -1,8 +1,9 @@
 package events
 
-// Paused records that no effect in a scope may be prepared, claimed or resubmitted until a
-// [Resumed] event with the same scope. The scope is the envelope's tenant, narrowed by at most one
-// of the envelope's operation, the envelope's task and Principal. Since log format 3.
+// Paused records that no effect in a scope may be prepared, claimed or resubmitted until there is a
+// [Resumed] event with the same scope. The scope is the event's tenant. It can be narrowed by one
+// of the following: the event's operation, the event's task, or Principal. It was added in log
+// format 3.
 type Paused struct {
 	// AfterUnknown is the number of consecutive unknown outcomes that made the ledger pause an
 	// operation. It is zero if an operator paused.

@@ -8,14 +8,14 @@ import "github.com/go-json-experiment/json/jsontext"
 // set, a node started while another node leads. Either way, the node's earlier incarnations have
 // ended.
 type LedgerOpened struct {
-	// log format from this entry on; 0 means format 1
+	// Format is the log format from this entry on. The value 0 means format 1.
 	Format   int      `json:"format,omitzero"`
 	LedgerID LedgerID `json:"ledger_id"`
 	Limits   Limits   `json:"limits"`
 	Node     string   `json:"node"`
 	Program  string   `json:"program"`
 	Standby  bool     `json:"standby,omitzero"`
-	// as observed by the leader; since log format 2
+	// Store describes the log's storage as the leader observed it. It was added in log format 2.
 	Store            Store       `json:"store,omitzero"`
 	StoreFingerprint Digest      `json:"store_fingerprint"`
 	Writer           Incarnation `json:"writer"`
@@ -50,14 +50,15 @@ const (
 // is replaced by the profile's default before it is logged.
 type Limits struct {
 	EffectRecords int64 `json:"effect_records"` // retained effect records
-	// total encoded size of the records in the state
+	// LiveBytes limits the total encoded size of the records in the state.
 	LiveBytes   int64 `json:"live_bytes"`
 	LogBytes    int64 `json:"log_bytes"`     // size of the whole log
 	PermitTTLMS int64 `json:"permit_ttl_ms"` // lifetime of a permit
-	// live prepared effects per principal
+	// PreparedPerPrincipal limits the number of prepared effects that one principal can have at a
+	// time.
 	PreparedPerPrincipal int64  `json:"prepared_per_principal"`
 	Profile              string `json:"profile"`
-	// encoded size of one event, including its envelope
+	// RecordBytes limits the encoded size of one event, including its envelope.
 	RecordBytes      int64 `json:"record_bytes"`
 	RequestsInFlight int64 `json:"requests_in_flight"` // concurrent requests per principal
 }
@@ -101,7 +102,8 @@ type KeyChanged struct {
 	Former    string    `json:"former"` // the previous public key
 	Key       LedgerKey `json:"key"`
 	PublicKey string    `json:"public_key"`
-	// for [KeyOfHeads], the succession statement signed by the former key
+	// Statement is set only for [KeyOfHeads]. It is signed by the former key, and designates the
+	// new key as its successor.
 	Statement string `json:"statement,omitzero"`
 }
 
@@ -159,9 +161,9 @@ type User struct {
 	FormerUntil Instant `json:"former_until,omitzero"`
 	// Groups are the groups that a policy's @approvers can require. Since log format 3.
 	Groups []string `json:"groups,omitempty"`
-	// auditor only: may read the log and the feed (default true)
+	// Log specifies whether an auditor may read the log and the feed. The default is true.
 	Log *bool `json:"log,omitzero"`
-	// executor only: the operations that it serves
+	// Operations lists the operations that an executor serves.
 	Operations []string  `json:"operations,omitempty"`
 	Principal  Principal `json:"principal"`
 	PublicKey  string    `json:"public_key"` // nkey, "U…"
@@ -209,9 +211,10 @@ type TaskOpened struct {
 	Exposure    Amounts `json:"exposure,omitempty"`
 	Holders     []Actor `json:"holders"`
 	Parent      TaskID  `json:"parent,omitzero"`
-	// required of every contract used in the task or its descendants; since log format 2
+	// Require lists the guarantees that every contract used in the task or its descendants must
+	// provide. It was added in log format 2.
 	Require []Guarantee `json:"require,omitempty"`
-	// Limits and Zone exist since log format 3.
+	// Limits and Zone were added in log format 3.
 	Limits []TaskLimit `json:"limits,omitempty"`
 	Zone   *Zone       `json:"zone,omitzero"`
 }

@@ -19,13 +19,16 @@ type TaskLimit struct {
 	Window Window     `json:"window"`
 }
 
-// LimitOver specifies what happens to an effect beyond a limit. By default it is refused.
+// LimitOver specifies what happens to an effect that would exceed a limit. By default, the effect
+// is refused.
 type LimitOver string
 
-// OverApproval makes a limit soft: an effect beyond it needs approval.
+// OverApproval makes a limit soft, so an effect that would exceed the limit needs approval instead
+// of being refused.
 const OverApproval LimitOver = "approval"
 
-// LimitScope specifies what a limit counts separately. By default it counts all effects together.
+// LimitScope specifies whether a limit is counted separately for each resource or principal. By
+// default, all effects count together.
 type LimitScope string
 
 // Values of [LimitScope].
@@ -44,7 +47,7 @@ func (l TaskLimit) SameCounter(other TaskLimit) bool {
 	return l.Unit == other.Unit && l.Per == other.Per && l.Over == other.Over && (l.Window == other.Window || rolls && length == otherLength)
 }
 
-// String returns the limit as the command line takes it, such as "usd_cents=500/24h/resource".
+// String formats the limit in command-line syntax, such as "usd_cents=500/24h/resource".
 func (l TaskLimit) String() string {
 	text := string(l.Unit) + "=" + strconv.FormatInt(l.Max, 10) + "/" + string(l.Window)
 	if l.Per != "" {
@@ -112,7 +115,7 @@ type Zone struct {
 	Offsets []ZoneOffset `json:"offsets"`
 }
 
-// A ZoneOffset is the difference between local time and UTC from an instant on.
+// A ZoneOffset is the difference between local time and UTC, starting at a given instant.
 type ZoneOffset struct {
 	From    Instant `json:"from"`
 	Seconds int64   `json:"seconds"`

@@ -64,7 +64,7 @@ func (c *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 			}
 		}
 		if len(offers) > 0 {
-			if err := e.confirm(c.Yes, func(p *page) { offersPage(p, offers, e.now()) }); err != nil {
+			if err := e.confirm(c.Yes, func(p *page) { printOffers(p, offers, e.now()) }); err != nil {
 				return err
 			}
 		}
@@ -97,15 +97,16 @@ func (w *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, 
 		return nil, e.reportDecided(l, id, decision)
 	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
-	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !isShown(s.Lifts.OrZero(), &list.Pending[0]) {
+	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !isDuplicateShown(s.Lifts.OrZero(), &list.Pending[0]) {
 		return nil, clierr.Hint(fmt.Errorf("the statement from the ledger does not match this decision by %s, so it was not signed", approver), "check that this program and the node have "+
 			"the same version: effectd ledger status")
 	}
 	return &offer{list.Pending[0], s}, nil
 }
 
-// isShown reports whether the page for x shows the effect whose duplicate a statement allows.
-func isShown(lifts events.Lifts, x *wire.Pending) bool {
+// isDuplicateShown reports whether the earlier effect that lifts refers to is the duplicate that
+// the approver is shown for x.
+func isDuplicateShown(lifts events.Lifts, x *wire.Pending) bool {
 	return lifts.DuplicateOf == "" || x.Duplicate != nil && x.Duplicate.EffectID == lifts.DuplicateOf
 }
 
@@ -125,8 +126,9 @@ func (e *env) reportErrors(errs []error) error {
 	return exit(worst)
 }
 
-// confirm shows the statement on standard error (M3) and prompts for confirmation, unless --yes is
-// set. Empty input that is not a terminal counts as consent, so that scripts can call the command.
+// confirm shows the statement on standard error (M3) and, unless --yes is set, prompts for
+// confirmation. If standard input is empty and is not a terminal, confirm assumes consent, so that
+// scripts can call the command.
 func (e *env) confirm(yes bool, show func(*page)) error {
 	if yes && e.json {
 		return nil
@@ -165,13 +167,13 @@ func isTerminal(in io.Reader) bool {
 	return err != nil || !os.SameFile(info, null)
 }
 
-// offersPage shows the statements that are about to be signed.
-func offersPage(p *page, all []offer, now time.Time) {
+// printOffers shows the statements that are about to be signed.
+func printOffers(p *page, all []offer, now time.Time) {
 	for i := range all {
 		if i > 0 {
 			p.line("")
 		}
-		statementPage(p, &all[i].statement, &all[i].effect, now)
+		printStatement(p, &all[i].statement, &all[i].effect, now)
 	}
 	if len(all) > 1 {
 		p.line("")
@@ -179,9 +181,9 @@ func offersPage(p *page, all []offer, now time.Time) {
 	}
 }
 
-// statementPage shows one statement together with the ledger's details of the effect.
-func statementPage(p *page, s *policy.Statement, x *wire.Pending, now time.Time) {
-	duplicateFields(p, x.Duplicate, now)
+// printStatement shows one statement together with the ledger's details of the effect.
+func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time) {
+	printDuplicate(p, x.Duplicate, now)
 	p.field(s.Decision, string(s.Operation)+" "+s.Resource)
 	p.field("request", display.Fields(x.Exposed))
 	p.field("business key", x.BusinessKey)
@@ -190,11 +192,11 @@ func statementPage(p *page, s *policy.Statement, x *wire.Pending, now time.Time)
 	for _, r := range x.References {
 		p.field(r.Field, describeReference(&r))
 	}
-	previewFields(p, x.Preview, x.Previewed, now)
+	printPreview(p, x.Preview, x.Previewed, now)
 	p.field("reason", x.Reason)
 	p.field("approvals", describeApprovals(x.Approvals, x.Needed, x.Quorums))
 	p.field("maximum cost", formatAmounts(s.MaxCost))
-	if s.Decision == policy.DecisionApprove { // a denial costs nothing
+	if s.Decision == policy.DecisionApprove { // Only an approval spends budget.
 		p.field("budget", describeBudget(x.Budget))
 		for _, l := range s.Lifts.OrZero().Limits {
 			p.field("lifts", "the soft limit "+l.String()+" of task "+string(l.TaskID))

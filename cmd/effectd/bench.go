@@ -43,11 +43,11 @@ func (c *benchCmd) Run(e *env) error {
 	case c.Controls && (c.API || c.Service != ""):
 		return clierr.Usage("--controls cannot be used with --api or --service", "run the benchmarks separately")
 	case c.Controls:
-		return c.controls(e)
+		return c.runControlsBench(e)
 	case c.Archive && c.Effects == 0:
 		return clierr.Usage("--archive requires --effects", "add --effects 100000")
 	case c.Effects != 0:
-		return c.grow(e)
+		return c.runGrowthBench(e)
 	}
 	if c.Compression != "none" {
 		return clierr.Usage("--compression requires --effects", "add --effects 100000")
@@ -58,10 +58,10 @@ func (c *benchCmd) Run(e *env) error {
 	}
 	setMemoryFloor(2 << 30) // producers, servers and nodes all run in this process
 	if c.API {
-		return c.api(e, o)
+		return c.runAPIBench(e, o)
 	}
 	if c.Service != "" {
-		return c.transport(e, o)
+		return c.runTransportBench(e, o)
 	}
 	steps := newStepBar(e.err)
 	o.Progress = steps.step
@@ -70,12 +70,12 @@ func (c *benchCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.show(result, func(p *page) { benchPage(p, &result) })
+	e.show(result, func(p *page) { printBenchResult(p, &result) })
 	return nil
 }
 
-// api compares the HTTP API with NATS.
-func (c *benchCmd) api(e *env, o bench.Options) error {
+// runAPIBench runs the benchmark that compares the HTTP API with NATS.
+func (c *benchCmd) runAPIBench(e *env, o bench.Options) error {
 	steps := newStepBar(e.err)
 	o.Progress = steps.step
 	result, err := bench.RunAPI(e.ctx, o)
@@ -86,9 +86,9 @@ func (c *benchCmd) api(e *env, o bench.Options) error {
 	e.show(result, func(p *page) {
 		p.row("IN FLIGHT", "BY HTTP/S", "BY NATS/S", "RATIO", "HTTP P50", "P99", "NATS P50", "P99")
 		for _, row := range result.Rows {
-			p.row(strconv.Itoa(row.InFlight), perSecond(row.HTTPPerS), perSecond(row.NATSPerS), fmt.Sprintf("%.2f", row.Ratio),
-				milliseconds(row.HTTPSettledMS.P50), milliseconds(row.HTTPSettledMS.P99),
-				milliseconds(row.NATSSettledMS.P50), milliseconds(row.NATSSettledMS.P99))
+			p.row(strconv.Itoa(row.InFlight), formatRate(row.HTTPPerS), formatRate(row.NATSPerS), fmt.Sprintf("%.2f", row.Ratio),
+				formatMilliseconds(row.HTTPSettledMS.P50), formatMilliseconds(row.HTTPSettledMS.P99),
+				formatMilliseconds(row.NATSSettledMS.P50), formatMilliseconds(row.NATSSettledMS.P99))
 		}
 		p.line("")
 		p.line("Each request waits until its effect is settled. The clients run in this process, without TLS.")
@@ -96,8 +96,8 @@ func (c *benchCmd) api(e *env, o bench.Options) error {
 	return nil
 }
 
-// transport measures the real HTTP adapter.
-func (c *benchCmd) transport(e *env, o bench.Options) error {
+// runTransportBench measures the real HTTP adapter.
+func (c *benchCmd) runTransportBench(e *env, o bench.Options) error {
 	steps := newStepBar(e.err)
 	o.Progress = steps.step
 	result, err := bench.RunTransport(e.ctx, o, bench.Transport{Service: c.Service, KeepAlive: c.KeepAlive})
@@ -108,8 +108,8 @@ func (c *benchCmd) transport(e *env, o bench.Options) error {
 	e.show(result, func(p *page) {
 		p.row("IN FLIGHT", "EFFECTS/S", "PLAIN HTTP/S", "RATIO", "SETTLED P50", "P99", "CONNECTIONS/EFFECT", "FULL HANDSHAKES/EFFECT")
 		for _, row := range result.Rows {
-			p.row(strconv.Itoa(row.InFlight), perSecond(row.EffectsPerS), perSecond(row.PlainHTTPPerS), fmt.Sprintf("%.2f", row.Ratio),
-				milliseconds(row.SettledMS.P50), milliseconds(row.SettledMS.P99),
+			p.row(strconv.Itoa(row.InFlight), formatRate(row.EffectsPerS), formatRate(row.PlainHTTPPerS), fmt.Sprintf("%.2f", row.Ratio),
+				formatMilliseconds(row.SettledMS.P50), formatMilliseconds(row.SettledMS.P99),
 				fmt.Sprintf("%.3f", row.ConnectionsPerEffect), fmt.Sprintf("%.3f", row.FullHandshakesPerEffect))
 		}
 		p.line("")
@@ -132,8 +132,8 @@ func (c *benchCmd) growthOptions() (bench.GrowthOptions, error) {
 	return o, err
 }
 
-// controls measures the cost of business keys and limits.
-func (c *benchCmd) controls(e *env) error {
+// runControlsBench measures the cost of business keys and limits.
+func (c *benchCmd) runControlsBench(e *env) error {
 	o, err := c.growthOptions()
 	if err != nil {
 		return err
@@ -148,7 +148,7 @@ func (c *benchCmd) controls(e *env) error {
 	e.show(result, func(p *page) {
 		p.row("CONTROLS", "EFFECTS/S", "SETTLED P50", "P99", "PEAK MEMORY")
 		for i, r := range []bench.ControlsRun{result.Without, result.With} {
-			p.row([]string{"none", "keys and limits"}[i], perSecond(r.EffectsPerS), milliseconds(r.SettledMS.P50), milliseconds(r.SettledMS.P99), size(r.PeakResidentBytes))
+			p.row([]string{"none", "keys and limits"}[i], formatRate(r.EffectsPerS), formatMilliseconds(r.SettledMS.P50), formatMilliseconds(r.SettledMS.P99), size(r.PeakResidentBytes))
 		}
 		p.line("")
 		p.line(fmt.Sprintf("Ratio: %.2f. Each ledger settled %d effects with distinct invoices and accounts, %d in flight.",
@@ -157,8 +157,8 @@ func (c *benchCmd) controls(e *env) error {
 	return nil
 }
 
-// grow measures one ledger while it grows to c.Effects effects.
-func (c *benchCmd) grow(e *env) error {
+// runGrowthBench measures one ledger while it grows to c.Effects effects.
+func (c *benchCmd) runGrowthBench(e *env) error {
 	o, err := c.growthOptions()
 	if err != nil {
 		return err
@@ -178,29 +178,29 @@ func (c *benchCmd) grow(e *env) error {
 		return err
 	}
 	e.show(result, func(p *page) {
-		tenthRows(p, result.Tenths)
+		printGrowthRows(p, result.Tenths)
 		p.line(fmt.Sprintf("%d in flight. After a kill, the node restarts in %.0f ms; a bare NATS server takes %.0f ms on "+
 			"the same store. Verifying the log takes %.1f s.",
 			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
 		p.line(fmt.Sprintf("For comparison, an empty ledger settles %s effects per second. The node's peak memory use was "+
 			"%s. The log uses %s of disk per effect (compression: %s); DISK also includes the feed, the projection "+
 			"and the Merkle tree.",
-			perSecond(result.FreshPerS), size(result.PeakResidentBytes), size(int64(result.LogBytesPerEffect)), c.Compression))
+			formatRate(result.FreshPerS), size(result.PeakResidentBytes), size(int64(result.LogBytesPerEffect)), c.Compression))
 	})
 	return nil
 }
 
-func tenthRows(p *page, tenths []bench.Tenth) {
+func printGrowthRows(p *page, tenths []bench.Tenth) {
 	p.row("EFFECTS", "EFFECTS/S", "SETTLED P50", "P99", "MEMORY", "DISK")
 	for _, t := range tenths {
-		p.row(strconv.Itoa(t.Effects), perSecond(t.EffectsPerS), milliseconds(t.SettledMS.P50), milliseconds(t.SettledMS.P99), size(t.ResidentBytes), size(t.DiskBytes))
+		p.row(strconv.Itoa(t.Effects), formatRate(t.EffectsPerS), formatMilliseconds(t.SettledMS.P50), formatMilliseconds(t.SettledMS.P99), size(t.ResidentBytes), size(t.DiskBytes))
 	}
 	p.line("")
 }
 
 func archiveBenchPage(p *page, r *bench.ArchiveGrowth) {
-	tenthRows(p, r.Tenths)
-	p.field("rate", fmt.Sprintf("%s/s, %.2f of the %s/s without archiving, with %d in flight", perSecond(r.EffectsPerS), r.Ratio, perSecond(r.UnarchivedPerS), r.InFlight))
+	printGrowthRows(p, r.Tenths)
+	p.field("rate", fmt.Sprintf("%s/s, %.2f of the %s/s without archiving, with %d in flight", formatRate(r.EffectsPerS), r.Ratio, formatRate(r.UnarchivedPerS), r.InFlight))
 	p.field("largest stream", size(r.MaxStreamBytes))
 	p.field("archive", size(int64(r.ArchiveBytesPerEffect))+" per effect")
 	p.field("projection, tree", size(int64(r.OtherBytesPerEffect))+" per effect")
@@ -209,21 +209,21 @@ func archiveBenchPage(p *page, r *bench.ArchiveGrowth) {
 	p.field("verify", fmt.Sprintf("%.1f s", r.VerifyMS/1000))
 }
 
-// benchPage shows the benchmark results.
-func benchPage(p *page, r *bench.Result) {
+// printBenchResult shows the benchmark results.
+func printBenchResult(p *page, r *bench.Result) {
 	p.row("IN FLIGHT", "EFFECTS/S", "BARE/S", "RATIO", "ADMITTED P50", "P99", "SETTLED P50", "P99", "ENTRIES/EFFECT", "LOG/EFFECT")
 	for _, row := range r.Rows {
-		p.row(strconv.Itoa(row.InFlight), perSecond(row.EffectsPerS), perSecond(row.BarePerS), fmt.Sprintf("%.2f", row.Ratio),
-			milliseconds(row.AdmittedMS.P50), milliseconds(row.AdmittedMS.P99), milliseconds(row.SettledMS.P50), milliseconds(row.SettledMS.P99),
+		p.row(strconv.Itoa(row.InFlight), formatRate(row.EffectsPerS), formatRate(row.BarePerS), fmt.Sprintf("%.2f", row.Ratio),
+			formatMilliseconds(row.AdmittedMS.P50), formatMilliseconds(row.AdmittedMS.P99), formatMilliseconds(row.SettledMS.P50), formatMilliseconds(row.SettledMS.P99),
 			fmt.Sprintf("%.3f", row.EntriesPerEffect), size(int64(row.LogBytesPerEffect)))
 	}
 	p.line("")
-	p.line("Sequential durable publishes: " + perSecond(r.RawPublishPerS) + "/s. BARE is the same pipeline without rules, digests, policy or projection.")
+	p.line("Sequential durable publishes: " + formatRate(r.RawPublishPerS) + "/s. BARE is the same pipeline without rules, digests, policy or projection.")
 }
 
-func perSecond(v float64) string { return fmt.Sprintf("%.0f", v) }
+func formatRate(v float64) string { return fmt.Sprintf("%.0f", v) }
 
-func milliseconds(v float64) string { return fmt.Sprintf("%.1f ms", v) }
+func formatMilliseconds(v float64) string { return fmt.Sprintf("%.1f ms", v) }
 
 // A stepBar shows the current step as a progress bar. It prints nothing unless the output is a
 // terminal.

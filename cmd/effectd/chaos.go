@@ -81,7 +81,7 @@ func signReport(r chaos.Report, keyFile string) (chaos.Signed, error) {
 	if err != nil {
 		return chaos.Signed{}, err
 	}
-	defer key.Wipe() // also wipes the seed
+	defer key.Wipe() // Wiping the key also wipes the seed.
 	seed, err := key.Seed()
 	if err != nil {
 		return chaos.Signed{}, fmt.Errorf("sign report: %w", err)
@@ -148,15 +148,15 @@ func (c *chaosCmd) checkReport(e *env) error {
 
 // showChaosReport prints a report, in its signed form with --json. It fails if a trial failed.
 func (e *env) showChaosReport(r *chaos.Report, s chaos.Signed) error {
-	e.show(s, func(p *page) { chaosPage(p, r, s.PublicKey) })
+	e.show(s, func(p *page) { printChaosReport(p, r, s.PublicKey) })
 	if !r.Passed() {
 		return exitRefused
 	}
 	return nil
 }
 
-// chaosPage shows each injected fault and its result.
-func chaosPage(p *page, r *chaos.Report, signer string) {
+// printChaosReport shows each injected fault and its result.
+func printChaosReport(p *page, r *chaos.Report, signer string) {
 	p.row("BOUNDARY", "FAULT", "FINAL STATE", "SENDS", "SERVED", "VERDICT")
 	for i := range r.Tried {
 		t := &r.Tried[i]

@@ -45,7 +45,7 @@ func TestChaosReportPrintsAllTotals(t *testing.T) {
 	table, _, _ = strings.Cut(table, "\n\n")
 	var b bytes.Buffer
 	p := newPage(&b)
-	chaosPage(p, &chaos.Report{}, "")
+	printChaosReport(p, &chaos.Report{}, "")
 	p.flush()
 	totals := strings.Split(table, "\n")[2:]
 	if len(totals) < 5 {

@@ -69,7 +69,8 @@ func (c *consoleCmd) resolve() (who connect.Identity, at, public string, err err
 		return who, "", "", clierr.Usage("--url and --nkey must be used together", "pass both, or specify a data directory with --data DIR")
 	}
 	if c.URL != "" {
-		t.NATS = c.URL // never dialed; it only selects the remote identity
+		// This URL is never dialed. Setting it makes the target resolve to a remote identity.
+		t.NATS = c.URL
 		who, err = t.identity(events.RoleOperator)
 		at = strings.TrimSuffix(c.URL, "/")
 		return who, at, at, err

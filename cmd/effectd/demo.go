@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 )
 
-// demoCmd runs package demo.
+// demoCmd runs the narrated demonstration that package demo implements.
 type demoCmd struct {
 	Console bool `xor:"story" help:"Open the web console on a ledger with sample data, until you interrupt the command."`
 	Agent   bool `xor:"story" help:"Show what an agent can and cannot do over the Model Context Protocol."`
@@ -28,7 +28,8 @@ func (c *demoCmd) Run(e *env) error {
 	return e.demoResult(demo.Run(e.ctx, demo.Options{Agent: c.Agent, Keep: c.Keep, Program: program, Now: e.now, Output: demoOutput{e}}))
 }
 
-// announce prints the links into the demo's console, and opens the first on a desktop.
+// announce prints the sign-in links for the demo's console. If a desktop is available, it opens the
+// first link in a browser.
 func (c *demoCmd) announce(e *env, l demo.Links) {
 	if e.json {
 		e.printJSON(l)
@@ -48,7 +49,8 @@ func (c *demoCmd) announce(e *env, l demo.Links) {
 	}
 }
 
-// demoResult reports a false claim, and returns any other error unchanged.
+// demoResult prints the failure if err means that one of the demo's claims was false. It returns
+// any other error unchanged.
 func (e *env) demoResult(err error) error {
 	var claim *demo.FalseClaimError
 	if !errors.As(err, &claim) {

@@ -53,7 +53,8 @@ func TestDemoConsole(t *testing.T) {
 		}
 	}
 	spawn(t, "verify", "--data", links.Data).want(t, 0)
-	if err := syscall.Kill(-running.cmd.Process.Pid, syscall.SIGINT); err != nil { // as a terminal does
+	// as a terminal does
+	if err := syscall.Kill(-running.cmd.Process.Pid, syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
 	if code := running.wait(t); code != 0 || exists(links.Data) {

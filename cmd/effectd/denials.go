@@ -23,14 +23,14 @@ func (c *denialsCmd) Run(e *env) error {
 			r.Cursor = cursor
 			list, err := l.Denials(ctx, r)
 			if err == nil {
-				e.show(list, func(p *page) { denialRows(p, list.Items) })
+				e.show(list, func(p *page) { printDenials(p, list.Items) })
 			}
 			return list.Cursor, err
 		})
 	})
 }
 
-func denialRows(p *page, denials []wire.Denial) {
+func printDenials(p *page, denials []wire.Denial) {
 	if len(denials) == 0 {
 		p.line("no denials")
 		return

@@ -63,12 +63,12 @@ func (c *diffCmd) Run(e *env) error {
 		return refusal
 	}
 	d.Damage = damageOf(damage)
-	e.show(d, func(p *page) { differencePage(p, d) })
+	e.show(d, func(p *page) { printDifference(p, d) })
 	return e.reportDamage(damage)
 }
 
-// differencePage shows the changes to the rules, the budgets and the effects, in that order.
-func differencePage(p *page, d *wire.Difference) {
+// printDifference shows the changes to the rules, the budgets and the effects, in that order.
+func printDifference(p *page, d *wire.Difference) {
 	if d.From.Time.IsZero() {
 		p.field("from", "before the first entry")
 		p.field("to", d.To.Position.String()+"  "+clockTime(d.To.Time))
@@ -90,17 +90,17 @@ func differencePage(p *page, d *wire.Difference) {
 	for _, c := range d.Pauses {
 		p.field("pause", describeChange(c, func(x *wire.Pause) string { return x.Describe() + " of " + string(x.Tenant) + ": " + x.Reason }))
 	}
-	ended := endedRuns(d.Runs)
+	ended := describeEndedRuns(d.Runs)
 	for _, run := range ended {
 		p.field("run", run)
 	}
-	budgetChangeRows(p, d.Tasks)
+	printBudgetChanges(p, d.Tasks)
 	if len(d.Effects) > 0 {
 		p.line("")
 		p.row("EFFECT", "BEFORE", "AFTER", "OPERATION", "RESOURCE", "TASK")
 	}
 	for _, c := range d.Effects[:min(maxRows, len(d.Effects))] {
-		p.row(effectChange(c)...)
+		p.row(effectChangeRow(c)...)
 	}
 	if more := len(d.Effects) - maxRows; more > 0 {
 		p.line(number(int64(more)) + " older effects are not shown; use --json to see all")
@@ -110,9 +110,9 @@ func differencePage(p *page, d *wire.Difference) {
 	}
 }
 
-// endedRuns describes the runs that were canceled or finished. Other changes to a run appear as
-// changes to its effects.
-func endedRuns(runs []wire.Change[wire.TenantRun]) (out []string) {
+// describeEndedRuns describes the runs that were canceled or finished. Other changes to a run
+// appear as changes to its effects.
+func describeEndedRuns(runs []wire.Change[wire.TenantRun]) (out []string) {
 	for _, c := range runs {
 		was := c.Was
 		if was == nil {
@@ -139,8 +139,8 @@ func describeChange[T any](c wire.Change[T], words func(*T) string) string {
 	return words(c.Was) + " → " + words(c.Is)
 }
 
-// budgetChangeRows shows how the budgets of tasks changed.
-func budgetChangeRows(p *page, tasks []wire.Change[wire.TenantTask]) {
+// printBudgetChanges shows how the budgets of tasks changed.
+func printBudgetChanges(p *page, tasks []wire.Change[wire.TenantTask]) {
 	if len(tasks) == 0 {
 		return
 	}
@@ -181,7 +181,7 @@ func formatChange(was, is int64) string {
 	return number(was) + " → " + number(is)
 }
 
-func effectChange(c wire.Change[wire.Effect]) []string {
+func effectChangeRow(c wire.Change[wire.Effect]) []string {
 	was, is, x := "-", "-", c.Is
 	if c.Was != nil {
 		was, x = describeState(c.Was), c.Was

@@ -36,14 +36,14 @@ func (c *diffCmd) diffProjection(e *env) error {
 		return err
 	}
 	found.Equal = found.Count == 0
-	e.show(found, func(p *page) { projectionPage(p, &found) })
+	e.show(found, func(p *page) { printProjectionDiff(p, &found) })
 	if !found.Equal {
 		return exitRefused
 	}
 	return nil
 }
 
-func projectionPage(p *page, d *projectionDiff) {
+func printProjectionDiff(p *page, d *projectionDiff) {
 	upTo := " up to entry " + number(int64(d.Seq))
 	if d.Seq == 0 {
 		p.line("The projection is still empty. A running node stores new entries within a minute or two.")

@@ -27,11 +27,11 @@ func effectPage(p *page, x *wire.Effect, now time.Time) {
 		p.field("operation", string(x.Operation)+" v"+strconv.FormatInt(x.Version, 10))
 	}
 	p.field("resource", x.Resource)
-	refusalFields(p, x)
+	printRefusal(p, x)
 	p.field("task", string(x.TaskID))
 	p.field("run", string(x.RunID))
 	p.field("causal id", string(x.CausalID))
-	attemptFields(p, x)
+	printAttempt(p, x)
 	if x.Principal != "" {
 		p.field("requested by", string(events.ActorOf(x.Tenant, x.Principal)))
 	}
@@ -39,10 +39,10 @@ func effectPage(p *page, x *wire.Effect, now time.Time) {
 	p.field("requires", formatGuarantees(x.Require))
 	p.field("permit", describePermit(x.Permit))
 	p.field("approvals", permitApprovals(x.Permit))
-	previewFields(p, x.Preview, x.Previewed, now)
-	costFields(p, x)
-	proofFields(p, x, now)
-	troubleFields(p, x, now)
+	printPreview(p, x.Preview, x.Previewed, now)
+	printCost(p, x)
+	printProof(p, x, now)
+	printProblems(p, x, now)
 	p.field("created", formatTime(x.CreatedAt, now))
 	p.field("updated", formatTime(x.UpdatedAt, now))
 	if x.Receipt == nil && !x.State.Terminal() {
@@ -56,8 +56,8 @@ func effectPage(p *page, x *wire.Effect, now time.Time) {
 	}
 }
 
-// attemptFields shows the effect's position among the attempts of its step.
-func attemptFields(p *page, x *wire.Effect) {
+// printAttempt shows the effect's position among the attempts of its step.
+func printAttempt(p *page, x *wire.Effect) {
 	if x.RetryNumber > 0 {
 		p.field("retry number", strconv.Itoa(x.RetryNumber))
 	}
@@ -97,8 +97,8 @@ func describePermit(permit *wire.Permit) string {
 	return text
 }
 
-// previewFields shows the preview that the service returned before admission, and its guarantees.
-func previewFields(p *page, shown events.Raw, read *events.Previewed, now time.Time) {
+// printPreview shows the preview that the service returned before admission, and its guarantees.
+func printPreview(p *page, shown events.Raw, read *events.Previewed, now time.Time) {
 	p.field("preview", describePreview(shown, read))
 	if shown != nil && read != nil {
 		p.field("previewed", formatTime(read.At, now))
@@ -114,8 +114,8 @@ func describePreview(shown events.Raw, read *events.Previewed) string {
 	return display.Fields(shown)
 }
 
-// costFields shows the charged cost, or the reserved amount while the cost is not known.
-func costFields(p *page, x *wire.Effect) {
+// printCost shows the charged cost, or the reserved amount while the cost is not known.
+func printCost(p *page, x *wire.Effect) {
 	switch {
 	case x.State == wire.StateSettled && x.CostInvalid:
 		p.field("cost", formatAmounts(x.Cost)+" (the maximum, because the service reported no valid cost)")
@@ -131,7 +131,7 @@ func costFields(p *page, x *wire.Effect) {
 	}
 }
 
-func proofFields(p *page, x *wire.Effect, now time.Time) {
+func printProof(p *page, x *wire.Effect, now time.Time) {
 	if r := x.Receipt; r != nil {
 		p.field("receipt", string(r.ReceiptID)+" at "+r.DurablePosition.String())
 	}
@@ -139,7 +139,7 @@ func proofFields(p *page, x *wire.Effect, now time.Time) {
 	p.field("result", string(x.Result))
 	if x.Evidence != nil && x.State != wire.StateUnknown {
 		p.field("evidence", describeEvidence(x.Evidence))
-		recordedFields(p, x.Evidence)
+		printRecordedValues(p, x.Evidence)
 	}
 	if x.State == wire.StateUnknown {
 		p.field("key", cmp.Or(x.KeySent, string(x.IdempotencyKey)))
@@ -149,14 +149,15 @@ func proofFields(p *page, x *wire.Effect, now time.Time) {
 	}
 }
 
-// recordedFields shows the audit values and cleanup conditions that the contract requires as
+// printRecordedValues shows the audit values and cleanup conditions that the contract requires as
 // evidence of success.
-func recordedFields(p *page, e *events.Evidence) {
+func printRecordedValues(p *page, e *events.Evidence) {
 	var recorded struct {
 		Audit   map[string]string `json:"audit"`
 		Cleanup map[string]bool   `json:"cleanup"`
 	}
-	_ = json.Unmarshal(e.Named, &recorded) // other evidence has neither member
+	// The error is ignored, because other kinds of evidence have neither member.
+	_ = json.Unmarshal(e.Named, &recorded)
 	for _, name := range slices.Sorted(maps.Keys(recorded.Audit)) {
 		p.field("recorded", name+": "+recorded.Audit[name])
 	}
@@ -165,8 +166,8 @@ func recordedFields(p *page, e *events.Evidence) {
 	}
 }
 
-// troubleFields shows the details that may need an operator's attention.
-func troubleFields(p *page, x *wire.Effect, now time.Time) {
+// printProblems shows the details that may need an operator's attention.
+func printProblems(p *page, x *wire.Effect, now time.Time) {
 	if x.Unknown != nil {
 		p.field("unknown since", formatTime(x.Unknown.Since, now))
 		if x.Unknown.Evidence != nil {

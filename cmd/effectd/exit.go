@@ -18,7 +18,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An exit is an exit code (M1). Returned as an error, it means that all output is already printed.
+// An exit is a process exit code (M1). A command returns an exit as its error if it has already
+// printed all of its output.
 type exit int
 
 const (
@@ -69,7 +70,7 @@ func classify(err error) (*wire.Error, exit) {
 	var refusal *wire.Error
 	switch {
 	case errors.As(err, &refusal):
-		return refusal, codeOf(refusal)
+		return refusal, exitForRefusal(refusal)
 	case errors.Is(err, events.ErrNewer):
 		return wire.NewError(wire.LedgerUnavailable, err.Error()), exitUnreachable
 	case errors.Is(err, eventlog.ErrUntrusted):
@@ -95,7 +96,7 @@ const codeFailed wire.Code = "failed"
 // errMayBeDone is returned when a mutating request got no reply, so its outcome is unknown.
 var errMayBeDone = errors.New("no reply, so the request may have taken effect")
 
-func codeOf(refusal *wire.Error) exit {
+func exitForRefusal(refusal *wire.Error) exit {
 	switch refusal.Code {
 	case wire.CommitUnknown, wire.WaitTimeout, wire.TokenInvalidated:
 		return exitUnknown
@@ -247,7 +248,7 @@ func adviceForLimit(l *wire.LimitStatus) string {
 }
 
 func adviceFor(err error, refusal *wire.Error) string {
-	if refusal.Code == wire.Unauthenticated { // hints for a denial concern NATS
+	if refusal.Code == wire.Unauthenticated { // The hints for a denied request apply only to NATS.
 		return adviceByCode[refusal.Code]
 	}
 	var h *clierr.HintError

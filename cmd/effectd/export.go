@@ -152,16 +152,17 @@ func (c *exportCmd) matchesTenant(s *events.Stored) bool {
 	return c.Tenant == "" || slices.ContainsFunc(s.Events, func(ev events.Event) bool { return string(ev.Tenant) == c.Tenant })
 }
 
-// start returns the first entry to read. A log is searched by time, but a file must be scanned.
+// start returns the sequence number of the first entry to read. A log can be searched by time,
+// whereas an export file must be scanned from its beginning.
 func (c *exportCmd) start(e *env, entries *logsource.Entries) (uint64, error) {
 	if entries.Log == nil || c.From == "" {
 		return c.from.Entry(), nil
 	}
-	return firstAt(e.ctx, entries.Log, c.from)
+	return firstEntryAt(e.ctx, entries.Log, c.from)
 }
 
-// firstAt returns the first entry of a log at or after a point.
-func firstAt(ctx context.Context, log eventlog.Log, at replay.Point) (uint64, error) {
+// firstEntryAt returns the first entry of a log at or after a point.
+func firstEntryAt(ctx context.Context, log eventlog.Log, at replay.Point) (uint64, error) {
 	if at.Entry() > 0 {
 		return at.Entry(), nil
 	}

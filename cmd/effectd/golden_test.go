@@ -126,30 +126,30 @@ func TestTables(t *testing.T) {
 		"effect_unknown":  func(p *page) { effectPage(p, unknownEffect(), goldenNow) },
 		"effect_prepared": func(p *page) { effectPage(p, waitingEffect(), goldenNow) },
 		"effect_held":     func(p *page) { effectPage(p, held, goldenNow) },
-		"response":        func(p *page) { responsePage(p, response) },
+		"response":        func(p *page) { printResponse(p, response) },
 		"effects": func(p *page) {
 			effectRows(p, []wire.Effect{*goldenEffect(), *unknownEffect(), *waitingEffect()}, goldenNow)
 		},
 		"pending": func(p *page) {
-			pendingRows(p, []wire.Pending{*goldenPending(), {EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1E", Operation: "note", Resource: "note/a", Exposed: events.Raw(`{}`),
+			printPending(p, []wire.Pending{*goldenPending(), {EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1E", Operation: "note", Resource: "note/a", Exposed: events.Raw(`{}`),
 				Budget: map[events.Unit]wire.BudgetChange{"effects": {Before: 3, After: 2}}, ExpiresAt: goldenAt(-time.Second)}}, goldenNow)
 		},
-		"statement": func(p *page) { statementPage(p, goldenStatement(), goldenPending(), goldenNow) },
+		"statement": func(p *page) { printStatement(p, goldenStatement(), goldenPending(), goldenNow) },
 		"settlement": func(p *page) {
-			settlementPage(p, &policy.Settlement{V: 1, LedgerID: "01JNB8", EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1D", BindingDigest: "ab12", Outcome: events.OutcomeNoEffect,
+			printSettlement(p, &policy.Settlement{V: 1, LedgerID: "01JNB8", EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1D", BindingDigest: "ab12", Outcome: events.OutcomeNoEffect,
 				EvidenceSHA256: "cd34", Operator: "main/operator", IssuedAt: goldenAt(0)}, unknownEffect(), events.Raw(`{"reference":"2026-03/17","source":"the bank's statement","who":"`+"\u202e"+`Anna"}`))
 		},
-		"history":    func(p *page) { timeline(p, goldenSteps()) },
-		"task":       func(p *page) { taskPage(p, task, goldenNow) },
+		"history":    func(p *page) { printTimeline(p, goldenSteps()) },
+		"task":       func(p *page) { printTask(p, task, goldenNow) },
 		"tree":       func(p *page) { treeRows(p, tasks, goldenNow) },
-		"status":     func(p *page) { statusPage(p, status) },
-		"denials":    func(p *page) { denialRows(p, denials) },
-		"operations": func(p *page) { operationRows(p, operations) },
+		"status":     func(p *page) { printStatus(p, status) },
+		"denials":    func(p *page) { printDenials(p, denials) },
+		"operations": func(p *page) { printOperations(p, operations) },
 		"run": func(p *page) {
-			runPage(p, &wire.Run{RunID: "run-7", Principal: "producer", Cancelled: true, Outcome: events.RunOutcomeCancelled, Effects: status.Effects})
+			printRun(p, &wire.Run{RunID: "run-7", Principal: "producer", Cancelled: true, Outcome: events.RunOutcomeCancelled, Effects: status.Effects})
 		},
 		"report": func(p *page) {
-			reportPage(p, &audit.Report{Entries: 16, Events: 41, Digest: "ab", First: finding, Rules: []audit.Rule{
+			printAuditReport(p, &audit.Report{Entries: 16, Events: 41, Digest: "ab", First: finding, Rules: []audit.Rule{
 				{Name: "chain", Checked: 16}, {Name: "causal ids", Checked: 12, Violations: 1, First: finding}, {Name: "approvals"}}})
 		},
 	} {
@@ -169,9 +169,9 @@ func TestEmptyLists(t *testing.T) {
 	for says, write := range map[string]func(*page){
 		"no effects": func(p *page) { effectRows(p, nil, goldenNow) },
 		"no tasks":   func(p *page) { treeRows(p, nil, goldenNow) },
-		"no effects are waiting for your approval": func(p *page) { pendingRows(p, nil, goldenNow) },
-		"no operations": func(p *page) { operationRows(p, nil) },
-		"no denials":    func(p *page) { denialRows(p, nil) },
+		"no effects are waiting for your approval": func(p *page) { printPending(p, nil, goldenNow) },
+		"no operations": func(p *page) { printOperations(p, nil) },
+		"no denials":    func(p *page) { printDenials(p, nil) },
 	} {
 		var b bytes.Buffer
 		p := newPage(&b)

@@ -144,7 +144,7 @@ func (e *env) rememberProducer(role events.Role, who connect.Identity) {
 var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", "nkey", "creds", "tls-ca", "tls-cert", "tls-key", "js-domain", "api-url", "api-token-file"}
 
 // inheritedFlags returns the connection flags that are set on the command line. It skips --data for
-// the `join` command, because that directory is unusable until the command succeeds.
+// the `join` command, because the new data directory is unusable until `join` succeeds.
 func inheritedFlags(path []*kong.Path) (given []*kong.Flag) {
 	joins := slices.ContainsFunc(path, func(p *kong.Path) bool { return p.Command != nil && p.Command.Name == "join" })
 	for _, p := range path {

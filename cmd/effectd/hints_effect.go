@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Hints about the next step for an effect. None of them may lead to a second execution.
+// This file contains the hints that suggest the next step for an effect. Following a hint must
+// never execute the effect a second time.
 
 const (
 	unknownWarning = "the effect may have happened, so do not submit it as a new request; "
@@ -34,8 +35,9 @@ func (r recoveryOptions) hint() string {
 	return unknownWarning + strings.Join(append(ways, settleHint), "; or ")
 }
 
-// recoveryOf returns the methods that the contract of at least one of the effects declares. If a
-// contract cannot be read, it assumes a query, which is always safe to try.
+// recoveryOf returns the reconciliation methods that are available for at least one of the effects.
+// If an effect's contract cannot be read, recoveryOf assumes that it supports a query, which is
+// always safe to try.
 func (e *env) recoveryOf(effects ...wire.Effect) (r recoveryOptions) {
 	if e.ledger == nil || len(effects) == 0 {
 		return recoveryOptions{query: true}
@@ -62,8 +64,8 @@ func (e *env) adviseUnknown(x *wire.Effect) {
 	}
 }
 
-// adviseUnknowns prints the hint for a list that contains unknown effects. The caller passes the
-// unknown effects if it has them.
+// adviseUnknowns prints the hint for a list that contains unknown effects. Passing those effects is
+// optional, and makes the hint more specific.
 func (e *env) adviseUnknowns(effects ...wire.Effect) {
 	if e.json {
 		return

@@ -50,7 +50,7 @@ func (e *env) printHistory(pages []wire.History) error {
 	if err != nil {
 		return err
 	}
-	e.page(func(p *page) { timeline(p, steps) })
+	e.page(func(p *page) { printTimeline(p, steps) })
 	if id := unresolvedEffect(steps); id != "" {
 		x := wire.Effect{EffectID: id}
 		if e.ledger != nil { // the hint depends on the effect's contract
@@ -152,8 +152,8 @@ func decodeHistory(pages []wire.History) ([]timelineEvent, error) {
 	return steps, nil
 }
 
-// timeline shows each event with the time since the previous event.
-func timeline(p *page, steps []timelineEvent) {
+// printTimeline shows each event with the time since the previous event.
+func printTimeline(p *page, steps []timelineEvent) {
 	p.row("TIME", "AFTER", "EVENT", "WHAT", "BY", "POSITION")
 	for i, s := range steps {
 		after := ""

@@ -27,7 +27,7 @@ type publicKeys struct {
 	// Ledger is the key that verifies heads, receipts and passports. It is empty if this node does
 	// not have the key.
 	Ledger string `json:"ledger"`
-	// keys that verify signatures from before a rotation
+	// Former lists the previous keys, which verify signatures made before a rotation.
 	Former []string      `json:"former,omitempty"`
 	Users  []events.User `json:"users"`
 }

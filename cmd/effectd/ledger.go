@@ -34,7 +34,7 @@ func (c *ledgerStatusCmd) Run(e *env) error {
 			return err
 		}
 		e.show(s, func(p *page) {
-			statusPage(p, &s)
+			printStatus(p, &s)
 			for _, older := range c.outdatedFiles(&s) {
 				p.field("outdated file", older)
 			}
@@ -67,7 +67,7 @@ func describeStore(s events.Store) string {
 	return string(s.Kind) + ", " + count(s.Replicas, "copy", "copies") + "; " + synced
 }
 
-func statusPage(p *page, s *wire.Status) {
+func printStatus(p *page, s *wire.Status) {
 	p.field("ledger", string(s.LedgerID))
 	trusted := "yes"
 	if s.Newer {
@@ -81,7 +81,7 @@ func statusPage(p *page, s *wire.Status) {
 	}
 	p.field("dispatching", yesNo(s.Dispatching))
 	for i, pause := range s.Pauses {
-		pauseFields(p, "paused", s.Pauses[i:i+1], s.Time.Time())
+		printPauses(p, "paused", s.Pauses[i:i+1], s.Time.Time())
 		p.row("", "→ to lift the pause: "+p.hint(display.ResumeCommand(pause.PauseScope)))
 	}
 	for _, trouble := range s.Troubles {

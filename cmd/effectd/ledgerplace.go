@@ -67,7 +67,7 @@ func (c *ledgerPlaceCmd) Run(e *env) error {
 	if r.ConfirmedPlace, err = embedded.ConfirmPlace(o, now.State); err != nil {
 		return err
 	}
-	e.show(&r, func(p *page) { placePage(p, &r, now.Time.Time()) })
+	e.show(&r, func(p *page) { printConfirmedPlace(p, &r, now.Time.Time()) })
 	if c.Show {
 		return nil
 	}
@@ -102,8 +102,9 @@ func (e *env) waitUntilResumed(h *home.Home) error {
 	}
 }
 
-// placePage shows the ledger's last known state and the consequences of any missing history.
-func placePage(p *page, r *confirmedPlace, now time.Time) {
+// printConfirmedPlace shows the ledger's last known state and the consequences of any missing
+// history.
+func printConfirmedPlace(p *page, r *confirmedPlace, now time.Time) {
 	p.field("place", r.Place)
 	p.field("log ends", r.Position.String()+", "+now.UTC().Format(time.RFC3339))
 	for i, u := range r.Users {

@@ -18,12 +18,12 @@ func (c *ledgerUsageCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		e.show(u, func(p *page) { usagePage(p, &u) })
+		e.show(u, func(p *page) { printStorageUsage(p, &u) })
 		return nil
 	})
 }
 
-func usagePage(p *page, u *wire.UsageReply) {
+func printStorageUsage(p *page, u *wire.UsageReply) {
 	p.field("records", formatUsage(u.Usage.EffectRecords, u.Limits.EffectRecords, number))
 	p.field("live state", formatUsage(u.Usage.LiveBytes, u.Limits.LiveBytes, size)+", "+size(u.LiveKept)+" reserved for unsettled effects")
 	p.field("log", size(u.Usage.LogBytes)+" of "+size(u.Limits.LogBytes)+", "+size(u.LogKept)+" reserved for unsettled effects, "+size(u.LogFree)+" free")

@@ -113,7 +113,8 @@ func toUsageError(err error) error {
 		next = parse.Context.Selected().FullPath() + " --help"
 	}
 	what := err.Error()
-	var bad *clierr.UsageError // from a Validate method; drop the command path that kong prepends
+	// A Validate method returns this type. Unwrapping it drops the command path that kong prepends.
+	var bad *clierr.UsageError
 	if errors.As(err, &bad) {
 		what = bad.What
 	}

@@ -65,7 +65,8 @@ func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 			hosts = append(hosts, ip.String())
 		}
 		secure = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			now, err := c.certificate(who) // reload it, because it may have been renewed
+			// Reload the certificate, because it may have been renewed.
+			now, err := c.certificate(who)
 			if err != nil {
 				return nil, err
 			}

@@ -39,7 +39,8 @@ func limitMemory() {
 		for limit := memoryFloor.Load(); ; time.Sleep(time.Second) {
 			metrics.Read(live)
 			want := max(memoryFloor.Load(), int64(live[0].Value.Uint64())*3/2+memoryHeadroom)
-			if want > limit || want < limit-limit/8 { // each change briefly stops the world
+			// Skip small decreases, because changing the limit briefly stops the world.
+			if want > limit || want < limit-limit/8 {
 				limit = want
 				debug.SetMemoryLimit(limit)
 			}

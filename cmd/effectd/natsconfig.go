@@ -1,7 +1,7 @@
 package main
 
 import (
-	"encoding/json" // the JetStream types are designed for this package
+	"encoding/json" // The JetStream types are designed for encoding/json.
 	"fmt"
 	"path/filepath"
 	"strings"

@@ -36,12 +36,12 @@ func (c *operationListCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		e.show(list, func(p *page) { operationRows(p, list.Items) })
+		e.show(list, func(p *page) { printOperations(p, list.Items) })
 		return nil
 	})
 }
 
-func operationRows(p *page, items []wire.Operation) {
+func printOperations(p *page, items []wire.Operation) {
 	if len(items) == 0 {
 		p.line("no operations")
 		return

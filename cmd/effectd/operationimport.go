@@ -35,7 +35,8 @@ type operationImportCmd struct {
 	secretSource
 }
 
-// An importReport lists what became an operation file, and what did not.
+// An importReport lists the tools or endpoints that were imported as operation files, and those
+// that were skipped.
 type importReport struct {
 	Imported []importedFile `json:"imported"`
 	Skipped  []skippedItem  `json:"skipped"`

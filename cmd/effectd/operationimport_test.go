@@ -63,7 +63,8 @@ func TestImportMCPURL(t *testing.T) {
 			t.Fatalf("%+v", report)
 		}
 	}
-	importWith("--secret", "ISSUES_TOKEN", "--read-only", "createIssue").want(t, 1) // it would overwrite the file
+	// it would overwrite the file
+	importWith("--secret", "ISSUES_TOKEN", "--read-only", "createIssue").want(t, 1)
 
 	serve(t, dir)
 	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }

@@ -85,7 +85,7 @@ func (t *standaloneEffect) input(e *env, c *operation.Contract, references event
 	return in, err
 }
 
-// operationRenderCmd prints the request of an effect.
+// operationRenderCmd prints the request that an effect would send to its service.
 type operationRenderCmd struct {
 	standaloneEffect
 	// Data is accepted so that `render` and `probe` take the same arguments. No secret is read.

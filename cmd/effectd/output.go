@@ -44,8 +44,8 @@ func (e *env) page(write func(*page)) {
 // printf prints a line on standard output. The [sink] records write errors.
 func (e *env) printf(format string, args ...any) { _, _ = fmt.Fprintf(e.out, format+"\n", args...) }
 
-// note prints a message for people on standard error (M3). Commands in it inherit the connection
-// flags.
+// note prints a human-readable message on standard error (M3). It adds the inherited connection
+// flags to any effectd commands in the message.
 func (e *env) note(format string, args ...any) {
 	_, _ = io.WriteString(e.err, e.withFlags(fmt.Sprintf(format, args...))+"\n")
 }

@@ -38,8 +38,8 @@ func (f *pauseSelector) scope() (s wire.PauseScope, err error) {
 // A pauseFunc sends a pause or a resume.
 type pauseFunc func(*client.Client, context.Context, wire.PauseRequest) (wire.PauseReply, error)
 
-// change sends a pause or a resume, and shows the pauses that are then in force. The output labels
-// the scope with done, or with unchanged if the request was a repeat.
+// change sends a pause or resume request, and shows the pauses that are in force afterwards. The
+// output uses the label `done`, or the label `unchanged` if the request was a repeat.
 func (f *pauseSelector) change(e *env, t *target, send pauseFunc, reason, done, unchanged string) error {
 	scope, err := f.scope()
 	if err != nil {
@@ -55,15 +55,15 @@ func (f *pauseSelector) change(e *env, t *target, send pauseFunc, reason, done, 
 		}
 		e.show(r, func(p *page) {
 			p.field(done, scope.Describe())
-			pauseFields(p, "in force", r.Pauses, e.now())
+			printPauses(p, "in force", r.Pauses, e.now())
 			p.field("as of", "position "+r.Position.String())
 		})
 		return nil
 	})
 }
 
-// pauseFields shows one field for each pause.
-func pauseFields(p *page, label string, pauses []wire.Pause, now time.Time) {
+// printPauses shows one field for each pause.
+func printPauses(p *page, label string, pauses []wire.Pause, now time.Time) {
 	for _, x := range pauses {
 		p.field(label, x.Describe()+", by "+string(x.By)+" since "+formatTime(x.Since, now)+": "+x.Reason)
 	}
@@ -81,7 +81,7 @@ func (c *pauseCmd) Run(e *env) error {
 	return c.change(e, &c.target, (*client.Client).Pause, c.Reason, "paused", "already paused")
 }
 
-// resumeCmd lifts the pause with the same selector.
+// resumeCmd lifts the pause that was created with the same selector flags.
 type resumeCmd struct {
 	target
 	pauseSelector

@@ -31,7 +31,7 @@ func (c *pendingCmd) Run(e *env) error {
 			r.Cursor = cursor
 			list, err := l.Pending(ctx, r)
 			if err == nil {
-				e.show(list, func(p *page) { pendingRows(p, list.Pending, e.now()) })
+				e.show(list, func(p *page) { printPending(p, list.Pending, e.now()) })
 				if len(list.Pending) == 0 && cursor == "" && !e.json {
 					e.note("  → effects that need another group or another signature are not listed; to check for another approver: " +
 						"effectd pending --as NAME; to list all that you may see: effectd list --state prepared")
@@ -42,8 +42,8 @@ func (c *pendingCmd) Run(e *env) error {
 	})
 }
 
-// pendingRows shows pending effects as a table.
-func pendingRows(p *page, items []wire.Pending, now time.Time) {
+// printPending shows pending effects as a table.
+func printPending(p *page, items []wire.Pending, now time.Time) {
 	if len(items) == 0 {
 		p.line("no effects are waiting for your approval")
 		return

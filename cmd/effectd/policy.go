@@ -245,7 +245,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 		Changed      bool          `json:"changed"`
 		Known        bool          `json:"known"`
 		AlsoChanged  []string      `json:"also_changed,omitempty"` // "limits", "users"
-		// settings in effectd.yaml that need a restart
+		// Later lists the changed settings in effectd.yaml that take effect only after a restart.
 		Later []string `json:"later,omitempty"`
 	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, known, node.AlsoChanged, node.Later}, func(p *page) {
 		p.field("policy", h.PolicyFile())
@@ -266,9 +266,9 @@ func (c *policyApplyCmd) Run(e *env) error {
 	return nil
 }
 
-// checkOutdated reports the files for which the log has a newer revision. The node ignores such
-// files, because they are unchanged since it last loaded them. An outdated policy is an error,
-// because the user meant to apply it.
+// checkOutdated reports the configuration files for which the log has a newer revision. The node
+// ignores such a file if it has not been edited since it was last loaded. An outdated policy file
+// is an error, because the user asked for that policy to be applied.
 func (c *policyApplyCmd) checkOutdated(e *env, h *home.Home, node nodefile.Info) error {
 	b, err := h.Basis()
 	if err != nil {

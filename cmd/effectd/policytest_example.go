@@ -27,7 +27,8 @@ type example struct {
 	Expect    string         `yaml:"expect"`
 }
 
-// Expected decisions. "allow" is valid only if the example specifies an action.
+// These are the decisions that an example can expect. "allow" is valid only if the example
+// specifies an action.
 const (
 	expectAllow = "allow"
 	expectDeny  = "deny"

@@ -9,8 +9,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// describeApprovals describes the progress of an effect that needs more than any one approval, as
-// in "1 of 2, by main/ann; requires 2 from finance". For other effects it returns "".
+// describeApprovals describes the approval progress of an effect that needs several approvals or
+// approval from a specific group, as in "1 of 2, by main/ann; requires 2 from finance". It returns
+// "" if a single approval from any approver is enough.
 func describeApprovals(signed []events.Actor, needed int, quorums []wire.Quorum) string {
 	if needed <= 1 && len(quorums) == 0 {
 		return ""
@@ -41,7 +42,8 @@ func permitApprovals(p *wire.Permit) string {
 	return describeApprovals(*p.Approvals, p.Needed, quorums)
 }
 
-// pendingReason returns why an effect waits, preceded by its approvals if it needs several.
+// pendingReason returns the reason that an effect is pending. If the effect needs several
+// approvals, the text starts with the approval progress.
 func pendingReason(x *wire.Pending) string {
 	if x.Needed <= 1 {
 		return x.Reason

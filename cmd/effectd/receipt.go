@@ -37,12 +37,12 @@ func (c *receiptCmd) Run(e *env) error {
 				return err
 			}
 		}
-		e.show(p, func(out *page) { receiptPage(out, p, c.Out) })
+		e.show(p, func(out *page) { printReceipt(out, p, c.Out) })
 		return nil
 	})
 }
 
-func receiptPage(out *page, p *wire.Passport, file string) {
+func printReceipt(out *page, p *wire.Passport, file string) {
 	r := p.Proof.Receipt
 	out.field("receipt", string(r.ReceiptID))
 	out.field("effect", string(r.EffectID))

@@ -68,7 +68,7 @@ type reconcileResult struct {
 	State    wire.State      `json:"state"`
 	Outcome  events.Outcome  `json:"outcome,omitzero"`
 	Attempt  *wire.Attempt   `json:"attempt,omitzero"` // set if the attempt was inconclusive
-	// set if the ledger refused to make an attempt
+	// Error is set if the ledger refused to attempt reconciliation.
 	Error  *wire.Error `json:"error,omitzero"`
 	effect wire.Effect // the effect before the attempt
 	result string      // the text for the table
@@ -108,7 +108,7 @@ func (c *reconcileCmd) reconcileAll(ctx context.Context, e *env, l *client.Clien
 	err = g.Wait()
 	bars.end()
 	all := summarize(items)
-	e.show(all, func(p *page) { reconcilePage(p, all) })
+	e.show(all, func(p *page) { printReconcileSummary(p, all) })
 	switch {
 	case err != nil:
 		return markMayBeDone(err)
@@ -194,7 +194,7 @@ func summarize(items []reconcileResult) reconcileSummary {
 	return all
 }
 
-func reconcilePage(p *page, all reconcileSummary) {
+func printReconcileSummary(p *page, all reconcileSummary) {
 	if len(all.Items) > 0 {
 		p.row("EFFECT", "RESOURCE", "RESULT")
 	}

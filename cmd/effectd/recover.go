@@ -51,7 +51,7 @@ func (c *recoverCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.show(done, func(p *page) { recoveredPage(p, &done, c) })
+	e.show(done, func(p *page) { printRecovered(p, &done, c) })
 	return nil
 }
 
@@ -117,7 +117,7 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 	}})
 }
 
-// open opens the copy, and returns its entries and its kind.
+// open opens the backup, export or mirror to recover from, and returns its entries and its kind.
 func (c *recoverCmd) open(e *env) (*logsource.Entries, string, error) {
 	if c.Mirror != "" {
 		who, err := (&target{NATS: c.Mirror, NKey: c.MirrorNKey, Server: c.MirrorServer}).identity(events.RoleAuditor)
@@ -136,7 +136,7 @@ func (c *recoverCmd) open(e *env) (*logsource.Entries, string, error) {
 	return copied, from, err
 }
 
-func recoveredPage(p *page, r *embedded.Recovered, by *recoverCmd) {
+func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	p.field("ledger", r.LedgerID)
 	p.field("last good", r.LastGood.String())
 	p.field("new store", string(r.Store))

@@ -19,9 +19,9 @@ import (
 // reloadTimeout is how long to wait for a running node to reload its configuration files.
 const reloadTimeout = 30 * time.Second
 
-// reloadNode signals the running node to reload, and waits until it has loaded or rejected the
-// files that isExpected recognizes. The predicate is needed because an earlier reload may still be
-// in progress. It returns connect.ErrNotRunning if no node is running.
+// reloadNode signals the running node to reload its files, and waits until isExpected accepts the
+// node's published status. The predicate is needed because an earlier reload may still be in
+// progress. reloadNode returns connect.ErrNotRunning if no node is running.
 func (e *env) reloadNode(h *home.Home, isExpected func(nodefile.Info) bool) (nodefile.Info, error) {
 	ctx, cancel := context.WithTimeout(e.ctx, reloadTimeout)
 	defer cancel()

@@ -31,15 +31,15 @@ func (c *replayCmd) Run(e *env) error {
 		return refusal
 	}
 	shown.Damage = damageOf(damage)
-	e.show(shown, func(p *page) { replayPage(p, shown) })
+	e.show(shown, func(p *page) { printReplay(p, shown) })
 	return e.reportDamage(damage)
 }
 
 // maxRows limits the effects in a table. The JSON output is not limited.
 const maxRows = 50
 
-// replayPage shows the ledger, its rules, its tasks and its effects.
-func replayPage(p *page, r *wire.Replay) {
+// printReplay shows the ledger, its rules, its tasks and its effects.
+func printReplay(p *page, r *wire.Replay) {
 	if r.Position.IsZero() {
 		p.line(map[bool]string{true: "The log has no entries before that point.", false: "No entries could be read."}[r.Damage == nil])
 		return
@@ -52,7 +52,7 @@ func replayPage(p *page, r *wire.Replay) {
 	p.field("records", formatUsage(r.EffectRecords, r.Limits.EffectRecords, number))
 	p.field("policy", "revision "+number(r.Policy.Revision)+", "+string(r.Policy.PolicySHA256))
 	p.field("operations", operationNames(r.Operations))
-	pauseFields(p, "paused", r.Pauses, now)
+	printPauses(p, "paused", r.Pauses, now)
 	for i, u := range r.Users {
 		name := ""
 		if i == 0 {

@@ -39,7 +39,7 @@ func (c *replayCmd) replayPolicy(e *env) error {
 	}
 	found := trial.Result(m[0])
 	found.PolicySHA256, found.Damage = events.DigestBytes(text), damageOf(damage)
-	e.show(found, func(p *page) { policyReplayPage(p, found) })
+	e.show(found, func(p *page) { printPolicyReplay(p, found) })
 	return e.reportDamage(damage)
 }
 
@@ -60,8 +60,8 @@ func parseProposedPolicy(file string, text []byte, registered []*aggregate.Opera
 	return p, err
 }
 
-// policyReplayPage shows the decisions that would differ, and the policies responsible.
-func policyReplayPage(p *page, r *wire.Retrial) {
+// printPolicyReplay shows the decisions that would differ, and the policies responsible.
+func printPolicyReplay(p *page, r *wire.Retrial) {
 	shown := r.Otherwise[:min(maxRows, len(r.Otherwise))]
 	if len(shown) > 0 {
 		p.row("EFFECT", "POSITION", "DECIDED", "WOULD DECIDE", "OPERATION", "RESOURCE", "NOW")

@@ -13,13 +13,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// reportCmd totals spending.
+// reportCmd shows the total cost of effects, optionally in groups.
 type reportCmd struct {
 	target
 	Since string           `placeholder:"TIME|1h" help:"Count only effects admitted at or after this time or date (UTC), or this long ago."`
 	Until string           `placeholder:"TIME|1h" help:"Count only effects admitted before this time or date (UTC), or this long ago."`
 	By    []wire.Dimension `enum:"day,month,task,operation,principal" placeholder:"GROUP" help:"Group by day, month, task, operation or principal. Separate several with commas."`
-	// a pointer, so that an unset shell variable does not select the whole tenant
+	// Task is a pointer so that an empty value, such as an unset shell variable, does not select
+	// the whole tenant.
 	Task *string `short:"t" placeholder:"ID" help:"Count only this task and its descendants."`
 	CSV  bool    `name:"csv" help:"Print CSV for a spreadsheet."`
 }
@@ -38,7 +39,7 @@ func (c *reportCmd) Run(e *env) error {
 		if c.CSV {
 			_, _ = e.out.Write(sheet.Report(&report, c.By)) // the sink records a write error
 		} else {
-			e.show(report, func(p *page) { reportRows(p, &report, c.By) })
+			e.show(report, func(p *page) { printReportRows(p, &report, c.By) })
 		}
 		if !e.json && slices.ContainsFunc(report.Items, func(r wire.ReportRow) bool { return r.Parent != "" }) {
 			e.note("a task includes its descendants, so only the rows without a parent add up to the total")
@@ -75,8 +76,8 @@ func checkCSV(e *env, csv bool) error {
 	return nil
 }
 
-// reportRows shows the rows of a report, followed by its totals if it is grouped.
-func reportRows(p *page, r *wire.Report, by []wire.Dimension) {
+// printReportRows shows the rows of a report, followed by its totals if it is grouped.
+func printReportRows(p *page, r *wire.Report, by []wire.Dimension) {
 	if len(r.Totals) == 0 {
 		p.line("nothing was spent or is held")
 		return

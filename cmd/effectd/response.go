@@ -28,7 +28,7 @@ func (c *responseCmd) Run(e *env) error {
 			IntentSHA256: ref.IntentSHA256, IdempotencyKey: ref.IdempotencyKey,
 		})
 		if err == nil {
-			e.show(r, func(p *page) { responsePage(p, &r) })
+			e.show(r, func(p *page) { printResponse(p, &r) })
 		}
 		return err
 	})
@@ -39,9 +39,9 @@ func (c *responseCmd) Run(e *env) error {
 	return err
 }
 
-// responsePage prints the status, the headers and the body. The page escapes control characters,
+// printResponse prints the status, the headers and the body. The page escapes control characters,
 // so only --json gives the exact body.
-func responsePage(p *page, r *wire.Response) {
+func printResponse(p *page, r *wire.Response) {
 	p.field("effect", string(r.EffectID))
 	p.field("status", number(r.Status))
 	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {

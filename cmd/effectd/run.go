@@ -53,7 +53,7 @@ func (e *env) showRun(r *wire.Run, err error) error {
 	if err != nil {
 		return markMayBeDone(err)
 	}
-	e.show(r, func(p *page) { runPage(p, r) })
+	e.show(r, func(p *page) { printRun(p, r) })
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (c *runGetCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		e.show(r, func(p *page) { runPage(p, &r) })
+		e.show(r, func(p *page) { printRun(p, &r) })
 		if r.Effects[wire.StateUnknown] > 0 {
 			e.adviseUnknowns()
 		}
@@ -78,7 +78,7 @@ func (c *runGetCmd) Run(e *env) error {
 	})
 }
 
-func runPage(p *page, r *wire.Run) {
+func printRun(p *page, r *wire.Run) {
 	p.field("run", string(r.RunID))
 	p.field("requested by", string(r.Principal))
 	p.field("outcome", cmp.Or(string(r.Outcome), "open"))

@@ -69,7 +69,7 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 		return err
 	}
 	o.Listen, o.API = c.Listen, c.API
-	if provider := e.traces(log); provider != nil {
+	if provider := e.newTracerProvider(log); provider != nil {
 		o.Traces = provider
 		defer flushTraces(provider, log)
 	}
@@ -84,7 +84,7 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 	reloads, stop := e.reloadRequests(c.Data)
 	defer stop()
 	manager := &supervisor{log: log, notify: e.notify}
-	// keep the watchdog running during shutdown
+	// Keep the watchdog running during shutdown.
 	watchdogCtx, stopWatchdog := context.WithCancel(context.WithoutCancel(e.ctx))
 	defer stopWatchdog()
 	go manager.runWatchdog(watchdogCtx)
@@ -99,7 +99,7 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 		if errors.Is(err, syscall.EADDRINUSE) && strings.Contains(err.Error(), "HTTP API") {
 			return clierr.Hint(err, "another program or listener is using that address; --api 127.0.0.1:0 picks a free port")
 		}
-		// the NATS server returns no typed error for this
+		// Match the text, because the NATS server has no typed error for a port that is in use.
 		if err != nil && strings.Contains(err.Error(), "address already in use") {
 			return clierr.Hint(err, "another program, possibly another node, is using that address; --listen 127.0.0.1:0 "+
 				"picks a free port, which commands with --data find automatically")

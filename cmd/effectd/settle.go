@@ -97,7 +97,7 @@ func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, r *wire
 	}
 	s := policy.Settlement{V: events.Format, LedgerID: status.LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Outcome: r.Outcome,
 		EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: events.ActorOf(who.Tenant, who.Principal), IssuedAt: events.InstantOf(e.now())}
-	if err := e.confirm(c.Yes, func(p *page) { settlementPage(p, &s, &x, r.Evidence) }); err != nil {
+	if err := e.confirm(c.Yes, func(p *page) { printSettlement(p, &s, &x, r.Evidence) }); err != nil {
 		return err
 	}
 	signed, err := who.Sign(s.Text())
@@ -108,9 +108,9 @@ func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, r *wire
 	return nil
 }
 
-// settlementPage shows the statement, its consequence for the budget, and every member of the
+// printSettlement shows the statement, its consequence for the budget, and every member of the
 // evidence.
-func settlementPage(p *page, s *policy.Settlement, x *wire.Effect, evidence events.Raw) {
+func printSettlement(p *page, s *policy.Settlement, x *wire.Effect, evidence events.Raw) {
 	did := map[events.Outcome]string{events.OutcomeSucceeded: "succeeded", events.OutcomeFailed: "failed", events.OutcomePartial: "partially succeeded",
 		events.OutcomeNoEffect: "had no effect"}
 	p.field("statement", string(x.Operation)+" "+x.Resource+" "+did[s.Outcome])

@@ -191,7 +191,8 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 	repeat := x.Repeat
 	// The second request only waits. Omit Retry, which could create another attempt.
 	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: c.Wait, TimeoutMS: waitMS(c.Wait, c.Timeout)})
-	x.Repeat = repeat // the second request is always a repeat
+	// Report the first reply's value, because the second request is always a repeat.
+	x.Repeat = repeat
 	return x, err
 }
 

@@ -36,8 +36,8 @@ type target struct {
 	isAPIFromEnv bool // the environment specifies both the URL and the token
 }
 
-// readEnvironment fills in the HTTP API from the environment. A flag that selects another ledger
-// takes precedence.
+// readEnvironment sets the HTTP API's URL and token from environment variables, unless a flag
+// selects another ledger.
 func (t *target) readEnvironment(e *env) {
 	hasData := slices.ContainsFunc(e.connectionFlags, func(f *kong.Flag) bool { return f.Name == "data" })
 	if t.APIURL == "" && t.NATS == "" && (!hasData || t.APITokenFile != "") {

@@ -164,7 +164,7 @@ func (c *taskGetCmd) runAsOf(e *env) error {
 		return wire.NoSuchTask("task_id")
 	}
 	v := snapshot.State.TaskViewAt(task, snapshot.Time, c.scope())
-	e.show(v, func(p *page) { taskPage(p, v, snapshot.Time.Time()) })
+	e.show(v, func(p *page) { printTask(p, v, snapshot.Time.Time()) })
 	return e.reportDamage(damage)
 }
 
@@ -187,12 +187,12 @@ func (e *env) showTask(t *wire.Task, err error) error {
 	if err != nil {
 		return err
 	}
-	e.show(t, func(p *page) { taskPage(p, t, e.now()) })
+	e.show(t, func(p *page) { printTask(p, t, e.now()) })
 	return nil
 }
 
-// taskPage shows a task and its budgets.
-func taskPage(p *page, t *wire.Task, now time.Time) {
+// printTask shows a task and its budgets.
+func printTask(p *page, t *wire.Task, now time.Time) {
 	p.field("task", string(t.TaskID))
 	p.field("parent", string(t.Parent))
 	if len(t.Holders) == 0 {
@@ -224,7 +224,7 @@ func taskPage(p *page, t *wire.Task, now time.Time) {
 		b := t.Budgets[u]
 		p.row(string(u), number(b.Max), number(b.Spent), number(b.Reserved), number(b.Unknown), number(b.Available))
 	}
-	limitsTable(p, t, now)
+	printLimits(p, t, now)
 	if len(t.Exposure) > 0 {
 		p.line("")
 		p.line("unresolved effects may hold at most: " + formatAmounts(t.Exposure))

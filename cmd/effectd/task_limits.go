@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// limitFlags are the flags for limits over time.
+// limitFlags holds the flags that limit a task's spending per time window.
 type limitFlags struct {
 	Limit        []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Refuse effects beyond N within a window: hour, day, week, month, or a rolling duration from 1s to 90d. Append /resource or /principal to count each separately."`
 	ApproveAbove []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Like --limit, but an effect beyond N needs approval."`
@@ -47,7 +47,7 @@ func splitLimits(text string) []string {
 	return parts
 }
 
-// A limitFlag is the values of one flag for hard or soft limits.
+// A limitFlag holds the values of one flag that sets either hard or soft limits.
 type limitFlag struct {
 	name   string
 	values []string
@@ -99,8 +99,8 @@ func parseLimit(text string) (l events.TaskLimit, problem string) {
 	return l, ""
 }
 
-// limitsTable shows the limits that apply to a task, with their use.
-func limitsTable(p *page, t *wire.Task, now time.Time) {
+// printLimits shows the limits that apply to a task, and how much of each limit is used.
+func printLimits(p *page, t *wire.Task, now time.Time) {
 	all := slices.Concat(t.Limits, t.InheritedLimits)
 	if len(all) == 0 {
 		return

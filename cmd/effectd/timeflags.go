@@ -64,7 +64,7 @@ func parsePoint(name, text string, now time.Time) (replay.Point, error) {
 
 var digitsPattern = regexp.MustCompile(`^[0-9.]+$`)
 
-// toRFC3339 converts a time in the format of the tables to the format of requests.
+// toRFC3339 converts a time from the format that tables display to RFC 3339, which requests use.
 func toRFC3339(text string) string {
 	if day, clock, ok := strings.Cut(text, " "); ok && len(day) == len(time.DateOnly) {
 		return day + "T" + clock

@@ -16,10 +16,10 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// traces returns a provider that exports spans as the OpenTelemetry variables specify, or nil if
-// they specify no receiver. As OpenTelemetry requires, an unsupported value is logged and ignored:
-// the variables are often set for all programs of a machine.
-func (e *env) traces(log *slog.Logger) *trace.TracerProvider {
+// newTracerProvider returns a tracer provider that is configured by the OpenTelemetry environment
+// variables, or nil if they specify no receiver. As OpenTelemetry requires, an unsupported value is
+// logged and ignored, because the variables are often shared by all programs on a machine.
+func (e *env) newTracerProvider(log *slog.Logger) *trace.TracerProvider {
 	if strings.EqualFold(e.getenv("OTEL_SDK_DISABLED"), "true") || !e.wantsOTLP(log) {
 		return nil
 	}
@@ -39,8 +39,8 @@ func (e *env) traces(log *slog.Logger) *trace.TracerProvider {
 		log.Warn("cannot export traces", "error", err)
 		return nil
 	}
-	// The variables come last, so they override the defaults. After an error, the resource has the
-	// valid attributes.
+	// The environment variables are applied last, so they override the defaults. If there is an
+	// error, res still contains the attributes that were valid.
 	res, err := resource.New(e.ctx, resource.WithTelemetrySDK(), resource.WithAttributes(attribute.String("service.name", "effectd"),
 		attribute.String("service.version", embedded.Version)), resource.WithFromEnv())
 	if err != nil {

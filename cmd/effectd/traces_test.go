@@ -262,7 +262,7 @@ func TestUnsupportedTraceSettingsAreIgnored(t *testing.T) {
 		var logged strings.Builder
 		log := slog.New(slog.NewTextHandler(&logged, nil))
 		e := &env{ctx: t.Context(), process: testProcess(c.env)}
-		provider := e.traces(log)
+		provider := e.newTracerProvider(log)
 		if provider != nil {
 			flushTraces(provider, log)
 		}

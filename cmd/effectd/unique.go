@@ -18,8 +18,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// keyWarnings compares the business key of each contract with the earlier versions among the
-// contracts and in the ledger of a data directory. It returns the warnings by file.
+// keyWarnings compares the business key of each contract with the keys of its earlier versions,
+// which it finds in contracts and in the data directory's ledger. It returns the warnings by file.
 func (e *env) keyWarnings(data string, contracts []*operation.Contract) map[string][]operation.Doubt {
 	known := datadir.Versions(e.ctx, data, contracts)
 	for _, c := range contracts {
@@ -70,8 +70,8 @@ func (c *operationCheckCmd) keyWarnings(e *env) map[string][]operation.Doubt {
 	return e.keyWarnings(cmp.Or(data, defaultDataDir), contracts)
 }
 
-// duplicateFields shows an approver the earlier effect that has the same business key.
-func duplicateFields(p *page, d *wire.Duplicate, now time.Time) {
+// printDuplicate shows an approver the earlier effect that has the same business key.
+func printDuplicate(p *page, d *wire.Duplicate, now time.Time) {
 	if d == nil {
 		return
 	}
@@ -96,9 +96,9 @@ func duplicateFields(p *page, d *wire.Duplicate, now time.Time) {
 	}
 }
 
-// refusalFields shows the business key, and the policies that refused the effect. The state already
-// includes their reason.
-func refusalFields(p *page, x *wire.Effect) {
+// printRefusal shows the effect's business key and the policies that refused the effect. It omits
+// the reason for the refusal, which the state field already shows.
+func printRefusal(p *page, x *wire.Effect) {
 	if r := x.Refusal; r != nil && len(r.Policies) > 0 {
 		p.field("refused by", strings.Join(r.Policies, ", "))
 	}

@@ -67,7 +67,8 @@ func (c *userTokenCmd) Run(e *env) error {
 		return err
 	}
 	known, err := e.awaitTokenChange(h, t.ID, false)
-	if err != nil { // the token was never shown, so it is harmless even if the log has it
+	// The token was never shown to anyone, so it is harmless even if the log recorded it.
+	if err != nil {
 		_, undone := h.DequeueToken(wire.TokenChange{Token: t, UserID: u.Identity()})
 		return errors.Join(err, undone)
 	}
@@ -95,8 +96,9 @@ func (o *tokenOwner) arguments() string {
 	return shellWord(o.Name)
 }
 
-// awaitTokenChange makes the running node load a queued change, and returns the node's refusal. It
-// reports false if no node is running. An error in another file does not affect the change.
+// awaitTokenChange makes the running node load a queued token change, and returns an error if the
+// node refuses the change. known is false if no node is running. An error in another configuration
+// file does not affect the change.
 func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool, err error) {
 	before, _ := connect.Node(h) // results from earlier reloads belong to earlier commands
 	result := func(node nodefile.Info) *nodefile.TokenResult {
@@ -180,8 +182,8 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 	return nil
 }
 
-// tokensOf returns a user's tokens, including the queued ones. For a running node, these are the
-// tokens at its last reload.
+// tokensOf returns a user's tokens, including those that are queued to be added. If a node is
+// running, the result reflects its last reload.
 func (e *env) tokensOf(h *home.Home, who events.Actor) ([]events.Token, error) {
 	node, err := connect.Node(h)
 	tokens := node.Tokens

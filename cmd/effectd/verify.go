@@ -53,7 +53,7 @@ func (c *verifyCmd) Run(e *env) error {
 		}
 		report.First = &audit.Finding{Code: code, Position: events.Position{Seq: distrust.Seq}, Message: distrust.Reason}
 	}
-	e.show(report, func(p *page) { reportPage(p, &report) })
+	e.show(report, func(p *page) { printAuditReport(p, &report) })
 	if report.First != nil && report.Before > 0 {
 		_, _ = fmt.Fprintf(e.err, "The log was compared with the previously verified state in %s, and the counts include "+
 			"that state. To check an older export or another ledger separately, use --head FILE without --verified.\n", c.Verified)
@@ -122,8 +122,8 @@ func (c *verifyCmd) openEntries(e *env) (*logsource.Entries, error) {
 	return logsource.FromFile(segments), nil
 }
 
-// reportPage shows the checked rules and the first violation.
-func reportPage(p *page, r *audit.Report) {
+// printAuditReport shows the checked rules and the first violation.
+func printAuditReport(p *page, r *audit.Report) {
 	p.row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {
 		p.row(rule.Title(), number(rule.Checked), describeRule(rule))

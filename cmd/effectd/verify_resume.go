@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// resumeDirInCache returns the user's cache directory for a ledger, or "" if there is none. Using a
-// directory next to the signed head would be unsafe, because the owner under audit could have
-// supplied both.
+// resumeDirInCache returns the directory in the user's cache that stores verification progress for
+// a ledger, or "" if there is no cache. Storing the progress next to the signed head would be
+// unsafe, because the owner of the audited ledger could have supplied both files.
 func resumeDirInCache(e *env, ledger events.LedgerID) string {
 	cache, err := e.cacheDir()
 	dir := filepath.Join(cache, "effectd", "verified-"+url.PathEscape(string(ledger)))

@@ -20,7 +20,7 @@ type signedFlags struct {
 // latestHead is the value of --head that selects the last head that the ledger published.
 const latestHead = "latest"
 
-func passportReport(out *page, p *wire.Passport, r *audit.Report) {
+func printPassportReport(out *page, p *wire.Passport, r *audit.Report) {
 	out.row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {
 		if rule.Checked > 0 {
@@ -58,7 +58,7 @@ func (c *verifyCmd) checkPassport(e *env, file string) error {
 	if err != nil {
 		return err
 	}
-	e.show(report, func(out *page) { passportReport(out, passport, &report) })
+	e.show(report, func(out *page) { printPassportReport(out, passport, &report) })
 	if report.First != nil {
 		return exitRefused
 	}

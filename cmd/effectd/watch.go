@@ -70,7 +70,7 @@ func (c *watchCmd) Run(e *env) error {
 
 func (c *watchCmd) first(e *env, log eventlog.Log, from replay.Point) (uint64, error) {
 	if c.From != "" {
-		return firstAt(e.ctx, log, from)
+		return firstEntryAt(e.ctx, log, from)
 	}
 	last, err := log.Last(e.ctx)
 	return last + 1, err

@@ -147,12 +147,12 @@ func (b *bench) realRound(ctx context.Context, n int, t *tally) error {
 		if err != nil {
 			return err
 		}
-		return errors.Join(b.realLoads(ctx, r, n, t), r.close(ctx))
+		return errors.Join(b.runRealLoads(ctx, r, n, t), r.close(ctx))
 	})
 }
 
-// realLoads measures effects until settlement, and then only until admission.
-func (b *bench) realLoads(ctx context.Context, r *ledgerPipeline, n int, t *tally) error {
+// runRealLoads measures effects until settlement, and then only until admission.
+func (b *bench) runRealLoads(ctx context.Context, r *ledgerPipeline, n int, t *tally) error {
 	served, err := b.settle(ctx, r, n, t)
 	if err != nil {
 		return err

@@ -32,13 +32,14 @@ type ControlsRun struct {
 // defaultControlsEffects is the default number of effects in each ledger.
 const defaultControlsEffects = 20_000
 
-// invoiceContract is [contract] with the exposed field invoice.
+// invoiceContract is [contract] with an additional exposed field, "invoice".
 var invoiceContract = strings.NewReplacer("memo: {type: string}", "invoice: {type: string}",
 	"exposes: [account, amount]", "exposes: [account, amount, invoice]").Replace(contract)
 
-// RunControls grows two ledgers to o.Effects effects, each in a child process. Both receive the
-// same requests, in which every invoice and every account is new. One ledger has the invoice as its
-// business key, and a limit for each account. The ledgers take turns, a tenth at a time.
+// RunControls grows two ledgers to o.Effects effects, each in a child process. Both ledgers receive
+// the same requests, each with a new invoice and a new account. Only one of the ledgers uses the
+// invoice as a business key and limits each account. The ledgers take turns, each growing by one
+// tenth at a time.
 func RunControls(ctx context.Context, o GrowthOptions) (result Controls, err error) {
 	o.Effects, o.InFlight = cmp.Or(o.Effects, defaultControlsEffects), cmp.Or(o.InFlight, defaultGrowthInFlight)
 	if err := o.validate(); err != nil {
@@ -65,7 +66,8 @@ func compareControls(ctx context.Context, with, without *growthRun) (out Control
 		if err := g.open(ctx); err != nil {
 			return out, err
 		}
-		if _, err := g.settleBy(ctx, 1, "first", 1); err != nil { // for checkControls
+		// checkControls later repeats this first effect.
+		if _, err := g.settleWithWorkers(ctx, 1, "first", 1); err != nil {
 			return out, err
 		}
 	}
@@ -73,7 +75,8 @@ func compareControls(ctx context.Context, with, without *growthRun) (out Control
 	for n := range tenths {
 		with.Progress(fmt.Sprintf("%d effects", with.Effects/tenths*(n+1)), n, tenths)
 		for turn := range runs {
-			i := (n + turn) % len(runs) // A B B A, so that a steady drift cancels out
+			// Use the order A B B A, so that a steady drift in machine speed cancels out.
+			i := (n + turn) % len(runs)
 			s, err := runs[i].settle(ctx, fmt.Sprint("tenth-", n), with.Effects/tenths)
 			if err != nil {
 				return out, err
@@ -91,8 +94,8 @@ func compareControls(ctx context.Context, with, without *growthRun) (out Control
 	return out, with.checkControls(ctx)
 }
 
-// checkControls verifies that the ledger still enforces the key and the limit of its first effect,
-// whose records it has long evicted in a large run.
+// checkControls verifies that the ledger still enforces the business key and the limit of its first
+// effect. In a large run, the records of that effect were evicted from memory long before.
 func (g *growthRun) checkControls(ctx context.Context) error {
 	clients, err := g.dial()
 	if err != nil {

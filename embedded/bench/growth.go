@@ -146,8 +146,8 @@ func (g *growthRun) run(ctx context.Context) (out Growth, err error) {
 	return out, err
 }
 
-// fresh measures the first effects of a new ledger.
-func (g *growthRun) fresh(ctx context.Context, sum *sample) error {
+// measureFreshLedger measures the first effects of a new ledger.
+func (g *growthRun) measureFreshLedger(ctx context.Context, sum *sample) error {
 	other := growthRun{GrowthOptions: g.GrowthOptions, data: g.data + "-fresh"}
 	err := other.open(ctx)
 	if err == nil {
@@ -203,21 +203,21 @@ func (g *growthRun) start(ctx context.Context) (err error) {
 
 // settle submits the given number of effects and verifies that each was sent once.
 func (g *growthRun) settle(ctx context.Context, name string, effects int) (sample, error) {
-	return g.settleBy(ctx, g.InFlight, name, effects)
+	return g.settleWithWorkers(ctx, g.InFlight, name, effects)
 }
 
 func (g *growthRun) dial() ([]*client.Client, error) {
 	return dialProducers(g.node.Ready.NATSURL, filepath.Join(g.data, "keys", string(producer)+".nk"))
 }
 
-// settleBy is like settle, with the given number of workers.
-func (g *growthRun) settleBy(ctx context.Context, workers int, name string, effects int) (sample, error) {
+// settleWithWorkers is like settle, with the given number of workers.
+func (g *growthRun) settleWithWorkers(ctx context.Context, workers int, name string, effects int) (sample, error) {
 	clients, err := g.dial()
 	if err != nil {
 		return sample{}, err
 	}
 	defer closeAll(clients)
-	s, err := load{clients: clients, inFlight: workers, wait: wire.WaitTerminal, name: name, distinct: g.distinct}.all(ctx, effects)
+	s, err := load{clients: clients, inFlight: workers, wait: wire.WaitTerminal, name: name, distinct: g.distinct}.runFixedCount(ctx, effects)
 	g.settled += effects
 	if sends := g.sends.Load(); err == nil && sends != int64(g.settled) {
 		err = fmt.Errorf("%d effects were sent %d times", g.settled, sends)
@@ -233,7 +233,7 @@ func (g *growthRun) grow(ctx context.Context, n int, fresh *sample) (t Tenth, er
 		turn := left
 		if n == tenths-1 {
 			turn = min(left, 2*freshEffects)
-			if err := g.fresh(ctx, fresh); err != nil {
+			if err := g.measureFreshLedger(ctx, fresh); err != nil {
 				return t, err
 			}
 		}
@@ -252,10 +252,11 @@ func (g *growthRun) grow(ctx context.Context, n int, fresh *sample) (t Tenth, er
 	return t, err
 }
 
-// restart measures the startup of the NATS server and of the node after a kill, and then verify.
+// restart measures how long the NATS server and the node take to start after a kill, and how long
+// the `verify` command takes.
 func (g *growthRun) restart(ctx context.Context, out *Growth) error {
 	for range 2 { // the first start warms the page cache, to match the node's conditions
-		if err := g.bareStart(ctx, out); err != nil {
+		if err := g.measureBareStart(ctx, out); err != nil {
 			return err
 		}
 	}
@@ -273,9 +274,9 @@ func (g *growthRun) restart(ctx context.Context, out *Growth) error {
 	return nil
 }
 
-// bareStart starts only the NATS server, and afterwards restores the store's index files. Otherwise
-// the server's clean shutdown would let the next start skip most of the crash recovery.
-func (g *growthRun) bareStart(ctx context.Context, out *Growth) error {
+// measureBareStart starts only the NATS server, and afterwards restores the store's index files.
+// Otherwise the server's clean shutdown would let the next start skip most of the crash recovery.
+func (g *growthRun) measureBareStart(ctx context.Context, out *Growth) error {
 	store := filepath.Join(g.data, "nats")
 	before, err := readIndexFiles(store)
 	if err != nil {

@@ -42,31 +42,32 @@ func (s *sample) add(o sample) {
 	s.latencies = append(s.latencies, o.latencies...)
 }
 
-// drive runs the load. If a busy machine completes no request in the window, it retries with a
-// longer window.
+// drive runs the load. If no request completes within the measurement window, as can happen on a
+// busy machine, drive retries with a longer window.
 func (l load) drive(ctx context.Context) (sample, error) {
-	total, err := l.once(ctx)
+	total, err := l.runOnce(ctx)
 	for err == nil && total.within == 0 {
 		l.name, l.warmUp, l.measured = l.name+"-again", 0, max(2*l.measured, time.Millisecond)
 		var more sample
-		more, err = l.once(ctx)
+		more, err = l.runOnce(ctx)
 		total.add(more)
 	}
 	return total, err
 }
 
-// all runs the load for a fixed number of requests, with no time limit.
-func (l load) all(ctx context.Context, requests int) (sample, error) {
+// runFixedCount runs the load for a fixed number of requests, with no time limit.
+func (l load) runFixedCount(ctx context.Context, requests int) (sample, error) {
 	l.measured, l.left = 1000*time.Hour, new(atomic.Int64)
 	l.left.Store(int64(requests))
 	began := time.Now()
-	s, err := l.once(ctx)
+	s, err := l.runOnce(ctx)
 	s.elapsed = time.Since(began)
 	return s, err
 }
 
-// once runs the load and waits for all requests to finish. It stops at the first unexpected reply.
-func (l load) once(ctx context.Context) (sample, error) {
+// runOnce runs the load and waits for all requests to finish. It stops at the first unexpected
+// reply.
+func (l load) runOnce(ctx context.Context) (sample, error) {
 	begin := time.Now().Add(l.warmUp)
 	end := begin.Add(l.measured)
 	var mu sync.Mutex

@@ -42,7 +42,7 @@ type ledgerPipeline struct {
 	service   *service
 	web       *webService        // if set, the real HTTP adapter sends to it
 	api       string             // if set, the address of the HTTP API
-	limits    []events.TaskLimit // of the task
+	limits    []events.TaskLimit // the task's limits
 	operator  *client.Client
 	producers []*client.Client
 	without   embedded.Options // only NoFeed and NoMetrics are used

@@ -102,9 +102,9 @@ func entryTypes(words [][]byte, body []byte) (types []events.Type) {
 	return types
 }
 
-// A replyPipe forwards traffic from the server to the node. After a trapped entry has been
-// published, it buffers all traffic, and reaches the boundary once the buffer contains the log's
-// acknowledgement.
+// A replyPipe forwards traffic from the server to the node. After the node has published a trapped
+// entry, the pipe buffers all traffic instead. The boundary is reached when the buffer contains the
+// log's acknowledgement.
 type replyPipe struct {
 	trap     *trap
 	mu       sync.Mutex

@@ -81,7 +81,8 @@ type Report struct {
 	Format    string               `json:"format"`
 	Version   string               `json:"version"` // effectd version
 	Operation events.OperationName `json:"operation"`
-	// of the original contract, before rewriting
+	// ContractDigest is the digest of the original contract, before it was rewritten to use the
+	// gateway.
 	ContractDigest events.Digest  `json:"contract_digest"`
 	Service        string         `json:"service"` // origin, or "built in"
 	BeganAt        events.Instant `json:"began_at"`

@@ -53,7 +53,7 @@ func (w *harness) try(ctx context.Context, t trial, n int) (Tried, error) {
 		w.gateway.dropNextResponse()
 	}
 	x, err := w.driveEffect(trialCtx, t, request, &tried)
-	w.trap.release() // release any late arrival
+	w.trap.release() // Release any goroutine that reached the boundary late.
 	switch {
 	case ctx.Err() != nil:
 		return tried, context.Cause(ctx)
@@ -90,7 +90,7 @@ func (w *harness) driveEffect(ctx context.Context, t trial, request wire.Prepare
 	return x, err
 }
 
-// submit submits the effect and returns it once it makes no more progress on its own.
+// submit submits the effect and waits until it cannot progress without intervention.
 func (f *injector) submit(ctx context.Context, request wire.PrepareRequest) (x wire.Effect, err error) {
 	if err = f.retry(ctx, func(ctx context.Context) (err error) {
 		x, err = f.producer.Prepare(ctx, request)

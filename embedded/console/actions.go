@@ -21,7 +21,7 @@ type action struct {
 	Verb        wire.Verb
 	NeedsReason bool // the action requires a reason
 	Description string
-	guarantee   string // what the effect's contract must support, if anything
+	guarantee   string // the guarantee that the effect's contract must have, if any
 	Confirms    bool   // the user confirms the action even for a single effect
 	request     func(events.EffectID, url.Values) any
 	appliesTo   func(*wire.Effect) bool
@@ -65,7 +65,8 @@ func parseEvidence(form url.Values) events.Raw {
 	return events.CanonicalOf(map[string]string{"source": strings.TrimSpace(form.Get("source")), "reference": strings.TrimSpace(form.Get("reference")), "who": form.Get("who")})
 }
 
-// findAction returns the named action, or nil if it does not exist or the user's role lacks it.
+// findAction returns the named action, or nil if the action does not exist or the user's role may
+// not use it.
 func (v *visit) findAction(name string) *action {
 	i := slices.IndexFunc(actions, func(d action) bool { return d.Name == name && v.may(d.Verb) })
 	if i < 0 {
@@ -77,8 +78,8 @@ func (v *visit) findAction(name string) *action {
 // Actions returns the actions that the user may apply to effects in the same state as x.
 func (p *page) Actions(x *wire.Effect) (all []action) {
 	for _, d := range actions {
-		// a list has effects of several operations, so its actions are checked when they are
-		// confirmed
+		// A list can contain effects of several operations, so contract support for a bulk action
+		// is checked later, on the confirmation page.
 		if d.Name != "settle" && p.May(d.Verb) && d.appliesTo(x) && (x.Operation == "" || p.isSupported(&d, x)) {
 			all = append(all, d)
 		}
@@ -95,7 +96,7 @@ func (v *visit) isSupported(d *action, x *wire.Effect) bool {
 const (
 	maxBulkEffects  = 500
 	bulkConcurrency = 8
-	bulkTimeout     = time.Minute // no new request starts after this
+	bulkTimeout     = time.Minute // no new request starts after this duration
 )
 
 // actPage is the confirmation page of an action.
@@ -108,8 +109,8 @@ type actPage struct {
 	Unsupported int // selected effects whose contract does not allow the action
 }
 
-// act applies an action. It asks for confirmation first if the action is for several effects, or
-// can make an effect happen.
+// act applies an action. It first asks for confirmation if the action applies to several effects,
+// or if it can cause an effect to be sent.
 func (v *visit) act() {
 	form := v.r.PostForm
 	d := v.findAction(form.Get("do"))
@@ -166,7 +167,8 @@ func (v *visit) loadSelection(p *actPage) *wire.Error {
 			p.Items = append(p.Items, x)
 		}
 	}
-	// so that repeating the action reaches the remaining effects, even if the first stay unknown
+	// Process the least recently updated effects first, so that repeating the action reaches the
+	// remaining effects even if the earlier ones stay unknown.
 	slices.SortStableFunc(p.Items, func(a, b *wire.Effect) int { return cmp.Compare(a.UpdatedAt, b.UpdatedAt) })
 	p.Remaining = max(0, len(p.Items)-maxBulkEffects)
 	p.Items = p.Items[:len(p.Items)-p.Remaining]

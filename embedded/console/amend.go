@@ -23,7 +23,7 @@ type amendPage struct {
 	units   words.Units
 }
 
-// In returns what an amount of a unit is entered in: a currency code, or the unit's name.
+// In returns the label for an amount's input field, which is a currency code or the unit's name.
 func (p amendPage) In(unit events.Unit) string {
 	if c, known := p.units.Currency(unit); known {
 		return c.Code
@@ -81,7 +81,8 @@ func (v *visit) amend() {
 
 // submitAmendment sends the changes that the posted form makes to t.
 func (v *visit) submitAmendment(t *wire.Task) *wire.Error {
-	// The form identifies limits by position, so it has no meaning for another revision.
+	// The form identifies limits by position, so it is valid only for the task revision that it was
+	// rendered from.
 	if v.r.PostForm.Get("revision") != words.Number(t.Revision) {
 		return wire.NewError(wire.RevisionMismatch, "the task was amended after you opened this form, so nothing was changed; "+
 			"the form now shows the current values")
@@ -102,8 +103,9 @@ func (v *visit) submitAmendment(t *wire.Task) *wire.Error {
 	return nil
 }
 
-// parseAmendment returns a request with only the values that differ from t. The form shows the
-// expiry in whole minutes, so sending an unchanged one would shorten the task.
+// parseAmendment returns a request that contains only the form values that differ from t. The form
+// shows the expiry in whole minutes, so resending an unchanged expiry would make the task expire
+// earlier.
 func parseAmendment(t *wire.Task, form url.Values, units words.Units) (r wire.TaskAmendRequest, refusal *wire.Error) {
 	r = wire.TaskAmendRequest{TaskID: t.TaskID, Revision: t.Revision, Budgets: events.Amounts{}, Exposure: events.Amounts{}}
 	before := amendForm(t, units)

@@ -13,13 +13,15 @@ import (
 // An approval is an effect that awaits approval.
 type approval struct {
 	*wire.Effect
-	// The remaining fields are set only for approvers. An approver may sign an effect that the
-	// policy does not let them observe, so their pages show only data that Pending has too.
+	// The remaining fields are set only for approvers. An approver may be allowed to sign an effect
+	// without being allowed to observe it, so an approver's pages show only the data that Pending
+	// contains.
 	Pending         *wire.Pending
 	Fields          []row
 	DuplicateFields []row        // the fields of Pending.Duplicate
 	Denied          *wire.Effect // an earlier denial of the same payload
-	Shortfall       string       // why the effect would not be admitted; see [visit.forecast]
+	// why the effect would not be admitted; see [visit.forecastShortfalls]
+	Shortfall string
 }
 
 // PolicyReason returns the reason why an approval is needed, without the parts about duplicates and
@@ -34,7 +36,7 @@ func (a *approval) PolicyReason() string {
 
 // An inbox is one page of the effects that await approval, oldest first.
 type inbox struct {
-	Count  int // on all pages, like Total
+	Count  int // Count and Total cover all pages
 	Total  events.Amounts
 	Items  []*approval
 	Before int // effects on earlier pages
@@ -82,7 +84,7 @@ func (v *visit) inbox(after events.EffectID, limit int) (b inbox) {
 			b.Before++
 		}
 	}
-	if b.Before == b.Count { // the later effects have been decided
+	if b.Before == b.Count { // All effects after the cursor have been decided.
 		b.Before = 0
 	}
 	b.Items = all[b.Before:min(b.Count, b.Before+limit)]
@@ -95,7 +97,7 @@ func (v *visit) approvals() {
 	if v.isApprover() {
 		v.describe(body.Items)
 		for _, a := range body.Items {
-			v.forecast([]*approval{a})
+			v.forecastShortfalls([]*approval{a})
 		}
 	}
 	v.show("approvals", page{Title: "Approvals", Here: "/approvals", Live: true, Body: body})
@@ -119,7 +121,8 @@ func (v *visit) describe(all []*approval) {
 	r := wire.ListRequest{State: string(wire.StateRefused)}
 	r.Reason = events.ReasonApprovalDenied
 	newest := map[string]*wire.Effect{}
-	denied, _ := v.latest(r, maxDenials) // a user who cannot list denials decides without them
+	// The error is ignored, because a user who may not list denials can still decide.
+	denied, _ := v.latestEffects(r, maxDenials)
 	for _, x := range denied {
 		if key := payload(x.EffectID); key != "" && newest[key] == nil {
 			newest[key] = x
@@ -143,7 +146,7 @@ func (v *visit) nextApproval() *nextLink {
 	return &nextLink{EffectID: b.Items[0].EffectID, Waiting: b.Count}
 }
 
-// A nextLink leads from a decision to the next one.
+// A nextLink links from the result of one decision to the next pending approval.
 type nextLink struct {
 	EffectID events.EffectID
 	Waiting  int

@@ -26,7 +26,7 @@ func (b budget) SpentPercent() int64 { return percent(b.Spent, b.Max) }
 // Left returns the amount that is neither spent nor reserved. An overrun makes it negative.
 func (b budget) Left() int64 { return b.Max - b.Spent - b.Reserved }
 
-// IsCapped reports whether an ancestor has less left than the task itself.
+// IsCapped reports whether an ancestor task has less remaining budget than the task itself.
 func (b budget) IsCapped() bool { return b.Available < b.Left() }
 
 func percent(part, of int64) int64 {
@@ -44,7 +44,7 @@ func budgetsOf(t *wire.Task) (all []budget) {
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
 		all = append(all, budget{t.TaskID, u, t.Budgets[u]})
 	}
-	slices.SortStableFunc(all, func(a, b budget) int { return trueFirst(a.Unit != countOfEffects, b.Unit != countOfEffects) })
+	slices.SortStableFunc(all, func(a, b budget) int { return compareTrueFirst(a.Unit != countOfEffects, b.Unit != countOfEffects) })
 	return all
 }
 

@@ -45,7 +45,8 @@ func (v *visit) effect() {
 	if v.isApprover() {
 		pending = v.state().Pending(v.caller(), v.state().Effect(id), v.now())
 	}
-	// Notifications link here, and an approver who follows one wants to decide.
+	// Notifications link to this page. An approver who follows such a link wants to decide, so go
+	// directly to the signing page.
 	if pending != nil && !pending.Signed && len(v.passkeys()) > 0 && !v.r.URL.Query().Has("history") && !isRefresh(v.r) {
 		v.redirect("/approvals/sign?effect=" + url.QueryEscape(string(id)))
 		return
@@ -75,7 +76,7 @@ func (p effectPage) Payload() events.Raw {
 	return p.Request.Payload
 }
 
-// The guarantees that actions need.
+// These are the contract guarantees that some actions require.
 const (
 	supportsQuery    = "query"
 	supportsResubmit = "resubmit_same_key"
@@ -139,7 +140,7 @@ func (p *effectPage) add(item wire.HistoryItem, ev *events.Event) {
 		s.Kind = "unknown"
 	case events.Refused, events.Contradicted, events.AdmissionRefused:
 		s.Kind = "bad"
-	default: // the effect's view already has the rest
+	default: // The effect's view already contains the data of the other events.
 	}
 	p.Steps = append(p.Steps, s)
 }

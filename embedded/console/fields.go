@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A row is one labelled value of a JSON document. Its strings are legible, and never truncated.
+// A row is one labeled value of a JSON document. Its strings are escaped for display, and are never
+// truncated.
 type row struct {
 	Label  string // the path to the value, such as items[0].sku
 	Value  string
@@ -19,9 +20,10 @@ type row struct {
 	Amount string // the value in its currency, if the contract says that it is an amount
 }
 
-// maxLabel is the length of a label at which a value stays JSON instead of being split into more
-// rows. Every row repeats its parents' labels, so long keys would otherwise multiply the page size.
-const maxLabel = 60
+// maxLabelLength is the label length beyond which a nested value is shown as JSON instead of being
+// split into more rows. Every row repeats its parents' labels, so long keys would otherwise
+// multiply the page size.
+const maxLabelLength = 60
 
 // rowsOf flattens a JSON document into rows, in document order.
 func rowsOf(document events.Raw) []row {
@@ -42,7 +44,7 @@ func appendRows(rows []row, dec *jsontext.Decoder, path string) ([]row, error) {
 	if path == "" {
 		label = "value"
 	}
-	if kind != '{' && kind != '[' || len(path) >= maxLabel {
+	if kind != '{' && kind != '[' || len(path) >= maxLabelLength {
 		value, err := dec.ReadValue()
 		if kind == '"' && len(value) > len(`""`) {
 			text, err := jsontext.AppendUnquote(nil, value)
@@ -75,7 +77,8 @@ func appendRows(rows []row, dec *jsontext.Decoder, path string) ([]row, error) {
 	return rows, err
 }
 
-// memberPath returns the path of an object's member. It quotes a key that could pass for a path.
+// memberPath returns the path of an object's member. It quotes a key that could be mistaken for a
+// path.
 func memberPath(parent, key string) string {
 	if key == "" || bytes.ContainsAny([]byte(key), `.["`) {
 		key = strconv.Quote(key)

@@ -31,11 +31,11 @@ func (v *visit) findEffect(text string) events.EffectID {
 // Limits of a search.
 const (
 	searchResults = 50
-	searchPages   = 10 // each scans 10,000 effects
+	searchPages   = 10 // each page scans 10,000 effects
 )
 
-// search is like [visit.list]. If r has a search text, it continues past short pages, because the
-// effect that somebody looks for is often old.
+// search is like [visit.list], but if r has a search text, it keeps reading after a page with few
+// matches, because the wanted effect is often old.
 func (v *visit) search(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
 	var found []*wire.Effect
 	for n := 1; ; n++ {
@@ -68,7 +68,7 @@ func (v *visit) proof() {
 		for _, item := range page.Items {
 			switch {
 			case !slices.ContainsFunc(proof.Events, func(i wire.Included) bool { return i.Position == item.Position }):
-				// newer than the signed head
+				// The event is newer than the signed head.
 			case item.Redacted:
 				refusal = wire.NewError(wire.Forbidden, "cannot export the proof: you may not read payloads, and redacted "+
 					"events cannot be verified; ask an operator or the producer to export the effect")

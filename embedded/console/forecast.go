@@ -8,17 +8,18 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A counter identifies a budget, or the use of a limit.
+// A counter identifies a budget or a limit whose usage the forecast tracks.
 type counter struct {
 	task    events.TaskID
 	limit   events.TaskLimit // only Unit is set for a budget
 	subject string           // the resource or principal of a limit that counts them separately
 }
 
-// forecast sets the Shortfall of each effect that would not be admitted if all were approved now,
-// in order. Effects of different tasks can compete for the budget of a common ancestor. The result
-// is only a warning, because other effects can reserve or release budget at any time.
-func (v *visit) forecast(all []*approval) {
+// forecastShortfalls simulates approving all the effects now, in order, and sets Shortfall on each
+// effect that would not be admitted. Effects of different tasks can compete for the budget of a
+// common ancestor. The result is only a warning, because other effects can reserve or release
+// budget at any time.
+func (v *visit) forecastShortfalls(all []*approval) {
 	taken, keys := map[counter]int64{}, map[string]bool{}
 	for _, a := range all {
 		key := string(a.Operation) + " " + a.Pending.BusinessKey
@@ -31,21 +32,22 @@ func (v *visit) forecast(all []*approval) {
 			continue
 		}
 		var after map[counter]int64
-		if after, a.Shortfall = v.reserve(a, taken); a.Shortfall == "" && v.admitsAtOnce(a) {
+		if after, a.Shortfall = v.reserve(a, taken); a.Shortfall == "" && v.isAdmittedOnApproval(a) {
 			maps.Copy(taken, after)
 			keys[key] = true
 		}
 	}
 }
 
-// admitsAtOnce reports whether one more approval makes the ledger try to admit an effect.
-func (v *visit) admitsAtOnce(a *approval) bool {
+// isAdmittedOnApproval reports whether one more approval makes the ledger try to admit an effect.
+func (v *visit) isAdmittedOnApproval(a *approval) bool {
 	e := v.state().Effect(a.EffectID)
 	return e != nil && e.Prepared.OnPermit == events.OnPermitAdmit && len(a.Pending.Approvals)+1 >= a.Pending.Needed
 }
 
-// reserve returns the new values of the counters in taken that admitting an effect would change, or
-// else the reason why it would not be admitted.
+// reserve simulates the admission of an effect, given the amounts in `taken` that earlier effects
+// have used. It returns the new values of the affected counters, or the reason why the effect would
+// not be admitted.
 func (v *visit) reserve(a *approval, taken map[counter]int64) (after map[counter]int64, shortfall string) {
 	after = map[counter]int64{}
 	add := func(c counter, n int64) int64 {

@@ -49,7 +49,7 @@ var templateFuncs = template.FuncMap{
 	"used":   limitPercent,
 	"scope":  scopeParam,
 	"actor":  actorLabel,
-	"words":  spaced,
+	"words":  underscoresToSpaces,
 }
 
 // amountFuncs returns the template functions that format amounts.
@@ -60,14 +60,15 @@ func amountFuncs(units words.Units) template.FuncMap {
 	}
 }
 
-// plain returns a string of any type with the characters escaped that could alter its display.
+// plain converts a value to a string, and escapes any characters that could alter how it is
+// displayed.
 func plain(s any) string { return policy.Legible(fmt.Sprint(s)) }
 
-// spaced returns an identifier with spaces instead of underscores.
-func spaced(s any) string { return strings.ReplaceAll(fmt.Sprint(s), "_", " ") }
+// underscoresToSpaces returns an identifier with spaces instead of underscores.
+func underscoresToSpaces(s any) string { return strings.ReplaceAll(fmt.Sprint(s), "_", " ") }
 
-// staticTag is the ETag of the static files.
-var staticTag = func() string {
+// staticETag is the ETag of the static files.
+var staticETag = func() string {
 	sum := sha256.New()
 	_ = fs.WalkDir(staticFiles, ".", func(path string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {

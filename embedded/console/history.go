@@ -50,8 +50,9 @@ func (m *moment) Position() events.Position { return m.then.Position() }
 // Limits on past states. Each moment is a complete ledger state with its own temporary store.
 const (
 	maxMoments = 2
-	momentIdle = 10 * time.Minute // an unused moment is evicted after this
-	// lifetime of a moment that new entries may change; long enough for a waiting client
+	momentIdle = 10 * time.Minute // an unused moment is evicted after this duration
+	// provisionalTTL is how long a moment is cached if new entries could still change it. It is
+	// long enough for a waiting client to fetch the result.
 	provisionalTTL    = 10 * time.Second
 	progressPageDelay = 300 * time.Millisecond
 )
@@ -68,8 +69,8 @@ type history struct {
 	cache []*moment // least recently used first
 }
 
-// moment returns the cached moment for at, or creates one and initializes it with begin. The moment
-// may not be ready yet.
+// moment returns the cached moment for the given point, or creates one and initializes it with
+// initMoment. The moment may not be ready yet.
 func (h *history) moment(at string, initMoment func(*moment)) *moment {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -192,7 +193,7 @@ func (v *visit) loadPast() bool {
 		return true
 	}
 	if !v.readsLog() {
-		v.refuse(logForbidden())
+		v.refuse(logForbiddenError())
 		return false
 	}
 	point, exact, err := parsePoint(at, v.node.Now())

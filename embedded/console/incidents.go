@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An incident contains everything that is wrong with one operation.
+// An incident groups the current problems of one operation.
 type incident struct {
 	Operation events.OperationName
 	Failing   *monitor.Failure // set if the latest sends have all failed
@@ -32,7 +32,8 @@ type cause struct {
 	Reason events.Reason
 	Status int64 // 0 if there was no response
 	Latest *wire.Effect
-	// kept for Latest; nil if there is none, or the user may not read it
+	// Response is the stored response of the effect in Latest. It is nil if no response was stored,
+	// or if the user may not read it.
 	Response      *wire.Response
 	Queryable     int
 	Resubmittable int
@@ -56,7 +57,7 @@ func statusOf(x *wire.Effect) int64 {
 	return x.Unknown.Evidence.Status
 }
 
-// maxResponses limits the kept responses that one page reads.
+// maxResponses limits the number of stored responses that are read to render one page.
 const maxResponses = 20
 
 // incidents returns the operations that need attention, and the total of their unknown effects.
@@ -72,7 +73,7 @@ func (v *visit) incidents(failing []monitor.Failure) (all []*incident, unknown g
 	for _, f := range failing {
 		of(f.Operation).Failing = &f
 	}
-	for _, h := range v.stalled() {
+	for _, h := range v.stalledOperations() {
 		i := of(h.Operation)
 		i.Stalled = append(i.Stalled, h)
 	}
@@ -81,7 +82,7 @@ func (v *visit) incidents(failing []monitor.Failure) (all []*incident, unknown g
 		of(x.Operation).add(x, v.supports(x))
 	})
 	all = slices.SortedFunc(maps.Values(byName), func(a, b *incident) int {
-		return cmp.Or(trueFirst(a.IsOngoing(), b.IsOngoing()), b.Unknown.Count-a.Unknown.Count, cmp.Compare(a.Operation, b.Operation))
+		return cmp.Or(compareTrueFirst(a.IsOngoing(), b.IsOngoing()), b.Unknown.Count-a.Unknown.Count, cmp.Compare(a.Operation, b.Operation))
 	})
 	reads := 0
 	for _, i := range all {
@@ -96,7 +97,7 @@ func (v *visit) incidents(failing []monitor.Failure) (all []*incident, unknown g
 	return all, unknown
 }
 
-func trueFirst(a, b bool) int {
+func compareTrueFirst(a, b bool) int {
 	switch {
 	case a == b:
 		return 0
@@ -106,7 +107,7 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// add counts an unknown effect, which must be newer than those added before.
+// add adds an unknown effect to the incident. Effects must be added from oldest to newest.
 func (i *incident) add(x *wire.Effect, supports map[string]bool) {
 	i.Unknown.add(x)
 	n := slices.IndexFunc(i.Causes, func(c *cause) bool { return c.Reason == x.Unknown.Reason && c.Status == statusOf(x) })
@@ -127,7 +128,8 @@ func (i *incident) add(x *wire.Effect, supports map[string]bool) {
 	}
 }
 
-// response returns the kept response of an effect, or nil if the user cannot read one.
+// response returns the stored response of an effect, or nil if there is none that the user may
+// read.
 func (v *visit) response(id events.EffectID) *wire.Response {
 	if v.past != nil || !v.may(wire.EffectResponse) {
 		return nil
@@ -136,9 +138,9 @@ func (v *visit) response(id events.EffectID) *wire.Response {
 	return kept
 }
 
-// stalled returns the operations whose admitted effects wait because of the service. Waiting for
-// a send slot or for the declared rate is normal, and needs no attention.
-func (v *visit) stalled() (all []wire.Held) {
+// stalledOperations returns the operations whose admitted effects wait because of the service.
+// Waiting for a send slot or for the declared rate is normal, and needs no attention.
+func (v *visit) stalledOperations() (all []wire.Held) {
 	admitted := false
 	v.state().Longest(wire.StateAdmitted, func(*aggregate.Effect, events.Instant) bool { admitted = true; return false })
 	if !admitted || v.past != nil {

@@ -29,13 +29,14 @@ const (
 type signInStatement struct {
 	V       int    `json:"v"`
 	Purpose string `json:"purpose"`
-	// host and port, so that another console cannot relay the statement
+	// Console is the console's host and port. It is signed so that another console cannot relay the
+	// statement.
 	Console   string       `json:"console"`
 	Challenge string       `json:"challenge"`
 	User      events.Actor `json:"user"`
 }
 
-const purpose = "sign in to the console"
+const signInPurpose = "sign in to the console"
 
 // link is the response to a signed signInStatement.
 type link struct {
@@ -53,7 +54,7 @@ func Link(ctx context.Context, c *http.Client, console string, user events.Actor
 	if err != nil {
 		return "", err
 	}
-	signed, err := sign(string(events.CanonicalOf(signInStatement{V: 1, Purpose: purpose, Console: at.Host, Challenge: challenge, User: user})))
+	signed, err := sign(string(events.CanonicalOf(signInStatement{V: 1, Purpose: signInPurpose, Console: at.Host, Challenge: challenge, User: user})))
 	if err != nil {
 		return "", err
 	}
@@ -105,7 +106,7 @@ func (s *Console) link(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = json.Unmarshal([]byte(signed.Statement), &statement, json.RejectUnknownMembers(true))
 	}
-	if err != nil || statement.V != 1 || statement.Purpose != purpose {
+	if err != nil || statement.V != 1 || statement.Purpose != signInPurpose {
 		http.Error(w, "invalid or unsupported sign-in request; use the same effectd version as the node", http.StatusBadRequest)
 		return
 	}

@@ -25,13 +25,15 @@ type followers struct {
 
 const (
 	minRefreshInterval = time.Second // between two refreshes of a page
-	// refresh even when idle, to update relative times and keep proxies from timing out
+	// maxRefreshInterval makes even an idle page refresh, which updates relative times and keeps
+	// proxies from timing out.
 	maxRefreshInterval = 45 * time.Second
 	cpuShare           = 0.02                 // fraction of one CPU for a few pages
 	manyPages          = 200                  // with this many pages, the CPU share is halved
 	defaultRenderCost  = 5 * time.Millisecond // render time assumed before the first measurement
-	heartbeatInterval  = 5 * time.Second      // static/live.js warns after several are missing
-	pollInterval       = 200 * time.Millisecond
+	// static/live.js shows a warning after several missed heartbeats
+	heartbeatInterval = 5 * time.Second
+	pollInterval      = 200 * time.Millisecond
 )
 
 func (f *followers) join(n int) {
@@ -100,14 +102,15 @@ func (v *visit) live() {
 	})
 	current := markOf(v.node.State(), id)
 	after, err := strconv.ParseUint(v.r.URL.Query().Get("after"), 10, 64)
-	// changed while the page was loading or disconnected (C9)
+	// Detect changes that happened while the page was loading or disconnected (C9).
 	missed := err == nil && after < current.seq
 	for last := time.Now(); missed || v.waitForChange(ctx, id, current); last, missed = time.Now(), false {
-		// the session may have ended
+		// Check the session again after waiting, because it may have ended.
 		if !wait.For(ctx, v.followers.refreshInterval()-time.Since(last)) || v.visit(v.w, v.r) == nil {
 			return
 		}
-		// taken before notifying, so the refreshed page is at least this new
+		// Take the mark before notifying the page, so that the refreshed page is at least as new as
+		// the mark.
 		current = markOf(v.node.State(), id)
 		send("data: %d\n\n", current.seq)
 	}

@@ -29,14 +29,14 @@ type logEvent struct {
 	Raw   events.Raw
 }
 
-// entriesShown is the number of entries per page.
-const entriesShown = 40
+// entriesPerPage is the number of entries per page.
+const entriesPerPage = 40
 
 // readsLog reports whether the user may read the whole log. The same rule applies over NATS.
 func (v *visit) readsLog() bool { return v.user.Role == events.RoleAuditor && v.user.ReadsLog() }
 
-// logForbidden returns the error for a user who may not read the log.
-func logForbidden() *wire.Error {
+// logForbiddenError returns the error for a user who may not read the log.
+func logForbiddenError() *wire.Error {
 	return wire.NewError(wire.Forbidden, "only auditors with log access can view the log and past states; sign in with "+
 		"effectd console --as auditor")
 }
@@ -44,7 +44,7 @@ func logForbidden() *wire.Error {
 // log serves a page of stored entries that ends at the "until" parameter.
 func (v *visit) log() {
 	if !v.readsLog() {
-		v.refuse(logForbidden())
+		v.refuse(logForbiddenError())
 		return
 	}
 	last := v.state().Seq()
@@ -53,8 +53,8 @@ func (v *visit) log() {
 		until = last
 	}
 	from := uint64(1)
-	if until > entriesShown {
-		from = until - entriesShown + 1
+	if until > entriesPerPage {
+		from = until - entriesPerPage + 1
 	}
 	body := logPage{Older: from - 1, Newest: until == last}
 	for next := from; next <= until; {
@@ -65,14 +65,14 @@ func (v *visit) log() {
 			return
 		}
 		for i := range entries {
-			body.Entries = append([]logEntry{shownEntry(&entries[i])}, body.Entries...)
+			body.Entries = append([]logEntry{newLogEntry(&entries[i])}, body.Entries...)
 			next = entries[i].Seq + 1
 		}
 	}
 	v.show("log", page{Title: "Log", Here: "/log", Live: body.Newest, Body: body})
 }
 
-func shownEntry(e *events.Stored) logEntry {
+func newLogEntry(e *events.Stored) logEntry {
 	out := logEntry{Stored: e}
 	for i := range e.Events {
 		ev := &e.Events[i]

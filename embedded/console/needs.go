@@ -30,8 +30,9 @@ func (p *needsPage) Calm() bool {
 		len(p.Health.Lacks)+len(p.Health.Warnings) == 0
 }
 
-// lapsedFor is how long the page lists an approved effect that expired unsent.
-const lapsedFor = 24 * time.Hour
+// lapsedDisplayPeriod is how long the page keeps listing an approved effect that expired without
+// being sent.
+const lapsedDisplayPeriod = 24 * time.Hour
 
 // The search for such effects reads at most lapsedPages pages of lapsedPage expired effects.
 const (
@@ -39,10 +40,11 @@ const (
 	lapsedPages = 10
 )
 
-// lapsed returns some of the latest effects that a person approved and that were never admitted.
-// The approver expects them to have happened. Effects that expired without a decision can be far more
-// numerous, so it continues until a page has no effect that expired within lapsedFor.
-func (v *visit) lapsed() (all []*wire.Effect) {
+// lapsedApprovals returns a few of the latest effects that were approved but expired before
+// admission. They are shown because the approver probably assumes that they were sent. Effects that
+// expired without a decision can be far more numerous, so the search continues until a page has no
+// effect that expired within lapsedDisplayPeriod.
+func (v *visit) lapsedApprovals() (all []*wire.Effect) {
 	r := wire.ListRequest{State: string(wire.StateRefused), Limit: lapsedPage}
 	r.Reason = events.ReasonExpired
 	for range lapsedPages {
@@ -50,7 +52,7 @@ func (v *visit) lapsed() (all []*wire.Effect) {
 		if refusal != nil {
 			break // the role cannot list effects, or the node's health reports the cause
 		}
-		recent := slices.DeleteFunc(list.Items, func(x *wire.Effect) bool { return v.now().Sub(x.ExpiresAt) >= lapsedFor })
+		recent := slices.DeleteFunc(list.Items, func(x *wire.Effect) bool { return v.now().Sub(x.ExpiresAt) >= lapsedDisplayPeriod })
 		for _, x := range recent {
 			if x.Permit != nil && x.Permit.Kind == events.AuthorizationApproval && x.LatestAttempt == "" && len(all) < maxShown {
 				all = append(all, x)
@@ -67,7 +69,7 @@ func (v *visit) lapsed() (all []*wire.Effect) {
 func (v *visit) needs() {
 	body := &needsPage{Pauses: v.pauses(), Waiting: v.inbox("", maxShown)}
 	if v.past == nil { // a past state has no health, and no index of expired effects
-		body.Health, body.Lapsed = v.health(), v.lapsed()
+		body.Health, body.Lapsed = v.health(), v.lapsedApprovals()
 	}
 	body.Incidents, body.Unknown = v.incidents(body.Health.Failing)
 	v.eachOpen(wire.StatePermitted, func(x *wire.Effect) {
@@ -80,7 +82,7 @@ func (v *visit) needs() {
 	near := v.nearLimits()
 	body.Limits, body.NearLimits = near[:min(len(near), maxShown)], len(near)
 	title := "Needs you"
-	// visible in the browser tab
+	// Put the count in the title, so that it is visible in the browser tab.
 	if n := body.Unknown.Count + body.Waiting.Count + body.Unadmitted.Count; n > 0 {
 		title = fmt.Sprintf("(%d) %s", n, title)
 	}

@@ -8,13 +8,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// eachOpen calls f for every effect in a non-terminal state that the user may see, longest-waiting
-// first. These effects are all in memory, so a figure about them is never partial (C10).
+// eachOpen calls f for every effect that is in the given non-terminal state and that the user may
+// see, longest-waiting first. All such effects are in memory, so totals computed from them are
+// always complete (C10).
 func (v *visit) eachOpen(in wire.State, f func(*wire.Effect)) {
 	s, now := v.state(), v.now()
 	s.Longest(in, func(e *aggregate.Effect, _ events.Instant) bool {
 		if v.canSee(e) {
-			if x := s.View(e, now); x.State == in { // otherwise it has expired
+			// The view's state differs if the effect has expired.
+			if x := s.View(e, now); x.State == in {
 				f(x)
 			}
 		}

@@ -21,7 +21,7 @@ type operationRow struct {
 	Failing *monitor.Failure
 	Recent  tally // the latest effects that the user may see
 	Unknown int
-	Pauses  []wire.Pause // those that cover the operation
+	Pauses  []wire.Pause // the pauses that apply to the operation
 	Total   int64        // all effects on record; 0 if the user may not read the ledger's usage
 }
 
@@ -88,7 +88,7 @@ type part struct {
 	Count       int64
 }
 
-// The number of an operation's latest effects whose outcomes a page shows.
+// These constants are the number of an operation's latest effects whose outcomes a page shows.
 const (
 	recentInList = 25
 	recentOnPage = 500
@@ -100,7 +100,7 @@ func (v *visit) operationRows() []*operationRow {
 	var all []*operationRow
 	byName := map[events.OperationName]*operationRow{}
 	for _, o := range latestVersions(s.Operations()) {
-		row := &operationRow{Operation: s.OperationView(o), Pauses: v.pausesOver(wire.PauseScope{Operation: o.Contract.Name})}
+		row := &operationRow{Operation: s.OperationView(o), Pauses: v.pausesCovering(wire.PauseScope{Operation: o.Contract.Name})}
 		all, byName[row.Name] = append(all, row), row
 	}
 	if v.past == nil {
@@ -149,7 +149,7 @@ func (v *visit) tallyRecent(rows []*operationRow) *wire.Error {
 		return nil
 	}
 	for _, row := range rows {
-		recent, refusal := v.recent(row.Name, recentInList)
+		recent, refusal := v.recentEffects(row.Name, recentInList)
 		if refusal != nil {
 			return refusal
 		}
@@ -160,13 +160,13 @@ func (v *visit) tallyRecent(rows []*operationRow) *wire.Error {
 	return nil
 }
 
-// recent returns the latest n effects of an operation. A role that cannot list effects gets none,
-// and can still see the contracts.
-func (v *visit) recent(name events.OperationName, n int) ([]*wire.Effect, *wire.Error) {
+// recentEffects returns the latest n effects of an operation. If the user's role may not list
+// effects, it returns no effects and no error, so that the user can still see the contracts.
+func (v *visit) recentEffects(name events.OperationName, n int) ([]*wire.Effect, *wire.Error) {
 	if !v.may(wire.EffectList) {
 		return nil, nil
 	}
-	return v.latest(wire.ListRequest{Operation: name}, n)
+	return v.latestEffects(wire.ListRequest{Operation: name}, n)
 }
 
 // latestVersions returns the latest version of each contract.
@@ -218,7 +218,7 @@ func (v *visit) operation() {
 	}
 	contract := v.state().Operation(name, all[i].Version).Contract
 	body := operationPage{operationRow: all[i], Text: contract.Text, MaxSends: contract.Concurrency}
-	recent, refusal := v.recent(name, recentOnPage)
+	recent, refusal := v.recentEffects(name, recentOnPage)
 	if refusal != nil {
 		v.refuse(refusal)
 		return

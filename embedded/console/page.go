@@ -71,7 +71,8 @@ func (s *Console) render(w http.ResponseWriter, status int, name string, p *page
 	}
 	body := text.Bytes()
 	if then := p.Then(); then != nil {
-		if err := then.then.State.Unread(); err != nil { // the page may be silently incomplete
+		// A record could not be read, so the page could be incomplete without showing it.
+		if err := then.then.State.Unread(); err != nil {
 			p.history.forget(then)
 			p.past = nil
 			p.refuse(wire.NewError(wire.LedgerUnavailable, "cannot show the past state because the node cannot read its temporary store ("+err.Error()+"); reload the page to replay the log again"))
@@ -208,7 +209,7 @@ func (p *page) Health() Health { return p.health() }
 // May reports whether the page shows the present and the user's role is allowed to use verb.
 func (p *page) May(verb wire.Verb) bool { return p.past == nil && p.may(verb) }
 
-// A scoped is the data for a partial template that needs the page as well as one item.
+// scoped is the data for a partial template that needs both the page and one item.
 type scoped struct {
 	*page
 	It any
@@ -252,7 +253,7 @@ func static() http.Handler {
 	files := http.FileServerFS(staticFiles)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-cache")
-		w.Header().Set("ETag", staticTag)
+		w.Header().Set("ETag", staticETag)
 		files.ServeHTTP(w, r)
 	})
 }

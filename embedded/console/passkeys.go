@@ -30,7 +30,7 @@ type registrar interface {
 	Register(ctx context.Context, secret string, p events.Passkey) error
 }
 
-const invitationInvalid = "This invitation was already used, is more than an hour old, or was created on another node. Ask the " +
+const invalidInvitationMessage = "This invitation was already used, is more than an hour old, or was created on another node. Ask the " +
 	"ledger's owner for a new one."
 
 // invitation is the data for the passkey registration page.
@@ -41,8 +41,8 @@ type invitation struct {
 	Link      string
 	Origin    string // the only origin where the passkey will work
 	Unnamed   bool   // the host is an IP address, which WebAuthn rejects
-	// Handle is hashed to the user handle. A device keeps one passkey for each host name and user
-	// handle, so the handle differs between ledgers, users and origins.
+	// Handle is the text whose hash is the WebAuthn user handle. A device stores only one passkey
+	// per host name and user handle, so Handle must differ between ledgers, users and origins.
 	Handle string
 	// Existing lists the user's passkeys for this origin, which a device must not replace.
 	Existing []string
@@ -53,7 +53,7 @@ func (s *Console) invited(w http.ResponseWriter, r *http.Request) {
 	link := r.PathValue("link")
 	who, ok := s.node.Invited(link)
 	if !ok {
-		s.signedOut(w, http.StatusGone, invitationInvalid)
+		s.signedOut(w, http.StatusGone, invalidInvitationMessage)
 		return
 	}
 	here, state := s.origin(r), s.node.State()
@@ -61,7 +61,7 @@ func (s *Console) invited(w http.ResponseWriter, r *http.Request) {
 	ledger := state.Head().LedgerID
 	s.render(w, http.StatusOK, "invited", &page{Title: "Register a passkey", Body: invitation{Invited: who, Ledger: ledger, Statement: link, Link: link,
 		Origin: here, Unnamed: net.ParseIP(hostOf(here)) != nil,
-		Handle: strings.Join([]string{string(ledger), string(who.User), user.Identity(), here}, " "), Existing: passkeysOn(here, state.Passkeys(user))}})
+		Handle: strings.Join([]string{string(ledger), string(who.User), user.Identity(), here}, " "), Existing: passkeysForOrigin(here, state.Passkeys(user))}})
 }
 
 // register stores the invited user's passkey and signs the user in.
@@ -101,7 +101,7 @@ func (s *Console) passkeyChallenge(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "too many pending sign-in requests; try again in 30 seconds", http.StatusTooManyRequests)
 		return
 	}
-	writeJSON(w, string(events.CanonicalOf(signInStatement{V: 1, Purpose: purpose, Console: r.Host, Challenge: challenge})))
+	writeJSON(w, string(events.CanonicalOf(signInStatement{V: 1, Purpose: signInPurpose, Console: r.Host, Challenge: challenge})))
 }
 
 // signInWithPasskey verifies a signed statement from passkeyChallenge and starts a session.
@@ -110,7 +110,7 @@ func (s *Console) signInWithPasskey(w http.ResponseWriter, r *http.Request) {
 	text, signed := r.PostFormValue("statement"), parseWebAuthn(r)
 	var statement signInStatement
 	err := json.Unmarshal([]byte(text), &statement, json.RejectUnknownMembers(true))
-	if err != nil || statement.V != 1 || statement.Purpose != purpose || statement.Console != r.Host || !s.sessions.consumeChallenge(statement.Challenge) {
+	if err != nil || statement.V != 1 || statement.Purpose != signInPurpose || statement.Console != r.Host || !s.sessions.consumeChallenge(statement.Challenge) {
 		s.signedOut(w, http.StatusForbidden, "The sign-in request has expired or was signed for another site. Sign in again.")
 		return
 	}
@@ -148,11 +148,11 @@ func (s *Console) hasKey(u events.User, key string) bool {
 func (p *page) Passkeys() []string { return p.passkeys() }
 
 func (v *visit) passkeys() []string {
-	return passkeysOn(v.origin(v.r), v.node.State().Passkeys(v.user))
+	return passkeysForOrigin(v.origin(v.r), v.node.State().Passkeys(v.user))
 }
 
-// passkeysOn returns the ids of the passkeys that were registered on an origin.
-func passkeysOn(origin string, all []events.Passkey) (ids []string) {
+// passkeysForOrigin returns the ids of the passkeys that were registered on an origin.
+func passkeysForOrigin(origin string, all []events.Passkey) (ids []string) {
 	for _, k := range all {
 		if k.Origin == origin {
 			ids = append(ids, k.ID)

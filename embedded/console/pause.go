@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// pausePage confirms a pause or, if its scope is paused, a resume.
+// pausePage asks the user to confirm a pause, or a resume if the scope is already paused.
 type pausePage struct {
 	Scope   wire.PauseScope
 	Choices []wire.PauseScope // set if the URL has no scope
@@ -55,8 +55,8 @@ func (v *visit) pauseOf(scope wire.PauseScope) *wire.Pause {
 	return nil
 }
 
-// pausesOver returns the pauses that cover all effects of an operation or of a task.
-func (v *visit) pausesOver(scope wire.PauseScope) []wire.Pause {
+// pausesCovering returns the pauses that cover all effects of an operation or of a task.
+func (v *visit) pausesCovering(scope wire.PauseScope) []wire.Pause {
 	covering := []wire.PauseScope{{}, scope}
 	for _, t := range v.ancestry(scope.TaskID) {
 		covering = append(covering, wire.PauseScope{TaskID: t.ID})
@@ -67,7 +67,8 @@ func (v *visit) pausesOver(scope wire.PauseScope) []wire.Pause {
 // Pauses returns the pauses that the user may see.
 func (p *page) Pauses() []wire.Pause { return p.pauses() }
 
-// CanPause reports whether the user may pause an operation or a task that has no pause of its own.
+// CanPause reports whether the user may pause an operation or a task, and that exact scope is not
+// already paused.
 func (p *page) CanPause(kind string, name any) bool {
 	scope, _ := parseScope(kind + ":" + plain(name))
 	return p.May(wire.LedgerPause) && p.pauseOf(scope) == nil

@@ -41,7 +41,7 @@ func (p policyPage) Shown() []wire.Otherwise {
 // effect.
 func (v *visit) policy() {
 	if !v.readsLog() {
-		v.refuse(logForbidden())
+		v.refuse(logForbiddenError())
 		return
 	}
 	s := v.state()

@@ -7,8 +7,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A page shows either the present or a past state. For the present, it queries the ledger as the
-// user. A past state requires log access, so the user may see the whole tenant.
+// A page shows either the present or a past state. For the present, the page queries the ledger as
+// the signed-in user. Viewing a past state requires access to the whole log, so such a page can
+// show all of the tenant's data.
 
 // state returns the ledger state that the page shows.
 func (v *visit) state() *aggregate.State {
@@ -66,10 +67,11 @@ func (v *visit) list(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error)
 	return v.past.then.List(part, events.EffectID(r.Cursor), limit), nil
 }
 
-// latest returns the newest n effects that match r, without gaps. It follows the cursor of a page
-// that ended early, but stops at a page that scanned its limit without a match, so that a rare match
-// never costs a scan of the whole ledger. A caller must label the result with its length.
-func (v *visit) latest(r wire.ListRequest, n int) (all []*wire.Effect, _ *wire.Error) {
+// latestEffects returns up to n of the newest effects that match r, without gaps. It keeps reading
+// after a page that ended early. However, it stops if a page reaches its scan limit without a
+// match, so that a rare filter never causes a scan of the whole ledger. Callers must therefore
+// display how many effects were returned.
+func (v *visit) latestEffects(r wire.ListRequest, n int) (all []*wire.Effect, _ *wire.Error) {
 	for len(all) < n {
 		r.Limit = int64(min(n-len(all), maxListPage))
 		list, refusal := v.list(r)

@@ -19,8 +19,8 @@ type actionResult struct {
 	Verdict verdict
 }
 
-// Explanation returns the result of the last query if the effect is still unknown, and otherwise the
-// verdict.
+// Explanation returns the result of the last query if the effect is still unknown. Otherwise it
+// returns the verdict's text.
 func (r actionResult) Explanation() string {
 	if n := len(r.Attempts); n > 0 && r.State == wire.StateUnknown {
 		return words.Attempt(&r.Attempts[n-1], string(r.Attempts[n-1].Result))
@@ -28,8 +28,8 @@ func (r actionResult) Explanation() string {
 	return r.Verdict.Words
 }
 
-// A verdict says in a few words what an action achieved. It never claims more than the effect's
-// state proves.
+// A verdict summarizes the result of an action in a few words. It never claims more than the
+// effect's state proves.
 type verdict struct {
 	Words  string // follows a number, as in "2 sent"
 	IsGood bool   // the effect needs no further attention
@@ -63,13 +63,14 @@ func verdictOf(verb wire.Verb, x *wire.Effect, refusal *wire.Error) verdict {
 	return verdict{b.Word, b.Kind != "bad"}
 }
 
-// notSent starts the verdict on an approved effect that was not sent. The cause follows.
-const notSent = "not sent: "
+// notSentPrefix is the prefix of the verdict for an approved effect that was not sent. The cause is
+// appended to it.
+const notSentPrefix = "not sent: "
 
 func approvalVerdict(x *wire.Effect) verdict {
 	switch b := badgeOf(x); {
 	case x.AdmitError != nil:
-		return verdict{Words: notSent + spaced(strings.TrimSuffix(string(x.AdmitError.Code), "_exceeded"))}
+		return verdict{Words: notSentPrefix + underscoresToSpaces(strings.TrimSuffix(string(x.AdmitError.Code), "_exceeded"))}
 	case x.State == wire.StatePrepared:
 		return verdict{"awaiting more approvals", true}
 	case x.State == wire.StatePermitted:
@@ -81,7 +82,7 @@ func approvalVerdict(x *wire.Effect) verdict {
 	case x.State == wire.StateUnknown:
 		return verdict{Words: "with an unknown outcome"}
 	case x.State == wire.StateRefused:
-		return verdict{Words: notSent + spaced(x.Reason)}
+		return verdict{Words: notSentPrefix + underscoresToSpaces(x.Reason)}
 	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
 		return verdict{Words: "without effect"}
 	case b.Kind == "bad":
@@ -94,7 +95,7 @@ func approvalVerdict(x *wire.Effect) verdict {
 type resultsPage struct {
 	Label   string
 	Summary string
-	Results []actionResult // those that need attention come first
+	Results []actionResult // results that need attention come first
 	Next    *nextLink
 }
 
@@ -108,24 +109,24 @@ func newResultsPage(label string, verb wire.Verb, results []actionResult) result
 			verdicts = append(verdicts, r.Verdict)
 		}
 	}
-	slices.SortStableFunc(verdicts, func(a, b verdict) int { return trueFirst(a.IsGood, b.IsGood) })
+	slices.SortStableFunc(verdicts, func(a, b verdict) int { return compareTrueFirst(a.IsGood, b.IsGood) })
 	var parts []string
 	for i, v := range verdicts {
-		if cause, is := strings.CutPrefix(v.Words, notSent); is && i > 0 && verdicts[i-1].Words == "sent" {
+		if cause, is := strings.CutPrefix(v.Words, notSentPrefix); is && i > 0 && verdicts[i-1].Words == "sent" {
 			parts = append(parts, fmt.Sprintf("%d not: %s", counts[v], cause))
 		} else {
 			parts = append(parts, fmt.Sprintf("%d %s", counts[v], v.Words))
 		}
 	}
-	slices.SortStableFunc(results, func(a, b actionResult) int { return trueFirst(!a.Verdict.IsGood, !b.Verdict.IsGood) })
+	slices.SortStableFunc(results, func(a, b actionResult) int { return compareTrueFirst(!a.Verdict.IsGood, !b.Verdict.IsGood) })
 	return resultsPage{Label: label, Summary: strings.Join(parts, ", "), Results: results}
 }
 
 // sendWait is how long the reply to an approval waits for the outcomes of its effects.
 const sendWait = 3 * time.Second
 
-// awaitSends updates the admitted effects among results once they have an outcome, or after
-// sendWait.
+// awaitSends waits up to sendWait for the admitted effects in results to reach an outcome, and then
+// updates their results.
 func (v *visit) awaitSends(results []actionResult) {
 	ctx, cancel := context.WithTimeout(v.r.Context(), sendWait)
 	defer cancel()

@@ -7,16 +7,17 @@ import (
 	"time"
 )
 
-// A user who opens a page while signed out returns to it after signing in. The passkey form carries
-// the page in a field. A link from effectd console opens in another tab, so a cookie has it too.
+// A user who opens a page while signed out is returned to that page after signing in. The passkey
+// form passes the page's path in a form field. A link from `effectd console` opens in another tab,
+// so the path is also stored in a cookie.
 
 // returnTTL is how long the cookie remembers the page.
 const returnTTL = 10 * time.Minute
 
 func (s *Console) returnCookie(r *http.Request) string { return s.cookieName(r) + "-next" }
 
-// isPageRequest reports whether r is a person's request for a page, and not a browser's or a
-// script's request in the background.
+// isPageRequest reports whether r comes from a user navigating to a page, as opposed to a
+// background request by the browser or a script.
 func isPageRequest(r *http.Request) bool {
 	dest := r.Header.Get("Sec-Fetch-Dest")
 	return r.Method == http.MethodGet && (dest == "" || dest == "document") && !isRefresh(r) && r.URL.Path != "/live"

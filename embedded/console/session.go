@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// Lifetimes of sessions, links and challenges, and the maximum number of each. At the maximum, new
-// requests fail until old entries expire.
+// These constants limit the lifetime and the number of sessions, links and challenges. When the
+// maximum number is reached, new requests fail until old entries expire.
 const (
 	sessionTTL        = 12 * time.Hour
 	linkTTL           = time.Minute
@@ -80,9 +80,9 @@ func newSessions(now func() time.Time) *sessions {
 	return &sessions{now: now, open: map[string]*session{}, offers: map[string]offer{}, challenges: map[string]time.Time{}}
 }
 
-// put stores v under a new random secret. It fails if the map is full of unexpired entries. The
-// caller must hold the lock.
-func put[T any](all map[string]T, v T, expired func(T) bool) (secret string, ok bool) {
+// putWithRandomSecret stores v under a new random secret. It fails if the map is full of unexpired
+// entries. The caller must hold the lock.
+func putWithRandomSecret[T any](all map[string]T, v T, expired func(T) bool) (secret string, ok bool) {
 	if len(all) >= maxSessionEntries {
 		for k, old := range all {
 			if expired(old) {
@@ -103,7 +103,7 @@ func (s *sessions) challenge() (string, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	return put(s.challenges, now.Add(challengeTTL), func(until time.Time) bool { return now.After(until) })
+	return putWithRandomSecret(s.challenges, now.Add(challengeTTL), func(until time.Time) bool { return now.After(until) })
 }
 
 // consumeChallenge deletes a challenge and reports whether it was valid.
@@ -120,7 +120,7 @@ func (s *sessions) offer(who endpoint.Caller, key string) (link string, ok bool)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	return put(s.offers, offer{who, key, now.Add(linkTTL)}, func(o offer) bool { return now.After(o.until) })
+	return putWithRandomSecret(s.offers, offer{who, key, now.Add(linkTTL)}, func(o offer) bool { return now.After(o.until) })
 }
 
 // peekOffer looks up a sign-in link without consuming it (C3).
@@ -150,7 +150,7 @@ func (s *sessions) begin(link, cookie string) (secret string, ok bool) {
 			delete(s.open, k)
 		}
 	}
-	x.secret, ok = put(s.open, x, func(x *session) bool { return now.After(x.until) })
+	x.secret, ok = putWithRandomSecret(s.open, x, func(x *session) bool { return now.After(x.until) })
 	return x.secret, ok
 }
 

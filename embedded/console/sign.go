@@ -66,7 +66,7 @@ func (v *visit) sign() {
 	}
 	v.describe(body.Items)
 	if !body.Deny {
-		v.forecast(body.Items)
+		v.forecastShortfalls(body.Items)
 	}
 	v.show("sign", page{Title: body.Verb(), Here: "/approvals", Body: body})
 }
@@ -118,7 +118,7 @@ func (v *visit) submitSigned() {
 		v.session.setNotice(v.decisionNotice(verb, x, refusal))
 		if e := v.state().Effect(r.EffectID); e != nil && v.canSee(e) {
 			v.redirect("/effects/" + url.PathEscape(ids[0]))
-		} else { // the policy can let an approver sign an effect without observing it
+		} else { // The policy can allow an approver to sign an effect that they may not observe.
 			v.redirect("/approvals")
 		}
 		return
@@ -188,7 +188,8 @@ func (p signPage) Uncovered() *group {
 	return g
 }
 
-// Lifting returns the number of effects that are duplicates, or whose approval lifts a control.
+// Lifting returns the number of effects that are duplicates, or whose approval overrides a control
+// such as a soft limit.
 func (p signPage) Lifting() (n int) {
 	for _, a := range p.Items {
 		if a.Pending.Duplicate != nil || a.Pending.Lifts != nil {
@@ -198,8 +199,8 @@ func (p signPage) Lifting() (n int) {
 	return n
 }
 
-// IsUniform reports whether there are several effects, all with the same requester and reason. The
-// page then shows these once.
+// IsUniform reports whether there are several effects that all have the same requester and reason.
+// In that case the page shows the requester and the reason only once.
 func (p signPage) IsUniform() bool {
 	return len(p.Items) > 1 && !slices.ContainsFunc(p.Items, func(a *approval) bool {
 		first := p.Items[0]

@@ -35,7 +35,7 @@ func (s *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	s.begin(w, r, r.PathValue("link"), s.takeReturnPath(w, r))
 }
 
-// begin consumes a link, sets the session cookie and redirects to the path to.
+// begin consumes a sign-in link, sets the session cookie and redirects to the given path.
 func (s *Console) begin(w http.ResponseWriter, r *http.Request, link, to string) {
 	before := ""
 	if cookie, err := r.Cookie(s.cookieName(r)); err == nil {

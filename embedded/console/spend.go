@@ -20,7 +20,7 @@ type dateRange struct{ from, to time.Time }
 func (r dateRange) From() string { return r.from.Format(time.DateOnly) }
 func (r dateRange) To() string   { return r.to.Format(time.DateOnly) }
 
-// A preset is a range that one click selects.
+// A preset is a predefined date range that the user can select with one click.
 type preset struct {
 	Name string
 	dateRange
@@ -41,7 +41,8 @@ func presetsAt(now time.Time) []preset {
 // maxRangeYears bounds the number of columns in the chart.
 const maxRangeYears = 10
 
-// parseRange reads the parameters "from" and "to". An absent one is taken from r.
+// parseRange reads the query parameters "from" and "to". A missing parameter defaults to its value
+// in r.
 func parseRange(q url.Values, r dateRange) (dateRange, *wire.Error) {
 	for _, end := range []struct {
 		name string
@@ -75,7 +76,7 @@ type spendPage struct {
 	Warning string
 
 	Totals []wire.Spending
-	// The chart and the breakdowns show one unit.
+	// Unit is the budget unit that the chart and the breakdowns show.
 	Unit       events.Unit
 	UnitName   string
 	Chart      spendChart
@@ -98,7 +99,8 @@ func (v *visit) spendQuery() *spendPage {
 	return p
 }
 
-// canReport reports whether the page may be shown. Otherwise it renders the refusal.
+// canReport reports whether the user may view the spending report. If not, it also renders the
+// refusal.
 func (v *visit) canReport() bool {
 	switch {
 	case !v.may(wire.LedgerReport):
@@ -175,7 +177,7 @@ func (v *visit) loadSpending(p *spendPage) *wire.Error {
 
 const maxSpendTasks = 50
 
-// unitRank orders currencies first, and the count of effects last.
+// unitRank returns a unit's sort key. Currencies come first, and the effect count comes last.
 func (v *visit) unitRank(u events.Unit) int {
 	switch _, isCurrency := v.units.Currency(u); {
 	case isCurrency:
@@ -196,7 +198,7 @@ func (v *visit) axisLabel(u events.Unit, n int64) string {
 	return strings.TrimSuffix(text, "."+strings.Repeat("0", c.Exponent))
 }
 
-func largestFirst(a, b wire.ReportRow) int { return cmp.Compare(b.Spent+b.Held, a.Spent+a.Held) }
+func compareLargestFirst(a, b wire.ReportRow) int { return cmp.Compare(b.Spent+b.Held, a.Spent+a.Held) }
 
 // sumByOperation returns one row for each operation, largest first.
 func sumByOperation(rows []wire.ReportRow) (sums []wire.ReportRow) {
@@ -206,7 +208,7 @@ func sumByOperation(rows []wire.ReportRow) (sums []wire.ReportRow) {
 		}
 		sums[len(sums)-1].Add(r.Spending)
 	}
-	slices.SortStableFunc(sums, largestFirst)
+	slices.SortStableFunc(sums, compareLargestFirst)
 	return sums
 }
 
@@ -216,7 +218,7 @@ func taskTree(rows []wire.ReportRow) (tree []taskSpending) {
 	for _, r := range rows {
 		listed[r.TaskID] = true
 	}
-	slices.SortStableFunc(rows, largestFirst)
+	slices.SortStableFunc(rows, compareLargestFirst)
 	children := map[events.TaskID][]wire.ReportRow{}
 	for _, r := range rows {
 		if !listed[r.Parent] {

@@ -9,7 +9,7 @@ import (
 // A spendChart is a column chart of spending over time. Positions and sizes are percentages of the
 // plot, so that the labels keep their size on every screen.
 type spendChart struct {
-	Ticks   []chartTick // of the vertical axis, highest first
+	Ticks   []chartTick // ticks of the vertical axis, highest first
 	Columns []spendColumn
 }
 
@@ -23,14 +23,15 @@ type spendColumn struct {
 	wire.Spending
 	Date  string
 	Label string // on the horizontal axis; empty for most columns
-	// Middle is the position of the label. The held part is stacked on the spent part.
+	// X and Width locate the column, and Middle is the position of its label. The held amount is
+	// drawn on top of the spent amount.
 	X, Width, Middle             float64
 	SpentY, SpentH, HeldY, HeldH float64
 }
 
 const (
 	maxDailyColumns = 92
-	maxDateLabels   = 5 // as many as fit on a phone
+	maxDateLabels   = 5 // the most labels that fit on a phone screen
 	maxTickSteps    = 5
 )
 
@@ -42,8 +43,8 @@ func (r dateRange) Step() wire.Dimension {
 	return wire.ByMonth
 }
 
-// newSpendChart returns the chart of rows, which have one unit and are grouped by the range's step.
-// label formats an amount for the axis.
+// newSpendChart builds a chart from rows, which must all have the same unit and be grouped by
+// r.Step. The label function formats an amount for the vertical axis.
 func newSpendChart(r dateRange, rows []wire.ReportRow, label func(int64) string) (c spendChart) {
 	sums := map[string]wire.Spending{}
 	for i := range rows {
@@ -84,7 +85,7 @@ func newSpendChart(r dateRange, rows []wire.ReportRow, label func(int64) string)
 	return c
 }
 
-// tickStep returns the smallest round number of which maxTickSteps reach n.
+// tickStep returns the smallest round step size such that maxTickSteps steps cover n.
 func tickStep(n int64) int64 {
 	for power := int64(1); ; power *= 10 {
 		for _, step := range []int64{power, 2 * power, 5 * power} {

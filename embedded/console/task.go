@@ -10,7 +10,7 @@ type taskPage struct {
 	taskRow
 	Children     []taskRow // the direct children among the first page of descendants
 	MoreChildren bool
-	Pauses       []wire.Pause   // those that cover the task
+	Pauses       []wire.Pause   // the pauses that apply to the task
 	Effects      []*wire.Effect // the latest effects of the task and its descendants
 }
 
@@ -23,11 +23,11 @@ func (v *visit) task() {
 		v.refuse(refusal)
 		return
 	}
-	body := taskPage{taskRow: v.taskRow(t, 0), Pauses: v.pausesOver(wire.PauseScope{TaskID: id})}
+	body := taskPage{taskRow: v.taskRow(t, 0), Pauses: v.pausesCovering(wire.PauseScope{TaskID: id})}
 	body.Budgets = budgetsOf(t)
 	below, refusal := v.taskList(wire.TaskListRequest{Under: id, Limit: 100})
 	if refusal == nil {
-		body.Effects, refusal = v.latest(wire.ListRequest{TaskID: id, Subtasks: true}, 2*maxShown)
+		body.Effects, refusal = v.latestEffects(wire.ListRequest{TaskID: id, Subtasks: true}, 2*maxShown)
 	}
 	if refusal != nil {
 		v.refuse(refusal)

@@ -24,14 +24,14 @@ type taskRow struct {
 	Paused   bool
 }
 
-// taskRow returns a task's row. It includes the effect count only if that is nearly exhausted or is
-// the only budget.
+// taskRow returns a task's row. The row shows the effect-count budget only if that budget is nearly
+// exhausted or is the task's only budget.
 func (v *visit) taskRow(t *wire.Task, depth int) taskRow {
 	budgets := slices.DeleteFunc(budgetsOf(t), func(b budget) bool {
 		return b.Unit == countOfEffects && len(t.Budgets) > 1 && b.Percent() < budgetWarnPercent
 	})
 	return taskRow{Task: t, Depth: min(depth, maxIndent), Budgets: budgets, Finished: v.hasEnded(t.TaskID), Expired: t.ExpiresAt <= v.now(),
-		Paused: len(v.pausesOver(wire.PauseScope{TaskID: t.TaskID})) > 0}
+		Paused: len(v.pausesCovering(wire.PauseScope{TaskID: t.TaskID})) > 0}
 }
 
 // maxIndent is the depth beyond which rows are not indented further.

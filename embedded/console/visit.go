@@ -90,11 +90,11 @@ func (v *visit) caller() aggregate.Caller {
 	return aggregate.Caller{Tenant: v.who.Tenant, Principal: v.who.Principal}
 }
 
-// call sends a request to the ledger as the signed-in user (C1). It fails if the name has since
-// been reassigned to another user.
+// call sends a request to the ledger as the signed-in user (C1). It fails if the user's name has
+// been reassigned to another user since the HTTP request began.
 func call[Reply any](v *visit, verb wire.Verb, request any) (Reply, *wire.Error) {
 	var none Reply
-	// changed since the request began
+	// Check that the name still belongs to the same user.
 	if user, known := v.node.State().User(v.caller().Actor()); !known || user.Identity() != v.user.Identity() {
 		return none, wire.NotInTable()
 	}
@@ -106,7 +106,7 @@ func call[Reply any](v *visit, verb wire.Verb, request any) (Reply, *wire.Error)
 	if text, remote := result.(events.Raw); remote {
 		ok = json.Unmarshal(text, &reply) == nil
 	}
-	if !ok { // a bug, or the leader runs another version
+	if !ok { // This indicates a bug, or a leader that runs another version.
 		v.logger.Error("console received an unexpected reply", "verb", verb)
 		return none, wire.NewError(wire.LedgerUnavailable, "the console cannot parse the ledger's reply")
 	}

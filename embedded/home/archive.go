@@ -58,7 +58,7 @@ func ParseRetention(text string) (time.Duration, error) {
 // UnmarshalYAML parses a retention. It stores 0s as one nanosecond, because zero selects the
 // default.
 func (r *Retention) UnmarshalYAML(node ast.Node) error {
-	d, err := ParseRetention(scalar(node))
+	d, err := ParseRetention(scalarText(node))
 	if err != nil {
 		return valueError(node, err.Error())
 	}

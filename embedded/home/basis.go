@@ -21,8 +21,8 @@ import (
 type Basis struct {
 	V int `json:"v"`
 	// Config is the [Home.ConfigName] of the directory from which the policy and limits were
-	// loaded. Files in another directory may differ because they are stale, not because they were
-	// edited.
+	// loaded. If files in another directory differ from the log, they may be stale copies instead
+	// of deliberate edits.
 	Config string   `json:"config,omitzero"`
 	Policy Revision `json:"policy"`
 	Users  Revision `json:"users"`
@@ -34,13 +34,14 @@ type Basis struct {
 	LostPasskeys []LostPasskey `json:"lost_passkeys,omitempty"`
 	// Tokens lists the changes of bearer tokens that have yet to be recorded in the log.
 	Tokens []wire.TokenChange `json:"tokens,omitempty"`
-	// Inherited contains the digests of the files with ambiguous values that were left by an
-	// earlier version. It is nil until [Home.Inherit] has checked such a directory.
+	// Inherited contains the digests of files that were written for an earlier version of effectd
+	// and contain ambiguous values. It is nil until [Home.Inherit] has checked the directory.
 	Inherited *[]events.Digest `json:"inherited,omitzero"`
 }
 
 // A Revision pairs a revision in the log with the file that it was loaded from. The zero value
-// means unknown. Number 0 with a digest means that this file content was never meant to be loaded.
+// means that the revision is unknown. If Number is 0 but SHA256 is set, the file with that digest
+// is not a proposed change and must not be loaded.
 type Revision struct {
 	Number int64         `json:"revision"`
 	SHA256 events.Digest `json:"sha256,omitzero"` // digest of the file's content at that time
@@ -98,7 +99,7 @@ func (h *Home) rebase(change func(*Basis)) error {
 func (h *Home) ConfigName() string {
 	data, err := filepath.Abs(h.dir)
 	config, configErr := filepath.Abs(h.config)
-	if err != nil || configErr != nil { // the working directory is gone
+	if err != nil || configErr != nil { // The working directory no longer exists.
 		return h.config
 	}
 	if inside, err := filepath.Rel(data, config); err == nil && filepath.IsLocal(inside) {

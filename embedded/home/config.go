@@ -120,7 +120,7 @@ func (h *Home) LoadConfig() (Config, error) {
 			*file = filepath.Join(h.ConfigDir(), *file)
 		}
 	}
-	if err == nil && c.Archive.Dir != "" { // the log records this path for other processes
+	if err == nil && c.Archive.Dir != "" { // The log records this path for other processes to use.
 		c.Archive.Dir, err = filepath.Abs(c.Archive.Dir)
 	}
 	return c, err

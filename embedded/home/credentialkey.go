@@ -9,9 +9,9 @@ import (
 )
 
 // CredentialKey derives the key for secret fingerprints from the ledger key, which every node has.
-// If no file is given, as with an embedded server, it uses the ledger key in the data directory and
-// creates it if necessary. A different ledger key yields different fingerprints, so effects that
-// are already permitted would never be sent.
+// If file is empty, as it is with an embedded server, CredentialKey uses the ledger key in the data
+// directory, creating it if necessary. Replacing the ledger key with an unrelated key changes the
+// fingerprints, so effects that are already permitted would never be sent.
 func (h *Home) CredentialKey(file string) ([]byte, error) {
 	var err error
 	if file == "" {
@@ -26,7 +26,7 @@ func (h *Home) CredentialKey(file string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer key.Wipe() // also wipes the slice that Seed returns
+	defer key.Wipe() // Wipe also clears the slice that Seed returns.
 	seed, err := key.Seed()
 	if err != nil {
 		return nil, fmt.Errorf("key %s: %w", file, err)

@@ -24,7 +24,7 @@ func formatOf(text []byte) int {
 	}
 	format, err := strconv.Atoi(string(m[1]))
 	if err != nil {
-		return FileFormat + 1 // overflow, so newer than any known format
+		return FileFormat + 1 // The number overflowed, so it is newer than any known format.
 	}
 	return format
 }

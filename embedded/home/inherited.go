@@ -30,8 +30,9 @@ func (h *Home) parseFile(file string, text []byte, into any) error {
 	return nil
 }
 
-// Inherit returns the errors that are tolerated in files left by an earlier version. The first call
-// records those files' contents. After that, any changed content is checked strictly.
+// Inherit returns the errors that are tolerated in files that were written for an earlier version
+// of effectd. The first call records the digests of those files. A file that is edited afterwards
+// is checked strictly.
 func (h *Home) Inherit() (tolerated []error, err error) {
 	digests := []events.Digest{}
 	for _, f := range []struct {
@@ -40,7 +41,7 @@ func (h *Home) Inherit() (tolerated []error, err error) {
 	}{{h.ConfigFile(), new(Config)}, {h.UsersFile(), new(usersFile)}, {h.RetiredFile(), new(retiredFile)}} {
 		text, err := os.ReadFile(f.name)
 		if err != nil {
-			continue // reported when the file is loaded
+			continue // The error is reported when the file is loaded.
 		}
 		if err := ParseYAML(f.name, text, f.into); err != nil && h.parseFile(f.name, text, f.into) == nil {
 			tolerated, digests = append(tolerated, err), append(digests, events.DigestBytes(text))

@@ -64,8 +64,8 @@ func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error)
 	return h, nil
 }
 
-// begin resumes with the identity of an unfinished init. Otherwise it checks that no file would be
-// overwritten and generates a new identity.
+// begin loads the identity of an unfinished init, if there is one. Otherwise it checks that no file
+// would be overwritten and generates a new identity.
 func (h *Home) begin(o InitOptions) error {
 	if exists(h.identityFile()) {
 		return fmt.Errorf("%s: a ledger %w", h.dir, ErrExists)
@@ -97,15 +97,15 @@ func (h *Home) generateIdentity(o InitOptions) error {
 	if err != nil {
 		return err
 	}
-	h.identity = identity{V: events.Format, LedgerID: events.LedgerID(id.String()), Created: events.InstantOf(o.Now), NodeID: nodeID(), External: o.External}
+	h.identity = identity{V: events.Format, LedgerID: events.LedgerID(id.String()), Created: events.InstantOf(o.Now), NodeID: newNodeID(), External: o.External}
 	if o.Joins != "" {
 		h.identity.LedgerID, h.identity.Joined = o.Joins, true
 	}
 	return nil
 }
 
-// nodeID returns 40 random bits in hex.
-func nodeID() string {
+// newNodeID returns 40 random bits in hex.
+func newNodeID() string {
 	b := make([]byte, 5)
 	_, _ = rand.Read(b) // never fails
 	return hex.EncodeToString(b)
@@ -118,8 +118,8 @@ func (h *Home) initPaths() []string {
 }
 
 // initSteps returns the steps of init in order. Each step is durable and idempotent, because a
-// crash can occur between any two. A repeated init discards the output of establish but keeps the
-// other files, because a server may already be configured from them.
+// crash can occur between any two steps. A repeated init discards whatever `establish` created, but
+// keeps the other files, because a NATS server may already have been configured from them.
 func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() error {
 	steps := []func() error{
 		func() error { return h.writeIdentity(h.unfinishedFile()) },
@@ -151,7 +151,7 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 	}
 	return append(steps,
 		func() error { return h.Rebase(func(b *Basis) { b.Inherited = &[]events.Digest{} }) },
-		// must be the last file; see OpenBegun
+		// This file must be written last, because OpenBegun relies on that order.
 		func() error { return writeOnce(h.ConfigFile(), o.Settings) },
 		func() error { return establish(h) },
 		h.recordInitialPlace,
@@ -166,7 +166,7 @@ func (h *Home) recordInitialPlace() error {
 	if err != nil {
 		return err
 	}
-	// already recorded by an interrupted init
+	// An interrupted init may already have recorded the location.
 	if was, is, _, err := h.Place(c); err != nil || was.Same(is) {
 		return err
 	}
@@ -199,6 +199,6 @@ func (h *Home) writeIdentity(file string) error {
 // Renew gives a copied directory a new node ID. The original node may still be running, and must
 // not be mistaken for an earlier incarnation of this node.
 func (h *Home) Renew() error {
-	h.identity.NodeID = nodeID()
+	h.identity.NodeID = newNodeID()
 	return h.writeIdentity(h.identityFile())
 }

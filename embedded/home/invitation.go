@@ -54,7 +54,8 @@ func (h *Home) Invitation(secret string, at events.Instant) (i Invitation, ok bo
 		return i, false
 	}
 	if at >= i.Until {
-		_ = removeFile(h.invitationFile(secret)) // retried on the next lookup
+		// If the removal fails, the next lookup retries it.
+		_ = removeFile(h.invitationFile(secret))
 		return i, false
 	}
 	return i, true

@@ -111,8 +111,8 @@ func (h *Home) RotateHeads() (c events.KeyChanged, err error) {
 	return c, atomicfile.Write(h.HeadKeyFile(), []byte(secret+"\n"), secretMode)
 }
 
-// RotatePayloads creates a new key for protected payloads. Previous keys stay in the file, after
-// the new key, to decrypt existing payloads.
+// RotatePayloads creates a new key for protected payloads. The previous keys stay in the file,
+// after the new key, so that existing payloads can still be decrypted.
 func (h *Home) RotatePayloads() (c events.KeyChanged, err error) {
 	unlock, err := h.lockKeys()
 	if err != nil {
@@ -128,7 +128,7 @@ func (h *Home) RotatePayloads() (c events.KeyChanged, err error) {
 	if err != nil {
 		return c, err
 	}
-	defer key.Wipe() // also wipes the slice that Seed returns
+	defer key.Wipe() // Wipe also clears the slice that Seed returns.
 	seed, err := key.Seed()
 	if err != nil {
 		return c, err
@@ -159,8 +159,8 @@ func (h *Home) payloadKeyName() string {
 	return name
 }
 
-// fingerprintPrefix starts the line in a rotated ledger key file that carries over the fingerprint
-// key, so that the secret fingerprints in the log stay valid.
+// fingerprintPrefix marks the line of a rotated ledger key file that stores the original
+// fingerprint key. Preserving that key keeps the secret fingerprints in the log valid.
 const fingerprintPrefix = "# fingerprints "
 
 // NextLedgerKeyFile returns the path of the next ledger key. NATS servers accept both keys until
@@ -175,7 +175,8 @@ func (h *Home) RotateLedgerKey(file string) error {
 	}
 	defer unlock()
 	if exists(h.NextLedgerKeyFile(file)) {
-		return nil // keep it, because a server may already be configured with it
+		// Keep the existing next key, because a server may already be configured with it.
+		return nil
 	}
 	kept, err := h.CredentialKey(file)
 	if err != nil {

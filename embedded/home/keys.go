@@ -97,7 +97,7 @@ func newSeed() (seed []byte, publicKey string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
-	defer key.Wipe() // also wipes the slice that Seed returns
+	defer key.Wipe() // Wipe also clears the slice that Seed returns.
 	own, err := key.Seed()
 	if err != nil {
 		return nil, "", err

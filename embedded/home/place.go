@@ -81,7 +81,8 @@ func (h *Home) Place(c Config) (was, is Place, difference string, err error) {
 	}
 	is.Born, is.Anchor, is.Confirmed = birthTime(h.PlaceFile()), birthTime(h.anchorFile()), was.Confirmed
 	difference = was.difference(is)
-	// a name cannot distinguish the source of a move from its destination
+	// The `place` name is the same in the source and the destination of a move, so check for the
+	// tombstone too.
 	if difference == "" && exists(movedFile(h.dir)) {
 		difference = was.unnamed().difference(is.unnamed())
 	}
@@ -111,7 +112,7 @@ func (p Place) difference(is Place) string {
 		}
 		return ""
 	case is.Name != "" && p.Born != 0 && !p.wasCopied(is):
-		// same files, and the owner has added a name
+		// The files are the originals, and the owner has only added a `place` name.
 		return ""
 	case p.Machine != is.Machine && (p.Machine != "" && is.Machine != "" || p.Born == 0):
 		return "the data directory was on another machine: " + p.unnamed().String()
@@ -135,7 +136,7 @@ func (p Place) Same(is Place) bool {
 }
 
 // Namable reports whether setting `place` in effectd.yaml would be enough to accept the current
-// location. That requires the original files, not copies.
+// location. It is enough only if the files are the originals and not copies.
 func (p Place) Namable(is Place) bool {
 	is.Name = "any"
 	return p.Name == "" && p.difference(is) == ""
@@ -191,7 +192,7 @@ func (h *Home) Lose(c Config, since events.Instant) error {
 
 func (h *Home) writePlace(is Place) error {
 	err := atomicfile.Replace(h.PlaceFile(), fileMode, func(f *os.File) error {
-		// a rename keeps the creation time
+		// The creation time survives the rename that follows.
 		is.Born, is.Anchor = birthTime(f.Name()), birthTime(h.anchorFile())
 		text, err := json.Marshal(is)
 		if err == nil {

@@ -16,7 +16,7 @@ func Restore(dir string, of events.LedgerID, at events.Instant) error {
 			return fmt.Errorf("%s is missing; restore the keys, users.yaml and policy.cedar first", path)
 		}
 	}
-	h.identity = identity{V: events.Format, LedgerID: of, Created: at, NodeID: nodeID()}
+	h.identity = identity{V: events.Format, LedgerID: of, Created: at, NodeID: newNodeID()}
 	var errs []error
 	for _, path := range []string{h.OperationsDir(), h.NATSDir(), h.ProjectionDir(), h.AnchorDir(), h.SpoolDir()} {
 		errs = append(errs, makeDir(path))

@@ -78,7 +78,8 @@ func isOwnScratch(dir string) bool {
 		return false
 	}
 	files, err := os.ReadDir(dir)
-	if err != nil || len(files) == 0 { // empty if its process was killed at the end of Remove
+	// The directory is empty if its owning process was killed just before Remove finished.
+	if err != nil || len(files) == 0 {
 		return err == nil
 	}
 	return files[0].Name() == "lock" && files[0].Type().IsRegular() && (len(files) == 1 || len(files) == 2 && files[1].Name() == "store" && files[1].IsDir())

@@ -80,7 +80,7 @@ func LoadServiceKeys(file string) (map[natsserver.Service]nkeys.KeyPair, error) 
 	if err != nil {
 		return nil, err
 	}
-	defer key.Wipe() // also wipes the slice that Seed returns
+	defer key.Wipe() // Wipe also clears the slice that Seed returns.
 	seed, err := key.Seed()
 	if err != nil {
 		return nil, fmt.Errorf("key %s: %w", file, err)

@@ -100,7 +100,8 @@ func (h *Home) Users() ([]events.User, error) {
 				return nil, fmt.Errorf("%s: %s/%s: former_until: %w", h.UsersFile(), r.Tenant, r.Principal, err)
 			}
 		}
-		if r.Log != nil && !*r.Log { // an explicit default must not count as a change
+		// Writing the default value explicitly must not count as a change.
+		if r.Log != nil && !*r.Log {
 			users[i].Log = r.Log
 		}
 	}

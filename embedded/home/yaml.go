@@ -73,7 +73,7 @@ type Duration time.Duration
 
 // UnmarshalYAML parses a duration.
 func (d *Duration) UnmarshalYAML(node ast.Node) error {
-	v, err := time.ParseDuration(scalar(node))
+	v, err := time.ParseDuration(scalarText(node))
 	if err != nil {
 		return valueError(node, "expected a duration such as 30s, 5m or 24h")
 	}
@@ -92,10 +92,10 @@ func (n *Names) UnmarshalYAML(node ast.Node) error {
 	var all []string
 	if list, ok := node.(*ast.SequenceNode); ok {
 		for _, v := range list.Values {
-			all = append(all, scalar(v))
+			all = append(all, scalarText(v))
 		}
 	} else {
-		all = append(all, scalar(node))
+		all = append(all, scalarText(node))
 	}
 	*n = Names(strings.Join(all, " "))
 	return nil
@@ -111,7 +111,7 @@ var sizeUnits = []struct {
 
 // UnmarshalYAML parses a size.
 func (s *Size) UnmarshalYAML(node ast.Node) error {
-	text := scalar(node)
+	text := scalarText(node)
 	for _, u := range sizeUnits {
 		digits, ok := strings.CutSuffix(text, u.suffix)
 		if !ok {
@@ -127,7 +127,7 @@ func (s *Size) UnmarshalYAML(node ast.Node) error {
 	return valueError(node, "expected a size such as 65536, 64KiB, 64MiB or 1GiB")
 }
 
-func scalar(node ast.Node) string {
+func scalarText(node ast.Node) string {
 	if s, ok := node.(ast.ScalarNode); ok {
 		return fmt.Sprint(s.GetValue())
 	}

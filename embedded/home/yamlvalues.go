@@ -45,7 +45,7 @@ func checkValue(n ast.Node, t reflect.Type, key string) error {
 		return checkValue(n.Value, anyType, key)
 	case *ast.MappingNode, *ast.SequenceNode, ast.ScalarNode:
 		if _, isAlias := n.(*ast.AliasNode); isAlias {
-			return nil // checked at its anchor
+			return nil // An alias's value is checked where its anchor is defined.
 		}
 	default:
 		return nil
@@ -84,8 +84,9 @@ func checkMapping(n *ast.MappingNode, t reflect.Type) error {
 		if pair.Key.IsMergeKey() && pair.Value.Type() != ast.SequenceType {
 			field = t
 		}
-		// effectd omits an `omitempty` key that has no value. An empty value therefore comes from a
-		// person or a script that meant to set it, and must not be read as "never".
+		// effectd never writes an `omitempty` key without a value. An empty value therefore comes
+		// from a person or a script that meant to set the key, and must not be interpreted as
+		// "never".
 		text, isText := pair.Value.(*ast.StringNode)
 		if omitsEmpty && (pair.Value.Type() == ast.NullType || isText && text.Value == "") {
 			return valueError(pair.Key, key+" is empty; set a value or remove the key")
@@ -133,8 +134,8 @@ func describeTypeMismatch(n ast.Node, t reflect.Type) string {
 		return "expected an integer in plain digits, such as 20000"
 	case kind == reflect.String && !isScalar:
 		return "expected a string"
-	case kind == reflect.String && !isText && scalar(n) != written:
-		return fmt.Sprintf("YAML reads %s as %s: put it in quotes", written, scalar(n))
+	case kind == reflect.String && !isText && scalarText(n) != written:
+		return fmt.Sprintf("YAML reads %s as %s: put it in quotes", written, scalarText(n))
 	}
 	return ""
 }

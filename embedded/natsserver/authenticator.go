@@ -43,12 +43,12 @@ func (a *authenticator) find(key string) *identity {
 	}
 	select {
 	case <-a.loaded:
-	case <-time.After(2 * handshakeSeconds * time.Second):
+	case <-time.After(2 * authTimeoutSeconds * time.Second):
 	}
 	return (*a.table.Load())[key]
 }
 
-// table is immutable once published.
+// A table maps public keys to identities. It is immutable once published.
 type table map[string]*identity // keyed by public key
 
 type identity struct {

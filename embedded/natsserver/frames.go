@@ -44,7 +44,7 @@ func (s *Server) Frames(svc Service) (*Frames, error) {
 func (f *Frames) Write(frames []byte) (n int, err error) {
 	if n, err = f.send(frames); err != nil {
 		err = errors.Join(err, f.Close())
-		err = errors.Join(err, f.refusal) // set by the time Close returns
+		err = errors.Join(err, f.refusal) // f.refusal is safe to read after Close has returned.
 	}
 	return n, err
 }

@@ -58,10 +58,10 @@ func PermissionsOf(u events.User) Permissions {
 	case events.RoleProducer:
 		p.Publish = append(p.Publish, wire.RequestsSubject(u.Tenant, u.Principal))
 	case events.RoleOperator:
-		p.Publish = append(p.Publish, consumerReads(wire.DenialStream, DenialConsumer(u.Tenant, u.Principal))...)
+		p.Publish = append(p.Publish, consumerReadSubjects(wire.DenialStream, DenialConsumer(u.Tenant, u.Principal))...)
 	case events.RoleAuditor:
 		p.Publish = append(p.Publish, auditorSubjects(AuditConsumer(u.Tenant, u.Principal), AuditedBy(u))...)
-		p.Publish = append(p.Publish, consumerReads(wire.DenialStream, DenialConsumer(u.Tenant, u.Principal))...)
+		p.Publish = append(p.Publish, consumerReadSubjects(wire.DenialStream, DenialConsumer(u.Tenant, u.Principal))...)
 		if u.ReadsLog() {
 			p.Subscribe = append(p.Subscribe, eventSubjects)
 		}
@@ -96,8 +96,8 @@ func DenialConsumer(t events.Tenant, p events.Principal) string {
 	return DenialConsumers + wire.NameOf(t, p)
 }
 
-// consumerReads returns the subjects needed to read through one consumer.
-func consumerReads(stream, consumer string) []string {
+// consumerReadSubjects returns the subjects needed to read through one consumer.
+func consumerReadSubjects(stream, consumer string) []string {
 	return []string{
 		jetStreamAPI + "CONSUMER.INFO." + stream + "." + consumer,
 		jetStreamAPI + "CONSUMER.MSG.NEXT." + stream + "." + consumer,
@@ -117,7 +117,7 @@ func auditorSubjects(consumer string, streams []string) []string {
 			jetStreamAPI+"CONSUMER.NAMES."+s,
 			jetStreamAPI+"CONSUMER.LIST."+s,
 		)
-		out = append(out, consumerReads(s, consumer)...)
+		out = append(out, consumerReadSubjects(s, consumer)...)
 	}
 	return out
 }

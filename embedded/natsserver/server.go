@@ -42,14 +42,14 @@ const (
 	defaultHost = "127.0.0.1"
 	defaultName = "effectd"
 	// defaultMaxStore is effectively unlimited, because each stream has its own limit. The server
-	// compares this value with the sum of the stream limits, not with actual usage. Above it, the
-	// server rejects every stream update, even one that shrinks a stream.
+	// compares this value with the sum of the stream limits, not with actual usage. If that sum
+	// exceeds the value, the server rejects every stream update, even one that shrinks a stream.
 	defaultMaxStore  = 1 << 60
 	defaultMaxMemory = 64 << 20
 	defaultReadyIn   = 30 * time.Second
 
-	// handshakeSeconds is the authentication timeout. It allows for clients on busy machines.
-	handshakeSeconds = 10
+	// authTimeoutSeconds is the authentication timeout. It allows for clients on busy machines.
+	authTimeoutSeconds = 10
 )
 
 // Validate checks the options and returns all errors joined.
@@ -169,10 +169,10 @@ func (s *Server) build(port int, users []events.User) error {
 	so.JetStreamMaxStore, so.JetStreamMaxMemory = o.MaxStore, o.MaxMemory
 	so.DisableJetStreamBanner = true
 	so.CustomClientAuthentication, so.AlwaysEnableNonce = s.authenticator, true
-	so.AuthTimeout = handshakeSeconds
+	so.AuthTimeout = authTimeoutSeconds
 	so.DisableShortFirstPing = true // a slow client mistakes an early ping for a protocol error
 	if o.TLS != nil {
-		so.TLS, so.TLSConfig, so.TLSTimeout = true, o.TLS, handshakeSeconds
+		so.TLS, so.TLSConfig, so.TLSTimeout = true, o.TLS, authTimeoutSeconds
 	}
 	built, err := server.NewServer(so)
 	if err != nil {

@@ -260,20 +260,21 @@ func timeoutFor(req any) time.Duration {
 	return Patience + time.Duration(ms)*time.Millisecond
 }
 
-// notConnected replaces the NATS client's error message, which mentions a reconnect buffer. This
-// client disables that buffer.
-type notConnected struct{ error }
+// notConnectedError replaces the NATS client's error message, which mentions a reconnect buffer.
+// This client disables that buffer.
+type notConnectedError struct{ error }
 
-func (notConnected) Error() string   { return "not connected to the NATS server" }
-func (d notConnected) Unwrap() error { return d.error }
+func (notConnectedError) Error() string   { return "not connected to the NATS server" }
+func (d notConnectedError) Unwrap() error { return d.error }
 
-// classify wraps a NATS error in the sentinel error that tells the caller what to conclude.
+// classify wraps a NATS error in the sentinel error that indicates whether the request may have
+// been processed.
 func classify(err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, nats.ErrReconnectBufExceeded):
-		return fmt.Errorf("%w: %w", ErrUnreachable, notConnected{err})
+		return fmt.Errorf("%w: %w", ErrUnreachable, notConnectedError{err})
 	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, nats.ErrNoServers):
 		return fmt.Errorf("%w: %w", ErrUnreachable, err)
 	case errors.Is(err, nats.ErrMaxPayload):

@@ -27,8 +27,9 @@ func Connect(try func() (*nats.Conn, error)) (nc *nats.Conn, err error) {
 func isHandshakeTimeout(err error) bool {
 	var bounded net.Error
 	return errors.As(err, &bounded) && bounded.Timeout() || errors.Is(err, nats.ErrTimeout) ||
-		// the server's error message
+		// The server reports its own handshake timeout with this message.
 		strings.Contains(strings.ToLower(err.Error()), "authentication timeout") ||
-		// the server's first PING arrived during a slow handshake
+		// The client fails with this message if the server's first PING arrives during a slow
+		// handshake.
 		strings.Contains(err.Error(), "got 'PING'")
 }

@@ -64,7 +64,8 @@ func (c *Client) execute(ctx context.Context, o events.OperationName, do func(co
 	sub.SetClosedHandler(func(string) { close(drained) })
 	unsubscribe := sub.Drain
 	if !c.conn.IsConnected() {
-		// draining needs the server, and no more requests can arrive anyway
+		// Do not drain, because draining needs a connection to the server, and no more requests can
+		// arrive anyway.
 		unsubscribe = sub.Unsubscribe
 	}
 	if err := unsubscribe(); err != nil {

@@ -46,11 +46,13 @@ func (d *nodeDialer) Dial(network, address string) (net.Conn, error) {
 	switch {
 	case err != nil && d.firstURL == "":
 		return nil, err
-	case err != nil: // an external server runs without this node
+	case err != nil: // An external NATS server keeps running even if this node has stopped.
 		return d.Dialer.Dial(network, address)
 	}
 	host := ""
-	if node.NATSURL != d.firstURL { // otherwise the library has chosen among the cluster's servers
+	// If the URL is unchanged, keep the address that nats.go has chosen among the cluster's
+	// servers.
+	if node.NATSURL != d.firstURL {
 		servers := strings.Split(node.NATSURL, ",")
 		d.attempts++
 		server := strings.TrimSpace(servers[d.attempts%len(servers)])

@@ -29,8 +29,9 @@ var ErrNeedsNATS = errors.New("not available over the HTTP API; connect with a N
 
 const (
 	connectTimeout = 5 * time.Second
-	// idleTimeout is shorter than the idle timeout of a node and of common proxies. A connection
-	// that the server closes during a request would make its outcome unknown.
+	// idleTimeout is how long an idle connection is kept. It is shorter than the idle timeouts of a
+	// node and of common proxies. If the server closed a connection just as a request was sent,
+	// that request's outcome would be unknown.
 	idleTimeout = 30 * time.Second
 )
 
@@ -68,7 +69,7 @@ func openHTTP(cfg Config) (*Client, error) {
 	}
 	tenant, name, ok := wire.UserOfToken(t.token)
 	if !ok {
-		return nil, tokenRejected{wire.NewError(wire.Unauthenticated, "the token does not have the form effectd.TENANT.NAME.SECRET")}
+		return nil, tokenRejectedError{wire.NewError(wire.Unauthenticated, "the token does not have the form effectd.TENANT.NAME.SECRET")}
 	}
 	if user := events.ActorOf(tenant, name); cfg.User != "" && cfg.User != string(name) && cfg.User != string(user) {
 		return nil, fmt.Errorf("the token belongs to %s, not to %s", user, cfg.User)
@@ -95,8 +96,8 @@ func readToken(file string) (string, error) {
 	return string(bytes.TrimSpace(text)), nil
 }
 
-// currentToken returns the token in the file if it belongs to the same user, so that a running
-// program picks up a replacement. Otherwise it returns the original token.
+// currentToken rereads the token file, so that a running program picks up a replaced token. It
+// returns the original token instead if the file's token belongs to a different user.
 func (t *httpTransport) currentToken() string {
 	if t.tokenFile == "" {
 		return t.token
@@ -108,8 +109,8 @@ func (t *httpTransport) currentToken() string {
 	return token
 }
 
-// RequestMsgWithContext sends the request that m describes. Its errors already tell the caller
-// whether the request may have been processed.
+// RequestMsgWithContext sends the request that m describes. Its errors are already classified, so
+// they indicate whether the request may have been processed.
 func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
 	verb, isVerb := strings.CutPrefix(m.Subject, t.subjects)
 	switch {
@@ -153,17 +154,20 @@ func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) 
 // error page of a proxy, proves nothing, because the proxy may have forwarded the request.
 func parseResponse(to *url.URL, r *http.Response, body []byte) (*nats.Msg, error) {
 	isJSON := strings.HasPrefix(r.Header.Get("Content-Type"), "application/json")
-	isFramed := r.ContentLength >= 0 || events.Raw(body).IsValid() // otherwise it may be truncated
+	// A body without a Content-Length that is not valid JSON may be truncated.
+	isFramed := r.ContentLength >= 0 || events.Raw(body).IsValid()
 	if r.StatusCode == http.StatusOK && isJSON && isFramed && len(body) <= wire.MaxHTTPBody {
 		return &nats.Msg{Data: body}, nil
 	}
 	var reply wire.ErrorReply
 	if json.Unmarshal(body, &reply) == nil && reply.Error != nil {
 		code := reply.Error.Code
-		// A code of a later version is known only by the header, which a proxy may remove.
+		// Recognize a refusal by its known code and status, or else by the error header. The header
+		// alone is not enough, because a proxy may remove it, but it is the only way to recognize
+		// codes from later versions.
 		if wire.Codes()[code] == r.StatusCode || code != "" && string(code) == r.Header.Get(wire.HTTPHeaderError) {
 			if code == wire.Unauthenticated {
-				return nil, tokenRejected{reply.Error}
+				return nil, tokenRejectedError{reply.Error}
 			}
 			return &nats.Msg{Data: body, Header: nats.Header{wire.HeaderErrorCode: {strconv.Itoa(r.StatusCode)}}}, nil
 		}
@@ -172,11 +176,12 @@ func parseResponse(to *url.URL, r *http.Response, body []byte) (*nats.Msg, error
 		ErrNoAnswer, to, r.StatusCode, cmp.Or(r.Header.Get("Content-Type"), "no content type"))
 }
 
-// tokenRejected is the refusal of a token. It also matches [ErrDenied].
-type tokenRejected struct{ refusal *wire.Error }
+// tokenRejectedError wraps the ledger's refusal of a token, so that the error also matches
+// [ErrDenied].
+type tokenRejectedError struct{ refusal *wire.Error }
 
-func (e tokenRejected) Error() string   { return e.refusal.Error() }
-func (e tokenRejected) Unwrap() []error { return []error{e.refusal, ErrDenied} }
+func (e tokenRejectedError) Error() string   { return e.refusal.Error() }
+func (e tokenRejectedError) Unwrap() []error { return []error{e.refusal, ErrDenied} }
 
 func (t *httpTransport) IsClosed() bool    { return t.closed.Err() != nil }
 func (t *httpTransport) IsConnected() bool { return !t.IsClosed() }

@@ -57,9 +57,9 @@ func nkeyOption(file string, conn *atomic.Pointer[nats.Conn]) (nats.Option, erro
 			return nil, err
 		}
 		defer key.Wipe()
-		// nats.go has no callback for the public key. It calls this function with the connection
-		// locked, after it has read the public key. After a rotation, this attempt therefore fails
-		// and the next one uses the new key.
+		// nats.go has no callback for the public key, so update the key here, while the connection
+		// is locked. nats.go has already read the old public key for this attempt. After a key
+		// rotation, this attempt therefore fails and the next attempt uses the new key.
 		if current, err := key.PublicKey(); err == nil && conn.Load() != nil {
 			conn.Load().Opts.Nkey = current
 		}

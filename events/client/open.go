@@ -46,8 +46,9 @@ type Config struct {
 	// APIURL is the api_url of a node. If it is set, the client uses the HTTP API instead of NATS,
 	// and acts as the user of its token.
 	APIURL string
-	// Token is a token from effectd user token. Alternatively, TokenFile is the path of a file that
-	// contains it. The file is read for each request, so you can replace the token at any time.
+	// Token is a bearer token created by `effectd user token`. Alternatively, TokenFile is the path
+	// of a file that contains the token. The file is read for each request, so you can replace the
+	// token at any time.
 	Token, TokenFile string
 }
 

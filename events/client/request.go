@@ -31,14 +31,16 @@ type Request struct {
 	// The remaining fields are optional.
 
 	Version int64 // operation version; 0 selects the latest
-	// maximum cost by unit; the request is refused if the operation's cost bound is higher
+	// MaxCost is the maximum cost by unit. The request is refused if the operation's cost bound is
+	// higher.
 	MaxCost map[string]int64
 	Require []string // guarantees that the operation must provide, such as "query"
-	// condition checked at send time, if the operation supports preconditions
+	// Precondition is checked at send time, if the operation supports preconditions.
 	Precondition any
-	// latest time at which the effect may start; retries must use the same value
+	// ExpiresAt is the latest time at which the effect may start. Retries must use the same value.
 	ExpiresAt time.Time
-	// on whose behalf the effect is requested; visible to policy and approvers
+	// Subject is the person on whose behalf the effect is requested. It is visible to the policy
+	// and to approvers.
 	Subject string
 
 	// Retry starts another attempt whenever the ledger reports the step as retryable, for example
@@ -59,8 +61,8 @@ type Request struct {
 func (r *Request) toWire() (wire.SubmitRequest, error) {
 	s := wire.SubmitRequest{Wait: wire.WaitTerminal, Retry: r.Retry, PrepareRequest: wire.PrepareRequest{
 		TaskID: events.TaskID(r.Task), Operation: events.OperationName(r.Operation), Version: r.Version,
-		SealedContext: wire.SealedContext{RunID: optional(events.RunID(r.Run)), CausalID: optional(events.CausalID(r.Step)),
-			Service: optional(r.Service), Session: optional(r.Session), Process: optional(r.Process), HostBinding: optional(r.HostBinding), Subject: optional(r.Subject)},
+		SealedContext: wire.SealedContext{RunID: pointerOrNil(events.RunID(r.Run)), CausalID: pointerOrNil(events.CausalID(r.Step)),
+			Service: pointerOrNil(r.Service), Session: pointerOrNil(r.Session), Process: pointerOrNil(r.Process), HostBinding: pointerOrNil(r.HostBinding), Subject: pointerOrNil(r.Subject)},
 	}}
 	if r.MaxCost != nil {
 		s.MaxCost = events.Amounts{}
@@ -94,8 +96,8 @@ func (r *Request) toWire() (wire.SubmitRequest, error) {
 	return s, nil
 }
 
-// optional returns a pointer to text, or nil if text is empty.
-func optional[S ~string](text S) *S {
+// pointerOrNil returns a pointer to text, or nil if text is empty.
+func pointerOrNil[S ~string](text S) *S {
 	if text == "" {
 		return nil
 	}

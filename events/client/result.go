@@ -54,9 +54,11 @@ type (
 	// Refused means that the ledger rejected the request, so this call had no effect. If an earlier
 	// request for the same step may have taken effect, Next mentions it.
 	Refused struct {
-		// such as "budget_exceeded"; empty if the ledger no longer stores the reason
+		// Code is the error code, such as "budget_exceeded". It is empty if the ledger no longer
+		// stores the reason.
 		Code wire.Code
-		// wire name of the offending field, such as "payload.amount", or "causal_id" for the step
+		// Field is the wire name of the offending field, such as "payload.amount", or "causal_id"
+		// for the step.
 		Field   string
 		Message string
 		Next    string // human-readable advice on the next step
@@ -65,7 +67,7 @@ type (
 		Again  bool
 		Effect *wire.Effect // nil if no effect was created
 		// Limit is the exceeded limit if Code is limit_exceeded. RetryAfter is the time until the
-		// effect fits, or zero if waiting alone is not enough.
+		// limit would allow the effect, or zero if waiting alone is not enough.
 		Limit      *wire.LimitStatus
 		RetryAfter time.Duration
 	}

@@ -41,8 +41,9 @@ func withRetries(ctx context.Context, maxAttempts int, submit func() (Result, er
 	}
 }
 
-// isRetryable reports whether a result is a finished attempt that may be retried. A refusal of the
-// request itself is never retryable, even if it includes such an attempt.
+// isRetryable reports whether a result is a finished attempt that may be retried. If the ledger
+// refused the request itself, the result is never retryable, even if it includes a retryable
+// attempt.
 func isRetryable(r Result) bool {
 	if refusal, ok := r.(Refused); ok && refusal.Code != wire.Expired {
 		return false

@@ -16,19 +16,21 @@ import (
 
 // Timeouts, limits and backoff for the requests of a stepCall.
 const (
-	// firstWait is short so that the caller learns quickly that an approval is needed.
+	// firstWait is the wait of the first request. It is short so that the caller quickly learns
+	// whether an approval is needed.
 	firstWait = 2 * time.Second
 	maxWait   = 20 * time.Second
-	minWait   = 50 * time.Millisecond // no shorter poll is sent once the step's state is known
+	// shortest wait worth polling for once the step's state is known
+	minWait = 50 * time.Millisecond
 	// replyGrace is the time allowed for a reply beyond the requested wait. A failover between
 	// nodes takes at most 5 s.
 	replyGrace = 5500 * time.Millisecond
 	// deadlineMargin is reserved before the caller's deadline so that the ledger's reply arrives in
 	// time.
 	deadlineMargin = 500 * time.Millisecond
-	// minResendTime is the remaining time required to resend a request, capped at a quarter of the
-	// caller's timeout. A later request would time out and turn "nothing happened" into "it may
-	// have happened".
+	// minResendTime is the least time that must remain before the deadline for a request to be
+	// resent. It is capped at a quarter of the caller's timeout. A request that is sent later would
+	// probably time out, which would turn a known "nothing happened" into an unknown outcome.
 	minResendTime = 250 * time.Millisecond
 
 	// maxInFlight limits the concurrent requests of a client, because the ledger refuses a user
@@ -38,8 +40,9 @@ const (
 	minBackoff = 20 * time.Millisecond
 	maxBackoff = time.Second
 
-	// maxKeyRefusals is the number of consecutive key rejections tolerated while reconnecting. A
-	// server that has just started loads its users a moment later.
+	// maxKeyRefusals is the number of consecutive key rejections that are tolerated while
+	// reconnecting. A server that has just started may reject valid keys until it has loaded its
+	// users.
 	maxKeyRefusals = 10
 )
 
@@ -174,7 +177,9 @@ func (q *stepCall) handleEffect(e *wire.Effect) Result {
 		q.known, q.attempt = nil, &wire.GetRequest{EffectID: e.LatestAttempt, MinPosition: e.Position.String()}
 		return nil
 	}
-	if q.retry { // polling with the request would start the next attempt without any backoff
+	// Poll with a read, because resending the request would start the next attempt without any
+	// backoff.
+	if q.retry {
 		q.attempt = &wire.GetRequest{EffectID: e.EffectID, MinPosition: e.Position.String()}
 	}
 	q.known = e
@@ -227,7 +232,8 @@ func (q *stepCall) timedOut(ctx context.Context) (Result, error) {
 	return nil, q.failure(fmt.Errorf("%w: %w", context.Cause(ctx), q.lastErr))
 }
 
-// failure wraps err with what the caller may conclude from the missing reply.
+// failure wraps err in the sentinel error that indicates whether the request may have been
+// processed.
 func (q *stepCall) failure(err error) error {
 	switch {
 	case q.verb != wire.EffectSubmit && errors.Is(err, ErrDenied):

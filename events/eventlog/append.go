@@ -55,7 +55,7 @@ func (a *appendOp) maxContradictions() int {
 	if a.s.initial.Replicas <= 1 {
 		return 1
 	}
-	return 120 // at up to 250 ms each
+	return 120 // each retry waits up to 250 ms
 }
 
 // resolvePending clears an earlier unresolved append. If that is not yet possible, it returns an
@@ -69,8 +69,8 @@ func (a *appendOp) resolvePending(ctx context.Context) error {
 		a.sent = true
 		return nil
 	case p.Seq < a.entry.Seq:
-		// This is safe, because the new entry can be stored only if the pending entry's sequence is
-		// already occupied.
+		// Dropping the pending append is safe, because the new entry can be stored only if the
+		// pending entry's sequence is already occupied.
 		a.s.pending = nil
 		return nil
 	}
@@ -187,7 +187,8 @@ func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error)
 		return true, false, distrust(a.entry.Seq-1, "the entry differs from the one previously stored at this sequence")
 	case slotPrevMissing:
 		resolved, err = a.countContradiction(a.entry.Seq-1, "missing")
-		// The replica may just be lagging, so in a cluster the expected-sequence header decides.
+		// The replica may just be lagging. In a cluster, publish anyway and let the server check
+		// the expected sequence.
 		return resolved, a.s.initial.Replicas > 1, err
 	}
 	return false, true, nil

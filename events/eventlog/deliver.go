@@ -48,7 +48,8 @@ func ConsumerConfig(durable string, from uint64) jetstream.ConsumerConfig {
 		DeliverPolicy: jetstream.DeliverByStartSequencePolicy,
 		OptStartSeq:   max(from, 1),
 		AckPolicy:     jetstream.AckExplicitPolicy,
-		MaxDeliver:    -1, // with a limit, redelivery of an entry would silently stop
+		// With a delivery limit, the server would silently stop redelivering an entry.
+		MaxDeliver:    -1,
 		MaxAckPending: maxAckPending,
 		AckWait:       redeliveryDelay,
 	}
@@ -58,7 +59,7 @@ func ConsumerConfig(durable string, from uint64) jetstream.ConsumerConfig {
 func (d *deliveries) open(ctx context.Context) error {
 	consumer, err := d.find(ctx)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
-		consumer, err = d.s.consume(ctx, ConsumerConfig(d.durable, d.from))
+		consumer, err = d.s.createConsumer(ctx, ConsumerConfig(d.durable, d.from))
 	}
 	if err != nil {
 		return d.s.explainNoReply(ctx, err)

@@ -50,8 +50,8 @@ func (a *appendNotifier) notify(e events.Stored) {
 	}
 }
 
-// lostAckInterval is how often a [Config.Alone] tail checks for an entry whose acknowledgement was
-// lost.
+// lostAckInterval is how often Tail, with [Config.Alone] set, checks the log for an entry that was
+// stored but whose acknowledgement was lost.
 const lostAckInterval = time.Second
 
 // followLocal delivers locally appended entries until it detects a gap.

@@ -20,12 +20,14 @@ type publishResult int
 const (
 	publishUnknown publishResult = iota // the attempt proves nothing
 	publishStored                       // the entry is durable at its sequence
-	// the attempt stored nothing, and an immediate retry would fail too
+	// publishRejected means that the attempt stored nothing, and that an immediate retry would fail
+	// too.
 	publishRejected
 	publishNotSent // this attempt reached no stream
-	// this attempt stored nothing, but an earlier attempt may have
+	// publishWrongSequence means that this attempt stored nothing, but that an earlier attempt may
+	// have stored the entry.
 	publishWrongSequence
-	// the acknowledgement is for the wrong stream or sequence
+	// publishMisplaced means that the acknowledgement is for the wrong stream or sequence.
 	publishMisplaced
 )
 
@@ -78,7 +80,7 @@ func (s *Stream) request(ctx context.Context, msg *nats.Msg) (*nats.Msg, error) 
 	if err := s.listen(); err != nil {
 		return nil, err
 	}
-	drain(s.acks.down)
+	drainStatusChanges(s.acks.down)
 	s.acks.lastID++
 	msg.Reply = s.acks.inbox + strconv.FormatUint(s.acks.lastID, 10)
 	if err := s.nc.PublishMsg(msg); err != nil {
@@ -106,7 +108,7 @@ func (s *Stream) request(ctx context.Context, msg *nats.Msg) (*nats.Msg, error) 
 	}
 }
 
-func drain(changes chan nats.Status) {
+func drainStatusChanges(changes chan nats.Status) {
 	for {
 		select {
 		case <-changes:

@@ -55,8 +55,8 @@ func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everythin
 	return s.readAtLeader(ctx, from, msgs[:1])
 }
 
-// replicaReadInterval is the number of reads at the leader between two reads from the other
-// replicas.
+// replicaReadInterval specifies how often a failing read falls back to the other replicas: once per
+// this many reads from the stream leader.
 const replicaReadInterval = 8
 
 // readAtLeader queries the stream leader after a direct get returned nothing usable. It returns the
@@ -144,7 +144,8 @@ func Seen(ctx context.Context, log interface {
 		if len(entries) > 0 {
 			return entries[0], nil
 		}
-		// the log ends before seq; reading seq+1 makes Read prove whether seq is missing
+		// The log ends before seq. Reading seq+1 makes Read check its predecessor, which proves
+		// whether entry seq is missing.
 		if err == nil {
 			_, err = log.Read(ctx, seq+1, 1)
 		}

@@ -6,8 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Recent returns the entry with the given digest, if this process has cached it. A hit does not
-// prove that the entry is in the log; that depends on where the caller got the digest.
+// Recent returns the entry with the given digest, if this process has cached it. A cache hit does
+// not prove that the entry is in the log, so the caller must have obtained the digest from a
+// trusted source.
 func (s *Stream) Recent(sum events.Digest) (events.Stored, bool) { return s.opener.cache.get(sum) }
 
 // Recent is like [Stream.Recent].

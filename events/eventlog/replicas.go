@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// placementTries is the number of consumers that visitReplicas creates per replica before it
-	// gives up on a server that was never chosen.
-	placementTries = 20
-	// replicaBatch is the number of messages in one pull from a replica.
-	replicaBatch = 32
+	// maxPlacementTries is the number of consumers per replica that visitReplicas creates before it
+	// gives up on getting a consumer placed on each server.
+	maxPlacementTries = 20
+	// replicaBatchSize is the number of messages in one pull from a replica.
+	replicaBatchSize = 32
 )
 
 // A Replica is the result of checking one server's replica of the log.
@@ -32,8 +32,9 @@ type Replica struct {
 
 // ReplicaCheck configures [Stream.CheckReplicas].
 type ReplicaCheck struct {
-	// Contents reads every entry from every server. Otherwise a server's entries are read only if
-	// it counts fewer than the leader, which misses damage that the server has not noticed.
+	// Contents makes the check read every entry from every server. Otherwise a server's entries are
+	// read only if it reports fewer entries than the leader, which misses damage that the server
+	// itself has not noticed.
 	Contents bool
 	// Pace, if not nil, is called after each batch, and may sleep.
 	Pace func()
@@ -100,8 +101,8 @@ func currentServers(info *jetstream.StreamInfo) []string {
 // NATS has no request that addresses one replica. However, it places an unreplicated consumer on a
 // random server of the stream, and that consumer reads the server's own files.
 func (s *Stream) visitReplicas(ctx context.Context, servers []string, from uint64, visit func(server string, c jetstream.Consumer) bool) error {
-	for tries := placementTries * len(servers); tries > 0 && len(servers) > 0; tries-- {
-		consumer, err := s.consume(ctx, transientConsumer(from))
+	for tries := maxPlacementTries * len(servers); tries > 0 && len(servers) > 0; tries-- {
+		consumer, err := s.createConsumer(ctx, transientConsumer(from))
 		if err != nil {
 			return s.connectionError(err)
 		}
@@ -112,7 +113,7 @@ func (s *Stream) visitReplicas(ctx context.Context, servers []string, from uint6
 				more = visit(placed.Leader, consumer)
 			}
 		}
-		s.remove(consumer)
+		s.deleteConsumer(consumer)
 		if !more {
 			break
 		}
@@ -127,7 +128,7 @@ var errInTransit = errors.New("a message was lost in transit")
 // pull returns up to n messages from a consumer. The caller passes the number of messages that the
 // consumer has already delivered.
 func (s *Stream) pull(ctx context.Context, consumer jetstream.Consumer, delivered, n uint64) ([]message, error) {
-	batch, err := consumer.Fetch(int(min(n, replicaBatch)), jetstream.FetchMaxWait(s.cfg.AckWait))
+	batch, err := consumer.Fetch(int(min(n, replicaBatchSize)), jetstream.FetchMaxWait(s.cfg.AckWait))
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +216,7 @@ func (s *Stream) readFromReplicas(ctx context.Context, from uint64) (entries []e
 		return nil
 	}
 	first := max(from-1, 1)
-	// the caller reports the gap
+	// Ignore errors, because the caller reports the gap if no entries are found.
 	_ = s.visitReplicas(ctx, currentServers(info), first, func(_ string, consumer jetstream.Consumer) bool {
 		if msgs, err := s.pull(ctx, consumer, 0, info.State.LastSeq-first+1); err == nil {
 			entries, _, _ = s.opener.openChain(from, msgs, false)

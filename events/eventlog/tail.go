@@ -15,9 +15,10 @@ import (
 
 const (
 	prefetchMessages = 128 // number of messages that a consumer prefetches
-	// a consumer is dropped after two missed heartbeats
+	// heartbeatInterval is the consumer's heartbeat interval. A consumer is dropped after two
+	// missed heartbeats.
 	heartbeatInterval = 500 * time.Millisecond
-	// the server deletes a consumer that is idle for this long
+	// consumerIdleTimeout is how long a consumer may be idle before the server deletes it.
 	consumerIdleTimeout = 30 * time.Second
 )
 
@@ -124,11 +125,11 @@ func (t *tailer) wait(ctx context.Context) error {
 // follow delivers entries from a dedicated consumer until the connection is lost, the consumer is
 // deleted, or a sequence is skipped.
 func (t *tailer) follow(ctx context.Context) error {
-	consumer, err := t.s.consume(ctx, transientConsumer(t.next))
+	consumer, err := t.s.createConsumer(ctx, transientConsumer(t.next))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	defer t.s.remove(consumer)
+	defer t.s.deleteConsumer(consumer)
 	messages, err := consumer.Messages(jetstream.PullMaxMessages(prefetchMessages), jetstream.PullHeartbeat(heartbeatInterval))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
@@ -170,9 +171,9 @@ func transientConsumer(from uint64) jetstream.ConsumerConfig {
 	}
 }
 
-// consume creates a consumer. It uses a timeout, because a server without a leader never replies,
-// while another server might.
-func (s *Stream) consume(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
+// createConsumer creates a consumer. The request has a timeout, because a server that has no leader
+// never replies, and a retry may reach a different server.
+func (s *Stream) createConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
 	defer cancel()
 	return s.stream.CreateConsumer(ctx, cfg)
@@ -186,8 +187,8 @@ func parseMessage(msg jetstream.Msg) (message, uint64, error) {
 	return message{meta.Sequence.Stream, msg.Data()}, meta.NumDelivered, nil
 }
 
-// onDisconnect calls stop once when the connection is lost. The consumer may not survive that, and
-// missed heartbeats would take seconds to detect.
+// onDisconnect calls stop once when the connection is lost. A consumer may not survive a
+// disconnect, and detecting that through missed heartbeats would take seconds.
 func (s *Stream) onDisconnect(stop func()) (cancel func()) {
 	changes := s.nc.StatusChanged(nats.RECONNECTING, nats.CLOSED)
 	done := make(chan struct{})
@@ -203,8 +204,9 @@ func (s *Stream) onDisconnect(stop func()) (cancel func()) {
 	}
 }
 
-// remove deletes a transient consumer. If that fails, the server deletes it after the idle timeout.
-func (s *Stream) remove(c jetstream.Consumer) {
+// deleteConsumer deletes a transient consumer. If that fails, the server deletes it after the idle
+// timeout.
+func (s *Stream) deleteConsumer(c jetstream.Consumer) {
 	if !s.nc.IsConnected() {
 		return
 	}

@@ -15,9 +15,9 @@ func AsyncAPI(version string) events.Raw {
 	for name, s := range objects() {
 		d.schemas[name] = s
 	}
-	d.api()
-	d.streams()
-	d.executors()
+	d.addAPI()
+	d.addStreams()
+	d.addExecutors()
 	return events.CanonicalOf(object{
 		"asyncapi": "3.0.0",
 		"info": object{
@@ -47,8 +47,8 @@ func ref(path ...string) object {
 	return object{"$ref": "#/" + strings.Join(path, "/")}
 }
 
-// message adds a message whose payload schema has the same name.
-func (d *document) message(name string, headers object) {
+// addMessage adds a message whose payload schema has the same name.
+func (d *document) addMessage(name string, headers object) {
 	m := object{"name": name, "payload": ref("components", "schemas", name)}
 	if headers != nil {
 		m["headers"] = headers
@@ -56,9 +56,9 @@ func (d *document) message(name string, headers object) {
 	d.messages[name] = m
 }
 
-// channel adds a channel for previously added messages. An empty address denotes a reply subject,
-// which the requester chooses.
-func (d *document) channel(name, address, description string, messages ...string) {
+// addChannel adds a channel for previously added messages. An empty address denotes a reply
+// subject, which the requester chooses.
+func (d *document) addChannel(name, address, description string, messages ...string) {
 	c, refs := object{"description": description, "address": nil}, object{}
 	for _, m := range messages {
 		refs[m] = ref("components", "messages", m)
@@ -92,8 +92,8 @@ func parametersOf(address string) object {
 	return out
 }
 
-// operation adds an operation on a channel. action is "receive" or "send".
-func (d *document) operation(name, action, summary string, reply object) {
+// addOperation adds an operation on a channel. action is "receive" or "send".
+func (d *document) addOperation(name, action, summary string, reply object) {
 	o := object{"action": action, "channel": ref("channels", name), "summary": summary}
 	if reply != nil {
 		o["reply"] = reply
@@ -103,50 +103,50 @@ func (d *document) operation(name, action, summary string, reply object) {
 
 // replyOn adds the reply channel for a request.
 func (d *document) replyOn(name string, messages ...string) object {
-	d.channel(name+".reply", "", "The reply subject of the request.", messages...)
+	d.addChannel(name+".reply", "", "The reply subject of the request.", messages...)
 	return object{"channel": ref("channels", name+".reply")}
 }
 
-// api adds the commands and their replies.
-func (d *document) api() {
-	d.message("reply.error", object{"type": "object", "required": []string{wire.HeaderError, wire.HeaderErrorCode}, "properties": object{
+// addAPI adds the commands and their replies.
+func (d *document) addAPI() {
+	d.addMessage("reply.error", object{"type": "object", "required": []string{wire.HeaderError, wire.HeaderErrorCode}, "properties": object{
 		wire.HeaderError:     object{"type": "string", "description": "The code of the error."},
 		wire.HeaderErrorCode: object{"type": "string", "pattern": "^[45][0-9]{2}$"}}})
 	for _, v := range wire.Verbs() {
 		name := string(v)
-		d.message("request."+name, nil)
+		d.addMessage("request."+name, nil)
 		replies := RepliesOf(v)
 		for _, r := range replies {
-			d.message(r, nil)
+			d.addMessage(r, nil)
 		}
-		d.channel(name, wire.APISubject("{tenant}", "{principal}", v), "Requests for "+name+".", "request."+name)
-		d.operation(name, "receive", verbSummaries[v], d.replyOn(name, append(replies, "reply.error")...))
+		d.addChannel(name, wire.APISubject("{tenant}", "{principal}", v), "Requests for "+name+".", "request."+name)
+		d.addOperation(name, "receive", verbSummaries[v], d.replyOn(name, append(replies, "reply.error")...))
 	}
 }
 
-// streams adds the channels backed by streams: the request queue, the log, the heads, the denials
-// and the feed.
-func (d *document) streams() {
-	d.channel("requests", wire.RequestsSubject("{tenant}", "{principal}"),
+// addStreams adds the channels backed by streams: the request queue, the log, the heads, the
+// denials and the feed.
+func (d *document) addStreams() {
+	d.addChannel("requests", wire.RequestsSubject("{tenant}", "{principal}"),
 		"The work queue "+wire.RequestStream+". Publish with JetStream, and retry if no acknowledgement arrives.", "request."+string(wire.EffectSubmit))
-	d.operation("requests", "receive", "Take a submitted effect from the queue, and decide it once.", nil)
-	d.message("entry", nil)
-	d.channel("log", wire.LogSubject, "The log, stream "+wire.LogStream+": the only source of truth.", "entry")
-	d.operation("log", "send", "Append the events that were decided together.", nil)
+	d.addOperation("requests", "receive", "Take a submitted effect from the queue, and decide it once.", nil)
+	d.addMessage("entry", nil)
+	d.addChannel("log", wire.LogSubject, "The log, stream "+wire.LogStream+": the only source of truth.", "entry")
+	d.addOperation("log", "send", "Append the events that were decided together.", nil)
 	d.messages["head"] = object{"name": "head", "contentType": "text/plain", "payload": object{"type": "string", "description": "A signed note (C2SP)."}}
-	d.channel("heads", wire.HeadSubject, "Signed heads of the log, stream "+wire.HeadStream+".", "head")
-	d.operation("heads", "send", "Publish a signed head of the log.", nil)
-	d.message("denial", nil)
-	d.channel("denied", wire.DeniedPrefix+"{tenant}.{code}", "The newest denials, stream "+wire.DenialStream+".", "denial")
-	d.operation("denied", "send", "Record a denied request that left no event in the log.", nil)
+	d.addChannel("heads", wire.HeadSubject, "Signed heads of the log, stream "+wire.HeadStream+".", "head")
+	d.addOperation("heads", "send", "Publish a signed head of the log.", nil)
+	d.addMessage("denial", nil)
+	d.addChannel("denied", wire.DeniedPrefix+"{tenant}.{code}", "The newest denials, stream "+wire.DenialStream+".", "denial")
+	d.addOperation("denied", "send", "Record a denied request that left no event in the log.", nil)
 	var all []string
 	for _, e := range events.Types() {
 		name := "event." + string(e.Type())
-		d.message(name, feedHeaders())
+		d.addMessage(name, feedHeaders())
 		all = append(all, name)
 	}
-	d.channel("feed", wire.FeedPrefix+"{tenant}.{operation}.{type}", "Every event of the log, stream "+wire.FeedStream+".", all...)
-	d.operation("feed", "send", "Publish one event of the log.", nil)
+	d.addChannel("feed", wire.FeedPrefix+"{tenant}.{operation}.{type}", "Every event of the log, stream "+wire.FeedStream+".", all...)
+	d.addOperation("feed", "send", "Publish one event of the log.", nil)
 }
 
 // feedHeaders returns the schema of the headers of a feed message.
@@ -163,15 +163,15 @@ func feedHeaders() object {
 		}}
 }
 
-// executors adds the channels that executors use.
-func (d *document) executors() {
-	d.message("request.executor", nil)
-	d.message("reply.executor", nil)
-	d.channel("executor", wire.ExecSubject("{tenant}", "{operation}"), "Executors subscribe in the queue group "+wire.ExecQueue+", so each request goes to one of them.", "request.executor")
-	d.operation("executor", "send", "Send an effect to one executor, at most once.", d.replyOn("executor", "reply.executor"))
+// addExecutors adds the channels that executors use.
+func (d *document) addExecutors() {
+	d.addMessage("request.executor", nil)
+	d.addMessage("reply.executor", nil)
+	d.addChannel("executor", wire.ExecSubject("{tenant}", "{operation}"), "Executors subscribe in the queue group "+wire.ExecQueue+", so each request goes to one of them.", "request.executor")
+	d.addOperation("executor", "send", "Send an effect to one executor, at most once.", d.replyOn("executor", "reply.executor"))
 	authority := string(wire.ExecutorAuthority)
-	d.message("request."+authority, nil)
-	d.message("reply."+authority, nil)
-	d.channel(authority, wire.AuthoritySubject("{tenant}", "{operation}"), "Authority checks from running executors.", "request."+authority)
-	d.operation(authority, "receive", "Report whether the effect that an executor is performing is still authorized.", d.replyOn(authority, "reply."+authority, "reply.error"))
+	d.addMessage("request."+authority, nil)
+	d.addMessage("reply."+authority, nil)
+	d.addChannel(authority, wire.AuthoritySubject("{tenant}", "{operation}"), "Authority checks from running executors.", "request."+authority)
+	d.addOperation(authority, "receive", "Report whether the effect that an executor is performing is still authorized.", d.replyOn(authority, "reply."+authority, "reply.error"))
 }

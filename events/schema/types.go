@@ -13,7 +13,7 @@ type object = map[string]any
 
 const tokenPattern = `^[a-z0-9_-]{1,64}$`
 
-// customSchemas contains the schemas of types that cannot be derived from their kind.
+// customSchemas contains the schemas that cannot be derived from a type's [reflect.Kind].
 var customSchemas = map[reflect.Type]object{
 	reflect.TypeFor[events.Raw]():      {},
 	reflect.TypeFor[events.Data]():     {},

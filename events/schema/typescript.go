@@ -23,7 +23,7 @@ func TypeScript() string {
 			reply += " | " + d.name(replyTypes[several])
 		}
 		if more := requiredByVerb[v]; len(more) > 0 {
-			request = fmt.Sprintf("With<%s, %s>", request, literals(more))
+			request = fmt.Sprintf("With<%s, %s>", request, literalUnion(more))
 		}
 		fmt.Fprintf(&verbs, "  %q: { request: %s; reply: %s };\n", v, request, reply)
 	}
@@ -59,7 +59,7 @@ func (d *declarations) name(t reflect.Type) string {
 	if s, ok := customSchemas[t]; ok {
 		switch {
 		case s["enum"] != nil:
-			return d.declare(t, func() string { return fmt.Sprintf("export type %s = %s;\n", t.Name(), literals(s["enum"])) })
+			return d.declare(t, func() string { return fmt.Sprintf("export type %s = %s;\n", t.Name(), literalUnion(s["enum"])) })
 		case s["type"] == nil:
 			return "unknown"
 		}
@@ -135,8 +135,8 @@ func (d *declarations) members(t reflect.Type) string {
 // requiredMember matches the declaration of a required member.
 var requiredMember = regexp.MustCompile(`(?m)^(  \w+):`)
 
-// literals returns the union type of the given string values.
-func literals(words any) string {
+// literalUnion returns the union type of the given string values.
+func literalUnion(words any) string {
 	list := reflect.ValueOf(words)
 	out := make([]string, list.Len())
 	for i := range out {

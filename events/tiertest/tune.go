@@ -15,7 +15,8 @@ import (
 // syncs hundreds of files when it starts, and on a busy disk one sync can outlast a timeout. The
 // later tiers use the real disk.
 func Tune() (cleanup func()) {
-	// These tests spend much of their time waiting, so one test for each processor is too few.
+	// These tests spend much of their time waiting, so run more tests in parallel than there are
+	// processors.
 	if err := flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0)))); err != nil {
 		panic(err)
 	}
@@ -28,7 +29,7 @@ func Tune() (cleanup func()) {
 	}
 	dir, err := os.MkdirTemp(parent, "effectd-test-")
 	if err != nil {
-		return func() {} // the usual directory works too
+		return func() {} // Fall back to the default temporary directory.
 	}
 	if err := os.Setenv("TMPDIR", dir); err != nil {
 		panic(err)

@@ -12,10 +12,12 @@ import (
 // StateHeader carries vendor-specific data about the trace that [Header] identifies.
 const StateHeader = "tracestate"
 
-// maxStateBytes bounds a tracestate, in bytes. W3C Trace Context asks for at least this much.
+// maxStateBytes is the maximum size of a tracestate. W3C Trace Context recommends propagating at
+// least this many bytes.
 const maxStateBytes = 512
 
-// Value returns a header of a NATS message in any letter case. It joins several values with commas.
+// Value returns the value of a NATS message header, matching its name case-insensitively. It joins
+// multiple values with commas.
 func Value(header map[string][]string, name string) string {
 	var values []string
 	for _, key := range slices.Sorted(maps.Keys(header)) {
@@ -34,8 +36,8 @@ func Extract(ctx context.Context, header map[string][]string) context.Context {
 	return WithState(ctx, Value(header, Header), Value(header, StateHeader))
 }
 
-// WithState is like [With], and adds a tracestate. It ignores an invalid tracestate, and removes
-// members from the end of one that is too long.
+// WithState is like [With], but also adds a tracestate. It ignores an invalid tracestate. If the
+// tracestate is too long, it drops members from the end.
 func WithState(ctx context.Context, parent, state string) context.Context {
 	if len(state) > maxStateBytes {
 		state = state[:max(0, strings.LastIndexByte(state[:maxStateBytes+1], ','))]

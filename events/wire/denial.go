@@ -13,7 +13,7 @@ type Denial struct {
 	Code      Code             `json:"code"`
 	Field     string           `json:"field,omitzero"`
 	Message   string           `json:"message"`
-	// set if the request refers to a known effect
+	// EffectID is set if the request refers to a known effect.
 	EffectID events.EffectID `json:"effect_id,omitzero"`
 	// RequestSeq is the request's sequence number in EFFECT_REQUESTS, if it was queued.
 	RequestSeq uint64          `json:"request_seq,omitzero"`

@@ -113,8 +113,8 @@ type Error struct {
 	Message string  `json:"message"`
 	Field   string  `json:"field,omitzero"`
 	Effect  *Effect `json:"effect,omitzero"`
-	// Limit is the limit that a [LimitExceeded] refers to. RetryAfterMS is the time until the
-	// effect fits, or zero if waiting alone is not enough.
+	// Limit is the limit that a [LimitExceeded] error refers to. RetryAfterMS is the time until the
+	// limit would allow the effect, or zero if waiting alone is not enough.
 	Limit        *LimitStatus `json:"limit,omitzero"`
 	RetryAfterMS int64        `json:"retry_after_ms,omitzero"`
 }

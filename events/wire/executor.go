@@ -33,14 +33,15 @@ func (r *AuthorityRequest) check() *Error {
 // the executor decides whether to continue.
 type Authority struct {
 	EffectID events.EffectID `json:"effect_id"`
-	// the claim, task and run are open, and nothing else has revoked the authority
+	// Stands is true if the claim, the task and the run are open, and nothing else has revoked the
+	// effect's authority.
 	Stands bool          `json:"stands"`
 	Reason events.Reason `json:"reason,omitzero"` // why Stands is false
-	// the ledger is waiting for the result until Deadline
+	// Claim is true while the ledger is still waiting for the result, which it does until Deadline.
 	Claim bool `json:"claim"`
 	Task  bool `json:"task"` // the task and all its ancestors are open
 	Run   bool `json:"run"`  // the run is neither canceled nor finished
-	// the claim's deadline; the request's earlier deadline takes precedence
+	// Deadline is the claim's deadline. If the request has an earlier deadline, that one applies.
 	Deadline events.Instant  `json:"deadline"`
 	Position events.Position `json:"position"`
 }

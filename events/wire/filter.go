@@ -7,7 +7,7 @@ type EffectFilter struct {
 	RunID    events.RunID   `json:"run_id,omitzero"`
 	Resource string         `json:"resource,omitzero"`
 	Outcome  events.Outcome `json:"outcome,omitzero"`
-	// the reason of a refused, settled or unknown effect
+	// Reason matches the reason of a refused, settled or unknown effect.
 	Reason    events.Reason    `json:"reason,omitzero"`
 	Principal events.Principal `json:"principal,omitzero"`
 	Subject   string           `json:"subject,omitzero"` // on whose behalf the effect was requested

@@ -82,8 +82,8 @@ type NodeBeat struct {
 	// Leaving is set if the node accepts no new requests, but still replies to those it has
 	// accepted.
 	Leaving  bool    `json:"leaving,omitzero"`
-	Taken    []int64 `json:"taken,omitempty"`    // since the last beat
-	Answered []int64 `json:"answered,omitempty"` // since the last beat
+	Taken    []int64 `json:"taken,omitempty"`    // requests accepted since the last heartbeat
+	Answered []int64 `json:"answered,omitempty"` // requests answered since the last heartbeat
 }
 
 func (r *NodeBeat) check() *Error {
@@ -165,7 +165,7 @@ type (
 // A PasskeyChange adds or removes a user's passkey.
 type PasskeyChange struct {
 	User events.Actor `json:"user"`
-	// the user's identity at the time of the invitation
+	// UserID is the user's identity at the time of the invitation.
 	UserID string          `json:"user_id,omitzero"`
 	Add    *events.Passkey `json:"add,omitzero"`
 	Remove string          `json:"remove,omitzero"` // credential id of the passkey to remove

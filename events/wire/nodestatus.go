@@ -8,5 +8,5 @@ type NodeStatus struct {
 	Reporting bool   `json:"reporting"`
 	Program   string `json:"program,omitzero"`
 	Leader    bool   `json:"leader,omitzero"`
-	Ready     bool   `json:"ready,omitzero"` // as its /readyz reports
+	Ready     bool   `json:"ready,omitzero"` // the node's /readyz status
 }

@@ -17,7 +17,7 @@ const (
 type PauseScope struct {
 	Operation events.OperationName `json:"operation,omitzero"`
 	TaskID    events.TaskID        `json:"task_id,omitzero"` // includes the task's descendants
-	// a producer's name; a request may also give TENANT/NAME
+	// Principal is a producer's name. In a request, it may also have the form TENANT/NAME.
 	Principal events.Principal `json:"principal,omitzero"`
 }
 

@@ -11,7 +11,7 @@ type (
 	InclusionRequest struct {
 		EffectID events.EffectID `json:"effect_id"`
 		Receipt  bool            `json:"receipt,omitzero"`
-		// how long to wait for a signed head that covers the events
+		// TimeoutMS is how long to wait for a signed head that covers the events.
 		TimeoutMS int64 `json:"timeout_ms,omitzero"`
 	}
 	// A ConsistencyRequest requests a proof that the latest head extends an earlier head. Without a
@@ -39,7 +39,8 @@ type Inclusion struct {
 	// Successors is the chain of statements from the ledger's former keys to this key. Each is
 	// signed by the previous key.
 	Successors []string `json:"successors,omitempty"`
-	// covers all of the effect's events up to the head, not only its admission
+	// Complete is true if the proof covers all of the effect's events up to the head, and not only
+	// its admission.
 	Complete  bool            `json:"complete,omitzero"`
 	Receipt   *events.Receipt `json:"receipt,omitzero"`
 	Events    []Included      `json:"events"`
@@ -78,7 +79,8 @@ type Consistency struct {
 type Heads struct {
 	Signing bool   `json:"signing"`
 	Reason  string `json:"reason,omitzero"` // why this node is not signing
-	// the public key; verifiers must get it from the owner instead
+	// Key is the ledger's public key. A verifier must not trust this value, and must get the key
+	// from the ledger's owner.
 	Key      string          `json:"key,omitzero"`
 	Size     int64           `json:"size,omitzero"` // number of events in the latest head
 	Position events.Position `json:"position"`      // position of the head's last event

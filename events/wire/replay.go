@@ -7,11 +7,11 @@ import "github.com/effectd/effectd/events"
 type Replay struct {
 	LedgerID         events.LedgerID `json:"ledger_id"`
 	StoreFingerprint events.Digest   `json:"store_fingerprint"`
-	// position of the last folded event, or 0.0
+	// Position is the position of the last folded event, or 0.0 if there is none.
 	Position events.Position `json:"position"`
-	// ledger time of the state; absent before the first entry
+	// Time is the ledger time of the state. It is absent before the first entry.
 	Time events.Instant `json:"time,omitzero"`
-	// digest of the whole state, even if the output is filtered
+	// Digest is the digest of the whole state, even if the output is filtered.
 	Digest        events.Digest        `json:"digest"`
 	Damage        *Damage              `json:"damage,omitzero"`
 	EffectRecords int64                `json:"effect_records"`
@@ -77,7 +77,8 @@ type Difference struct {
 type Verdict struct {
 	Decision    string   `json:"decision"`    // commit, request_approval or deny
 	Determining []string `json:"determining"` // ids of the policies; empty when nothing permits
-	// the approvals that the decision request_approval needs, if more than any one
+	// Quorums lists the approvals that a request_approval decision needs. It is empty if a single
+	// approval from any approver is enough.
 	Quorums []Quorum `json:"quorums,omitempty"`
 }
 

@@ -48,48 +48,49 @@ type Effect struct {
 	TaskID    events.TaskID        `json:"task_id,omitzero"`
 	RunID     events.RunID         `json:"run_id,omitzero"`
 	CausalID  events.CausalID      `json:"causal_id,omitzero"`
-	// on whose behalf the producer claims to act
+	// Subject is the person on whose behalf the producer claims to act.
 	Subject        string                `json:"subject,omitzero"`
 	Resource       string                `json:"resource,omitzero"`
 	BindingDigest  events.Digest         `json:"binding_digest,omitzero"`
 	IntentSHA256   events.Digest         `json:"intent_sha256,omitzero"`
 	IdempotencyKey events.IdempotencyKey `json:"idempotency_key,omitzero"`
-	// the normalized value of the contract's unique.key
+	// BusinessKey is the normalized value of the contract's unique.key.
 	BusinessKey string `json:"business_key,omitzero"`
-	// the earlier effect with that key, if this effect is its duplicate and the caller may see it
+	// DuplicateOf is the earlier effect with the same business key, if there is one and the caller
+	// may see it.
 	DuplicateOf events.EffectID `json:"duplicate_of,omitzero"`
-	// why the policy or an approver refused the effect
+	// Refusal explains why the policy or an approver refused the effect.
 	Refusal *events.Refusal `json:"refusal,omitzero"`
-	// the key as sent to the service, if the contract reformats it
+	// KeySent is the idempotency key as it is sent to the service, if the contract reformats it.
 	KeySent string         `json:"key_sent,omitzero"`
 	Permit  *Permit        `json:"permit,omitzero"`
 	MaxCost events.Amounts `json:"max_cost,omitempty"`
-	// guarantees that the request and its tasks require
+	// Require lists the guarantees that the request and its tasks require.
 	Require     []events.Guarantee       `json:"require,omitempty"`
 	Reservation []events.ReservationLine `json:"reservation"`
-	// the service's preview of the effect
+	// Preview is the service's preview of the effect.
 	Preview events.Raw `json:"preview,omitzero"`
-	// how the preview was obtained, or why it failed
+	// Previewed describes how the preview was obtained, or why it failed.
 	Previewed *events.Previewed `json:"previewed,omitzero"`
 	Receipt   *events.Receipt   `json:"receipt,omitzero"`
 	Outcome   events.Outcome    `json:"outcome,omitzero"`
 	Means     events.Means      `json:"means,omitzero"`
 	Reason    events.Reason     `json:"reason,omitzero"`
-	// for a refused effect, the explanation given by the user who ended it
+	// Detail is the explanation that a user gave for denying, revoking or withdrawing the effect.
 	Detail      string           `json:"detail,omitzero"`
 	Evidence    *events.Evidence `json:"evidence,omitzero"`
 	ProviderRef string           `json:"provider_ref,omitzero"`
-	// the value of the matched rule's result expression
+	// Result is the value of the matched rule's result expression.
 	Result events.Raw `json:"result,omitzero"`
 	// Retryable is set if submitting the step with `retry` would create another attempt.
 	Retryable bool `json:"retryable,omitzero"`
-	// the delay that the service requested
+	// RetryAfterMS is the delay that the service requested before a retry.
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 	// RetryNumber is 2 for the first retry. It is absent in a step's first attempt.
 	RetryNumber int `json:"retry_number,omitzero"`
 	// LatestAttempt is set if the step has a later attempt.
 	LatestAttempt events.EffectID `json:"latest_attempt,omitzero"`
-	// why an admitted effect waits
+	// HeldBy is the reason why an admitted effect has not been sent yet.
 	HeldBy          HeldBy         `json:"held_by,omitzero"`
 	HeldUntil       events.Instant `json:"held_until,omitzero"`  // as in [Held]
 	HeldDetail      string         `json:"held_detail,omitzero"` // as in [Held]
@@ -101,7 +102,7 @@ type Effect struct {
 	Unknown         *Unknown       `json:"unknown,omitzero"`
 	Attempts        []Attempt      `json:"attempts"`
 	Acknowledged    *Acknowledged  `json:"acknowledged,omitzero"`
-	// final result of a job that was only accepted
+	// Completion is the final result of a job that the service had initially only accepted.
 	Completion       *Completion           `json:"completion,omitzero"`
 	Contradicted     []events.Contradicted `json:"contradicted,omitempty"`
 	AdmitError       *AdmitError           `json:"admit_error,omitzero"`
@@ -127,8 +128,9 @@ type Permit struct {
 	// pending, it omits approvals that have lost their validity. It is nil for a permit that policy
 	// issued, and before log format 3.
 	Approvals *[]events.Actor `json:"approvals,omitzero"`
-	// Needed is the total number of approvals, including Approvals. If several groups must approve,
-	// it decreases when a member of more than one of them signs.
+	// Needed is the total number of approvals required, including those in Approvals. If several
+	// groups must approve, Needed decreases when a user who belongs to more than one of those
+	// groups signs.
 	Needed int `json:"needed,omitzero"`
 	// Quorums lists the policies with @approvals or @approvers that apply to a pending effect.
 	Quorums *[]Quorum `json:"quorums,omitzero"`
@@ -149,7 +151,7 @@ type Attempt struct {
 	Result    events.AttemptResult `json:"result,omitzero"`
 	Deadline  events.Instant       `json:"deadline"`
 	Evidence  *events.Evidence     `json:"evidence,omitzero"`
-	// the service did not process the query, so the attempt does not count
+	// Unanswered is set if the service did not process the query. Such an attempt does not count.
 	Unanswered bool `json:"unanswered,omitzero"`
 }
 
@@ -199,14 +201,15 @@ type Task struct {
 	Closed    *TaskClosure           `json:"closed,omitzero"`
 	Budgets   map[events.Unit]Budget `json:"budgets"`
 	Exposure  events.Amounts         `json:"exposure,omitempty"`
-	// required of every contract used in the task or its descendants
+	// Require lists the guarantees that every contract used in the task or its descendants must
+	// provide.
 	Require []events.Guarantee `json:"require,omitempty"`
 	// Revision is 1 plus the number of amendments.
 	Revision int64         `json:"revision"`
 	Limits   []LimitStatus `json:"limits,omitempty"`
-	// the limits of the task's ancestors, which also apply
+	// InheritedLimits lists the limits of the task's ancestors, which also apply to the task.
 	InheritedLimits []LimitStatus `json:"inherited_limits,omitempty"`
-	// of the calendar windows; absent means UTC
+	// Timezone is the time zone of the task's calendar windows. If it is absent, UTC is used.
 	Timezone string          `json:"timezone,omitzero"`
 	Position events.Position `json:"position"`
 	Repeat   bool            `json:"repeat"`
@@ -282,7 +285,7 @@ type Operation struct {
 	// Cost contains the contract's maximum-cost expression for each unit.
 	Cost     map[events.Unit]string `json:"cost,omitempty"`
 	Outcomes bool                   `json:"outcomes,omitzero"` // the contract has outcome rules
-	// whether each guarantee is provided, by name
+	// Supports maps the name of each guarantee to whether the contract provides it.
 	Supports map[string]bool `json:"supports"`
 	// Unique is the contract's declaration of a business key.
 	Unique *Unique `json:"unique,omitzero"`
@@ -298,10 +301,11 @@ type Operation struct {
 	Until events.Instant `json:"until,omitzero"`
 }
 
-// Unique describes how an operation identifies one piece of business.
+// Unique describes an operation's business key, which identifies duplicate requests.
 type Unique struct {
 	Key string `json:"key"` // the template of the business key
-	// how long a success holds the key; absent if it never releases it
+	// WithinMS is how long a successful effect holds the key. If it is absent, the key is never
+	// released.
 	WithinMS  int64  `json:"within_ms,omitzero"`
 	Duplicate string `json:"duplicate"` // "refuse" or "approval"
 }
@@ -313,18 +317,19 @@ type Pending struct {
 	Operation events.OperationName `json:"operation"`
 	Resource  string               `json:"resource"`
 	Principal events.Principal     `json:"principal"` // the requester
-	// on whose behalf the requester claims to act
+	// Subject is the person on whose behalf the requester claims to act.
 	Subject string     `json:"subject,omitzero"`
 	Exposed events.Raw `json:"exposed"` // the payload fields that approvers see
-	// the normalized value of the contract's unique.key
+	// BusinessKey is the normalized value of the contract's unique.key.
 	BusinessKey string `json:"business_key,omitzero"`
-	// the earlier effect that holds that key
+	// Duplicate describes the earlier effect that holds the same business key, if there is one.
 	Duplicate *Duplicate `json:"duplicate,omitzero"`
-	// the controls that an approval overrides, as Statement names them
+	// Lifts lists the controls that an approval would override. Statement contains the same list.
 	Lifts *events.Lifts `json:"lifts,omitzero"`
-	// the hard and soft limits that the effect would exceed now, with their use before it
+	// Limits lists the hard and soft limits that the effect would exceed now. Their usage does not
+	// include this effect.
 	Limits []LimitStatus `json:"limits,omitempty"`
-	// effects that the payload refers to
+	// References lists the effects that the payload refers to.
 	References    []Referenced                 `json:"references,omitempty"`
 	Preview       events.Raw                   `json:"preview,omitzero"`
 	Previewed     *events.Previewed            `json:"previewed,omitzero"`
@@ -353,8 +358,8 @@ type Duplicate struct {
 	// may still take effect.
 	Unsettled bool `json:"unsettled"`
 	Others    int  `json:"others,omitzero"` // number of further effects that hold the key
-	// Approvable is false if the contract refuses duplicates, so that an approval ends the pending
-	// effect.
+	// Approvable is false if the contract refuses duplicates. In that case, approving the pending
+	// effect ends it without sending it.
 	Approvable bool `json:"approvable"`
 	// Effect and Exposed are absent if the effect was collected or the approver may not observe it.
 	Effect  *Effect    `json:"effect,omitzero"`
@@ -391,16 +396,16 @@ type PendingList struct {
 type Status struct {
 	LedgerID events.LedgerID `json:"ledger_id"`
 	Stream   string          `json:"stream"`
-	// how the log is stored; absent in log format 1
+	// Store describes how the log is stored. It is absent in log format 1.
 	Store            events.Store    `json:"store,omitzero"`
 	StoreFingerprint events.Digest   `json:"store_fingerprint"`
 	Position         events.Position `json:"position"`
 	Seq              uint64          `json:"seq"`
 	Trusted          bool            `json:"trusted"`
-	// why the log is distrusted, and at which position
+	// Reason explains why the log is distrusted, and at which position.
 	Reason       string `json:"reason,omitzero"`
 	ClockTrusted bool   `json:"clock_trusted"`
-	// the log is not damaged, but was written by a newer version
+	// Newer is set if the log is intact, but was written by a newer version of effectd.
 	Newer          bool            `json:"newer,omitzero"`
 	Dispatching    bool            `json:"dispatching"`
 	Node           string          `json:"node"`
@@ -465,13 +470,13 @@ type Holding struct {
 	Operation events.OperationName `json:"operation,omitzero"`
 	Records   int64                `json:"records"`
 	Bytes     int64                `json:"bytes"`
-	// records that are neither settled nor refused
+	// Open is the number of effects that are neither settled nor refused.
 	Open int64 `json:"open"`
-	// records whose payload is stored outside the log
+	// Protected is the number of effects whose payload is stored outside the log.
 	Protected int64 `json:"protected"`
 }
 
-// Collectable counts records whose horizon has passed by an instant.
+// Collectable is the number of records that can be garbage-collected by a given time.
 type Collectable struct {
 	By      events.Instant `json:"by"`
 	Records int64          `json:"records"`

@@ -52,7 +52,8 @@ func (r *ReportRequest) check() *Error {
 		CheckOptionalID("task_id", r.TaskID), CheckPosition("min_position", r.MinPosition))
 }
 
-// A Spending totals some effects in one unit. Like a [Budget], it stops at [events.MaxAmount].
+// A Spending is the total cost of a set of effects in one unit. As in a [Budget], the amounts
+// saturate at [events.MaxAmount].
 type Spending struct {
 	Unit events.Unit `json:"unit"`
 	// Count is the number of effects that hold a reservation or were charged in the unit.

@@ -96,8 +96,8 @@ type (
 	TaskGetRequest struct {
 		TaskID      events.TaskID `json:"task_id"`
 		MinPosition string        `json:"min_position,omitzero"`
-		// Resource and Principal select the use that limits per resource and per principal report.
-		// A producer always gets its own use as the principal's.
+		// Resource and Principal select whose usage is reported for per-resource and per-principal
+		// limits. For a producer, per-principal limits always report the producer's own usage.
 		Resource  string           `json:"resource,omitzero"`
 		Principal events.Principal `json:"principal,omitzero"`
 	}
@@ -118,7 +118,7 @@ type (
 		Session     *string          `json:"session,omitzero"`
 		Process     *string          `json:"process,omitzero"`
 		HostBinding *string          `json:"host_binding,omitzero"`
-		// on whose behalf the effect is requested
+		// Subject is the person on whose behalf the effect is requested.
 		Subject *string `json:"subject,omitzero"`
 	}
 	// PrepareRequest creates an effect with an exact binding.
@@ -130,9 +130,9 @@ type (
 		Precondition events.Raw           `json:"precondition,omitzero"`
 		MaxCost      events.Amounts       `json:"max_cost,omitzero"` // {} differs from absent
 		ExpiresAt    string               `json:"expires_at,omitzero"`
-		// alternative to ExpiresAt, counted from the first request
+		// ExpiresInMS is an alternative to ExpiresAt. It is measured from the first request.
 		ExpiresInMS int64 `json:"expires_in_ms,omitzero"`
-		// guarantees required of the contract
+		// Require lists the guarantees that the contract must provide.
 		Require []events.Guarantee `json:"require,omitempty"`
 		SealedContext
 	}
@@ -159,7 +159,8 @@ type (
 		RunID        events.RunID    `json:"run_id,omitzero"`
 		CausalID     events.CausalID `json:"causal_id,omitzero"`
 		IntentSHA256 events.Digest   `json:"intent_sha256,omitzero"`
-		// the key, or its form as sent to the service
+		// IdempotencyKey is the effect's key, either in its original form or as it was sent to the
+		// service.
 		IdempotencyKey string `json:"idempotency_key,omitzero"`
 		Wait           string `json:"wait,omitzero"`
 		TimeoutMS      int64  `json:"timeout_ms,omitzero"`
@@ -170,7 +171,8 @@ type (
 		State     string               `json:"state,omitzero"`
 		Operation events.OperationName `json:"operation,omitzero"`
 		TaskID    events.TaskID        `json:"task_id,omitzero"`
-		Subtasks  bool                 `json:"subtasks,omitzero"` // include the descendants of TaskID
+		// include the descendants of TaskID
+		Subtasks bool `json:"subtasks,omitzero"`
 		EffectFilter
 		// Search selects the effects whose resource, causal id, run id, provider reference or
 		// business key contains this text, ignoring case.
@@ -233,7 +235,7 @@ type (
 		Statement string          `json:"statement,omitzero"`
 		Signature string          `json:"signature,omitzero"`
 		PublicKey string          `json:"public_key,omitzero"`
-		// alternative to Signature and PublicKey
+		// WebAuthn is a passkey signature, as an alternative to Signature and PublicKey.
 		WebAuthn *events.WebAuthn `json:"webauthn,omitzero"`
 	}
 	// RunRequest identifies a run. Outcome is used by run.finish.

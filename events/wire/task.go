@@ -29,7 +29,7 @@ type TaskAmendRequest struct {
 	Revision int64 `json:"revision,omitzero"`
 }
 
-// LimitStatus describes a limit of a task and its current use.
+// LimitStatus describes a task's limit and its current usage.
 type LimitStatus struct {
 	events.TaskLimit
 	TaskID events.TaskID `json:"task_id"`
@@ -40,7 +40,8 @@ type LimitStatus struct {
 // LimitUse is the amount that counts against a limit at one time.
 type LimitUse struct {
 	Used int64 `json:"used"`
-	// Held is the part of Used that unsettled effects hold. It counts in every window.
+	// Held is the part of Used that is reserved by unsettled effects. It counts against the limit
+	// regardless of the window.
 	Held      int64 `json:"held"`
 	Available int64 `json:"available"`
 	// ResetsAt is the end of a calendar window. For a rolling window it is the time at which the

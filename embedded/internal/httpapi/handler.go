@@ -81,14 +81,14 @@ func traceHeaders(h http.Header) map[string][]string {
 	return map[string][]string{tracecontext.Header: parent, tracecontext.StateHeader: h["Tracestate"]}
 }
 
-// ReadBody reads a body of at most limit bytes within [TransferTimeout] (A3). Pass a refusal to
-// [RefuseUnread].
+// ReadBody reads a request body of at most limit bytes within [TransferTimeout] (A3). If it returns
+// a refusal, the caller should respond with [RefuseUnread].
 func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *wire.Error) {
 	if r.ContentLength > limit {
-		return nil, tooLarge(limit)
+		return nil, tooLargeError(limit)
 	}
 	conn := http.NewResponseController(w)
-	// it fails only on a closed connection
+	// SetReadDeadline fails only if the connection is closed.
 	_ = conn.SetReadDeadline(time.Now().Add(TransferTimeout))
 	body, err := io.ReadAll(io.LimitReader(r.Body, limit+1))
 	switch {
@@ -97,18 +97,18 @@ func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *wir
 	case err != nil:
 		return nil, wire.NewError(wire.InvalidRequest, "the body is truncated or its chunks are malformed, so nothing was done")
 	case int64(len(body)) > limit:
-		return nil, tooLarge(limit)
+		return nil, tooLargeError(limit)
 	}
 	_ = conn.SetReadDeadline(time.Time{}) // an expired deadline would cancel a waiting request
 	return body, nil
 }
 
-func tooLarge(limit int64) *wire.Error {
+func tooLargeError(limit int64) *wire.Error {
 	return wire.NewError(wire.RecordTooLarge, fmt.Sprintf("the request exceeds the limit of %d bytes", limit))
 }
 
-// drainTimeout is how long the rest of a refused body is discarded. Closing a connection with
-// unread data resets it, and the client could lose the response.
+// drainTimeout is how long the server keeps reading and discarding the body of a refused request.
+// Closing a connection that has unread data resets it, and the client could lose the response.
 const drainTimeout = time.Second
 
 // RefuseUnread refuses a request whose body was not read completely. It responds at once, and then

@@ -72,7 +72,8 @@ func (a *Authority) HasWriter() bool { return a.Writer() != nil }
 // HasTakenOver reports whether this node has opened the ledger and may decide commands of users.
 func (a *Authority) HasTakenOver() bool { return a.takenOver.Load() }
 
-// IsLeader reports whether this node leads. It may have been superseded without knowing it yet.
+// IsLeader reports whether this node believes that it is the leader. Another node may already have
+// taken over.
 func (a *Authority) IsLeader() bool { return a.HasWriter() && a.HasTakenOver() }
 
 // Do submits a command to the leader. A standby forwards only commands of [events.SystemActor].

@@ -39,7 +39,7 @@ type Config struct {
 	Dispatcher Dispatcher
 	// OnTakeOver is called when a standby has become the leader.
 	OnTakeOver func(context.Context)
-	// FlushRequests returns when the node has read the requests that the server sent before the
+	// FlushRequests blocks until the node has read all requests that the server sent before the
 	// call. The member calls it after the process has stalled.
 	FlushRequests func(timeout time.Duration) error
 	Timers        Timers
@@ -82,7 +82,8 @@ func (p natsPeers) Subscribe(subject string, handle func(*nats.Msg)) (func(), er
 	if err != nil {
 		return nil, err
 	}
-	return func() { _ = sub.Unsubscribe() }, nil // it fails only on a closed connection
+	// Unsubscribe fails only if the connection is closed.
+	return func() { _ = sub.Unsubscribe() }, nil
 }
 
 // Log is the part of the ledger's log that writers and followers use.
@@ -112,8 +113,8 @@ type Opener interface {
 type Rules interface {
 	// LoadAtStart returns an error if the node must not start.
 	LoadAtStart(context.Context) error
-	// LoadLate is called instead if the node is already serving. If the files are refused, the
-	// rules in the log apply.
+	// LoadLate is called instead of LoadAtStart if the node is already serving. If the files are
+	// rejected, the rules in the log stay in effect.
 	LoadLate(context.Context)
 }
 
@@ -131,7 +132,7 @@ type Dispatcher interface {
 // A Clock provides the time to a [Member]. Tests replace it to stall one node.
 type Clock interface {
 	Now() time.Time
-	// Sleep waits for d, and reports whether ctx is still active.
+	// Sleep waits for d, and returns false if ctx is canceled.
 	Sleep(ctx context.Context, d time.Duration) bool
 }
 
@@ -165,8 +166,8 @@ type Timers struct {
 
 const (
 	defaultLeaderTimeout = 2 * time.Second
-	// maxHandOverTimeout keeps a stop within a service manager's limit if the successor has
-	// crashed.
+	// maxHandOverTimeout caps the hand-over wait, so that a node stops within the service manager's
+	// timeout even if its successor has crashed.
 	maxHandOverTimeout = 30 * time.Second
 )
 

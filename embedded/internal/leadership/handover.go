@@ -29,8 +29,9 @@ func (m *Member) HandOverTo(ctx context.Context, standby events.Incarnation) boo
 	return slices.Contains(m.roster.Successors(), standby) && m.handOverTo(ctx, standby)
 }
 
-// handOverTo asks a standby to take over, and reports whether it did. New commands are left to the
-// standby in the meantime. If the takeover fails, this node serves those commands itself.
+// handOverTo asks a standby to take over, and reports whether it did. While waiting, this node
+// leaves new commands for the standby to serve. If the takeover fails, this node serves those
+// commands itself.
 func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 	select {
 	case m.handingOver <- struct{}{}:
@@ -46,7 +47,7 @@ func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 	waitUntil(ctx, m.cfg.Timers.DrainTimeout, func() bool { return writer.Asking() == 0 })
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.HandOverTimeout)
 	defer cancel()
-	go func() { // the standby may be stopping too
+	go func() { // Stop waiting if the standby leaves, because it may be shutting down too.
 		waitUntil(ctx, m.cfg.Timers.HandOverTimeout, func() bool { return m.roster.HasLeft(to) })
 		cancel()
 	}()
@@ -92,18 +93,20 @@ func (m *Member) onCede(ctx context.Context, msg *nats.Msg) {
 	if refusal != nil || !m.ledger.IsLeader() || !hasInbox(msg) {
 		return
 	}
-	// its first heartbeat may still be due
+	// Record the standby as present, because its first heartbeat may not have arrived yet.
 	m.roster.RecordHeartbeat(wire.NodeBeat{Incarnation: request.From})
 	m.acknowledge(msg)
 	go m.handOverTo(ctx, request.From)
 }
 
-// acknowledge sends an empty reply. If it is lost, the sender times out and the log decides.
+// acknowledge sends an empty reply. If the reply is lost, the sender times out and learns the
+// outcome from the log.
 func (m *Member) acknowledge(request *nats.Msg) {
 	_ = m.cfg.Peers.PublishMsg(&nats.Msg{Subject: request.Reply, Data: []byte("{}")})
 }
 
-// waitUntil polls done at short intervals, because requests are waiting for it.
+// waitUntil polls `done` until it returns true, the timeout passes or ctx is canceled. It polls at
+// short intervals, because user requests are delayed in the meantime.
 func waitUntil(ctx context.Context, timeout time.Duration, done func() bool) {
 	wait.Until(ctx, timeout, 5*time.Millisecond, done)
 }

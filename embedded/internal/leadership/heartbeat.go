@@ -34,7 +34,8 @@ func (m *Member) Listen(ctx context.Context) error {
 	}
 	if !m.ledger.HasWriter() && m.isTrusted() {
 		m.updateRoster()
-		m.findLeader(ctx) // so that the first commands are left to the leader
+		// Find the leader now, so that even the first commands are assigned to it.
+		m.findLeader(ctx)
 	}
 	m.checkVacancy(ctx)
 	return nil
@@ -52,16 +53,17 @@ func (m *Member) Heartbeats(ctx context.Context) {
 	for i := 0; ctx.Err() == nil; i++ {
 		m.updateRoster()
 		if i%2 == 0 {
-			_ = m.roster.SendHeartbeat(m.sendHeartbeat) // the next heartbeat repeats unsent content
+			// If the send fails, the next heartbeat repeats its content.
+			_ = m.roster.SendHeartbeat(m.sendHeartbeat)
 		}
 		m.cfg.Clock.Sleep(ctx, m.cfg.Timers.PollInterval)
 	}
 }
 
-// checkVacancy determines whether any process is the leader. It runs only on a distrusted node,
-// which never takes over and would otherwise report unknown outcomes for as long as there is no
-// leader. Only a "no responders" reply proves a vacancy, because a stalled leader is still
-// subscribed (L2).
+// checkVacancy determines whether the ledger has no leader. It runs only on a distrusted node. Such
+// a node never takes over, so without this check it would keep reporting unknown outcomes while
+// there is no leader. Only a "no responders" reply proves that there is no leader, because a
+// stalled leader is still subscribed (L2).
 func (m *Member) checkVacancy(ctx context.Context) {
 	if !m.isTrusted() {
 		m.vacant.Store(m.isVacant(ctx))
@@ -82,7 +84,7 @@ func (m *Member) Join() {
 	m.roster.Join()
 	m.joined.Store(true)
 	if m.isShared() {
-		// so that the leader can hand over to this node at once
+		// Send a heartbeat now, so that the leader can hand over to this node immediately.
 		_ = m.roster.SendHeartbeat(m.sendHeartbeat)
 	}
 }
@@ -94,14 +96,15 @@ func (m *Member) Leave() {
 		return
 	}
 	m.roster.Leave()
-	_ = m.roster.SendHeartbeat(m.sendHeartbeat) // if it is lost, the others notice the silence
+	// If this heartbeat is lost, the other nodes detect the departure by timeout.
+	_ = m.roster.SendHeartbeat(m.sendHeartbeat)
 	if len(m.roster.Successors()) > 0 {
 		waitUntil(context.Background(), leaveGrace, func() bool { return m.roster.Busy() == 0 })
 	}
 }
 
-// updateRoster gives the roster the leader from the log, and replies to requests that other nodes
-// have missed.
+// updateRoster tells the roster which node is the leader according to the log, and replies to
+// requests that other nodes have missed.
 func (m *Member) updateRoster() {
 	self := m.cfg.Self
 	if !m.isTrusted() {
@@ -131,7 +134,8 @@ func (m *Member) onHeartbeat(msg *nats.Msg) {
 		return
 	}
 	if self := m.cfg.Self; beat.Node == self.Node && beat.Incarnation != self.Incarnation && !m.recorded.Load() {
-		m.twin.Store(true) // the process that started first keeps running
+		// Of two processes with the same name, the one that started first keeps running.
+		m.twin.Store(true)
 	}
 	m.roster.RecordHeartbeat(beat)
 }

@@ -31,16 +31,17 @@ func (m *Member) lead(ctx context.Context, tasks []func(context.Context)) {
 		for _, task := range tasks {
 			running.Go(func() { task(ctx) })
 		}
-		_ = m.ledger.Writer().Sweep(ctx, sweepInterval) // it returns nil when ctx is canceled
+		_ = m.ledger.Writer().Sweep(ctx, sweepInterval) // Sweep returns nil when ctx is canceled.
 	})
 	m.waitUntilSuperseded(ctx)
 }
 
-// waitUntilSuperseded returns when another node has taken over, ctx is canceled, or the log is
+// waitUntilSuperseded blocks until another node has taken over, ctx is canceled, or the log is
 // distrusted.
 func (m *Member) waitUntilSuperseded(ctx context.Context) {
 	self := m.cfg.Self
-	// this incarnation's latest ledger-opened event; an upgrade adds another
+	// opened tracks this incarnation's latest ledger-opened event. It can change, because a format
+	// upgrade appends another such event.
 	var opened aggregate.Life
 	for m.isTrusted() && m.cfg.Clock.Sleep(ctx, m.cfg.Timers.PollInterval) {
 		if !m.isShared() {
@@ -53,7 +54,8 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 		switch namesake, leader := head.Nodes[self.Node], head.Writer(); {
 		case leader.Incarnation == self.Incarnation:
 		case namesake.Incarnation != self.Incarnation && namesake.Follows(opened):
-			// the other process started too early to detect this one
+			// Another process with this node's name has taken over. It started too early to detect
+			// this process.
 			m.ledger.Distrust(ErrTwin.Error())
 		case leader.Follows(opened):
 			m.cfg.Logger.Info("another node has taken over; this node is now a standby", "leader", leader.Incarnation)

@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ErrTwin is returned when another process runs under this node's name. The two cannot coexist,
-// because the log ends a node's claims when it records a later incarnation, while the other process
-// would keep sending.
+// ErrTwin is returned when another process is running under this node's name. Two such processes
+// cannot coexist. When the log records the newer incarnation, it ends the older incarnation's
+// claims, although that process may still be sending.
 var ErrTwin = errors.New("another process is running as this node from a copy of its data directory; to create a directory " +
 	"for an additional node, use effectd join")
 
@@ -154,9 +154,9 @@ func (m *Member) subject(verb wire.NodeVerb) string {
 	return wire.NodeSubject(m.cfg.Self.LedgerID, verb)
 }
 
-// spawn runs a function in a new goroutine, and returns a function that cancels it and waits for it
-// to return. Its error is dropped, because writers and remotes fail only on distrust, which they
-// record themselves.
+// spawn runs a function in a new goroutine, and returns a stop function that cancels the goroutine
+// and waits for it. The goroutine's error is dropped, because writers and remotes fail only when
+// the log is distrusted, and they record that themselves.
 func spawn(run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

@@ -16,8 +16,9 @@ import (
 // is not enough, because a standby that stalls misses the reply of a healthy leader.
 const maxMissedProbes = 3
 
-// The reply to a probe reports in a header whether the leader serves requests yet. The body cannot
-// carry this, because earlier versions reject unknown members. They send no header.
+// A header in the reply to a probe reports whether the leader is serving requests yet. This
+// information cannot go in the body, because earlier versions reject unknown members. Those
+// versions send no such header.
 const (
 	phaseHeader   = "Effectd-Phase"
 	phaseStarting = "starting"

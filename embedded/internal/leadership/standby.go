@@ -39,7 +39,8 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
 			m.ledger.Distrust(ErrTwin.Error())
 			break
 		}
-		// Missed probes prove nothing if this node is the one that is cut off.
+		// Missed probes do not prove that the leader is down if this node itself has lost its
+		// connection.
 		conclusive := missed+1 >= maxMissedProbes && m.canReachLog(ctx)
 		replied := m.probeLeader(ctx, 1)
 		if current := laterLeader(leader, m.leader()); replied || current != leader {

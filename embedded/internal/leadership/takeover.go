@@ -24,8 +24,9 @@ type takeOver struct {
 	handOver *wire.HandOver  // the request of a leader that is handing over
 }
 
-// fencedLog is the log of one writer. It makes a takeover conditional on the current leader (L4).
-// The check is exact, because an append succeeds only if the writer's state is the end of the log.
+// fencedLog wraps the log for one writer, so that a takeover succeeds only if the leader being
+// replaced is still the current leader (L4). The check cannot race, because an append succeeds only
+// if the writer's state is at the end of the log.
 type fencedLog struct {
 	Log
 	writer   *ledger.Ledger
@@ -99,7 +100,8 @@ func (m *Member) openFirst(ctx context.Context, replaces *aggregate.Life) (opene
 func (m *Member) takeOverAtStart(ctx context.Context) error {
 	var replaces *aggregate.Life
 	if m.isShared() {
-		probed := m.ledger.State().Head().Writer() // the writer has not read the log since New
+		// This is the leader that New probed, because the writer has not read the log since then.
+		probed := m.ledger.State().Head().Writer()
 		replaces = &probed
 	}
 	opened, err := m.openFirst(ctx, replaces)
@@ -175,7 +177,8 @@ func (m *Member) TakeOver(ctx context.Context) error {
 // forceTakeOver asks [Member.Run] to take over, and waits until this node leads. The request does
 // not outlive the call, because it could otherwise depose a later leader.
 func (m *Member) forceTakeOver(ctx context.Context, handOver *wire.HandOver) error {
-	if m.ledger.IsLeader() && m.isTrusted() { // it may have been superseded without knowing it yet
+	// This node may have been superseded without knowing it yet.
+	if m.ledger.IsLeader() && m.isTrusted() {
 		last, err := m.cfg.Log.Last(ctx)
 		if err == nil {
 			err = m.cfg.Projection.AwaitPosition(ctx, events.Position{Seq: last})
@@ -190,7 +193,7 @@ func (m *Member) forceTakeOver(ctx context.Context, handOver *wire.HandOver) err
 		}
 		select {
 		case m.takeOvers <- handOver:
-			// then retry, in case the attempt failed
+			// Wait for the takeover, and retry if it has not happened by then.
 			m.waitUntilLeader(ctx, m.cfg.Timers.ProbeInterval)
 		case <-time.After(m.cfg.Timers.PollInterval / 5):
 		}

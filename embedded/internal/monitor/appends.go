@@ -48,7 +48,8 @@ func (a *Appends) Problems(last uint64) []Problem {
 	case !a.pending.IsZero() && waited > maxLogSilence:
 		cause = "an append has not been acknowledged for " + formatDuration(waited)
 	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalTTL:
-		// an unready node gets no requests
+		// The failure expires after refusalTTL, because an unready node gets no requests and so
+		// would never have a successful append to clear it.
 		cause = fmt.Sprintf("the last append failed at %s (%v)", formatTime(a.failed), a.cause)
 	default:
 		return nil

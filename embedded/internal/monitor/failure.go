@@ -19,7 +19,7 @@ type Failure struct {
 }
 
 // Failing returns the operations whose recent sends have all failed, according to the log. The
-// longest failure comes first.
+// operation that has been failing longest comes first.
 func Failing(s *aggregate.State, now events.Instant) (all []Failure) {
 	for name, f := range s.Head().FailingAt(now) {
 		if f.Status >= 400 { // an HTTP status, not an exit code

@@ -134,8 +134,8 @@ func (v *View) limitFindings() (all []Finding) {
 	return all
 }
 
-// remedy returns the advice for a limit. Ledger limits take effect when they are applied, and all
-// others after a restart.
+// remedy returns advice on raising a limit. A change to a ledger limit takes effect when it is
+// applied, whereas other limits require a restart.
 func (l Limit) remedy() string {
 	switch l.Name {
 	case "effect_records", "live_bytes", "prepared_per_principal":

@@ -118,7 +118,8 @@ func (m *Monitor) event(ev *events.Event) {
 	}
 }
 
-// countDuplicate counts the effect that ev ends, if the reason is that it is a duplicate.
+// countDuplicate increments the duplicates counter if ev ended an effect because the effect was a
+// duplicate.
 func (m *Monitor) countDuplicate(ev *events.Event, reason events.Reason) {
 	if reason == events.ReasonDuplicate {
 		m.duplicates.WithLabelValues(string(ev.Operation), "refused").Inc()

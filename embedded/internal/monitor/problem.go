@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// A Problem is a failure that one part of the node has observed in its own work. It becomes a
-// [Finding], the metric effectd_problem, and the alert EffectdTrouble or EffectdWarning.
+// A Problem is a failure that a component of the node has observed. It is reported as a [Finding],
+// in the metric effectd_problem, and by the alert EffectdTrouble or EffectdWarning.
 type Problem struct {
-	// Check identifies the work that fails, such as "append". It is a metric label, so it must come
-	// from a fixed set (O2).
+	// Check identifies the failing activity, such as "append". It is used as a metric label, so it
+	// must come from a fixed set (O2).
 	Check string
 	// Message gives the cause and the next step.
 	Message string
@@ -35,8 +35,8 @@ type raisedProblem struct {
 	since time.Time
 }
 
-// Raise records that a check fails, until [Problems.Clear] is called for it. It replaces the
-// check's earlier problem.
+// Raise records that a check is failing. The problem remains until [Problems.Clear] is called for
+// the check, and replaces any earlier problem of that check.
 func (p *Problems) Raise(problem Problem) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,13 +15,14 @@ const (
 	// refusalTTL is how long a refusal is reported, unless a later request shows that its cause is
 	// gone.
 	refusalTTL = 5 * time.Minute
-	// minUnserved is the number of consecutive failed requests to report. A failover can cause
-	// fewer.
-	minUnserved = 3
-	// suppressionPeriod is how long refusals are ignored after a call to [Refusals.Explain]. It
-	// lasts until the next call.
+	// minUnservedRequests is the number of consecutive failed requests at which a problem is
+	// reported. A normal failover can cause a smaller number of failures.
+	minUnservedRequests = 3
+	// suppressionPeriod is how long refusals are ignored after a call to [Refusals.Explain]. It is
+	// longer than the interval between such calls.
 	suppressionPeriod = 3 * time.Second
-	// maxOperations bounds the operation names that are remembered, because callers choose them.
+	// maxOperations limits the number of operation names that are tracked, because clients can send
+	// arbitrary names.
 	maxOperations = 32
 )
 
@@ -115,7 +116,7 @@ func (r *Refusals) Problems() (all []Problem) {
 		all = append(all, Problem{Check: "capacity", Message: fmt.Sprintf(
 			"new work was refused with %s at %s: %s; run effectd ledger usage to see which limit was reached", s.cause.Code, formatTime(s.last), s.cause.Message)})
 	}
-	if verb, s, ok := firstStreak(r.unserved, minUnserved); ok {
+	if verb, s, ok := firstStreak(r.unserved, minUnservedRequests); ok {
 		all = append(all, Problem{Check: "requests", Message: fmt.Sprintf(
 			"the last %d %s requests failed, the latest with %s at %s (%s); the node's log has the cause",
 			s.count, verb, s.cause.Code, formatTime(s.last), s.cause.Message)})

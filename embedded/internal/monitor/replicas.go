@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// replicaSilence is how long a server may be silent. Servers send a heartbeat every second.
-	replicaSilence = 10 * time.Second
-	// replicaCatchUp is how long a server may take to store an entry that the stream's leader has.
-	replicaCatchUp = 15 * time.Second
+	// maxReplicaSilence is how long a server may be silent. Servers send a heartbeat every second.
+	maxReplicaSilence = 10 * time.Second
+	// maxReplicaLag is how long a server may take to store an entry that the stream's leader has.
+	maxReplicaLag = 15 * time.Second
 )
 
 // Replicas detects servers whose replica of a stream is out of date. The zero value is ready for
@@ -22,7 +22,7 @@ type Replicas struct {
 	behind map[string]backlog
 }
 
-// backlog records since when a server has been missing entry seq.
+// backlog records that a server is missing entry seq, and when that was first observed.
 type backlog struct {
 	seq   uint64
 	since time.Time
@@ -37,7 +37,7 @@ func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 	var problems []string
 	behind, last := map[string]backlog{}, info.State.LastSeq
 	for _, server := range info.Cluster.Replicas {
-		if server.Offline || server.Active > replicaSilence {
+		if server.Offline || server.Active > maxReplicaSilence {
 			problems = append(problems, "the NATS server "+server.Name+" is offline")
 			continue
 		}
@@ -50,7 +50,7 @@ func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 			b = backlog{last, time.Now()}
 		}
 		behind[server.Name] = b
-		if time.Since(b.since) >= replicaCatchUp {
+		if time.Since(b.since) >= maxReplicaLag {
 			problems = append(problems, "the NATS server "+server.Name+" has not caught up")
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxTaskLimits bounds the number of series for limits over time.
+// maxTaskLimits is the maximum number of task limits for which metrics are exported.
 const maxTaskLimits = 200
 
-// taskLimit is a task's usage of one limit over time.
+// taskLimit is a task's usage of one time-windowed limit.
 type taskLimit struct {
 	events.TaskLimit
 	task  string

@@ -59,38 +59,38 @@ type viewCollector struct {
 	view func() View
 }
 
-func desc(name, help string, labels ...string) *prometheus.Desc {
+func newDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("effectd_"+name, help, labels, nil)
 }
 
 var (
-	descEffects  = desc("effects", "Retained effects, by state and operation.", "state", "operation")
-	descUnknown  = desc("unknown_oldest_seconds", "Age of the oldest unacknowledged unknown outcome; 0 if there is none.")
-	descWaiting  = desc("approvals_waiting", "Effects awaiting approval.")
-	descApproval = desc("approval_oldest_seconds", "Longest time that an effect has been awaiting approval; 0 if there is none.")
-	descAdmitted = desc("admitted_oldest_seconds", "Longest time that an admitted effect has been waiting to be sent, unless it is paused; 0 "+
+	descEffects  = newDesc("effects", "Retained effects, by state and operation.", "state", "operation")
+	descUnknown  = newDesc("unknown_oldest_seconds", "Age of the oldest unacknowledged unknown outcome; 0 if there is none.")
+	descWaiting  = newDesc("approvals_waiting", "Effects awaiting approval.")
+	descApproval = newDesc("approval_oldest_seconds", "Longest time that an effect has been awaiting approval; 0 if there is none.")
+	descAdmitted = newDesc("admitted_oldest_seconds", "Longest time that an admitted effect has been waiting to be sent, unless it is paused; 0 "+
 		"if there is none.")
-	descBudget    = desc("budget_ratio", "Fraction of the budget that is reserved or spent, for the root tasks with the highest usage.", "task", "unit")
-	descTaskLimit = desc("task_limit_ratio", "Used fraction of each limit over time that counts a whole root task, for the limits "+
+	descBudget    = newDesc("budget_ratio", "Fraction of the budget that is reserved or spent, for the root tasks with the highest usage.", "task", "unit")
+	descTaskLimit = newDesc("task_limit_ratio", "Used fraction of each limit over time that counts a whole root task, for the limits "+
 		"with the highest usage.", "task", "unit", "window", "over")
-	descLimit       = desc("limit_ratio", "Used fraction of each limit in effectd.yaml; at 1, requests are refused.", "limit")
-	descLog         = desc("log_bytes", "Size of the log.")
-	descSilent      = desc("log_silent_seconds", "Time since this node last received a reply from the log.")
-	descTrusted     = desc("trusted", "1 if this node trusts the log, because it is consistent with the history that the node has seen.")
-	descClock       = desc("clock_trusted", "1 if this node's clock is trusted; 0 after a clock jump.")
-	descDispatching = desc("dispatching", "1 if this node is sending effects.")
-	descHeld        = desc("sends_held", "1 if this node has stopped sending because a write that must precede a send has failed.")
-	descLeader      = desc("leader", "1 if this node is the leader.")
-	descReady       = desc("ready", "1 if this node is ready, as reported by /readyz.")
-	descFeed        = desc("feed_behind_events", "Events not yet published to the feed.")
-	descFeedLate    = desc("feed_behind_seconds", "How long the oldest unpublished event has been waiting; 0 if the feed is up to date.")
-	descBackup      = desc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
+	descLimit       = newDesc("limit_ratio", "Used fraction of each limit in effectd.yaml; at 1, requests are refused.", "limit")
+	descLog         = newDesc("log_bytes", "Size of the log.")
+	descSilent      = newDesc("log_silent_seconds", "Time since this node last received a reply from the log.")
+	descTrusted     = newDesc("trusted", "1 if this node trusts the log, because it is consistent with the history that the node has seen.")
+	descClock       = newDesc("clock_trusted", "1 if this node's clock is trusted; 0 after a clock jump.")
+	descDispatching = newDesc("dispatching", "1 if this node is sending effects.")
+	descHeld        = newDesc("sends_held", "1 if this node has stopped sending because a write that must precede a send has failed.")
+	descLeader      = newDesc("leader", "1 if this node is the leader.")
+	descReady       = newDesc("ready", "1 if this node is ready, as reported by /readyz.")
+	descFeed        = newDesc("feed_behind_events", "Events not yet published to the feed.")
+	descFeedLate    = newDesc("feed_behind_seconds", "How long the oldest unpublished event has been waiting; 0 if the feed is up to date.")
+	descBackup      = newDesc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
 		"not configured.")
-	descFailing     = desc("failing_sends", "Consecutive sends that did not get a response expected by the contract.", "operation")
-	descPaused      = desc("paused", "Pauses in force; scope is tenant, operation, task or principal.", "tenant", "scope", "operation")
-	descCertificate = desc("certificate_expiry_seconds", "Time until this node's certificate expires; absent if it has none.")
-	descLedger      = desc("ledger_info", "Always 1; the label identifies the ledger of this node.", "ledger")
-	descProblem     = desc("problem", "1 while a check of this node fails; effectd ledger status reports the cause.", "check", "level")
+	descFailing     = newDesc("failing_sends", "Consecutive sends that did not get a response expected by the contract.", "operation")
+	descPaused      = newDesc("paused", "Pauses in force; scope is tenant, operation, task or principal.", "tenant", "scope", "operation")
+	descCertificate = newDesc("certificate_expiry_seconds", "Time until this node's certificate expires; absent if it has none.")
+	descLedger      = newDesc("ledger_info", "Always 1; the label identifies the ledger of this node.", "ledger")
+	descProblem     = newDesc("problem", "1 while a check of this node fails; effectd ledger status reports the cause.", "check", "level")
 	descriptions    = []*prometheus.Desc{descEffects, descUnknown, descWaiting, descApproval, descAdmitted, descBudget, descTaskLimit, descLimit, descLog, descSilent, descTrusted,
 		descClock, descDispatching, descHeld, descLeader, descReady, descFeed, descFeedLate, descBackup, descFailing, descPaused, descCertificate, descProblem, descLedger}
 )

@@ -13,17 +13,18 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Each kind of notification gets at most maxSingles individual messages per singlesWindow. Further
-// effects form a burst, which is summarized after a pause of burstPause, or once it reaches
-// burstAge or maxBurst effects (N5).
+// These constants limit the rate of notifications (N5). Each kind of notification gets at most
+// maxSingles individual messages per singlesWindow. Further effects are collected into a burst. A
+// summary of the burst is sent when no effect has arrived for burstPause, when the burst is
+// burstAge old, or when it has maxBurst effects.
 const (
 	maxSingles    = 5
 	singlesWindow = time.Minute
 	burstPause    = 3 * time.Second
 	burstAge      = 15 * time.Second
 	maxBurst      = 1000
-	// maxListed is the number of operations that a summary's text lists.
-	maxListed = 10
+	// maxListedOperations is the number of operations that a summary's text lists.
+	maxListedOperations = 10
 )
 
 // A delivery is one message from the feed.
@@ -43,7 +44,7 @@ type pendingDelivery struct {
 type burst struct {
 	singles     []time.Time // when the last separate messages were posted
 	waiting     []pendingDelivery
-	first, last time.Time // when the waiting deliveries arrived
+	first, last time.Time // when the first and the last waiting delivery arrived
 }
 
 func (b *burst) allowsSingle() bool {
@@ -89,7 +90,7 @@ func (o *outbox) add(ctx context.Context, p pendingDelivery) error {
 	return ackOrRedeliver(result, p)
 }
 
-// noticeOf returns the notice for a delivery. If none is due, it postpones or acknowledges the
+// noticeOf returns the notice for a delivery. If no notice is due, it postpones or acknowledges the
 // delivery.
 func (o *outbox) noticeOf(p pendingDelivery) (*Notice, error) {
 	switch notice, after := o.about(p.delivery); {
@@ -127,7 +128,8 @@ func (o *outbox) flush(ctx context.Context) error {
 // release returns the waiting deliveries to the feed.
 func (o *outbox) release() {
 	for _, b := range o.bursts {
-		_ = ackOrRedeliver(errBackoff, b.waiting...) // otherwise they are redelivered after ackWait
+		// If this fails, the deliveries are redelivered after ackWait anyway.
+		_ = ackOrRedeliver(errBackoff, b.waiting...)
 		b.waiting = nil
 	}
 }
@@ -171,8 +173,8 @@ func (o *outbox) summarize(notices []*Notice) *Notice {
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		parts = append(parts, fmt.Sprintf("%d for %s", counts[name], name))
 	}
-	if len(parts) > maxListed {
-		parts = append(parts[:maxListed], "and others")
+	if len(parts) > maxListedOperations {
+		parts = append(parts[:maxListedOperations], "and others")
 	}
 	what, path := "were refused", "/effects?state=refused"
 	switch s.On {

@@ -88,7 +88,7 @@ func (n *Notifier) currentConditions() map[string]*Notice {
 		return all
 	}
 	if n.Leads() && slices.Contains(n.On, home.NotifyUnknown) {
-		// the detail may contain a resource (N3)
+		// Omit each failure's detail, because it may contain a resource name (N3).
 		for _, f := range monitor.Failing(n.State(), n.Now()) {
 			sends := fmt.Sprintf("The last %d sends of %s got no usable response, starting", f.Sends, f.Operation)
 			if f.Sends == 1 {

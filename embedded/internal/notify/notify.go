@@ -52,7 +52,7 @@ const consumerName = "notify"
 var triggerEvents = map[string]events.Type{home.NotifyApproval: events.TypePrepared, home.NotifyUnknown: events.TypeUnknown, home.NotifyRefused: events.TypeRefused,
 	home.NotifyPause: events.TypePaused}
 
-// The checks under which failures are reported.
+// These are the names of the health checks under which notification failures are reported.
 const (
 	checkReceiver = "notify"
 	checkFeed     = "notify_feed"
@@ -69,8 +69,8 @@ const (
 	fetchWait    = time.Second      // longest wait for events before bursts are checked
 	// maxAckPending bounds the effects that wait for min_age or for the receiver.
 	maxAckPending = 1 << 16
-	// feedGrace is how long the feed may be unavailable, as it is in a new ledger or during a
-	// failover.
+	// feedGrace is how long the feed may be unavailable before a problem is reported. Short outages
+	// are normal in a new ledger and during a failover.
 	feedGrace = 10 * time.Second
 )
 
@@ -184,10 +184,10 @@ func (n *Notifier) noticeForDelivery(d delivery) (*Notice, time.Duration) {
 // returns neither if the effect no longer needs attention.
 func (n *Notifier) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 	if d, ok := ev.Data.(events.Paused); ok {
-		return n.aboutPause(ev, d), 0
+		return n.noticeForPause(ev, d), 0
 	}
 	s := n.State()
-	if s.Head().Time < ev.Time { // the feed can be ahead
+	if s.Head().Time < ev.Time { // The feed can be ahead of this node's state.
 		return nil, minBackoff
 	}
 	e := s.Effect(ev.EffectID)

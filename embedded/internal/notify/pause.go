@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// aboutPause returns the notice for a pause, even if the pause has been lifted since.
-func (n *Notifier) aboutPause(ev *events.Event, d events.Paused) *Notice {
+// noticeForPause returns the notice for a pause, even if the pause has been lifted since.
+func (n *Notifier) noticeForPause(ev *events.Event, d events.Paused) *Notice {
 	scope := wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}
 	by := string(ev.Actor)
 	if ev.Actor == events.SystemActor {

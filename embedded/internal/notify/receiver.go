@@ -16,7 +16,7 @@ const (
 	postTimeout   = 10 * time.Second
 	maxBackoff    = time.Minute
 	maxRetryAfter = time.Hour
-	// minFailures is how many posts in a row must fail before that is reported.
+	// minFailures is the number of consecutive failed posts at which a problem is reported.
 	minFailures = 2
 )
 

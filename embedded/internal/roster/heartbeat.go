@@ -52,7 +52,7 @@ func (r *Roster) Tick() {
 	runAssignments(mine)
 }
 
-// claim assigns a kept request to this node.
+// claim assigns a buffered request to this node.
 func (r *Roster) claim(q *request) assignment {
 	delete(r.kept, q.ID)
 	r.take(q.ID)
@@ -98,14 +98,14 @@ func (r *Roster) RecordHeartbeat(b wire.NodeBeat) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if b.Incarnation != r.gone { // a late message does not bring a node back
+	if b.Incarnation != r.gone { // A delayed heartbeat must not revive a node that has left.
 		r.nodes[b.Incarnation] = node{lastSeen: r.now()}
 	}
 	r.markTaken(b.Incarnation, b.Taken)
 	for _, id := range b.Answered {
 		r.forget(id)
 	}
-	if b.Leaving { // it still replies to the requests that it has taken
+	if b.Leaving { // A leaving node still replies to the requests that it has taken.
 		r.gone = b.Incarnation
 		next := r.leader
 		if next == r.gone {
@@ -116,7 +116,8 @@ func (r *Roster) RecordHeartbeat(b wire.NodeBeat) {
 			case q.assignee != r.gone:
 			case q.taken:
 				delete(r.kept, id)
-			case q.Command && q.duty == Serve && r.isAlive(next): // it was handed over
+			case q.Command && q.duty == Serve && r.isAlive(next):
+				// The command was handed over to the next leader.
 				q.assignee = next
 			}
 		}
@@ -160,7 +161,7 @@ func (r *Roster) SendHeartbeat(send func(wire.NodeBeat) error) error {
 	beat := r.nextBeat
 	if r.absent && !beat.Leaving {
 		r.mu.Unlock()
-		return nil // it has not joined yet
+		return nil // This node has not joined yet.
 	}
 	r.nextBeat = wire.NodeBeat{Incarnation: r.self}
 	r.mu.Unlock()
@@ -181,8 +182,8 @@ func (r *Roster) Join() {
 	r.absent = r.left
 }
 
-// Leave makes this node take no more requests while other nodes are present. The next heartbeat
-// announces that.
+// Leave stops this node from taking new requests, as long as other nodes are present. The next
+// heartbeat announces the change.
 func (r *Roster) Leave() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -198,7 +199,8 @@ func (r *Roster) SetLeader(i events.Incarnation) {
 	}
 }
 
-// SetVacant records whether the server has confirmed that no process leads, not even a stalled one.
+// SetVacant records whether the NATS server has confirmed that there is no leader, not even a
+// stalled one.
 func (r *Roster) SetVacant(vacant bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -219,7 +221,7 @@ func (r *Roster) Successors() []events.Incarnation {
 	return out
 }
 
-// HasLeft reports whether a node is the last one to have announced that it is leaving.
+// HasLeft reports whether i is the node that most recently announced that it is leaving.
 func (r *Roster) HasLeft(i events.Incarnation) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -239,7 +241,8 @@ func (r *Roster) Cede(to events.Incarnation) []ID {
 	return taken
 }
 
-// HandingOver records that another node, the leader, has asked a third node to take over.
+// HandingOver records that the current leader, which is not this node, has asked another standby to
+// take over.
 func (r *Roster) HandingOver(from, to events.Incarnation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -45,8 +45,9 @@ const maxBufferedRequests = 1 << 14
 
 // timers are the timeouts of a roster. All are derived from the `silence` timeout.
 type timers struct {
-	silence  time.Duration // a node without a heartbeat for this long is gone
-	missed   time.Duration // a live node that has not reported a request by then has missed it
+	silence time.Duration // a node without a heartbeat for this long is gone
+	// a live node that has not reported a request within this time has missed it
+	missed   time.Duration
 	stall    time.Duration // other nodes may notice a stall of this length
 	keep     time.Duration // how long a request is kept for another node
 	remember time.Duration // how long to remember that another node took a request
@@ -80,7 +81,7 @@ type Roster struct {
 	draining      bool             // requests from a stall may still be unread
 }
 
-// node is another node.
+// node holds the roster's information about another node.
 type node struct {
 	lastSeen     time.Time
 	noHeartbeats bool // it sends no heartbeats, as in version 0.1.0
@@ -124,7 +125,8 @@ func (r *Roster) Receive(q Request) {
 	r.mu.Unlock()
 }
 
-// assign returns the node that a new request is assigned to, and its duty.
+// assign returns the node to which a new request is assigned, and what that node must do with the
+// request.
 func (r *Roster) assign(q Request) (events.Incarnation, Duty) {
 	switch {
 	case !q.Command:
@@ -136,7 +138,7 @@ func (r *Roster) assign(q Request) (events.Incarnation, Duty) {
 	case r.leader == r.self || r.isAlive(r.leader):
 		return r.leader, Serve
 	}
-	// this node has not yet seen the new leader in the log
+	// The leader has handed over, but this node has not yet seen the new leader in the log.
 	if r.leader == r.gone && r.isAlive(r.heir) {
 		return r.heir, Serve
 	}

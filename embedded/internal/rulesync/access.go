@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-// errNoConsumers is returned when the users are in the log, but cannot read the streams yet.
+// errNoConsumers is returned when the users were loaded into the log, but their stream consumers
+// could not be created yet.
 var errNoConsumers = errors.New("the users are in the log, but their stream consumers cannot be created yet")
 
 // authorize gives the users in the log access to the server and the streams. The caller
@@ -34,9 +35,9 @@ func (s *Syncer) authorizeLogged(ctx context.Context) error {
 	return s.authorize(ctx)
 }
 
-// AuthorizeUnchanged authorizes only the users that are the same in the files and in the log. Call
-// it before the files are loaded: until then, a new user with an old name would act as the former
-// user.
+// AuthorizeUnchanged authorizes only the users that are identical in the files and in the log. Call
+// it before the files are loaded. Until then, a new user who reuses a name would act as the name's
+// previous owner.
 func (s *Syncer) AuthorizeUnchanged() error {
 	if s.isShared() {
 		return nil

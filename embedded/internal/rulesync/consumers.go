@@ -60,8 +60,8 @@ func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 	return setConsumers(ctx, js, wire.DenialStream, natsserver.DenialConsumers, denials)
 }
 
-// deleteIfInherited deletes a consumer if it belongs to a former user with the same name.
-func deleteIfInherited(ctx context.Context, js jetstream.JetStream, stream string, want jetstream.ConsumerConfig) error {
+// deleteFormerUserConsumer deletes a consumer if it belongs to a former user with the same name.
+func deleteFormerUserConsumer(ctx context.Context, js jetstream.JetStream, stream string, want jetstream.ConsumerConfig) error {
 	known, err := js.Consumer(ctx, stream, want.Durable)
 	if err == nil {
 		if owner := known.CachedInfo().Config.Metadata[ownerMetadata]; owner == "" || owner == want.Metadata[ownerMetadata] {
@@ -82,8 +82,8 @@ const (
 )
 
 // allowManyConsumers sets a high consumer limit on a stream that has none, to override the server's
-// default. It ignores errors: older servers reject the change but have no default, and on other
-// servers creating a consumer reports the limit.
+// default limit. It ignores errors. Older servers reject the change, but they have no default
+// limit. On newer servers, the limit is reported later if creating a consumer fails.
 func allowManyConsumers(ctx context.Context, js jetstream.JetStream, stream string) {
 	s, err := js.Stream(ctx, stream)
 	if err != nil {
@@ -104,7 +104,7 @@ func setConsumers(ctx context.Context, js jetstream.JetStream, stream, prefix st
 	kept := map[string]bool{}
 	for _, c := range want {
 		c.AckPolicy, c.MaxDeliver, c.MaxAckPending = jetstream.AckExplicitPolicy, -1, 1024
-		if err := deleteIfInherited(ctx, js, stream, c); err != nil {
+		if err := deleteFormerUserConsumer(ctx, js, stream, c); err != nil {
 			return err
 		}
 		if _, err := js.CreateOrUpdateConsumer(ctx, stream, c); err != nil {

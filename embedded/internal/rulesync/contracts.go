@@ -37,9 +37,9 @@ func LoadContracts(h *home.Home, registered Registry) ([]*operation.Contract, er
 	return slices.DeleteFunc(contracts, func(c *operation.Contract) bool { return c == nil }), errors.Join(errs...)
 }
 
-// loadContract compiles an operation file as a new contract, or else as the registered one. An
-// editor may have changed the line endings since the registration, and YAML can include them in a
-// value.
+// loadContract compiles an operation file as a new contract or, failing that, as an already
+// registered contract. It tolerates line endings that an editor has changed since the registration,
+// which matter because a YAML value can contain them.
 func loadContract(file string, registered Registry) (*operation.Contract, error) {
 	text, err := home.ReadText(file)
 	if err != nil {

@@ -45,7 +45,7 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 	p.contracts, err = LoadContracts(s.cfg.Home, s.registered)
 	known := s.policyOperations(p.contracts)
 	if err != nil {
-		known = nil // the policy's vocabulary is unknown
+		known = nil // The set of operations that the policy may refer to is unknown.
 	} else {
 		err = CheckVersions(p.contracts, s.registered)
 	}
@@ -101,7 +101,8 @@ func (s *Syncer) checkAnnotations(text []byte, file source) error {
 	return nil
 }
 
-// checkOperatorRemains refuses to remove the last operator, as an empty or missing file would.
+// checkOperatorRemains returns an error if loading users would remove the last operator, as can
+// happen if the users file is empty or missing.
 func (s *Syncer) checkOperatorRemains(users []events.User) error {
 	isOperator := func(u events.User) bool { return u.Role == events.RoleOperator }
 	if slices.ContainsFunc(s.cfg.Ledger.State().Users(), isOperator) && !slices.ContainsFunc(users, isOperator) {

@@ -40,7 +40,7 @@ func (s *Syncer) removeLostPasskeys(ctx context.Context) error {
 		return err
 	}
 	for _, p := range basis.LostPasskeys {
-		// removing the user removed the passkeys
+		// If the user was removed, their passkeys were removed too.
 		if _, known := s.cfg.Ledger.State().User(p.User); !known {
 			continue
 		}

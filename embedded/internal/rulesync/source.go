@@ -29,7 +29,7 @@ type source struct {
 	copied   bool          // the file is not in the directory that was loaded last
 }
 
-// sources are the files that replace a revision in the log.
+// sources holds the configuration files whose content replaces a revision in the log.
 type sources struct{ users, policy, limits source }
 
 // isChanged reports whether the file proposes a change.
@@ -52,7 +52,7 @@ func (s source) checkBase() error {
 		from = fmt.Sprintf("revision %d", s.base.Number)
 	}
 	return fmt.Errorf("%s: %w: the log has revision %d, and the file is based on %s. Nothing was changed. The file removes (-) and adds (+):\n%s\n"+"To update the file from the log: %s. To overwrite the log's revision with the file: effectd policy apply --replace",
-		s.file, ErrOutdated, s.revision, from, diff(s.lines()), s.fetch)
+		s.file, ErrOutdated, s.revision, from, formatDiff(s.lines()), s.fetch)
 }
 
 // sources compares the files with the log.
@@ -77,11 +77,11 @@ func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err er
 		}, fetch: fetch}
 	files.limits = source{file: s.cfg.Home.ConfigFile(), digest: events.DigestOf(p.limits), logged: events.DigestOf(head.Limits), revision: max(head.LimitsRevision, 1), base: basis.Limits,
 		lines: func() (logged, file []string) { return limitLines(head.Limits), limitLines(p.limits) }, fetch: "copy the log's limits into the file"}
-	// a log of format 1 does not count revisions
+	// A log of format 1 has no revision numbers for limits, so compare digests.
 	if files.limits.base.SHA256 == files.limits.logged {
 		files.limits.base.Number = files.limits.revision
 	}
-	// the directory may hold a copy of any age
+	// Files in a different configuration directory may be arbitrarily old copies.
 	if basis.Policy != (home.Revision{}) && basis.Config != s.cfg.Home.ConfigName() {
 		files.policy.base, files.limits.base = home.Revision{}, home.Revision{}
 		files.policy.copied, files.limits.copied = true, true
@@ -89,7 +89,7 @@ func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err er
 	if err := s.findBases(ctx, &files); err != nil {
 		return files, err
 	}
-	if files.limits.base == (home.Revision{}) && !p.hasLimits { // the file has only other settings
+	if files.limits.base == (home.Revision{}) && !p.hasLimits { // The file sets no limits.
 		files.limits.base.SHA256 = files.limits.digest
 	}
 	return files, nil
@@ -164,7 +164,7 @@ func (s source) revisionOf(digest events.Digest) int64 {
 	return 0
 }
 
-// eachEntry calls f for each entry up to the state that this node has.
+// eachEntry calls f for each log entry, up to the last entry that this node's state includes.
 func (s *Syncer) eachEntry(ctx context.Context, f func(*events.Stored)) error {
 	for next, last := uint64(1), s.cfg.Ledger.State().Seq(); next <= last; {
 		entries, err := s.cfg.Log.Read(ctx, next, int(min(last-next+1, 256)))
@@ -208,8 +208,8 @@ func limitLines(l events.Limits) []string {
 // maxDiffLines limits the lines that an error shows for each side of a diff.
 const maxDiffLines = 12
 
-// diff formats the lines between the common prefix and the common suffix of two texts.
-func diff(logged, file []string) string {
+// formatDiff formats the lines between the common prefix and the common suffix of two texts.
+func formatDiff(logged, file []string) string {
 	for len(logged) > 0 && len(file) > 0 && logged[0] == file[0] {
 		logged, file = logged[1:], file[1:]
 	}

@@ -116,8 +116,9 @@ func (s *Syncer) checkWritable() error {
 	return nil
 }
 
-// LoadAtStart loads the files once, if this node has them. Files that are outdated, too new or have
-// too many users are not an error: the node then serves under the rules in the log.
+// LoadAtStart loads the configuration files once, if this node has them. It is not an error if the
+// files are outdated, have a newer format or list too many users. In those cases the node serves
+// with the rules that are in the log.
 func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -156,8 +157,8 @@ func (s *Syncer) LoadLate(ctx context.Context) {
 	}
 }
 
-// LoadOnStandby is [Syncer.LoadAtStart] for a standby. It retries until a leader has decided, and
-// then announces the result.
+// LoadOnStandby is like [Syncer.LoadAtStart], for a standby. It retries until a leader has accepted
+// or refused the changes, and then announces the result.
 func (s *Syncer) LoadOnStandby(ctx context.Context) {
 	for first := true; ctx.Err() == nil && s.cfg.Ledger.Distrusted() == ""; first = false {
 		err := s.LoadAtStart(ctx)
@@ -197,7 +198,7 @@ func (s *Syncer) noteRefusal(err error) {
 	s.result.Refused = err.Error()
 }
 
-// submitTimeout is how long a command is retried. It allows another node to take over.
+// submitTimeout is how long a command is retried. It is long enough for another node to take over.
 const submitTimeout = 10 * time.Second
 
 // submit sends a command to the leader, and retries while the outcome is unknown (S4).

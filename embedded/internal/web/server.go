@@ -93,8 +93,8 @@ func (s *Server) Trusted(r *http.Request) bool {
 	return ok && subtle.ConstantTimeCompare(shown, []byte(s.token)) == 1 || !ok && isLocal(r)
 }
 
-// isLocal reports whether r comes directly from this machine and uses a loopback host name, which
-// no other site can have.
+// isLocal reports whether r comes directly from this machine and its Host header is a loopback
+// name. A page from another site cannot produce such a Host header.
 func isLocal(r *http.Request) bool {
 	from, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil || isProxied(r) {

@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// sendGrace is how long a webhook waits for the responses to sends that it has overtaken. Most
-	// services deliver a webhook again only after minutes.
+	// sendGrace is how long a webhook that arrives before the response to its send waits for that
+	// response. Waiting is worthwhile, because most services redeliver a webhook only after several
+	// minutes.
 	sendGrace    = time.Second
 	pollInterval = 20 * time.Millisecond
 )
@@ -25,14 +26,15 @@ const (
 // A delivery is a webhook whose signature has been verified.
 type delivery struct {
 	name     events.OperationName
-	verified []*operation.Contract // the versions whose secret has signed the request
+	verified []*operation.Contract // the contract versions whose secret verifies the signature
 	// keyless lists the digests of the versions for which this node has no valid secret.
 	keyless []events.Digest
 	request *operation.WebhookRequest
-	digest  events.Digest // of the body
+	digest  events.Digest // digest of the body
 }
 
-// record finds the effect of a delivery, and submits the result that the effect's rules derive.
+// record finds the effect that a delivery refers to, classifies the delivery with the effect's
+// contract, and submits the result.
 func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 	e, c, err := h.awaitEffect(ctx, d)
 	if err != nil || e == nil {
@@ -47,7 +49,7 @@ func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 	case err != nil:
 		return "", err
 	case o.Refusal != nil && o.Refusal.Code == wire.UnknownEffect:
-		// it was collected in the meantime
+		// The effect was garbage-collected in the meantime.
 		return Unmatched, nil
 	case o.Refusal != nil:
 		return "", o.Refusal
@@ -57,8 +59,9 @@ func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 	return Recorded, nil
 }
 
-// awaitEffect returns the effect of a delivery with its contract, or nil if there is none (K4). It
-// waits briefly for a send that may still yield the reference, or a response with more detail.
+// awaitEffect returns the effect that a delivery refers to and its contract, or nil if there is no
+// such effect (K4). It waits briefly for sends in flight, because a response may supply the
+// provider reference or more detail than the webhook.
 func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effect, *operation.Contract, error) {
 	state, err := h.cfg.Current(ctx)
 	if err != nil {
@@ -119,13 +122,13 @@ func isAnyRunning(s *aggregate.State, ids []events.EffectID) bool {
 	return slices.ContainsFunc(ids, func(id events.EffectID) bool { return isRunning(s.Effect(id)) }) || s.Unread() != nil
 }
 
-// find returns the effect that the delivery identifies according to the effect's own version (K2). It
-// fails if this node cannot check the signature for that version.
+// find returns the effect that the delivery identifies under the rules of that effect's contract
+// version (K2). It fails if this node cannot check the signature for that version.
 func (h *Handler) find(s *aggregate.State, d *delivery) (*aggregate.Effect, *operation.Contract, error) {
 	s = s.Reading()
 	var unverifiable error
 	for _, c := range d.verified {
-		candidates, err := h.candidates(s, c, c.Webhook.Subject(d.request))
+		candidates, err := h.candidateEffects(s, c, c.Webhook.Subject(d.request))
 		if err = errors.Join(err, s.Unread()); err != nil {
 			return nil, nil, err
 		}
@@ -145,9 +148,9 @@ func (h *Handler) find(s *aggregate.State, d *delivery) (*aggregate.Effect, *ope
 	return nil, nil, unverifiable
 }
 
-// candidates returns the effects that have the subject as their reference, or as their key in the
-// form in which it was sent.
-func (h *Handler) candidates(s *aggregate.State, c *operation.Contract, subject string) ([]*aggregate.Effect, error) {
+// candidateEffects returns the effects whose provider reference or idempotency key equals subject.
+// A key is compared in the format in which it was sent to the service.
+func (h *Handler) candidateEffects(s *aggregate.State, c *operation.Contract, subject string) ([]*aggregate.Effect, error) {
 	if subject == "" {
 		return nil, nil
 	}
@@ -161,8 +164,8 @@ func (h *Handler) candidates(s *aggregate.State, c *operation.Contract, subject 
 	return nil, err
 }
 
-// classify returns the result that the contract's rules derive, in the form in which it may be
-// logged.
+// classify applies the contract's rules to a delivery, and returns the result in a form that is
+// safe to write to the log.
 func (h *Handler) classify(ctx context.Context, d *delivery, e *aggregate.Effect, c *operation.Contract) (r aggregate.Result, matched bool, err error) {
 	payload, err := h.cfg.Payloads.Open(ctx, e)
 	var seal func(events.Raw) string

@@ -27,10 +27,10 @@ const (
 	processTimeout = 8 * time.Second
 )
 
-// A Result is what became of a webhook.
+// A Result is the outcome of processing a webhook.
 type Result string
 
-// The results. The first three get the status 200.
+// These are the possible results. Recorded, Ignored and Unmatched are answered with status 200.
 const (
 	Recorded  Result = "recorded"  // the webhook added an event to the log
 	Ignored   Result = "ignored"   // no rule matches, or the log already has the result
@@ -48,8 +48,8 @@ type Config struct {
 		Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error)
 		State() *aggregate.State
 	}
-	// Current returns a state with every entry that is in the log. EffectOfKey must then know those
-	// entries too.
+	// Current returns a state that includes every entry in the log. After it returns, EffectOfKey
+	// must also reflect those entries.
 	Current func(context.Context) (*aggregate.State, error)
 	// EffectOfKey returns the attempt that an idempotency key identifies, or "".
 	EffectOfKey func(events.IdempotencyKey) (events.EffectID, error)
@@ -159,8 +159,8 @@ func (h *Handler) receive(ctx context.Context, versions []*operation.Contract, h
 	return result, nil
 }
 
-// authenticate checks the signature with a version's secret and, during a rotation, with the
-// previous value.
+// authenticate checks the signature with the secret of a contract version. During a rotation, it
+// also tries the previous secret.
 func (h *Handler) authenticate(c *operation.Contract, header http.Header, body []byte) *wire.Error {
 	signature := c.Webhook.Verify
 	names := []string{signature.Secret, signature.Secret + ".previous"}

@@ -16,8 +16,9 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 )
 
-// tolerance is the largest accepted difference between a signed timestamp and the node's clock.
-const tolerance = 5 * time.Minute
+// timestampTolerance is the largest accepted difference between a signed timestamp and the node's
+// clock.
+const timestampTolerance = 5 * time.Minute
 
 var (
 	errSignature = errors.New("the signature is missing or does not match the body")
@@ -41,7 +42,8 @@ func verify(s operation.WebhookSignature, keys [][]byte, h http.Header, body []b
 		}
 		signed = timestamp + "."
 	case operation.SchemeStandard:
-		// Svix, from which the standard derives, sends the same values under its own names.
+		// Svix, on which Standard Webhooks is based, sends the same values under different header
+		// names.
 		header := func(name string) string { return cmp.Or(h.Get("Webhook-"+name), h.Get("Svix-"+name)) }
 		for _, member := range strings.Fields(header("Signature")) {
 			if value, ok := strings.CutPrefix(member, "v1,"); ok {
@@ -70,11 +72,11 @@ func verify(s operation.WebhookSignature, keys [][]byte, h http.Header, body []b
 	}) {
 		return errSignature
 	}
-	if s.Scheme == operation.SchemeHMAC { // it signs no timestamp
+	if s.Scheme == operation.SchemeHMAC { // This scheme does not sign a timestamp.
 		return nil
 	}
 	seconds, err := strconv.ParseInt(timestamp, 10, 64)
-	if err != nil || seconds < now.Add(-tolerance).Unix() || seconds > now.Add(tolerance).Unix() {
+	if err != nil || seconds < now.Add(-timestampTolerance).Unix() || seconds > now.Add(timestampTolerance).Unix() {
 		return errTimestamp
 	}
 	return nil

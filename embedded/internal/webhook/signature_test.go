@@ -58,9 +58,9 @@ func TestVerify(t *testing.T) {
 		if c.signature.Scheme == operation.SchemeHMAC {
 			stale = nil
 		}
-		check("as signed", nil, keys, c.header, c.body, tolerance)
-		check("too old", stale, keys, c.header, c.body, tolerance+time.Second)
-		check("from the future", stale, keys, c.header, c.body, -tolerance-time.Second)
+		check("as signed", nil, keys, c.header, c.body, timestampTolerance)
+		check("too old", stale, keys, c.header, c.body, timestampTolerance+time.Second)
+		check("from the future", stale, keys, c.header, c.body, -timestampTolerance-time.Second)
 		check("another body", errSignature, keys, c.header, c.body+" ", 0)
 		check("another key", errSignature, keys[:1], c.header, c.body, 0)
 		for header, values := range c.header {

@@ -22,7 +22,7 @@ type toolArgs struct {
 
 	Precondition events.Raw `json:"precondition"`
 
-	version int64 // of the operation; 0 for the latest
+	version int64 // operation version; 0 selects the latest
 }
 
 // parse decodes and validates the arguments of a tool call.
@@ -74,7 +74,7 @@ func (s *Server) handleUnsupported(ctx context.Context, o catalogEntry, a *toolA
 	case x == nil, x.Retryable && a.Retry:
 		return refusedResult(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor ")))
 	case wasAdmitted(x.State):
-		a.Retry = false // a repeat without retry sends nothing
+		a.Retry = false // Without the retry flag, repeating the request cannot send anything.
 		return s.submit(ctx, o.Name, a)
 	}
 	return resultFrom(a.Step, before, nil)

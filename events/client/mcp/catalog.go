@@ -99,7 +99,7 @@ func (s *Server) refresh(ctx context.Context) error {
 }
 
 // findUnlisted looks up an operation that is not in the tool list, so that the caller can be told
-// why it is unavailable. An error means that it is unknown whether the operation exists.
+// why it is unavailable. If it returns an error, the operation may or may not exist.
 func (s *Server) findUnlisted(ctx context.Context, name string) (o catalogEntry, found bool, err error) {
 	if name == toolBudget || name == toolStatus {
 		return o, false, nil

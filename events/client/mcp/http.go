@@ -30,7 +30,7 @@ const sessionTimeout = 24 * time.Hour
 // must present it as a bearer token.
 func (s *Server) HTTP(token string, hosts ...string) http.Handler {
 	serve := func(*http.Request) *sdk.Server { return s.mcp }
-	// Host is checked below
+	// Disable the SDK's check of the Host header, because the handler below performs its own.
 	options := sdk.StreamableHTTPOptions{Logger: s.sdkLogger, SessionTimeout: sessionTimeout, DisableLocalhostProtection: true}
 	sessions := sdk.NewStreamableHTTPHandler(serve, &options)
 	options.Stateless = true

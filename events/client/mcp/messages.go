@@ -8,16 +8,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Advice for models. A model that is refused looks for another way, so every message about an
-// effect that may have happened forbids other ways. A new step is suggested only if nothing
-// happened.
+// These constants contain advice for models. A model whose request is refused tends to look for
+// another way to reach its goal, so every message about an effect that may have happened forbids
+// that. A new step is suggested only if nothing happened.
 
 const (
 	continuePlan = "Continue with the next step of your plan."
 	tellUser     = "Tell your user."
 	newStep      = "If the action is still needed, call the tool with a new step name."
 
-	// If the effect has expired by then, the repeat reports it as retryable.
+	// If the effect has expired in the meantime, the repeated call reports it as retryable.
 	sameStepLater = " After that, call the tool again with the same step and the same payload."
 
 	alreadyRequested = "This action was already requested. Do not request it again: not under another step, and not with a " +
@@ -156,8 +156,8 @@ func reservedBy(x *wire.Effect) events.Amounts {
 	return out
 }
 
-// describeRefusal returns the sentence that gives the reason of a refused effect, unless the text
-// already shown contains that reason.
+// describeRefusal returns a sentence that explains why an effect was refused. It returns "" if
+// `shown` already contains that reason.
 func describeRefusal(x *wire.Effect, shown string) string {
 	switch {
 	case x.Reason == events.ReasonDuplicate && x.DuplicateOf != "" && !strings.Contains(shown, string(x.DuplicateOf)):

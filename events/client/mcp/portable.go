@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// Limits of [portableSchema]. Beyond them a subschema accepts anything, and the ledger still
-// validates the payload against the operation's own schema.
+// These constants limit the work of [portableSchema]. A subschema that exceeds a limit is replaced
+// by one that accepts any value. The ledger still validates the payload against the operation's
+// original schema.
 const (
 	maxExpansions = 3    // nested expansions of the same reference
 	maxSubschemas = 2000 // total number of subschemas
@@ -52,7 +53,7 @@ func (n *inliner) schema(v any) object {
 	if _, ok := s["$dynamicRef"]; ok {
 		n.truncated++
 	}
-	// these keywords would reject members that the truncated part evaluated
+	// Drop the keywords that would reject members that only a truncated subschema allowed.
 	if n.truncated > before {
 		delete(out, "unevaluatedProperties")
 		delete(out, "unevaluatedItems")
@@ -72,7 +73,8 @@ func (n *inliner) keyword(out object, keyword string, v any) {
 	switch keyword {
 	case "$schema", "$id", "$anchor", "$dynamicAnchor", "$dynamicRef", "$ref", "$defs", "definitions", "$comment":
 		return
-	case "x-mcp-header": // it would make a client copy the argument into an HTTP header
+	case "x-mcp-header":
+		// Drop this keyword, because it would make a client copy the argument into an HTTP header.
 		return
 	case "properties", "patternProperties", "dependentSchemas":
 		named, _ := v.(object)

@@ -11,8 +11,9 @@ import (
 // readPrefix starts the generated step name of a read.
 const readPrefix = "read-"
 
-// read handles a call to a read_only operation, as a new effect. The request specifies the version,
-// so that a step that the model did not name can never reach a version that writes (T9).
+// read handles a call to a read_only operation by submitting a new effect with a generated step
+// name. The request pins the operation's version, so that a generated step can never reach a later
+// version that has side effects (T9).
 func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Result {
 	a, argErr := wire.Decode[struct {
 		Payload      events.Raw `json:"payload"`
@@ -32,7 +33,8 @@ func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Res
 	return r
 }
 
-// asRead replaces the advice that assumes a step and a lasting effect.
+// asRead adapts a result for a read_only operation, by replacing any advice that assumes a named
+// step and a lasting effect.
 func (r Result) asRead() Result {
 	const again = "This tool changes nothing, so you may call it again."
 	switch {

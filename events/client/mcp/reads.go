@@ -21,7 +21,7 @@ type Budget struct {
 	Open      bool                        `json:"open"`
 	ExpiresAt events.Instant              `json:"expires_at,omitzero"`
 	Budgets   map[events.Unit]wire.Budget `json:"budgets"`
-	// the limits of the task and of its ancestors
+	// Limits lists the limits of the task and of its ancestors.
 	Limits []wire.LimitStatus `json:"limits,omitempty"`
 }
 
@@ -54,7 +54,7 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 	ctx, done := s.beginCall(ctx, r, "querying the ledger")
 	defer done()
 	if a.Step == "" && a.EffectID == "" {
-		return s.steps(ctx)
+		return s.listSteps(ctx)
 	}
 	if a.Step == "" {
 		x, err := s.cfg.Client.Get(ctx, wire.GetRequest{EffectID: a.EffectID})

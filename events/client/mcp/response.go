@@ -20,10 +20,13 @@ type operationVersion struct {
 	version int64
 }
 
-// report is [resultFrom] with the parts that depend on the effect's contract.
+// report is like [resultFrom], but also adds the parts of the result that depend on the effect's
+// contract.
 func (s *Server) report(ctx context.Context, step events.CausalID, answer client.Result, err error) Result {
 	r := resultFrom(step, answer, err)
-	if r.EffectID == "" { // also after a mismatch, whose effect belongs to another request (T7)
+	// EffectID is also empty after a binding mismatch, because that effect belongs to another
+	// request (T7).
+	if r.EffectID == "" {
 		return r
 	}
 	o := s.contractOf(ctx, answer.Snapshot())
@@ -52,7 +55,7 @@ func (s *Server) contractOf(ctx context.Context, x *wire.Effect) wire.Operation 
 	return o
 }
 
-// addResponse adds the kept response of the effect to r. It never changes the verdict (T8).
+// addResponse adds the service's stored response to r. It never changes the reported outcome (T8).
 func (s *Server) addResponse(ctx context.Context, r *Result, adapter string) {
 	kept, err := s.cfg.Client.Response(ctx, wire.ResponseRequest{EffectID: r.EffectID})
 	var refusal *wire.Error

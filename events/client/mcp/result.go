@@ -17,7 +17,7 @@ import (
 // Result is the structured result of a tool call. It describes the state of an effect to a model,
 // and is accompanied by the same information as text.
 type Result struct {
-	// omitted if there is no effect or its state could not be read
+	// State is omitted if there is no effect, or if the effect's state could not be read.
 	State      wire.State      `json:"state,omitzero"`
 	Outcome    events.Outcome  `json:"outcome,omitzero"`
 	Means      events.Means    `json:"means,omitzero"`
@@ -45,10 +45,11 @@ type Result struct {
 	Refusal     *events.Refusal `json:"refusal,omitzero"`
 	DuplicateOf events.EffectID `json:"duplicate_of,omitzero"`
 
-	// Response is the text of the kept response, for clients that show only structured content.
+	// Response is the text of the service's stored response, for clients that show only structured
+	// content.
 	Response     string        `json:"response,omitzero"`
 	responseNote string        // introduces content, or explains why there is none
-	content      []sdk.Content // the kept response
+	content      []sdk.Content // the service's stored response
 	reason       string        // why the effect ended, in parentheses; may be empty
 
 	summary string // human-readable description of the state
@@ -133,8 +134,8 @@ func waitingResult(w client.Waiting) Result {
 	return r
 }
 
-// unreachableResult reports a call that no ledger received. An earlier call for the step may have
-// been received.
+// unreachableResult returns the result for a call that did not reach the ledger. An earlier call
+// for the same step may have reached it.
 func unreachableResult(step events.CausalID) Result {
 	r := unansweredResult(step)
 	r.Code, r.summary = wire.LedgerUnavailable, "The ledger is not available, so this call has sent nothing. Earlier calls "+

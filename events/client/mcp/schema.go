@@ -7,16 +7,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// stepText describes the step argument to a model.
-const stepText = "A name for this step of your plan, such as pay-invoice-17. Reuse the name when you retry: the same step is " +
+// stepDescription describes the step argument to a model.
+const stepDescription = "A name for this step of your plan, such as pay-invoice-17. Reuse the name when you retry: the same step is " +
 	"never executed twice. A new name creates a new effect."
 
-// retryText tells a model when to use the `retry` argument.
-const retryText = "Set to true, with the same step and payload, after a result reported that the step is retryable. A retry " +
+// retryDescription tells a model when to use the `retry` argument.
+const retryDescription = "Set to true, with the same step and payload, after a result reported that the step is retryable. A retry " +
 	"never repeats an action that may have happened."
 
-// preconditionText describes the precondition argument to a model.
-const preconditionText = "The last state of the resource that you read, such as a version or ETag. The service acts only if " +
+// preconditionDescription describes the precondition argument to a model.
+const preconditionDescription = "The last state of the resource that you read, such as a version or ETag. The service acts only if " +
 	"that state has not changed."
 
 // object is a decoded JSON object in a schema.
@@ -30,15 +30,15 @@ func inputSchema(o *wire.Operation) object {
 	}
 	required := []string{"step", "payload"}
 	properties := object{
-		"step":    object{"type": "string", "minLength": 1, "maxLength": events.MaxID, "description": stepText},
+		"step":    object{"type": "string", "minLength": 1, "maxLength": events.MaxID, "description": stepDescription},
 		"payload": portableSchema(payload),
-		"retry":   object{"type": "boolean", "description": retryText},
+		"retry":   object{"type": "boolean", "description": retryDescription},
 	}
 	if o.ReadOnly {
 		required, properties = []string{"payload"}, object{"payload": properties["payload"]}
 	}
 	if o.Supports[string(events.GuaranteePrecondition)] {
-		properties["precondition"] = object{"type": "object", "properties": object{}, "additionalProperties": true, "description": preconditionText}
+		properties["precondition"] = object{"type": "object", "properties": object{}, "additionalProperties": true, "description": preconditionDescription}
 	}
 	if o.Supports[string(events.GuaranteePreconditionRequired)] {
 		required = append(required, "precondition")

@@ -64,7 +64,7 @@ func New(c Config) (*Server, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	// the SDK logs a warning whenever a client disconnects
+	// Discard the SDK's log, because it warns whenever a client disconnects.
 	protocol := slog.New(slog.DiscardHandler)
 	if c.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		protocol = c.Logger
@@ -73,7 +73,8 @@ func New(c Config) (*Server, error) {
 	s.mcp = sdk.NewServer(&sdk.Implementation{Name: "effectd", Title: "effectd", Version: c.Version}, &sdk.ServerOptions{
 		Instructions: instructions, Logger: protocol,
 		Capabilities: &sdk.ServerCapabilities{Tools: &sdk.ToolCapabilities{ListChanged: true}},
-		// The tools depend on the principal, and their descriptions on its budget.
+		// Mark the results as private, because the tools depend on the principal and their
+		// descriptions include its budget.
 		SetCacheable: func(_ context.Context, _ sdk.Request, c *sdk.Cacheable) { c.CacheScope = "private" },
 	})
 	s.addReadOnlyTools()
@@ -162,7 +163,8 @@ func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 			case ok:
 				return s.call(ctx, r, o)
 			case err != nil:
-				// the tool may exist, and a previous server may have submitted this step
+				// The tool may exist, and an earlier server process may already have submitted this
+				// step.
 				var a toolArgs
 				if argErr := a.parse(r.Params.Arguments); argErr != nil {
 					return refusedResult(a.Step, argErr).toolResult()

@@ -50,7 +50,7 @@ func (l *fakeLedger) serve(ctx context.Context, r endpoint.Request) (any, *wire.
 		// The first page contains only reads.
 		if req, _ := wire.Decode[wire.ListRequest](r.Body); req.Cursor == "" && l.hasReads.Load() {
 			read := wire.Effect{EffectID: "R", CausalID: readPrefix + "1", Operation: "look", Version: 1, State: wire.StateSettled}
-			return wire.List[wire.Effect]{Items: slices.Repeat([]wire.Effect{read}, maxListed), Cursor: "older"}, nil
+			return wire.List[wire.Effect]{Items: slices.Repeat([]wire.Effect{read}, maxListedEffects), Cursor: "older"}, nil
 		}
 		return wire.List[wire.Effect]{Items: []wire.Effect{
 			{EffectID: "E2", CausalID: "pay#2", RetryNumber: 2, State: wire.StateSettled, Outcome: events.OutcomeSucceeded},

@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	// maxListed is the number of effects that effect_status reports in its list.
-	maxListed = 50
-	// maxListPages limits how far effect_status searches for steps among the reads of a run.
+	// maxListedEffects is the number of effects that effect_status reports in its list.
+	maxListedEffects = 50
+	// maxListPages limits the number of pages that effect_status reads while it skips read_only
+	// effects to find steps.
 	maxListPages = 100
 )
 
-// steps lists the latest steps of the run, each by its latest attempt.
-func (s *Server) steps(ctx context.Context) (*sdk.CallToolResult, error) {
+// listSteps lists the latest steps of the run, each by its latest attempt.
+func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 	effects, more, err := s.latestSteps(ctx)
 	if err != nil {
 		return readFailure(err)
@@ -46,8 +47,8 @@ func (s *Server) steps(ctx context.Context) (*sdk.CallToolResult, error) {
 	return list.toolResult()
 }
 
-// latestSteps returns the newest effects of the run. It omits reads, which have no step that the
-// agent named, and which would otherwise push the steps that must not be repeated off the list.
+// latestSteps returns the newest effects of the run. It omits read_only effects, because the agent
+// did not name their steps and because they would crowd out the steps that must not be repeated.
 func (s *Server) latestSteps(ctx context.Context) (effects []wire.Effect, more bool, err error) {
 	cursor := ""
 	for range maxListPages {
@@ -61,13 +62,13 @@ func (s *Server) latestSteps(ctx context.Context) (effects []wire.Effect, more b
 		for _, x := range page.Items {
 			switch {
 			case strings.HasPrefix(string(x.CausalID), readPrefix) && s.contractOf(ctx, &x).ReadOnly:
-			case len(effects) == maxListed:
+			case len(effects) == maxListedEffects:
 				return effects, true, nil
 			default:
 				effects = append(effects, x)
 			}
 		}
-		if cursor = page.Cursor; cursor == "" || len(effects) == maxListed {
+		if cursor = page.Cursor; cursor == "" || len(effects) == maxListedEffects {
 			break
 		}
 	}
@@ -77,7 +78,7 @@ func (s *Server) latestSteps(ctx context.Context) (effects []wire.Effect, more b
 // listEffects returns a page of the principal's effects, newest first, in one run or, if run is
 // empty, in all.
 func (s *Server) listEffects(ctx context.Context, run events.RunID, cursor string) (wire.List[wire.Effect], error) {
-	return s.cfg.Client.List(ctx, wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: run}, Limit: maxListed, Cursor: cursor})
+	return s.cfg.Client.List(ctx, wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: run}, Limit: maxListedEffects, Cursor: cursor})
 }
 
 // warnOfNewRun logs a warning if the server starts a new default run for a principal who has used

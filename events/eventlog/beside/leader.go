@@ -15,7 +15,7 @@ import (
 // A Request selects one message of a stream.
 type Request struct {
 	Seq uint64 `json:"seq,omitzero"`
-	// the first message on this subject at or after Seq
+	// NextFor selects the first message on this subject at or after Seq.
 	NextFor string `json:"next_by_subj,omitzero"`
 	LastFor string `json:"last_by_subj,omitzero"` // the latest message on this subject
 }
@@ -53,8 +53,8 @@ func AtLeader(ctx context.Context, js jetstream.JetStream, stream string, r Requ
 	}
 	m := &jetstream.RawStreamMsg{Subject: answer.Message.Subject, Sequence: answer.Message.Seq, Data: answer.Message.Data, Time: answer.Message.Time}
 	if len(answer.Message.Header) > 0 {
-		// The server stores malformed headers from producers. They must not block the queue or a
-		// backup.
+		// Ignore the error, because the server stores malformed headers from producers, and such a
+		// header must not block the queue or a backup.
 		m.Header, _ = nats.DecodeHeadersMsg(answer.Message.Header)
 	}
 	return m, nil

@@ -26,8 +26,8 @@ var marshalOptions = json.JoinOptions(json.Deterministic(true), jsontext.AllowIn
 
 var effectCodec = sync.OnceValue(events.NewCodec[wire.Effect])
 
-// buffers pools reply buffers, which are reusable once the connection has copied them.
-var buffers = sync.Pool{New: func() any { return new([2 << 10]byte) }}
+// replyBufferPool pools reply buffers, which are reusable once the connection has copied them.
+var replyBufferPool = sync.Pool{New: func() any { return new([2 << 10]byte) }}
 
 // EncodeReply marshals a reply. Effects, the most common replies, are encoded into buffer if they
 // fit.
@@ -57,8 +57,8 @@ func (a responder) respond(reply any, refusal *wire.Error) {
 		a.refuse(refusal)
 		return
 	}
-	buffer := buffers.Get().(*[2 << 10]byte)
-	defer buffers.Put(buffer)
+	buffer := replyBufferPool.Get().(*[2 << 10]byte)
+	defer replyBufferPool.Put(buffer)
 	body, err := EncodeReply(buffer[:], reply)
 	if err != nil {
 		a.service.log.Error("cannot encode reply", "endpoint", a.name, "error", err)

@@ -135,7 +135,7 @@ func (s *Service) Listen(name wire.Verb, subjects string, serve Serve) error {
 // accept starts handling a request. It must not block, because all requests for a verb pass through
 // it sequentially.
 func (s *Service) accept(name string, serve Serve, reply string, r Request) {
-	// N2
+	// Reply only to inboxes (N2).
 	if !strings.HasPrefix(reply, wire.InboxPrefix) && !strings.HasPrefix(reply, wire.CrossAccountPrefix) {
 		s.log.Warn("dropping request whose reply subject is not an inbox", "verb", r.Verb, "subject", r.Subject)
 		return

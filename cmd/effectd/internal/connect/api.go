@@ -26,7 +26,8 @@ type API struct {
 // IsRemote reports whether the target specifies a ledger without its data directory.
 func (t Target) IsRemote() bool { return t.NATS != "" || t.API.URL != "" }
 
-// tokenUser returns the identity of the token's user. A key is needed only to sign.
+// tokenUser returns the identity of the user who owns the token. The user's key is optional,
+// because it is needed only for signing.
 func (t Target) tokenUser() (Identity, error) {
 	switch {
 	case t.NATS != "":
@@ -63,7 +64,8 @@ func (i Identity) dialAPI() (*client.Client, error) {
 	return client.Open(context.Background(), cfg) // it does not connect
 }
 
-// explainAPIError adds a hint to an error of the HTTP API whose default hint concerns a local node.
+// explainAPIError replaces the default hint for an HTTP API error if that hint would apply only to
+// a local node.
 func (t Target) explainAPIError(role events.Role, err error) error {
 	refusal := new(wire.Error)
 	errors.As(err, &refusal)

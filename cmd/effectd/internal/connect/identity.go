@@ -90,7 +90,7 @@ func (i Identity) Sign(text string) (policy.Signed, error) {
 	if err != nil {
 		return policy.Signed{}, err
 	}
-	defer key.Wipe() // also wipes the seed
+	defer key.Wipe() // Wiping the key also wipes the seed.
 	seed, err := key.Seed()
 	if err != nil {
 		return policy.Signed{}, fmt.Errorf("sign: %w", err)
@@ -118,7 +118,8 @@ func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, fun
 	attaching, refuse := context.WithCancelCause(ctx)
 	defer refuse(nil)
 	c.Conn().SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-		if errors.Is(err, nats.ErrPermissionViolation) { // the request itself would only time out
+		// Report the denial, because the request would otherwise fail with only a timeout.
+		if errors.Is(err, nats.ErrPermissionViolation) {
 			refuse(client.ErrDenied)
 		}
 	})

@@ -21,8 +21,9 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// Contracts compiles the operation files as a node does. A registered version stays valid even if
-// it would be rejected as a new one. The log is read only for such a version.
+// Contracts compiles the operation files as a node does. A version that is already registered stays
+// valid, even if it would be rejected as a new version. Contracts reads the log only if it must
+// check whether such a version is registered.
 func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error) {
 	var known map[embedded.OperationVersion]events.Digest
 	return embedded.LoadKnownContracts(h, func(v embedded.OperationVersion) events.Digest {

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// LoggedAccess reads the log of a data directory, and returns a state that has only its format, its
-// users and their tokens.
+// LoggedAccess reads the log of a data directory, and returns a state that contains only the log
+// format, the users and their tokens.
 func LoggedAccess(ctx context.Context, h *home.Home) (*aggregate.State, error) {
 	log, closeLog, err := connect.Target{Data: h.Dir()}.OpenLog(ctx)
 	if err != nil {

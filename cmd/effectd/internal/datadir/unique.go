@@ -30,9 +30,9 @@ func VersionOf(c *operation.Contract) Version {
 	return v
 }
 
-// Versions returns the registered versions with which [KeyWarnings] compares contracts, as far as
-// they can be read. It queries the running node. If none is running, it reads the log, but only for
-// a contract that has a business key and may have an earlier version.
+// Versions returns the registered operation versions that can be read, for use with [KeyWarnings].
+// It queries the running node. If no node is running, it reads the log instead, but only if a
+// contract has a business key and may have an earlier version.
 func Versions(ctx context.Context, data string, contracts []*operation.Contract) []Version {
 	contracts = slices.DeleteFunc(slices.Clone(contracts), func(c *operation.Contract) bool { return c.Version == 1 })
 	if len(contracts) == 0 {

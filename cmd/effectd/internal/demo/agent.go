@@ -40,7 +40,8 @@ const agentPolicy = `
 permit (principal in Role::"producer", action == Action::"request_approval", resource is Operation);
 `
 
-// withInvoice adds the field invoice to the contract of the payment service, as its business key.
+// withInvoice adds an "invoice" field to the payment service's contract, and declares that field as
+// the business key.
 func withInvoice(contract string) string {
 	return strings.NewReplacer("[account, amount]", "[account, amount, invoice]", "properties: {", "properties: {invoice: {type: string}, ").
 		Replace(contract) + `unique: {key: "${payload.account}/${payload.invoice}"}` + "\n"
@@ -102,7 +103,8 @@ func (s *story) pay(step, account, invoice string, cents int64) (mcp.Result, err
 			s.printf("     the agent reads: %s", policy.Legible(strings.Join(strings.Fields(text.Text), " ")))
 		}
 	}
-	text, err := json.Marshal(r.StructuredContent) // it contains number types of encoding/json
+	// The structured content contains number types from encoding/json.
+	text, err := json.Marshal(r.StructuredContent)
 	if err == nil {
 		err = json.Unmarshal(text, &out)
 	}

@@ -37,8 +37,8 @@ func openBank() (*bank, error) {
 
 func (b *bank) close() { _ = b.server.Close() }
 
-// setDown starts or ends an outage. During an outage every transfer gets a 502, although most of
-// them are made.
+// setDown starts or ends an outage. During an outage, the bank responds to every transfer with a
+// 502, although it still executes most of the transfers.
 func (b *bank) setDown(is bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -59,7 +59,7 @@ func (w *order) submitAs(s *story, as *client.Client) (err error) {
 
 const (
 	shopTask events.TaskID = "shop" // the budget of the ordinary orders
-	saleTask events.TaskID = "sale" // a budget for five of them
+	saleTask events.TaskID = "sale" // a budget that covers five orders
 
 	shopCents        = 50000
 	orderCents       = 500
@@ -87,7 +87,7 @@ func (s *story) firstCharge() error {
 		return err
 	}
 	x := &s.first.effect
-	if err := s.timeline(x.EffectID); err != nil {
+	if err := s.printTimeline(x.EffectID); err != nil {
 		return err
 	}
 	task, err := s.task(shopTask, x.Position)
@@ -310,7 +310,7 @@ func (s *story) reconcile() error {
 	if err != nil {
 		return err
 	}
-	if err := s.timeline(x.EffectID); err != nil {
+	if err := s.printTimeline(x.EffectID); err != nil {
 		return err
 	}
 	task, err := s.task(shopTask, x.Position)
@@ -346,18 +346,18 @@ func (s *story) auditLog() error {
 	}
 	charges, again := s.service.Charges()
 	return checkAll(
-		expect(s, fmt.Sprintf("%s with %s: %s hold", words.Count(report.Entries, "entry", "entries"), words.Count(report.Events, "event", "events"), words.Count(rulesApplied(report), "rule", "rules")),
+		expect(s, fmt.Sprintf("%s with %s: %s hold", words.Count(report.Entries, "entry", "entries"), words.Count(report.Events, "event", "events"), words.Count(countAppliedRules(report), "rule", "rules")),
 			int64(0), countViolations(report)),
 		expect(s, fmt.Sprintf("the service recorded %s, and none was sent twice", words.Count(charges, "charge", "charges")), 0, again),
 	)
 }
 
-// task reads a task at the given position or later.
+// task returns a task's state, which reflects at least the given log position.
 func (s *story) task(id events.TaskID, at events.Position) (wire.Task, error) {
 	return s.operator.TaskGet(s.ctx, wire.TaskGetRequest{TaskID: id, MinPosition: at.String()})
 }
 
-func (s *story) timeline(id events.EffectID) error {
+func (s *story) printTimeline(id events.EffectID) error {
 	pages, err := connect.History(s.ctx, s.operator, id)
 	if err != nil {
 		return err
@@ -410,8 +410,8 @@ func countViolations(r audit.Report) (n int64) {
 	return n
 }
 
-// rulesApplied counts the rules that had something to check.
-func rulesApplied(r audit.Report) (n int) {
+// countAppliedRules returns the number of audit rules that applied to at least one event.
+func countAppliedRules(r audit.Report) (n int) {
 	for _, rule := range r.Rules {
 		if rule.Checked > 0 {
 			n++

@@ -19,9 +19,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Links are the ways into the console of a running demo.
+// Links contains the URLs that give access to the console of a running demo.
 type Links struct {
-	// signs the operator in; valid once, for one minute
+	// URL signs the operator in. It can be used once, within one minute.
 	URL           string `json:"url"`
 	InvitationURL string `json:"invitation_url"` // registers a passkey for the approver
 	ConsoleURL    string `json:"console_url"`
@@ -29,7 +29,7 @@ type Links struct {
 }
 
 // RunConsole serves the console of a temporary ledger with sample data until ctx is canceled. It
-// calls ready once the data is there.
+// calls the ready callback after the sample data has been created.
 func RunConsole(ctx context.Context, o Options, ready func(Links)) (err error) {
 	dir, err := os.MkdirTemp("", "effectd-demo-")
 	if err != nil {
@@ -44,15 +44,16 @@ func RunConsole(ctx context.Context, o Options, ready func(Links)) (err error) {
 	}
 	defer bank.close()
 	s := &story{Options: o, ctx: ctx, data: filepath.Join(dir, "data")}
-	// The terminal's interrupt also reaches the node, so its exit status has no meaning.
+	// The error is ignored, because Ctrl-C also interrupts the node and so makes its exit status
+	// meaningless.
 	defer func() { _ = s.close() }()
 	if err := s.openShop(bank); err != nil {
 		return err
 	}
-	if err := s.fillShop(bank); err != nil {
+	if err := s.seedShop(bank); err != nil {
 		return fmt.Errorf("demo: create the sample data: %w", err)
 	}
-	links, err := s.links()
+	links, err := s.createLinks()
 	if err != nil {
 		return err
 	}
@@ -100,8 +101,8 @@ func (s *story) openShop(bank *bank) (err error) {
 	return err
 }
 
-// links creates a sign-in link for the operator and an invitation for the approver.
-func (s *story) links() (Links, error) {
+// createLinks creates a sign-in link for the operator and an invitation for the approver.
+func (s *story) createLinks() (Links, error) {
 	l := Links{ConsoleURL: s.node.Ready.ConsoleURL, Data: s.data}
 	operator, err := s.identity(events.RoleOperator)
 	if err != nil {

@@ -71,7 +71,7 @@ type story struct {
 	data    string
 	policy  string                  // appended to the default policy
 	tasks   map[events.TaskID]int64 // budgets in cents
-	limits  []events.TaskLimit      // of each task
+	limits  []events.TaskLimit      // limits that apply to every task
 	service *payments.Service
 	node    *child.Node // nil while the node is down
 

@@ -79,8 +79,7 @@ var suppliers = [][2]string{
 	{"Example Roasters", "Coffee beans, 40 kg"}, {"Example Print Shop", "Labels and flyers"},
 }
 
-// A seeder submits sample effects. It stops at the first error that is not the refusal of an
-// effect.
+// A seeder submits sample effects. It ignores refused effects, and stops at any other error.
 type seeder struct {
 	*story
 	steps int
@@ -122,8 +121,9 @@ func (s *seeder) payInvoice(n, cents int, wait string) {
 		"purpose": supplier[1], "amount": cents}, wait)
 }
 
-// fillShop creates a history of ordinary effects, and one of each thing that needs attention.
-func (s *story) fillShop(bank *bank) error {
+// seedShop creates a history of ordinary effects, plus one example of each situation that needs an
+// operator's attention.
+func (s *story) seedShop(bank *bank) error {
 	seed := &seeder{story: s}
 	seed.open("shop", "", events.Amounts{"usd_cents": 2_000_000, "eur_cents": 8_000_000, "emails": 5000, "effects": 20_000})
 	seed.open("orders", "shop", events.Amounts{"usd_cents": 1_000_000, "emails": 2000, "effects": 5000},
@@ -156,6 +156,7 @@ func (s *story) fillShop(bank *bank) error {
 	for i, cents := range []int{184_000, 236_550, 1_250_000} {
 		seed.payInvoice(16+i, cents, wire.WaitNone)
 	}
-	seed.payInvoice(8, 12_000, wire.WaitNone) // the agent tries an unknown payment again
+	// The agent resubmits a payment whose outcome is unknown.
+	seed.payInvoice(8, 12_000, wire.WaitNone)
 	return seed.err
 }

@@ -1,5 +1,5 @@
-// Package display formats values that several commands print. Formats that the console shares are
-// in aggregate/words.
+// Package display formats values that several commands print. Formatting that is shared with the
+// console is in package aggregate/words.
 package display
 
 import (
@@ -46,7 +46,7 @@ func ShellWord(value string) string {
 	return "'" + strings.ReplaceAll(policy.Legible(value), "'", `'\''`) + "'"
 }
 
-// Heads describes how far the log is signed.
+// Heads describes how much of the log is covered by a signed head.
 func Heads(h *wire.Heads) string {
 	text := "nothing yet"
 	if h.Size > 0 {

@@ -37,7 +37,8 @@ func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 	return out
 }
 
-// unobservableOperations returns the operations that have effects which the user may not observe.
+// unobservableOperations returns the operations for which the policy denies the user the "observe"
+// action on at least some effects.
 func unobservableOperations(p *policy.Policy, u events.User, contracts []*operation.Contract) (names []string) {
 	for _, c := range contracts {
 		known := operation.VersionsOf(contracts, c.Name)

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// Bisect finds the first entry after which the directory's projection differs from a replay of log,
-// or from the projection in otherDir if that is not empty.
+// Bisect finds the first entry after which the directory's projection differs from a replay of the
+// log. If otherDir is not empty, Bisect compares against the projection in otherDir instead.
 func (c *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
 	const check = "projection"
 	broken := func(err error) Diagnosis { return fault(check, err.Error(), "stop the node, then run effectd rebuild") }

@@ -15,8 +15,8 @@ type Doctor struct {
 	Data   string
 	Config string // the configuration directory, if it is not Data
 	Anchor string // the anchor's directory, if it is not in Data
-	// NATS and NKey are the external servers and the ledger's key there. By default they are the
-	// running node's servers and keys/ledger.nk.
+	// NATS is the URL of the external servers, and NKey is the key file with which the ledger
+	// connects to them. They default to the running node's servers and to keys/ledger.nk.
 	NATS, NKey string
 	Settings   natsconn.Settings // overrides the running node's settings
 	Monitors   []string          // URLs of the servers' monitoring endpoints
@@ -74,7 +74,7 @@ func (c *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all = append(all, c.checkSecrets(h, contracts)...)
 	all = append(all, checkPrograms(contracts)...)
 	running := c.checkNode(ctx, h, contracts)
-	// a running node reports low disk space
+	// A running node reports low disk space itself, so drop the duplicate diagnosis.
 	if slices.ContainsFunc(running, func(d Diagnosis) bool { return d.Check == "node" && d.Verdict == OK }) {
 		all = slices.DeleteFunc(all, func(d Diagnosis) bool { return d.Check == "disk" && d.Verdict != OK })
 	}

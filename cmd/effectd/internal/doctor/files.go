@@ -151,7 +151,7 @@ func checkDisk(h *home.Home, cfg home.Config) Diagnosis {
 	switch reserve := int64(cfg.DiskReserve); {
 	case free < reserve:
 		return fault("disk", message+", below the reserve of "+display.Size(reserve)+", so new effects are refused", "free up disk space, or lower disk_reserve in "+h.ConfigFile())
-	case 4*free < 5*reserve: // the threshold of the node's own warning
+	case 4*free < 5*reserve: // The node warns at the same threshold.
 		return warning("disk", message+"; new effects are refused below "+display.Size(reserve), "free up disk space")
 	}
 	return ok("disk", message)

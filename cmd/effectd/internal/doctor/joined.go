@@ -15,7 +15,7 @@ import (
 // checkJoinedNode checks a node that joined a ledger. Its directory has no users, policy or
 // operations, and therefore no key to query the ledger with.
 func (c *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
-	found := append([]Diagnosis{ok("law", filesElsewhere), checkHeadKey(h)}, checkTLS(h, cfg.TLS, c.Now())...)
+	found := append([]Diagnosis{ok("law", filesOnOtherNodeMessage), checkHeadKey(h)}, checkTLS(h, cfg.TLS, c.Now())...)
 	node, err := connect.Node(h)
 	if err != nil || home.Unlocked(h.Dir()) == nil {
 		return append(append(found, checkDisk(h, cfg)), c.checkStopped(ctx, h, nil, "not running")...)
@@ -23,7 +23,7 @@ func (c *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Con
 	return append(found, checkReadiness(ctx, node)...)
 }
 
-const filesElsewhere = "the policy, users and operations are in another node's data directory"
+const filesOnOtherNodeMessage = "the policy, users and operations are in another node's data directory"
 
 // checkHeadKey checks the key that signs heads while this node leads.
 func checkHeadKey(h *home.Home) Diagnosis {
@@ -44,7 +44,8 @@ func checkHeadKey(h *home.Home) Diagnosis {
 	return ok("heads", "the signing key is present")
 }
 
-// checkReadiness reads the node's /readyz, which needs no key on the node's own machine.
+// checkReadiness queries the node's /readyz endpoint, which requires no key for requests from the
+// same machine.
 func checkReadiness(ctx context.Context, r nodefile.Info) []Diagnosis {
 	if r.LocalURL == "" {
 		return []Diagnosis{ok("node", "running on "+r.NATSURL+"; readiness was not checked, because the console is disabled")}

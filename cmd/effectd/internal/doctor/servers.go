@@ -40,7 +40,7 @@ func (c *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diagno
 		found = append(found, fault("account", report.Limits.Error(), embedded.AccountRemedy))
 	}
 	unchecked := warning
-	if c.Replicas { // the exit code decides whether a server may be restarted
+	if c.Replicas { // Users rely on the exit code to decide whether it is safe to restart a server.
 		unchecked = fault
 	}
 	if err != nil {

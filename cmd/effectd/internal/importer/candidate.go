@@ -18,16 +18,17 @@ const (
 	maxName        = 64
 	maxExposed     = 64
 	maxDescription = 2000     // bytes
-	maxFile        = 44 << 10 // leaves the owner 4 KiB of an operation file's size limit
+	maxFileBytes   = 44 << 10 // leaves 4 KiB below the file size limit for manual edits
 )
 
 // A Candidate is a tool or an endpoint that may become an operation.
 type Candidate struct {
 	Source string // the tool's name, or the endpoint's method and path; untrusted
-	Name   string // of the operation
-	// LooksReadOnly is the source's own hint. It only produces a suggestion.
+	Name   string // the name of the generated operation
+	// LooksReadOnly is true if the source describes the candidate as read-only. The importer does
+	// not trust this hint, and only suggests marking the operation as read-only.
 	LooksReadOnly bool
-	// ReadOnly is the owner's statement. [Select] sets it.
+	// ReadOnly is true if the user has declared the candidate read-only. [Select] sets it.
 	ReadOnly bool
 
 	id    string // the tool's name, or the endpoint's operationId; may be empty
@@ -40,13 +41,14 @@ type draft struct {
 	description string
 	input       object
 	resource    string
-	exposes     []string // fields that must be exposed; the others are added if there is space
-	adapter     mapping
-	secrets     []string
-	succeeded   string // the condition of a success
-	returns     bool
-	origin      string
-	notes       []string
+	// fields that must be exposed; other fields are exposed if the limit allows
+	exposes   []string
+	adapter   mapping
+	secrets   []string
+	succeeded string // the condition under which a response counts as a success
+	returns   bool
+	origin    string
+	notes     []string
 }
 
 // A File is a generated operation file.
@@ -54,10 +56,11 @@ type File struct {
 	Text    []byte
 	Secrets []string // the secrets that the owner must provide
 	Origin  string   // the scheme and host that receive the requests, for an endpoint
-	Notes   []string // what the file omits; they may quote the source
+	Notes   []string // notes on anything that the file omits; they may quote the source
 }
 
-// File generates the candidate's operation file. The error explains why it cannot be imported.
+// File generates the candidate's operation file. If the candidate cannot be imported, the error
+// explains why.
 func (c *Candidate) File() (File, error) {
 	for _, limits := range schemaLimits {
 		s := &schemaConverter{limit: limits, root: c.root, budget: schemaBudget}
@@ -69,7 +72,7 @@ func (c *Candidate) File() (File, error) {
 			return File{}, err
 		}
 		text := c.format(d, s.loosened > 0)
-		if len(text) > maxFile {
+		if len(text) > maxFileBytes {
 			continue
 		}
 		if s.loosened > 0 {
@@ -80,7 +83,8 @@ func (c *Candidate) File() (File, error) {
 	return File{}, errors.New("it is too large for an operation file, even without its nested schemas")
 }
 
-// verify compiles a file, and checks that the source's text was read back unchanged (I1, I3).
+// verify compiles a generated file, and checks that the strings taken from the source are unchanged
+// after parsing (I1, I3).
 func (c *Candidate) verify(text []byte, d *draft) error {
 	contract, err := operation.Propose(c.Name+".yaml", text)
 	if faults, ok := errors.AsType[operation.Faults](err); ok {
@@ -92,21 +96,22 @@ func (c *Candidate) verify(text []byte, d *draft) error {
 	return err
 }
 
-// Select returns the candidates that only lists, or all if it is empty, and marks those that
-// readOnly lists. A name is a tool's name, an operationId, "METHOD /path" or an operation's name.
+// Select returns the candidates that are named in `only`, or all candidates if `only` is empty. It
+// marks the candidates that are named in `readOnly` as read-only. Each name can be a tool name, an
+// operationId, "METHOD /path" or an operation name.
 func Select(all []*Candidate, only, readOnly []string) ([]*Candidate, error) {
-	reads, err := find(all, "--read-only", readOnly)
+	reads, err := findCandidates(all, "--read-only", readOnly)
 	if err != nil {
 		return nil, err
 	}
 	for c := range reads {
 		c.ReadOnly = true
 	}
-	chosen, err := find(all, "--only", only)
+	chosen, err := findCandidates(all, "--only", only)
 	return slices.DeleteFunc(slices.Clone(all), func(c *Candidate) bool { return len(only) > 0 && !chosen[c] }), err
 }
 
-func find(all []*Candidate, flag string, names []string) (map[*Candidate]bool, error) {
+func findCandidates(all []*Candidate, flag string, names []string) (map[*Candidate]bool, error) {
 	found := map[*Candidate]bool{}
 	for _, name := range names {
 		matches := slices.DeleteFunc(slices.Clone(all), func(c *Candidate) bool {
@@ -129,8 +134,8 @@ var (
 	notInName    = regexp.MustCompile(`[^a-z0-9_-]+`)
 )
 
-// assignNames gives each candidate a valid name. A name that is empty, too long or taken gets a
-// digest of its source as a suffix.
+// assignNames gives each candidate a valid operation name. If a name is empty, too long or already
+// in use, a digest of the candidate's source is appended to it.
 func assignNames(all []*Candidate, prefix string) {
 	uses := map[string]int{}
 	for _, c := range all {
@@ -151,14 +156,14 @@ func assignNames(all []*Candidate, prefix string) {
 	}
 	for _, c := range all {
 		if uses[c.Name] > 1 {
-			c.draft = refusal(errors.New("another tool or endpoint has the same name"))
+			c.draft = failingDraft(errors.New("another tool or endpoint has the same name"))
 		}
 	}
 }
 
 func digestPrefix(s string) string { return string(events.DigestBytes([]byte(s))[:8]) }
 
-func refusal(err error) func(*Candidate, *schemaConverter) (*draft, error) {
+func failingDraft(err error) func(*Candidate, *schemaConverter) (*draft, error) {
 	return func(*Candidate, *schemaConverter) (*draft, error) { return nil, err }
 }
 

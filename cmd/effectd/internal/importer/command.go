@@ -11,16 +11,16 @@ import (
 	"strings"
 )
 
-var assignment = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*=`)
+var envAssignmentPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*=`)
 
-// ParseCommand returns the server that a command line would start in the current directory, in a
-// form that does not depend on this process's PATH or directory.
+// ParseCommand parses a command line that starts an MCP server from the current directory. The
+// result does not depend on this process's PATH or working directory.
 func ParseCommand(line string) (Server, error) {
 	words, err := splitWords(line)
 	if err != nil {
 		return Server{}, err
 	}
-	program := slices.IndexFunc(words, func(word string) bool { return !assignment.MatchString(word) })
+	program := slices.IndexFunc(words, func(word string) bool { return !envAssignmentPattern.MatchString(word) })
 	if program < 0 {
 		return Server{}, errors.New("the command does not specify a program to run")
 	}

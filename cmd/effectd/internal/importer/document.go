@@ -12,7 +12,8 @@ import (
 // MaxDocument is the size limit of an OpenAPI document, in bytes.
 const MaxDocument = 64 << 20
 
-// parseDocument decodes JSON or YAML. In the result, the aliases of an anchor share one value.
+// parseDocument decodes a JSON or YAML document. All aliases of a YAML anchor share one decoded
+// value.
 func parseDocument(source []byte) (any, error) {
 	if len(source) > MaxDocument {
 		return nil, fmt.Errorf("the document is larger than %d MiB", MaxDocument>>20)
@@ -34,7 +35,8 @@ func parseDocument(source []byte) (any, error) {
 	return v, d.err
 }
 
-// A yamlDecoder converts YAML nodes to JSON values in linear time, however aliases are nested.
+// A yamlDecoder converts YAML nodes to JSON values. It takes linear time even if aliases are deeply
+// nested.
 type yamlDecoder struct {
 	anchors     map[*yaml.Node]any
 	mergeBudget int // the number of members that merge keys may still copy

@@ -46,7 +46,8 @@ const (
 `
 )
 
-// format returns the text of the operation file. Comments are constants (I3).
+// format returns the text of the operation file. The comments in the file never contain text from
+// the source (I3).
 func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	var w yamlWriter
 	w.WriteString(headerComment)
@@ -57,7 +58,7 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	if isLoosened {
 		w.WriteString(loosenedComment)
 	}
-	w.members(0, mapping{{"input", d.input}, {"resource", d.resource}, {"exposes", listOf(d.exposed())}})
+	w.members(0, mapping{{"input", d.input}, {"resource", d.resource}, {"exposes", listOf(d.exposedFields())}})
 	switch {
 	case c.ReadOnly:
 		w.members(0, mapping{{"read_only", true}, {"cost", object{}}})
@@ -77,16 +78,16 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	w.WriteString("outcomes:\n")
 	rule := mapping{{"when", d.succeeded}, {"outcome", "succeeded"}}
 	if c.ReadOnly {
-		w.WriteString("  - " + flow(rule) + "\n")
+		w.WriteString("  - " + formatFlow(rule) + "\n")
 	} else {
-		w.WriteString(acceptedComment + "  - " + flow(append(rule, member{"means", "accepted"})) + "\n" + errorComment + adviceComment)
+		w.WriteString(acceptedComment + "  - " + formatFlow(append(rule, member{"means", "accepted"})) + "\n" + errorComment + adviceComment)
 	}
 	return w.Bytes()
 }
 
-// exposed returns the top-level fields of the input, so that approvers see the whole request. If
-// there are too many, it prefers the required fields and adds a note.
-func (d *draft) exposed() (names []string) {
+// exposedFields returns the top-level fields of the input, so that approvers see the whole request.
+// If there are too many, it prefers the required fields and adds a note.
+func (d *draft) exposedFields() (names []string) {
 	properties, _ := d.input["properties"].(object)
 	for _, name := range slices.Concat(d.exposes, stringsOf(d.input["required"]), slices.Sorted(maps.Keys(properties))) {
 		if _, ok := properties[name]; ok && name != "" && len(names) < maxExposed && !slices.Contains(names, name) {

@@ -195,7 +195,7 @@ func TestOpenAPI(t *testing.T) {
 
 // I3
 func TestLookalikeHostGetsAnotherSecret(t *testing.T) {
-	if a, b := (&credentials{host: "api.pay.example"}).secret("X"), (&credentials{host: "api-pay.example"}).secret("X"); a == b {
+	if a, b := (&credentials{host: "api.pay.example"}).declareSecret("X"), (&credentials{host: "api-pay.example"}).declareSecret("X"); a == b {
 		t.Errorf("both hosts get %s", a)
 	}
 }

@@ -17,17 +17,18 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Server is the owner's description of an MCP server. It has either a Command or a URL.
+// A Server specifies how to reach an MCP server. It has either a Command or a URL.
 type Server struct {
 	Command []string
 	Dir     string
 	Env     []string // NAME=value pairs
 	URL     string
-	// Secrets are the environment variables of a command, or the one bearer token of a URL.
+	// Secrets lists the environment variables that are passed to Command as secrets. With a URL, it
+	// has at most one element, which is used as the bearer token.
 	Secrets []string
 }
 
-// adapter returns the settings that reach the server.
+// adapter returns the operation file's adapter settings for the server.
 func (s Server) adapter() mapping {
 	out := mapping{{"kind", operation.KindMCP}}
 	if s.URL != "" {
@@ -54,8 +55,8 @@ func (s Server) adapter() mapping {
 	return out
 }
 
-// ListTools starts or contacts a server exactly as a node would, and returns its tools. It calls
-// none of them.
+// ListTools starts or contacts a server exactly as a node would, and returns the server's tools
+// without calling any.
 func ListTools(ctx context.Context, s Server, secrets operation.Held, timeout time.Duration) ([]mcpcall.Tool, error) {
 	var w yamlWriter
 	w.members(0, mapping{{"name", "import"}, {"version", 1.0}, {"input", object{}}, {"resource", "import"}, {"secrets", listOf(s.Secrets)},
@@ -83,7 +84,7 @@ func FromTools(s Server, tools []mcpcall.Tool, prefix string) ([]*Candidate, err
 		c := &Candidate{Source: tool.Name, id: tool.Name, LooksReadOnly: tool.Annotations.ReadOnlyHint == true}
 		c.draft = func(c *Candidate, schemas *schemaConverter) (*draft, error) { return s.draft(c, tool, schemas) }
 		if tool.InputSchema.Kind() != '{' || json.Unmarshal(tool.InputSchema, &c.root) != nil {
-			c.draft = refusal(errors.New("its inputSchema is not a valid JSON object"))
+			c.draft = failingDraft(errors.New("its inputSchema is not a valid JSON object"))
 		}
 		all = append(all, c)
 	}
@@ -97,7 +98,8 @@ func (s Server) draft(c *Candidate, tool mcpcall.Tool, schemas *schemaConverter)
 		return nil, errors.New("its inputSchema does not describe an object")
 	}
 	if input["type"] = "object"; isRecord(input) {
-		input["additionalProperties"] = false // approvers would not see other members
+		// Reject undeclared members, because approvers would not see them.
+		input["additionalProperties"] = false
 	}
 	return &draft{description: truncate(tool.Description, maxDescription), input: input, resource: "tool/" + c.Name, secrets: s.Secrets,
 		adapter:   append(s.adapter(), member{"tool", tool.Name}, member{"schema_sha256", string(tool.SchemaSHA256())}),

@@ -11,16 +11,18 @@ import (
 	"strings"
 )
 
-// PlaceholderOrigin is the address of an endpoint whose document has none. It never resolves.
+// PlaceholderOrigin is used if the document specifies no server for an endpoint. Its host name
+// never resolves.
 const PlaceholderOrigin = "https://service.invalid"
 
-// maxPath limits a path, a server's URL and an operationId, in bytes.
-const maxPath = 2000
+// maxPathBytes is the maximum length in bytes of a path, a server URL or an operationId.
+const maxPathBytes = 2000
 
-// maxSchemes limits the security requirements of an endpoint, and the schemes of each.
+// maxSchemes limits both the number of an endpoint's security requirements and the number of
+// schemes in each requirement.
 const maxSchemes = 16
 
-// An API is the owner's settings for an OpenAPI document.
+// An API holds the user's settings for importing an OpenAPI document.
 type API struct {
 	BaseURL string   // replaces the document's servers, if it is set
 	Secrets []string // replace the generated names of the secrets, in order
@@ -33,7 +35,7 @@ type endpoint struct {
 	root, item, op object
 }
 
-var methods = strings.Fields("get put post delete patch head options trace query")
+var httpMethods = strings.Fields("get put post delete patch head options trace query")
 
 // FromOpenAPI returns a candidate for each endpoint of an OpenAPI 3 document in JSON or YAML. Their
 // names start with prefix.
@@ -58,13 +60,13 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 		}
 		item, err := dereference(root, paths[path])
 		if err != nil {
-			all = append(all, &Candidate{Source: truncate(path, maxPath), draft: refusal(err)})
+			all = append(all, &Candidate{Source: truncate(path, maxPathBytes), draft: failingDraft(err)})
 		}
-		for _, method := range methods {
+		for _, method := range httpMethods {
 			if item[method] != nil {
 				op, _ := item[method].(object)
 				e := endpoint{API: api, method: strings.ToUpper(method), path: path, root: root, item: item, op: op}
-				all = append(all, &Candidate{Source: e.method + " " + truncate(path, maxPath), id: truncate(text(op["operationId"]), maxPath),
+				all = append(all, &Candidate{Source: e.method + " " + truncate(path, maxPathBytes), id: truncate(text(op["operationId"]), maxPathBytes),
 					LooksReadOnly: method == "get", root: root, draft: e.newDraft})
 			}
 		}
@@ -78,7 +80,7 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 
 func text(v any) string { s, _ := v.(string); return s }
 
-// dereference follows references until it reaches an object that is not one.
+// dereference follows a chain of $ref references, and returns the object at its end.
 func dereference(root, v any) (object, error) {
 	for range maxRefChain {
 		o, ok := v.(object)
@@ -89,7 +91,7 @@ func dereference(root, v any) (object, error) {
 			return o, nil
 		}
 		var err error
-		if v, err = resolve(root, truncate(text(o["$ref"]), maxPath)); err != nil {
+		if v, err = resolve(root, truncate(text(o["$ref"]), maxPathBytes)); err != nil {
 			return nil, err
 		}
 	}
@@ -102,7 +104,7 @@ func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, erro
 		return nil, errors.New("the operation is not an object")
 	case !slices.Contains([]string{"GET", "PUT", "POST", "DELETE", "PATCH"}, e.method):
 		return nil, fmt.Errorf("the http adapter does not send %s", e.method)
-	case !strings.HasPrefix(e.path, "/") || len(e.path) > maxPath:
+	case !strings.HasPrefix(e.path, "/") || len(e.path) > maxPathBytes:
 		return nil, errors.New("its path does not start with /, or is too long")
 	}
 	base, err := e.baseURL()
@@ -121,16 +123,17 @@ func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, erro
 	return r.build(r.origin + escapeLiteral(strings.TrimRight(base.EscapedPath(), "/")))
 }
 
-var placeholder = regexp.MustCompile(`\{[^{}]*\}`)
+var pathVariablePattern = regexp.MustCompile(`\{[^{}]*\}`)
 
-// baseURL returns the first server of the endpoint, with the defaults of its variables.
+// baseURL returns the URL of the endpoint's first server, with each server variable replaced by its
+// default value.
 func (e endpoint) baseURL() (*url.URL, error) {
 	address := e.BaseURL
 	for _, level := range []object{e.op, e.item, e.root} {
 		if servers, _ := level["servers"].([]any); len(servers) > 0 && address == "" {
 			server, _ := servers[0].(object)
 			variables, _ := server["variables"].(object)
-			address = placeholder.ReplaceAllStringFunc(truncate(text(server["url"]), maxPath), func(name string) string {
+			address = pathVariablePattern.ReplaceAllStringFunc(truncate(text(server["url"]), maxPathBytes), func(name string) string {
 				variable, _ := variables[name[1:len(name)-1]].(object)
 				return truncate(cmp.Or(text(variable["default"]), name), maxName)
 			})
@@ -180,7 +183,8 @@ func (r *requestBuilder) addSecurity(host string) (err error) {
 		for _, name := range slices.Sorted(maps.Keys(schemes)) {
 			components, _ := r.root["components"].(object)
 			defined, _ := components["securitySchemes"].(object)
-			scheme, _ := dereference(r.root, defined[name]) // add reports a missing scheme
+			// A missing scheme is reported by credentials.add.
+			scheme, _ := dereference(r.root, defined[name])
 			failure = cmp.Or(failure, c.add(name, scheme))
 		}
 		if err = cmp.Or(err, failure); failure == nil && (best == nil || len(c.secrets) < len(best.secrets)) {
@@ -194,20 +198,22 @@ func (r *requestBuilder) addSecurity(host string) (err error) {
 	return nil
 }
 
-// credentials are the settings for one security requirement.
+// credentials holds the adapter settings that satisfy one security requirement.
 type credentials struct {
 	host    string
-	names   []string // the owner's names for the secrets
+	names   []string // secret names that the user chose
 	headers mapping
 	auth    mapping
 	secrets []string
 }
 
-// secret declares a secret. Its name derives from the host that receives it, so that a document
-// cannot name a secret that is meant for another service (I3).
-func (c *credentials) secret(kind string) string {
+// declareSecret declares a secret and returns its name. The name is derived from the host that
+// receives the secret, so that a document cannot request a secret that belongs to another service
+// (I3).
+func (c *credentials) declareSecret(kind string) string {
 	name := "API_" + strings.TrimPrefix(notInSecret.ReplaceAllString(strings.ToUpper(c.host), "_"), "API_")
-	if len(name) > 48 || strings.ContainsAny(c.host, "-_") { // api-pay.com must differ from api.pay.com
+	// Hosts such as api-pay.com and api.pay.com must get different secret names.
+	if len(name) > 48 || strings.ContainsAny(c.host, "-_") {
 		name = name[:min(len(name), 39)] + "_" + strings.ToUpper(digestPrefix(c.host))
 	}
 	if "https://"+c.host == PlaceholderOrigin {
@@ -228,11 +234,11 @@ func (c *credentials) add(name string, scheme object) error {
 	isHTTP := func(want string) bool { return kind == "http" && strings.EqualFold(text(scheme["scheme"]), want) }
 	switch {
 	case isHTTP("bearer"), kind == "oauth2", kind == "openIdConnect":
-		c.headers = append(c.headers, member{"Authorization", "Bearer ${secret." + c.secret("SECRET") + "}"})
+		c.headers = append(c.headers, member{"Authorization", "Bearer ${secret." + c.declareSecret("SECRET") + "}"})
 	case isHTTP("basic"):
-		c.auth = mapping{{"kind", "basic"}, {"user", c.secret("USER")}, {"password", c.secret("PASSWORD")}}
+		c.auth = mapping{{"kind", "basic"}, {"user", c.declareSecret("USER")}, {"password", c.declareSecret("PASSWORD")}}
 	case kind == "apiKey" && scheme["in"] == "header":
-		c.headers = append(c.headers, member{truncate(text(scheme["name"]), maxPath), "${secret." + c.secret("SECRET") + "}"})
+		c.headers = append(c.headers, member{truncate(text(scheme["name"]), maxPathBytes), "${secret." + c.declareSecret("SECRET") + "}"})
 	case kind == "apiKey" && scheme["in"] == "query":
 		return errors.New("it needs an API key in the URL, where effectd never puts a secret")
 	default:

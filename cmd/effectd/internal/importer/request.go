@@ -13,11 +13,14 @@ import (
 const (
 	maxParameters = 1000
 	maxNotes      = 16
-	// maxBodyExpression stays below the size limit of an expression.
+	// maxBodyExpression is the maximum length of the generated body expression. It is below the
+	// size limit that contracts impose on an expression.
 	maxBodyExpression = 4000
-	// maxPathValue lowers the stated limit of a path parameter, because a resource has at most 1 KiB.
+	// maxPathValue caps the declared length of a path parameter, because a resource name is limited
+	// to 1 KiB.
 	maxPathValue = 255
-	// bodyField is the payload field for a body whose members cannot be top-level fields.
+	// bodyField is the payload field that holds the whole request body if the body's members cannot
+	// be top-level fields.
 	bodyField = "body"
 )
 
@@ -41,9 +44,9 @@ var (
 	celWords   = strings.Fields("true false null in as break const continue else for function if import let loop package namespace return var void while")
 )
 
-// selector returns the CEL expression that reads a payload field, as an optional if it may be
-// absent.
-func selector(name string, isOptional bool) string {
+// celSelector returns the CEL expression that reads a payload field. If isOptional is true, the
+// expression uses CEL's optional syntax.
+func celSelector(name string, isOptional bool) string {
 	mark := map[bool]string{true: "?"}[isOptional]
 	if identifier.MatchString(name) && !slices.Contains(celWords, name) {
 		return "payload." + mark + name
@@ -51,8 +54,9 @@ func selector(name string, isOptional bool) string {
 	return "payload[" + mark + quote(name) + "]"
 }
 
-// entry returns the entry of a CEL map that has the value of a payload field, if that is present.
-func entry(name string) string { return "?" + quote(name) + ": " + selector(name, true) }
+// entry returns a CEL map entry that copies a payload field. The entry is omitted from the map if
+// the field is absent.
+func entry(name string) string { return "?" + quote(name) + ": " + celSelector(name, true) }
 
 func celMap(entries []string) string { return "{" + strings.Join(entries, ", ") + "}" }
 
@@ -117,7 +121,8 @@ func (r *requestBuilder) setIf(condition bool, key string, value any) {
 
 func isDeepObject(p object) bool { return p["style"] == "deepObject" }
 
-// parameters returns the parameters of the operation and of its path, those in the path first.
+// parameters returns the parameters that are declared on the operation and on its path item.
+// Parameters that appear in the URL path come first.
 func (r *requestBuilder) parameters() (all []object, err error) {
 	own, _ := r.op["parameters"].([]any)
 	shared, _ := r.item["parameters"].([]any)
@@ -144,16 +149,17 @@ func (r *requestBuilder) parameters() (all []object, err error) {
 	return all, nil
 }
 
-// addParameter adds a payload field for a parameter. The error completes "the parameter NAME …".
+// addParameter adds a payload field for a parameter. The text of a returned error is written to
+// follow the words "the parameter NAME".
 func (r *requestBuilder) addParameter(p object) error {
 	name, isRequired := text(p["name"]), p["required"] == true || p["in"] == "path"
 	if p["in"] == "header" {
 		isSet := slices.ContainsFunc(r.headers, func(h member) bool { return strings.EqualFold(h.name, name) })
 		switch lower := strings.ToLower(name); {
 		case isSet || lower == "accept" || lower == "content-type" || lower == "authorization":
-			return nil // OpenAPI ignores these
+			return nil // The OpenAPI specification says to ignore these header parameters.
 		case lower == "idempotency-key":
-			return nil // the adapter always sends it
+			return nil // The adapter always sends this header.
 		case strings.HasSuffix(lower, "idempotency-key"):
 			r.headers = append(r.headers, member{name, "${idempotency_key}"})
 			return nil
@@ -183,7 +189,7 @@ func (r *requestBuilder) addParameter(p object) error {
 			}
 		}
 	case p["in"] == "header" && isSimple && isRequired:
-		r.headers = append(r.headers, member{name, "${" + selector(name, false) + "}"})
+		r.headers = append(r.headers, member{name, "${" + celSelector(name, false) + "}"})
 	case p["in"] == "header" && isSimple:
 		return errors.New("is a header, and an operation cannot send a header conditionally")
 	case p["in"] == "query" && isForm && isList && p["explode"] == false:
@@ -209,12 +215,12 @@ func (r *requestBuilder) pathTemplate() (string, error) {
 	}
 	var out strings.Builder
 	last := 0
-	for _, at := range placeholder.FindAllStringIndex(r.path, -1) {
+	for _, at := range pathVariablePattern.FindAllStringIndex(r.path, -1) {
 		name := r.path[at[0]+1 : at[1]-1]
 		if !slices.Contains(r.inPath, name) {
 			return "", fmt.Errorf("the path parameter %.100q is not declared", name)
 		}
-		out.WriteString(escapeLiteral(r.path[last:at[0]]) + "${" + selector(name, false) + "}")
+		out.WriteString(escapeLiteral(r.path[last:at[0]]) + "${" + celSelector(name, false) + "}")
 		last = at[1]
 	}
 	return out.String() + escapeLiteral(r.path[last:]), nil
@@ -274,7 +280,7 @@ func (r *requestBuilder) addBody(media object) (string, error) {
 		return "", fmt.Errorf("its body needs the payload field %q, which is the name of a parameter", bodyField)
 	default:
 		r.fields[bodyField], r.required = schema, append(r.required, bodyField)
-		return selector(bodyField, false), nil
+		return celSelector(bodyField, false), nil
 	}
 	maps.Copy(r.fields, members)
 	r.required = append(r.required, stringsOf(schema["required"])...)

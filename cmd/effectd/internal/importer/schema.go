@@ -21,35 +21,36 @@ type schemaLimit struct{ depth, described int }
 var schemaLimits = []schemaLimit{{14, 14}, {14, 1}, {5, 1}, {3, 1}, {2, 1}, {1, 1}, {1, -1}}
 
 const (
-	// schemaBudget bounds the work of one attempt, in roughly the bytes that it reads or writes
-	// (I4).
-	schemaBudget = 4 * maxFile
-	stepCost     = 8
-	maxRefChain  = 32
-	maxPattern   = 1000 // bytes
-	maxValueNest = 8
+	// schemaBudget limits the work of one conversion attempt. It is measured approximately in bytes
+	// read or written (I4).
+	schemaBudget    = 4 * maxFileBytes
+	stepCost        = 8
+	maxRefChain     = 32
+	maxPatternBytes = 1000 // bytes
+	maxValueNest    = 8
 )
 
 // A schemaConverter converts the schemas of one operation from OpenAPI 3, or from any draft of JSON
-// Schema, to the dialect of operation files. It inlines references. What it cannot convert accepts
-// any value.
+// Schema, to the dialect that operation files use. It inlines references. A subschema that cannot
+// be converted is replaced by one that accepts any value.
 type schemaConverter struct {
 	limit    schemaLimit
 	root     any
 	budget   int      // negative if the attempt has failed
 	open     []string // the references that are being expanded
-	loosened int      // the number of places that accept more than the source
+	loosened int      // the number of subschemas that accept more values than the original
 	err      error
 }
 
-// spend reports whether the budget covers n more bytes.
+// spend deducts n bytes from the budget, and reports whether the budget was sufficient.
 func (s *schemaConverter) spend(n int) bool {
 	s.budget -= n
 	return s.budget >= 0
 }
 
-// keywordsOf lists the keywords that apply to each type. Operation files refuse any other.
-var keywordsOf = map[string][]string{
+// keywordsByType lists the keywords that apply to each type. Operation files reject all other
+// keywords.
+var keywordsByType = map[string][]string{
 	"string":  {"minLength", "maxLength", "pattern", "format"},
 	"number":  numberKeywords,
 	"integer": numberKeywords,
@@ -66,7 +67,7 @@ var (
 		"unevaluatedProperties unevaluatedItems $dynamicRef $recursiveRef")
 )
 
-// convert returns the converted schema, which is at the given depth of the payload.
+// convert converts the schema v, which describes a value at the given nesting depth in the payload.
 func (s *schemaConverter) convert(v any, depth int) object {
 	in, _ := v.(object)
 	switch {
@@ -78,7 +79,7 @@ func (s *schemaConverter) convert(v any, depth int) object {
 		return s.expand(in, depth)
 	}
 	out := object{}
-	s.types(in, out)
+	s.convertTypes(in, out)
 	if text, ok := in["description"].(string); ok && text != "" && depth <= s.limit.described {
 		out["description"] = truncate(text, maxDescription/2)
 		s.spend(min(len(text), maxDescription/2))
@@ -89,17 +90,17 @@ func (s *schemaConverter) convert(v any, depth int) object {
 	}
 	for _, keyword := range keywordsFor(out["type"]) {
 		if value, ok := in[keyword]; ok {
-			s.typeKeyword(in, out, keyword, value, depth)
+			s.convertTypeKeyword(in, out, keyword, value, depth)
 		}
 	}
-	s.values(in, out)
+	s.copyLiteralKeywords(in, out)
 	if slices.ContainsFunc(droppedKeywords, func(keyword string) bool { return in[keyword] != nil }) {
 		s.loosened++
 	}
 	return s.combine(in, out, depth)
 }
 
-func (s *schemaConverter) types(in, out object) {
+func (s *schemaConverter) convertTypes(in, out object) {
 	if items, _ := in["type"].([]any); !s.spend(len(items)) {
 		return
 	}
@@ -109,7 +110,7 @@ func (s *schemaConverter) types(in, out object) {
 	}
 	slices.Sort(types)
 	switch types = slices.Compact(types); {
-	case slices.ContainsFunc(types, func(t string) bool { _, ok := keywordsOf[t]; return !ok }):
+	case slices.ContainsFunc(types, func(t string) bool { _, ok := keywordsByType[t]; return !ok }):
 		s.loosened++
 	case len(types) == 1:
 		out["type"] = types[0]
@@ -118,9 +119,10 @@ func (s *schemaConverter) types(in, out object) {
 	}
 }
 
-// keywordsFor returns the keywords that apply to the value of type, which may be nil.
+// keywordsFor returns the keywords that apply to the given types. The argument is the value of a
+// schema's "type" keyword, and may be nil.
 func keywordsFor(types any) (keywords []string) {
-	for name, some := range keywordsOf {
+	for name, some := range keywordsByType {
 		if types == nil || slices.Contains(stringsOf(types), name) {
 			keywords = append(keywords, some...)
 		}
@@ -129,16 +131,17 @@ func keywordsFor(types any) (keywords []string) {
 	return slices.Compact(keywords)
 }
 
-// typeKeyword converts a keyword that applies to one type.
-func (s *schemaConverter) typeKeyword(in, out object, keyword string, value any, depth int) {
+// convertTypeKeyword converts a keyword that applies to one type.
+func (s *schemaConverter) convertTypeKeyword(in, out object, keyword string, value any, depth int) {
 	switch text, _ := value.(string); keyword {
 	case "properties":
-		out[keyword] = s.properties(value, depth)
+		out[keyword] = s.convertProperties(value, depth)
 	case "required":
-		s.required(in, out)
+		s.convertRequired(in, out)
 	case "additionalProperties":
 		switch {
-		case in["patternProperties"] != nil: // without them, it would refuse valid members
+		case in["patternProperties"] != nil:
+			// patternProperties is dropped, so keeping this keyword would reject valid members.
 		case value == false || value == true:
 			out[keyword] = value
 		default:
@@ -147,7 +150,7 @@ func (s *schemaConverter) typeKeyword(in, out object, keyword string, value any,
 	case "items", "prefixItems", "propertyNames":
 		if tuple, ok := value.([]any); ok && keyword != "propertyNames" {
 			if len(tuple) > 0 {
-				out["prefixItems"] = s.list(tuple, depth+1)
+				out["prefixItems"] = s.convertList(tuple, depth+1)
 			}
 		} else if keyword != "prefixItems" {
 			out[keyword] = s.convert(value, depth+1)
@@ -157,7 +160,7 @@ func (s *schemaConverter) typeKeyword(in, out object, keyword string, value any,
 			out[keyword] = text
 		}
 	case "pattern":
-		if len(text) > maxPattern || !s.spend(len(text)) || !isPattern(text) {
+		if len(text) > maxPatternBytes || !s.spend(len(text)) || !isSupportedPattern(text) {
 			s.loosened++
 		} else {
 			out[keyword] = text
@@ -167,7 +170,7 @@ func (s *schemaConverter) typeKeyword(in, out object, keyword string, value any,
 	default:
 		n, ok := value.(float64)
 		if exclusive := map[string]string{"minimum": "exclusiveMinimum", "maximum": "exclusiveMaximum"}[keyword]; exclusive != "" && in[exclusive] == true {
-			keyword = exclusive // the form of OpenAPI 3.0
+			keyword = exclusive // OpenAPI 3.0 marks a bound as exclusive with a boolean.
 		}
 		if ok && isExact(n) {
 			out[keyword] = n
@@ -175,16 +178,17 @@ func (s *schemaConverter) typeKeyword(in, out object, keyword string, value any,
 	}
 }
 
-func isPattern(text string) bool {
+func isSupportedPattern(text string) bool {
 	_, err := regexp.Compile(text)
 	return err == nil && truncate(text, len(text)) == text
 }
 
-// isExact reports whether an operation file can contain the number.
+// isExact reports whether an operation file can represent n exactly.
 func isExact(n float64) bool { return math.Abs(n) <= float64(events.MaxAmount) }
 
-// properties omits the properties that only responses contain.
-func (s *schemaConverter) properties(value any, depth int) object {
+// convertProperties converts the schemas of an object's properties. It omits properties that appear
+// only in responses.
+func (s *schemaConverter) convertProperties(value any, depth int) object {
 	in, _ := value.(object)
 	out := object{}
 	if !s.spend(stepCost * len(in)) {
@@ -203,7 +207,7 @@ func isResponseOnly(property any) bool {
 	return schema["readOnly"] == true
 }
 
-func (s *schemaConverter) required(in, out object) {
+func (s *schemaConverter) convertRequired(in, out object) {
 	items, _ := in["required"].([]any)
 	if !s.isWithinBudget(items, 0) {
 		return
@@ -215,7 +219,7 @@ func (s *schemaConverter) required(in, out object) {
 	}
 }
 
-func (s *schemaConverter) list(items []any, depth int) (out []any) {
+func (s *schemaConverter) convertList(items []any, depth int) (out []any) {
 	for _, item := range items {
 		if s.budget >= 0 {
 			out = append(out, s.convert(item, depth))
@@ -224,8 +228,8 @@ func (s *schemaConverter) list(items []any, depth int) (out []any) {
 	return out
 }
 
-// values copies the keywords whose values are instances.
-func (s *schemaConverter) values(in, out object) {
+// copyLiteralKeywords copies the keywords that contain literal values instead of schemas.
+func (s *schemaConverter) copyLiteralKeywords(in, out object) {
 	for _, keyword := range []string{"enum", "const", "default"} {
 		value, ok := in[keyword]
 		items, _ := value.([]any)
@@ -241,7 +245,8 @@ func (s *schemaConverter) values(in, out object) {
 	}
 }
 
-// isWithinBudget spends the size of a value, and reports whether a file can contain it.
+// isWithinBudget deducts the size of a value from the budget, and reports whether an operation file
+// can contain the value.
 func (s *schemaConverter) isWithinBudget(value any, depth int) bool {
 	if !s.spend(1) || depth > maxValueNest {
 		return false
@@ -264,8 +269,9 @@ func (s *schemaConverter) isWithinBudget(value any, depth int) bool {
 	return true
 }
 
-// combine converts the keywords that combine schemas. If a part accepts more than its source, not
-// and oneOf would accept less, so they are weakened.
+// combine converts the keywords that combine schemas. If a converted subschema accepts more values
+// than the original, "not" and "oneOf" would reject valid values, so combine weakens those two
+// keywords.
 func (s *schemaConverter) combine(in, out object, depth int) object {
 	if in["not"] != nil {
 		before := s.loosened
@@ -276,20 +282,21 @@ func (s *schemaConverter) combine(in, out object, depth int) object {
 	for _, keyword := range []string{"anyOf", "oneOf"} {
 		before := s.loosened
 		items, _ := in[keyword].([]any)
-		if parts := s.list(items, depth+1); parts != nil && s.loosened == before {
+		if parts := s.convertList(items, depth+1); parts != nil && s.loosened == before {
 			out[keyword] = parts
 		} else if parts != nil {
 			out["anyOf"] = parts
 		}
 	}
-	// Parts of allOf describe the same value, so only the chain of references limits their nesting.
+	// The subschemas of "allOf" describe the same value, so they do not add to the depth. Only the
+	// length of the reference chain limits their nesting.
 	items, _ := in["allOf"].([]any)
 	if len(items) > 0 && len(s.open) >= maxRefChain {
 		s.loosened++
 		return out
 	}
 	s.open = append(s.open, "")
-	for _, part := range s.list(items, depth) {
+	for _, part := range s.convertList(items, depth) {
 		out = merge(out, part.(object))
 	}
 	s.open = s.open[:len(s.open)-1]
@@ -308,7 +315,7 @@ func merge(a, b object) object {
 		switch _, inBoth := a[keyword]; keyword {
 		case "properties", "required", "description", "default":
 		default:
-			isSeparable = isSeparable && (!inBoth || keyword == "type" && flow(value) == flow(a[keyword]))
+			isSeparable = isSeparable && (!inBoth || keyword == "type" && formatFlow(value) == formatFlow(a[keyword]))
 		}
 	}
 	if !isSeparable {
@@ -379,8 +386,8 @@ func resolve(root any, ref string) (any, error) {
 	return v, nil
 }
 
-// isRecord reports whether a converted schema is an object whose members are all in properties,
-// apart from those that it does not mention.
+// isRecord reports whether a converted schema is an object schema that constrains its members only
+// through "properties".
 func isRecord(schema object) bool {
 	for keyword, value := range schema {
 		switch keyword {

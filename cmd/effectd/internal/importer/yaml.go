@@ -24,12 +24,14 @@ type (
 
 const (
 	lineWidth = 100
-	// maxBlockDepth limits indentation, which would otherwise fill the file.
+	// maxBlockDepth limits the nesting of block-style YAML, so that indentation does not use up the
+	// file's size limit.
 	maxBlockDepth = 4
 )
 
-// A yamlWriter writes JSON values as YAML. Unlike a general encoder, it has only two styles of
-// string, so that no text can change the structure (I3).
+// A yamlWriter writes JSON values as YAML. Unlike a general encoder, it writes a string only as a
+// plain word or in double quotes, so that a string's content cannot change the document's structure
+// (I3).
 type yamlWriter struct{ bytes.Buffer }
 
 func (w *yamlWriter) members(depth int, m mapping) {
@@ -39,18 +41,18 @@ func (w *yamlWriter) members(depth int, m mapping) {
 }
 
 func (w *yamlWriter) member(depth int, name string, value any) {
-	w.WriteString(strings.Repeat("  ", depth) + scalar(name) + ":")
-	line := flow(value)
+	w.WriteString(strings.Repeat("  ", depth) + formatScalar(name) + ":")
+	line := formatFlow(value)
 	if o, ok := value.(object); ok && len(line) > lineWidth && depth < maxBlockDepth {
 		w.WriteString("\n")
-		w.members(depth+1, sorted(o))
+		w.members(depth+1, sortedMembers(o))
 		return
 	}
 	w.WriteString(" " + line + "\n")
 }
 
-// sorted returns the members of an object by name, with type first.
-func sorted(o object) (out mapping) {
+// sortedMembers returns the members of an object sorted by name, except that "type" comes first.
+func sortedMembers(o object) (out mapping) {
 	rank := func(name string) string { return map[bool]string{false: "+" + name}[name == "type"] }
 	for _, name := range slices.SortedFunc(maps.Keys(o), func(a, b string) int { return cmp.Compare(rank(a), rank(b)) }) {
 		out = append(out, member{name, o[name]})
@@ -58,24 +60,24 @@ func sorted(o object) (out mapping) {
 	return out
 }
 
-// flow formats a value on one line.
-func flow(value any) string {
+// formatFlow formats a value on one line, in YAML flow style.
+func formatFlow(value any) string {
 	var parts []string
 	switch v := value.(type) {
 	case object:
-		return flow(sorted(v))
+		return formatFlow(sortedMembers(v))
 	case mapping:
 		for _, m := range v {
-			parts = append(parts, scalar(m.name)+": "+flow(m.value))
+			parts = append(parts, formatScalar(m.name)+": "+formatFlow(m.value))
 		}
 		return "{" + strings.Join(parts, ", ") + "}"
 	case []any:
 		for _, item := range v {
-			parts = append(parts, flow(item))
+			parts = append(parts, formatFlow(item))
 		}
 		return "[" + strings.Join(parts, ", ") + "]"
 	case string:
-		return scalar(v)
+		return formatScalar(v)
 	case float64:
 		return strconv.FormatFloat(v, 'f', -1, 64)
 	case bool:
@@ -89,8 +91,8 @@ var (
 	yamlWords = strings.Fields("true false null yes no on off y n nan inf")
 )
 
-// scalar formats a string. It quotes anything but a plain word.
-func scalar(s string) string {
+// formatScalar formats a string. It quotes anything but a plain word.
+func formatScalar(s string) string {
 	switch {
 	case plainWord.MatchString(s) && !slices.Contains(yamlWords, strings.ToLower(s)):
 		return s

@@ -45,8 +45,8 @@ func (a attempt) ref() string {
 	return a.verdict.ProviderRef
 }
 
-// isRefused reports whether the service rejected the request because of its content. Authentication
-// errors, timeouts and rate limits do not count.
+// isRefused reports whether the service rejected the request because of the request's content.
+// Authentication errors, timeouts and rate limits do not count.
 func (a attempt) isRefused() bool {
 	status := a.response.Status
 	if a.err != nil || a.succeeded() || a.verdict.Retry || slices.Contains([]int64{401, 403, 407, 408, 429}, status) {

@@ -28,8 +28,8 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 	}
 	in.Payload = payload.WithReferences(references)
 	if c.CheckReferences(in.Payload) != nil {
-		// Replace the error. It states that the referenced effect has no such value, which cannot
-		// be known without a ledger.
+		// Replace the error, which claims that the referenced effect has no such value. That claim
+		// cannot be checked without a ledger.
 		return in, fmt.Errorf("the operation reads values of another effect, and this command does not look them up in a ledger; "+
 			"pass them with --references '%s'", referencesTemplate(c))
 	}
@@ -40,8 +40,8 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 	return in, err
 }
 
-// referencesTemplate returns a value of --references with a placeholder for each value that c
-// reads.
+// referencesTemplate returns an example argument for --references, with a placeholder for each
+// referenced value that c reads.
 func referencesTemplate(c *operation.Contract) string {
 	var fields []string
 	for _, field := range c.ReferenceFields() {

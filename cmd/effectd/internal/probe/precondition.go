@@ -15,7 +15,7 @@ import (
 func (p *prober) checkStalePrecondition() (Verdict, string) {
 	in, hasCurrent := WithNewKey(p.Input), p.Input.Precondition != nil
 	if hasCurrent {
-		in.Precondition = alterAll(in.Precondition)
+		in.Precondition = alterJSONValues(in.Precondition)
 	} else {
 		in.Precondition = p.fakePrecondition()
 	}
@@ -33,7 +33,8 @@ func (p *prober) checkStalePrecondition() (Verdict, string) {
 	case hasCurrent:
 		return CannotBeTold, fmt.Sprintf("a stale precondition was refused, but with --precondition the request %s", p.first())
 	case stale.response.Status == http.StatusPreconditionFailed:
-		// This status identifies the cause, so no control request is needed.
+		// Status 412 proves that the precondition caused the refusal, so no control request is
+		// needed.
 		return Holds, "a stale precondition was refused with status 412"
 	}
 	return CannotBeTold, fmt.Sprintf("a stale precondition was refused with status %d, which may have another cause; pass the current one with --precondition",
@@ -49,13 +50,13 @@ func (p *prober) fakePrecondition() events.Raw {
 	return p.Contract.SamplePrecondition(filler)
 }
 
-// alterAll alters every string and number in a JSON document.
-func alterAll(raw events.Raw) events.Raw {
+// alterJSONValues alters every string and number in a JSON document.
+func alterJSONValues(raw events.Raw) events.Raw {
 	var walk func(v any) any
 	walk = func(v any) any {
 		switch v := v.(type) {
 		case string:
-			return alter(v)
+			return alterString(v)
 		case float64:
 			return math.Abs(v - 1)
 		case []any:
@@ -80,9 +81,9 @@ func alterAll(raw events.Raw) events.Raw {
 	return altered
 }
 
-// alter changes one character of s while preserving its format. It decrements the last nonzero
-// digit, if there is one, so that a version or timestamp becomes an earlier one.
-func alter(s string) string {
+// alterString changes one character of s while preserving its format. It decrements the last
+// nonzero digit, if there is one, so that a version or timestamp becomes an earlier one.
+func alterString(s string) string {
 	replace := func(i int, c byte) string { return s[:i] + string(c) + s[i+1:] }
 	if i := strings.LastIndexAny(s, "123456789"); i >= 0 {
 		return replace(i, s[i]-1)

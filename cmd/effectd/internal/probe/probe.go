@@ -24,14 +24,15 @@ const (
 type Result struct {
 	Promise string  `json:"promise"`
 	Verdict Verdict `json:"verdict"`
-	Detail  string  `json:"detail"` // the evidence, or what is missing
+	// the evidence for the verdict, or why the test was inconclusive
+	Detail string `json:"detail"`
 }
 
 // A Report has one result for each guarantee that the operation file declares.
 type Report struct {
 	Operation string   `json:"operation"`
 	Promises  []Result `json:"promises"`
-	// requests that may have had an effect; queries are not counted
+	// Sends is the number of requests that may have had an effect. Queries are not counted.
 	Sends int `json:"sends"`
 }
 
@@ -64,25 +65,27 @@ type Options struct {
 	// Input is the effect to try. Its precondition, if any, must be one that the service accepts
 	// now.
 	Input operation.Input
-	// Other is an effect with another payload. If nil, a mismatch is not tested.
+	// Other is an effect with a different payload. If it is nil, the probe does not test how the
+	// service handles one key with two payloads.
 	Other *operation.Input
-	// Wait is how long a query may take to find an effect. It is not extended by the settling
-	// window.
+	// Wait is how long the probe keeps querying for an effect before it gives up. The contract's
+	// settling window is not added to it.
 	Wait time.Duration
 	// Do sends one request. It is called concurrently.
 	Do func(context.Context, operation.Call) (operation.Response, error)
 }
 
-// A prober has the state of one run.
+// A prober holds the state of one call to [Run].
 type prober struct {
 	Options
 	ctx   context.Context
 	sends int
 	found bool // whether the query has found the first attempt
 
-	// These send their request when they are first called, and return the same attempt afterwards.
-	first   func() attempt // Input under a new key
-	control func() attempt // Input under another new key, after the first
+	// Each of these functions sends its request on the first call, and returns the cached attempt
+	// on later calls.
+	first   func() attempt // sends Input with a new key
+	control func() attempt // sends Input with a second new key, after the first attempt
 }
 
 // A check tests one guarantee.

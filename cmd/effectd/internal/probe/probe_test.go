@@ -255,7 +255,7 @@ func TestAlterAll(t *testing.T) {
 		`{"at":"Sat, 26 Dec 2026 06:00:00 GMT"}`: `{"at":"Sat, 26 Dec 2026 05:00:00 GMT"}`,
 		`{"v1":[7,0,"abc"],"x":{"on":true}}`:     `{"v1":[6,1,"ab1"],"x":{"on":true}}`,
 	} {
-		if got := alterAll(events.Raw(given)); string(got) != want {
+		if got := alterJSONValues(events.Raw(given)); string(got) != want {
 			t.Errorf("%s: got %s, want %s", given, got, want)
 		}
 	}

@@ -73,7 +73,7 @@ func (p *prober) queryFindsEffect() (Verdict, string) {
 // exists. A query that ignores keys would wrongly match the existing effect.
 func (p *prober) queryIgnoresOthers() (Verdict, string) {
 	first := p.first()
-	f, byRef, err := p.query(WithNewKey(p.Input), alter(first.ref()))
+	f, byRef, err := p.query(WithNewKey(p.Input), alterString(first.ref()))
 	switch {
 	case err == nil && f.Matched && !isAbsent(f):
 		return DoesNotHold, fmt.Sprintf("for an effect that was never sent, the query concludes %s by %s", f.Verdict.Outcome, f.Verdict.Rule)

@@ -16,7 +16,7 @@ type Request struct {
 	URL     string            `json:"url"`
 	Headers map[string]string `json:"headers"`
 	Body    string            `json:"body,omitzero"`
-	// "base64" if the body is not printable text
+	// Encoding is "base64" if the body is not printable text.
 	Encoding string `json:"encoding,omitzero"`
 
 	order []string // the names in Headers, in the contract's order

@@ -57,7 +57,8 @@ func Log(ctx context.Context, entries *logsource.Entries, o Options) (r audit.Re
 	return r, errors.Join(err, scratch.Close())
 }
 
-// auditLog reads a log from the last verified entry, or from its end if the log has become shorter.
+// auditLog audits a log, starting at the last verified entry. If the log has become shorter than
+// that, the audit starts at the log's last entry.
 func (s *run) auditLog(ctx context.Context, a *audit.Audit) error {
 	last, err := s.Log.Last(ctx)
 	if err != nil {

@@ -31,7 +31,7 @@ const (
 	nextName    = "next"
 	entryPrefix = "entry-"
 	auditKey    = "audit"
-	programKey  = "program" // another version may check more rules
+	programKey  = "program" // identifies the build, because another version may check more rules
 )
 
 // OpenResumeDir creates and locks a directory. `program` identifies this build, because an audit
@@ -159,7 +159,7 @@ func (v *ResumeDir) end(a *audit.Audit, scratch *projector.Scratch, passed bool)
 	}
 	before := v.entries()
 	if slices.Contains(before, a.Seq()) {
-		if !v.isUnusable { // the log has not grown
+		if !v.isUnusable { // There is nothing new to save, because the log has not grown.
 			return v.next().Remove()
 		}
 		if err := v.at(a.Seq()).Remove(); err != nil {

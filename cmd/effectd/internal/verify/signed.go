@@ -26,8 +26,8 @@ import (
 	"github.com/effectd/effectd/projector/heads"
 )
 
-// Keys returns the given public key or, if it is empty, the ledger's public keys from the target's
-// data directory, oldest first.
+// Keys parses the given public key. If key is empty, Keys returns the ledger's public keys from the
+// target's data directory, oldest first.
 func Keys(key string, t connect.Target) ([]checkpoint.Verifier, error) {
 	const next = "get the key by running this on the ledger's machine: effectd keys --ledger"
 	if key != "" {
@@ -82,7 +82,7 @@ func Passport(file string, keys []checkpoint.Verifier) (*wire.Passport, audit.Re
 const maxPassportBytes = 64 << 20
 
 // OpenHead verifies that a head was signed by one of the given keys, or by a successor of the
-// newest.
+// newest key.
 func OpenHead(signed wire.Consistency, keys []checkpoint.Verifier) (checkpoint.Head, error) {
 	return checkpoint.OpenAny(slices.Concat(keys, keys[len(keys)-1].Follow(signed.Successors)), signed.Head)
 }
@@ -119,7 +119,8 @@ func requestHead(ctx context.Context, t connect.Target) (signed wire.Consistency
 	return signed, t.ExplainDenial(events.RoleAuditor, err)
 }
 
-// passportPrefix is how every passport begins, ignoring white space. No entry begins that way.
+// passportPrefix is the text with which every passport begins, ignoring white space. No log entry
+// begins with this text.
 const passportPrefix = `{"events":[{"event":`
 
 // maxHeadBytes exceeds the size of any signed head.
@@ -161,17 +162,19 @@ func LatestHead(ctx context.Context, t connect.Target, anchorDir string) (signed
 	return signed, err
 }
 
-// successorsFile returns the file that links earlier keys to the key of the head in file.
+// successorsFile returns the path of the file that stores the key rotation statements for a saved
+// head.
 func successorsFile(file string) string { return file + ".keys" }
 
-// ReadHead reads a signed head and, if they exist, the statements that lead to its key. It does not
-// check signatures.
+// ReadHead reads a signed head and any key rotation statements that lead to its signing key. It
+// does not check signatures.
 func ReadHead(file string) (signed wire.Consistency, err error) {
 	text, err := readBounded(file, maxHeadBytes)
 	if err != nil {
 		return signed, err
 	}
-	signed.Head = string(events.SavedAnew(text)) // undo changes by an editor
+	// Undo any changes that a text editor made when it saved the file.
+	signed.Head = string(events.SavedAnew(text))
 	text, err = readBounded(successorsFile(file), maxHeadBytes)
 	if errors.Is(err, os.ErrNotExist) {
 		return signed, nil
