@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/go-json-experiment/json"
 
@@ -80,16 +79,8 @@ func TestNotify(t *testing.T) {
 		}
 		return e.EffectID
 	}
-	n, asked := 0, time.Time{}
-	// only events after the notifier starts are notified
-	eventually(t, "a notification arrives", func() bool {
-		if notified := receiver.count("approval", "") > 0; notified || time.Since(asked) < 200*time.Millisecond {
-			return notified
-		}
-		n, asked = n+1, time.Now()
-		submit(fmt.Sprint("first-", n), 2000)
-		return false
-	})
+	first := submit("first", 2000) // the notifier's consumer may not exist yet
+	eventually(t, "a notification arrives", func() bool { return receiver.count("approval", string(first)) == 1 })
 	r.openTask("idle", 1)
 	if _, err := r.as("operator").Pause(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "idle"}, Reason: "maintenance"}); err != nil {
 		t.Fatal(err)

@@ -40,6 +40,8 @@ type Config struct {
 type Notifier struct {
 	Config
 	to *receiver
+	// firstEvent is the feed sequence at which a new consumer starts, or 0 for the next event.
+	firstEvent uint64
 }
 
 // New returns a notifier. It sends nothing until [Notifier.Effects] or [Notifier.Conditions] runs.
@@ -93,6 +95,8 @@ func (n *Notifier) Effects(ctx context.Context) {
 		n.Problems.Clear(checkFeed)
 	}()
 	out := &outbox{about: n.noticeForDelivery, post: n.post, link: n.Link, bursts: map[string]*burst{}}
+	// The feed may not exist yet, and the events until it does must not be skipped.
+	n.firstEvent = n.State().Head().Events + 1
 	for ctx.Err() == nil {
 		if err := n.follow(ctx, subjects, out); err != nil && ctx.Err() == nil {
 			n.Logger.Debug("cannot read the feed for notifications", "error", err)
@@ -104,11 +108,21 @@ func (n *Notifier) Effects(ctx context.Context) {
 }
 
 // openConsumer creates or updates the consumer, within the max_ack_pending that the server allows.
-// A new consumer skips earlier events.
+// A new consumer skips the events from before this node became the leader.
 func (n *Notifier) openConsumer(ctx context.Context, subjects []string) (jetstream.Consumer, error) {
+	cfg := jetstream.ConsumerConfig{Durable: consumerName, FilterSubjects: subjects, DeliverPolicy: jetstream.DeliverNewPolicy,
+		AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1}
+	switch existing, err := n.JetStream.Consumer(ctx, wire.FeedStream, consumerName); {
+	case err == nil: // the start of a consumer cannot be changed
+		cfg.DeliverPolicy, cfg.OptStartSeq = existing.CachedInfo().Config.DeliverPolicy, existing.CachedInfo().Config.OptStartSeq
+	case !errors.Is(err, jetstream.ErrConsumerNotFound):
+		return nil, err
+	case n.firstEvent > 0:
+		cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverByStartSequencePolicy, n.firstEvent
+	}
 	for limit := maxAckPending; ; limit /= 2 {
-		c, err := n.JetStream.CreateOrUpdateConsumer(ctx, wire.FeedStream, jetstream.ConsumerConfig{Durable: consumerName, FilterSubjects: subjects,
-			DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1, MaxAckPending: limit})
+		cfg.MaxAckPending = limit
+		c, err := n.JetStream.CreateOrUpdateConsumer(ctx, wire.FeedStream, cfg)
 		var refused *jetstream.APIError
 		if limit == 1 || !errors.As(err, &refused) || refused.ErrorCode != errAckPendingLimit {
 			return c, err
@@ -123,6 +137,7 @@ func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) e
 	if err != nil {
 		return err
 	}
+	n.firstEvent = 0 // a rebuilt feed must not repeat the notifications since then
 	for ctx.Err() == nil {
 		if pause := n.to.backoff(); pause > 0 {
 			out.release()
