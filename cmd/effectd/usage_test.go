@@ -89,7 +89,7 @@ func TestWithoutLedger(t *testing.T) {
 	}
 	for _, leaf := range parser.Model.Leaves(true) {
 		name := strings.TrimPrefix(leaf.FullPath(), "effectd ")
-		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "join", "demo", "witness", "operation check", "operation render", "operation probe"}, name) {
+		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "join", "demo", "witness", "operation check", "operation render", "operation probe", "operation import"}, name) {
 			continue // these need no ledger, or fail earlier without a key
 		}
 		args := append(strings.Fields(name+" "+arguments[name]), "--data", dir, "--json")
