@@ -54,13 +54,15 @@ func (e *Endpoints) await(ctx context.Context, v *wire.Effect, done func(*wire.E
 		return v, nil
 	}
 	later, err := e.watcher.Await(ctx, v, done)
+	if later != nil {
+		later.Repeat = v.Repeat
+	}
 	if err != nil {
 		timeout := wire.NewError(wire.WaitTimeout, "timed out waiting for the effect, which is still in progress; retry the "+
 			"same request to keep waiting")
 		timeout.Effect = later
 		return nil, timeout
 	}
-	later.Repeat = v.Repeat
 	return later, nil
 }
 

@@ -182,6 +182,9 @@ func (q *stepCall) handleEffect(e *wire.Effect) Result {
 	if q.retry {
 		q.attempt = &wire.GetRequest{EffectID: e.EffectID, MinPosition: e.Position.String()}
 	}
+	if q.known != nil && q.known.EffectID == e.EffectID { // polling does not make the call a repeat
+		e.Repeat = q.known.Repeat
+	}
 	q.known = e
 	switch r := resultOf(e).(type) {
 	case Underway:
