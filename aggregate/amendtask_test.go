@@ -32,8 +32,9 @@ func TestAmendBudget(t *testing.T) {
 	}
 }
 
-// If the top-up comes after the permit has expired, a retry of the same step pays once.
-func TestLateTopUp(t *testing.T) {
+// If the budget is topped up after the permit has expired, retrying the same step pays exactly
+// once.
+func TestRetryAfterLateTopUpPaysOnce(t *testing.T) {
 	s := newShop(t)
 	step := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":12000}`, "run", "bill")
 	wantRefusal(t, s.Do(step), wire.BudgetExceeded)
@@ -46,7 +47,7 @@ func TestLateTopUp(t *testing.T) {
 	}
 }
 
-func TestWhoMayAmend(t *testing.T) {
+func TestAmendRequiresAuthority(t *testing.T) {
 	s := newShop(t)
 	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usd(100), rehearsal.Producer, rehearsal.Other)))
 	set := func(who aggregate.Caller, task events.TaskID, cents int64) aggregate.Decision {
@@ -64,7 +65,8 @@ func TestWhoMayAmend(t *testing.T) {
 	wantRefusal(t, set(rehearsal.Operator, "child", 200), wire.TaskClosed)
 }
 
-// A repeated open matches the original request, although the task and its parent have changed.
+// Repeating the original request to open a task is recognized as a repeat, even after the task and
+// its parent have been amended.
 func TestOpenIsRepeatedAfterAmendments(t *testing.T) {
 	s := newShop(t)
 	opens := []aggregate.OpenTask{s.OpenTask(rehearsal.Operator, "root", "", events.Amounts{"usd_cents": 100, "effects": 5}, rehearsal.Producer)}
@@ -126,8 +128,9 @@ func TestAmendExpiry(t *testing.T) {
 	wantRefusal(t, expire(time.Hour), wire.Expired)
 }
 
-// A removed holder cannot continue in a child, and its effects stay ended if it is added again.
-func TestRemovedHolder(t *testing.T) {
+// A holder who is removed from a task can no longer use its child tasks. The holder's ended effects
+// stay ended even if the holder is added again.
+func TestRemovedHolderLosesAuthority(t *testing.T) {
 	s := newShop(t)
 	hold := func(who aggregate.Caller, task events.TaskID, holders ...events.Actor) aggregate.Decision {
 		return s.amend(who, wire.TaskAmendRequest{TaskID: task, Holders: holders})
@@ -149,8 +152,8 @@ func TestRemovedHolder(t *testing.T) {
 	s.pay("child", 1)
 }
 
-// A producer may pass on a holder whose user has not been added yet, and verify agrees.
-func TestHolderWithoutAUser(t *testing.T) {
+// A producer may delegate to a holder whose user does not exist yet, and the audit accepts that.
+func TestHolderMayPrecedeItsUser(t *testing.T) {
 	s := newShop(t)
 	future := aggregate.Caller{Tenant: "main", Principal: "future"}
 	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Operator, "root", "", usd(100), rehearsal.Producer, future)))

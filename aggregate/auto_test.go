@@ -70,8 +70,8 @@ func TestAutoAttemptsBackOff(t *testing.T) {
 	}
 }
 
-// "Not found" is conclusive for an automatic attempt under the usual conditions, which are the
-// contract's declaration and the settling window.
+// An automatic attempt treats "not found" as conclusive under the same conditions as a manual
+// attempt: the contract must declare it conclusive, and the settling window must have passed.
 func TestAutoAttemptSettles(t *testing.T) {
 	w := rehearsal.New()
 	id := unknownCharge(t, w, "1")
@@ -114,7 +114,7 @@ func TestAutoAttemptsNeedContractAndSurviveRestart(t *testing.T) {
 
 // A resubmission is allowed only if the service retains the key until a minute after the attempt's
 // deadline (SPEC 9).
-func TestResubmitWindow(t *testing.T) {
+func TestResubmitRequiresKeyRetention(t *testing.T) {
 	for left, allowed := range map[time.Duration]bool{
 		time.Minute + 10*time.Second + 1: true,
 		time.Minute + 10*time.Second:     false,

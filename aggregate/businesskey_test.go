@@ -20,7 +20,7 @@ const (
 	permanentBill
 )
 
-// billWorld is a world with the operation bill, whose requests are all for one account.
+// billWorld is a world with the operation "bill". All of its requests are for the same account.
 type billWorld struct {
 	retryWorld
 	steps int
@@ -61,7 +61,7 @@ func (w *billWorld) pending(id events.EffectID) *wire.Pending {
 	return w.State.Pending(rehearsal.Approver, w.State.Effect(id), w.At)
 }
 
-func TestWhatReleasesABusinessKey(t *testing.T) {
+func TestOutcomeDeterminesBusinessKeyRelease(t *testing.T) {
 	free, paid := events.Amounts{"usd_cents": 0}, events.Amounts{"usd_cents": 5}
 	result := func(o events.Outcome, cost events.Amounts) func(*billWorld, events.EffectID) {
 		return func(w *billWorld, id events.EffectID) { w.must(w.Report(id, o, cost)) }
@@ -87,10 +87,12 @@ func TestWhatReleasesABusinessKey(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		name             string
-		version          int64
-		end              func(*billWorld, events.EffectID)
-		held, heldWithin bool // right after the end, and after within
+		name    string
+		version int64
+		end     func(*billWorld, events.EffectID)
+		// whether the key is held right after the effect ends, and after the contract's `within`
+		// period
+		held, heldWithin bool
 	}{
 		{"unknown", refusingBill, result("", nil), true, true},
 		{"no effect", refusingBill, result(events.OutcomeNoEffect, nil), false, false},
@@ -120,11 +122,11 @@ func TestWhatReleasesABusinessKey(t *testing.T) {
 	}
 }
 
-func TestDuplicateNamesTheFirstOnlyToWhoMaySeeIt(t *testing.T) {
+func TestDuplicateRevealsOriginalOnlyToAuthorizedCallers(t *testing.T) {
 	w := newBillWorld(t)
 	first := w.sent(refusingBill)
 	for producer, want := range map[aggregate.Caller]events.EffectID{rehearsal.Producer: first, rehearsal.Other: ""} {
-		// it does not wait for the policy's approval
+		// The duplicate is refused immediately, even though the policy would require approval.
 		d := w.Do(w.bill(producer, permanentBill, 101))
 		wantRefusal(t, d, wire.DuplicateEffect)
 		e, v := w.State.Effect(d.EffectID), w.view(d.EffectID)
@@ -138,7 +140,7 @@ func TestDuplicateNamesTheFirstOnlyToWhoMaySeeIt(t *testing.T) {
 	}
 }
 
-func TestKeyIsTakenAtAdmission(t *testing.T) {
+func TestBusinessKeyIsAcquiredAtAdmission(t *testing.T) {
 	w := newBillWorld(t)
 	held := w.bill(rehearsal.Producer, askingBill, 5)
 	held.Admit = false
@@ -151,7 +153,7 @@ func TestKeyIsTakenAtAdmission(t *testing.T) {
 	wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
 }
 
-func TestApprovalOfADuplicateNamesTheFirst(t *testing.T) {
+func TestDuplicateApprovalIdentifiesOriginal(t *testing.T) {
 	w := newBillWorld(t)
 	early := w.must(w.bill(rehearsal.Other, askingBill, 101))
 	stale := w.Approve(rehearsal.Approver, early)
@@ -254,9 +256,10 @@ func TestLostKeyRecordIsDetected(t *testing.T) {
 	}
 }
 
-func TestKeysAfterMissingHistory(t *testing.T) {
+func TestMissingHistoryRestrictsBusinessKeys(t *testing.T) {
 	w := newBillWorld(t)
-	w.must(w.bill(rehearsal.Producer, refusingBill, 101)) // the lost copy may have approved it
+	// The lost copy of the ledger may have approved this effect.
+	w.must(w.bill(rehearsal.Producer, refusingBill, 101))
 	w.Restore(len(w.Entries))
 	wantRefusal(t, w.Do(w.bill(rehearsal.Producer, refusingBill, 5)), wire.Unsupported)
 	w.must(charge("the service recognizes this one"))
@@ -266,7 +269,7 @@ func TestKeysAfterMissingHistory(t *testing.T) {
 	}
 }
 
-func TestRefusalNamesPoliciesAndReasons(t *testing.T) {
+func TestRefusalListsPoliciesAndReasons(t *testing.T) {
 	const policy = `permit(principal, action, resource);
 @id("large") @reason("too large") forbid(principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 50 };
 @id("huge") @reason("nobody may approve it") forbid(principal, action == Action::"request_approval", resource) when { context.max_cost.usd_cents > 500 };`
@@ -299,7 +302,8 @@ func TestRefusalNamesPoliciesAndReasons(t *testing.T) {
 	wantRefusal(t, old.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)}), wire.Unsupported)
 }
 
-// A resubmission may be the first request that arrives, so it would repeat the contradicted effect.
+// A resubmission may be the first request to reach the service, so resubmitting a duplicate could
+// repeat the contradicted effect.
 func TestContradictionStopsResubmissionOfADuplicate(t *testing.T) {
 	w := newBillWorld(t)
 	first := w.sent(refusingBill)

@@ -10,7 +10,7 @@ import (
 )
 
 // No effect of a run is claimed after run.cancel has succeeded, even if the run was finished first.
-func TestCancelAfterFinish(t *testing.T) {
+func TestCancelAfterFinishPreventsClaims(t *testing.T) {
 	finish := aggregate.FinishRun{Caller: rehearsal.Producer, RunID: "run", Outcome: events.RunOutcomeCancelled}
 	cancel := aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "run"}
 

@@ -164,7 +164,8 @@ func (s *State) trimInconclusive(r Result) Result {
 
 // trimPolicyErrors drops the last policy errors of a refusal until its event fits into endBytes.
 func trimPolicyErrors(d events.Refused) events.Refused {
-	const envelopeBytes = 1 << 10 // the rest of the event, without the ids that are reserved separately
+	// the rest of the event, without the ids that are reserved separately
+	const envelopeBytes = 1 << 10
 	for d.Errors != nil && encodedSize(&d) > endBytes-envelopeBytes {
 		kept := (*d.Errors)[:len(*d.Errors)-1]
 		if d.Errors = &kept; len(kept) == 0 {

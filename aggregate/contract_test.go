@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// parcel returns a version of the operation note whose payload and cost are interpreted differently
-// by different log formats.
-func parcel(version string) *operation.Contract {
+// parcelContract returns a version of the operation note whose payload and cost are interpreted
+// differently by different log formats.
+func parcelContract(version string) *operation.Contract {
 	return rehearsal.Contract(strings.NewReplacer("VERSION", version).Replace(`name: note
 version: VERSION
 input: {type: object, properties: {to: {type: string, format: email}, pages: {type: number}}}
@@ -29,8 +29,8 @@ adapter: {kind: nats}
 // is upgraded (O11).
 func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 	w := rehearsal.NewInFormat1()
-	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: parcel("2")}))
-	// needs a later format
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: parcelContract("2")}))
+	// This contract needs a later log format.
 	unread := rehearsal.Contract(strings.Replace(demandingContract, "version: 2", "version: 9", 1))
 	if d := w.Do(aggregate.RegisterOperation{Contract: unread}); d.Refusal == nil || d.Refusal.Code != wire.Unsupported || !strings.Contains(d.Refusal.Message, "audit: unknown key") {
 		t.Errorf("%v", d.Refusal)
@@ -38,7 +38,7 @@ func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 	open := w.Takeover().(aggregate.OpenLedger)
 	open.Upgrade = true
 	mustSucceed(t, w.Do(open))
-	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: parcel("3")}))
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: parcelContract("3")}))
 
 	submit := func(version int64, causal events.CausalID, payload string) aggregate.Decision {
 		cmd := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "t", Operation: "note", Version: version,

@@ -11,7 +11,7 @@ import (
 )
 
 // Hashing a state in batches gives the same digest as hashing its records sequentially.
-func TestDigestOfManyRecords(t *testing.T) {
+func TestBatchedDigestMatchesSequentialDigest(t *testing.T) {
 	w := rehearsal.New()
 	for n := range 600 {
 		mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", events.CausalID(strconv.Itoa(n)))))

@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An evaluated command is decided like the plain one, whatever changes after the evaluation.
+// A command that was evaluated in advance gets the same decision as one that was not, even if the
+// state changes after the evaluation.
 func TestEvaluationChangesNoDecision(t *testing.T) {
 	stricter := rehearsal.Contract(strings.Replace(rehearsal.Charge(2).Text, "{type: integer}", "{type: integer, maximum: 1}", 1))
 	for name, change := range map[string]aggregate.Command{

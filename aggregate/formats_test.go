@@ -45,13 +45,15 @@ func TestFormat1StaysReadable(t *testing.T) {
 	checkFormatStaysReadable(t, 1, events.TypeLedgerRecovered)
 }
 
-// TestFormat2StaysReadable checks the same for nodes of version 0.2.0.
+// TestFormat2StaysReadable checks that a log in format 2 uses only the events and members that
+// nodes of version 0.2.0 know.
 func TestFormat2StaysReadable(t *testing.T) {
 	checkFormatStaysReadable(t, 2, events.TypeLedgerRecovered, events.TypeKeyChanged)
 }
 
-// checkFormatStaysReadable validates random logs of a format. They must cover the event types,
-// except for the listed ones, which no random command produces.
+// checkFormatStaysReadable validates random logs in the given format against that format's released
+// schemas. The logs must cover every event type except those in `absent`, which no random command
+// produces.
 func checkFormatStaysReadable(t *testing.T, format int, absent ...events.Type) {
 	known, seen := releasedSchemas(t, format), map[events.Type]bool{}
 	all := len(known) - len(absent)

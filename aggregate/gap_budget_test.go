@@ -11,8 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// After a gap, an effect that only a lost amendment can have admitted is unknown but holds nothing,
-// and a new top-up does not send it. Each charge may cost 100.
+// After a gap in the history, an effect that could have been admitted only through a lost amendment
+// becomes unknown, but reserves no budget. A later top-up does not cause it to be sent. Each charge
+// has a maximum cost of 100.
 func TestGapHoldsOnlyAdmissibleEffects(t *testing.T) {
 	t.Parallel()
 	cents := func(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }

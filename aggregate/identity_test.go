@@ -33,9 +33,9 @@ var (
 	fourthKey = aggregate.Caller{Tenant: "main", Principal: "fourth-key"}
 )
 
-// successions are sequences of user lists, and whether the producer's name ends up with its
-// original user.
-var successions = map[string]struct {
+// userListSuccessions contains sequences of user lists. Each case also records whether the
+// producer's name still belongs to its original user at the end.
+var userListSuccessions = map[string]struct {
 	tables []aggregate.ChangeAccess
 	same   bool
 }{
@@ -54,7 +54,7 @@ var successions = map[string]struct {
 // A name's new user inherits none of the former user's tasks, runs or effects, and the audit
 // agrees.
 func TestReassignedNameInheritsNothing(t *testing.T) {
-	for name, c := range successions {
+	for name, c := range userListSuccessions {
 		t.Run(name, func(t *testing.T) {
 			w := rehearsal.New()
 			held := mustSucceed(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", "held"))).EffectID

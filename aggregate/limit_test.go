@@ -19,8 +19,8 @@ func note(causal string, size int) aggregate.Prepare {
 	return rehearsal.Prepare(rehearsal.Producer, "note", `{"text":"`+strings.Repeat("x", size)+`"}`, "run", events.CausalID(causal))
 }
 
-// reloaded returns a world whose state is loaded from records that change has modified.
-func reloaded(t *testing.T, w *rehearsal.World, change func(aggregate.Key, []byte, func(aggregate.Key, []byte))) *rehearsal.World {
+// reloadedWorld returns a world whose state is loaded from records that change has modified.
+func reloadedWorld(t *testing.T, w *rehearsal.World, change func(aggregate.Key, []byte, func(aggregate.Key, []byte))) *rehearsal.World {
 	t.Helper()
 	s := aggregate.New()
 	w.State.EachRecord(func(k aggregate.Key, b []byte) {
@@ -49,7 +49,7 @@ func TestRecordSizeLimitIsExact(t *testing.T) {
 func TestRecordCountLimitIsExact(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(note("1", 0))).EffectID
-	w = reloaded(t, w, func(k aggregate.Key, b []byte, load func(aggregate.Key, []byte)) {
+	w = reloadedWorld(t, w, func(k aggregate.Key, b []byte, load func(aggregate.Key, []byte)) {
 		load(k, b)
 		if k.Kind == aggregate.KindTotal {
 			load(aggregate.Key{Kind: k.Kind, ID: "main\x00other\x00note"}, []byte(`{"tenant":"main","principal":"other","operation":"note","prepared":9998,"bytes":0}`))
@@ -81,7 +81,7 @@ func TestLiveBytesLimitInFormat1(t *testing.T) {
 	mustSucceed(t, w.Do(note("1", 0)))
 	size := w.State.Head().LiveBytes - before
 	with := func(live int64) *rehearsal.World {
-		return reloaded(t, w, func(k aggregate.Key, b []byte, load func(aggregate.Key, []byte)) {
+		return reloadedWorld(t, w, func(k aggregate.Key, b []byte, load func(aggregate.Key, []byte)) {
 			if k.Kind == aggregate.KindHead {
 				b = bytes.Replace(b, fmt.Appendf(nil, `"live_bytes":%d`, w.State.Head().LiveBytes), fmt.Appendf(nil, `"live_bytes":%d`, live), 1)
 			}
@@ -98,7 +98,7 @@ func TestLiveBytesLimitInFormat1(t *testing.T) {
 
 // A change of limits must be based on the current revision. Opening the ledger changes the limits
 // only in log format 1.
-func TestLimitsChange(t *testing.T) {
+func TestLimitsChangeRequiresCurrentRevision(t *testing.T) {
 	w := rehearsal.New()
 	more := rehearsal.Limits
 	more.EffectRecords++

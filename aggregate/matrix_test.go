@@ -110,7 +110,7 @@ var codeLabels = map[wire.Code]string{
 	wire.AttemptInProgress: "running", wire.Forbidden: "forbidden", wire.Revoked: "ended", wire.NotDispatching: "elsewhere",
 }
 
-func cell(d aggregate.Decision) string {
+func formatCell(d aggregate.Decision) string {
 	var b strings.Builder
 	for _, ev := range d.Events {
 		b.WriteString(eventLetters[ev.Type])
@@ -165,7 +165,7 @@ type matrixWorld struct {
 
 func decideCell(from matrixWorld, command func(*matrixWorld) aggregate.Command) string {
 	w := from // copy the world; its state is never modified
-	return cell(w.Do(command(&w)))
+	return formatCell(w.Do(command(&w)))
 }
 
 const plainPayload, otherPayload = `{"account":"a","amount":100}`, `{"account":"a","amount":101}`

@@ -23,7 +23,8 @@ func newControlled(t *testing.T) *controlled {
 	return &controlled{T: t, World: rehearsal.New().AddControls()}
 }
 
-// want decides a command, and expects the given refusal, or none if code is empty.
+// want decides a command, and checks that it is refused with the given code. If code is empty, the
+// command must succeed.
 func (w *controlled) want(code wire.Code, c aggregate.Command) aggregate.Decision {
 	w.Helper()
 	d := w.Do(c)
@@ -68,7 +69,7 @@ func resumeOf(s wire.PauseScope) aggregate.Resume {
 }
 
 // A pause stops exactly the effects in its scope, until the same scope is resumed (A14).
-func TestPauseScopes(t *testing.T) {
+func TestPauseStopsOnlyEffectsInScope(t *testing.T) {
 	for _, scope := range []wire.PauseScope{{}, {Operation: "charge"}, {TaskID: "child"}, {Principal: "producer"}, {Principal: "main/producer"}} {
 		w := newControlled(t)
 		w.want("", w.OpenTask(rehearsal.Operator, "child", "t", events.Amounts{"usd_cents": 100}, rehearsal.Producer))
@@ -116,7 +117,7 @@ func TestPauseRefusals(t *testing.T) {
 }
 
 // During a pause, work that is in progress ends as usual, but nothing new reaches a service.
-func TestWorkDuringPause(t *testing.T) {
+func TestPauseLetsInFlightWorkFinish(t *testing.T) {
 	w := newControlled(t)
 	lost, sent, admitted, waiting := w.send(events.OutcomeUnknown), w.submit("charge", "a"), w.submit("charge", "a"), w.submit("wire", "a")
 	permitted := w.want("", rehearsal.Prepare(rehearsal.Producer, "note", `{}`, "run", "held")).EffectID
@@ -144,7 +145,7 @@ func TestWorkDuringPause(t *testing.T) {
 	}
 }
 
-func TestPauseAfterUnknown(t *testing.T) {
+func TestConsecutiveUnknownsPauseOperation(t *testing.T) {
 	w := newControlled(t)
 	wantPauses := func(n int) {
 		t.Helper()
@@ -166,6 +167,6 @@ func TestPauseAfterUnknown(t *testing.T) {
 	wantPauses(0)
 	w.want("", w.Claim(w.submit("charge", "a")))
 	w.Tick(time.Minute)
-	w.want("", aggregate.Sweep{Limit: 10}) // its dispatcher is lost
+	w.want("", aggregate.Sweep{Limit: 10}) // The sweep marks the effect's dispatcher as lost.
 	wantPauses(1)
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Thousands of policies fit, but only in a log that older programs do not read.
-func TestManyPolicies(t *testing.T) {
+// A policy file with thousands of policies is accepted, but only in a log format that older
+// versions cannot read.
+func TestLargePolicyNeedsNewerFormat(t *testing.T) {
 	var text strings.Builder
 	for i := range 3000 {
 		fmt.Fprintf(&text, "permit (principal == Principal::\"main/p%d\", action == Action::\"commit\", resource);\n", i)

@@ -49,7 +49,7 @@ func TestPreview(t *testing.T) {
 }
 
 // No preview is fetched if the effect is not reviewed or the policy forbids it.
-func TestNoPreview(t *testing.T) {
+func TestPreviewIsSkippedUnlessReviewedAndPermitted(t *testing.T) {
 	w := rehearsal.TransferWorld(`permit(principal, action, resource);`)
 	cmd := transfer("1")
 	cmd.Admit = true

@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// TestAllControlsHoldTogether runs limits, business keys, pauses and several approvers in one walk,
-// with crashes, takeovers, restores, clock steps and eviction. The independent checks of all four,
-// and verify, must accept the log.
+// TestAllControlsHoldTogether combines limits, business keys, pauses and multiple approvers in one
+// random walk, with crashes, takeovers, restores, clock steps and eviction. The independent checker
+// for each of the four controls must accept the resulting log, and so must the audit.
 func TestAllControlsHoldTogether(t *testing.T) {
 	t.Parallel()
 	base, keys, controls, nearLimit := tiertest.Seed(t), map[string]int{}, map[string]int{}, 0
@@ -22,10 +22,11 @@ func TestAllControlsHoldTogether(t *testing.T) {
 		store(w.State, keysOf(w.State), stored)
 		for range 500 {
 			known := len(w.Entries)
-			if w.Pick(2) == 0 && len(w.State.Astray(1)) == 0 { // a node first marks the lost effects
+			// a node first marks the lost effects
+			if w.Pick(2) == 0 && len(w.State.Astray(1)) == 0 {
 				w.Do(w.Billing())
 			} else {
-				disturb(t, &w, stored)
+				randomStep(t, &w, stored)
 			}
 			if len(w.Entries) > known {
 				store(w.State, w.Touched, stored)

@@ -29,7 +29,7 @@ func TestPausesAndQuorumsHold(t *testing.T) {
 			known := len(w.Entries)
 			switch w.Pick(100) {
 			case 0:
-				// including the entries that are lost
+				// Check all entries, including those that the restore is about to discard.
 				newControlsChecker(seen).entries(t, w.Entries)
 				w.Restore(max(oldest, known-w.Pick(20)))
 				oldest, stored = len(w.Entries), map[aggregate.Key]string{}

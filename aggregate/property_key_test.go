@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// keyChecker checks A11 from the events only. It derives the business of an effect from its
-// payload, and approvals from the signed text.
+// keyChecker checks A11 using only the events. It derives each effect's business key from the
+// payload, and reads approvals from the signed statements.
 type keyChecker struct {
 	bills   map[events.EffectID]*checkedBill
 	blocked bool // history is missing, and the operation is not allowed yet
@@ -29,7 +29,7 @@ type checkedBill struct {
 	preparedAt int
 	statement  string
 	possible   bool           // the effect may have happened
-	until      events.Instant // the end of within; zero if it has not begun
+	until      events.Instant // the end of the `within` period; zero if that period has not begun
 	disputedAt int            // the latest contradiction
 	pending    bool           // an accepted job
 	succeeded  bool
@@ -48,8 +48,8 @@ func (k *keyChecker) entries(t rapid.TB, entries []events.Stored) {
 	}
 }
 
-// rivals returns the other effects that count as having done the business of b.
-func (k *keyChecker) rivals(b *checkedBill, at events.Instant) map[events.EffectID]*checkedBill {
+// otherKeyHolders returns the other effects that hold the same business key as b at the given time.
+func (k *keyChecker) otherKeyHolders(b *checkedBill, at events.Instant) map[events.EffectID]*checkedBill {
 	all := map[events.EffectID]*checkedBill{}
 	for id, other := range k.bills {
 		if other != b && other.business == b.business && other.possible && (other.until == 0 || at < other.until) {
@@ -78,16 +78,16 @@ func (k *keyChecker) event(t rapid.TB, ev *events.Event) {
 	case events.Permitted:
 		b.statement = d.Permit.Statement
 	case events.Admitted:
-		k.admitted(t, ev, b)
+		k.checkAdmission(t, ev, b)
 	case events.Dispatched:
-		for id, rival := range k.rivals(b, ev.Time) {
+		for id, rival := range k.otherKeyHolders(b, ev.Time) {
 			if rival.disputedAt > b.preparedAt {
 				t.Fatalf("%s is claimed after the contradiction of %s", ev.EffectID, id)
 			}
 		}
 	case events.Refused:
 		if d.Reason == events.ReasonDuplicate {
-			if k.seen["refused"]++; len(k.rivals(b, ev.Time)) == 0 {
+			if k.seen["refused"]++; len(k.otherKeyHolders(b, ev.Time)) == 0 {
 				t.Fatalf("%s is refused although its key is free", ev.EffectID)
 			}
 		}
@@ -98,19 +98,19 @@ func (k *keyChecker) event(t rapid.TB, ev *events.Event) {
 			k.seen["ended by a contradiction"]++
 		}
 		b.pending = d.Means == events.MeansAccepted
-		b.conclude(ev.Time, d.Outcome, d.Cost["usd_cents"] == 0 && d.Cost["bytes"] == 0 && !d.CostInvalid)
+		b.recordOutcome(ev.Time, d.Outcome, d.Cost["usd_cents"] == 0 && d.Cost["bytes"] == 0 && !d.CostInvalid)
 	case events.Completed:
 		b.pending = false
-		b.conclude(ev.Time, d.Outcome, d.ZeroCost)
+		b.recordOutcome(ev.Time, d.Outcome, d.ZeroCost)
 	case events.Contradicted:
 		b.possible, b.disputedAt, b.succeeded = true, k.clock, b.succeeded || d.Outcome == events.OutcomeSucceeded
-		b.conclude(ev.Time, "", false)
+		b.recordOutcome(ev.Time, "", false)
 	default:
 	}
 }
 
-func (k *keyChecker) admitted(t rapid.TB, ev *events.Event, b *checkedBill) {
-	rivals := k.rivals(b, ev.Time)
+func (k *keyChecker) checkAdmission(t rapid.TB, ev *events.Event, b *checkedBill) {
+	rivals := k.otherKeyHolders(b, ev.Time)
 	if b.possible = true; len(rivals) == 0 {
 		for _, other := range k.bills {
 			if other.business == b.business && other.until != 0 {
@@ -128,7 +128,7 @@ func (k *keyChecker) admitted(t rapid.TB, ev *events.Event, b *checkedBill) {
 	t.Fatalf("%s is admitted although %d effects for %q may have happened", ev.EffectID, len(rivals), b.business)
 }
 
-func (b *checkedBill) conclude(at events.Instant, o events.Outcome, free bool) {
+func (b *checkedBill) recordOutcome(at events.Instant, o events.Outcome, free bool) {
 	if b.pending {
 		return
 	}
@@ -140,9 +140,9 @@ func (b *checkedBill) conclude(at events.Instant, o events.Outcome, free bool) {
 	}
 }
 
-// TestOneEffectForOneBusinessKey runs random commands, mostly about business keys, with takeovers,
-// crashes, restores and clock steps. The state keeps no finished record in memory.
-func TestOneEffectForOneBusinessKey(t *testing.T) {
+// TestBusinessKeyAllowsOnlyOneEffect runs random commands, mostly about business keys, with
+// takeovers, crashes, restores and clock steps. The state keeps no finished record in memory.
+func TestBusinessKeyAllowsOnlyOneEffect(t *testing.T) {
 	seen := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: picks(t)}

@@ -31,7 +31,7 @@ func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 		store(w.State, keysOf(w.State), stored)
 		for range 300 {
 			known := len(w.Entries)
-			disturb(t, &w, stored)
+			randomStep(t, &w, stored)
 			if len(w.Entries) > known {
 				store(w.State, w.Touched, stored)
 			}
@@ -59,8 +59,8 @@ func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 	}
 }
 
-// disturb takes one step of a walk, which appends at most one entry.
-func disturb(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]string) {
+// randomStep performs one random step of a walk. It appends at most one entry.
+func randomStep(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]string) {
 	switch pick := w.Pick(200); {
 	case len(w.State.Astray(1)) > 0:
 		w.Do(aggregate.LoseTrack{Limit: 3})
@@ -111,7 +111,7 @@ type oracleLimit struct {
 type oracleEffect struct {
 	prepared events.Prepared
 	lifted   []events.LiftedLimit
-	admitted events.Instant // zero until then
+	admitted events.Instant // zero until the effect is admitted
 	holds    bool
 	costs    []oracleCost
 }
@@ -190,19 +190,19 @@ func (e *oracleEffect) lifts(id events.TaskID, l oracleLimit) bool {
 	})
 }
 
-// chain returns the ids of an effect's task and its ancestors.
-func (o *limitOracle) chain(e *oracleEffect) (ids []events.TaskID) {
+// taskAncestry returns the ids of an effect's task and its ancestors.
+func (o *limitOracle) taskAncestry(e *oracleEffect) (ids []events.TaskID) {
 	for id := e.prepared.Binding.TaskID; id != ""; id = o.tasks[id].parent {
 		ids = append(ids, id)
 	}
 	return ids
 }
 
-// use sums the effects that share a counter with e: the maximum of the unsettled ones, and the
-// costs that counts selects.
-func (o *limitOracle) use(id events.TaskID, l oracleLimit, e *oracleEffect, counts func(*oracleEffect, oracleCost) bool) (sum int64) {
+// usage sums the usage of the effects that share a limit counter with e. It adds the maximum cost
+// of each unsettled effect, and each settled cost for which the `counts` callback returns true.
+func (o *limitOracle) usage(id events.TaskID, l oracleLimit, e *oracleEffect, counts func(*oracleEffect, oracleCost) bool) (sum int64) {
 	for _, other := range o.effects {
-		if !slices.Contains(o.chain(other), id) ||
+		if !slices.Contains(o.taskAncestry(other), id) ||
 			l.Per == events.PerResource && !strings.EqualFold(other.prepared.Binding.Resource, e.prepared.Binding.Resource) ||
 			l.Per == events.PerPrincipal && other.prepared.Context.Principal != e.prepared.Context.Principal {
 			continue
@@ -230,13 +230,13 @@ func (t *oracleTask) inWindow(l oracleLimit, earlier, now events.Instant, bucket
 }
 
 func (o *limitOracle) checkAdmission(e *oracleEffect, now events.Instant) error {
-	for _, id := range o.chain(e) {
+	for _, id := range o.taskAncestry(e) {
 		task := o.tasks[id]
 		for _, l := range task.limits {
 			if e.maximum(l.Unit) == 0 || e.lifts(id, l) {
 				continue
 			}
-			used := o.use(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
+			used := o.usage(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
 				// a cost keeps the calendar boundary of the zone in which it was counted
 				return task.inWindow(l, other.admitted, now, 0) && (cost.event > task.zoneSince || !l.Window.IsCalendar())
 			})
@@ -254,10 +254,10 @@ func (o *limitOracle) checkAdmission(e *oracleEffect, now events.Instant) error 
 // checkRefusal checks that some limit justifies a refusal.
 func (o *limitOracle) checkRefusal(e *oracleEffect, now events.Instant) error {
 	o.refused++
-	for _, id := range o.chain(e) {
+	for _, id := range o.taskAncestry(e) {
 		task := o.tasks[id]
 		for _, l := range task.limits {
-			used := o.use(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
+			used := o.usage(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
 				return task.inWindow(l, other.admitted, now, 1) || cost.event < task.zoneSince && l.Window.IsCalendar()
 			})
 			if want := e.maximum(l.Unit); want > 0 && !e.lifts(id, l) && used+want > l.Max {

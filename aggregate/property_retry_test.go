@@ -26,7 +26,7 @@ type sendChecker struct {
 	// known contains the effects in the current log.
 	known map[events.EffectID]bool
 
-	retries, resent int // claims of retries, and of steps that a restore had lost
+	retries, resent int // number of claims for retries, and for steps that a restore had lost
 }
 
 func newSendChecker() *sendChecker {
@@ -49,20 +49,20 @@ func (s *sendChecker) entries(t *rapid.T, entries []events.Stored) {
 			case events.Prepared:
 				s.prepared[ev.EffectID], s.known[ev.EffectID] = d, true
 			case events.Dispatched:
-				s.claimed(t, ev.EffectID)
+				s.checkClaim(t, ev.EffectID)
 			case events.Settled:
 				if d.Outcome == events.OutcomeNoEffect {
 					delete(s.possible[s.nameOf(ev.EffectID)], ev.EffectID)
 				}
 			case events.Contradicted:
-				s.mayHaveHappened(ev.EffectID)
+				s.markPossible(ev.EffectID)
 			default:
 			}
 		}
 	}
 }
 
-func (s *sendChecker) mayHaveHappened(id events.EffectID) {
+func (s *sendChecker) markPossible(id events.EffectID) {
 	name := s.nameOf(id)
 	if s.possible[name] == nil {
 		s.possible[name] = map[events.EffectID]bool{}
@@ -70,9 +70,9 @@ func (s *sendChecker) mayHaveHappened(id events.EffectID) {
 	s.possible[name][id] = true
 }
 
-// claimed checks that no other attempt of the step may have happened. The only exception is a step
-// that a restore lost completely, which the service recognizes by its key.
-func (s *sendChecker) claimed(t *rapid.T, id events.EffectID) {
+// checkClaim checks that no other attempt of the step may have happened. The only exception is a
+// step that a restore lost completely, which the service recognizes by its key.
+func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 	b := s.prepared[id].Binding
 	for other := range s.possible[s.nameOf(id)] {
 		lost := s.prepared[other].Binding
@@ -95,11 +95,11 @@ func (s *sendChecker) claimed(t *rapid.T, id events.EffectID) {
 			t.Fatalf("%s sends a different request than the first attempt", id)
 		}
 	}
-	s.mayHaveHappened(id)
+	s.markPossible(id)
 }
 
-// restored forgets the effects that are no longer in the log.
-func (s *sendChecker) restored(log []events.Stored) {
+// forgetLostEffects forgets the effects that are no longer in the log.
+func (s *sendChecker) forgetLostEffects(log []events.Stored) {
 	clear(s.known)
 	for _, entry := range log {
 		for _, ev := range entry.Events {
@@ -121,7 +121,7 @@ func TestAtMostOneAttemptHappens(t *testing.T) {
 			case n == 0:
 				before := w.State
 				w.Restore(max(oldest, known-w.Pick(30)))
-				seen.restored(w.Entries)
+				seen.forgetLostEffects(w.Entries)
 				known, oldest = len(w.Entries), len(w.Entries)
 				// producers repeat their requests
 				before.EachEffect(func(e *aggregate.Effect) bool {

@@ -147,14 +147,14 @@ func (o *uniquenessChecker) entry(t *rapid.T, e *events.Stored) {
 		o.ids[ev.ID] = true
 		switch ev.Data.(type) {
 		case events.Prepared:
-			o.first(t, fmt.Sprintf("causal %s %s %s", ev.Tenant, ev.RunID, ev.CausalID))
-			o.first(t, fmt.Sprintf("prepared %s", ev.EffectID))
+			o.checkFirstOccurrence(t, fmt.Sprintf("causal %s %s %s", ev.Tenant, ev.RunID, ev.CausalID))
+			o.checkFirstOccurrence(t, fmt.Sprintf("prepared %s", ev.EffectID))
 		case events.Permitted, events.Admitted, events.Dispatched, events.Unknown, events.Refused, events.Settled:
-			o.first(t, fmt.Sprintf("%s %s", ev.Type, ev.EffectID))
+			o.checkFirstOccurrence(t, fmt.Sprintf("%s %s", ev.Type, ev.EffectID))
 		case events.RunFinished, events.RunCancelled:
-			o.first(t, fmt.Sprintf("%s %s %s", ev.Type, ev.Tenant, ev.RunID))
+			o.checkFirstOccurrence(t, fmt.Sprintf("%s %s %s", ev.Type, ev.Tenant, ev.RunID))
 		case events.TaskOpened, events.TaskClosed:
-			o.first(t, fmt.Sprintf("%s %s %s", ev.Type, ev.Tenant, ev.TaskID))
+			o.checkFirstOccurrence(t, fmt.Sprintf("%s %s %s", ev.Type, ev.Tenant, ev.TaskID))
 		}
 	}
 	opened, err := events.Open(e.Body)
@@ -163,7 +163,7 @@ func (o *uniquenessChecker) entry(t *rapid.T, e *events.Stored) {
 	}
 }
 
-func (o *uniquenessChecker) first(t *rapid.T, what string) {
+func (o *uniquenessChecker) checkFirstOccurrence(t *rapid.T, what string) {
 	if o.seen[what] {
 		t.Fatalf("%s twice", what)
 	}

@@ -31,7 +31,7 @@ func (w *controlled) changeCommittee(change func(users []events.User)) {
 }
 
 // The permit needs distinct members of every group (A15), who may sign by key, passkey or batch.
-func TestSeveralApprovers(t *testing.T) {
+func TestQuorumNeedsDistinctGroupMembers(t *testing.T) {
 	ann, ben, cal, dee := rehearsal.Ann, rehearsal.Ben, rehearsal.Cal, rehearsal.Dee
 	w, phone := newControlled(t), rehearsal.NewDevice("phone", "https://ledger.example.org")
 	w.want("", w.AddPasskey(ann, phone))
@@ -107,8 +107,9 @@ func TestQuorumIsCheckedAgain(t *testing.T) {
 	}
 }
 
-// After the policy has lowered the count, an approver who has signed can complete it.
-func TestLoweredQuorum(t *testing.T) {
+// After the policy lowers the required number of approvals, an approver who has already signed can
+// complete the approval.
+func TestLoweredQuorumCanBeCompleted(t *testing.T) {
 	w := newControlled(t)
 	id := w.submit("wire", "a")
 	w.want("", w.Approve(rehearsal.Ann, id))

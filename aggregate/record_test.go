@@ -37,7 +37,7 @@ func TestCommandsRequireAdmittedIntent(t *testing.T) {
 }
 
 // A spooled result marks its effect even if it is inconclusive (SPEC 8).
-func TestSpooledUnknown(t *testing.T) {
+func TestInconclusiveSpooledResultMarksEffect(t *testing.T) {
 	for _, spooled := range []bool{true, false} {
 		w := rehearsal.New()
 		id := mustSucceed(t, w.Do(charge("1"))).EffectID
@@ -78,7 +78,7 @@ func TestEvidenceIsBounded(t *testing.T) {
 }
 
 // Follows accepts only the next entry of the same log.
-func TestFollows(t *testing.T) {
+func TestFollowsAcceptsOnlyNextEntry(t *testing.T) {
 	w := rehearsal.New()
 	before := w.State
 	mustSucceed(t, w.Do(charge("1")))

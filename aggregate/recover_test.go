@@ -12,7 +12,7 @@ import (
 
 // A recovery pins the new store once. The ledger then opens only on that store, earlier receipts
 // stay valid, and the audit has no findings.
-func TestRecovery(t *testing.T) {
+func TestRecoveryPinsNewStore(t *testing.T) {
 	w := rehearsal.New()
 	before := mustSucceed(t, w.Do(charge("1"))).EffectID
 	last, old := w.State.Head().Last, w.State.Head().Fingerprint

@@ -44,8 +44,8 @@ func revocations() map[string]struct {
 	}
 }
 
-// A resubmission may be the first request to arrive, so it needs the authority of a claim. A query
-// does not.
+// A resubmission may be the first request to reach the service, so it needs the same authority as a
+// claim. A query does not need that authority.
 func TestResubmitNeedsAuthority(t *testing.T) {
 	for name, ending := range revocations() {
 		t.Run(name, func(t *testing.T) {
@@ -81,7 +81,8 @@ func TestAttemptEndsWithAuthority(t *testing.T) {
 					t.Fatalf("revoked: %q", why)
 				}
 				if name == "run finished as cancelled" {
-					return // this ends nothing else, so it triggers no recheck
+					// This revocation ends no other effect, so it does not trigger a recheck.
+					return
 				}
 				mustSucceed(t, w.Do(aggregate.Sweep{Limit: 10, Recheck: true}))
 				if e := w.State.Effect(id); (e.Running() == nil) != ends || e.State != wire.StateUnknown {

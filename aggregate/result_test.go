@@ -72,7 +72,7 @@ func TestReferencesAreFixedAtPrepare(t *testing.T) {
 	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
 	w.must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
 	request := func(charge events.EffectID) aggregate.Prepare {
-		return retrying(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(charge)+`"}`, "run", "refund"))
+		return withRetry(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(charge)+`"}`, "run", "refund"))
 	}
 	// the referenced effect has no values yet
 	wantRefusal(t, w.Do(request(w.submit())), wire.InputSchemaViolation)

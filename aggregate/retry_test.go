@@ -29,7 +29,7 @@ func (w retryWorld) must(c aggregate.Command) events.EffectID {
 	return mustSucceed(w.t, w.Do(c)).EffectID
 }
 
-func retrying(c aggregate.Prepare) aggregate.Prepare {
+func withRetry(c aggregate.Prepare) aggregate.Prepare {
 	c.Retry = true
 	return c
 }
@@ -37,7 +37,7 @@ func retrying(c aggregate.Prepare) aggregate.Prepare {
 // submit submits the step with retry.
 func (w retryWorld) submit() events.EffectID {
 	w.t.Helper()
-	return w.must(retrying(charge("pay")))
+	return w.must(withRetry(charge("pay")))
 }
 
 // claimed submits the step with retry, and claims the attempt.
@@ -92,7 +92,7 @@ func TestRetrySendsTheSameRequest(t *testing.T) {
 		t.Fatalf("first attempt: %+v", v)
 	}
 	w.wantRepeat(charge("pay"), first)
-	decided := retrying(charge("pay"))
+	decided := withRetry(charge("pay"))
 	decided.Decided = true
 	w.wantRepeat(decided, first)
 
@@ -118,7 +118,7 @@ func TestRetrySendsTheSameRequest(t *testing.T) {
 		}
 	}
 	w.must(w.Report(third, events.OutcomeSucceeded, nil))
-	for _, repeat := range []aggregate.Prepare{charge("pay"), retrying(charge("pay")), inTask("next"), inTask("other")} {
+	for _, repeat := range []aggregate.Prepare{charge("pay"), withRetry(charge("pay")), inTask("next"), inTask("other")} {
 		w.wantRepeat(repeat, third)
 	}
 	if old, next := w.State.Task("main", "t").Accounts["usd_cents"], w.State.Task("main", "next").Accounts["usd_cents"]; old.Spent+old.Reserved != 0 || next.Spent != 100 {
@@ -126,7 +126,7 @@ func TestRetrySendsTheSameRequest(t *testing.T) {
 	}
 }
 
-func TestRetryableOutcomes(t *testing.T) {
+func TestOutcomeDeterminesRetryability(t *testing.T) {
 	report := func(change func(*aggregate.Result)) func(retryWorld) events.EffectID {
 		return func(w retryWorld) events.EffectID {
 			r := w.RateLimited(w.claimed())
@@ -207,7 +207,7 @@ func TestRetryableOutcomes(t *testing.T) {
 				t.Errorf("retryable is %v", got)
 			}
 			if !c.want {
-				w.wantRepeat(retrying(charge("pay")), id)
+				w.wantRepeat(withRetry(charge("pay")), id)
 			} else if v := w.view(w.submit()); v.RetryNumber != 2 || v.State != wire.StateAdmitted || !w.State.Effect(id).State.Terminal() {
 				t.Errorf("the retry returned %+v", v)
 			}
@@ -252,7 +252,7 @@ func TestAStepHasAtMostTenAttempts(t *testing.T) {
 	if v := w.view(last); v.RetryNumber != 10 || v.Retryable {
 		t.Errorf("%+v", v)
 	}
-	w.wantRepeat(retrying(charge("pay")), last)
+	w.wantRepeat(withRetry(charge("pay")), last)
 }
 
 func TestRetryMustRequestTheSameAction(t *testing.T) {
@@ -266,11 +266,11 @@ func TestRetryMustRequestTheSameAction(t *testing.T) {
 	} {
 		wantRefusal(t, w.Do(changedRetry(change)), wire.BindingMismatch)
 	}
-	other := retrying(charge("pay"))
+	other := withRetry(charge("pay"))
 	other.Caller = rehearsal.Other
 	wantRefusal(t, w.Do(other), wire.UnknownRun)
 	w.must(aggregate.RetireOperation{Name: "charge", Version: 3})
-	wantRefusal(t, w.Do(retrying(charge("pay"))), wire.OperationRetired)
+	wantRefusal(t, w.Do(withRetry(charge("pay"))), wire.OperationRetired)
 }
 
 func TestAttemptsAreLinkedByTheLog(t *testing.T) {
@@ -278,16 +278,16 @@ func TestAttemptsAreLinkedByTheLog(t *testing.T) {
 	w.rateLimited()
 	second := w.rateLimited()
 	wantRefusal(t, w.Do(charge("pay#2")), wire.BindingMismatch)
-	wantRefusal(t, w.Do(retrying(charge("pay#2"))), wire.BindingMismatch)
+	wantRefusal(t, w.Do(withRetry(charge("pay#2"))), wire.BindingMismatch)
 
 	unrelated := w.must(charge("pay#3"))
 	if v := w.view(unrelated); v.RetryNumber != 0 || v.IdempotencyKey == w.view(second).IdempotencyKey {
 		t.Errorf("a step with the name of an attempt: %+v", v)
 	}
-	wantRefusal(t, w.Do(retrying(charge("pay"))), wire.BindingMismatch)
+	wantRefusal(t, w.Do(withRetry(charge("pay"))), wire.BindingMismatch)
 	w.wantRepeat(charge("pay"), second)
 
-	long := retrying(charge(strings.Repeat("x", events.MaxID-1)))
+	long := withRetry(charge(strings.Repeat("x", events.MaxID-1)))
 	w.must(w.Abandon(w.must(long)))
 	wantRefusal(t, w.Do(long), wire.InvalidRequest)
 }
@@ -305,7 +305,7 @@ func TestContradictionEndsTheStep(t *testing.T) {
 		if w.Do(w.Claim(third)).Claimed {
 			t.Error("the attempt was claimed after the contradiction")
 		}
-		w.wantRepeat(retrying(charge("pay")), third)
+		w.wantRepeat(withRetry(charge("pay")), third)
 	})
 	t.Run("claimed attempt, and the contradicted one is collected", func(t *testing.T) {
 		w := newRetryWorld(t)
@@ -407,7 +407,7 @@ func TestRetryOfAProtectedPayload(t *testing.T) {
 
 func TestRetryNeedsFormat3(t *testing.T) {
 	w := retryWorld{rehearsal.NewInFormat(2), t}
-	for _, c := range []aggregate.Command{retrying(charge("pay")), aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()}} {
+	for _, c := range []aggregate.Command{withRetry(charge("pay")), aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()}} {
 		d := w.Do(c)
 		if wantRefusal(t, d, wire.Unsupported); !strings.Contains(d.Refusal.Message, "effectd ledger upgrade") {
 			t.Errorf("the message does not mention the command: %s", d.Refusal.Message)
@@ -420,7 +420,7 @@ func TestRetryNeedsFormat3(t *testing.T) {
 	if w.view(old).Retryable {
 		t.Error("an effect of format 2 is retryable")
 	}
-	w.wantRepeat(retrying(charge("pay")), old)
+	w.wantRepeat(withRetry(charge("pay")), old)
 	if id := w.must(w.Abandon(w.must(charge("new")))); !w.view(id).Retryable {
 		t.Error("an effect of format 3 is not retryable")
 	}

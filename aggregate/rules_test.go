@@ -32,7 +32,7 @@ func charge(causal string) aggregate.Prepare {
 }
 
 // At a limit, new effects are refused and live effects are kept (SPEC 12, 14).
-func TestLimits(t *testing.T) {
+func TestLimitsRefuseNewEffects(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		set  func(*events.Limits)
@@ -185,7 +185,7 @@ func TestPermitExpiresAtEarliestBound(t *testing.T) {
 }
 
 // Every refusal reason maps to its error code (SPEC 7).
-func TestRefusalErrors(t *testing.T) {
+func TestRefusalReasonsMapToErrorCodes(t *testing.T) {
 	for reason, code := range map[events.Reason]wire.Code{
 		events.ReasonPolicyDenied: wire.PolicyDenied, events.ReasonApprovalDenied: wire.PolicyDenied, events.ReasonExpired: wire.Expired,
 		events.ReasonWithdrawn: wire.Revoked, events.ReasonRevoked: wire.Revoked, events.ReasonTaskClosed: wire.TaskClosed,
@@ -298,7 +298,7 @@ func TestSecretsAreScrubbed(t *testing.T) {
 }
 
 // A log keeps its format until it is upgraded, and is never downgraded.
-func TestUpgrade(t *testing.T) {
+func TestFormatChangesOnlyOnUpgrade(t *testing.T) {
 	s := aggregate.New()
 	open := aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: "W", Node: "n", Program: "p", Fingerprint: events.ZeroDigest}
 	if s.Decide(open, aggregate.Input{At: 1}); s.Format() != events.NewestLogFormat {

@@ -70,7 +70,7 @@ func describe(ev *events.Event) string {
 		}
 		return fmt.Sprintf(": %dms key until=%s", d.DeadlineMS, since(d.IdempotencyUntil))
 	case events.Settled:
-		return fmt.Sprintf(": %s (%s) cost=%s%s", d.Outcome, d.Reason, amounts(d.Cost), flags(d.Overrun, d.CostInvalid, d.Late, d.AuditIncomplete))
+		return fmt.Sprintf(": %s (%s) cost=%s%s", d.Outcome, d.Reason, amounts(d.Cost), formatFlags(d.Overrun, d.CostInvalid, d.Late, d.AuditIncomplete))
 	case events.Unknown:
 		return fmt.Sprintf(": %s send_ended=%v", d.Reason, d.SendEnded)
 	case events.ReconcileStarted:
@@ -106,7 +106,7 @@ func describe(ev *events.Event) string {
 	return ""
 }
 
-func flags(overrun events.Amounts, invalid, late, incomplete bool) string {
+func formatFlags(overrun events.Amounts, invalid, late, incomplete bool) string {
 	out := ""
 	if len(overrun) > 0 {
 		out += " overrun=" + amounts(overrun)
@@ -155,7 +155,7 @@ func (s *story) showEffect() string {
 	if v.Cost != nil {
 		out += " cost=" + amounts(v.Cost)
 	}
-	out += flags(v.Overrun, v.CostInvalid, v.Late, v.AuditIncomplete)
+	out += formatFlags(v.Overrun, v.CostInvalid, v.Late, v.AuditIncomplete)
 	if v.Unknown != nil {
 		out += fmt.Sprintf(" unknown=%s since=%s", v.Unknown.Reason, since(v.Unknown.Since))
 	}

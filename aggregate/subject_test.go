@@ -12,7 +12,7 @@ import (
 
 // The policy and the audit both see the sealed subject of a request. A request without a subject
 // gets no subject's authority.
-func TestSubject(t *testing.T) {
+func TestPolicyAndAuditSeeSubject(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource) when { context.subject == "alice" };`}))
 	ask := func(causal events.CausalID, subject *string) aggregate.Decision {

@@ -104,7 +104,7 @@ func TestLimitCountsCostsAndReservations(t *testing.T) {
 	s.Tick(time.Hour)
 	s.wantUse("t", 400, 400)
 	mustSucceed(t, s.Do(s.Settle(rehearsal.Operator, lost, events.OutcomeSucceeded)))
-	s.wantUse("t", 0, 0) // it counts at the time of its admission
+	s.wantUse("t", 0, 0) // The cost counts in the window in which the effect was admitted.
 }
 
 func TestLimitScopesAndAncestors(t *testing.T) {
@@ -138,7 +138,8 @@ func TestAmendedLimitsKeepOrStartTheirCount(t *testing.T) {
 	s.wantUse("t", 0, 0)
 }
 
-// Counters leave memory, still count afterward, and are never assumed to be empty.
+// Limit counters are evicted from memory, but still count afterward. A counter that cannot be read
+// is never assumed to be zero.
 func TestCountersAreEvicted(t *testing.T) {
 	s := newShop(t)
 	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day", Per: events.PerResource})
@@ -165,7 +166,7 @@ func TestCountersAreEvicted(t *testing.T) {
 }
 
 // A window ends exactly at the local boundary, for the writer and for verify.
-func TestCalendarWindows(t *testing.T) {
+func TestCalendarWindowEndsAtLocalBoundary(t *testing.T) {
 	for _, c := range []struct{ zone, window, at, end string }{
 		{"UTC", "month", "2028-02-01T00:00:00Z", "2028-03-01T00:00:00Z"},
 		{"UTC", "week", "2026-01-04T23:59:00Z", "2026-01-05T00:00:00Z"},
@@ -218,17 +219,17 @@ func TestCalendarWindows(t *testing.T) {
 // mayAskPolicy also lets producers request approval for a charge.
 const mayAskPolicy = rehearsal.Policy + `permit(principal in Role::"producer", action == Action::"request_approval", resource == Operation::"charge");`
 
-func TestSoftLimit(t *testing.T) {
+func TestSoftLimitRequiresApproval(t *testing.T) {
 	s := newShop(t)
 	soft := events.TaskLimit{Unit: "usd_cents", Max: 200, Window: "day", Over: events.OverApproval}
 	hard := events.TaskLimit{Unit: "usd_cents", Max: 1000, Window: "day"}
 	s.limit("t", soft, hard)
-	// the policy forbids asking
+	// The policy does not allow requesting approval.
 	wantRefusal(t, s.submit(rehearsal.Producer, "t", "a", 201), wire.LimitExceeded)
 	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: mayAskPolicy}))
 	early := mustSucceed(t, s.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "early"))).EffectID
 	s.pay("t", 150)
-	// found only at admission
+	// The exceeded limit is detected only at admission.
 	wantRefusal(t, s.Do(s.Admit(rehearsal.Producer, early)), wire.LimitExceeded)
 
 	wantState := func(id events.EffectID, want wire.State) {

@@ -19,7 +19,7 @@ func addToken(w *rehearsal.World, c aggregate.Caller, secret string, expiresAt e
 }
 
 // A token authenticates its user until it is revoked or expires, or the user loses the name.
-func TestTokenLifetime(t *testing.T) {
+func TestTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 	w, p := rehearsal.New(), rehearsal.Producer
 	do := func(c aggregate.Command) aggregate.Decision {
 		t.Helper()

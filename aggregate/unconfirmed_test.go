@@ -8,9 +8,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The entry of a result can be stored at the end of an outage, after the dispatcher has spooled the
-// result. The effect is marked then, but not for a copy that a crash has left in the spool.
-func TestResultStoredAfterOutage(t *testing.T) {
+// A result's entry can be stored at the end of an outage, after the dispatcher has already spooled
+// the result. In that case the effect is marked as spooled. It is not marked if a crash merely left
+// a copy of the result in the spool.
+func TestResultStoredAfterOutageIsMarkedSpooled(t *testing.T) {
 	for _, crashed := range []bool{false, true} {
 		w := rehearsal.New()
 		id := mustSucceed(t, w.Do(charge("1"))).EffectID

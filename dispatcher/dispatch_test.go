@@ -36,7 +36,7 @@ func TestClaimThenAnchorThenSend(t *testing.T) {
 }
 
 // If the anchor cannot be written, nothing is sent and the effect is settled as no_effect (D1, D5).
-func TestAnchorFails(t *testing.T) {
+func TestAnchorFailurePreventsSend(t *testing.T) {
 	b := newHarness(t)
 	b.anchor = func(context.Context, uint64, events.Digest) error { return errors.New("no disk") }
 	_, stop := b.startDispatcher()
@@ -54,7 +54,7 @@ func TestAnchorFails(t *testing.T) {
 }
 
 // A stop does not cancel the anchor write, because that would look like a write failure.
-func TestStopDuringMark(t *testing.T) {
+func TestStopDoesNotCancelAnchorWrite(t *testing.T) {
 	b := newHarness(t)
 	b.anchor = func(ctx context.Context, _ uint64, _ events.Digest) error {
 		if ctx.Done() != nil {
@@ -93,7 +93,7 @@ func TestDeadlineStartsBeforeClaim(t *testing.T) {
 }
 
 // An unsendable effect is detected before the claim (D4).
-func TestNotSendable(t *testing.T) {
+func TestUnsendableEffectIsNotClaimed(t *testing.T) {
 	rewrite := func(f func(*events.Binding)) func(*harness) {
 		return func(b *harness) { b.rewritePrepared(func(p *events.Prepared) { f(&p.Binding) }) }
 	}
@@ -134,7 +134,7 @@ func (unrenderable) Render(Send) (Shot, error) { return nil, errors.New("unrende
 
 // An admission that does not match the prepared effect makes the log untrusted, and nothing is
 // sent.
-func TestForgedAdmission(t *testing.T) {
+func TestForgedAdmissionIsNotSent(t *testing.T) {
 	b := newHarness(t)
 	d := b.world.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "1"))
 	b.rewritePrepared(func(p *events.Prepared) { p.Payload = events.Raw(`{"account":"a","amount":1}`) })
@@ -152,7 +152,7 @@ func TestForgedAdmission(t *testing.T) {
 }
 
 // An adapter panic makes the effect unknown and does not affect other sends (D4).
-func TestAdapterPanics(t *testing.T) {
+func TestAdapterPanicMakesEffectUnknown(t *testing.T) {
 	b := newHarness(t)
 	b.fire = func(_ context.Context, s Send, _ time.Time) aggregate.Result {
 		if s.Binding.Operation == "charge" {
@@ -181,7 +181,7 @@ outcomes:
 `
 
 // The claim contains the secret's fingerprint, and no record contains its value.
-func TestCredential(t *testing.T) {
+func TestClaimHasOnlySecretFingerprint(t *testing.T) {
 	b := newHarness(t, contractWithSecret, strings.Replace(contractWithSecret, "name: secretive", "name: open", 1))
 	b.do(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource);`})
 	var token atomic.Pointer[string]
@@ -208,7 +208,7 @@ func TestCredential(t *testing.T) {
 
 // If a secret changes after the permit, the leader settles the effect as no_effect. A standby
 // leaves the effect to the leader, which may still have the right secret.
-func TestCredentialChanged(t *testing.T) {
+func TestChangedSecretPreventsSend(t *testing.T) {
 	for _, last := range []bool{true, false} {
 		b := newHarness(t, contractWithSecret)
 		b.do(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource);`})

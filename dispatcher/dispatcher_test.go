@@ -61,7 +61,7 @@ func (b *harness) rewritePrepared(f func(*events.Prepared)) {
 }
 
 // A stalled send blocks neither its own operation nor other operations (D6).
-func TestSlowOperation(t *testing.T) {
+func TestStalledSendBlocksNoOtherSend(t *testing.T) {
 	b := newHarness(t)
 	arrived := make(chan struct{}, 2)
 	closed, release := b.gate()
@@ -85,7 +85,7 @@ func TestSlowOperation(t *testing.T) {
 }
 
 // The contract limits the number of concurrent sends (D6).
-func TestConcurrency(t *testing.T) {
+func TestContractLimitsConcurrentSends(t *testing.T) {
 	single := strings.Replace(rehearsal.Charge(2).Text, "timeout: 2s", "timeout: 2s\nconcurrency: 1", 1)
 	b := newHarness(t, single)
 	running := make(chan struct{}, 1)
@@ -225,7 +225,7 @@ func (a barrierSpy) Do(ctx context.Context, who events.Actor, c aggregate.Comman
 
 // An entry that is delivered before the ledger has its ack is not acknowledged until the ledger has
 // applied it and its effects are queued.
-func TestDeliveryBeforeAck(t *testing.T) {
+func TestEarlyDeliveryWaitsForLedger(t *testing.T) {
 	b := newHarness(t)
 	closed, release := b.gate()
 	b.log.After = func(e events.Stored) error {

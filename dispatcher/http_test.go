@@ -238,7 +238,7 @@ func TestMutualTLS(t *testing.T) {
 	}
 }
 
-func TestOversizedResponseIsKeptTruncated(t *testing.T) {
+func TestOversizedResponseIsTruncatedAndStored(t *testing.T) {
 	t.Parallel()
 	s := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 2<<20)) })
 	h := newHTTPHarness(t, httpNote(s.URL, "", "", "return_response: true"), nil)
@@ -273,7 +273,7 @@ func (l reportSpy) Do(ctx context.Context, who events.Actor, c aggregate.Command
 }
 
 // D5: retry, Retry-After and the result survive the spool and a restart.
-func TestResultThroughSpool(t *testing.T) {
+func TestResultSurvivesSpool(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("x", events.MaxResult-2)
 	s := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -401,7 +401,7 @@ outcomes: [{when: response.status == 200, outcome: succeeded}]
 
 // Creating a sealer reads the protected payload again, so it happens only for a contract with a
 // result.
-func TestSealerOnlyForResults(t *testing.T) {
+func TestSealerIsCreatedOnlyForResults(t *testing.T) {
 	for text, want := range map[string]bool{"outcome: succeeded": false, "outcome: succeeded, result: response.text": true} {
 		b := newHarness(t, strings.Replace(rehearsal.Letter().Text, "outcome: succeeded", text, 1))
 		b.do(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})

@@ -134,7 +134,7 @@ func wantHeld(t *testing.T, d *Dispatcher, reason wire.HeldBy, effects int64) wi
 }
 
 // D8: the rate is reached and never exceeded, and waiting effects delay no other operation.
-func TestRate(t *testing.T) {
+func TestRateIsReachedButNotExceeded(t *testing.T) {
 	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 		d, _ := p.startDispatcher()
 		ids := p.submitNotes("n", 100)
@@ -153,8 +153,9 @@ func TestRate(t *testing.T) {
 	})
 }
 
-// Effects that a stalled connection or claim releases together are still sent at the rate.
-func TestRateAfterStall(t *testing.T) {
+// Effects are still sent at the configured rate after a stalled connection or claim releases
+// several of them at once.
+func TestRateHoldsAfterStall(t *testing.T) {
 	for _, stalled := range []string{"connection", "anchor"} {
 		runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 			stall := func() { time.Sleep(time.Until(p.epoch.Add(2 * time.Second))) }
@@ -173,7 +174,7 @@ func TestRateAfterStall(t *testing.T) {
 }
 
 // An effect that expires while it waits does not count against the rate.
-func TestExpiredEffectsUseNoTurn(t *testing.T) {
+func TestExpiredEffectsDoNotCountAgainstRate(t *testing.T) {
 	runPaced(t, "rate: 1/m\nexpires: 45s", func(t *testing.T, p *pacedHarness) {
 		p.startDispatcher()
 		p.submitNotes("old", 10)
@@ -359,7 +360,7 @@ func TestNewVersionChangesRate(t *testing.T) {
 }
 
 // A high rate is reached although every claim takes several intervals.
-func TestHighRate(t *testing.T) {
+func TestHighRateIsReached(t *testing.T) {
 	runPaced(t, "rate: 1000/s", func(t *testing.T, p *pacedHarness) {
 		p.anchor = func(context.Context, uint64, events.Digest) error { time.Sleep(5 * time.Millisecond); return nil }
 		p.startDispatcher()

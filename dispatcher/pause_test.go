@@ -43,7 +43,7 @@ func TestPause(t *testing.T) {
 }
 
 // A pause that arrives while an effect connects wins, because only the claim decides.
-func TestPauseJustBeforeClaim(t *testing.T) {
+func TestPauseJustBeforeClaimPreventsSend(t *testing.T) {
 	runPaced(t, "", func(t *testing.T, p *pacedHarness) {
 		connected, release := context.WithCancel(t.Context())
 		p.connect = func(Send) error { <-connected.Done(); return nil }

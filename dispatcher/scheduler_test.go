@@ -16,7 +16,7 @@ func newTestScheduler() (w *scheduler, started *[]events.EffectID) {
 
 // Each operation has separate slots, a free slot goes to the oldest waiting effect, and adding an
 // effect twice queues it once (D6, D2).
-func TestSlots(t *testing.T) {
+func TestSlotsArePerOperationAndFIFO(t *testing.T) {
 	w, started := newTestScheduler()
 	slow := func(id events.EffectID) task { return task{id: id, operation: "slow", slots: 2} }
 	quick := task{id: "quick", operation: "quick", slots: 1}
@@ -57,7 +57,7 @@ func TestStoppedSchedulerStartsNothing(t *testing.T) {
 }
 
 // Tenants get equal turns, however many principals each has (D6).
-func TestTenantsTakeTurns(t *testing.T) {
+func TestTenantsAreScheduledRoundRobin(t *testing.T) {
 	w, started := newTestScheduler()
 	add := func(id events.EffectID) {
 		w.add(task{id: id, operation: "o", slots: 1, tenant: events.Tenant(id[:1]), principal: events.Principal(id[1:2])})

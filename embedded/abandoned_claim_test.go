@@ -65,7 +65,7 @@ func TestAbandonedClaimIsNotSent(t *testing.T) {
 	go func() { done <- remote.Run(ctx) }()
 	dropReplies.Store(false)
 	next := d.admit("next").ID
-	// on a slow machine its one-second timeout expires
+	// On a slow machine, the effect's one-second timeout may expire, so accept any outcome.
 	eventually(t, "the next effect has an outcome", func() bool {
 		state := d.State().Effect(next).State
 		return state == wire.StateSettled || state == wire.StateUnknown

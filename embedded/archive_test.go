@@ -53,8 +53,9 @@ func startArchiving(t *testing.T, settings string) *archivingRig {
 	return a
 }
 
-// onEachServer runs a test with a stopped ledger that has an archive setting. The cluster is
-// tested in the soak tier, and the single external server in the given tier.
+// onEachServer runs a test on each kind of server, with a stopped ledger that has an archive
+// setting. The cluster is tested only in the soak tier. The `external` function selects the tier
+// for the single external server.
 func onEachServer(t *testing.T, external func(testing.TB), test func(t *testing.T, create func() *archivingRig)) {
 	t.Run("embedded", func(t *testing.T) {
 		t.Parallel()

@@ -97,7 +97,7 @@ func TestCostlyPayloads(t *testing.T) {
 	t.Parallel()
 	r := newSearchRig(t)
 	for _, in := range costlyInputs() {
-		// it uses the whole limit, so only the benchmark submits it
+		// This input uses the whole evaluation limit, so only the benchmark submits it.
 		if in.name == "pattern_under_limit" {
 			continue
 		}
@@ -108,8 +108,8 @@ func TestCostlyPayloads(t *testing.T) {
 	r.submit("run", "after")
 }
 
-// BenchmarkBesideCostlyPayloads reports the median latency of one producer's admissions, alone and
-// while another producer keeps 16 costly requests in flight.
+// BenchmarkBesideCostlyPayloads reports the median latency of one producer's admissions, first
+// without other load and then while another producer keeps 16 costly requests in flight.
 func BenchmarkBesideCostlyPayloads(b *testing.B) {
 	for _, in := range costlyInputs() {
 		b.Run(in.name, func(b *testing.B) {

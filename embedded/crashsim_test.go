@@ -91,9 +91,9 @@ func newSimulation(t testing.TB, seed uint64) *simulation {
 
 var retryingCharge = sync.OnceValue(rehearsal.RetryingCharge)
 
-// restore replaces the log and the disk by a backup of the first entries. The service remembers
-// everything. If confirmed is false, the restore goes unnoticed, like the rollback of a whole
-// machine.
+// restore replaces the log and the disk with a backup that contains only the given entries. The
+// simulated service keeps its records. If confirmed is false, the ledger does not notice the
+// restore, as after the rollback of a whole machine.
 func (w *simulation) restore(entries []events.Stored, confirmed bool) {
 	w.Helper()
 	w.reset(entries)

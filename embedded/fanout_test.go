@@ -71,7 +71,8 @@ func TestMassRefusalsAreBatched(t *testing.T) {
 					t.Fatalf("%d show as refused, the first %s", len(refused), show(refused[0]))
 				}
 			}
-			if c.permanent { // a reversible cause shows only once it is recorded
+			// If the cause can be undone, reads show the refusal only after it is recorded.
+			if c.permanent {
 				asRefused()
 			}
 			// admission is refused immediately in either case
@@ -88,7 +89,7 @@ func TestMassRefusalsAreBatched(t *testing.T) {
 			})
 			asRefused()
 			close(unblock)
-			// it was sent before
+			// This effect was sent before the change.
 			wantSettled(t, r.awaitOutcome(sent.EffectID), events.OutcomeSucceeded)
 			r.checkBudget(0, 5, 0)
 			s.wantSends(t, 1)

@@ -18,8 +18,8 @@ import (
 )
 
 // A lossyProxy is a proxy to the server that drops all replies once the client has sent a trigger
-// string. The server still receives the request. cut ends that mode, and rejects connections until
-// open is called.
+// string. The server still receives the request. Calling the cut method closes all connections and
+// stops dropping replies. The proxy then rejects new connections until the open method is called.
 type lossyProxy struct {
 	listener net.Listener
 	server   string

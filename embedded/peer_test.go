@@ -31,7 +31,7 @@ type interceptConn struct {
 	*nats.Conn
 	timeout time.Duration // per request; if zero, waitTimeout
 	mu      sync.Mutex
-	// if nil, replies are unchanged
+	// intercept modifies each reply. If it is nil, replies are unchanged.
 	intercept func(subject string, reply *nats.Msg) (*nats.Msg, error)
 }
 

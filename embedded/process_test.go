@@ -169,8 +169,8 @@ func (r *rig) effectd(args ...string) (out string, code int) {
 	return string(b), cmd.ProcessState.ExitCode()
 }
 
-// verify audits the entries. After the default tier, it also runs "effectd verify" on the data
-// directory.
+// verify audits the entries. In the system and soak tiers, it also runs "effectd verify" on the
+// data directory.
 func (r *rig) verify(entries []events.Stored) {
 	r.Helper()
 	mustAudit(r, entries)

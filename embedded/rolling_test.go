@@ -126,7 +126,7 @@ func (f *fleet) tryPay(ctx context.Context, producer *client.Client, causal stri
 	defer cancel()
 	e, err := producer.Submit(within, wire.SubmitRequest{PrepareRequest: charge("r", causal, 1), Wait: wire.WaitAdmitted})
 	took := time.Since(began)
-	// otherwise the reply was lost with the server
+	// If the connection was interrupted, the reply may have been lost with the server.
 	same := connected && conn.IsConnected() && conn.Stats().Reconnects == reconnects
 	f.mu.Lock()
 	defer f.mu.Unlock()

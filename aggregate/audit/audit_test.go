@@ -47,8 +47,8 @@ func (s memStore) Put(key string, value []byte) error {
 
 func (s memStore) Get(key string) ([]byte, error) { return s[key], nil }
 
-// picks returns a uniform random source seeded by rapid.
-func picks(t *rapid.T) func(n int) int {
+// uniformPicker returns a uniform random source seeded by rapid.
+func uniformPicker(t *rapid.T) func(n int) int {
 	seed, drawn := rapid.Uint64().Draw(t, "seed"), uint64(0)
 	return func(n int) int {
 		drawn++
@@ -62,7 +62,7 @@ func picks(t *rapid.T) func(n int) int {
 func TestDecidedLogsPass(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
-		w.Pick = picks(t)
+		w.Pick = uniformPicker(t)
 		w.Calm = w.Pick(4) > 0
 		for range 20 + w.Pick(250) {
 			w.Step()
@@ -79,14 +79,14 @@ func TestDecidedLogsPass(t *testing.T) {
 	})
 }
 
-// TestNoLogBreaksTheAudit swaps, duplicates and redirects events of a valid log. The audit must
-// read the whole log without a panic (U2). It must accept the unchanged log, and report a finding
-// no later than the first event that is obviously out of order.
-func TestNoLogBreaksTheAudit(t *testing.T) {
+// TestAuditHandlesAnyCorruptedLog swaps, duplicates and redirects events of a valid log. The audit
+// must read the whole log without a panic (U2). It must accept the unchanged log, and report a
+// finding no later than the first event that is obviously out of order.
+func TestAuditHandlesAnyCorruptedLog(t *testing.T) {
 	disordered := 0
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
-		w.Pick = picks(t)
+		w.Pick = uniformPicker(t)
 		for range 80 {
 			w.Step()
 		}
@@ -125,7 +125,7 @@ func TestNoLogBreaksTheAudit(t *testing.T) {
 		if violated != (r.First != nil) {
 			t.Fatalf("the first finding is %+v, but the rules report %+v", r.First, r.Rules)
 		}
-		if at, found := firstDisorder(d.log); found {
+		if at, found := firstOutOfOrderEvent(d.log); found {
 			disordered++
 			if r.First == nil || at.Less(r.First.Position) {
 				t.Fatalf("event %s is out of order, but the first finding is %+v", at, r.First)
@@ -143,9 +143,9 @@ func moveEvent(to *events.Event, from events.Event) {
 	*to = from
 }
 
-// firstDisorder finds the first permit, admission, claim or settlement that occurs twice, or
+// firstOutOfOrderEvent finds the first permit, admission, claim or settlement that occurs twice, or
 // before its effect is prepared.
-func firstDisorder(log []events.Entry) (events.Position, bool) {
+func firstOutOfOrderEvent(log []events.Entry) (events.Position, bool) {
 	type fact struct {
 		effect events.EffectID
 		what   events.Type
@@ -167,7 +167,7 @@ func firstDisorder(log []events.Entry) (events.Position, bool) {
 
 // An approval is still valid after the policy has changed to allow the commit directly, and the log
 // records which action was evaluated.
-func TestApprovalUnderANewerPolicy(t *testing.T) {
+func TestApprovalStaysValidUnderNewerPolicy(t *testing.T) {
 	w := rehearsal.New()
 	w.Do(aggregate.ChangePolicy{Text: rehearsal.ApproveAll})
 	id := w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", chargePayload, "run", "1")).EffectID
@@ -181,7 +181,7 @@ func TestApprovalUnderANewerPolicy(t *testing.T) {
 }
 
 // A rule that checked nothing is not reported as ok (U4).
-func TestNothingToCheckIsNotOK(t *testing.T) {
+func TestUncheckedRuleIsNotReportedAsOK(t *testing.T) {
 	for _, rule := range audit.New().Report().Rules {
 		if rule.Checked != 0 || rule.Verdict() != "nothing to check" {
 			t.Errorf("%s: %s after %d checks", rule.Name, rule.Verdict(), rule.Checked)

@@ -44,7 +44,7 @@ func TestForcedDuplicatesAreFound(t *testing.T) {
 	if f := runAudit(newBillLog().chained()).First; f != nil {
 		t.Fatalf("finding in the valid log: %+v", *f)
 	}
-	// sign replaces the approval by a valid signature of a statement with other lifts
+	// sign replaces the approval with a validly signed statement that lists different lifts.
 	sign := func(l billLog, lifts *events.Lifts) events.Position {
 		return edit(l.damaged, l.approved, func(_ *event, d *events.Permitted) {
 			signed := l.Signed(rehearsal.Approver, l.approved, "approve", func(s map[string]any) {
@@ -122,7 +122,7 @@ func TestResumedAuditKnowsKeys(t *testing.T) {
 	wantFinding(t, saveAndResume(t, log[:cut], log[cut-1:]).First, audit.DuplicateBusinessKey, position(cut, index))
 }
 
-func TestPassportOfAnApprovedDuplicate(t *testing.T) {
+func TestPassportOfApprovedDuplicateVerifies(t *testing.T) {
 	l := newBillLog()
 	x := newIssuer(t, l.Entries)
 	if r := audit.Passport(x.passport(l.approved, false), x.key.Verifier); r.First != nil {

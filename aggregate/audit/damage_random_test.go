@@ -12,7 +12,7 @@ import (
 )
 
 // An audit finds the same violations in a damaged log with gaps, with or without eviction (U5).
-func TestRandomDamage(t *testing.T) {
+func TestEvictionDoesNotChangeFindings(t *testing.T) {
 	for seed := range tiertest.Pick[uint64](30, 140, 1000) {
 		pick := rand.New(rand.NewPCG(seed, 5)).IntN
 		d := damagedOf(&story{World: worldWithGaps(pick)})

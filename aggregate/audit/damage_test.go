@@ -234,8 +234,8 @@ func TestMalformedEntriesAreFound(t *testing.T) {
 	}
 }
 
-// undetectable lists the changes that, according to doc.go, only a signed head reveals.
-var undetectable = map[string]func(*damaged){
+// undetectableDamage lists the changes that, according to doc.go, only a signed head reveals.
+var undetectableDamage = map[string]func(*damaged){
 	"the end is cut off":   func(d *damaged) { d.log = d.log[:len(d.log)-4] },
 	"a run's end":          func(d *damaged) { drop[events.RunCancelled](d, "") },
 	"evidence":             func(d *damaged) { edit(d, d.sent, func(_ *event, s *events.Settled) { s.Evidence.Status = 201 }) },
@@ -258,7 +258,7 @@ var undetectable = map[string]func(*damaged){
 
 // TestUndetectableDamage keeps the list in doc.go accurate.
 func TestUndetectableDamage(t *testing.T) {
-	for name, do := range undetectable {
+	for name, do := range undetectableDamage {
 		d := newDamaged()
 		do(d)
 		if f := runAudit(d.chained()).First; f != nil {

@@ -49,7 +49,7 @@ func TestLogMatchesSignedHead(t *testing.T) {
 
 // U6: the last signed head reveals changes that a recomputed chain hides.
 func TestHeadDetectsRechainedLog(t *testing.T) {
-	for name, do := range undetectable {
+	for name, do := range undetectableDamage {
 		d := newDamaged()
 		head := headOf(d.Entries)
 		do(d)
@@ -83,7 +83,7 @@ func TestChangeToAnyEventMemberIsDetected(t *testing.T) {
 				continue
 			}
 			seen[kind] = true
-			for path, changed := range variations(t, body) {
+			for path, changed := range jsonMutations(t, body) {
 				ev, err := events.OpenEvent(changed)
 				if err != nil {
 					continue // no reader accepts it as an event
@@ -112,8 +112,8 @@ func matchesRoot(log []events.Stored, head checkpoint.Head) bool {
 	return headOf(log).Root == head.Root
 }
 
-// variations returns copies of a JSON document, each with one value changed or removed.
-func variations(t *testing.T, text []byte) map[string][]byte {
+// jsonMutations returns copies of a JSON document, each with one value changed or removed.
+func jsonMutations(t *testing.T, text []byte) map[string][]byte {
 	t.Helper()
 	var whole any
 	if err := json.Unmarshal(text, &whole); err != nil {

@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// limitedStory is a log in which a task with a limit of 200 a day pays 100 at 00:10 UTC, twice at
-// 00:30, after the day has ended in its zone, and is then amended again.
+// limitedStory returns a log with a task that has a daily limit of 200. The task pays 100 at 00:10
+// UTC. It pays 100 twice more at 00:30, when a new day has begun in the task's time zone. Finally,
+// the task is amended again.
 func limitedStory(t *testing.T) (d *damaged, paid []events.EffectID) {
 	w := rehearsal.New()
 	limits := []events.TaskLimit{{Unit: "usd_cents", Max: 200, Window: events.WindowDay, Per: events.PerResource}}
@@ -85,7 +86,7 @@ func TestForgedAmendmentIsFound(t *testing.T) {
 }
 
 // An approval lifts only the soft limits that it names.
-func TestLimitThatNoApprovalLiftsIsFound(t *testing.T) {
+func TestExceededUnliftedLimitIsFound(t *testing.T) {
 	for name, change := range map[string]func(*events.TaskLimit){
 		"it is hard":            func(l *events.TaskLimit) { l.Over = "" },
 		"it has another window": func(l *events.TaskLimit) { l.Window = events.WindowWeek },

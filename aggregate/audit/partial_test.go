@@ -20,10 +20,10 @@ func runPartialAudit(entries []events.Stored) audit.Report {
 
 // A partial valid log has no findings, and rules that need the beginning have nothing to check (U1,
 // U4). A missing entry is reported at its position.
-func TestPartialLogs(t *testing.T) {
+func TestPartialValidLogHasNoFindings(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
-		w.Pick = picks(t)
+		w.Pick = uniformPicker(t)
 		for len(w.Entries) < 30 {
 			w.Step()
 		}

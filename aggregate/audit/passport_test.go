@@ -100,7 +100,7 @@ func (x *issuer) sign(p *wire.Passport) {
 }
 
 // U7: the passport of every effect in a valid log has no findings, for any outcome.
-func TestPassports(t *testing.T) {
+func TestValidPassportsHaveNoFindings(t *testing.T) {
 	s := newStory()
 	x := newIssuer(t, s.Entries)
 	for name, id := range map[string]events.EffectID{"early": s.early, "sent": s.sent, "wired": s.wired, "denied": s.denied, "lost": s.lost, "settled by an operator": s.byOperator, "closed": s.closed, "open": s.open} {
@@ -128,7 +128,7 @@ func TestChangeToAnyPassportMemberIsDetected(t *testing.T) {
 	for _, receipt := range []bool{false, true} {
 		text := events.CanonicalOf(x.passport(s.lost, receipt))
 		changes := 0
-		for path, changed := range variations(t, text) {
+		for path, changed := range jsonMutations(t, text) {
 			p, err := audit.ReadPassport(changed)
 			if err != nil {
 				continue

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// saveAndResume audits first, saves the audit, and resumes it with then.
+// saveAndResume audits the entries in `first`, saves the audit, and resumes it with the entries in
+// `then`.
 func saveAndResume(t *testing.T, first, then []events.Stored) audit.Report {
 	t.Helper()
 	a, store := audit.New(), memStore{}
@@ -42,7 +43,7 @@ func saveAndResume(t *testing.T, first, then []events.Stored) audit.Report {
 }
 
 // A resumed audit has the same findings as an audit of the whole log.
-func TestResume(t *testing.T) {
+func TestResumedAuditMatchesFullAudit(t *testing.T) {
 	for seed := range uint64(20) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: seed%2 == 0}
 		if w.Controls = seed%4 < 2; w.Controls {
@@ -69,7 +70,7 @@ func TestResume(t *testing.T) {
 }
 
 // An audit loses no information when it is saved and resumed repeatedly.
-func TestRepeatedResume(t *testing.T) {
+func TestRepeatedResumeLosesNoState(t *testing.T) {
 	entries, store := newStory().Entries, memStore{}
 	a := audit.New()
 	a.Keep(store, 0)

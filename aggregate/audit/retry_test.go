@@ -180,7 +180,7 @@ func TestForgedRetriesAreFound(t *testing.T) {
 	}
 }
 
-func TestPassportOfARetry(t *testing.T) {
+func TestPassportOfRetryVerifies(t *testing.T) {
 	l := newRetryLog(t)
 	x := newIssuer(t, l.Entries)
 	if r := audit.Passport(x.passport(l.third, false), x.key.Verifier); r.First != nil {

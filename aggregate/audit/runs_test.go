@@ -57,7 +57,7 @@ func TestContradictedRunOutcomeIsFound(t *testing.T) {
 }
 
 // A spooled result is marked once, and never in log format 1.
-func TestSpooledOnce(t *testing.T) {
+func TestSpooledResultIsMarkedOnce(t *testing.T) {
 	spooled := func(w *rehearsal.World) *story {
 		s := finishedRun(t, w, events.OutcomeSucceeded, false, events.RunSucceeded)
 		late := s.Report(s.sent, events.OutcomeSucceeded, nil)
@@ -88,7 +88,7 @@ func TestSpooledOnce(t *testing.T) {
 
 // An effect collected in format 1 leaves no spool mark in its run. The run may therefore succeed
 // only if the effect was collected before the upgrade.
-func TestCollectedBeforeTheUpgrade(t *testing.T) {
+func TestEffectCollectedInFormat1LeavesNoSpoolMark(t *testing.T) {
 	for _, before := range []bool{true, false} {
 		w := rehearsal.NewInFormat1()
 		do := func(c aggregate.Command) aggregate.Decision {

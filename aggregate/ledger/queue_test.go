@@ -33,7 +33,7 @@ func TestQueueIsRoundRobin(t *testing.T) {
 }
 
 // A command can be abandoned only until it is sent to the log (W4).
-func TestAbandonedCommands(t *testing.T) {
+func TestCommandCanBeAbandonedOnlyBeforeAppend(t *testing.T) {
 	q := queueOf(t, "a", "a", "a", "a")
 	first := q.next()
 	second := q.next()

@@ -13,8 +13,9 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 
-// stall makes each decision take as long as the next of the durations, and the later ones no time.
-// It uses the entropy source, which the writer reads once for each decision.
+// stall makes the next decisions take the given durations, in order. Later decisions are not
+// delayed. The delay is injected through the entropy source, which the writer reads once per
+// decision.
 func (w *writeLoop) stall(durations ...time.Duration) {
 	var elapsed time.Duration
 	read := func() Reading { return Reading{Wall: start.Add(elapsed), Mono: elapsed} }
@@ -27,13 +28,13 @@ func (w *writeLoop) stall(durations ...time.Duration) {
 	})
 }
 
-// A decision that always takes longer than maxBatchAge still commits, after the commands before it
-// (W12).
+// A command whose decision always takes longer than maxBatchAge still commits, after the commands
+// that were queued before it (W12).
 func TestSlowDecisionCommits(t *testing.T) {
 	w := newWriteLoop(t, "a", "b", "c")
 	w.stall(0, 2*maxBatchAge, 0, 2*maxBatchAge, 2*maxBatchAge, 2*maxBatchAge)
 	before, slow, after := w.enqueueTask(t, "a", "before"), w.enqueueTask(t, "b", "slow"), w.enqueueTask(t, "c", "after")
-	w.step(t.Context()) // the batch of the first two is too old
+	w.step(t.Context()) // The batch with the first two commands is now too old.
 	for _, p := range []*pending{before, slow} {
 		w.mustStartAppend(t)
 		if len(w.inFlight.commands) != 1 || w.inFlight.commands[0] != p {
@@ -49,8 +50,8 @@ func TestSlowDecisionCommits(t *testing.T) {
 	}
 }
 
-// Many commands that are each quick enough do not add up to a batch that is too old.
-func TestBatchEndsAfterMaxDeciding(t *testing.T) {
+// A batch is closed before many individually fast commands can make it too old.
+func TestBatchClosesAtDecisionTimeLimit(t *testing.T) {
 	w := newWriteLoop(t, "a")
 	var durations []time.Duration
 	for i := range 100 {
@@ -66,7 +67,7 @@ func TestBatchEndsAfterMaxDeciding(t *testing.T) {
 }
 
 // A principal's evaluation blocks only that principal's other requests (W11).
-func TestEvaluationsTakeTurns(t *testing.T) {
+func TestEvaluationBlocksOnlyItsPrincipal(t *testing.T) {
 	var e evaluationLimiter
 	const busy, other = events.Actor("main/busy"), events.Actor("main/other")
 	second := make(chan bool, 1)

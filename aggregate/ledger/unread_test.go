@@ -27,7 +27,7 @@ func (failedSnapshot) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error)
 }
 
 // Neither the writer nor the endpoints treat an unreadable record as absent.
-func TestUnreadIsNotAbsent(t *testing.T) {
+func TestUnreadableRecordIsNotTreatedAsAbsent(t *testing.T) {
 	w := rehearsal.New()
 	submit := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")
 	id := w.Do(submit).EffectID

@@ -12,7 +12,7 @@ func noteWith(version, text string) []byte {
 
 // A proposed contract must not contain an ambiguous value, but a registered contract still
 // compiles.
-func TestAmbiguousValues(t *testing.T) {
+func TestProposeRejectsAmbiguousValues(t *testing.T) {
 	for _, c := range []struct{ version, schema, want string }{
 		{"1", "{type: number, minimum: 0.5, maximum: 1.125, enum: [0, 1], description: 'a\tb'}", ""},
 		{"010", "{type: integer}", "note.yaml:2:10: version: 010 is ambiguous in YAML"},

@@ -41,7 +41,7 @@ func TestQueryBodyIsEncoded(t *testing.T) {
 }
 
 // O3, O8: a payload cannot add a parameter, and the error does not quote it.
-func TestBodiesThatCannotBeEncoded(t *testing.T) {
+func TestUnencodableBodiesAreRejected(t *testing.T) {
 	for _, tc := range []struct{ adapter, payload, want string }{
 		{"encoding: form", `{"a":[["private"]]}`, "nested list"},
 		{"encoding: form\nform_lists: repeat", `{"a":[{"b":"private"}]}`, "a map inside a list"},

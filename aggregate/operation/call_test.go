@@ -45,7 +45,7 @@ func TestHTTPQuery(t *testing.T) {
 }
 
 // A query that does not identify the effect is not sent, because it could prove nothing.
-func TestQueryWithoutEffectIdentifier(t *testing.T) {
+func TestQueryWithoutEffectIdentifierIsNotSent(t *testing.T) {
 	for query, identifies := range map[string]bool{
 		"?id=${provider_ref}": false, "?id=${provider_ref}&key=${idempotency_key}": true, "?key=${idempotency_key}": true, "?order=${payload.account}": true,
 		"?id=${provider_ref == '' ? effect_id : provider_ref}": true, "?id=${payload.account}&ref=${provider_ref}": false,
@@ -63,7 +63,7 @@ func TestQueryWithoutEffectIdentifier(t *testing.T) {
 }
 
 // A rendering error includes the contract key but no values.
-func TestUnsendable(t *testing.T) {
+func TestRenderErrorOmitsValues(t *testing.T) {
 	const text = "name: x\nversion: 1\ninput: {}\nresource: x\nexposes: [a]\nsecrets: [TOKEN]\nadapter:\n  kind: http\n  method: PUT\n  url: \"http://localhost/${payload.a}\"\n  headers: {X-A: \"${payload.b}\", Authorization: \"${secret.TOKEN}\"}\n  body: payload.c\n"
 	c := mustCompile(t, text)
 	secret := func(value string) func(string) (string, bool) {

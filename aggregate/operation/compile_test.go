@@ -323,7 +323,7 @@ func TestCompileErrorsForOtherKinds(t *testing.T) {
 }
 
 // Errors point out the typographic quotes and spaces that word processors and web pages insert.
-func TestLookalikes(t *testing.T) {
+func TestErrorsIdentifyLookalikeCharacters(t *testing.T) {
 	for more, want := range map[string]string{
 		"description: “Ping”\n":                       `:9:14: description: typographic quotes would become part of the value: “ (U+201C) is used instead of "`,
 		"cost: {calls: 'int(“1”)'}\n":                 `“ (U+201C) is used instead of "`,

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// O9
+// O9: a rule whose evaluation is aborted does not prove that the effect is absent.
 func TestAbortedRuleDoesNotShowAbsence(t *testing.T) {
 	items := strings.Repeat(`{"key":"ek_2"},`, maxEvalCost/4)
 	response := Response{Status: 200, Body: []byte(`{"data":[` + items + `{"key":"ek_1"}]}`)}

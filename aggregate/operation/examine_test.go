@@ -124,7 +124,7 @@ func TestWarnAboutAmbiguousStatuses(t *testing.T) {
 }
 
 // A sample payload is generated for every format and for typical patterns.
-func TestSamples(t *testing.T) {
+func TestSamplePayloadsAreGenerated(t *testing.T) {
 	schemas := []string{"{type: string, pattern: '^[A-Z]{2}-[0-9]{4,}$'}", "{type: string, pattern: '^(DE|FR)[0-9]+$', maxLength: 20}", "{type: string, minLength: 8, maxLength: 9}",
 		"{type: string, contentEncoding: base64}", "{enum: [a, 7]}", "{oneOf: [{type: string, maxLength: 0}, {type: integer, minimum: 100}]}", "{type: array, minItems: 3, items: {type: boolean}}",
 		"{type: number, exclusiveMinimum: 0, exclusiveMaximum: 1}", "{type: [string, 'null']}", "{type: object, required: [a], additionalProperties: {type: integer}}", "{type: string, pattern: '^x*y$', examples: [xxy]}"}

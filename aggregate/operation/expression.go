@@ -42,7 +42,8 @@ const (
 	varSecrets                         // secret.NAME
 	varReferences                      // references, since format 3
 	varSentAt                          // sent_at, since format 3
-	varRequest                         // request.headers, .json and .text of a webhook, since format 3
+	// request.headers, .json and .text of a webhook, since format 3
+	varRequest
 )
 
 // The variables that are available in each part of a contract.

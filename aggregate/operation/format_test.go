@@ -91,7 +91,7 @@ func TestEncodedContent(t *testing.T) {
 }
 
 // A keyword without effect is an error in a proposal, but not in a registered contract (O2).
-func TestIneffectiveKeywords(t *testing.T) {
+func TestProposeRejectsIneffectiveKeywords(t *testing.T) {
 	for schema, want := range map[string]string{
 		"{type: string, format: emial}":                                  `input.properties.v.format: "emial" is not supported; expected one of date, date-time`,
 		"{type: string, format: int64}":                                  `"int64" is not supported`,

@@ -76,7 +76,7 @@ func TestParams(t *testing.T) {
 	if _, err := c.HTTPSend(inputWith(t, `{"a":"`+strings.Repeat("x", maxRenderedBytes)+`"}`)); !errors.Is(err, ErrUnsendable) {
 		t.Errorf("a long URL: %v", err)
 	}
-	// O4
+	// O4: the adapter's params may use only exposed fields.
 	wantFault(t, post(params, "exposes: [a]\n"), "9 adapter.params: payload.b is used here")
 	wantFault(t, post(`params: '{"key": secret.KEY}'`, "secrets: [KEY]\n"), "9 adapter.params: secrets can")
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func paged(next string) string {
+func pagedContract(next string) string {
 	if next != "" {
 		next = "    next: " + quoted(next) + "\n"
 	}
@@ -28,7 +28,7 @@ reconcile:
 `)
 }
 
-// page returns a list response whose member next has the given JSON value.
+// page returns a list response whose "next" member has the given JSON value.
 func page(items, next string) Response {
 	return Response{Status: 200, Body: []byte(`{"data":[` + items + `],"next":` + next + `}`)}
 }
@@ -38,7 +38,7 @@ func withLink(r Response, link string) Response {
 	return r
 }
 
-// O13
+// O13: a query follows a paginated list across its pages.
 func TestRunQuery(t *testing.T) {
 	const (
 		member  = "response.json.next"
@@ -82,7 +82,7 @@ func TestRunQuery(t *testing.T) {
 		{"no_effect by a record", "", []Response{withLink(body(`{"canceled":true,"id":"c"}`), link)}, "no_effect c"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c, in, requests := mustPropose(t, paged(tc.next)), inputWith(t, `{}`), 0
+			c, in, requests := mustPropose(t, pagedContract(tc.next)), inputWith(t, `{}`), 0
 			f, err := c.RunQuery(in, func(call Call) (Response, error) {
 				if !strings.HasPrefix(call.URL, "https://api.example/") || strings.Contains(call.URL, "#") || call.Secrets["U"] == "" || requests == len(tc.pages) {
 					t.Fatalf("unexpected request %d: %+v", requests+1, call)
@@ -108,7 +108,7 @@ func TestRunQuery(t *testing.T) {
 	}
 }
 
-// O13
+// O13: a not-found rule may check whether the response is the last page.
 func TestNotFoundRuleMayTestForTheLastPage(t *testing.T) {
 	const (
 		absent  = " && !response.json.data.exists(x, x.key == idempotency_key)"
@@ -158,7 +158,7 @@ func TestNotFoundRuleMayTestForTheLastPage(t *testing.T) {
 
 func TestRunQueryStopsAtAnError(t *testing.T) {
 	lost := errors.New("connection lost")
-	f, err := mustPropose(t, paged("response.json.next")).RunQuery(inputWith(t, `{}`), func(call Call) (Response, error) {
+	f, err := mustPropose(t, pagedContract("response.json.next")).RunQuery(inputWith(t, `{}`), func(call Call) (Response, error) {
 		if strings.HasSuffix(call.URL, "/p") {
 			return Response{}, lost
 		}

@@ -118,7 +118,7 @@ func TestRequirementsNeedFormat2(t *testing.T) {
 }
 
 // The key has the declared form everywhere that it is used, and distinct keys stay distinct.
-func TestKeyForms(t *testing.T) {
+func TestKeyHasDeclaredForm(t *testing.T) {
 	const a = events.IdempotencyKey("ek_0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef")
 	for format, want := range map[string]string{
 		"":                "ek_0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef",

@@ -82,7 +82,8 @@ func (s *scope) ResolveName(name string) (any, bool) {
 		return s.ProviderRef, true
 	}
 	if s.response != nil {
-		if member, ok := strings.CutPrefix(name, "request."); ok { // a webhook is read like a response
+		// a webhook is read like a response
+		if member, ok := strings.CutPrefix(name, "request."); ok {
 			name = "response." + member
 		}
 		if v, ok := s.response.resolve(name); ok {

@@ -156,7 +156,7 @@ func TestScrubResponse(t *testing.T) {
 }
 
 // O12: a result exists for every outcome, and its failure changes nothing else.
-func TestResult(t *testing.T) {
+func TestResultIsEvaluatedForEveryOutcome(t *testing.T) {
 	c := mustPropose(t, post("", `secrets: [S]
 outcomes:
   - {when: response.status == 200, outcome: succeeded, result: response.json.r}

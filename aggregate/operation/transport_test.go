@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-func TestAuthOnTheCall(t *testing.T) {
+func TestCallCarriesAuthSettings(t *testing.T) {
 	const token = "https://id.example/t"
 	for auth, want := range map[string]Auth{
 		"{kind: basic, user: A, password: B}":   {Kind: AuthBasic, User: Identity{Secret: "A"}, Password: "B"},

@@ -73,7 +73,7 @@ func TestNormalizeKeyIgnoresCase(t *testing.T) {
 	}
 }
 
-func TestValuesOfAKeyStayApart(t *testing.T) {
+func TestDistinctValuesGiveDistinctKeys(t *testing.T) {
 	c, seen := compileUnique(t, `unique: {key: "${payload.vendor}/${payload.invoice}"}`), map[string]bool{}
 	for _, values := range [][2]string{{"a/b", "c"}, {"a", "b/c"}, {"a%2Fb", "c"}} {
 		key, err := businessKey(t, c, map[string]any{"vendor": values[0], "invoice": values[1]})
@@ -108,7 +108,7 @@ func TestInvalidUniqueIsRejected(t *testing.T) {
 	}
 }
 
-func TestKeyOfAnOptionalFieldIsDoubted(t *testing.T) {
+func TestKeyFromOptionalFieldGetsWarning(t *testing.T) {
 	c := compileUnique(t, `unique: {key: "${payload.invoice}"}`)
 	if !slices.ContainsFunc(operation.Examine(c).Doubts, func(d operation.Doubt) bool { return d.Key == "unique.key" }) {
 		t.Error("operation check accepts a key that some payloads lack")

@@ -28,8 +28,8 @@ func filter(depth int, innermost string) string {
 	return strings.Repeat(`{"args":[`, depth) + innermost + strings.Repeat(`],"op":"or"}`, depth)
 }
 
-// doubling returns a schema in which each of n definitions applies the next one twice.
-func doubling(keyword string, n int, last string) string {
+// doublingSchema returns a schema in which each of n definitions applies the next one twice.
+func doublingSchema(keyword string, n int, last string) string {
 	var defs strings.Builder
 	for i := range n {
 		fmt.Fprintf(&defs, `"d%d": {%q: [{"$ref": "#/$defs/d%d"}, {"$ref": "#/$defs/d%[3]d"}]}, `, i, keyword, i+1)
@@ -49,9 +49,9 @@ func TestValidationIsNotExponential(t *testing.T) {
 		"oneOf, invalid": {filterSchema, filter(30, `1`), false},
 		"anyOf":          {strings.Replace(filterSchema, "oneOf", "anyOf", 1), filter(30, `"x"`), true},
 		"$dynamicRef":    {dynamic, filter(30, `"x"`), true},
-		"allOf":          {doubling("allOf", 40, `{"type": "object"}`), `{}`, true},
-		"allOf, invalid": {doubling("allOf", 40, `{"type": "object"}`), `1`, false},
-		"anyOf, invalid": {doubling("anyOf", 40, `{"type": "object"}`), `1`, false},
+		"allOf":          {doublingSchema("allOf", 40, `{"type": "object"}`), `{}`, true},
+		"allOf, invalid": {doublingSchema("allOf", 40, `{"type": "object"}`), `1`, false},
+		"anyOf, invalid": {doublingSchema("anyOf", 40, `{"type": "object"}`), `1`, false},
 	} {
 		contract := mustPropose(t, withInput(c.schema))
 		err := contract.validate(mustPayload(t, c.payload), 20_000, maxApplyDepth)
@@ -69,7 +69,7 @@ func TestExaminationIsBounded(t *testing.T) {
 		`{"type": "array", "minItems": 100, "items": {"$ref": "#"}}`:                        false,
 		`{"type": "object", "required": ["a", "b"], "additionalProperties": {"$ref": "#"}}`: false,
 		`{"type": "string", "minLength": 900000000000}`:                                     false,
-		doubling("allOf", 40, `{"type": "string"}`):                                         true,
+		doublingSchema("allOf", 40, `{"type": "string"}`):                                   true,
 	} {
 		if got := Examine(mustPropose(t, withInput(schema))).Payloads; got > 0 != hasSample {
 			t.Errorf("%s: %d payloads", schema, got)
@@ -87,7 +87,7 @@ var costlyInputs = map[string][2]string{
 	"huge exponent": {`{"contentMediaType": "application/json", "contentSchema": {"minimum": 0}}`, `"1e99999999"`},
 	"deep content": {`{"contentMediaType": "application/json", "contentSchema": {"$ref": "#/$defs/a"}, "$defs": {"a": {"items": {"$ref": "#/$defs/a"}}}}`,
 		`"` + strings.Repeat("[", 9000) + strings.Repeat("]", 9000) + `"`},
-	"cycles": {doubling("allOf", 40, `{"not": {"$ref": "#/$defs/d0"}}`), `1`},
+	"cycles": {doublingSchema("allOf", 40, `{"not": {"$ref": "#/$defs/d0"}}`), `1`},
 }
 
 func TestCostlyPayloadIsRefused(t *testing.T) {
@@ -224,7 +224,7 @@ func TestValidationAgreesWithLibrary(t *testing.T) {
 // steps account for. It measures allocated memory, which does not depend on the machine's load.
 func FuzzSlowInput(f *testing.F) {
 	f.Add(filterSchema, filter(30, `"x"`))
-	f.Add(doubling("oneOf", 40, `{"uniqueItems": true}`), `[1,2.5,[3]]`)
+	f.Add(doublingSchema("oneOf", 40, `{"uniqueItems": true}`), `[1,2.5,[3]]`)
 	f.Add(`{"items": {"format": "regex"}, "unevaluatedItems": false}`, `["(?i)[a-z]\\pL{9}"]`)
 	f.Add(costlyInputs["huge exponent"][0], `"1e999"`)
 	f.Add(costlyInputs["cycles"][0], `1`)

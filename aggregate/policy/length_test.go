@@ -6,7 +6,7 @@ import (
 )
 
 // The size limit of a single policy applies regardless of the content of its strings and comments.
-func TestLongStatement(t *testing.T) {
+func TestSizeLimitAppliesToEachPolicy(t *testing.T) {
 	const short = "permit (principal, action, resource);\n"
 	for _, part := range []string{"(", `(";" == `, `("\";" == `, "( // ;\n", "( /* ; */"} {
 		_, err := Parse([]byte(short+"permit (principal, action, resource) when { "+strings.Repeat(part, 60_000)), nil)

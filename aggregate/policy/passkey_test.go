@@ -57,7 +57,7 @@ func TestVerifyPasskey(t *testing.T) {
 }
 
 // Changing any character of an assertion invalidates it.
-func TestAlteredPasskeySignature(t *testing.T) {
+func TestAlteredPasskeySignatureIsRejected(t *testing.T) {
 	phone := rehearsal.NewDevice("phone", origin)
 	for name, member := range map[string]func(*events.WebAuthn) *string{
 		"authenticator_data": func(w *events.WebAuthn) *string { return &w.AuthenticatorData },

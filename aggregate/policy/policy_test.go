@@ -136,7 +136,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// P1, P2, P3.
+// Policies produce the expected decisions (P1, P2, P3).
 func TestDecisions(t *testing.T) {
 	const all = `permit (principal, action, resource);`
 	cases := []struct {

@@ -84,7 +84,7 @@ func TestVerify(t *testing.T) {
 }
 
 // P5: a statement that differs in any field is rejected.
-func TestForgedFields(t *testing.T) {
+func TestForgedStatementFieldsAreRejected(t *testing.T) {
 	_, public := key(t, 'a')
 	forged := map[string]func(*Statement){
 		"v":              func(s *Statement) { s.V = 2 },
@@ -142,7 +142,7 @@ func TestClockSkewIsTolerated(t *testing.T) {
 }
 
 // P5: only the canonical text of a statement is accepted.
-func TestForgedTexts(t *testing.T) {
+func TestNonCanonicalStatementsAreRejected(t *testing.T) {
 	_, public := key(t, 'a')
 	text := expected().Text()
 	for name, forged := range map[string]string{
@@ -171,7 +171,7 @@ func TestForgedTexts(t *testing.T) {
 }
 
 // P5: only a canonically encoded signature by the registered key over the exact text is accepted.
-func TestForgedSignatures(t *testing.T) {
+func TestForgedSignaturesAreRejected(t *testing.T) {
 	_, public := key(t, 'a')
 	_, other := key(t, 'b')
 	good := signed(t, 'a', expected().Text())

@@ -53,7 +53,7 @@ func mustFold(t *testing.T, entries []events.Stored, points ...replay.Point) []r
 
 // R1, R3: the state after each event is the fold of the events up to it, even when one pass serves
 // many points.
-func TestEveryPosition(t *testing.T) {
+func TestStateMatchesFoldAtEveryPosition(t *testing.T) {
 	w := randomWorld(150)
 	var points []replay.Point
 	var want []events.Digest
@@ -225,7 +225,7 @@ func TestCompare(t *testing.T) {
 
 // A trial replaces only the policy and keeps the rest of the logged state. A trial of the logged
 // policy changes no decisions.
-func TestTrial(t *testing.T) {
+func TestTrialReplacesOnlyPolicy(t *testing.T) {
 	try := func(w *rehearsal.World, text string, part replay.Part) *wire.Retrial {
 		t.Helper()
 		p, err := policy.Parse([]byte(text), nil)

@@ -22,7 +22,7 @@ func reportOf(tasks ...events.TaskID) []byte {
 	return Report(&r, []wire.Dimension{wire.ByDay, wire.ByTask})
 }
 
-// S2, S3.
+// A report is formatted as the expected CSV (S2, S3).
 func TestReport(t *testing.T) {
 	const want = "day,task,parent,unit,count,spent,held,unknown,currency,spent_decimal,held_decimal,unknown_decimal\r\n" +
 		`2026-01-31,"shop",,"usd_cents",2,125005,7,0,"USD",1250.05,0.07,0.00` + "\r\n"
@@ -34,8 +34,8 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// S1, S4.
-func TestTextStaysText(t *testing.T) {
+// A spreadsheet never interprets a text cell as a formula or a number (S1, S4).
+func TestTextCellsAreNotInterpreted(t *testing.T) {
 	for text, want := range map[events.TaskID]string{
 		"=1+1": "'=1+1", "+1": "'+1", "-1": "'-1", "@SUM(A1)": "'@SUM(A1)", " =1": "' =1", "＝1": "'＝1", "\t=1": `'\u0009=1`,
 		`a",=1+1,"b`: `a",=1+1,"b`, "a\n=1": `a\u000a=1`, "\x1b[2J": `\u001b[2J`, "a=1": "a=1", "日本語": "日本語",
@@ -62,8 +62,9 @@ func TestEffects(t *testing.T) {
 	}
 }
 
-// S1 and S3 with a real spreadsheet. It splits at commas and semicolons. Only its import dialog
-// detects the encoding, so the test specifies UTF-8.
+// This test checks S1 and S3 with LibreOffice, which is told to split at commas and semicolons.
+// LibreOffice detects the encoding only in its import dialog, so the test specifies UTF-8
+// explicitly.
 func TestLibreOffice(t *testing.T) {
 	tiertest.Soak(t)
 	program, err := exec.LookPath("soffice")

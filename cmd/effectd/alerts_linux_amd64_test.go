@@ -33,7 +33,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 `
 	})
 	var clock *wallClock
-	node := startBy(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
+	node := startWith(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
 		if clock, err = startWithClock(c); errors.Is(err, errNoClock) {
 			t.Skip(err)
 		}

@@ -106,7 +106,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 		done <- effectd(t, "submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "4", "--wait", "terminal", "--timeout", "50s", `{"account":"dave","amount":1001}`, "--data", dir)
 	}()
 	eventually(t, "an effect waits for approval", func() bool { return len(pending()) > 0 })
-	// as from a script
+	// Approve without a terminal, as a script would.
 	do("approve", string(pending()[0].EffectID)).want(t, 0).wantStderr(t, "dave", "no terminal and no input")
 	if e := decodeJSON[wire.Effect](t, (<-done).want(t, 0)); e.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", e)

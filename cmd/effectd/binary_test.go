@@ -86,11 +86,11 @@ func start(t *testing.T, cmd *exec.Cmd) *backgroundCmd {
 // startUntil starts a process and waits until it prints a line that contains words.
 func startUntil(t *testing.T, cmd *exec.Cmd, words string) *backgroundCmd {
 	t.Helper()
-	return startBy(t, cmd, words, (*exec.Cmd).Start)
+	return startWith(t, cmd, words, (*exec.Cmd).Start)
 }
 
-// startBy is like [startUntil], but calls begin to start the process.
-func startBy(t *testing.T, cmd *exec.Cmd, words string, begin func(*exec.Cmd) error) *backgroundCmd {
+// startWith is like [startUntil], but calls begin to start the process.
+func startWith(t *testing.T, cmd *exec.Cmd, words string, begin func(*exec.Cmd) error) *backgroundCmd {
 	t.Helper()
 	s := &backgroundCmd{cmd: cmd, errs: &syncBuffer{}, done: make(chan struct{})}
 	if cmd.Stderr == nil {

@@ -75,7 +75,7 @@ func TestWallClockJump(t *testing.T) {
 			gate := newGate(t, dir, service.URL)
 			var clock *wallClock
 			serveOn := func() *backgroundCmd {
-				return startBy(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
+				return startWith(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
 					if clock, err = startWithClock(c); errors.Is(err, errNoClock) {
 						t.Skip(err)
 					}

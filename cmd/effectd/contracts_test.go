@@ -55,9 +55,9 @@ func TestInitHelpListsContracts(t *testing.T) {
 	}
 }
 
-// responseRow matches a row of docs/reference/contracts.md: status, a header or a body, and the
-// conclusion.
-var responseRow = regexp.MustCompile("^\\| `([0-9]{3})`(?: `([a-z-]+): (.*)`| `(.*)`)? \\| ([a-z_]+(?:, accepted|, retryable)?)")
+// responseRowPattern matches a row of docs/reference/contracts.md: status, a header or a body, and
+// the conclusion.
+var responseRowPattern = regexp.MustCompile("^\\| `([0-9]{3})`(?: `([a-z-]+): (.*)`| `(.*)`)? \\| ([a-z_]+(?:, accepted|, retryable)?)")
 
 // Each contract classifies responses as docs/reference/contracts.md describes.
 func TestContractsClassifyDocumentedResponses(t *testing.T) {
@@ -78,7 +78,7 @@ func TestContractsClassifyDocumentedResponses(t *testing.T) {
 		if c == nil || !strings.HasPrefix(line, "| `") {
 			continue
 		}
-		row := responseRow.FindStringSubmatch(line)
+		row := responseRowPattern.FindStringSubmatch(line)
 		if row == nil {
 			t.Fatalf("%s: cannot parse %s", c.Name, line)
 		}
@@ -104,8 +104,8 @@ func TestContractsClassifyDocumentedResponses(t *testing.T) {
 	}
 }
 
-// The templates survive a fault at every boundary, against a service that keeps their promises. The
-// system tier tries only card-payment.
+// The shipped contracts survive a fault at every boundary, against a service that provides their
+// declared guarantees. The system tier tests only card-payment.
 func TestContractsSurviveChaos(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -217,8 +217,9 @@ func (f *idempotentService) executeOnce(r *http.Request, body []byte) (int, map[
 	return a.status, a.body
 }
 
-// remove deletes the object, and another client at once stores the same bytes again. The chaos
-// report counts it as misjudged if a query then concludes that nothing was deleted.
+// remove deletes the object, and simulates another client that immediately stores the same bytes
+// again. If a query then concludes that nothing was deleted, the chaos report counts the effect as
+// misjudged.
 func (f *idempotentService) remove(r *http.Request) int {
 	if r.Header.Get("If-Match") != f.object {
 		return http.StatusPreconditionFailed

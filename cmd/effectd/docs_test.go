@@ -112,7 +112,7 @@ func TestArchitecture(t *testing.T) {
 }
 
 // Every "SPEC n" in the code refers to an existing section of the specification.
-func TestCitedSections(t *testing.T) {
+func TestCitedSpecSectionsExist(t *testing.T) {
 	t.Parallel()
 	sections := map[string]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^## ([0-9]+) `).FindAllStringSubmatch(docPage(t, "specification.md"), -1) {

@@ -17,7 +17,7 @@ import (
 // A ledger of version 0.1.0 opens with its state unchanged. testdata/format1.tgz contains a ledger
 // written by commit 4532134, with an export, a passport, and that version's replies about effects
 // and tasks.
-func TestFirstFormat(t *testing.T) {
+func TestFormat1LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
 	t.Run("with its projection", func(t *testing.T) { checkFirstLedger(t, firstLedger(t)) })
 	t.Run("rebuilt", func(t *testing.T) {
@@ -67,7 +67,7 @@ func checkFirstLedger(t *testing.T, dir string) {
 
 // A ledger of version 0.1.0 can be recovered with --accept-loss. The gap is recorded in the newest
 // format, before any other entry.
-func TestFirstFormatAfterLoss(t *testing.T) {
+func TestFormat1LedgerRecoversWithLoss(t *testing.T) {
 	t.Parallel()
 	dir := firstLedger(t)
 	fresh := copyKeysAndConfig(t, filepath.Join(dir, "ledger"))
@@ -106,7 +106,7 @@ func unpackFixture(t *testing.T, name string) string {
 
 // A user in a log of version 0.1.0 keeps their tasks and effects after the upgrade, even if their
 // key was rotated first. A new user with the same name does not inherit them.
-func TestUsersOfFirstFormat(t *testing.T) {
+func TestFormat1UsersKeepIdentityAfterUpgrade(t *testing.T) {
 	t.Parallel()
 	ledger := filepath.Join(firstLedger(t), "ledger")
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", ledger)...) }
@@ -137,7 +137,7 @@ func decodeMap(t *testing.T, r cmdResult) (is map[string]any) {
 	return is
 }
 
-// wantSubset checks that every member of was has the same value in is. New members are allowed.
+// wantSubset checks that every member of `was` has the same value in `is`. New members are allowed.
 func wantSubset(t *testing.T, what string, was, is any) {
 	t.Helper()
 	if members, ok := was.(map[string]any); ok {
@@ -147,7 +147,7 @@ func wantSubset(t *testing.T, what string, was, is any) {
 		}
 		return
 	}
-	// the reply's position advances
+	// Skip the position, because it advances as the log grows.
 	if !reflect.DeepEqual(was, is) && !strings.HasSuffix(what, ".position") {
 		t.Errorf("%s: got %v, want %v", what, is, was)
 	}

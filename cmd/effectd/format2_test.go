@@ -22,7 +22,7 @@ import (
 // The ledger has effects in each terminal state, an unknown one and a protected one.
 
 // A ledger of version 0.2.0 opens, and reports everything that it reported before.
-func TestSecondFormat(t *testing.T) {
+func TestFormat2LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
 	t.Run("with its projection", func(t *testing.T) { checkSecondLedger(t, unpackFixture(t, "format2.tgz")) })
 	t.Run("rebuilt", func(t *testing.T) {
@@ -91,7 +91,7 @@ func checkSecondLedger(t *testing.T, dir string) {
 }
 
 // The backup of version 0.2.0 restores the log and the sealed payloads after a total loss.
-func TestSecondFormatBackup(t *testing.T) {
+func TestFormat2BackupRestores(t *testing.T) {
 	t.Parallel()
 	dir := unpackFixture(t, "format2.tgz")
 	fresh := copyKeysAndConfig(t, filepath.Join(dir, "ledger"))

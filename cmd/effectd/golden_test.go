@@ -164,7 +164,7 @@ func TestTables(t *testing.T) {
 }
 
 // An empty list prints a message instead of a table without rows.
-func TestEmptyLists(t *testing.T) {
+func TestEmptyListPrintsMessage(t *testing.T) {
 	t.Parallel()
 	for says, write := range map[string]func(*page){
 		"no effects": func(p *page) { effectRows(p, nil, goldenNow) },
@@ -215,7 +215,7 @@ func TestDuration(t *testing.T) {
 }
 
 // M4: a false claim prints the expected and the actual value, and fails the demo.
-func TestFalseClaim(t *testing.T) {
+func TestFalseClaimFailsDemo(t *testing.T) {
 	t.Parallel()
 	var out, errs bytes.Buffer
 	e := &env{out: &out, err: &errs}

@@ -10,7 +10,7 @@ import (
 )
 
 // Joined local errors are printed on separate lines. A line break from the ledger is escaped.
-func TestJoinedErrors(t *testing.T) {
+func TestJoinedErrorsPrintOnSeparateLines(t *testing.T) {
 	t.Parallel()
 	for want, err := range map[string]error{
 		"\n  second":       errors.Join(eventlog.ErrUntrusted, errors.New("second")),

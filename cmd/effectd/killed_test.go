@@ -55,7 +55,7 @@ func TestZombieNodeCountsAsStopped(t *testing.T) {
 func TestKilledCopyIsRemoved(t *testing.T) {
 	tiertest.System(t)
 	dir, tmp := ledgerDir(t), t.TempDir()
-	program := binary(t) // first, so that it is not built in tmp
+	program := binary(t) // Build the binary first, so that it is not placed in tmp.
 	t.Setenv("TMPDIR", tmp)
 	copies := func() []string {
 		all, err := filepath.Glob(filepath.Join(tmp, "effectd-copy-*"))

@@ -204,9 +204,9 @@ func TestLocationChangeDetection(t *testing.T) {
 	trusted(moved, true) // as written by a version without place.json
 }
 
-// syncBack restores a backup over a directory as rsync -a --delete does. It skips files whose size
-// and modification time match.
-func syncBack(t *testing.T, backup, dir string) {
+// restoreLikeRsync restores a backup over a directory as rsync -a --delete does. It skips files
+// whose size and modification time match.
+func restoreLikeRsync(t *testing.T, backup, dir string) {
 	t.Helper()
 	script := `cd "$1" && find . -type f | while read -r f; do
 	[ -e "$0/$f" ] || rm "$f"; done
@@ -218,14 +218,14 @@ cd "$0" && find . -type f | while read -r f; do
 }
 
 // A backup that replaces only the changed files of a directory still requires confirmation.
-func TestBackupOverDirectory(t *testing.T) {
+func TestBackupRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
 	backup := copyWithCP(t, dir)
 	node := serve(t, dir)
 	pay(t, dir, "1")
 	stopNode(t, node)
-	syncBack(t, backup, dir)
+	restoreLikeRsync(t, backup, dir)
 	node = serve(t, dir)
 	if r := readyOf(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
 		t.Errorf("%+v", r)
@@ -237,7 +237,7 @@ func TestBackupOverDirectory(t *testing.T) {
 
 // A copy taken from a running node has the same location files as the directory. Restoring it over
 // the directory still requires confirmation, because the directory has seen later entries.
-func TestCopyOverDirectory(t *testing.T) {
+func TestLiveCopyRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
 	node := serve(t, dir)
@@ -326,7 +326,7 @@ func copyKeysAndConfig(t *testing.T, dir string) string {
 
 // Keys, configuration files and an export are enough to recover from a total loss. The service
 // deduplicates the effects that are missing from the export.
-func TestTotalLoss(t *testing.T) {
+func TestExportRecoversFromTotalLoss(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
 	node := serve(t, dir)

@@ -123,7 +123,7 @@ func loopbackAlias(t *testing.T) string {
 }
 
 // On a non-loopback address, agents are served with the node's current certificate.
-func TestAgentByTLS(t *testing.T) {
+func TestAgentIsServedOverTLS(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir, ca := ledgerDir(t), certtest.New(t)
@@ -230,7 +230,7 @@ func TestHTTPAgentIsNotifiedOfNewTools(t *testing.T) {
 }
 
 // Unsafe flag combinations are rejected before the server listens.
-func TestAgentFlags(t *testing.T) {
+func TestUnsafeMCPFlagsAreRejected(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	for flags, says := range map[string]string{

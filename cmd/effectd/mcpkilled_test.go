@@ -27,9 +27,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// manyBills is the number of bills that the scripted agent pays. 36 bills cover every victim at
-// every moment once.
-var manyBills = tiertest.Pick(0, 36, 100)
+// billCount is the number of bills that the scripted agent pays. With 36 bills, each process is
+// killed once at each kill point.
+var billCount = tiertest.Pick(0, 36, 100)
 
 // agentEnv makes the test binary run as the scripted agent. Its value is the data directory.
 const agentEnv = "EFFECTD_TEST_AGENT"
@@ -145,7 +145,7 @@ func TestAgentPaysOnce(t *testing.T) {
 		"agent":  func() { a = startPayer(t, dir) },
 	}
 	who := []string{"node", "server", "agent"}
-	for n := range manyBills {
+	for n := range billCount {
 		if n%4 != 0 { // most bills are paid without a kill
 			a.pay(t, n)
 			a.awaitPaid(t, n)
@@ -172,8 +172,8 @@ func TestAgentPaysOnce(t *testing.T) {
 		a.awaitPaid(t, n)
 	}
 	charges, again := service.Charges()
-	if charges != manyBills || again != 0 {
-		t.Errorf("%d charges for %d bills, %d sent again", charges, manyBills, again)
+	if charges != billCount || again != 0 {
+		t.Errorf("%d charges for %d bills, %d sent again", charges, billCount, again)
 	}
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
@@ -206,7 +206,7 @@ func startPayer(t *testing.T, dir string) *payer {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	p := &payer{cmd: cmd, orders: bufio.NewWriter(in), lines: make(chan string, 10*manyBills)}
+	p := &payer{cmd: cmd, orders: bufio.NewWriter(in), lines: make(chan string, 10*billCount)}
 	go func() {
 		defer close(p.lines)
 		for text := bufio.NewScanner(out); text.Scan(); {

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// runOfficial runs a script that uses the official MCP packages, and returns its output.
-func runOfficial(t *testing.T, script string, args ...string) string {
+// runOfficialMCPScript runs a script that uses the official MCP packages, and returns its output.
+func runOfficialMCPScript(t *testing.T, script string, args ...string) string {
 	t.Helper()
 	modules, err := filepath.Abs("../../bin/node_modules")
 	if err != nil {
@@ -49,7 +49,7 @@ func TestAgentConformance(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := runOfficial(t, "@modelcontextprotocol/conformance/dist/index.js", "server", "--url", serveAgents(t, dir, "--open-loopback"), "--expected-failures", known)
+	out := runOfficialMCPScript(t, "@modelcontextprotocol/conformance/dist/index.js", "server", "--url", serveAgents(t, dir, "--open-loopback"), "--expected-failures", known)
 	passed := regexp.MustCompile(`(?m)^✓ (\S+):`).FindAllStringSubmatch(out, -1)
 	if len(passed) < 8 || !strings.Contains(out, "✓ dns-rebinding-protection") {
 		t.Errorf("%d scenarios passed:\n%s", len(passed), out)
@@ -64,7 +64,7 @@ func TestAgentOfficialClients(t *testing.T) {
 	dir, service := agentLedger(t)
 	const arguments = `{"step":"pay-anna","payload":{"account":"anna","amount":100}}`
 	server := []string{binary(t), "mcp", "--data", dir, "--task", "bills"}
-	out := runOfficial(t, "testdata/mcp-client.mjs", append([]string{`{"name":"charge","arguments":` + arguments + `}`}, server...)...)
+	out := runOfficialMCPScript(t, "testdata/mcp-client.mjs", append([]string{`{"name":"charge","arguments":` + arguments + `}`}, server...)...)
 	if lines := strings.Split(out, "\n"); len(lines) < 3 || lines[0] != `["budget","charge","effect_status"]` || !strings.Contains(lines[1], `"repeat":false`) || !strings.Contains(lines[2], `"repeat":true`) {
 		t.Errorf("the client: %s", out)
 	}
@@ -72,11 +72,11 @@ func TestAgentOfficialClients(t *testing.T) {
 	url := serveAgents(t, dir, "--open-loopback")
 	for _, era := range []string{"legacy", "modern"} {
 		http := []string{"--cli", "--transport", "http", "--server-url", url, "--protocol-era", era}
-		if out := runOfficial(t, inspector, append(http, "--method", "tools/list", "--strict")...); !strings.Contains(out, `"name": "charge"`) {
+		if out := runOfficialMCPScript(t, inspector, append(http, "--method", "tools/list", "--strict")...); !strings.Contains(out, `"name": "charge"`) {
 			t.Errorf("%s: %s", era, out)
 		}
 		call := []string{"--protocol-era", era, "--method", "tools/call", "--tool-name", "charge", "--tool-arg", "step=pay-anna", "--tool-arg", `payload={"account":"anna","amount":100}`}
-		for way, out := range map[string]string{"http": runOfficial(t, inspector, append(http, call...)...), "stdio": runOfficial(t, inspector, append(append([]string{"--cli"}, server...), call...)...)} {
+		for way, out := range map[string]string{"http": runOfficialMCPScript(t, inspector, append(http, call...)...), "stdio": runOfficialMCPScript(t, inspector, append(append([]string{"--cli"}, server...), call...)...)} {
 			if !strings.Contains(out, `"repeat": true`) {
 				t.Errorf("%s by %s: %s", era, way, out)
 			}

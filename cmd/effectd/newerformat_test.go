@@ -57,7 +57,7 @@ func appendNewerEntry(t *testing.T, dir string) (seq uint64) {
 
 // An entry from a newer version is not reported as damage. The node reads up to that entry and
 // writes nothing, and every command prints the next step.
-func TestNewerLog(t *testing.T) {
+func TestNewerLogIsNotReportedAsDamage(t *testing.T) {
 	t.Parallel()
 	dir := ledgerWithCharges(t, 2)
 	effectd(t, "export", "--data", dir, "--out", filepath.Join(dir, "before.jsonl")).want(t, 0)
@@ -102,7 +102,7 @@ func TestNewerLog(t *testing.T) {
 }
 
 // An auxiliary file from a newer version is not reported as damage either.
-func TestNewerFiles(t *testing.T) {
+func TestNewerFilesAreNotReportedAsDamage(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	file := filepath.Join(dir, "ledger.json")

@@ -42,15 +42,15 @@ func runPython(t *testing.T, interpreter, dir string, args ...string) string {
 	return string(out)
 }
 
-// allPassed matches a summary of pytest that has no skipped tests.
-var allPassed = regexp.MustCompile(`(?m)^\d+ passed(, \d+ warnings?)? in `)
+// pytestPassedPattern matches a summary of pytest that has no skipped tests.
+var pytestPassedPattern = regexp.MustCompile(`(?m)^\d+ passed(, \d+ warnings?)? in `)
 
 // runPytest runs tests of the Python client, which start their own nodes.
 func runPytest(t *testing.T, environment, path string) {
 	t.Helper()
 	out := runPython(t, python(t, environment), pythonClient,
 		"-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", "--basetemp", t.TempDir(), path)
-	if !allPassed.MatchString(out) {
+	if !pytestPassedPattern.MatchString(out) {
 		t.Errorf("not all tests were run:\n%s", out)
 	}
 }

@@ -34,10 +34,10 @@ import (
 //   - "python" installs the Python client into .venv offline, instead of running the block.
 type block struct{ mark, text string }
 
-var fenced = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
+var fencedBlockPattern = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
 
-// continuesMark matches the mark of a page whose commands follow those of another page.
-var continuesMark = regexp.MustCompile(`(?m)^<!-- test: continues (\S+) -->$`)
+// continuesMarkPattern matches the mark of a page whose commands follow those of another page.
+var continuesMarkPattern = regexp.MustCompile(`(?m)^<!-- test: continues (\S+) -->$`)
 
 // tutorialService is the address of the tutorial's HTTP service. Tests use a free port instead.
 const tutorialService = "127.0.0.1:8099"
@@ -46,7 +46,7 @@ const tutorialService = "127.0.0.1:8099"
 const defaultAPI = "http://127.0.0.1:8222"
 
 func blocksOf(text string) (out []block) {
-	for _, m := range fenced.FindAllStringSubmatch(text, -1) {
+	for _, m := range fencedBlockPattern.FindAllStringSubmatch(text, -1) {
 		out = append(out, block{m[1], m[2]})
 	}
 	return out
@@ -64,11 +64,11 @@ func TestDocuments(t *testing.T) {
 		}
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			t.Parallel()
-			if m := continuesMark.FindSubmatch(text); m != nil {
+			if m := continuesMarkPattern.FindSubmatch(text); m != nil {
 				text = append([]byte(docPage(t, string(m[1]))), text...)
 			}
 			if bytes.Contains(text, []byte(tutorialService)) {
-				// programs may specify it separately
+				// Replace the port too, because programs may specify it separately from the host.
 				_, port, _ := strings.Cut(tutorialService, ":")
 				text = bytes.ReplaceAll(text, []byte(port), []byte(strconv.Itoa(porttest.Free(t))))
 			}
@@ -318,7 +318,7 @@ func TestExampleInReadme(t *testing.T) {
 }
 
 // Every link between the documents has a target.
-func TestLinks(t *testing.T) {
+func TestDocumentLinksHaveTargets(t *testing.T) {
 	t.Parallel()
 	files := docPages(t)
 	for _, file := range append(files, "../../README.md", "../../CHANGELOG.md", "../../CONTRIBUTING.md") {
@@ -331,15 +331,15 @@ func TestLinks(t *testing.T) {
 			if m[1] != "" {
 				target = filepath.Join(filepath.Dir(file), m[1])
 			}
-			if !exists(target) || m[2] != "" && !slices.Contains(anchors(readFile(t, target)), m[2]) {
+			if !exists(target) || m[2] != "" && !slices.Contains(headingAnchors(readFile(t, target)), m[2]) {
 				t.Errorf("%s: %s leads nowhere", filepath.Base(file), m[0])
 			}
 		}
 	}
 }
 
-// anchors returns the link fragments of a page's headings.
-func anchors(page string) (out []string) {
+// headingAnchors returns the link fragments of a page's headings.
+func headingAnchors(page string) (out []string) {
 	for _, m := range regexp.MustCompile("(?m)^#+ (.*)$").FindAllStringSubmatch(page, -1) {
 		name := strings.ReplaceAll(strings.ToLower(m[1]), " ", "-")
 		out = append(out, regexp.MustCompile("[^a-z0-9_-]").ReplaceAllString(name, ""))

@@ -250,7 +250,7 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 }
 
 // A recovery can be restarted after a kill at any point.
-func TestRecoverKilled(t *testing.T) {
+func TestRecoverRestartsAfterKill(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerWithCharges(t, 2)
@@ -334,7 +334,7 @@ func TestRecoverRestoredStream(t *testing.T) {
 		if c.code != 0 {
 			continue
 		}
-		// as another node would
+		// Recover a second time, as another node would.
 		effectd(t, append([]string{"recover"}, on(restored)...)...).want(t, 0)
 		node = serve(t, dir, on(restored)[2:]...)
 		again := decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"alice","amount":1}`).want(t, 0))

@@ -9,7 +9,7 @@ import (
 
 // Renaming a field in a new version of an operation does not bypass a limit on that field. A rule
 // that cannot be evaluated forbids the effect until the policy is fixed.
-func TestLimitOnRenamedField(t *testing.T) {
+func TestRenamedFieldDoesNotBypassLimit(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	writeTo(t, dir, "operations/pay.yaml", payContract)

@@ -139,7 +139,7 @@ func TestReplayOfDamagedLog(t *testing.T) {
 
 // A projection diverges at one entry. Bisecting against the log or another node's projection finds
 // that entry, and a rebuild repairs it.
-func TestDamagedProjection(t *testing.T) {
+func TestBisectFindsProjectionDamage(t *testing.T) {
 	t.Parallel()
 	dir, whole := ledgerDir(t), filepath.Join(t.TempDir(), "whole")
 	node := serve(t, dir)

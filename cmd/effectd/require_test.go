@@ -10,7 +10,7 @@ import (
 
 // A task or a request can require guarantees of an operation, and the commands show those
 // requirements.
-func TestRequire(t *testing.T) {
+func TestRequiredGuaranteesAreEnforcedAndShown(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)

@@ -59,8 +59,8 @@ func (c *runbookCluster) runBlock(prefix string) {
 	c.Fatalf("no block starts with %q", prefix)
 }
 
-// blocksFor returns the blocks that the runbook leaves to the running test.
-func (c *runbookCluster) blocksFor() (own []block) {
+// blocksForTest returns the runbook's code blocks that are marked to be run by the current test.
+func (c *runbookCluster) blocksForTest() (own []block) {
 	for _, b := range c.blocks {
 		if mark, ok := strings.CutPrefix(b.mark, "skip "+strings.Split(c.Name(), "/")[0]+" runs it"); ok {
 			own = append(own, block{strings.TrimPrefix(mark, ": "), b.text})
@@ -118,7 +118,7 @@ func TestRepairReplica(t *testing.T) {
 			for n := range 10 {
 				charge(n)
 			}
-			steps := c.blocksFor()
+			steps := c.blocksForTest()
 			steps[len(steps)-1].run(t, c.dir) // waits until all servers have caught up
 			steps[0].run(t, c.dir)
 
@@ -187,7 +187,7 @@ func TestRestoreToCluster(t *testing.T) {
 			eventually(t, "the cluster has formed", func() bool {
 				return strings.Contains(c.do(append([]string{"recover"}, c.flags()...)...).err, "add --export")
 			})
-			steps := c.blocksFor()
+			steps := c.blocksForTest()
 			if loss != "stores" {
 				check(os.Rename(c.data, c.data+".lost"))
 				check(os.Mkdir(c.data, 0o700))

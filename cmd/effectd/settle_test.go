@@ -81,7 +81,7 @@ func TestSettleAndRuns(t *testing.T) {
 
 // Evidence may have up to 8 KiB. Larger evidence is refused with exit code 1, because a retry would
 // fail too. Operators and auditors can read the run's outcomes.
-func TestLongEvidence(t *testing.T) {
+func TestOversizedEvidenceIsRefused(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)

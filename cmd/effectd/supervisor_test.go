@@ -143,7 +143,7 @@ func TestGracefulShutdownUnderLoad(t *testing.T) {
 }
 
 // The watchdog is fed only while the liveness check passes.
-func TestWatchdog(t *testing.T) {
+func TestWatchdogIsFedOnlyWhileLive(t *testing.T) {
 	t.Parallel()
 	states := make(chan string, 1)
 	s := &supervisor{log: slog.New(slog.DiscardHandler), notify: func(state string) error {

@@ -73,7 +73,7 @@ func TestTLS(t *testing.T) {
 }
 
 // serve and doctor warn about a non-loopback listener without TLS.
-func TestWithoutTLS(t *testing.T) {
+func TestListenerWithoutTLSGetsWarning(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	node := serve(t, dir, "--listen", "0.0.0.0:0")

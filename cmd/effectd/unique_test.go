@@ -44,7 +44,7 @@ func TestDuplicateIsApproved(t *testing.T) {
 }
 
 // A key survives a restart and a rebuild of the projection, and reveals only exposed fields.
-func TestKeyOfAProtectedPayload(t *testing.T) {
+func TestBusinessKeyOfProtectedPayloadSurvivesRebuild(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)

@@ -43,8 +43,8 @@ func (r release) build(t *testing.T) string {
 	file := filepath.Join(dir, "effectd-"+r.version)
 	args := []string{"build", "-o", file}
 	if r == release1 {
-		// No other build has compiled its dependencies. Without inlining that takes a third less
-		// time.
+		// The release's dependencies are not in the build cache. Disabling inlining compiles them
+		// in a third less time.
 		args = append(args, "-gcflags=github.com/...=-l -dwarf=false")
 	}
 	build := exec.Command("go", append(args, "./cmd/effectd")...)
@@ -136,20 +136,22 @@ func (c *customer) awaitProgress(when string) {
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
 	for _, r := range []release{release1, release2} {
-		// serially: releases fail over after a short stall
-		t.Run(r.version, func(t *testing.T) { rollNodes(t, r.build(t)) })
+		// Run the subtests serially, because released versions fail over after even a short stall.
+		t.Run(r.version, func(t *testing.T) { replaceNodes(t, r.build(t)) })
 	}
 }
 
-// The same procedure with this version on both sides needs no release to be built.
+// This test runs the rolling upgrade procedure from the current version to itself, so it does not
+// need to build a release.
 func TestRollingReplacement(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	rollNodes(t, binary(t))
+	replaceNodes(t, binary(t))
 }
 
-// rollNodes replaces nodes that run the binary at the path before.
-func rollNodes(t *testing.T, before string) {
+// replaceNodes performs a rolling replacement of nodes that initially run the binary at the path
+// `before`.
+func replaceNodes(t *testing.T, before string) {
 	needNATSServer(t)
 	var mu sync.Mutex
 	sent := map[string]int{}
@@ -206,7 +208,7 @@ func rollNodes(t *testing.T, before string) {
 			config += noFailover
 		}
 		writeTo(t, dirs[i], "effectd.yaml", config)
-		if !strings.HasSuffix(program, release1.version) { // it has no console
+		if !strings.HasSuffix(program, release1.version) { // Version 0.1.0 has no console.
 			args = append(args, "--console", "off")
 		}
 		nodes[i] = start(t, exec.Command(program, args...))

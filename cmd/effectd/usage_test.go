@@ -71,7 +71,7 @@ func TestHelp(t *testing.T) {
 
 // A directory without a ledger is probably mistyped, so every command suggests checking the path
 // before it suggests init. Only serve suggests init first.
-func TestWithoutLedger(t *testing.T) {
+func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
 	if err != nil {
@@ -113,7 +113,7 @@ func TestWithoutLedger(t *testing.T) {
 }
 
 // With a ledger and no node, every client command is exit code 4.
-func TestWithoutNode(t *testing.T) {
+func TestClientCommandsFailWithoutNode(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	for _, args := range [][]string{{"get", "x"}, {"list"}, {"watch"}, {"ledger", "status"}, {"task", "get", "x"}, {"submit", "-t", "x", "-o", "x", "{}"}} {

@@ -88,7 +88,7 @@ func TestRecreatedUserInheritsNothing(t *testing.T) {
 
 // A user keeps their identity after a key rotation, whether or not the node is running. The
 // previous key is rejected.
-func TestRotatedUser(t *testing.T) {
+func TestUserKeepsIdentityAfterRotation(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	withCharge(t, dir)

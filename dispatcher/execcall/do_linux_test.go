@@ -80,18 +80,20 @@ func testAnswered(t *testing.T, do doFunc) {
 }
 
 // X5: a program may exit without reading its input.
-func TestInputNotRead(t *testing.T) { forEachContainment(t, testInputNotRead) }
+func TestProgramMayIgnoreInput(t *testing.T) { forEachContainment(t, testProgramMayIgnoreInput) }
 
-func testInputNotRead(t *testing.T, do doFunc) {
+func testProgramMayIgnoreInput(t *testing.T, do doFunc) {
 	call := script(t, `exit 0`)
 	call.Stdin = make([]byte, 1<<20)
 	wantResult(t, do(t.Context(), call, defaultOptions()), Answered, "", "")
 }
 
 // X2, X4: a program that cannot be started is reported as NotSent.
-func TestNotStarted(t *testing.T) { forEachContainment(t, testNotStarted) }
+func TestUnstartableProgramIsNotSent(t *testing.T) {
+	forEachContainment(t, testUnstartableProgramIsNotSent)
+}
 
-func testNotStarted(t *testing.T, do doFunc) {
+func testUnstartableProgramIsNotSent(t *testing.T, do doFunc) {
 	ran := filepath.Join(t.TempDir(), "ran")
 	text := "touch " + ran
 	over, cancel := context.WithCancelCause(t.Context())
@@ -168,9 +170,11 @@ func testDeadlineBeforeTheStart(t *testing.T, do doFunc) {
 }
 
 // X2: the hashed file runs, even if its path has been replaced.
-func TestReplacedAfterTheHash(t *testing.T) { forEachContainment(t, testReplacedAfterTheHash) }
+func TestHashedFileRunsAfterPathIsReplaced(t *testing.T) {
+	forEachContainment(t, testHashedFileRunsAfterPathIsReplaced)
+}
 
-func testReplacedAfterTheHash(t *testing.T, do doFunc) {
+func testHashedFileRunsAfterPathIsReplaced(t *testing.T, do doFunc) {
 	call := script(t, "echo first")
 	o := defaultOptions()
 	o.Now = func() time.Time { // called between hashing and starting
@@ -224,9 +228,9 @@ func testDeadlineKillsTheGroup(t *testing.T, do doFunc) {
 }
 
 // X6: cancellation kills the program, and its cause determines the reason.
-func TestCancelled(t *testing.T) { forEachContainment(t, testCancelled) }
+func TestCancellationKillsProgram(t *testing.T) { forEachContainment(t, testCancellationKillsProgram) }
 
-func testCancelled(t *testing.T, do doFunc) {
+func testCancellationKillsProgram(t *testing.T, do doFunc) {
 	for reason, cause := range map[events.Reason]error{events.ReasonShutdown: errStop, events.ReasonAdapterError: errors.New("something else")} {
 		file := filepath.Join(t.TempDir(), "child")
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -273,9 +277,9 @@ func testOutputExceedsLimit(t *testing.T, do doFunc) {
 }
 
 // The tail of stderr is kept.
-func TestStderr(t *testing.T) { forEachContainment(t, testStderr) }
+func TestStderrTailIsKept(t *testing.T) { forEachContainment(t, testStderrTailIsKept) }
 
-func testStderr(t *testing.T, do doFunc) {
+func testStderrTailIsKept(t *testing.T, do doFunc) {
 	a := do(t.Context(), script(t, "head -c 1000000 /dev/zero >&2; printf end >&2"), defaultOptions())
 	wantResult(t, a, Answered, "", "")
 	if len(a.Stderr) != MaxStderr || !strings.HasSuffix(string(a.Stderr), "\x00end") {
@@ -343,7 +347,7 @@ func wantDead(t *testing.T, file string) {
 }
 
 // X5: if the supervisor is killed, the program dies too and the result is Lost.
-func TestKeeperIsKilled(t *testing.T) {
+func TestKilledSupervisorLosesResult(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "program")
 	text := `grep -q ` + supervisorName + ` /proc/$PPID/cmdline || exit 9; echo $$ >` + file + `; kill -KILL $PPID; exec sleep 100`
 	a := do(t.Context(), script(t, text), defaultOptions(), startSupervised)

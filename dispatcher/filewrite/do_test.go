@@ -146,8 +146,8 @@ func TestReplaceOnlyRegularFiles(t *testing.T) {
 	wantNames(t, root, "dangles", "dir", "inside", "outside", "pipe", "target")
 }
 
-// W1
-func TestEscapes(t *testing.T) {
+// W1: a path cannot escape the root directory.
+func TestPathCannotEscapeRoot(t *testing.T) {
 	root, outside := newRoot(t)
 	for name, to := range map[string]string{"up": "../outside", "absolute": outside, "twice": "up", "within": "dir"} {
 		if err := os.Symlink(to, filepath.Join(root, name)); err != nil {
@@ -172,7 +172,7 @@ func TestEscapes(t *testing.T) {
 	wantNames(t, filepath.Join(root, "dir"), "new")
 }
 
-func TestInvalid(t *testing.T) {
+func TestInvalidWritesAreRejected(t *testing.T) {
 	root, _ := newRoot(t)
 	for _, w := range []Write{
 		{Path: "a"}, {Root: root}, {Root: root, Path: "dir/"}, {Root: root, Path: "."}, {Root: root, Path: "dir/."}, {Root: root, Path: "a\x00b"},
@@ -188,7 +188,7 @@ func TestInvalid(t *testing.T) {
 }
 
 // W2: exactly one of many concurrent creates succeeds.
-func TestCreatorsRace(t *testing.T) {
+func TestOneConcurrentCreateSucceeds(t *testing.T) {
 	root, _ := newRoot(t)
 	won := race(t, 32, func(i int) (Write, Fault) {
 		return Write{Root: root, Path: "a", Content: bytes.Repeat([]byte{byte(i)}, 5000)}, FaultExists
@@ -198,7 +198,7 @@ func TestCreatorsRace(t *testing.T) {
 }
 
 // W3: exactly one of many concurrent replaces with the same precondition succeeds.
-func TestReplacersRace(t *testing.T) {
+func TestOneConcurrentReplaceSucceeds(t *testing.T) {
 	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	won := race(t, 32, func(i int) (Write, Fault) {
@@ -278,7 +278,7 @@ func wantStaged(t *testing.T, dir string) {
 }
 
 // W5: the wait for the lock stops at the deadline.
-func TestLockHeldByAnother(t *testing.T) {
+func TestLockWaitStopsAtDeadline(t *testing.T) {
 	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	dir, err := os.Open(root)
@@ -300,7 +300,7 @@ func TestLockHeldByAnother(t *testing.T) {
 }
 
 // W3: a change between staging and locking is detected.
-func TestChangedBeforeTheLock(t *testing.T) {
+func TestChangeBeforeLockIsDetected(t *testing.T) {
 	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("old")}
@@ -328,7 +328,7 @@ func TestChangedBeforeTheLock(t *testing.T) {
 }
 
 // W6: a failed fsync after the link or rename is Lost, never NotWritten.
-func TestDirectoryNotSynced(t *testing.T) {
+func TestFailedDirectorySyncIsLost(t *testing.T) {
 	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	for _, w := range []Write{{Root: root, Path: "b"}, {Root: root, Path: "a", Expect: sum("old")}} {
@@ -384,7 +384,7 @@ func TestFailedMove(t *testing.T) {
 }
 
 // W7: leftovers from a crash are harmless, including a hard link to the target.
-func TestLeftovers(t *testing.T) {
+func TestCrashLeftoversAreHarmless(t *testing.T) {
 	root, _ := newRoot(t)
 	put(t, filepath.Join(root, "a"), "old")
 	if err := os.Link(filepath.Join(root, "a"), filepath.Join(root, ".effectd-CRASHED.tmp")); err != nil {

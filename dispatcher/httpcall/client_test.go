@@ -91,7 +91,8 @@ func TestRejectedCertificate(t *testing.T) {
 	}
 }
 
-// A connection that was opened ahead carries the request, although session tickets are pending.
+// A connection that was opened in advance carries the request, even if it has unread TLS session
+// tickets.
 func TestConnectAhead(t *testing.T) {
 	s, client := newTLSStateServer(t, &tls.Config{ClientAuth: tls.RequireAnyClientCert})
 	client.Certificate = &s.TLS.Certificates[0]
@@ -118,7 +119,7 @@ func awaitReadable(t *testing.T, c *connection) {
 	}
 }
 
-func TestConnectionClosedAheadIsReplaced(t *testing.T) {
+func TestClosedPreopenedConnectionIsReplaced(t *testing.T) {
 	var accepted atomic.Int64
 	s := serve(t, func(s *service, c *net.TCPConn) {
 		if accepted.Add(1) > 1 {
@@ -136,7 +137,7 @@ func TestConnectionClosedAheadIsReplaced(t *testing.T) {
 	}
 }
 
-// H9: the conditions under which a connection carries a second request.
+// H9: a connection is reused for a second request only under the documented conditions.
 func TestKeepAlive(t *testing.T) {
 	for name, tc := range map[string]struct {
 		response    string

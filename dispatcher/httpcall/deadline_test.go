@@ -42,7 +42,7 @@ func TestDeadlineBeforeTheDial(t *testing.T) {
 }
 
 // H3: the dial times out.
-func TestDeadlineInTheDial(t *testing.T) {
+func TestDialTimeoutIsNotSent(t *testing.T) {
 	address := backloggedPort(t)
 	wantResult(t, do(t, post("http://"+address+"/"), within(50*time.Millisecond)), NotSent, "not_sent")
 }
@@ -76,7 +76,7 @@ func backloggedPort(t *testing.T) string {
 }
 
 // H4, H7: progress does not extend the deadline.
-func TestSlowBody(t *testing.T) {
+func TestSlowBodyDoesNotExtendDeadline(t *testing.T) {
 	t.Parallel()
 	s := serve(t, func(s *service, c *net.TCPConn) {
 		s.request(c)

@@ -60,7 +60,7 @@ func TestBodyDelimitedByClose(t *testing.T) {
 }
 
 // H4: a malformed or oversized response is Lost.
-func TestInvalidResponses(t *testing.T) {
+func TestInvalidResponsesAreLost(t *testing.T) {
 	for name, c := range map[string]struct{ text, reason string }{
 		"garbage":          {"hush hush\r\n\r\n", "adapter_error"},
 		"other protocol":   {"SSH-2.0-OpenSSH_9.9 hush\r\n", "adapter_error"},
@@ -127,7 +127,7 @@ func TestEveryPrefixIsLost(t *testing.T) {
 }
 
 // H4: a truncated response is Lost on a real connection too.
-func TestTruncatedResponses(t *testing.T) {
+func TestTruncatedResponsesAreLost(t *testing.T) {
 	for name, text := range map[string]string{
 		"nothing":       "",
 		"status":        "HTTP/1.1 20",
@@ -181,13 +181,13 @@ func TestUnsolicitedResponse(t *testing.T) {
 }
 
 // H4: a reset after the request is Lost.
-func TestResetAfterTheRequest(t *testing.T) {
+func TestResetAfterRequestIsLost(t *testing.T) {
 	s := serve(t, func(s *service, c *net.TCPConn) { s.request(c); reset(c) })
 	wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
 }
 
 // H4: a reset while the request is being written is Lost.
-func TestResetInTheRequest(t *testing.T) {
+func TestResetDuringRequestIsLost(t *testing.T) {
 	s := serve(t, func(_ *service, c *net.TCPConn) {
 		_, _ = io.ReadFull(c, make([]byte, 1))
 		reset(c)

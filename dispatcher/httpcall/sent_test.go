@@ -12,7 +12,7 @@ import (
 )
 
 // H1, H6: the request has exactly the expected bytes.
-func TestRequestOnTheWire(t *testing.T) {
+func TestRequestHasExpectedBytes(t *testing.T) {
 	const body = `{"amount":5}`
 	got := make(chan string, 1)
 	s := serve(t, func(_ *service, c *net.TCPConn) {
@@ -90,7 +90,7 @@ func TestProxyEnvironmentIsIgnored(t *testing.T) {
 }
 
 // H3: a refused connection is NotSent.
-func TestRefusedPort(t *testing.T) {
+func TestRefusedConnectionIsNotSent(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -150,13 +150,13 @@ func TestDeadlineAfterTheHandshake(t *testing.T) {
 }
 
 // H3: a handshake that times out is NotSent.
-func TestDeadlineInTheHandshake(t *testing.T) {
+func TestHandshakeTimeoutIsNotSent(t *testing.T) {
 	s := serve(t, (*service).drainTCP)
 	wantResult(t, do(t, post(strings.Replace(s.url(), "http", "https", 1)), within(50*time.Millisecond)), NotSent, "not_sent")
 }
 
 // H3: a call that cannot be encoded is NotSent, and the error omits its values.
-func TestInvalidCalls(t *testing.T) {
+func TestInvalidCallsAreNotSent(t *testing.T) {
 	header := func(name, value string) Call {
 		return Call{Method: "POST", URL: "http://127.0.0.1:1/", Header: [][2]string{{name, value}}}
 	}

@@ -15,7 +15,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-// P5, P6
+// P5, P6: concurrent calls share one server process.
 func TestConcurrentCallsShareOneServer(t *testing.T) {
 	f := newFixture(t)
 	var calls sync.WaitGroup
@@ -39,7 +39,7 @@ func TestConcurrentCallsShareOneServer(t *testing.T) {
 	}
 }
 
-// P1, P6
+// P1, P6: the pool replaces a server that it can no longer use.
 func TestServerIsReplaced(t *testing.T) {
 	f := newFixture(t)
 	f.call("exit")
@@ -56,7 +56,7 @@ func TestServerIsReplaced(t *testing.T) {
 	<-old.link.process.exited
 }
 
-// P6
+// P6: the pool stops a server that has been superseded.
 func TestSupersededServerIsStopped(t *testing.T) {
 	f := newFixture(t)
 	use := func(operation string, version int64, id string) *link {
@@ -78,7 +78,7 @@ func TestSupersededServerIsStopped(t *testing.T) {
 	}
 }
 
-// P7
+// P7: a server does not inherit this process's environment.
 func TestEnvironmentIsNotInherited(t *testing.T) {
 	t.Setenv("NODE_SECRET", "hunter2")
 	if got := string(newFixture(t).call("environment").Body); strings.Contains(got, "hunter2") || !strings.Contains(got, "MCP_JOURNAL") {
@@ -87,13 +87,15 @@ func TestEnvironmentIsNotInherited(t *testing.T) {
 }
 
 func TestSchemaDigestIsCanonical(t *testing.T) {
-	const sum = "a2c799262a3ce3c19ef5cdd983bf3d12b43ab3c426227091b909dcb7054738c0" // of {"type":"object"}
+	// of {"type":"object"}
+	const sum = "a2c799262a3ce3c19ef5cdd983bf3d12b43ab3c426227091b909dcb7054738c0"
 	if got := (Tool{InputSchema: jsontext.Value(`{ "type": "\u006fbject" }`)}).SchemaSHA256(); got != sum {
 		t.Error(got)
 	}
 }
 
-// The official SDK's server works with sessions, after it has forgotten them, and without initialize.
+// Calls to the official SDK's server work with a session, after the server has forgotten the
+// session, and without an initialize request.
 func TestOfficialHTTPServer(t *testing.T) {
 	for name, options := range map[string]sdk.StreamableHTTPOptions{"sessions": {}, "json": {JSONResponse: true}, "stateless": {Stateless: true}} {
 		t.Run(name, func(t *testing.T) {

@@ -236,8 +236,8 @@ func (p *process) exchange(ctx context.Context, id int64, body []byte, deadline 
 	return lostAnswer(events.ReasonResponseLost, "the server exited or closed its output before it responded")
 }
 
-// interruptedAnswer returns the result of a request that timed out or was canceled before its response
-// arrived.
+// interruptedAnswer returns the result of a request that timed out or was canceled before its
+// response arrived.
 func (p *process) interruptedAnswer(ctx context.Context) Answer {
 	switch {
 	case p.pool.Shutdown != nil && errors.Is(context.Cause(ctx), p.pool.Shutdown):

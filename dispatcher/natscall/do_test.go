@@ -161,7 +161,7 @@ func capturedByStream(t *testing.T) string {
 
 // N5: a stalled server that resumes after the deadline receives no bytes that were still buffered
 // on the client.
-func TestNothingAfterDeadline(t *testing.T) {
+func TestNoBytesArriveAfterDeadline(t *testing.T) {
 	s := startServer(t)
 	requests := executor(t, s, replyWith(successReply))
 	var d *stallingProxy

@@ -45,7 +45,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 	prooftest.Check(t, "nats", rows)
 }
 
-// notSentRows adds the cases in which provably no executor received the request (N3).
+// notSentRows adds the cases that prove that no executor received the request (N3).
 func notSentRows(rows map[string]func(*testing.T) string) {
 	for name, row := range map[string]struct {
 		change  func(t *testing.T, s *server.Server, c *Call, o *Options)

@@ -120,8 +120,8 @@ func TestPutAllRemove(t *testing.T) {
 	wantRecords(t, mustOpen(t, mem, 1<<20), record(1))
 }
 
-// S5
-func TestAnotherResultIsRefused(t *testing.T) {
+// S5: the spool refuses a different result for a claim that it already has.
+func TestConflictingResultIsRefused(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 1<<20)
 	mustPut(t, s, record(1))
@@ -358,7 +358,7 @@ func TestDamage(t *testing.T) {
 }
 
 // S3: damaged and foreign files are reported at every start, and never removed.
-func TestDamagedFilesStay(t *testing.T) {
+func TestDamagedFilesAreNeverRemoved(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 1<<20)
 	mustPut(t, s, record(1))
@@ -382,7 +382,7 @@ func TestDamagedFilesStay(t *testing.T) {
 }
 
 // S3: a slot with a damaged byte is reported and never reused, and the other slots still work.
-func TestDamagedSlotsStay(t *testing.T) {
+func TestDamagedSlotsAreNeverReused(t *testing.T) {
 	for _, at := range []int64{0, 40, headerSize - 1, headerSize, headerSize + 100} {
 		mem := newMemFS(t)
 		s := mustOpen(t, mem, 1<<20)
@@ -411,7 +411,7 @@ func TestDamagedSlotsStay(t *testing.T) {
 }
 
 // S3: a record that is temporarily unreadable is returned once reads succeed.
-func TestReadableLater(t *testing.T) {
+func TestTemporarilyUnreadableRecordIsReturnedLater(t *testing.T) {
 	mem, failing := newMemFS(t), false
 	mustPut(t, mustOpen(t, mem, 1<<20), record(1))
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -437,7 +437,7 @@ func TestReadableLater(t *testing.T) {
 }
 
 // The spool works on the real file system, with real fsyncs.
-func TestOnDisk(t *testing.T) {
+func TestSpoolWorksOnRealDisk(t *testing.T) {
 	path := t.TempDir() + "/spool"
 	s, err := Open(vfs.Default, path, 1<<20)
 	if err != nil {

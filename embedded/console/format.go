@@ -106,7 +106,8 @@ func badgeOf(x *wire.Effect) badge {
 	return badge{"over", "", string(x.State)}
 }
 
-// contradictedBadge replaces an outcome that later evidence disagrees with, because neither is proven.
+// contradictedBadge replaces an outcome that later evidence disagrees with, because neither is
+// proven.
 var contradictedBadge = badge{"bad", "!", "contradicted"}
 
 func outcomeBadge(x *wire.Effect) badge {

@@ -45,8 +45,8 @@ func (s *Console) takeReturnPath(w http.ResponseWriter, r *http.Request) string 
 	return localPath(next)
 }
 
-// samePage returns the URL of the requested page with another query. The decoded path can start with
-// two slashes, which a browser would read as the name of another site.
+// samePage returns the URL of the requested page with another query. The decoded path can start
+// with two slashes, which a browser would read as the name of another site.
 func samePage(r *http.Request, query string) string {
 	return localPath((&url.URL{Path: r.URL.Path, RawQuery: query}).String())
 }

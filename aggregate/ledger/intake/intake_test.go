@@ -51,7 +51,7 @@ func enqueue(t *testing.T, js jetstream.JetStream, c aggregate.Caller, step even
 
 // More producers have waiting requests than a server allows consumers. They do not delay another
 // producer, and each producer's requests are decided in order (I2, I3, I9).
-func TestManyProducers(t *testing.T) {
+func TestManyProducersDoNotDelayAnother(t *testing.T) {
 	const stuck = 1100
 	js := startServer(t, Config{})
 	r := &recorder{release: make(chan struct{}), accepted: map[aggregate.Caller][]events.CausalID{}}
@@ -102,7 +102,7 @@ func (s *stopper) Accept(context.Context, aggregate.Caller, wire.SubmitRequest, 
 }
 
 // A decided request is removed even if the node is stopping, so that it is not decided again.
-func TestRemovalOutlivesStop(t *testing.T) {
+func TestDecidedRequestIsRemovedDuringStop(t *testing.T) {
 	js := startServer(t, Config{})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -12,7 +12,7 @@ import (
 )
 
 // Every rule change survives the round trip from a standby to the leader.
-func TestProposals(t *testing.T) {
+func TestProposalsSurviveRoundTrip(t *testing.T) {
 	phone := rehearsal.NewDevice("phone", "https://ledger.example.org").Passkey()
 	for _, c := range []aggregate.Command{
 		aggregate.ChangeAccess{Users: rehearsal.Users(), Replaces: 7},

@@ -54,7 +54,8 @@ func TestResponseRetention(t *testing.T) {
 	if _, found := b.kept(plainEffect("before")); found {
 		t.Error("a response was found before the stream exists")
 	}
-	body := "x" + strings.Repeat("é", maxReturnedBody) // both limits cut a character
+	// Both size limits fall in the middle of a character.
+	body := "x" + strings.Repeat("é", maxReturnedBody)
 	for i, c := range []struct {
 		protected, returned bool
 		outcome             events.Outcome
@@ -81,7 +82,7 @@ func TestResponseRetention(t *testing.T) {
 }
 
 // The stream has only ciphertext, which expires, and which is valid only on its own subject.
-func TestStoredResponse(t *testing.T) {
+func TestStoredResponseIsEncryptedAndExpires(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{ResponseKeep: time.Hour})
 	e := plainEffect("E")
@@ -241,7 +242,7 @@ func TestResponseAccessByRole(t *testing.T) {
 }
 
 // S6: a sealed result opens only for its own effect and readers, and not after a shred.
-func TestSealedResult(t *testing.T) {
+func TestSealedResultOpensOnlyForItsEffect(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
 	withResult := strings.NewReplacer("version: 1", "version: 2", "outcome: succeeded", "outcome: succeeded, result: response.json")

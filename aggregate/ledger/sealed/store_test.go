@@ -105,7 +105,7 @@ func (b *fixture) canOpen(e *aggregate.Effect) bool {
 }
 
 // Payloads are removed only when they are no longer needed (S5).
-func TestTidy(t *testing.T) {
+func TestTidyRemovesOnlyUnneededPayloads(t *testing.T) {
 	b := newFixture(t, Config{})
 	over, open := b.send("over"), b.send("open")
 	if d := b.Do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: over.ID}); d.Refusal != nil {

@@ -52,7 +52,7 @@ func wantToken(t *testing.T, source *TokenSource, now time.Time, want string) {
 	}
 }
 
-// A3.
+// A3: a token is cached and reused.
 func TestTokenIsCached(t *testing.T) {
 	s := newTokenServer(t, func(r *http.Request) bool {
 		id, secret, _ := r.BasicAuth()
@@ -76,7 +76,7 @@ func TestTokenIsCached(t *testing.T) {
 	}
 }
 
-// A4.
+// A4: credentials can be sent in the request body, and never appear in errors.
 func TestCredentialsInBodyAndErrors(t *testing.T) {
 	s := newTokenServer(t, func(r *http.Request) bool {
 		return r.FormValue("client_secret") == "hush" && r.FormValue("audience") == "api"
@@ -90,7 +90,7 @@ func TestCredentialsInBodyAndErrors(t *testing.T) {
 	}
 }
 
-// A2.
+// A2: a redirect from the token endpoint is not followed.
 func TestTokenRedirectIsNotFollowed(t *testing.T) {
 	elsewhere := newTokenServer(t, func(*http.Request) bool { return true })
 	redirecting := httptest.NewServer(http.RedirectHandler(elsewhere.url, http.StatusTemporaryRedirect))

@@ -48,21 +48,21 @@ func jsonOf(v any) jsontext.Value {
 	return text
 }
 
-var awkward = []string{"x\nread_only: true\ncost: {}", "../../policy", "/abs", "-rf", "${secret.KEY}", `"} + secret.KEY + {"`, `a\`, `it's "so"`, "# c",
+var hostileStrings = []string{"x\nread_only: true\ncost: {}", "../../policy", "/abs", "-rf", "${secret.KEY}", `"} + secret.KEY + {"`, `a\`, `it's "so"`, "# c",
 	"a\u2028b: c\u0085\r\x00\x1b[2J\u202e\U000e0041", "<<", "*a &b !c |", "null", "1e3", "no", " x ", "“q”", "é😀", "---\nname: x", "\\u0041 \\n", "in",
 	strings.Repeat("long", 30)}
 
-// I2, I3
-func TestToolTextStaysText(t *testing.T) {
+// I2, I3: text from a tool's definition cannot change the structure of the generated file.
+func TestToolTextCannotChangeFileStructure(t *testing.T) {
 	var tools []mcpcall.Tool
-	for _, s := range awkward {
+	for _, s := range hostileStrings {
 		tool := mcpcall.Tool{Name: s, Description: s, InputSchema: jsonOf(object{"type": "object", "required": []any{s},
 			"properties": object{s: object{"enum": []any{s}, "description": s}}})}
 		tool.Annotations.ReadOnlyHint = true
 		tools = append(tools, tool)
 	}
 	for i, candidate := range fromTools(tools...) {
-		s, c := awkward[i], compile(t, candidate)
+		s, c := hostileStrings[i], compile(t, candidate)
 		if !events.ValidToken(candidate.Name) || candidate.Name[0] == '-' || c.MCP.Tool != s || c.Description != s || !slices.Equal(c.Exposes, []string{s}) {
 			t.Errorf("%q changed:\n%s", s, c.Text)
 		}
@@ -78,9 +78,9 @@ func TestToolTextStaysText(t *testing.T) {
 	}
 }
 
-// I3
-func TestDocumentTextStaysText(t *testing.T) {
-	for _, s := range awkward {
+// I3: text from an OpenAPI document cannot change the structure of the generated file.
+func TestDocumentTextCannotChangeFileStructure(t *testing.T) {
+	for _, s := range hostileStrings {
 		parameter := func(in, name string) object {
 			return object{"in": in, "name": name, "schema": object{"type": "string"}}
 		}
@@ -97,8 +97,8 @@ func TestDocumentTextStaysText(t *testing.T) {
 	}
 }
 
-// I5
-func TestNamesAndSelection(t *testing.T) {
+// I5: the generated names do not depend on which candidates are selected.
+func TestNamesDoNotDependOnSelection(t *testing.T) {
 	var tools []mcpcall.Tool
 	for _, name := range []string{"getUser", "get_user", "files.Read", "twice", "twice"} {
 		tools = append(tools, mcpcall.Tool{Name: name, InputSchema: jsontext.Value(`{"type":"object"}`)})
@@ -193,7 +193,7 @@ func TestOpenAPI(t *testing.T) {
 	}
 }
 
-// I3
+// I3: hosts with similar names get different secret names.
 func TestLookalikeHostGetsAnotherSecret(t *testing.T) {
 	if a, b := (&credentials{host: "api.pay.example"}).declareSecret("X"), (&credentials{host: "api-pay.example"}).declareSecret("X"); a == b {
 		t.Errorf("both hosts get %s", a)
@@ -201,7 +201,7 @@ func TestLookalikeHostGetsAnotherSecret(t *testing.T) {
 }
 
 // I4: fully expanded, each of these documents would have 10^30 parts.
-func TestSharedPartsAreBounded(t *testing.T) {
+func TestSharedSchemasExpandWithinBounds(t *testing.T) {
 	const head = "openapi: 3.1.0\nx:\n  s0: &s0 {type: string}\n"
 	const tail = "paths: {/p: {post: {requestBody: {content: {application/json: {schema: {properties: {a: %s}}}}}}}}\n"
 	for name, c := range map[string]struct{ level, part, top string }{

@@ -42,7 +42,8 @@ reconcile:
   resubmit_same_key: true
 `
 
-// A service keeps every promise of contractText, unless a field says otherwise.
+// A service provides every guarantee that contractText declares, unless one of its fields injects a
+// violation.
 type service struct {
 	ignoresKeys         bool
 	recordsKeyLate      bool // so that simultaneous requests all act
@@ -154,8 +155,8 @@ func options(t *testing.T, text, precondition, other string) Options {
 func TestVerdicts(t *testing.T) {
 	t.Parallel()
 	const current = `{"etag":"\"7\""}`
-	// want has one letter for each promise, in the order of checks: h holds, N does not hold, and
-	// ? cannot be told.
+	// want has one letter for each guarantee, in the order of the checks: "h" if it holds, "N" if
+	// it is violated, and "?" if the test is inconclusive.
 	for _, c := range []struct {
 		name         string
 		service      *service
@@ -248,7 +249,7 @@ func TestNothingIsSent(t *testing.T) {
 	}
 }
 
-func TestAlterAll(t *testing.T) {
+func TestAlterJSONValues(t *testing.T) {
 	t.Parallel()
 	for given, want := range map[string]string{
 		`{"etag":"W/\"a70\""}`:                   `{"etag":"W/\"a60\""}`,

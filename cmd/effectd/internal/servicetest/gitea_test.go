@@ -53,7 +53,8 @@ func startGitea(t *testing.T) (repo api, r *relay, token string) {
 	address := freeAddress()
 	r = newRelay(t, forwardTo(t, "http://"+address, nil), nil)
 
-	// Gitea does not run as root. Then it runs as nobody, from a copy in a directory of that user.
+	// Gitea refuses to run as root. If the test runs as root, Gitea runs as the user "nobody", from
+	// a copy in a directory that this user owns.
 	dir := must(os.MkdirTemp("", "effectd-gitea-"))(t)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	account, program := must(user.Current())(t), installedProgram
@@ -61,7 +62,8 @@ func startGitea(t *testing.T) (repo api, r *relay, token string) {
 	if os.Geteuid() == 0 {
 		account, program = must(user.Lookup("nobody"))(t), filepath.Join(dir, "gitea")
 		credential = &syscall.Credential{Uid: uint32(must(strconv.Atoi(account.Uid))(t)), Gid: uint32(must(strconv.Atoi(account.Gid))(t))}
-		// A separate process copies, so that no child of a parallel test inherits the open file.
+		// Copy the program in a separate process, so that no child process of a parallel test
+		// inherits the open file.
 		check(t, exec.Command("install", "-m", "755", installedProgram, program).Run())
 	}
 	_, port, _ := net.SplitHostPort(address)
