@@ -28,7 +28,7 @@ func withArchive(c eventlog.Config, settings home.Config) eventlog.Config {
 
 func (n *Node) newArchiver() *archiver {
 	d := n.dir
-	return &archiver{home: d.home, config: d.config.Archive, logger: n.logger, ledger: n.ledger, log: n.store.log, projection: n.store.projection,
+	return &archiver{home: d.home, config: d.config.Archive, logger: n.logger, ledger: n.ledger, log: n.store.log, segments: n.store.segments, projection: n.store.projection,
 		problems: &n.monitor.Problems, step: d.opts.step, mark: n.store.Mark, signer: n.checkpoints.documentKey, awaitCopies: n.awaitCopies,
 		redispatch: func() { n.sending.effects.LookAfter(math.MaxInt64) }, requests: make(chan archiveRequest)}
 }
@@ -133,12 +133,15 @@ func (a *archiver) request(ctx context.Context, cutoff events.Instant) (more boo
 	}
 }
 
+// ArchivingStopped begins the message of a refusal of archive.run after a failed step.
+const ArchivingStopped = "archiving has stopped"
+
 func archiveRefusal(err error) *wire.Error {
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
 		return refusal
 	}
-	return wire.NewError(wire.LedgerUnavailable, "archiving has stopped: "+err.Error())
+	return wire.NewError(wire.LedgerUnavailable, ArchivingStopped+": "+err.Error())
 }
 
 // serveStatus serves archive.status.
@@ -163,6 +166,9 @@ func (a *archiver) status(ctx context.Context) (*wire.Archive, *wire.Error) {
 	state := a.ledger.State()
 	s := describeArchive(a.config, state.Format(), stream, state.Head().Archived)
 	s.Position = state.Head().Last
+	if err := a.segments.Recheck(state.Head().Archived); err != nil && s.Reason == "" {
+		s.Reason = err.Error()
+	}
 	for _, failed := range []*error{a.failure.Load(), a.damage.Load()} {
 		if failed != nil && s.Reason == "" {
 			s.Reason = (*failed).Error()

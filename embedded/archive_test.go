@@ -189,7 +189,7 @@ var errCrash = errors.New("crash")
 func (a *archivingRig) crashAt(step string) *atomic.Bool {
 	reached := new(atomic.Bool)
 	a.opts.OnStep(func(at string) error {
-		if at == step {
+		if at == step || reached.Load() { // a crashed node does not retry
 			reached.Store(true)
 			return errCrash
 		}
@@ -349,14 +349,13 @@ func TestDamagedArchive(t *testing.T) {
 			a.checkRepeats()
 			names(a.readFirstHistory())
 			a.charge(1) // the ledger is still trusted
-			if before := a.archiveStatus(); c.file == a.archive {
-				_, err := a.tryArchive()
-				names(err)
-				if after := a.archiveStatus(); after.FirstSeq != before.FirstSeq || !strings.Contains(before.Reason, c.file) {
-					t.Fatalf("%+v, then %+v", before, after)
-				}
-				eventually(t, "the ledger's status warns", func() bool { return strings.Contains(strings.Join(a.status().Warnings, ""), c.file) })
+			before := a.archiveStatus()
+			_, err = a.tryArchive()
+			names(err)
+			if after := a.archiveStatus(); after.FirstSeq != before.FirstSeq || !strings.Contains(before.Reason, c.file) {
+				t.Fatalf("%+v, then %+v", before, after)
 			}
+			eventually(t, "the ledger's status warns", func() bool { return strings.Contains(strings.Join(a.status().Warnings, ""), c.file) })
 			if err := errors.Join(os.RemoveAll(c.file), os.Rename(c.file+".intact", c.file)); err != nil {
 				t.Fatal(err)
 			}
@@ -412,6 +411,7 @@ func TestArchivedUnknownEffect(t *testing.T) {
 	if _, err := a.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: lost.EffectID}); err != nil {
 		t.Fatal(err)
 	}
+	a.archiveAll() // may append the key change, which the next run archives
 	if s := a.archiveAll(); a.archiveAll().Segments != s.Segments {
 		t.Error("an idle ledger has archived its archived event")
 	}

@@ -39,6 +39,7 @@ type archiver struct {
 	logger     *slog.Logger
 	ledger     *leadership.Authority
 	log        *eventlog.Stream
+	segments   *archive.Segments
 	projection *projector.Projection
 	problems   *monitor.Problems
 	step       stepHook
@@ -83,7 +84,7 @@ type archiveRequest struct {
 const (
 	archiveProblem       = "archive"
 	archiveDamageProblem = "archive_content"
-	// archiveRetryDelay is the backoff after a failed pass, which may have written a whole segment.
+	// archiveRetryDelay is the longest backoff after a failed pass, which may have written a whole segment.
 	archiveRetryDelay = 5 * time.Second
 )
 
@@ -95,18 +96,21 @@ func (a *archiver) slack() time.Duration {
 // run archives entries when they are due or when an operator requests it, until ctx is canceled.
 func (a *archiver) run(ctx context.Context) {
 	defer a.report(nil)
-	interval := min(a.slack()/4, archiveRetryDelay)
-	timer := time.NewTimer(interval)
+	interval := min(a.slack()/4, time.Second)
+	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		var err error
 		var done chan error
+		var began time.Time
 		select {
 		case <-ctx.Done():
 			return
 		case r := <-a.requests:
+			began = time.Now()
 			err, done = a.pass(ctx, r.cutoff, r.cutoff), r.done
 		case <-timer.C:
+			began = time.Now()
 			cutoff := a.ledger.Instant().Add(-time.Duration(a.config.Keep))
 			err = a.pass(ctx, cutoff.Add(-a.slack()), cutoff)
 		}
@@ -117,7 +121,7 @@ func (a *archiver) run(ctx context.Context) {
 			done <- err
 		}
 		if timer.Reset(interval); err != nil {
-			timer.Reset(archiveRetryDelay)
+			timer.Reset(min(max(interval, 10*time.Since(began)), archiveRetryDelay))
 		}
 	}
 }
@@ -148,6 +152,9 @@ func (a *archiver) pass(ctx context.Context, due, cutoff events.Instant) error {
 	state := a.ledger.State()
 	head := state.Head()
 	if err := checkArchivable(a.config, state.Format(), status, head.Archived); err != nil {
+		return err
+	}
+	if err := a.segments.Recheck(head.Archived); err != nil {
 		return err
 	}
 	if status.FirstSeq <= head.Archived.Last {
@@ -189,18 +196,22 @@ func (a *archiver) pass(ctx context.Context, due, cutoff events.Instant) error {
 func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) error {
 	switch {
 	case c.Dir == "":
-		return wire.NewError(wire.Unsupported, "this node has no archive; set archive.dir in effectd.yaml and restart the node")
+		return wire.NewError(wire.Unsupported, "this node has no archive; set archive.dir in effectd.yaml, stop all nodes and run effectd archive enable")
 	case format < 3:
 		return aggregate.ArchiveUnsupported()
 	case !stream.Purgeable:
-		return wire.NewError(wire.Unsupported, "the log's stream refuses purges; stop all nodes and run effectd archive enable")
+		return wire.NewError(wire.Unsupported, "archiving has not been enabled for this ledger; stop all nodes and run effectd archive enable")
 	}
 	info, err := os.Stat(c.Dir)
 	if err == nil && !info.IsDir() {
 		err = fmt.Errorf("%s is not a directory", c.Dir)
 	}
 	if err != nil {
-		return fmt.Errorf("the archive directory is unavailable: %w; mount or create it", err)
+		next := "mount or create it"
+		if newest.Last > 0 {
+			next = "mount it, or restore it from a copy"
+		}
+		return fmt.Errorf("the archive directory is unavailable: %w; %s", err, next)
 	}
 	return archive.Walk(c.Dir, newest, newest.Last, func(*archive.Manifest) error { return nil })
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -39,8 +40,9 @@ type store struct {
 	log         *eventlog.Stream // nil if the stream is missing or misconfigured
 	anchor      *anchor.Anchor   // nil if it is missing
 	projection  *projector.Projection
-	archiveDir  string // from the settings; may be empty
-	isPurgeable bool   // archived entries may leave the stream
+	segments    *archive.Segments // serves the archived entries of log
+	archiveDir  string            // from the settings; may be empty
+	isPurgeable bool              // archived entries may leave the stream
 	health      storeHealth
 	// reached is the last entry that the directory has recorded as seen. Only markEnd uses it.
 	reached uint64
@@ -68,7 +70,8 @@ func openStore(ctx context.Context, d *directory, conns *connections, js jetstre
 	if !d.opts.NoMetrics {
 		s.monitor = m
 	}
-	s.log, distrust = eventlog.Attach(ctx, js, withArchive(eventlog.Config{LedgerID: d.home.LedgerID(), Replicas: conns.replicas(d.config), Alone: !conns.isShared()}, d.config))
+	s.segments = archive.NewSegments(s.archiveDir)
+	s.log, distrust = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: d.home.LedgerID(), Replicas: conns.replicas(d.config), Alone: !conns.isShared(), Archive: s.segments})
 	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
 		return nil, nil, distrust
 	}

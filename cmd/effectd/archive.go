@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -13,6 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -127,6 +129,15 @@ func (c *archiveStatusCmd) Run(e *env) error {
 	return nil
 }
 
+// archiveAdvice returns the next step for an error of the archive, or "" for any other error. It
+// checks the message, because the error may come from a node.
+func archiveAdvice(message string) string {
+	if strings.Contains(message, eventlog.ErrArchive.Error()) || strings.HasPrefix(message, embedded.ArchivingStopped) {
+		return "fix the cause and run the command again; see docs/operations/archiving.md"
+	}
+	return ""
+}
+
 func archivePage(p *page, s *wire.Archive) {
 	p.field("enabled", yesNo(s.Enabled))
 	p.field("problem", p.hint(s.Reason))
@@ -138,7 +149,10 @@ func archivePage(p *page, s *wire.Archive) {
 	}
 	archived := "nothing"
 	if s.Archived > 0 {
-		archived = fmt.Sprintf("entries 1 to %d, in %s, %s", s.Archived, count(s.Segments, "segment", "segments"), size(s.Bytes))
+		archived = fmt.Sprintf("entries 1 to %d", s.Archived)
+	}
+	if s.Segments > 0 && s.Reason == "" { // the count stops at a damaged manifest
+		archived += fmt.Sprintf(", in %s, %s", count(s.Segments, "segment", "segments"), size(s.Bytes))
 	}
 	p.field("archived", archived)
 	p.field("stream", fmt.Sprintf("entries %d to %d, %s", s.FirstSeq, s.LastSeq, size(s.StreamBytes)))

@@ -93,8 +93,15 @@ func TestArchiveEarlierFormats(t *testing.T) {
 			effectd(t, "verify", "--archive", segments, "--key", key).want(t, 1).wantStderr(t, files[0])
 			do("archive", "status").want(t, 1).wantStdout(t, filepath.Base(files[0]))
 			for _, command := range []string{"verify", "rebuild", "replay", "export"} {
-				do(command).want(t, 4).wantStderr(t, files[0])
+				do(command).want(t, 4).wantStderr(t, files[0], "archiving.md")
 			}
+			if do("export", "--out", export+".new").want(t, 4); exists(export + ".new") {
+				t.Error("a failed export has left a file")
+			}
+			if err := os.WriteFile(files[0], []byte("altered"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			do("verify").want(t, 1).wantStderr(t, files[0], "altered")
 		})
 	}
 }

@@ -262,6 +262,9 @@ func adviceFor(err error, refusal *wire.Error) string {
 		}
 		return clierr.SpecifyDirectory
 	}
+	if next := archiveAdvice(refusal.Message); next != "" {
+		return next
+	}
 	if errors.Is(err, home.ErrLocked) {
 		return "stop that process first; if it is a node, check it with effectd ledger status"
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"sort"
 
@@ -56,6 +57,7 @@ func (c *exportCmd) Run(e *env) error {
 	if c.Out == "" {
 		return c.write(e, entries, 0, lineWriter{e.out}, &exportResult{})
 	}
+	_, absent := os.Lstat(c.Out)
 	file, err := archive.Append(c.Out)
 	if err != nil {
 		return fmt.Errorf("--out: %w", err)
@@ -69,6 +71,9 @@ func (c *exportCmd) Run(e *env) error {
 		err = fmt.Errorf("--out: %w", closeErr)
 	}
 	if err != nil {
+		if info, _ := os.Lstat(c.Out); absent != nil && info != nil && info.Size() == 0 {
+			_ = os.Remove(c.Out) // an empty file would look like an export
+		}
 		return err
 	}
 	e.show(done, func(p *page) {

@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/cmd/effectd/internal/verify"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -38,8 +39,8 @@ func (c *verifyCmd) Run(e *env) error {
 		return c.checkPassport(e, file)
 	}
 	report, err := c.audit(e)
-	// no ledger is involved, so none is unreachable
-	if c.Archive != "" && errors.Is(err, eventlog.ErrArchive) {
+	// An altered file is a violation, not an outage, and so is any file that --archive lacks.
+	if errors.Is(err, archive.ErrAltered) || c.Archive != "" && errors.Is(err, eventlog.ErrArchive) {
 		return errors.New(err.Error())
 	}
 	var distrust *eventlog.Distrust
@@ -109,7 +110,11 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 // openEntries opens the archive, or else the source.
 func (c *verifyCmd) openEntries(e *env) (*logsource.Entries, error) {
 	if c.Archive == "" {
-		return c.open(e)
+		entries, err := c.open(e)
+		if c.ArchiveDir != "" && errors.Is(err, home.ErrNotLedger) {
+			err = clierr.Hint(err, "to verify an archive without its ledger, use --archive instead of --archive-dir")
+		}
+		return entries, err
 	}
 	keys, err := verify.Keys(c.Key, c.resolver())
 	if err != nil {

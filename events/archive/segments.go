@@ -24,6 +24,8 @@ type Segments struct {
 	// pins contains the digests of the manifests that are known to be authentic, sorted by their
 	// first entry.
 	pins []pin
+	// failed contains some entries whose reads have failed, for [Segments.Recheck].
+	failed []uint64
 	// recent is the frame that was read last, because most reads are sequential.
 	recent struct {
 		first  uint64
@@ -47,6 +49,29 @@ func (s *Segments) Dir(newest events.Archived) string { return cmp.Or(s.dir, new
 func (s *Segments) Bodies(newest events.Archived, from uint64, limit int) ([][]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	bodies, err := s.read(newest, from, limit)
+	if err != nil && len(s.failed) < maxFailed && !slices.Contains(s.failed, from) {
+		s.failed = append(s.failed, from)
+	}
+	return bodies, err
+}
+
+const maxFailed = 64
+
+// Recheck repeats the reads that have failed, and returns the first error. It returns nil once they
+// all succeed.
+func (s *Segments) Recheck(newest events.Archived) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for ; len(s.failed) > 0; s.failed = s.failed[1:] {
+		if _, err := s.read(newest, s.failed[0], 1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Segments) read(newest events.Archived, from uint64, limit int) ([][]byte, error) {
 	r := &s.recent
 	if from < r.first || from >= r.first+uint64(len(r.bodies)) {
 		m, err := s.find(newest, from)
