@@ -56,6 +56,7 @@
 //	S tenant, state, effect               by state       │ live effects only;
 //	O tenant, operation, effect           by operation   │ no value
 //	T tenant, task, effect                by task        ┘
+//	G tenant, effect                      live effects that were contradicted; no value
 //	P effect, sequence, index             position of an event of the effect, big-endian → later positions
 //	                                      from the same batch: sequence delta, index (uvarint)
 //	N tenant, run_id, causal_id           → effect

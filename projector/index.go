@@ -49,7 +49,7 @@ func updateListRows(b *pebble.Batch, old, now *aggregate.Effect) error {
 			}
 		}
 	}
-	return nil
+	return updateContradictedRow(b, old, now)
 }
 
 // updateSecondaryRows replaces a record's old secondary index rows with its new ones.

@@ -13,28 +13,29 @@ import (
 
 // The versions of the key space and row encoding. A store with another version is rebuilt.
 const (
-	format        = "7"
+	format        = "8"
 	scratchFormat = "6" // a [Scratch] has only the records and their indexes
 )
 
 // Tables other than the state records.
 const (
-	tableFormat      byte = 'V'
-	tableCreated     byte = 'C'
-	tableState       byte = 'S'
-	tableOperation   byte = 'O'
-	tableTask        byte = 'T'
-	tablePosition    byte = 'P'
-	tableName        byte = 'N'
-	tableNamed       byte = 'B'
-	tableIntent      byte = 'I'
-	tableIdempotency byte = 'K'
-	tableTrace       byte = 'D'
-	tableCharge      byte = 'E'
-	tableDaily       byte = 'Q'
-	tableHourly      byte = 'R'
-	tableDictionary  byte = 'Z'
-	tableUser        byte = 'X' // used only by [Scratch]
+	tableFormat       byte = 'V'
+	tableCreated      byte = 'C'
+	tableState        byte = 'S'
+	tableOperation    byte = 'O'
+	tableTask         byte = 'T'
+	tableContradicted byte = 'G'
+	tablePosition     byte = 'P'
+	tableName         byte = 'N'
+	tableNamed        byte = 'B'
+	tableIntent       byte = 'I'
+	tableIdempotency  byte = 'K'
+	tableTrace        byte = 'D'
+	tableCharge       byte = 'E'
+	tableDaily        byte = 'Q'
+	tableHourly       byte = 'R'
+	tableDictionary   byte = 'Z'
+	tableUser         byte = 'X' // used only by [Scratch]
 )
 
 // listTables are the list indexes. Each has one row per live effect.
@@ -158,7 +159,7 @@ var tableNames = map[byte]string{
 	tableFormat: "format", tableCreated: "effects by creation", tableState: "effects by state", tableOperation: "effects by operation",
 	tableTask: "effects by task", tablePosition: "positions of effects", tableName: "effects by run and causal id",
 	tableNamed: "names of effects", tableIntent: "effects by intent", tableIdempotency: "effects by idempotency key", tableTrace: "traces",
-	tableCharge: "spending by effect", tableDaily: "spending by day", tableHourly: "spending by hour",
+	tableContradicted: "contradicted effects", tableCharge: "spending by effect", tableDaily: "spending by day", tableHourly: "spending by hour",
 	byte(aggregate.KindHead): "head", byte(aggregate.KindRules): "law", byte(aggregate.KindTask): "task", byte(aggregate.KindRun): "run",
 	byte(aggregate.KindCausal): "collected effect", byte(aggregate.KindEffect): "effect", byte(aggregate.KindTotal): "sums by operation",
 	byte(aggregate.KindTally): "sums by run", byte(aggregate.KindOpen): "open effects", byte(aggregate.KindHorizon): "effects by horizon",
@@ -187,7 +188,7 @@ func rowDifference(key []byte, how string) RowDifference {
 		if p, bad := positionOf(at); err == nil && bad == nil {
 			d.ID = id + " " + p.String()
 		}
-	case tableCreated, tableState, tableOperation, tableTask, tableName, tableNamed, tableIntent, tableIdempotency:
+	case tableCreated, tableState, tableOperation, tableTask, tableContradicted, tableName, tableNamed, tableIntent, tableIdempotency:
 		var names []string
 		for len(rest) > 0 {
 			name, behind, err := cutName(rest)

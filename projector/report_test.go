@@ -153,6 +153,19 @@ func (w *world) reportResult(id events.EffectID, o events.Outcome, means events.
 	return r
 }
 
+func TestListsContradictedEffects(t *testing.T) {
+	w := newTreeWorld(t)
+	want := w.spendInEveryWay()[1:2]
+	p := fresh(t)
+	apply(t, p, w.entries...)
+	if got, err := p.Contradicted("main"); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+	if got, err := p.Contradicted("other"); err != nil || len(got) > 0 {
+		t.Errorf("another tenant got %v, %v", got, err)
+	}
+}
+
 // spendInEveryWay returns a completed, a contradicted, an overrun and an unknown effect.
 func (w *world) spendInEveryWay() (ids []events.EffectID) {
 	for _, task := range []events.TaskID{"a-deep", "a", "alone", "a-deep"} {

@@ -1,0 +1,34 @@
+package projector
+
+import (
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+)
+
+// Contradicted returns the tenant's effects whose outcome later evidence contradicts, newest first.
+// It omits collected effects.
+func (p *Projection) Contradicted(t events.Tenant) (ids []events.EffectID, err error) {
+	err = p.snapshot(func(s snapshot) error {
+		return scanNewestFirst(s.rows, []span{{prefix: contradictedPrefix(t)}}, func(id events.EffectID, _ []byte) bool {
+			ids = append(ids, id)
+			return true
+		})
+	})
+	return ids, err
+}
+
+func contradictedPrefix(t events.Tenant) []byte { return keyOf(tableContradicted, string(t)) }
+
+// updateContradictedRow indexes a contradicted effect until it is collected. Either record may be
+// nil.
+func updateContradictedRow(b *pebble.Batch, old, now *aggregate.Effect) error {
+	switch {
+	case now != nil && len(now.Contradicted) > 0:
+		return b.Set(append(contradictedPrefix(now.Tenant), now.ID...), nil, nil)
+	case old != nil && len(old.Contradicted) > 0:
+		return b.Delete(append(contradictedPrefix(old.Tenant), old.ID...), nil)
+	}
+	return nil
+}
