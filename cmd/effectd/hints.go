@@ -114,7 +114,7 @@ func (e *env) refuse(err error, refusal *wire.Error) {
 		next = "lower the budget, or raise the parent's first: effectd task amend PARENT --budget UNIT=N"
 	case refusal.Code == wire.BudgetExceeded:
 		n.set("TASK", taskShortOfBudget(refusal.Message))
-	case refusal.Code == wire.UnknownTask && roleByCommand[n["COMMAND"]] == events.RoleOperator && n["COMMAND"] != "task open":
+	case refusal.Code == wire.UnknownTask && (roleByCommand[n["COMMAND"]] == events.RoleOperator || n["COMMAND"] == "report") && n["COMMAND"] != "task open":
 		next = "list the tasks: effectd task tree"
 	}
 	// If the user specified the directory, it is probably mistyped, and creating a new ledger there

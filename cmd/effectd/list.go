@@ -36,13 +36,17 @@ type listCmd struct {
 
 // Run implements the command.
 func (c *listCmd) Run(e *env) error {
-	if c.CSV && c.Limit == defaultPageRows {
+	hasLimit := c.Limit != defaultPageRows
+	if c.CSV && !hasLimit {
 		c.Limit = maxPageRows
 	}
 	c.All = c.All || c.CSV
 	r, err := c.request(e)
 	if err := cmp.Or(checkCSV(e, c.CSV), err); err != nil {
 		return err
+	}
+	if c.CSV && hasLimit {
+		e.note("warning: --limit sets only the page size, and --csv exports all pages; to export fewer effects, use a filter such as --since")
 	}
 	if c.AsOf != "" {
 		return c.runAsOf(e, r)

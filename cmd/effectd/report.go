@@ -36,10 +36,14 @@ func (c *reportCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		if c.CSV {
+		switch {
+		case c.CSV:
 			_, _ = e.out.Write(sheet.Report(&report, c.By)) // the sink records a write error
-		} else {
+		case e.json || !isEmptyRange(r):
 			e.show(report, func(p *page) { printReportRows(p, &report, c.By) })
+		}
+		if isEmptyRange(r) {
+			e.note("the range is empty because --until is not after --since; --until is exclusive, so for one day specify the next day")
 		}
 		if !e.json && slices.ContainsFunc(report.Items, func(r wire.ReportRow) bool { return r.Parent != "" }) {
 			e.note("a task includes its descendants, so only the rows without a parent add up to the total")
@@ -61,11 +65,19 @@ func (c *reportCmd) request(e *env) (r wire.ReportRequest, err error) {
 		}
 	}
 	r.By = c.By
-	if r.Since, err = parseTime("since", c.Since, e.now(), -1); err != nil {
+	now := e.now()
+	if r.Since, err = parseTime("since", c.Since, now, -1); err != nil {
 		return r, err
 	}
-	r.Until, err = parseTime("until", c.Until, e.now(), -1)
+	r.Until, err = parseTime("until", c.Until, now, -1)
 	return r, err
+}
+
+// isEmptyRange reports whether no time is both at or after r.Since and before r.Until.
+func isEmptyRange(r wire.ReportRequest) bool {
+	since, badSince := events.ParseTime(r.Since)
+	until, badUntil := events.ParseTime(r.Until)
+	return badSince == nil && badUntil == nil && until <= since
 }
 
 // checkCSV rejects --csv together with --json.

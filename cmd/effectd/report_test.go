@@ -55,7 +55,12 @@ func TestReport(t *testing.T) {
 	do("report", "--task", "").want(t, 2)
 	do("report", "--csv", "--json").want(t, 2)
 	do("list", "--csv", "--json").want(t, 2)
-	do("report", "--task", "nothing").want(t, 1)
+	do("report", "--task", "nothing").want(t, 1).wantStderr(t, "effectd task tree")
+	do("report", "--since", "2026-11").want(t, 2).wantStderr(t, "a date such as", "a duration such as")
+	if out := do("report", "--since", "2026-01-01", "--until", "2026-01-01").want(t, 0).wantStderr(t, "the range is empty").out; out != "" {
+		t.Errorf("the report of an empty range is:\n%s", out)
+	}
+	do("list", "--csv", "--limit", "1").want(t, 0).wantStderr(t, "--limit", "all pages")
 	do("report", "--as", "producer").want(t, 1)
 }
 

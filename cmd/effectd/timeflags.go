@@ -91,7 +91,10 @@ func explainBadTime(text string, err error) string {
 	case quantityPattern.MatchString(text) && !digitsPattern.MatchString(text):
 		return explainBadDuration(text)
 	}
-	return err.Error() + ", or a duration such as 10m"
+	if strings.Contains(err.Error(), "a date") {
+		return err.Error() + ", or a duration such as 10m"
+	}
+	return err.Error() + ", a date such as 2026-01-31, or a duration such as 10m"
 }
 
 // explainBadDuration explains why text is not a valid duration.
