@@ -53,6 +53,11 @@ func (s consoleNode) Health() console.Health {
 	return h
 }
 
+// Contradicted implements [console.Node].
+func (s consoleNode) Contradicted(t events.Tenant) ([]events.EffectID, error) {
+	return s.node.store.projection.Contradicted(t)
+}
+
 // Await implements [console.Node].
 func (s consoleNode) Await(ctx context.Context, seq uint64) error {
 	return s.node.store.projection.AwaitPosition(ctx, events.Position{Seq: seq})

@@ -29,6 +29,8 @@ type Node interface {
 	// Now returns the ledger time.
 	Now() events.Instant
 	Health() Health
+	// Contradicted returns the tenant's contradicted effects that are not collected, newest first.
+	Contradicted(events.Tenant) ([]events.EffectID, error)
 	// Await blocks until State includes entry seq. It returns an error if that can never happen.
 	Await(ctx context.Context, seq uint64) error
 	registrar

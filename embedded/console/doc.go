@@ -9,7 +9,7 @@
 // Invariants:
 //
 //	C1  The console has no authority of its own. It acts as the signed-in user, shows only data
-//	    that the user may see, and reports the ledger's refusals verbatim.
+//	    that the user may see, and reports the ledger's reason for each refusal.
 //	C2  Every change is a POST with a CSRF token that only console pages contain.
 //	C3  A sign-in link works once, through a POST. Opening it does not consume it.
 //	C4  A session ends when it expires, or when its user or the key that opened it is removed.

@@ -52,6 +52,11 @@ func (v *visit) effect() {
 		return
 	}
 	x, refusal := v.get(id)
+	// the policy can let an approver sign an effect without observing it
+	if refusal != nil && pending != nil {
+		v.redirect("/approvals")
+		return
+	}
 	if refusal != nil {
 		v.refuse(refusal)
 		return

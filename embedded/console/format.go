@@ -38,6 +38,7 @@ var templateFuncs = template.FuncMap{
 	"evidence": func(e *events.Evidence) string { return policy.Legible(words.Evidence(e)) },
 	"why":      explainUnknown,
 	"refusal":  explainRefusal,
+	"sentence": refusalSentence,
 	"detail":   refusalDetail,
 	"heldBy":   heldBy,
 	"length":   func(d time.Duration) string { return words.Duration(d) },

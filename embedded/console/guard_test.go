@@ -145,7 +145,7 @@ func TestPolicyTrialIsNotApplied(t *testing.T) {
 	operator := w.signedIn("operator")
 	for _, path := range []string{"/policy", "/log", "/?at=1"} {
 		status, text = operator.get(path)
-		checkResponse(t, path+" for an operator", status, http.StatusForbidden, text, "only auditors with log access")
+		checkResponse(t, path+" for an operator", status, http.StatusForbidden, text, "Only auditors with log access")
 	}
 }
 

@@ -198,7 +198,8 @@ func (v *visit) loadPast() bool {
 	}
 	point, exact, err := parsePoint(at, v.node.Now())
 	if err != nil {
-		v.refuse(wire.FieldError(wire.InvalidRequest, "at", err.Error()))
+		v.refuse(wire.FieldError(wire.InvalidRequest, "at", "must be a log position such as 1042, a duration such as 30m or 24h, "+
+			"a date such as 2026-01-31, or a time such as 2026-01-31T08:00"))
 		return false
 	}
 	if exact != at { // pin the time, so that a reload shows the same state

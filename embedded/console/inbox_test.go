@@ -143,10 +143,14 @@ func TestApprovedEffectThatExpired(t *testing.T) {
 func TestApproverWithoutObserve(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) {
-		w.policy += `forbid (principal in Role::"approver", action == Action::"observe", resource);`
+		w.policy += hideFromApprovers
 	})
-	a := w.approver("approver")
 	x := w.pay("shop", "r", "1", "alice", 6000)
+	b := w.signedIn("approver") // has no passkey yet
+	if status, _ := b.get("/effects/" + string(x.EffectID)); status != http.StatusSeeOther || b.location != "/approvals" {
+		t.Errorf("the link of a notification has status %d and leads to %q", status, b.location)
+	}
+	a := w.approver("approver")
 	w.assertText(a.page("/approvals"), "", "USD 60.00 in 1 effect that awaits your approval")
 	w.assertText(a.sign(a.review(x)), "", "Done: ")
 }

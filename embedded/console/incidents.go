@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -55,6 +56,34 @@ func statusOf(x *wire.Effect) int64 {
 		return 0
 	}
 	return x.Unknown.Evidence.Status
+}
+
+// failing returns the failing operations. The ledger counts failed sends across all tenants, so a
+// failure contains only the operation's name unless the user may see all of its effects (C1).
+func (v *visit) failing() (all []monitor.Failure) {
+	if v.past != nil {
+		return nil
+	}
+	for _, f := range v.health().Failing {
+		if !v.seesAllOf(f.Operation) {
+			f = monitor.Failure{Operation: f.Operation}
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+// seesAllOf reports whether the user may see every effect of an operation, in every tenant.
+func (v *visit) seesAllOf(name events.OperationName) bool {
+	s := v.state()
+	seesAll := v.may(wire.EffectList) && v.user.Role != events.RoleProducer
+	s.EachTotal(func(t *aggregate.Total) bool {
+		seesAll = seesAll && (t.Operation != name || t.Tenant == v.who.Tenant)
+		return seesAll
+	})
+	return seesAll && !slices.ContainsFunc(s.Operations(), func(o *aggregate.Operation) bool {
+		return o.Contract.Name == name && s.Observable(v.user, name, o.Contract.Version, "") != policy.CoversAll
+	})
 }
 
 // maxResponses limits the number of stored responses that are read to render one page.

@@ -1,32 +1,36 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // needsPage lists everything that needs human attention.
 type needsPage struct {
-	Health     Health
-	Pauses     []wire.Pause
-	Incidents  []*incident
-	Unknown    group
-	Waiting    inbox
-	Unadmitted group          // permitted effects whose admission was refused
-	Lapsed     []*wire.Effect // the latest approved effects that expired unsent
-	Budgets    []budget       // the first maxShown of LowBudgets
-	LowBudgets int
-	Limits     []wire.LimitStatus // the first maxShown of NearLimits
-	NearLimits int
+	Health       Health
+	Contradicted group
+	Unread       error // set if the contradicted effects cannot be read
+	Pauses       []wire.Pause
+	Incidents    []*incident
+	Unknown      group
+	Waiting      inbox
+	Unadmitted   group          // permitted effects whose admission was refused
+	Lapsed       []*wire.Effect // the latest approved effects that expired unsent
+	Budgets      []budget       // the first maxShown of LowBudgets
+	LowBudgets   int
+	Limits       []wire.LimitStatus // the first maxShown of NearLimits
+	NearLimits   int
 }
 
 // Calm reports whether nothing needs attention.
 func (p *needsPage) Calm() bool {
-	return len(p.Pauses)+len(p.Incidents)+p.Waiting.Count+p.Unadmitted.Count+len(p.Lapsed)+p.LowBudgets+p.NearLimits+
+	return p.Unread == nil && p.Contradicted.Count+len(p.Pauses)+len(p.Incidents)+p.Waiting.Count+p.Unadmitted.Count+len(p.Lapsed)+p.LowBudgets+p.NearLimits+
 		len(p.Health.Lacks)+len(p.Health.Warnings) == 0
 }
 
@@ -40,12 +44,20 @@ const (
 	lapsedPages = 10
 )
 
-// lapsedApprovals returns a few of the latest effects that were approved but expired before
-// admission. They are shown because the approver probably assumes that they were sent. Effects that
-// expired without a decision can be far more numerous, so the search continues until a page has no
-// effect that expired within lapsedDisplayPeriod.
-func (v *visit) lapsedApprovals() (all []*wire.Effect) {
-	r := wire.ListRequest{State: string(wire.StateRefused), Limit: lapsedPage}
+// lapsedApprovals returns a few of the latest effects that were approved but expired unsent. They
+// are shown because the approver probably assumes that they were sent. An effect that expires
+// before admission is refused, and one that expires after admission is settled as no_effect.
+func (v *visit) lapsedApprovals() []*wire.Effect {
+	all := append(v.lapsedIn(wire.StateRefused), v.lapsedIn(wire.StateSettled)...)
+	slices.SortStableFunc(all, func(a, b *wire.Effect) int { return cmp.Compare(b.ExpiresAt, a.ExpiresAt) })
+	return all[:min(len(all), maxShown)]
+}
+
+// lapsedIn is like [visit.lapsedApprovals] for one state. Effects that expired without a decision
+// can be far more numerous, so the search continues until a page has no effect that expired within
+// lapsedDisplayPeriod.
+func (v *visit) lapsedIn(state wire.State) (all []*wire.Effect) {
+	r := wire.ListRequest{State: string(state), Limit: lapsedPage}
 	r.Reason = events.ReasonExpired
 	for range lapsedPages {
 		list, refusal := v.list(r)
@@ -65,13 +77,34 @@ func (v *visit) lapsedApprovals() (all []*wire.Effect) {
 	return all
 }
 
+// contradicted returns the contradicted effects that the user may see.
+func (v *visit) contradicted() (g group, err error) {
+	s, now := v.state().Reading(), v.now()
+	add := func(e *aggregate.Effect) bool {
+		if e != nil && len(e.Contradicted) > 0 && v.canSee(e) {
+			g.add(s.View(e, now))
+		}
+		return true
+	}
+	if v.past != nil { // a past state has no indexes
+		s.EachEffect(add)
+		return g, s.Unread()
+	}
+	ids, err := v.node.Contradicted(v.who.Tenant)
+	for _, id := range ids {
+		add(s.Effect(id))
+	}
+	return g, cmp.Or(err, s.Unread())
+}
+
 // needs serves the "Needs you" page.
 func (v *visit) needs() {
 	body := &needsPage{Pauses: v.pauses(), Waiting: v.inbox("", maxShown)}
 	if v.past == nil { // a past state has no health, and no index of expired effects
 		body.Health, body.Lapsed = v.health(), v.lapsedApprovals()
 	}
-	body.Incidents, body.Unknown = v.incidents(body.Health.Failing)
+	body.Contradicted, body.Unread = v.contradicted()
+	body.Incidents, body.Unknown = v.incidents(v.failing())
 	v.eachOpen(wire.StatePermitted, func(x *wire.Effect) {
 		if x.AdmitError != nil {
 			body.Unadmitted.add(x)
@@ -83,7 +116,7 @@ func (v *visit) needs() {
 	body.Limits, body.NearLimits = near[:min(len(near), maxShown)], len(near)
 	title := "Needs you"
 	// Put the count in the title, so that it is visible in the browser tab.
-	if n := body.Unknown.Count + body.Waiting.Count + body.Unadmitted.Count; n > 0 {
+	if n := body.Contradicted.Count + body.Unknown.Count + body.Waiting.Count + body.Unadmitted.Count; n > 0 {
 		title = fmt.Sprintf("(%d) %s", n, title)
 	}
 	v.show("needs", page{Title: title, Here: "/", Live: true, Body: body})

@@ -103,11 +103,9 @@ func (v *visit) operationRows() []*operationRow {
 		row := &operationRow{Operation: s.OperationView(o), Pauses: v.pausesCovering(wire.PauseScope{Operation: o.Contract.Name})}
 		all, byName[row.Name] = append(all, row), row
 	}
-	if v.past == nil {
-		for _, f := range v.health().Failing {
-			if row := byName[f.Operation]; row != nil {
-				row.Failing = &f
-			}
+	for _, f := range v.failing() {
+		if row := byName[f.Operation]; row != nil {
+			row.Failing = &f
 		}
 	}
 	v.eachOpen(wire.StateUnknown, func(x *wire.Effect) {

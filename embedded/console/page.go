@@ -100,7 +100,7 @@ func (v *visit) show(name string, p page) {
 
 // refuse renders an error page with the ledger's message.
 func (v *visit) refuse(e *wire.Error) {
-	v.render(v.w, e.Code.Status(), "refused", &page{Title: "Refused", visit: v, Body: e})
+	v.render(v.w, e.Code.Status(), "refused", &page{Title: refusalHeading(e), visit: v, Body: e})
 }
 
 // notFound renders the 404 page.

@@ -36,9 +36,11 @@ type simulatedNode struct {
 	handlers map[wire.Verb]endpoint.Serve
 }
 
-func (n *simulatedNode) State() *aggregate.State      { return n.world.State }
-func (n *simulatedNode) Fresh(context.Context)        {}
-func (n *simulatedNode) Now() events.Instant          { return n.world.At }
+func (n *simulatedNode) State() *aggregate.State                               { return n.world.State }
+func (n *simulatedNode) Fresh(context.Context)                                 {}
+func (n *simulatedNode) Now() events.Instant                                   { return n.world.At }
+func (n *simulatedNode) Contradicted(events.Tenant) ([]events.EffectID, error) { return nil, nil }
+
 func (n *simulatedNode) Health() console.Health       { return console.Health{Node: rehearsal.Node} }
 func (n *simulatedNode) Standing() projector.Standing { return projector.Standing{Trusted: true} }
 func (n *simulatedNode) Acknowledged() uint64         { return 0 }
@@ -154,7 +156,7 @@ func TestSpendPage(t *testing.T) {
 	}
 	for query, want := range map[string]string{
 		"from=2025-01-01&to=2025-01-31": "No spending", "from=yesterday": "must be a date", "from=2026-02-02&to=2026-02-01": "before the first day",
-		"from=1971-01-01": "longer than 10 years", "task=nothing": "no such task",
+		"from=1971-01-01": "longer than 10 years", "task=nothing": "There is no such task.",
 	} {
 		w.assertText(b.page("/spend?"+query), `id="main"`, "%s", want)
 	}

@@ -1,0 +1,101 @@
+package console_test
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const hideFromApprovers = `forbid (principal in Role::"approver", action == Action::"observe", resource);`
+
+const cancelWebhook = `
+webhook:
+  verify: {scheme: hmac_sha256, secret: HOOK, header: X-Signature}
+  key: request.json.key
+  rules: [{when: request.json.type == "canceled", outcome: failed, final: true}]
+`
+
+func TestContradictionNeedsAttention(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t, func(w *fixture) {
+		w.policy += hideFromApprovers
+		w.write("secrets/HOOK", "hook-secret")
+		w.write("operations/bill.yaml", strings.NewReplacer("name: charge", "name: bill", "secrets: [", "secrets: [HOOK, ").Replace(payments.Contract(w.service.URL))+cancelWebhook)
+	})
+	x, err := w.submit("shop", "bill", "one", map[string]any{"account": "alice", "amount": 100}, wire.WaitTerminal)
+	if x.Outcome != events.OutcomeSucceeded {
+		t.Fatal(x.State, err)
+	}
+	b := w.signedIn("operator")
+	b.assertPage("/", "Nothing needs you")
+
+	body := fmt.Sprintf(`{"type":"canceled","key":%q}`, x.IdempotencyKey)
+	mac := hmac.New(sha256.New, []byte("hook-secret"))
+	mac.Write([]byte(body))
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, w.node.Ready().APIURL+"/hooks/bill", strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("X-Signature", hex.EncodeToString(mac.Sum(nil)))
+	response, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	b.assertPage("/", "1 effect is contradicted", string(x.EffectID), "recorded: succeeded; later evidence: failed", "!Nothing needs you")
+	w.signedIn("approver").assertPage("/", "Nothing needs you")
+}
+
+// An approved effect that is admitted and then expires during an outage ends as no_effect.
+func TestApprovedEffectThatExpiredAfterAdmission(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t, withParcels(fmt.Sprintf("http://127.0.0.1:%d/", porttest.Free(t))), func(w *fixture) {
+		w.config += "permit_ttl: 2s\n"
+		w.policy += `forbid (principal, action == Action::"commit", resource == Operation::"parcel");`
+	})
+	a := w.approver("approver")
+	x := w.sendParcel(wire.WaitNone)
+	a.sign(a.review(x))
+	if x = w.awaitTerminal(x); x.Outcome != events.OutcomeNoEffect || x.Reason != events.ReasonExpired {
+		t.Fatalf("want an expired admission: %s", events.CanonicalOf(x))
+	}
+	w.assertText(w.signedIn("operator").page("/"), `id="lapsed"`, "parcel")
+}
+
+// Only a user who may see all effects of an operation sees the figures of its failure.
+func TestFailureOfHiddenEffects(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t, func(w *fixture) { w.policy += hideFromApprovers })
+	for i := range 3 {
+		w.payUnknown("r", fmt.Sprint(i), "alice", 100)
+	}
+	operator, approver := w.signedIn("operator"), w.signedIn("approver")
+	for _, path := range []string{"/", "/operations/charge"} {
+		operator.assertPage(path, "The last 3 sends</b> got no usable response: ")
+		approver.assertPage(path, "The latest sends got no usable response.", "!3 sends", "!This began")
+	}
+	operator.assertPage("/operations", "no usable response")
+}
+
+func TestErrorPagesUseSentences(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	b := w.signedIn("auditor")
+	for path, want := range map[string][2]string{
+		"/task?id=nothing": {"Nothing was found", "There is no such task."},
+		"/?at=yesterday":   {"The request is not valid", "a duration such as 30m"},
+	} {
+		_, page := b.get(path)
+		w.assertText(page, `id="main"`, "%s", want[0])
+		w.assertText(page, `id="main"`, "%s", want[1])
+	}
+}
