@@ -31,7 +31,7 @@ func restoreLog(t testing.TB, js jetstream.JetStream, id events.LedgerID, entrie
 
 // Adopting a server that has only the log recreates the auxiliary streams. The queue is served,
 // protected payloads are accepted, and new heads are consistent with earlier heads.
-func TestAdoptOnAnEmptyServer(t *testing.T) {
+func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := startRig(t, s, protectedEdits...)

@@ -183,7 +183,7 @@ func TestApprovalAdmits(t *testing.T) {
 // An approval issues the permit even if admission fails for lack of budget. The approver, the
 // waiting producer and later readers all see the reason until the producer admits the effect (SPEC
 // 7, 11).
-func TestApprovalThatDoesNotAdmit(t *testing.T) {
+func TestApprovalIssuesPermitWithoutBudget(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newApprovalRig(t, s, 2000)

@@ -84,7 +84,8 @@ type archiveRequest struct {
 const (
 	archiveProblem       = "archive"
 	archiveDamageProblem = "archive_content"
-	// archiveRetryDelay is the longest backoff after a failed pass, which may have written a whole segment.
+	// archiveRetryDelay is the longest backoff after a failed pass, which may have written a whole
+	// segment.
 	archiveRetryDelay = 5 * time.Second
 )
 

@@ -32,7 +32,7 @@ func TestDiskReserve(t *testing.T) {
 }
 
 // A repeat with a different context does not advance the effect, and returns without waiting.
-func TestRepeatWithAnotherContext(t *testing.T) {
+func TestRepeatWithDifferentContextDoesNotAdvance(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
 	p := r.as("producer")

@@ -81,7 +81,7 @@ func TestClockSteps(t *testing.T) {
 
 // If the last entry is in the future at startup, writes are blocked until the wall clock catches up
 // or an operator confirms it.
-func TestLastEntryInFuture(t *testing.T) {
+func TestFutureLastEntryBlocksWrites(t *testing.T) {
 	t.Parallel()
 	h := newFakeClock()
 	log := eventlog.NewMemory("", time.Now())

@@ -179,7 +179,7 @@ func (w *simulation) runIncarnation(until crashPoint, all []userStep, next *int)
 	if !l.hasCrashed() && err != nil {
 		w.Fatalf("%s: incarnation %d failed without crashing: %v", until, w.incarnations, err)
 	}
-	return oneIf(l.hasCrashed())
+	return boolToInt(l.hasCrashed())
 }
 
 // checkReplies checks that the replies of earlier incarnations are still true.
@@ -187,7 +187,7 @@ func (l *simNode) checkReplies() {
 	l.Helper()
 	for id, state := range l.known {
 		e := l.ledger.State().Effect(id)
-		if e == nil || rank(e.State) < rank(state) || state.Terminal() && e.State != state {
+		if e == nil || lifecycleRank(e.State) < lifecycleRank(state) || state.Terminal() && e.State != state {
 			l.Fatalf("incarnation %d: a user saw state %s for %s, but it is now %v", l.incarnations, state, id, e)
 		}
 	}
@@ -310,7 +310,7 @@ func TestCrashesInRecovery(t *testing.T) {
 
 // Many incarnations share one log and crash at random points while users continue. EFFECTD_CRASHES
 // overrides the number of crashes.
-func TestCrashesAtRandom(t *testing.T) {
+func TestInvariantsHoldUnderRandomCrashes(t *testing.T) {
 	t.Parallel()
 	crashes, seed := tiertest.Pick(25, 100, 500), tiertest.Seed(t)
 	if text := os.Getenv("EFFECTD_CRASHES"); text != "" {

@@ -172,7 +172,7 @@ func (o *simService) charge(key events.IdempotencyKey, b *events.Binding) bool {
 			return false
 		}
 	}
-	o.replays += oneIf(o.done[key])
+	o.replays += boolToInt(o.done[key])
 	o.done[key], o.accepted[attemptOf(b)] = true, true
 	return true
 }
@@ -512,8 +512,8 @@ func (w *simulation) checkInvariants() {
 // recordReply records the state that a user has seen.
 func (w *simulation) recordReply(e *aggregate.Effect) { w.known[e.ID] = e.State }
 
-// rank returns the position of a state in an effect's lifecycle.
-func rank(s wire.State) int {
+// lifecycleRank returns the position of a state in an effect's lifecycle.
+func lifecycleRank(s wire.State) int {
 	for i, known := range wire.States() {
 		if s == known {
 			return i

@@ -200,7 +200,7 @@ func (sc *damageFixture) testOldDamage(t *testing.T) {
 }
 
 // A short log is verified completely before it is served.
-func TestDamageInAShortLog(t *testing.T) {
+func TestShortLogIsVerifiedBeforeServing(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
 	for i := range 4 {

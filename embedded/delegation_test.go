@@ -237,7 +237,7 @@ func TestChildExpiresWithParent(t *testing.T) {
 
 // When a service loses its responses, new effects are refused once the unknown cost reaches the
 // task's exposure cap, in any child task. Evidence frees the exposure again.
-func TestExposure(t *testing.T) {
+func TestExposureCapRefusesNewEffects(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newDelegationRig(t, s, func(q *wire.TaskOpenRequest) { q.Exposure = events.Amounts{"usd_cents": 15} })

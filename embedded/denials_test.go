@@ -25,7 +25,7 @@ func (r *rig) denials() []wire.Denial {
 
 // An unacceptable request is denied with its error code. The denial reveals no payload value, and
 // later requests are not blocked (I4, I5).
-func TestIntakePoison(t *testing.T) {
+func TestInvalidQueuedRequestDoesNotBlockQueue(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := startRig(t, s)

@@ -97,7 +97,7 @@ func TestFloodDoesNotStarveOthers(t *testing.T) {
 }
 
 // A command is never decided if its caller gives up while it is still queued.
-func TestAbandonedCommand(t *testing.T) {
+func TestAbandonedCommandIsNotDecided(t *testing.T) {
 	t.Parallel()
 	log := newGatedLog()
 	l := startWriter(t, ledger.Config{Read: newFakeClock().read}, log)

@@ -117,7 +117,7 @@ func TestForgedApprovals(t *testing.T) {
 
 // An approval that a producer includes in its request, inside or outside the payload, has no
 // effect.
-func TestApprovalInTheRequest(t *testing.T) {
+func TestApprovalInRequestHasNoEffect(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newApprovalRig(t, s, 100_000)
@@ -150,7 +150,7 @@ func TestApprovalInTheRequest(t *testing.T) {
 
 // Approving a denied, withdrawn, revoked or expired effect returns the effect's outcome. So does
 // replaying an earlier approval.
-func TestApprovalComesTooLate(t *testing.T) {
+func TestLateApprovalReturnsOutcome(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newApprovalRig(t, s, 100_000)
@@ -255,7 +255,7 @@ func (r *rig) pendingFor(e wire.Effect) wire.Pending {
 
 // A user cannot approve their own effect, even after becoming an approver. An approver of another
 // tenant cannot see the effect.
-func TestWhoMayApprove(t *testing.T) {
+func TestOwnOrForeignEffectCannotBeApproved(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newApprovalRig(t, s, 100_000)
@@ -305,7 +305,7 @@ func TestWhoMayApprove(t *testing.T) {
 }
 
 // Paging through many pending approvals returns all of them.
-func TestManyPending(t *testing.T) {
+func TestPagingReturnsAllPending(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newApprovalRig(t, s, 100_000)

@@ -74,7 +74,7 @@ func TestLateHandOverIsIgnored(t *testing.T) {
 
 // A superseded leader that takes over again before stepping down reports success only once it
 // leads.
-func TestLeadsAgainBeforeSteppingDown(t *testing.T) {
+func TestSupersededLeaderCanTakeOverAgain(t *testing.T) {
 	t.Parallel()
 	for name, handed := range map[string]bool{"handed back": true, "taken back": false} {
 		t.Run(name, func(t *testing.T) {

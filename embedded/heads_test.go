@@ -50,7 +50,7 @@ func (r *rig) verifier() checkpoint.Verifier {
 	return key.Verifier
 }
 
-func hashesOf(t testing.TB, texts []string) (out []tlog.Hash) {
+func parseHashes(t testing.TB, texts []string) (out []tlog.Hash) {
 	t.Helper()
 	for _, text := range texts {
 		h, err := tlog.ParseHash(text)
@@ -76,7 +76,7 @@ func (r *rig) checkConsistency(v checkpoint.Verifier, earlier checkpoint.Head) (
 	}
 	h, err := v.Open(c.Head)
 	if err == nil && earlier.Size > 0 {
-		err = h.Continues(earlier, hashesOf(r, c.Hashes))
+		err = h.Continues(earlier, parseHashes(r, c.Hashes))
 	}
 	return h, err
 }
@@ -101,7 +101,7 @@ func TestHeads(t *testing.T) {
 		t.Fatalf("%d events, %d proven, %v", len(history.Items), len(p.Events), err)
 	}
 	for i, proven := range p.Events {
-		if err := h.Contains(proven.Leaf, history.Items[i].Event, hashesOf(t, proven.Hashes)); err != nil {
+		if err := h.Contains(proven.Leaf, history.Items[i].Event, parseHashes(t, proven.Hashes)); err != nil {
 			t.Error(err)
 		}
 	}
@@ -212,7 +212,7 @@ func TestHeadsOfSeveralNodes(t *testing.T) {
 				return false
 			}
 			if next, err = v.Open(c.Head); err == nil {
-				err = next.Continues(h, hashesOf(t, c.Hashes))
+				err = next.Continues(h, parseHashes(t, c.Hashes))
 			}
 			if err != nil {
 				t.Fatalf("%+v after %+v: %v", next, h, err)

@@ -122,7 +122,7 @@ func TestUnhealthyLeaderHandsOver(t *testing.T) {
 }
 
 // A node that starts untrusted refuses commands with that reason if no other node leads.
-func TestUntrustedStartIsNotUnknown(t *testing.T) {
+func TestUntrustedNodeRefusesWithoutLeader(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
 	r.stop()

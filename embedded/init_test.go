@@ -125,7 +125,7 @@ func TestInitRefusesAnotherLedgersStream(t *testing.T) {
 }
 
 // Init refuses a server without authentication, because it would enforce no permissions.
-func TestInitOnAnOpenServer(t *testing.T) {
+func TestInitRefusesUnauthenticatedServer(t *testing.T) {
 	t.Parallel()
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true})
 	if err != nil {

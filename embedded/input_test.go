@@ -47,7 +47,7 @@ const validPayload = `{"account":"a","amount":5}`
 
 // Invalid input is refused with its code and field on every verb that accepts it, and leaves no
 // entry in the log (SPEC 3, 6, 21).
-func TestBadInput(t *testing.T) {
+func TestInvalidInputIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := startRig(t, s)
@@ -122,7 +122,7 @@ func TestBadInput(t *testing.T) {
 
 // A bound that is negative, not finite, not an integer or not computable is
 // refused (SPEC 10, 21).
-func TestUnboundedCost(t *testing.T) {
+func TestUnboundedCostIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)

@@ -93,7 +93,7 @@ func numbers(n int) (ids []string) {
 
 // Queued requests are decided once each and in order, although each is published twice and the node
 // is killed repeatedly (I1, I2; SPEC 6).
-func TestIntakeKilled(t *testing.T) {
+func TestQueuedRequestsSurviveKills(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	const requests, kills = 200, 5
@@ -259,7 +259,7 @@ func TestIntakeBudget(t *testing.T) {
 
 // The queued requests of a removed producer are denied and deleted, even if a new user has the same
 // name.
-func TestIntakeOfRemovedUser(t *testing.T) {
+func TestRemovedUserQueuedRequestsAreDenied(t *testing.T) {
 	t.Parallel()
 	for name, again := range map[string]bool{"removed": false, "name reused": true} {
 		t.Run(name, func(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 )
 
 // Start and Stop leak no goroutines.
-func TestNothingLeaks(t *testing.T) {
+func TestStartAndStopLeakNoGoroutines(t *testing.T) {
 	s := newService(t)
 	s.setHandler(dropConnection)
 	r := newRig(t, s)

@@ -428,7 +428,7 @@ func (c *cluster) checkFinalState(t *testing.T, r *rig, s *service, h *history) 
 			case events.Admitted:
 				admitted[names[ev.EffectID]] = events.Position{Seq: entry.Seq, Index: i}
 			case events.Settled:
-				succeeded += oneIf(d.Outcome == events.OutcomeSucceeded)
+				succeeded += boolToInt(d.Outcome == events.OutcomeSucceeded)
 			case events.Unknown:
 				unknown++
 			}
@@ -444,7 +444,7 @@ func (c *cluster) checkFinalState(t *testing.T, r *rig, s *service, h *history) 
 	for _, read := range h.reads {
 		used := 0
 		for of, at := range admitted {
-			used += oneIf(of.task == read.task && !read.at.Less(at))
+			used += boolToInt(of.task == read.task && !read.at.Less(at))
 		}
 		at, ever := admitted[opInput{task: read.task, effect: read.effect}]
 		if read.at.Less(read.min) || read.effect < 0 && read.used != used || read.effect >= 0 && read.admitted != (ever && !read.at.Less(at)) {
@@ -454,7 +454,7 @@ func (c *cluster) checkFinalState(t *testing.T, r *rig, s *service, h *history) 
 	t.Logf("%d admitted, %d sent, %d succeeded, %d unknown; %d reads match the log", len(admitted), n, succeeded, unknown, len(h.reads))
 }
 
-func oneIf(yes bool) int {
+func boolToInt(yes bool) int {
 	if yes {
 		return 1
 	}

@@ -266,7 +266,7 @@ func TestSendsOutliveTheirWriter(t *testing.T) {
 
 // A copy of a data directory is not an additional node. It would end the claims of the running
 // original, so it is refused, and the original is unaffected.
-func TestCopyOfANode(t *testing.T) {
+func TestCopiedNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := startRig(t, s)
@@ -301,7 +301,7 @@ func TestCopyOfANode(t *testing.T) {
 
 // Copies that start at the same time do not find each other by probing. A node stops writing when
 // the log shows a later incarnation with its name.
-func TestTwinInTheLog(t *testing.T) {
+func TestLaterIncarnationInLogStopsWrites(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
 	r.stop()

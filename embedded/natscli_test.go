@@ -204,7 +204,7 @@ func TestUsersCannotWriteToLog(t *testing.T) {
 }
 
 // A client without a key, or with an unknown key, cannot connect.
-func TestNoAnonymous(t *testing.T) {
+func TestAnonymousClientCannotConnect(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
 	if _, err := nats.Connect(r.node.Ready().NATSURL, nats.Timeout(waitTimeout)); !errors.Is(err, nats.ErrAuthorization) {

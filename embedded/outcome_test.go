@@ -95,7 +95,7 @@ func TestNotFound(t *testing.T) {
 
 // An eventually consistent service may report "not found" for a completed effect. No number of such
 // responses settles the effect (SPEC 9).
-func TestNotFoundYet(t *testing.T) {
+func TestInconclusiveNotFoundNeverSettles(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.setHandler(dropConnection)
@@ -115,7 +115,7 @@ func TestNotFoundYet(t *testing.T) {
 
 // A conclusive "not found" proves nothing within the settling window, and proves no_effect after
 // it.
-func TestNotFoundAfterTheWindow(t *testing.T) {
+func TestNotFoundSettlesAfterWindow(t *testing.T) {
 	t.Parallel()
 	retryIfSlow(t, 2*time.Second, func(window time.Duration) bool {
 		s := newService(t)
@@ -256,7 +256,7 @@ func TestCosts(t *testing.T) {
 }
 
 // An effect that was provably never sent releases its whole reservation.
-func TestNothingSent(t *testing.T) {
+func TestUnsentEffectReleasesReservation(t *testing.T) {
 	t.Parallel()
 	t.Run("connection refused", func(t *testing.T) {
 		s := newService(t)

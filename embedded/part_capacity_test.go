@@ -46,7 +46,7 @@ func ratioOf(c *capacity, name string) float64 {
 
 // A usage report itemizes the caller's tenant, largest first, and combines all other tenants in one
 // anonymous row.
-func TestHoldings(t *testing.T) {
+func TestUsageCombinesOtherTenants(t *testing.T) {
 	w := rehearsal.New()
 	for i, payload := range []string{`{"account":"a","amount":1}`, `{"account":"a","amount":2}`} {
 		if d := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", payload, "r", events.CausalID('a'+rune(i)))); d.Refusal != nil {

@@ -14,7 +14,7 @@ import (
 
 // The log must contain the anchor's entry unchanged. Any other log is distrusted, with the reason
 // and the position (SPEC 16).
-func TestLogAgainstAnchor(t *testing.T) {
+func TestLogMustMatchAnchor(t *testing.T) {
 	w, log := rehearsal.New(), eventlog.NewMemory(rehearsal.LedgerID, time.Unix(0, 0))
 	for _, e := range w.Entries {
 		if err := log.Append(t.Context(), e); err != nil {

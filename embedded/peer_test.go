@@ -311,7 +311,7 @@ func TestWriterComesBack(t *testing.T) {
 }
 
 // If the log contradicts the writer's reply, the dispatcher distrusts it and sends nothing.
-func TestLyingWriter(t *testing.T) {
+func TestWriterContradictedByLogIsDistrusted(t *testing.T) {
 	t.Parallel()
 	for name, lie := range map[string]func(*wire.DecisionReply){
 		"another entry":   func(r *wire.DecisionReply) { r.SHA256 = events.ZeroDigest },
@@ -356,7 +356,7 @@ func TestLyingWriter(t *testing.T) {
 
 // A peer request that is malformed, for another ledger, or not allowed for peers is refused, and
 // nothing is written.
-func TestRefusedPeers(t *testing.T) {
+func TestInvalidPeerRequestsAreRefused(t *testing.T) {
 	t.Parallel()
 	r, x, o := newNodeAndRemote(t, newService(t))
 	id := r.home().LedgerID()

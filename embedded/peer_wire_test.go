@@ -77,7 +77,7 @@ func (d *peerServer) wireClaim(e *aggregate.Effect, nonce string) string {
 
 // A request with one invalid field is refused and writes nothing, even for an existing effect and
 // with the right nonce.
-func TestMalformedPeers(t *testing.T) {
+func TestMalformedPeerRequestsAreRefused(t *testing.T) {
 	t.Parallel()
 	d := newPeerServer(t)
 	conn := d.x.connect().Conn()
@@ -160,7 +160,7 @@ func (x *externalServer) dialUnrestricted() *nats.Conn {
 
 // The two accounts isolate users from peers, regardless of permissions, because effects.node.> is
 // not exported.
-func TestPeersInAnotherAccount(t *testing.T) {
+func TestUsersCannotReachPeerSubjects(t *testing.T) {
 	t.Parallel()
 	d := newPeerServer(t)
 	conn := d.x.dialUnrestricted()

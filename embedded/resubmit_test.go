@@ -127,7 +127,7 @@ func TestUnsafeResubmitIsRefused(t *testing.T) {
 
 // If the process is killed during a resubmission, the attempt ends as inconclusive, and a restart
 // does not resend.
-func TestKilledInResubmission(t *testing.T) {
+func TestKillDuringResubmissionIsInconclusive(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)

@@ -22,8 +22,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// rolling is the duration of TestRollingRestarts. Zero runs one round, which takes about a minute.
-var rolling = flag.Duration("rolling", 0, "how long servers and nodes are restarted under load")
+// rollingDuration is the duration of TestRollingRestarts. Zero runs one round, which takes about a
+// minute.
+var rollingDuration = flag.Duration("rolling", 0, "how long servers and nodes are restarted under load")
 
 // maxReplyTime is how long a request may take while one node or server fails.
 const maxReplyTime = 5 * time.Second
@@ -210,7 +211,7 @@ func TestRollingRestarts(t *testing.T) {
 	mustOpenTask(t, operator, taskRequest("shop", 10_000_000))
 	settled := len(f.entries())
 	pause, frozen := time.Second, 6*time.Second
-	if *rolling > 0 {
+	if *rollingDuration > 0 {
 		pause, frozen = 8*time.Second, 20*time.Second
 	}
 	ctx, stop := context.WithCancel(t.Context())
@@ -232,7 +233,7 @@ func TestRollingRestarts(t *testing.T) {
 	})
 	for began := time.Now(); ; {
 		f.round(pause, frozen)
-		if time.Since(began) >= *rolling {
+		if time.Since(began) >= *rollingDuration {
 			break
 		}
 	}

@@ -32,7 +32,8 @@ func (x *externalServer) failOver(t *testing.T, gone, next *rig) {
 	t.Helper()
 	gone.stop()
 	eventually(t, "the other node takes over", next.node.Writes)
-	// a node that started earlier would take over
+	// Wait until the new leader replies to probes, because a node that started before then would
+	// take over.
 	awaitLeader(t, x.connect().Conn(), next.home().LedgerID())
 }
 
@@ -106,8 +107,8 @@ func TestOutdatedFiles(t *testing.T) {
 	eventually(t, "the file's policy applies", func() bool { return second.status().PolicyRevision == 3 })
 }
 
-// A directory of the first version does not record the base revisions of its files, so they are
-// found in the log.
+// A data directory from version 0.1.0 does not record the base revisions of its files, so the node
+// finds those revisions in the log.
 func TestFilesWithoutBaseRevision(t *testing.T) {
 	t.Parallel()
 	_, first, second := newPairWithFiles(t, newService(t))
@@ -218,7 +219,7 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 
 // A different configuration directory may be a copy of any age. A file that matches an earlier
 // revision proposes nothing, and a new file is a change.
-func TestAnotherConfigurationDirectory(t *testing.T) {
+func TestOldCopyOfConfigProposesNothing(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
 	r.stop()

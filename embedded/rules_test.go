@@ -124,7 +124,7 @@ func TestInvalidReloadChangesNothing(t *testing.T) {
 when { context.payload.amuont > 1 && context.amount > 2 };`)
 	r.wantReloadError("policy.cedar:2: unknown operation \"refnd\"", "policy.cedar:3: unknown attribute amuont of context.payload", "policy.cedar:3: unknown attribute amount of context")
 
-	// as an editor briefly leaves it while saving
+	// An editor can leave the file empty for a moment while saving it.
 	for _, emptied := range []string{"", "// @id(\"gone\")\n"} {
 		r.write("policy.cedar", emptied)
 		r.wantReloadError("contains no policy")
@@ -173,7 +173,7 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 
 // A user list that is too large for the log is refused with its file name. The users already in the
 // log are still served.
-func TestTooManyUsers(t *testing.T) {
+func TestOversizedUserListIsRefused(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	r := startRig(t, newService(t))

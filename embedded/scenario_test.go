@@ -85,7 +85,7 @@ func TestRedeliveryLimit(t *testing.T) {
 }
 
 // A sweep runs on a stale snapshot in which a claim is overdue, although the log has already
-// settled it. The log wins.
+// settled the effect. The outcome in the log is kept.
 func TestSweepWithStaleSnapshot(t *testing.T) {
 	t.Parallel()
 	h := newFakeClock()
@@ -117,7 +117,7 @@ func TestSweepWithStaleSnapshot(t *testing.T) {
 
 // A payment's response is lost, and the service rejects the resubmission because the key was
 // already used. That proves neither failure nor success. Only a query does.
-func TestKeyAlreadyUsed(t *testing.T) {
+func TestUsedKeyRejectionProvesNothing(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.setHandler(dropConnection)

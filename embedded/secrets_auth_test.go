@@ -73,7 +73,7 @@ func echoCredentials(status int) http.HandlerFunc {
 // No password, key or token of any kind of authentication appears in a reply, a result, a kept
 // response, a trace, the node's output or its storage, although the service echoes them all. A
 // protected field appears only in the result that is decrypted for an authorized reader.
-func TestCredentialsNeverShow(t *testing.T) {
+func TestCredentialsNeverLeak(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ secrets, auth, proof string }{
 		"basic": {"[AUTH_USER, AUTH_PASSWORD]", "{kind: basic, user: AUTH_USER, password: AUTH_PASSWORD}",
@@ -132,7 +132,7 @@ func TestCredentialsNeverShow(t *testing.T) {
 			for _, span := range spans.Ended() {
 				h.record(fmt.Sprint(span.Name(), span.Attributes(), span.Events(), span.Status()), nil)
 			}
-			h.search(output.Bytes(), encodings(authPassword, authToken, authSession, authCookie, secretText, c.proof))
+			h.search(output.Bytes(), encodedForms(authPassword, authToken, authSession, authCookie, secretText, c.proof))
 		})
 	}
 }

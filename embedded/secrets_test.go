@@ -81,8 +81,8 @@ adapter: {kind: file, root: ROOT, path: "${payload.to}.json"}
 	echoProgram = "#!/bin/sh\ntee /dev/stderr\n"
 )
 
-// These values must never appear: secrets, and the unexposed fields of protected payloads. Neither
-// may any digest that would confirm a guess.
+// These values must never appear in any output. They are secrets and the unexposed fields of
+// protected payloads. A digest that would confirm a guess of one of them must not appear either.
 const (
 	secretToken      = "tok-5f0c1e77-never-shown"
 	otherSecretToken = "tok-another-also-never-shown"
@@ -162,7 +162,7 @@ forbid (principal, action == Action::"commit", resource == Operation::"asked");
 
 // Secrets and protected payloads appear in no file or reply of the node, for any outcome and any
 // caller (SPEC 12, 13, 14).
-func TestSecretsNeverShow(t *testing.T) {
+func TestSecretsNeverLeak(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
@@ -278,7 +278,7 @@ func (h *leakRig) searchAll() {
 	if err != nil {
 		h.Fatal(err)
 	}
-	h.search(h.p.stderr.Bytes(), append(encodings(secretToken, otherSecretToken, secretText, secretCard), string(events.DigestBytes(canonical))))
+	h.search(h.p.stderr.Bytes(), append(encodedForms(secretToken, otherSecretToken, secretText, secretCard), string(events.DigestBytes(canonical))))
 }
 
 // search fails the test if one of the strings is in the recorded replies, in the output of the
@@ -343,8 +343,8 @@ func (discardLogger) Infof(string, ...any)  {}
 func (discardLogger) Errorf(string, ...any) {}
 func (discardLogger) Fatalf(string, ...any) {}
 
-// encodings returns each value as it is, URL-encoded, and in base64 at every alignment.
-func encodings(values ...string) (all []string) {
+// encodedForms returns each value as it is, URL-encoded, and in base64 at every alignment.
+func encodedForms(values ...string) (all []string) {
 	for _, v := range values {
 		all = append(all, v, url.QueryEscape(v))
 		for skip := range 3 {

@@ -158,7 +158,7 @@ func TestInvalidSettlementsAreRefused(t *testing.T) {
 
 // Acknowledging an effect accepts the risk. Its state and reservation remain, and evidence can
 // still settle it.
-func TestAcknowledged(t *testing.T) {
+func TestAcknowledgeKeepsStateAndReservation(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.setHandler(dropConnection)

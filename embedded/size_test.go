@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// sizeSettings returns a configuration that sets every size to each.
+// sizeSettings returns a configuration that sets every size limit to the given value.
 func sizeSettings(each string) string {
 	text := "limits: {log_bytes: SIZE, live_bytes: SIZE}\n"
 	for _, key := range []string{"spool_bytes", "feed_bytes", "denial_bytes", "request_bytes", "payload_bytes"} {
@@ -19,7 +19,7 @@ func sizeSettings(each string) string {
 
 // After any size is raised or lowered, the node starts, accepts effects, and keeps every auxiliary
 // stream working (SPEC 14).
-func TestSizesChange(t *testing.T) {
+func TestNodeWorksAfterSizeChanges(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t)) // created with the default sizes
 	for i, settings := range []string{

@@ -315,7 +315,7 @@ func TestResultWithoutClaimIsKept(t *testing.T) {
 	}
 	b.stop()
 	for i, change := range []func(*spool.Record){
-		// so that one sorts first in either order
+		// Use both extremes, so that one of the records comes first in either sort order.
 		func(r *spool.Record) { r.EffectID = "00000000000000000000000000" },
 		func(r *spool.Record) { r.EffectID = "7ZZZZZZZZZZZZZZZZZZZZZZZZZ" },
 	} {

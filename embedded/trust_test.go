@@ -100,7 +100,7 @@ func TestDamageWhileRunning(t *testing.T) {
 
 // Writes to a removed file succeed, but are lost when the process exits. The node detects the
 // removal and stops writing.
-func TestDirectoryRemoved(t *testing.T) {
+func TestRemovedDirectoryStopsWrites(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"nats", "anchor", "spool"} {
 		t.Run(name, func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestDirectoryRemoved(t *testing.T) {
 }
 
 // A running node detects a weakened stream configuration at its next check.
-func TestWeakenedWhileRunning(t *testing.T) {
+func TestWeakenedStreamIsDetected(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -144,7 +144,7 @@ func TestWeakenedWhileRunning(t *testing.T) {
 }
 
 // A node follows another writer's entries, and bases its decisions on them.
-func TestAnotherWriter(t *testing.T) {
+func TestNodeFollowsAnotherWriter(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := startRig(t, s)

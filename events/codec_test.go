@@ -44,7 +44,7 @@ func TestTypes(t *testing.T) {
 			t.Errorf("%s decodes as %T, %v", d.Type(), got, err)
 		}
 	}
-	for i, d := range slices.Concat(sampleData, laterData) {
+	for i, d := range slices.Concat(sampleData, sampleDataAfterFormat1) {
 		if d.Type() != Types()[i].Type() {
 			t.Errorf("sample %d is %s, want %s", i, d.Type(), Types()[i].Type())
 		}
@@ -57,12 +57,12 @@ func TestTypes(t *testing.T) {
 			}
 		}
 	}
-	if len(dataDecoders) != len(listed) || len(sampleData)+len(laterData) != len(listed) {
-		t.Errorf("%d types, %d decoders, %d samples", len(listed), len(dataDecoders), len(sampleData)+len(laterData))
+	if len(dataDecoders) != len(listed) || len(sampleData)+len(sampleDataAfterFormat1) != len(listed) {
+		t.Errorf("%d types, %d decoders, %d samples", len(listed), len(dataDecoders), len(sampleData)+len(sampleDataAfterFormat1))
 	}
 }
 
-// E1 for the zero data of every event.
+// E1: encoding and then decoding the zero value of every event type returns the same value.
 func TestSealOpenIsIdentity(t *testing.T) {
 	for i, d := range Types() {
 		s := Seal(Entry{V: Format, LedgerID: "L", Seq: uint64(i + 1), Prev: ZeroDigest, Time: 1, Writer: "W",
@@ -85,7 +85,7 @@ func TestGolden(t *testing.T) {
 		zero.Events[i].Data = d
 	}
 	written := map[string][]byte{"entry": Seal(sampleEntry()).Body, "entry.zero": Seal(zero).Body}
-	for _, d := range slices.Concat(sampleData, laterData) {
+	for _, d := range slices.Concat(sampleData, sampleDataAfterFormat1) {
 		e := sampleEvent(d)
 		written[string(d.Type())] = CanonicalOf(&e)
 	}

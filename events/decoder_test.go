@@ -79,7 +79,7 @@ func TestDecodersAgreeOnDamagedEntries(t *testing.T) {
 	pieces := []string{"", " ", `"`, `\`, `\u00e4`, `\n`, "\xff", "ä", "0", "-0", "-", "1", "00", ".0", "e1", "9007199254740992", "null", "true", "false", "{}", "[]", `""`,
 		"{", "}", "[", "]", ",", ":", `,"v":1`, `"1.0"`, `"1970-01-01T00:00:00Z"`, `{"a":1,"a":2}`, `{"b":1,"a":2}`, "0.0"}
 	var whole []string
-	for _, d := range slices.Concat(sampleData, laterData) {
+	for _, d := range slices.Concat(sampleData, sampleDataAfterFormat1) {
 		e := sampleEvent(d)
 		whole = append(whole, string(sealRaw(string(CanonicalOf(&e)))))
 	}

@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// byLibrary returns the canonical form that the JSON library writes in two passes.
-func byLibrary(t rapid.TB, v any) string {
+// encodeWithLibrary returns the canonical form that the JSON library writes in two passes.
+func encodeWithLibrary(t rapid.TB, v any) string {
 	b, err := json.Marshal(v, canonicalValueOptions)
 	if err == nil {
 		b, err = jsontext.AppendFormat(nil, b, canonicalOptions)
@@ -22,8 +22,8 @@ func byLibrary(t rapid.TB, v any) string {
 	return string(b)
 }
 
-// assorted has every kind of field that the encoder supports, in non-canonical order.
-type assorted struct {
+// allFieldKinds has every kind of field that the encoder supports, in non-canonical order.
+type allFieldKinds struct {
 	Z     string           `json:"z"`
 	Inner                  // its fields are promoted
 	A     *Inner           `json:"a,omitzero"`
@@ -66,7 +66,7 @@ func TestEncoderAgreesWithLibrary(t *testing.T) {
 			fill(t, d)
 			e.Data = d.Interface().(Data)
 		}
-		want := byLibrary(t, v.Interface())
+		want := encodeWithLibrary(t, v.Interface())
 		if got := string(CanonicalOf(v.Interface())); got != want {
 			t.Fatalf("\n got %s\nwant %s", got, want)
 		}
@@ -78,7 +78,7 @@ func TestEncoderAgreesWithLibrary(t *testing.T) {
 
 func TestEncoderHandlesAllFieldKinds(t *testing.T) {
 	inner := Inner{Y: true, X: -1 << 40, When: 1, At: Position{Seq: 1 << 50, Index: 7}}
-	for _, v := range []assorted{
+	for _, v := range []allFieldKinds{
 		{},
 		{Z: "\" \\ \n \x01 \u2028 </script> \x7f ä 😀", Inner: inner, A: &inner, B: &inner, C: []Inner{inner, {}}, D: map[string]Inner{"b": {}, "a": inner},
 			E: map[Unit]int64{"\ue000": 1, "😀": 2, "z": 3, "": 4, "zz": 5, "\ud7ff": 6, "\U0010ffff": 7, "\uffff": 8, "\uf000": 9}, F: []string{""}, G: 1, H: Position{Index: 1},
@@ -88,7 +88,7 @@ func TestEncoderHandlesAllFieldKinds(t *testing.T) {
 		if encoderOf(reflect.TypeOf(v)) == nil {
 			t.Fatal("no encoder")
 		}
-		if got, want := string(CanonicalOf(&v)), byLibrary(t, &v); got != want {
+		if got, want := string(CanonicalOf(&v)), encodeWithLibrary(t, &v); got != want {
 			t.Errorf("\n got %s\nwant %s", got, want)
 		}
 	}
@@ -106,7 +106,7 @@ func TestEncoderHandlesDynamicValues(t *testing.T) {
 	if encoderOf(reflect.TypeOf(v)) == nil {
 		t.Error("no encoder")
 	}
-	if got, want := string(CanonicalOf(v)), byLibrary(t, v); got != want {
+	if got, want := string(CanonicalOf(v)), encodeWithLibrary(t, v); got != want {
 		t.Errorf("\n got %s\nwant %s", got, want)
 	}
 }
@@ -136,7 +136,7 @@ func TestUnsupportedTypesUseLibrary(t *testing.T) {
 		if v != nil && encoderOf(reflect.TypeOf(v)) != nil {
 			t.Errorf("%T has an encoder", v)
 		}
-		if got, want := string(CanonicalOf(v)), byLibrary(t, v); got != want {
+		if got, want := string(CanonicalOf(v)), encodeWithLibrary(t, v); got != want {
 			t.Errorf("\n got %s\nwant %s", got, want)
 		}
 	}

@@ -119,9 +119,9 @@ var sampleData = []Data{
 	Collected{Effects: []EffectID{sampleEffect, "01JZ8M6B7C8D9E0F1G2H3J4K5N"}, Horizon: at("2026-03-13T00:00:00Z")},
 }
 
-// laterData contains a fully populated value of every event type added after format 1. The golden
-// entries do not include these types.
-var laterData = []Data{
+// sampleDataAfterFormat1 contains a fully populated value of every event type added after format 1.
+// The golden entries do not include these types.
+var sampleDataAfterFormat1 = []Data{
 	AdmissionRefused{Code: "budget_exceeded", Field: "usd_cents", Message: "task invoices-march has 7 left and the effect may cost 1999"},
 	Completed{Outcome: OutcomeFailed, Reason: ReasonOperatorEstablished, Evidence: sampleEvidence, Cost: Amounts{"usd_cents": 101}, CostInvalid: true,
 		ProviderRef: "po_88123", AttemptID: sampleAttempt, Statement: `{"outcome":"failed","v":1}`, Signature: sampleSign, PublicKey: sampleUser},

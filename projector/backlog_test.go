@@ -14,7 +14,7 @@ import (
 )
 
 // A record that changed many times is written once, and nothing is written until rows are read.
-func TestStoredOnce(t *testing.T) {
+func TestChangedRecordIsStoredOnce(t *testing.T) {
 	w := newWorld(t).grown(60, 3)
 	p := fresh(t)
 	apply(t, p, w.entries...)
@@ -144,7 +144,7 @@ func (s snapshot) checkAll() error {
 }
 
 // P1: a crash loses the whole backlog, never part of it.
-func TestCrashBeforeStored(t *testing.T) {
+func TestCrashLosesWholeBacklog(t *testing.T) {
 	w := newWorld(t).grown(30, 5)
 	for n := 0; n < len(w.entries); n += 7 {
 		for _, unsynced := range []int{0, 100} {
@@ -158,7 +158,7 @@ func TestCrashBeforeStored(t *testing.T) {
 			if at := checkRecovery(t, w, crashed(disk, unsynced, 1)); at != uint64(n) {
 				t.Errorf("stored at entry %d, after the crash at %d", n, at)
 			}
-			// The same applies to entries that are stored but not flushed.
+			// A crash also loses entries that are stored but not flushed.
 			digest(t, p)
 			if at := checkRecovery(t, w, crashed(disk, unsynced, 1)); at != uint64(n) {
 				t.Errorf("durable at entry %d, after the crash at %d", n, at)

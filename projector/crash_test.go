@@ -189,12 +189,12 @@ func TestFileErrors(t *testing.T) {
 	w := newWorld(t).grown(25, 1)
 	for _, window := range windows {
 		for _, lasting := range []bool{false, true} {
-			t.Run(fmt.Sprint(window, lasting), func(t *testing.T) { filesFail(t, w, window, lasting) })
+			t.Run(fmt.Sprint(window, lasting), func(t *testing.T) { checkFileErrors(t, w, window, lasting) })
 		}
 	}
 }
 
-func filesFail(t *testing.T, w *world, window int, lasting bool) {
+func checkFileErrors(t *testing.T, w *world, window int, lasting bool) {
 	for k, reached := int64(1), true; reached; k += step {
 		disk := newDisk()
 		c := &writeInjector{k: k, f: func(n int64) error {

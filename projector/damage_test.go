@@ -197,7 +197,7 @@ func isHarmless(t *testing.T, w *world, dir string) bool {
 }
 
 // P6: once corruption is detected in an open store, no reads are served from it.
-func TestDamageWhileOpen(t *testing.T) {
+func TestDamagedOpenStoreServesNoReads(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	p := open(t, "p", vfs.NewMem())

@@ -76,7 +76,7 @@ func TestEvictionPreservesState(t *testing.T) {
 
 // P6: while the store is down, evicted records are reported as unavailable, not as missing. After a
 // repair, they and all newer records are readable.
-func TestEvictedWithoutStore(t *testing.T) {
+func TestEvictedRecordsAreUnavailableWithoutStore(t *testing.T) {
 	w := newWorld(t).grown(100, 7)
 	id := w.settled()
 	p := openEvicting(t, vfs.NewMem())
@@ -118,7 +118,7 @@ func TestEvictedWithoutStore(t *testing.T) {
 }
 
 // P6: if an old record is unreadable, the store fails instead of keeping stale index rows.
-func TestStoreWithoutView(t *testing.T) {
+func TestUnreadableOldRecordFailsStore(t *testing.T) {
 	w := newWorld(t)
 	p := openEvicting(t, vfs.NewMem())
 	for range 3 {
@@ -184,7 +184,7 @@ func (p *Projection) forceView(db *pebble.DB) error {
 }
 
 // Effect records are kept in separate files, so compacting digests does not rewrite them.
-func TestRecordsHaveOwnFiles(t *testing.T) {
+func TestRecordsAreStoredInSeparateFiles(t *testing.T) {
 	p := fresh(t)
 	apply(t, p, newWorld(t).grown(50, 2).entries...)
 	var levels [][]pebble.SSTableInfo

@@ -92,7 +92,7 @@ func TestDistrust(t *testing.T) {
 }
 
 // P5: CatchUp rejects a log that is shorter than the projection or differs at its position.
-func TestLogBehindTheProjection(t *testing.T) {
+func TestCatchUpRejectsShorterLog(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
 	p := fresh(t)
@@ -118,7 +118,7 @@ func TestLogBehindTheProjection(t *testing.T) {
 
 // P6: after the store fails, the state, lists and waits keep working, but reads that need rows are
 // refused.
-func TestStoreFails(t *testing.T) {
+func TestStateReadsSurviveStoreFailure(t *testing.T) {
 	w := newWorld(t)
 	files := vfs.NewMem()
 	p := open(t, "p", files)

@@ -17,7 +17,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// pages reads a whole list; between pages it calls between.
+// pages reads all pages of a list, and calls the `between` callback between pages.
 func pages(t fataler, q *Queries, c aggregate.Caller, r wire.ListRequest, between func()) []*wire.Effect {
 	var all []*wire.Effect
 	for {
@@ -119,7 +119,7 @@ func TestListBounds(t *testing.T) {
 	}
 	_, q := projectWorld(t, w)
 	for _, c := range []struct {
-		since, until int // µs; 0: none
+		since, until int // microseconds; 0 means no bound
 		want         []events.EffectID
 	}{
 		{300, 0, ids}, {301, 0, ids[1:]}, {700, 0, ids[1:]}, {701, 0, ids[2:]}, {1301, 0, nil},
@@ -143,7 +143,7 @@ func TestListBounds(t *testing.T) {
 }
 
 // A cursor is valid only for the same query and caller.
-func TestCursorIsBound(t *testing.T) {
+func TestCursorIsBoundToQueryAndCaller(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
 	w.settled()
@@ -204,7 +204,7 @@ func TestListShowsExpiry(t *testing.T) {
 }
 
 // A page is limited by the message size as well as by the item limit.
-func TestPageBytes(t *testing.T) {
+func TestPageIsLimitedByMessageSize(t *testing.T) {
 	w := newWorld(t)
 	var commands []aggregate.Command
 	for range 40 {

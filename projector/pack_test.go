@@ -64,7 +64,7 @@ func TestRecordsAreCompressed(t *testing.T) {
 }
 
 // A damaged compressed record, or a missing dictionary, is reported as corruption.
-func TestPackedDamage(t *testing.T) {
+func TestDamagedCompressedRecordIsReported(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	p := open(t, t.TempDir(), nil)
@@ -86,7 +86,7 @@ func TestPackedDamage(t *testing.T) {
 }
 
 // P6: a record whose dictionary is lost is reported as damaged, never as missing.
-func TestDictionaryLost(t *testing.T) {
+func TestLostDictionaryIsReportedAsDamage(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	p := open(t, t.TempDir(), nil)

@@ -161,7 +161,7 @@ func withBrokenChain(e events.Stored) events.Stored {
 }
 
 // A directory can be opened by only one projection.
-func TestOpenInUse(t *testing.T) {
+func TestOpenRefusesDirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
 	p := open(t, dir, nil)
 	defer mustClose(t, p)

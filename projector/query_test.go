@@ -140,7 +140,7 @@ func TestCollectedScope(t *testing.T) {
 		}
 	}
 	h := mustCall[*wire.History](t, q, auditor, wire.EffectHistory, byID(id))
-	// prepared, permitted, admitted, dispatched, settled, collected
+	// The history has six events: prepared, permitted, admitted, dispatched, settled and collected.
 	if n := len(h.Items); n != 6 || h.Items[n-1].Position != p.State().Head().Last {
 		t.Errorf("%d events", n)
 	}

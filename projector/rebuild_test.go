@@ -103,7 +103,7 @@ func TestRebuildIsIdentical(t *testing.T) {
 	if rebuilt.State().Seq() != written || digest(t, rebuilt) != digest(t, followed) {
 		t.Errorf("entry %d of %d: the rows differ", rebuilt.State().Seq(), written)
 	}
-	// The same applies when rows are ingested as tables, as for a long log.
+	// The rows must also match when they are ingested as tables, as they are for a long log.
 	gathered.catchingUp.Store(true)
 	gathered.window = 32 << 10
 	for next := uint64(1); next <= written; next = gathered.State().Seq() + 1 {
@@ -148,8 +148,8 @@ func jetStream(tb testing.TB) jetstream.JetStream {
 	return js
 }
 
-// busyLog writes a log of at least size events, collecting terminal effects whenever more than live
-// effects exist. It returns the last sequence.
+// busyLog writes a log of at least `size` events, and returns its last sequence. It collects
+// terminal effects whenever more than `live` effects exist.
 func busyLog(tb testing.TB, js jetstream.JetStream, size, live int) uint64 {
 	log, err := eventlog.Create(tb.Context(), js, eventlog.Config{LedgerID: rehearsal.LedgerID, MaxBytes: 4 << 30})
 	if err != nil {

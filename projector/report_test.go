@@ -155,7 +155,7 @@ func (w *world) reportResult(id events.EffectID, o events.Outcome, means events.
 
 func TestListsContradictedEffects(t *testing.T) {
 	w := newTreeWorld(t)
-	want := w.spendInEveryWay()[1:2]
+	want := w.createSpendingSamples()[1:2]
 	p := fresh(t)
 	apply(t, p, w.entries...)
 	if got, err := p.Contradicted("main"); err != nil || !slices.Equal(got, want) {
@@ -166,8 +166,8 @@ func TestListsContradictedEffects(t *testing.T) {
 	}
 }
 
-// spendInEveryWay returns a completed, a contradicted, an overrun and an unknown effect.
-func (w *world) spendInEveryWay() (ids []events.EffectID) {
+// createSpendingSamples returns a completed, a contradicted, an overrun and an unknown effect.
+func (w *world) createSpendingSamples() (ids []events.EffectID) {
 	for _, task := range []events.TaskID{"a-deep", "a", "alone", "a-deep"} {
 		ids = append(ids, w.must(w.prepare(producer, "charge", task, "producer", true))[0].EffectID)
 		w.must(w.claim(ids[len(ids)-1]))
@@ -185,7 +185,7 @@ func (w *world) spendInEveryWay() (ids []events.EffectID) {
 
 // spendRandomly admits and advances effects in a tree of tasks, over days and across a month's end.
 func (w *world) spendRandomly(t *rapid.T, n int) {
-	claimed := w.spendInEveryWay()
+	claimed := w.createSpendingSamples()
 	for range n {
 		w.at = w.at.Add(rapid.SampledFrom([]time.Duration{0, 0, time.Minute, 25 * time.Minute, 5 * time.Hour}).Draw(t, "pause"))
 		if rapid.Bool().Draw(t, "new") {

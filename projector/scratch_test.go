@@ -82,7 +82,7 @@ func checkReopen(t *testing.T, s *Scratch, state *aggregate.State) {
 }
 
 // A scratch store that cannot be written makes the audit fail.
-func TestScratchWithoutDirectory(t *testing.T) {
+func TestUnwritableScratchFailsAudit(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir()+"/not-there")
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 1)).IntN
@@ -104,7 +104,7 @@ func TestScratchWithoutDirectory(t *testing.T) {
 }
 
 // Closing a scratch store during a fold is safe, and makes the fold fail with ErrClosed.
-func TestScratchClosedInUse(t *testing.T) {
+func TestClosingScratchFailsFold(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 1)).IntN
 	for range 200 {

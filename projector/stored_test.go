@@ -19,9 +19,9 @@ func (w *world) each(use func(*events.Stored) (bool, error)) error {
 	return nil
 }
 
-// forged simulates a bug in the fold. It returns e with the cost of its first settled effect
-// removed.
-func forged(t *testing.T, e events.Stored) events.Stored {
+// withCostRemoved simulates a bug in the fold. It returns e with the cost of its first settled
+// effect removed.
+func withCostRemoved(t *testing.T, e events.Stored) events.Stored {
 	t.Helper()
 	e.Events = slices.Clone(e.Events)
 	for i := range e.Events {
@@ -69,7 +69,7 @@ func TestDivergenceIsFound(t *testing.T) {
 	}
 	for _, e := range w.entries {
 		if e.Seq == wrong {
-			e = forged(t, e)
+			e = withCostRemoved(t, e)
 		}
 		apply(t, q, e)
 	}

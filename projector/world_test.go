@@ -37,8 +37,8 @@ reconcile:
     - {when: response.status == 200, outcome: succeeded}
 `
 
-// Operation charge is committed by policy, pay waits for an approval; auditors
-// may not observe pay.
+// In policyText, the operation "charge" is committed directly and the operation "pay" needs
+// approval. Auditors may not observe "pay".
 const policyText = `
 permit (principal in Role::"producer", action == Action::"commit", resource == Operation::"charge");
 permit (principal in Role::"producer", action == Action::"request_approval", resource == Operation::"pay");
@@ -54,7 +54,7 @@ var (
 	approver       = aggregate.Caller{Tenant: "main", Principal: "approver"}
 	secondApprover = aggregate.Caller{Tenant: "main", Principal: "second"} // another approver
 	executor       = aggregate.Caller{Tenant: "main", Principal: "executor"}
-	// not in the user list
+	// stranger is a caller who is not in the user list.
 	stranger        = aggregate.Caller{Tenant: "main", Principal: "stranger"}
 	foreign         = aggregate.Caller{Tenant: "other", Principal: "producer"}
 	foreignOperator = aggregate.Caller{Tenant: "other", Principal: "operator"}
@@ -72,7 +72,8 @@ type world struct {
 	at      events.Instant
 	ids     uint64
 
-	// if set, the state is evicted to this snapshot before each decision
+	// If snapshot is set, the state is evicted to the snapshot that it returns before each
+	// decision.
 	snapshot func() aggregate.Snapshot
 	folded   map[events.Digest]*aggregate.State
 }

@@ -169,7 +169,7 @@ func wantInconclusive(t *testing.T, v *wire.Effect) {
 
 // An attempt queries once, by the effect's key and with the logged deadline. A response that
 // matches a rule settles the effect (R1, R2).
-func TestAttempt(t *testing.T) {
+func TestAttemptQueriesOnceAndSettles(t *testing.T) {
 	b := newFixture(t, events.MethodQuery)
 	key := string(b.ledger.State().Effect(b.effect).Prepared.Binding.IdempotencyKey)
 	b.respond = func(_ context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
@@ -207,7 +207,7 @@ func TestOnlyRunningAttemptIsExecuted(t *testing.T) {
 }
 
 // An unmatched response, a lost response and a premature "not found" are all inconclusive (R2).
-func TestInconclusive(t *testing.T) {
+func TestUnprovenResponsesAreInconclusive(t *testing.T) {
 	for name, answer := range map[string]func(*fixture){
 		"no rule":   func(b *fixture) { b.respondWith(500, `{}`) },
 		"not found": func(b *fixture) { b.respondWith(404, `{}`) },
@@ -226,7 +226,7 @@ func TestInconclusive(t *testing.T) {
 }
 
 // "Not found" from a different account proves nothing.
-func TestQueryWithDifferentSecret(t *testing.T) {
+func TestQueryWithDifferentSecretProvesNothing(t *testing.T) {
 	b := newFixture(t, events.MethodQuery)
 	b.secret = "another"
 	b.respondWith(404, `{}`)
@@ -245,7 +245,7 @@ func TestQueryWithDifferentSecret(t *testing.T) {
 
 // An unanswered query does not count, and the reply explains why. A valid response that no rule
 // matches does count (R8).
-func TestUnanswered(t *testing.T) {
+func TestUnansweredQueryDoesNotCount(t *testing.T) {
 	for _, c := range []struct {
 		status     int64
 		body, says string
@@ -319,7 +319,7 @@ func (b *fixture) mustDo(t *testing.T, c aggregate.Command) {
 }
 
 // The owner can revoke an attempt's authority between its start and its request (R7).
-func TestAuthorityLost(t *testing.T) {
+func TestRevokedAuthorityStopsAttempt(t *testing.T) {
 	for _, method := range []events.Method{events.MethodQuery, events.MethodResubmitSameKey} {
 		b := newFixture(t, method)
 		users := slices.DeleteFunc(rehearsal.Users(), func(u events.User) bool { return u.Role == events.RoleOperator && u.Tenant == "main" })

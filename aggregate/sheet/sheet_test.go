@@ -34,7 +34,7 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// A spreadsheet never interprets a text cell as a formula or a number (S1, S4).
+// Text cells are never evaluated as formulas, and contain no control characters (S1, S4).
 func TestTextCellsAreNotInterpreted(t *testing.T) {
 	for text, want := range map[events.TaskID]string{
 		"=1+1": "'=1+1", "+1": "'+1", "-1": "'-1", "@SUM(A1)": "'@SUM(A1)", " =1": "' =1", "＝1": "'＝1", "\t=1": `'\u0009=1`,

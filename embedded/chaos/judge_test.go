@@ -8,7 +8,7 @@ import (
 )
 
 // The verdict compares the ledger's record with the actual sends.
-func TestJudge(t *testing.T) {
+func TestVerdictComparesLedgerWithSends(t *testing.T) {
 	settled := func(o events.Outcome) wire.Effect {
 		return wire.Effect{State: wire.StateSettled, Outcome: o, IdempotencyKey: "k"}
 	}
@@ -59,7 +59,7 @@ func TestReportWithoutFaultsFails(t *testing.T) {
 }
 
 // H1: the trap blocks only the first caller at its boundary.
-func TestTrap(t *testing.T) {
+func TestTrapBlocksOnlyFirstCaller(t *testing.T) {
 	var w trap
 	if w.hold(Asked) {
 		t.Fatal("an unset trap blocked a caller")

@@ -49,7 +49,7 @@ func TestApproverSeesExposedFields(t *testing.T) {
 
 // One device keeps a passkey for each of two ledgers on the same host name, and refuses to replace
 // one.
-func TestPasskeysOfTwoLedgers(t *testing.T) {
+func TestDeviceKeepsOnePasskeyPerLedger(t *testing.T) {
 	tiertest.System(t)
 	first, second := newFixture(t), newFixture(t)
 	c := chromium(first)

@@ -84,7 +84,7 @@ func TestShowsRetriesAndResult(t *testing.T) {
 }
 
 // The console shows why an admitted effect waits, and does not claim that every service responds.
-func TestShowsWhyAnEffectWaits(t *testing.T) {
+func TestEffectPageShowsHoldReason(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, withParcels(fmt.Sprintf("http://127.0.0.1:%d/", porttest.Free(t))))
 	b := w.signedIn("operator")

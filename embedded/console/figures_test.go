@@ -22,7 +22,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The service responds with the status that the payload names, and 0 drops the connection.
+// In mixedContract, the service responds with the status that the payload specifies. Status 0 drops
+// the connection.
 const mixedContract = `
 name: %s
 version: 1
@@ -96,7 +97,7 @@ func newLargeFixture(t testing.TB, size, pending int) *fixture {
 	return w
 }
 
-// A loggedEffect is the little that checkFigures needs to know about an effect.
+// A loggedEffect holds the facts about an effect that checkFigures needs.
 type loggedEffect struct {
 	id        events.EffectID
 	operation events.OperationName
@@ -159,9 +160,9 @@ func (w *fixture) loggedEffects() (all []*loggedEffect) {
 	return all
 }
 
-// total returns the number of effects that match, and their amount as the console displays it but
-// without separators.
-func total(all []*loggedEffect, matches func(*loggedEffect) bool) (n int, usd string) {
+// countAndTotal returns the number of effects that match, and their amount as the console displays
+// it but without separators.
+func countAndTotal(all []*loggedEffect, matches func(*loggedEffect) bool) (n int, usd string) {
 	var cents int64
 	for _, e := range all {
 		if matches(e) {
@@ -181,8 +182,8 @@ func textOf(page string) string {
 	return html.UnescapeString(spaces.ReplaceAllString(tags.ReplaceAllString(page, ""), " "))
 }
 
-// assertText checks that a page's text contains a phrase. If from is not empty, only the HTML from
-// there to the end of its list item or section counts.
+// assertText checks that a page's text contains a phrase. If `from` is not empty, it searches only
+// the HTML between that string and the end of the enclosing list item or section.
 func (w *fixture) assertText(page, from, format string, args ...any) {
 	w.Helper()
 	if from != "" {
@@ -213,9 +214,9 @@ func (w *fixture) checkFigures() {
 	all, operator, approver := w.loggedEffects(), w.signedIn("operator"), w.signedIn("approver")
 	home, operations, tasks := operator.page("/"), operator.page("/operations"), operator.page("/tasks")
 
-	n, usd := total(all, func(e *loggedEffect) bool { return e.state == wire.StateUnknown })
+	n, usd := countAndTotal(all, func(e *loggedEffect) bool { return e.state == wire.StateUnknown })
 	w.assertText(home, "", "%s reserved by %d unknown effects", usd, n)
-	n, usd = total(all, func(e *loggedEffect) bool { return e.state == wire.StatePrepared })
+	n, usd = countAndTotal(all, func(e *loggedEffect) bool { return e.state == wire.StatePrepared })
 	w.assertText(home, "", "%d effects await approval, %s", n, usd)
 	w.assertText(approver.page("/"), "", "%d effects await your approval, %s", n, usd)
 	w.assertText(operator.page("/approvals"), "", "%s in %d effects that await approval", usd, n)
@@ -234,20 +235,20 @@ func (w *fixture) checkFigures() {
 		name := events.OperationName(fmt.Sprintf("op%02d", i))
 		own := slices.DeleteFunc(slices.Clone(all), func(e *loggedEffect) bool { return e.operation != name })
 		succeeded := func(e *loggedEffect) bool { return e.outcome == events.OutcomeSucceeded }
-		good, _ := total(own[:min(len(own), 25)], succeeded)
+		good, _ := countAndTotal(own[:min(len(own), 25)], succeeded)
 		w.assertText(operations, "<b>"+string(name), "%d on record. %d of the last %d succeeded", len(own), good, min(len(own), 25))
 		causes := map[string]bool{}
 		for _, e := range own {
 			if e.state == wire.StateUnknown && !causes[e.cause] {
 				causes[e.cause] = true
-				n, usd := total(own, func(o *loggedEffect) bool { return o.state == e.state && o.cause == e.cause })
+				n, usd := countAndTotal(own, func(o *loggedEffect) bool { return o.state == e.state && o.cause == e.cause })
 				w.assertText(home, `id="incident-`+string(name), "%d unknown, %s: %s", n, usd, e.cause)
 			}
 		}
 		if i == 0 {
 			page := operator.page("/operations/op00")
-			good, _ = total(own[:min(len(own), 500)], succeeded)
-			unknown, _ := total(own, func(e *loggedEffect) bool { return e.state == wire.StateUnknown })
+			good, _ = countAndTotal(own[:min(len(own), 500)], succeeded)
+			unknown, _ := countAndTotal(own, func(e *loggedEffect) bool { return e.state == wire.StateUnknown })
 			w.assertText(page, "", "The last %d of %d effects", min(len(own), 500), len(own))
 			w.assertText(page, "", " %d succeeded", good)
 			w.assertText(page, "", "Unknown%d in all", unknown)
@@ -259,8 +260,8 @@ func (w *fixture) checkFigures() {
 		in := func(state wire.State) func(*loggedEffect) bool {
 			return func(e *loggedEffect) bool { return e.state == state && strings.Contains(subtree, string(e.task)) }
 		}
-		_, spent := total(all, in(wire.StateSettled))
-		_, held := total(all, in(wire.StateUnknown))
+		_, spent := countAndTotal(all, in(wire.StateSettled))
+		_, held := countAndTotal(all, in(wire.StateUnknown))
 		for from, page := range map[string]string{"<b>" + task: tasks, `id="budgets"`: operator.page("/task?id=" + task)} {
 			w.assertText(page, from, "%s spent", spent)
 			w.assertText(page, from, "%s reserved", held)

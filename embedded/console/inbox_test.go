@@ -21,14 +21,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-var hiddenInput = regexp.MustCompile(`<input type="hidden" name="([a-z]+)" value="([^"]*)">`)
+var hiddenInputPattern = regexp.MustCompile(`<input type="hidden" name="([a-z]+)" value="([^"]*)">`)
 
 // formOf returns the hidden fields of the first form after marker.
 func formOf(page, marker string) url.Values {
 	_, page, _ = strings.Cut(page, marker)
 	page, _, _ = strings.Cut(page, "</form>")
 	form := url.Values{}
-	for _, m := range hiddenInput.FindAllStringSubmatch(page, -1) {
+	for _, m := range hiddenInputPattern.FindAllStringSubmatch(page, -1) {
 		form.Add(m[1], html.UnescapeString(m[2]))
 	}
 	return form
@@ -78,8 +78,8 @@ func (w *fixture) awaitTerminal(x wire.Effect) wire.Effect {
 	return x
 }
 
-// Effects of sibling tasks exceed their parent's budget together. The approver is warned, the
-// result does not count the third as sent, and the start page lists it (C11).
+// Three effects of sibling tasks together exceed their parent's budget. The approver is warned, the
+// result does not count the third effect as sent, and the start page lists that effect (C11).
 func TestApprovalBeyondBudget(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -107,7 +107,7 @@ func TestApprovalBeyondBudget(t *testing.T) {
 }
 
 // An approved effect that expires without budget stays on the start page.
-func TestApprovedEffectThatExpired(t *testing.T) {
+func TestExpiredApprovedEffectStaysListed(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) { w.config += "permit_ttl: 1s\n" })
 	a := w.approver("approver")
@@ -140,7 +140,7 @@ func TestApprovedEffectThatExpired(t *testing.T) {
 }
 
 // An approver who may not observe effects can still sign them, and learns the result.
-func TestApproverWithoutObserve(t *testing.T) {
+func TestApproverCanSignWithoutObserve(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) {
 		w.policy += hideFromApprovers
@@ -168,7 +168,7 @@ outcomes: [{when: response.status == 200, outcome: succeeded}]
 `
 
 // The signing page shows the earlier effect of a duplicate, all fields, and declared currencies.
-func TestApprovalOfDuplicate(t *testing.T) {
+func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	t.Parallel()
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<i>down</i>", http.StatusBadGateway) }))
 	defer service.Close()

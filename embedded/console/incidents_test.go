@@ -15,7 +15,7 @@ import (
 )
 
 // Resending needs a confirmation, and no outcome is preselected.
-func TestRiskyActionsAreDeliberate(t *testing.T) {
+func TestRiskyActionsNeedConfirmation(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	x := w.payUnknown("r", "1", "alice", 100)
@@ -31,7 +31,7 @@ func TestRiskyActionsAreDeliberate(t *testing.T) {
 	w.assertText(page, "", "Resend with the same key: 1 succeeded")
 }
 
-// A bulk query leaves out the effects that have no query, and says so.
+// A bulk query skips the effects whose contract has no query, and reports that it skipped them.
 func TestBulkQuerySkipsUnqueryable(t *testing.T) {
 	t.Parallel()
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
@@ -77,7 +77,7 @@ func TestPauseAndResume(t *testing.T) {
 }
 
 // An operator finds an outage, pauses the operation, and reconciles its unknown effects together.
-// When the node stops, the page says so at the top.
+// When the node stops, the page shows a warning at the top.
 func TestOutageInBrowser(t *testing.T) {
 	tiertest.System(t)
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))

@@ -60,7 +60,7 @@ func behindProxy(t *testing.T) (*fixture, *proxy) {
 	_, port, _ := net.SplitHostPort(where)
 	w := newFixture(t, func(w *fixture) {
 		w.config += "console: {url: \"https://" + publicName + ":" + port + "/\"}\n"
-		w.trust, w.dialAddr = trusted(t, ca), func() string { return where }
+		w.trust, w.dialAddr = tlsConfigTrusting(t, ca), func() string { return where }
 	})
 	if w.url != "https://"+publicName+":"+port {
 		t.Fatalf("unexpected console URL %s", w.url)
@@ -69,7 +69,7 @@ func behindProxy(t *testing.T) (*fixture, *proxy) {
 	return w, p
 }
 
-func trusted(t *testing.T, ca *certtest.Authority) *tls.Config {
+func tlsConfigTrusting(t *testing.T, ca *certtest.Authority) *tls.Config {
 	t.Helper()
 	trust, err := home.TrustFile(ca.File)
 	if err != nil {
@@ -97,7 +97,7 @@ func (w *fixture) local() *url.URL {
 
 // Behind a TLS-terminating proxy, sessions and passkeys are bound to the public origin. On another
 // origin, the console shows where the passkey was registered.
-func TestBehindProxy(t *testing.T) {
+func TestSessionsAreBoundToPublicOrigin(t *testing.T) {
 	t.Parallel()
 	w, p := behindProxy(t)
 	b := w.signedIn("operator")
@@ -146,7 +146,7 @@ func TestConsoleOverTLS(t *testing.T) {
 		ca.Issue(t, certificates, publicName, time.Now().Add(time.Hour))
 		w.config += "tls: {cert: \"" + filepath.Join(certificates, "server.pem") + "\", key: \"" + filepath.Join(certificates, "server.key") + "\"}\n"
 		w.options.Console = publicName + ":0"
-		w.trust, w.dialAddr = trusted(t, ca), func() string { return "127.0.0.2:" + w.local().Port() }
+		w.trust, w.dialAddr = tlsConfigTrusting(t, ca), func() string { return "127.0.0.2:" + w.local().Port() }
 	})
 	if !strings.HasPrefix(w.url, "https://"+publicName+":") {
 		t.Fatalf("unexpected console URL %s", w.url)

@@ -75,7 +75,7 @@ func takePictures(t *testing.T, dir string) {
 		b.setViewport(cmp.Or(p.width, 1200), p.dark)
 		b.visit(route[1])
 		for _, selector := range route[2:] {
-			// stays on the page
+			// Clicking these elements does not navigate to another page.
 			if strings.Contains(selector, "input") || strings.Contains(selector, "summary") {
 				b.run(chromedp.Click(selector))
 			} else {

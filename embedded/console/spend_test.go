@@ -210,7 +210,8 @@ func TestExportSpendingInBrowser(t *testing.T) {
 	}
 }
 
-// A search finds a part of each name of an effect, and limits an action on all matching effects.
+// A search matches a substring of any of an effect's identifiers. A bulk action then applies only
+// to the matching effects.
 func TestSearchEffects(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) {

@@ -14,14 +14,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-var filledInput = regexp.MustCompile(`<input [^>]*?name="([^"]+)" value="([^"]*)"`)
+var filledInputPattern = regexp.MustCompile(`<input [^>]*?name="([^"]+)" value="([^"]*)"`)
 
 // amendForm returns a task's amendment form as a browser would submit it, after the changes. These
 // are alternating names and values.
 func (b *browser) amendForm(task string, changes ...string) url.Values {
 	form := url.Values{}
 	_, page, _ := strings.Cut(b.page("/task/amend?id="+url.QueryEscape(task)), "<main")
-	for _, m := range filledInput.FindAllStringSubmatch(page, -1) {
+	for _, m := range filledInputPattern.FindAllStringSubmatch(page, -1) {
 		form.Set(m[1], html.UnescapeString(m[2]))
 	}
 	for i := 0; i < len(changes); i += 2 {
@@ -130,7 +130,8 @@ func TestSeveralApproversAndRefusal(t *testing.T) {
 	b.assertPage("/effects", "policy denied: this account is blocked")
 }
 
-// A task lists its descendants' effects, also if it has too many subtasks to merge their indexes.
+// A task's page lists the effects of its descendants, even if the task has too many subtasks for
+// their indexes to be merged.
 func TestTaskIncludesDescendants(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -165,7 +166,7 @@ func TestPastTaskAndOperations(t *testing.T) {
 }
 
 // A producer gets neither an operator's actions nor counts that include others' effects.
-func TestProducerPages(t *testing.T) {
+func TestProducerSeesNoOperatorData(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	w.payUnknown("r", "1", "alice", 100)

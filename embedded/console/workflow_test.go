@@ -143,7 +143,7 @@ func TestPagesAreAccessible(t *testing.T) {
 }
 
 // Without JavaScript, pages are readable and actions that need no signature work.
-func TestWithoutScript(t *testing.T) {
+func TestPagesWorkWithoutJavaScript(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
 	b := chromium(w)
@@ -159,7 +159,7 @@ func TestWithoutScript(t *testing.T) {
 }
 
 // An unknown effect can be found and reconciled with only the keyboard.
-func TestKeyboard(t *testing.T) {
+func TestConsoleIsUsableByKeyboard(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
 	b := chromium(w)

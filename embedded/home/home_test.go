@@ -31,8 +31,8 @@ func initHome(t *testing.T) *Home {
 	return h
 }
 
-// listing returns the mode of every path under dir.
-func listing(t *testing.T, dir string) map[string]os.FileMode {
+// fileModes returns the mode of every path under dir.
+func fileModes(t *testing.T, dir string) map[string]os.FileMode {
 	t.Helper()
 	out := map[string]os.FileMode{}
 	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {

@@ -21,7 +21,7 @@ func TestInitLayout(t *testing.T) {
 		"keys/executor.nk": secretMode, "policy.cedar": fileMode, "effectd.yaml": fileMode, "users.yaml": fileMode,
 		"ledger.json": fileMode, "basis.json": fileMode, "place.json": fileMode, "lock": secretMode,
 	}
-	if got := listing(t, h.Dir()); !reflect.DeepEqual(got, want) {
+	if got := fileModes(t, h.Dir()); !reflect.DeepEqual(got, want) {
 		t.Errorf("layout\n%v\nwant\n%v", got, want)
 	}
 	if text, err := os.ReadFile(h.PolicyFile()); err != nil || string(text) != policyText {
@@ -53,11 +53,11 @@ func TestInitLayout(t *testing.T) {
 
 func TestInitRefusals(t *testing.T) {
 	h := initHome(t)
-	before := listing(t, h.Dir())
+	before := fileModes(t, h.Dir())
 	if _, err := Init(h.Dir(), InitOptions{Now: createdAt}, noopEstablish); !errors.Is(err, ErrExists) {
 		t.Errorf("a ledger: %v", err)
 	}
-	if after := listing(t, h.Dir()); !reflect.DeepEqual(before, after) {
+	if after := fileModes(t, h.Dir()); !reflect.DeepEqual(before, after) {
 		t.Errorf("changed: %v", after)
 	}
 	// H2: a ledger without ledger.json is not mistaken for an unfinished init.
@@ -104,7 +104,7 @@ func TestInitKeepsOperations(t *testing.T) {
 func contents(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
-	for name := range listing(t, dir) {
+	for name := range fileModes(t, dir) {
 		if text, err := os.ReadFile(filepath.Join(dir, name)); err == nil && !strings.HasPrefix(name, "nats") && name != "lock" && name != "users.yaml" {
 			out[name] = string(text)
 		}

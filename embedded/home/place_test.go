@@ -8,7 +8,7 @@ import (
 
 // A directory on another machine, as in a new container, needs confirmation. Setting a place name
 // is enough for the original files, but not for a copy (H8).
-func TestPlaceOnAnotherMachine(t *testing.T) {
+func TestOtherMachineNeedsConfirmation(t *testing.T) {
 	was := Place{V: 1, NodeID: "n", Machine: "one", Path: "/data", Born: 7}
 	for _, c := range []struct {
 		about         string

@@ -99,7 +99,7 @@ func TestFilesSurviveEditorEncodings(t *testing.T) {
 }
 
 // A secret can have several lines, and its previous value is found under either name.
-func TestSecretDuringRotation(t *testing.T) {
+func TestPreviousSecretIsFoundDuringRotation(t *testing.T) {
 	const pem = "-----BEGIN PRIVATE KEY-----\nAAAA\nBBBB\n-----END PRIVATE KEY-----"
 	dir, credentials := t.TempDir(), t.TempDir()
 	for _, file := range []string{filepath.Join(dir, "KEY"), filepath.Join(dir, "KEY.previous"), filepath.Join(credentials, "HANDED.previous")} {

@@ -61,7 +61,7 @@ func TestAddAndRemoveUser(t *testing.T) {
 	if _, err := h.KeyFile("main", "alice"); !errors.Is(err, ErrUnknownUser) {
 		t.Errorf("key of a removed user: %v", err)
 	}
-	// H6
+	// H6: a user who is added again under the same name gets a new key.
 	w, _, err := h.AddUser(NewUser{Principal: "alice", Role: events.RoleProducer})
 	if err != nil || w.PublicKey == u.PublicKey {
 		t.Errorf("the old key was reused: %v", err)
@@ -112,9 +112,9 @@ func TestAddUserWithSuppliedKey(t *testing.T) {
 	}
 }
 
-func TestBadUsers(t *testing.T) {
+func TestInvalidUsersAreRejected(t *testing.T) {
 	h := initHome(t)
-	before := listing(t, h.Dir())
+	before := fileModes(t, h.Dir())
 	for _, u := range []NewUser{
 		{Principal: "ledger", Role: events.RoleProducer}, {Tenant: "_", Principal: "x", Role: events.RoleProducer}, {Principal: "../x", Role: events.RoleProducer},
 		{Principal: "A", Role: events.RoleProducer}, {Principal: "", Role: events.RoleProducer}, {Principal: "x", Role: "root"}, {Principal: "x"},
@@ -124,7 +124,7 @@ func TestBadUsers(t *testing.T) {
 			t.Errorf("%+v accepted", u)
 		}
 	}
-	if after := listing(t, h.Dir()); len(after) != len(before) {
+	if after := fileModes(t, h.Dir()); len(after) != len(before) {
 		t.Errorf("left behind: %v", after)
 	}
 	for name, text := range map[string]string{
@@ -190,7 +190,7 @@ func TestLoadKey(t *testing.T) {
 }
 
 // The last operator of the ledger, or of a tenant with other users, cannot be removed.
-func TestLastOperator(t *testing.T) {
+func TestLastOperatorCannotBeRemoved(t *testing.T) {
 	h := initHome(t)
 	remove := func(tenant events.Tenant, name events.Principal, want error) {
 		t.Helper()

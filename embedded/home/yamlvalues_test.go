@@ -46,7 +46,7 @@ func TestAmbiguousValues(t *testing.T) {
 }
 
 // A file that an earlier version accepted keeps its meaning until it is edited.
-func TestInheritedFiles(t *testing.T) {
+func TestInheritedFilesKeepMeaningUntilEdited(t *testing.T) {
 	h := initHome(t)
 	write := func(text string) {
 		t.Helper()
@@ -79,7 +79,7 @@ func TestInheritedFiles(t *testing.T) {
 }
 
 // users.yaml quotes every name that YAML would otherwise parse as another type.
-func TestNamesThatLookLikeNumbers(t *testing.T) {
+func TestNumericLookingNamesAreQuoted(t *testing.T) {
 	h := initHome(t)
 	for _, name := range []events.Principal{"007", "08", "1_000", "1e3", "0x10", "0b1", "-01", "0_1", "null", "true", "12"} {
 		if _, _, err := h.AddUser(NewUser{Principal: name, Role: events.RoleProducer}); err != nil {

@@ -32,7 +32,7 @@ func (c recordChan) next(t *testing.T, words string) (level slog.Level) {
 }
 
 // A permission violation is logged as a warning, not as an error.
-func TestViolationIsAWarning(t *testing.T) {
+func TestPermissionViolationIsLoggedAsWarning(t *testing.T) {
 	logged := make(recordChan, 1024)
 	p := newTestUser(t, "main", "producer", events.RoleProducer)
 	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: userList(p), Logger: slog.New(logged)})

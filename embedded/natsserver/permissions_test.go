@@ -174,7 +174,7 @@ func TestUsersCannotModifyStreams(t *testing.T) {
 }
 
 // N5: users can subscribe only to their own inbox, and not to the ledger's subjects.
-func TestInboxes(t *testing.T) {
+func TestUsersSubscribeOnlyToOwnInbox(t *testing.T) {
 	s, people, _ := startWithAllRoles(t)
 	for _, letter := range []byte("POAUE") {
 		p := people[letter]
@@ -298,7 +298,7 @@ func TestForgedReplySubject(t *testing.T) {
 }
 
 // A trace destination acts like a reply subject, and must not reach a stream either.
-func TestForgedTraceDestination(t *testing.T) {
+func TestForgedTraceDestinationReachesNoStream(t *testing.T) {
 	s, people, log := startWithAllRoles(t)
 	producer := dialAs(t, s.ClientURL(), people['P'])
 	m := nats.NewMsg("effects.requests.main.producer")
@@ -345,7 +345,7 @@ func TestServicesAreIsolated(t *testing.T) {
 }
 
 // An auditor can read the log with a standard client, by direct get and through its own consumer.
-func TestAuditorReads(t *testing.T) {
+func TestAuditorCanReadLog(t *testing.T) {
 	s, people, log := startWithAllRoles(t)
 	name := AuditConsumer("main", "auditor")
 	if _, err := log.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name, AckPolicy: jetstream.AckExplicitPolicy}); err != nil {

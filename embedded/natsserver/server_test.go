@@ -262,7 +262,7 @@ func TestStreamsSurviveARestart(t *testing.T) {
 }
 
 // A server that cannot start returns the cause instead of exiting the process.
-func TestStartRefused(t *testing.T) {
+func TestStartFailureReturnsCause(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

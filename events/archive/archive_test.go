@@ -357,11 +357,11 @@ func TestResumeSkipsMiddleOfFile(t *testing.T) {
 			if err := os.WriteFile(file, before, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if next := nextOf(t, file); next != 5 {
+			if next := nextSeqOfExport(t, file); next != 5 {
 				t.Fatalf("resumed at entry %d", next)
 			}
 			export(t, file, log[4])
-			if !bytes.HasPrefix(contentOf(t, file), before) || nextOf(t, file) != 6 {
+			if !bytes.HasPrefix(contentOf(t, file), before) || nextSeqOfExport(t, file) != 6 {
 				t.Error("existing data changed, or the new entry is missing")
 			}
 		})
@@ -369,7 +369,7 @@ func TestResumeSkipsMiddleOfFile(t *testing.T) {
 }
 
 // R4: a magic number inside a torn member is discarded with that member.
-func TestTornMemberWithMagicInside(t *testing.T) {
+func TestMagicNumberInTornMemberIsDiscarded(t *testing.T) {
 	log := logOf("L", 3, 2000)
 	for name, magic := range map[string][]byte{fileNames[1]: gzipMagic, fileNames[2]: zstdMagic} {
 		file := filepath.Join(t.TempDir(), name)
@@ -381,7 +381,7 @@ func TestTornMemberWithMagicInside(t *testing.T) {
 		if err := os.WriteFile(file, torn, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		export(t, file, log[nextOf(t, file)-1:]...)
+		export(t, file, log[nextSeqOfExport(t, file)-1:]...)
 		got, err := read(t, file)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
@@ -426,8 +426,8 @@ func contentOf(t *testing.T, file string) []byte {
 	return text
 }
 
-// nextOf returns the first entry that an export lacks.
-func nextOf(t *testing.T, file string) uint64 {
+// nextSeqOfExport returns the sequence number of the first entry that is missing from an export.
+func nextSeqOfExport(t *testing.T, file string) uint64 {
 	t.Helper()
 	w, err := Append(file)
 	if err != nil {
@@ -473,7 +473,7 @@ func TestFullDisk(t *testing.T) {
 		if err := w.Close(); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("%s: %v", name, err)
 		}
-		export(t, file, log[nextOf(t, file)-1:]...)
+		export(t, file, log[nextSeqOfExport(t, file)-1:]...)
 		got, err := read(t, file)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)

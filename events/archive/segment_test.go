@@ -96,7 +96,7 @@ func TestSegmentsRoundTrip(t *testing.T) {
 
 // S2, S3: any change to any file is detected, with the log and with the key, and the error names
 // the segment.
-func TestDamagedSegmentsAreNamed(t *testing.T) {
+func TestErrorIdentifiesDamagedSegment(t *testing.T) {
 	key := newKey(t)
 	newest := archiveOf(t, key, logOf("L", 6, 10), 2, 4, 6)
 	files, _ := filepath.Glob(filepath.Join(newest.Dir, "*"))

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// signedLog returns the reply of a ledger whose log has one event for each byte of log, to a
-// witness that has accepted earlier events.
+// signedLog returns a ledger's reply to a witness. The ledger's log has one event for each byte of
+// `log`, and the witness has already accepted the first `earlier` events.
 func signedLog(t *testing.T, k *Key, log string, earlier int64, successors ...string) wire.Consistency {
 	t.Helper()
 	var f Frontier

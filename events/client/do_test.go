@@ -54,7 +54,7 @@ func TestDoIsIdempotent(t *testing.T) {
 }
 
 // If the service's response is lost, the effect is unknown and is not resent.
-func TestDoUnknown(t *testing.T) {
+func TestDoReportsLostResponseAsUnknown(t *testing.T) {
 	c, ctx := open(t, "producer"), testContext(t)
 	service.LoseNext()
 	for range 2 {
@@ -108,7 +108,7 @@ func TestDoWaitsForApproval(t *testing.T) {
 
 // Do returns Underway if ctx is canceled while the service works, and repeating the call resumes
 // the wait.
-func TestDoUnderway(t *testing.T) {
+func TestDoReturnsUnderwayOnCancel(t *testing.T) {
 	tiertest.System(t)
 	c, ship := open(t, "producer"), parcel("slow")
 	may := make(chan struct{})

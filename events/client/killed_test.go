@@ -21,7 +21,7 @@ import (
 
 // The node is repeatedly killed with requests in flight during a hundred payments. Each payment is
 // made exactly once.
-func TestDoWhileTheNodeIsKilled(t *testing.T) {
+func TestDoPaysOnceAcrossNodeKills(t *testing.T) {
 	tiertest.System(t)
 	const payees, kills = 100, 5
 	program := filepath.Join(t.TempDir(), "effectd")

@@ -45,7 +45,7 @@ func TestPayloadMatchesEncodingJSON(t *testing.T) {
 }
 
 // Values that JSON would alter are rejected before sending, and the error identifies the field.
-func TestPayloadRefused(t *testing.T) {
+func TestLossyPayloadIsRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		payload  any
 		field    string

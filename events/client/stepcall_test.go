@@ -106,7 +106,7 @@ func TestNoResendNearDeadline(t *testing.T) {
 
 // The client waits until the caller's deadline. The first wait is short, so that the caller soon
 // learns of a required approval.
-func TestWaitFromContext(t *testing.T) {
+func TestWaitFollowsContextDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var waits []int64
 		c := fakeClient(0, func(m *nats.Msg) []*nats.Msg {

@@ -40,7 +40,7 @@ func awaitEntry(t *testing.T, l Log, seq uint64) {
 }
 
 // L2: the entry is stored, but the connection drops before its acknowledgement arrives.
-func TestAppendWhoseAckIsLostWithTheConnection(t *testing.T) {
+func TestAppendResolvesAfterDisconnectLosesAck(t *testing.T) {
 	s, p, direct := proxied(t, Config{AckWait: time.Hour})
 	list := entries(4, "a", 0)
 	appendAll(t, s, list[:2])
@@ -59,7 +59,7 @@ func TestAppendWhoseAckIsLostWithTheConnection(t *testing.T) {
 
 // L2, L4: if the acknowledgement is lost and the server stays silent, the append is unknown. Only
 // the same entry may be published next.
-func TestAppendWhoseAckIsLostIsUnknown(t *testing.T) {
+func TestAppendWithLostAckIsUnknown(t *testing.T) {
 	s, p, direct := proxied(t, Config{AckWait: 20 * time.Millisecond})
 	list := entries(4, "a", 0)
 	appendAll(t, s, list[:2])
@@ -87,7 +87,7 @@ func TestAppendWhoseAckIsLostIsUnknown(t *testing.T) {
 }
 
 // L4: if the entry is lost in transit, no other entry may be published until it has been resent.
-func TestAppendThatIsLostIsUnknown(t *testing.T) {
+func TestAppendLostInTransitIsUnknown(t *testing.T) {
 	s, p, direct := proxied(t, Config{AckWait: 20 * time.Millisecond})
 	list := entries(3, "a", 0)
 	appendAll(t, s, list[:2])
@@ -107,7 +107,7 @@ func TestAppendThatIsLostIsUnknown(t *testing.T) {
 }
 
 // L3: finding another writer's entry after a lost reply is a conflict.
-func TestAppendUnresolvedThenAnotherEntry(t *testing.T) {
+func TestUnresolvedAppendDetectsConflict(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	direct := create(t, srv.ClientURL(), Config{LedgerID: ledger})
 	p := startProxy(t, srv.Addr().String())
@@ -190,7 +190,7 @@ func race(ctx context.Context, s *Stream, by string, last uint64, won *[121]atom
 			if err != nil && !errors.Is(err, ErrUnavailable) {
 				return err
 			}
-			// otherwise a replica is lagging or an election is in progress
+			// An empty result means that a replica is lagging or that an election is in progress.
 			if n := len(behind); n > 0 {
 				tip = &behind[n-1]
 			}
@@ -308,7 +308,7 @@ func TestAppendUnavailable(t *testing.T) {
 }
 
 // L3: a duplicate acknowledgement for another sequence does not count as stored.
-func TestAppendOfAKnownEventID(t *testing.T) {
+func TestDuplicateAckDoesNotCountAsStored(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
 	list := entries(1, "a", 0)
@@ -320,7 +320,7 @@ func TestAppendOfAKnownEventID(t *testing.T) {
 }
 
 // Another stream that captures the subject is not mistaken for the log.
-func TestAppendIsAcknowledgedByAnotherStream(t *testing.T) {
+func TestAckFromAnotherStreamIsRejected(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
 	admin := connect(t, srv.ClientURL())

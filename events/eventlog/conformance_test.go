@@ -83,7 +83,7 @@ var rules = []struct {
 	{"append again", appendAgain},
 	{"conflict", conflict},
 	{"append after a gap", appendAfterGap},
-	{"append on another entry", appendOnAnother},
+	{"append on another entry", appendOnAnotherChain},
 	{"read past the end", readPastEnd},
 	{"tail", tail},
 	{"tail while appending", tailWhileAppending},
@@ -109,7 +109,7 @@ func emptyLog(t *testing.T, r fixture) {
 	}
 }
 
-// L1
+// L1: an entry is stored at exactly the sequence that it specifies.
 func appendAndRead(t *testing.T, r fixture) {
 	list := entries(20, "a", 10)
 	appendAll(t, r.log, list)
@@ -136,7 +136,7 @@ func appendAgain(t *testing.T, r fixture) {
 	sameEntries(t, mustReadAll(t, r.log), list)
 }
 
-// L3
+// L3: appending a different entry at an occupied sequence is a conflict.
 func conflict(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
@@ -152,7 +152,7 @@ func appendAfterGap(t *testing.T, r fixture) {
 	sameEntries(t, mustReadAll(t, r.log), list[:3])
 }
 
-func appendOnAnother(t *testing.T, r fixture) {
+func appendOnAnotherChain(t *testing.T, r fixture) {
 	list, others := entries(3, "a", 0), entries(4, "b", 0)
 	for _, e := range list {
 		r.put(e.Body)
@@ -324,7 +324,7 @@ func deliverAll(t *testing.T, r fixture) {
 	appendAll(t, r.log, list[200:])
 	for _, want := range list[100:] {
 		got, err := d.Next(testContext(t))
-		// redelivered because the ack was late
+		// Skip entries that were redelivered because their ack was late.
 		for err == nil && got.Times > 1 && got.Seq < want.Seq {
 			got, err = d.Next(testContext(t))
 		}

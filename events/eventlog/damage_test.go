@@ -84,7 +84,7 @@ func dropIndex(t *testing.T, dir string) {
 	}
 }
 
-func both(first, second func(t *testing.T, dir string)) func(t *testing.T, dir string) {
+func combineDamage(first, second func(t *testing.T, dir string)) func(t *testing.T, dir string) {
 	return func(t *testing.T, dir string) {
 		first(t, dir)
 		second(t, dir)
@@ -110,7 +110,7 @@ func TestFlippedBit(t *testing.T) {
 }
 
 // A log whose only entry is unreadable is not an empty log.
-func TestFlippedBitInTheOnlyEntry(t *testing.T) {
+func TestUnreadableOnlyEntryIsNotEmptyLog(t *testing.T) {
 	list := entries(1, "a", 100)
 	s, err := Attach(testContext(t), damaged(t, list, flip(list[0])), Config{LedgerID: ledger})
 	if err != nil {
@@ -124,13 +124,13 @@ func TestFlippedBitInTheOnlyEntry(t *testing.T) {
 // any reader that knows a later entry.
 func TestFlippedBitWithoutIndex(t *testing.T) {
 	list := entries(20, "a", 100)
-	checkTruncated(t, list, both(flip(list[9]), dropIndex))
+	checkTruncated(t, list, combineDamage(flip(list[9]), dropIndex))
 }
 
 func TestTornTail(t *testing.T) {
 	list := entries(20, "a", 100)
 	for name, damage := range map[string]func(*testing.T, string){
-		"index": tear(list[14]), "no index": both(tear(list[14]), dropIndex),
+		"index": tear(list[14]), "no index": combineDamage(tear(list[14]), dropIndex),
 	} {
 		t.Run(name, func(t *testing.T) { checkTruncated(t, list, damage) })
 	}
@@ -188,7 +188,7 @@ func TestLogIsReplacedWhileConnected(t *testing.T) {
 	list := entries(20, "a", 100)
 	appendAll(t, s, list)
 	stopServer(srv)
-	both(flip(list[9]), dropIndex)(t, messageDir(store))
+	combineDamage(flip(list[9]), dropIndex)(t, messageDir(store))
 	if srv, err = newServer(store, port); err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 
 const ledger events.LedgerID = "01LEDGER"
 
-// entry seals an entry that follows prev (nil: the first). by distinguishes
-// writers that append at the same sequence; pad sets the size.
+// entry seals an entry that follows prev, or the first entry if prev is nil. The `by` argument
+// distinguishes writers that append at the same sequence, and `pad` sets the entry's size.
 func entry(prev *events.Stored, by string, pad int) events.Stored {
 	seq, digest := uint64(1), events.ZeroDigest
 	if prev != nil {

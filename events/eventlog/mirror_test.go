@@ -30,7 +30,7 @@ func startEmptyMirror(t *testing.T, js jetstream.JetStream) {
 }
 
 // L3, L5: an empty reply from a possibly lagging server proves nothing. Only the leader's does.
-func TestMirrorThatIsBehind(t *testing.T) {
+func TestLaggingMirrorProvesNothing(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
 	list := entries(60, "a", 0)

@@ -10,7 +10,7 @@ import (
 )
 
 // L5: a consumer silently skips a missing entry, and Tail detects the gap.
-func TestGapWhileFollowing(t *testing.T) {
+func TestTailDetectsSkippedEntry(t *testing.T) {
 	r := streamFixture(Config{})(t)
 	list := entries(1+3*prefetchMessages, "a", 0)
 	var delivered []events.Stored

@@ -13,13 +13,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// official is the path of the published AsyncAPI 3.0 schema, which .ci/run installs.
-const official = "../../bin/node_modules/@asyncapi/specs/schemas/3.0.0.json"
+// asyncAPISchemaPath is the path of the published AsyncAPI 3.0 schema, which .ci/run installs.
+const asyncAPISchemaPath = "../../bin/node_modules/@asyncapi/specs/schemas/3.0.0.json"
 
 // The document is valid AsyncAPI 3.0.
 func TestAsyncAPIIsValid(t *testing.T) {
 	tiertest.System(t)
-	text, err := os.ReadFile(filepath.FromSlash(official))
+	text, err := os.ReadFile(filepath.FromSlash(asyncAPISchemaPath))
 	if err != nil {
 		t.Skipf("the schema of AsyncAPI is not installed: %v", err)
 	}

@@ -83,16 +83,16 @@ func TestGoroutinesAreReused(t *testing.T) {
 	}
 }
 
-// deep needs a stack of some 15 KB.
+// useDeepStack needs a stack of some 15 KB.
 //
 //go:noinline
-func deep(n int) int {
+func useDeepStack(n int) int {
 	var frame [400]byte
 	frame[n] = 1
 	if n == 0 {
 		return int(frame[0])
 	}
-	return deep(n-1) + int(frame[n])
+	return useDeepStack(n-1) + int(frame[n])
 }
 
 func BenchmarkGo(b *testing.B) {
@@ -103,7 +103,7 @@ func BenchmarkGo(b *testing.B) {
 			var done sync.WaitGroup
 			for b.Loop() {
 				done.Add(1)
-				start(func() { deep(32); done.Done() })
+				start(func() { useDeepStack(32); done.Done() })
 				done.Wait()
 			}
 		})

@@ -59,8 +59,8 @@ func checkDurable(fs vfs.FS, promised uint64) error {
 	return nil
 }
 
-// crashable returns an in-memory file system whose root directory survives a crash.
-func crashable(t *testing.T) *vfs.MemFS {
+// newCrashableFS returns an in-memory file system whose root directory survives a crash.
+func newCrashableFS(t *testing.T) *vfs.MemFS {
 	t.Helper()
 	fs := vfs.NewCrashableMem()
 	if err := fs.MkdirAll("anchor", 0o755); err != nil {
@@ -81,7 +81,7 @@ func crashable(t *testing.T) *vfs.MemFS {
 func TestCrashBeforeEveryOperation(t *testing.T) {
 	for k := 0; ; k++ {
 		var clones []*vfs.MemFS
-		mem, n := crashable(t), 0
+		mem, n := newCrashableFS(t), 0
 		fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
 			if n == k {
 				for seed := range uint64(20) {
@@ -108,7 +108,7 @@ func TestCrashBeforeEveryOperation(t *testing.T) {
 // K1, K2: only the k-th operation fails, and the power fails at the end.
 func TestEveryOperationFailsOnce(t *testing.T) {
 	for k := 0; ; k++ {
-		mem, n := crashable(t), 0
+		mem, n := newCrashableFS(t), 0
 		fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
 			if n++; n == k+1 {
 				return errorfs.ErrInjected
@@ -251,7 +251,7 @@ func writeFrom(fs vfs.FS, p []byte) error {
 // K1 with concurrent callers: every mark that was acknowledged before the crash survives it.
 func TestCrashUnderConcurrency(t *testing.T) {
 	for k := range 30 {
-		mem := crashable(t)
+		mem := newCrashableFS(t)
 		a, err := created(mem, 1)
 		if err != nil {
 			t.Fatal(err)

@@ -138,7 +138,7 @@ func TestMarkIsMonotonic(t *testing.T) {
 }
 
 // Two different marks for the same entry cannot join the same round.
-func TestForkWithinARound(t *testing.T) {
+func TestConflictingMarksCannotShareRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, g := openGated(t)
 		done := make(chan error, 2)

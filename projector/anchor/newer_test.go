@@ -12,7 +12,7 @@ import (
 )
 
 // A slot from a newer version may contain the latest mark, so the older slot is not used instead.
-func TestNewerMark(t *testing.T) {
+func TestNewerSlotIsNotSkipped(t *testing.T) {
 	fs := vfs.NewMem()
 	if err := Create(fs, "anchor", at(5)); err != nil {
 		t.Fatal(err)

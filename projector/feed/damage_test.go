@@ -13,7 +13,7 @@ import (
 )
 
 // F1, F3: several feeds can write concurrently without conflict.
-func TestSeveralFeeds(t *testing.T) {
+func TestConcurrentFeedsDoNotConflict(t *testing.T) {
 	s := newFixture(t)
 	s.appendEntries(100)
 	one, _ := s.startFeed()
@@ -114,7 +114,7 @@ func TestRecoversFromStreamDamage(t *testing.T) {
 }
 
 // F3: a stream that is deleted while the log is idle is rebuilt without waiting for the next event.
-func TestStreamDeletedWhileIdle(t *testing.T) {
+func TestDeletedStreamIsRebuiltWhileIdle(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newParallelFixture(t)
@@ -128,7 +128,7 @@ func TestStreamDeletedWhileIdle(t *testing.T) {
 }
 
 // F3: foreign messages in the stream only cause a rebuild with a new epoch.
-func TestForeignMessagesAmongEvents(t *testing.T) {
+func TestForeignMessagesCauseRebuild(t *testing.T) {
 	s := newFixture(t)
 	f, stop := s.startFeed()
 	s.appendEntries(1)

@@ -29,7 +29,7 @@ func TestCachedEntriesAreNotRead(t *testing.T) {
 
 // F1: entries of all sizes are published once across a restart. The second run uses the client
 // library, as with an external server.
-func TestEveryEventOnce(t *testing.T) {
+func TestEveryEventIsPublishedOnce(t *testing.T) {
 	s := newFixture(t)
 	s.appendEntries(1, 3, 256)
 	f, stop := s.startFeed()
@@ -48,7 +48,7 @@ func TestEveryEventOnce(t *testing.T) {
 }
 
 // F2: the feed finds its resume position even if each read returns only a few entries.
-func TestLargeEntries(t *testing.T) {
+func TestResumeWorksWithSmallReads(t *testing.T) {
 	s := newFixture(t)
 	s.limit = 3
 	s.appendEntries(1, 3, 2)

@@ -47,7 +47,7 @@ type cluster struct {
 	takeOvers int
 	lastEntry uint64
 	replaceBy map[events.Incarnation]time.Time // until when a takeover from a leader is justified
-	// the process that an operator has told to take over
+	// invited is the process that an operator has told to take over.
 	invited    events.Incarnation
 	sent       int
 	replies    map[events.TaskID]wire.Code
@@ -118,17 +118,17 @@ func (c *cluster) allowTakeOver(p *process, d time.Duration) {
 	c.replaceBy[p.self.Incarnation] = time.Now().Add(d)
 }
 
-func (c *cluster) between(least, most time.Duration) time.Duration {
+func (c *cluster) randomDuration(least, most time.Duration) time.Duration {
 	return least + time.Duration(c.rng.Int64N(int64(most-least)))
 }
 
 // newProcess returns the next incarnation of a node, and the function that starts it.
 func (c *cluster) newProcess(node string) (p *process, start func()) {
 	c.started++
-	p = &process{link: &link{net: c.net, latency: c.between(100*time.Microsecond, 5*time.Millisecond)}, loadTime: c.between(0, time.Second),
+	p = &process{link: &link{net: c.net, latency: c.randomDuration(100*time.Microsecond, 5*time.Millisecond)}, loadTime: c.randomDuration(0, time.Second),
 		self: Identity{LedgerID: rehearsal.LedgerID, Node: node, Incarnation: events.Incarnation(fmt.Sprintf("%s%02d", node, c.started)), Program: "test"}}
 	// clocks differ between machines
-	origin := baseLedger().At.Add(c.between(0, 200*time.Millisecond))
+	origin := baseLedger().At.Add(c.randomDuration(0, 200*time.Millisecond))
 	c.nodes[node] = p
 	return p, func() {
 		c.note("%s starts", p.self.Incarnation)
@@ -188,8 +188,8 @@ func (c *cluster) partition(p *process, d time.Duration) {
 	c.isolate(p, "partitioned", &p.link.partitioned, d)
 }
 
-// isolate sets a fault of p for d, and returns at once. Only a fault that spans three probes
-// justifies a takeover, until the last of them has timed out.
+// isolate enables a fault on p for the duration d, and returns immediately. A takeover is justified
+// only if the fault lasts for three probes, and only until the last of those probes has timed out.
 func (c *cluster) isolate(p *process, name string, fault *bool, d time.Duration) {
 	c.note("%s is %s for %s", p.self.Incarnation, name, d)
 	if probe := c.timers.withDefaults().ProbeTimeout; d >= (maxMissedProbes-1)*probe {

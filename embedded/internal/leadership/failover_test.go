@@ -38,7 +38,7 @@ func TestFailoverSchedules(t *testing.T) {
 			if c.rng.IntN(3) == 0 {
 				p = c.nodes[nodes[c.rng.IntN(len(nodes))]]
 			}
-			d := c.between(50*time.Millisecond, 7*time.Second)
+			d := c.randomDuration(50*time.Millisecond, 7*time.Second)
 			faults := []struct {
 				want   expectation
 				inject func()
@@ -52,7 +52,7 @@ func TestFailoverSchedules(t *testing.T) {
 			}
 			fault := faults[c.rng.IntN(len(faults))]
 			c.withTraffic(fault.want, func() {
-				time.Sleep(c.between(0, time.Second))
+				time.Sleep(c.randomDuration(0, time.Second))
 				fault.inject()
 				time.Sleep(settleTime)
 			})
@@ -69,7 +69,7 @@ func TestOverlappingFaults(t *testing.T) {
 		c.anyTakeOver = true
 		c.withTraffic(expectNothing, func() {
 			for range 15 {
-				p, d := c.nodes[nodes[c.rng.IntN(len(nodes))]], c.between(50*time.Millisecond, longest)
+				p, d := c.nodes[nodes[c.rng.IntN(len(nodes))]], c.randomDuration(50*time.Millisecond, longest)
 				switch c.rng.IntN(5) {
 				case 0:
 					c.kill(p)
@@ -79,7 +79,7 @@ func TestOverlappingFaults(t *testing.T) {
 				default:
 					c.partition(p, d)
 				}
-				time.Sleep(c.between(0, 4*time.Second))
+				time.Sleep(c.randomDuration(0, 4*time.Second))
 			}
 			time.Sleep(longest + 2*settleTime)
 		})
@@ -106,7 +106,7 @@ func TestFormerLeaderDoesNotWrite(t *testing.T) {
 }
 
 // L2: a node that starts just as another one takes over finds that leader.
-func TestStartDuringTakeOver(t *testing.T) {
+func TestStartingNodeFindsNewLeader(t *testing.T) {
 	for name, takeOver := range map[string]func(*cluster) *process{
 		"at a start": func(c *cluster) *process {
 			p, start := c.newProcess("a")
@@ -142,7 +142,7 @@ func TestStartDuringTakeOver(t *testing.T) {
 }
 
 // L4: of several nodes that find no leader at the same time, only one takes over.
-func TestSimultaneousTakeOver(t *testing.T) {
+func TestOnlyOneSimultaneousTakeOverSucceeds(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		var starting sync.WaitGroup
 		for _, node := range []string{"a", "b", "c", "d"} {
@@ -161,13 +161,14 @@ func TestSimultaneousTakeOver(t *testing.T) {
 }
 
 // A third node that learns of a hand-over late leaves commands to the new leader. It must not
-// report that there is no leader, and so that nothing was committed.
+// report that there is no leader, because that would wrongly imply that the command was not
+// committed.
 func TestHandOverWithThirdNode(t *testing.T) {
 	eachSchedule(t, 12, func(c *cluster, _ []string) {
 		c.start("late")
-		time.Sleep(c.between(time.Second, 2*time.Second))
+		time.Sleep(c.randomDuration(time.Second, 2*time.Second))
 		for range 20 {
-			delay := c.between(0, 150*time.Millisecond)
+			delay := c.randomDuration(0, 150*time.Millisecond)
 			c.pending.Go(func() {
 				time.Sleep(delay)
 				if code, answered := c.request(true); code != "" || !answered {
@@ -181,7 +182,7 @@ func TestHandOverWithThirdNode(t *testing.T) {
 }
 
 // A leader does not wait for a successor that has stopped a moment before.
-func TestHandOverToStoppedNode(t *testing.T) {
+func TestHandOverDoesNotWaitForStoppedNode(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		nodes := c.startAll("a", "b")
 		c.stop(nodes[1])
@@ -209,7 +210,7 @@ func TestStopAfterStandbyStarts(t *testing.T) {
 }
 
 // L3: a standby that was cut off does not depose the leader when it reconnects, whenever that is.
-func TestPartitionedStandby(t *testing.T) {
+func TestPartitionedStandbyDoesNotDeposeLeader(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		standby := c.startAll("a", "b")[1]
 		for d := time.Second; d < 6*time.Second; d += 170 * time.Millisecond {
@@ -244,7 +245,7 @@ func TestLongLeaderTimeout(t *testing.T) {
 }
 
 // A node that starts finds the leader, and notices if the leader runs under the same name.
-func TestFindsLeader(t *testing.T) {
+func TestStartingNodeFindsLeader(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		check := func(node string, wantFound bool, wantErr error) {
 			found, err := HasLeader(c.t.Context(), c.client, Identity{LedgerID: rehearsal.LedgerID, Node: node, Incarnation: "other"}, Timers{})

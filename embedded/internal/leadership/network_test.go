@@ -127,7 +127,7 @@ func (l *link) close() {
 	})
 }
 
-// flush returns when the messages that have been sent to this process on subject are handled.
+// flush blocks until this process has handled all messages that were sent to it on subject.
 func (l *link) flush(subject string) {
 	var handled sync.WaitGroup
 	l.net.mu.Lock()

@@ -39,7 +39,7 @@ type process struct {
 	running  sync.WaitGroup
 }
 
-// start returns when the process serves requests.
+// start starts the process, and blocks until it is serving requests.
 func (p *process) start(base *aggregate.State, readClock func() ledger.Reading, timers Timers) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	leading, resign := context.WithCancel(ctx)
@@ -106,7 +106,7 @@ func (p *process) receive(router endpoint.Shared, request *nats.Msg) {
 			} else if verb == wire.TaskOpen {
 				code = p.openTask(events.TaskID(request.Data))
 			}
-			// fails after a kill
+			// Publishing fails after the process has been killed.
 			_ = p.link.PublishMsg(&nats.Msg{Subject: request.Reply, Data: []byte(code)})
 			router.Answered(request.Reply)
 		}()
@@ -134,7 +134,7 @@ func (p *process) recordStandbys(ctx context.Context) {
 		o, err := writer.Do(ctx, events.SystemActor, aggregate.EnterStandby{Node: r.Dispatcher.Node, Incarnation: r.Dispatcher.Incarnation, Program: r.Program})
 		if err == nil {
 			reply := wire.DecisionReply{Seq: o.State.Seq(), SHA256: o.State.Head().SHA256, At: o.At, Refusal: o.Refusal}
-			// fails after a kill
+			// Publishing fails after the process has been killed.
 			_ = p.link.PublishMsg(&nats.Msg{Subject: msg.Reply, Data: events.CanonicalOf(reply)})
 		}
 	})

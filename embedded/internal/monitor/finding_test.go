@@ -23,7 +23,7 @@ import (
 
 // O3: each finding fires exactly its own alert on the metrics of the same view. Just below the
 // threshold there is no finding, and no alert fires.
-func TestFindingsAreAlerts(t *testing.T) {
+func TestEachFindingFiresItsAlert(t *testing.T) {
 	tiertest.System(t)
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {

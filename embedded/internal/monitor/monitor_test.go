@@ -116,7 +116,7 @@ func (w *monitoredLedger) scrape() map[string]string {
 
 // An operation is failing after several consecutive unexpected responses. A declined card is an
 // expected response.
-func TestFailing(t *testing.T) {
+func TestConsecutiveFailuresMarkOperationFailing(t *testing.T) {
 	w := newMonitoredLedger(t)
 	failing := func(when string, want ...int64) {
 		t.Helper()

@@ -18,9 +18,9 @@ import (
 // rendered is a notice as the recipient sees it.
 type rendered struct{ title, text, link string }
 
-// ntfy parses a message like an ntfy server. Headers must be ASCII or RFC 2047 encoded words, and a
-// body over 4,096 bytes becomes an attachment.
-func ntfy(t *testing.T, r *http.Request, body string) rendered {
+// parseNtfyMessage parses a message like an ntfy server. Headers must be ASCII or RFC 2047 encoded
+// words, and a body over 4,096 bytes becomes an attachment.
+func parseNtfyMessage(t *testing.T, r *http.Request, body string) rendered {
 	t.Helper()
 	for name, values := range r.Header {
 		for i := range values[0] {
@@ -41,9 +41,9 @@ func ntfy(t *testing.T, r *http.Request, body string) rendered {
 
 var slackLink = regexp.MustCompile(`<(https?://[^<>|]+)\|[^<>|]+>`)
 
-// slack parses a message like a Slack incoming webhook. Text between < and > is a link or a
-// command, and a message over 4,000 characters is split.
-func slack(t *testing.T, r *http.Request, body string) rendered {
+// parseSlackMessage parses a message like a Slack incoming webhook. Text between < and > is a link
+// or a command, and a message over 4,000 characters is split.
+func parseSlackMessage(t *testing.T, r *http.Request, body string) rendered {
 	t.Helper()
 	var m struct {
 		Text string `json:"text"`
@@ -69,7 +69,7 @@ func slack(t *testing.T, r *http.Request, body string) rendered {
 
 // Each format preserves special characters and truncates long text cleanly.
 func TestFormats(t *testing.T) {
-	for format, reads := range map[string]func(*testing.T, *http.Request, string) rendered{home.FormatNtfy: ntfy, home.FormatSlack: slack} {
+	for format, reads := range map[string]func(*testing.T, *http.Request, string) rendered{home.FormatNtfy: parseNtfyMessage, home.FormatSlack: parseSlackMessage} {
 		var got rendered
 		s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(r.Body)

@@ -115,7 +115,7 @@ func TestExactlyOneNodeReplies(t *testing.T) {
 
 // Q3: another node replies to the requests of a stalled leader. The leader refuses commands from
 // the stall when it resumes (Q4).
-func TestStalledLeader(t *testing.T) {
+func TestOtherNodeRepliesForStalledLeader(t *testing.T) {
 	w := newCluster(t, "a", "b")
 	w.stalled["a"] = true
 	before, read := w.deliver("before", true), w.deliver("read 1", false)
@@ -131,7 +131,7 @@ func TestStalledLeader(t *testing.T) {
 }
 
 // If a live node misses a request, another node replies.
-func TestMissedRequest(t *testing.T) {
+func TestMissedRequestIsReassigned(t *testing.T) {
 	w := newCluster(t, "a", "b")
 	command := w.deliver("command", true, "a")
 	w.advance(1800 * time.Millisecond)
@@ -164,7 +164,7 @@ func TestHandOver(t *testing.T) {
 }
 
 // A leaving node takes no new requests.
-func TestLeave(t *testing.T) {
+func TestLeavingNodeTakesNoRequests(t *testing.T) {
 	w := newCluster(t, "a", "b")
 	w.nodes["b"].Leave()
 	for i := range 20 {
@@ -180,7 +180,7 @@ func TestLeave(t *testing.T) {
 }
 
 // A message that arrives after a node has left does not make that node a successor again.
-func TestLateHeartbeatAfterLeave(t *testing.T) {
+func TestLateHeartbeatDoesNotReviveNode(t *testing.T) {
 	r := newCluster(t, "a", "b").nodes["a"]
 	r.RecordHeartbeat(wire.NodeBeat{Incarnation: "b", Leaving: true})
 	r.Alive("b")

@@ -17,8 +17,8 @@ resource: notes
 adapter: {kind: nats}
 `
 
-// A contract that an editor has only saved again still matches the registered one, even if its line
-// endings were part of a value when it was registered.
+// A contract whose line endings were changed by an editor still matches the registered contract,
+// even if the original line endings were part of a value.
 func TestResavedContractKeepsDigest(t *testing.T) {
 	text := strings.Replace(noteFile, "NAME", "note", 1) + "description: |\n  two\n  lines\n"
 	quoted := strings.Replace(noteFile, "NAME", "note", 1) + "description: \"two\n  lines\"\n"

@@ -11,7 +11,7 @@ import (
 
 // A row that is removed and restored is the same user, even after a key rotation. A key identifies
 // its user under any name.
-func TestIdentifiedByFormerKey(t *testing.T) {
+func TestFormerKeyIdentifiesUser(t *testing.T) {
 	key := func(name events.Principal) string {
 		public, err := rehearsal.Key(aggregate.Caller{Tenant: "main", Principal: name}).PublicKey()
 		if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// More users read a stream than the server allows consumers by default.
-func TestManyConsumers(t *testing.T) {
+// A stream can be read by more users than the server's default consumer limit allows.
+func TestConsumersMayExceedServerDefault(t *testing.T) {
 	tiertest.System(t)
 	srv, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
 	if err != nil {

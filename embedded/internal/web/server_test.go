@@ -119,7 +119,7 @@ func TestHTTP10ProxyIsUntrusted(t *testing.T) {
 }
 
 // If the port is in use, the server falls back to another port only with AnyPort.
-func TestPortIsTaken(t *testing.T) {
+func TestPortFallbackNeedsAnyPort(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -136,7 +136,7 @@ func TestPortIsTaken(t *testing.T) {
 }
 
 // A short token is rejected.
-func TestShortToken(t *testing.T) {
+func TestShortTokenIsRejected(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(file, []byte("secret\r\n"), 0o600); err != nil {
 		t.Fatal(err)

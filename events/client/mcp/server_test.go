@@ -32,7 +32,7 @@ type fakeLedger struct {
 	silent     atomic.Bool
 	hasReads   atomic.Bool
 	response   atomic.Pointer[wire.Response] // of every effect
-	// called after the next operation list is built, before it is sent
+	// delay is called after the next operation list is built and before it is sent.
 	delay atomic.Pointer[func()]
 }
 
@@ -245,7 +245,7 @@ func TestCallBeforeToolsAreKnown(t *testing.T) {
 }
 
 // T4: a key revoked before the reply arrives does not prove that nothing happened.
-func TestLostThenDenied(t *testing.T) {
+func TestDenialAfterLostReplyProvesNothing(t *testing.T) {
 	if r := resultFrom("pay-anna", nil, fmt.Errorf("%w: %w", client.ErrNoAnswer, client.ErrDenied)); r.failed || r.Next != unansweredResult("").Next {
 		t.Errorf("%+v", r)
 	}
@@ -306,7 +306,7 @@ func TestPrecondition(t *testing.T) {
 }
 
 // A restarted agent can list its steps, each by its latest attempt.
-func TestListOfSteps(t *testing.T) {
+func TestStatusListsLatestAttempts(t *testing.T) {
 	t.Parallel()
 	session, ledger := connected(t)
 	ledger.operations.Store(&[]wire.Operation{{Name: "look", Version: 1, ReadOnly: true, Input: events.Raw(`{"type":"object"}`)}})
@@ -323,7 +323,7 @@ func TestListOfSteps(t *testing.T) {
 }
 
 // Malformed lines get an error each, and the session continues.
-func TestMalformedLines(t *testing.T) {
+func TestMalformedLinesDoNotEndSession(t *testing.T) {
 	t.Parallel()
 	url := startNATS(t)
 	startFakeLedger(t, url)

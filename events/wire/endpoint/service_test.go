@@ -129,7 +129,7 @@ func check(t *testing.T, m *nats.Msg, code wire.Code, status string) wire.ErrorR
 	return body
 }
 
-// SPEC 6: headers and body of a refusal.
+// SPEC 6: a refusal has the specified headers and body.
 func TestRefusal(t *testing.T) {
 	f := start(t)
 	f.add(t, func(context.Context, Request) (any, *wire.Error) {
@@ -168,7 +168,7 @@ func TestForgedReplySubject(t *testing.T) {
 }
 
 // N1: the reserved tenant is not a valid caller.
-func TestReservedCaller(t *testing.T) {
+func TestReservedTenantIsRejected(t *testing.T) {
 	f := start(t)
 	f.add(t, func(context.Context, Request) (any, *wire.Error) { return struct{}{}, nil })
 	m, err := f.client.Request("effects.api._.ledger.effect.get", nil, testTimeout)
@@ -179,7 +179,7 @@ func TestReservedCaller(t *testing.T) {
 }
 
 // A blocked request does not delay others. At the limit, requests are refused until a slot is free.
-func TestInFlight(t *testing.T) {
+func TestRequestsBeyondInFlightLimitAreRefused(t *testing.T) {
 	f := start(t)
 	f.limit = 3
 	entered, release := make(chan struct{}), make(chan struct{})
@@ -223,7 +223,7 @@ func TestInFlight(t *testing.T) {
 }
 
 // N3: a panic produces an error reply and is logged without its value. The service keeps running.
-func TestPanic(t *testing.T) {
+func TestPanicProducesErrorReply(t *testing.T) {
 	f := start(t)
 	f.add(t, func(_ context.Context, r Request) (any, *wire.Error) {
 		if len(r.Body) > 0 {
@@ -240,8 +240,8 @@ func TestPanic(t *testing.T) {
 	}
 }
 
-// N3 for replies that cannot be sent.
-func TestReplyThatCannotBeSent(t *testing.T) {
+// N3: a request still gets exactly one reply if its original reply cannot be sent.
+func TestUnsendableReplyBecomesRefusal(t *testing.T) {
 	f := start(t)
 	f.add(t, func(_ context.Context, r Request) (any, *wire.Error) {
 		if len(r.Body) > 0 {

@@ -38,8 +38,8 @@ func (r toolResult) upstream() (text string) {
 	return text
 }
 
-// callTwice has the official TypeScript client call a tool of effectd mcp twice. It also returns
-// the names of the tools.
+// callTwice calls a tool of `effectd mcp` twice through the official TypeScript client. It also
+// returns the names of the listed tools.
 func (n *node) callTwice(profile, tool, arguments string) (first, second toolResult, tools string) {
 	t := n.t
 	t.Helper()
