@@ -72,8 +72,8 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 	}
 	staleZone := task.Zone != nil && (c.Location == nil || c.Request.Timezone == "" && c.Location.String() != task.Zone.Name)
 	if r := c.Request.Revision; r != 0 && r != task.Revision() || staleZone {
-		return wire.FieldError(wire.RevisionMismatch, "revision", fmt.Sprintf("the task is at revision %d; read it again, and "+
-			"retry if the amendment is still wanted", task.Revision()))
+		return wire.FieldError(wire.RevisionMismatch, "revision", fmt.Sprintf("the task is at revision %d; read the task "+
+			"again, and retry if you still need the amendment", task.Revision()))
 	}
 	if refusal := c.check(t, user, chain, &amended); refusal != nil {
 		return refusal

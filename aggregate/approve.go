@@ -161,7 +161,7 @@ func (t *draft) verifyStatement(c Caller, user events.User, e *Effect, signed po
 		return got, wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
 	if !t.s.isLiftable(e, got) {
-		return got, wire.FieldError(wire.ApprovalInvalid, "statement", "lifts names a control that this decision cannot lift")
+		return got, wire.FieldError(wire.ApprovalInvalid, "statement", "\"lifts\" lists a control that this decision cannot lift")
 	}
 	return got, nil
 }

@@ -143,7 +143,7 @@ func (s *State) checkIdentities(users []events.User) *wire.Error {
 	if s.Format() < 2 {
 		if slices.ContainsFunc(users, func(u events.User) bool { return u.Log != nil || u.ID != "" || u.ExpiresAt != 0 || u.FormerKey != "" }) {
 			return wire.FieldError(wire.Unsupported, "users", "log, user_id, expires_at and former_key need log format 2; "+
-				"remove them, or run effectd ledger upgrade once every node runs this version")
+				"remove these fields, or run effectd ledger upgrade once every node runs this version")
 		}
 		return nil
 	}

@@ -91,7 +91,7 @@ func (c RegisterOperation) decide(t *draft) *wire.Error {
 	name, version := c.Contract.Name, c.Contract.Version
 	if known := t.s.Operation(name, version); known != nil {
 		if known.Contract.Digest != c.Contract.Digest {
-			return wire.FieldError(wire.InvalidRequest, "version", "this version of operation "+string(name)+" is already registered with a different contract; give it a new version")
+			return wire.FieldError(wire.InvalidRequest, "version", "this version of operation "+string(name)+" is already registered with a different contract; give the changed contract a new version")
 		}
 		t.d.Repeat = true
 		return nil
@@ -166,8 +166,8 @@ const MaxRules = 2<<20 - 4<<10
 func (t *draft) emitRules(about subject, field string, d events.Data) *wire.Error {
 	c := t.encodeEvent(about, d)
 	if size := len(c.encoded); size > MaxRules {
-		return wire.FieldError(wire.RecordTooLarge, field, fmt.Sprintf("the encoded record has %d bytes, but a log entry is "+
-			"limited to %d", size, MaxRules))
+		return wire.FieldError(wire.RecordTooLarge, field, fmt.Sprintf("the encoded record is %d bytes long, but a log entry "+
+			"is limited to %d", size, MaxRules))
 	}
 	t.push(c)
 	return nil

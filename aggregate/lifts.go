@@ -90,8 +90,8 @@ func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
 			"request_approval for this effect; review the pending effect again, and sign its current statement")
 	}
 	if !signed.Lifts.OrZero().Covers(t.s.liftsFor(e, t.in.At)) {
-		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement does not name everything that this approval "+
-			"must lift; review the pending effect again, and sign its current statement")
+		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement does not list every control that this "+
+			"approval must lift; review the pending effect again, and sign its current statement")
 	}
 	return nil
 }

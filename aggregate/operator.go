@@ -30,8 +30,8 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	evidence.Source, evidence.Who, evidence.At = sourceOperator, c.Actor(), t.in.At
 	evidence.SHA256 = events.DigestBytes(evidence.Named)
 	if n := len(evidence.Named); n > MaxEvidence {
-		return wire.FieldError(wire.RecordTooLarge, "evidence", fmt.Sprintf("the document has %d bytes, but the limit is %d; "+
-			"store it elsewhere and give its location as the reference", n, MaxEvidence))
+		return wire.FieldError(wire.RecordTooLarge, "evidence", fmt.Sprintf("the document is %d bytes long, but the limit is "+
+			"%d; store the document elsewhere and give its location as the reference", n, MaxEvidence))
 	}
 	if len(events.CanonicalOf(evidence)) > maxSettledProof {
 		return wire.FieldError(wire.RecordTooLarge, "evidence.reference", "is too long to be stored together with the document")

@@ -55,7 +55,7 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 	}
 	for _, other := range t.s.Users() { // one key must not count as two approvers
 		if other.Identity() != u.Identity() && t.s.rules.hasSigningKey(other, c.Passkey.PublicKey, true) {
-			return wire.FieldError(wire.InvalidRequest, "passkey", "its key is already registered for "+string(events.ActorOf(other.Tenant, other.Principal)))
+			return wire.FieldError(wire.InvalidRequest, "passkey", "the public key is already registered for "+string(events.ActorOf(other.Tenant, other.Principal)))
 		}
 	}
 	if len(has) >= MaxPasskeys {

@@ -50,8 +50,8 @@ func (c Pause) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	if (key.scope.TaskID != "" || key.scope.Principal != "") && len(t.s.Pauses(c.Tenant)) >= MaxPauses {
-		return wire.NewError(wire.QuotaExceeded, fmt.Sprintf("the tenant already has %d pauses; resume some, or pause an "+
-			"operation or the whole tenant", MaxPauses))
+		return wire.NewError(wire.QuotaExceeded, fmt.Sprintf("the tenant already has %d pauses; lift some of them, or pause "+
+			"an operation or the whole tenant instead", MaxPauses))
 	}
 	t.emit(key.subject(c.Actor()), events.Paused{Principal: key.scope.Principal, Reason: c.Reason})
 	return nil

@@ -157,15 +157,15 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	}
 	recognized := t.s.Recognized(op.Contract)
 	if recognized <= t.in.At && op.Contract.Unique != nil {
-		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, and with it the business keys "+
-			"of that period; the owner can accept the risk of duplicates with effectd ledger confirm-place --allow "+string(op.Contract.Name))
+		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, including the business keys from that period; the owner can accept the risk of duplicates with effectd ledger confirm-place --allow "+string(op.Contract.Name))
 	}
 	if recognized <= t.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so the service could repeat an effect from that period; the owner can accept this risk with effectd ledger confirm-place --allow "+string(op.Contract.Name))
 	}
 	if c.Queued != 0 && t.s.head.Gap.deduplicatedUntil(op.Contract, c.Queued) <= t.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "the request was queued when part of the ledger's history "+
-			"was lost, so it may already have taken effect; check with the service, and resubmit it only if it has not")
+			"was lost, so it may already have taken effect; check with the service, and resubmit the request only if "+
+			"it did not take effect")
 	}
 	// report an oversized payload before any other problem with it
 	if t.exceedsRecordLimit(int64(len(r.Payload))) {

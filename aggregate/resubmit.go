@@ -30,8 +30,8 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 			"with the query method, or settle it with evidence")
 	}
 	if reason == "" && s.isKeyRetaken(e, at) {
-		return wire.FieldError(wire.DuplicateEffect, "method", "new evidence shows that another effect with the same business key may "+
-			"have happened; reconcile this one with the query method, or settle it with evidence")
+		return wire.FieldError(wire.DuplicateEffect, "method", "new evidence shows that another effect with the same "+
+			"business key may have happened; reconcile this effect with the query method, or settle it with evidence")
 	}
 	if reason == "" {
 		return pausedError(s.PauseOf(e))

@@ -88,18 +88,18 @@ func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 	against := func(code wire.Code, message string) *wire.Error { return wire.FieldError(code, "outcome", message) }
 	switch {
 	case c.Outcome == events.RunSucceeded && run.open > 0:
-		return against(wire.RunUnresolved, "an effect of the run is not settled")
+		return against(wire.RunUnresolved, "the run has an effect that is not settled")
 	case t.s.Format() < 2:
 		return nil
 	case c.Outcome == events.RunSucceeded && run.incomplete > 0:
 		return against(wire.OutcomeMismatch, "the run cannot finish as succeeded, because the result of one of its effects "+
 			"was spooled outside the log")
 	case c.Outcome == events.RunSucceeded && run.ends[events.OutcomeSucceeded] == 0 && run.ends[events.OutcomeFailed]+run.ends[events.OutcomePartial] > 0:
-		return against(wire.OutcomeMismatch, "an effect of the run has failed, and none has succeeded")
+		return against(wire.OutcomeMismatch, "one of the run's effects has failed, and none has succeeded")
 	case c.Outcome == events.RunRejected && run.held > 0:
-		return against(wire.RunUnresolved, "an effect of the run may have been executed, or may still be executed")
+		return against(wire.RunUnresolved, "one of the run's effects may have been executed, or may still be executed")
 	case c.Outcome == events.RunRejected && run.ends[events.OutcomeSucceeded]+run.ends[events.OutcomePartial] > 0:
-		return against(wire.OutcomeMismatch, "an effect of the run has already been executed")
+		return against(wire.OutcomeMismatch, "one of the run's effects has already been executed")
 	}
 	return nil
 }

@@ -68,8 +68,7 @@ func (c AddToken) decide(t *draft) *wire.Error {
 	existing, taken := t.s.Token(c.Token.ID)
 	switch {
 	case !known || u.Identity() != c.UserID:
-		return wire.FieldError(wire.InvalidRequest, "user", string(c.Token.User)+" is not in the ledger's user list with this key; "+
-			"load the list with effectd policy apply")
+		return wire.FieldError(wire.InvalidRequest, "user", string(c.Token.User)+" is not in the ledger's user list with this key; load the user list with effectd policy apply")
 	case !events.ValidDigest(string(c.Token.SHA256)) || c.Token.ID != events.TokenID(c.Token.SHA256):
 		return wire.FieldError(wire.InvalidRequest, "token", "the token ID must be a prefix of the token's SHA-256 digest")
 	case taken && existing == c.Token:

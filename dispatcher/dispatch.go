@@ -105,7 +105,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 		return ready, errors.New("the binding's contract is not in the log")
 	}
 	if b.Adapter != o.Contract.Adapter() {
-		return ready, fmt.Errorf("the binding requires adapter %s, but this version of effectd has %s", b.Adapter.Build, o.Contract.Adapter().Build)
+		return ready, fmt.Errorf("the binding requires adapter %s, but this version of effectd provides %s", b.Adapter.Build, o.Contract.Adapter().Build)
 	}
 	adapter, ok := d.cfg.Adapters[o.Contract.Kind]
 	if !ok {

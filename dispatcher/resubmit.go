@@ -22,7 +22,7 @@ func Again(ctx context.Context, a Adapter, e *aggregate.Effect, p operation.Payl
 	}
 	exchanger, ok := shot.(exchangeShot)
 	if !ok {
-		return operation.Response{}, errors.New("the adapter returns no response for the rules to classify")
+		return operation.Response{}, errors.New("the adapter does not return a response that the contract's rules can classify")
 	}
 	return exchanger.roundTrip(ctx, deadline).response()
 }

@@ -16,7 +16,7 @@ func CheckGroups(groups []string) error {
 	}
 	for i, g := range groups {
 		if !ValidToken(g) {
-			return errors.New("each name must be 1 to 64 characters from a-z 0-9 - _")
+			return errors.New("each group name must be 1 to 64 characters from a-z 0-9 - _")
 		}
 		if slices.Contains(groups[:i], g) {
 			return errors.New(g + " is listed twice")

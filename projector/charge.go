@@ -47,7 +47,7 @@ func (g group) append(b []byte) []byte {
 	return binary.AppendUvarint(b, uint64(g.version))
 }
 
-var errMalformedSpending = fmt.Errorf("%w: a row of spending is malformed", pebble.ErrCorruption)
+var errMalformedSpending = fmt.Errorf("%w: a spending row is malformed", pebble.ErrCorruption)
 
 // cutGroup removes an encoded group from the front of b.
 func cutGroup(b []byte) (g group, rest []byte, err error) {
@@ -312,14 +312,14 @@ func checkSums(rows pebble.Reader) error {
 		err = errors.Join(err, scan(rows, []byte{p.table}, func(rest, value []byte) error {
 			key := string(p.table) + string(rest)
 			if !bytes.Equal(missing[key], value) {
-				return errors.New("a sum of spending does not match its effects")
+				return errors.New("a spending total does not match its effects")
 			}
 			delete(missing, key)
 			return nil
 		}))
 	}
 	if err == nil && len(missing) > 0 {
-		return errors.New("sums of spending are missing")
+		return errors.New("spending totals are missing")
 	}
 	return err
 }

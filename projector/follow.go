@@ -94,7 +94,7 @@ func (p *Projection) checkLastApplied(ctx context.Context, l reader) error {
 		return fmt.Errorf("catch up: %w", err)
 	}
 	if found.SHA256 != head.SHA256 {
-		return &eventlog.Distrust{Reason: "the entry differs from the one that the projection applied", Seq: head.Seq}
+		return &eventlog.Distrust{Reason: "the log entry differs from the entry that the projection applied", Seq: head.Seq}
 	}
 	return nil
 }

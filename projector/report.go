@@ -28,7 +28,7 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 		period.until = aggregate.Never
 	}
 	if period.until < period.since {
-		return nil, wire.FieldError(wire.InvalidRequest, "until", "must not be before since")
+		return nil, wire.FieldError(wire.InvalidRequest, "until", "must not be before \"since\"")
 	}
 	table, refusal := newReportTable(c, r)
 	if refusal != nil {

@@ -76,8 +76,8 @@ func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Disp
 	a.checkNotPaused(e, "claimed")
 	a.check(ruleDigests, events.ValidDigest(string(d.NonceSHA256)), ClaimMismatch, "nonce_sha256 is not a valid digest")
 	if e.Permit != nil && e.Permit.CredentialSHA256 != "" {
-		a.check(ruleAuthority, d.CredentialSHA256 == e.Permit.CredentialSHA256, ClaimMismatch, "the claim's secrets differ from the secrets "+
-			"that the permit was issued for")
+		a.check(ruleAuthority, d.CredentialSHA256 == e.Permit.CredentialSHA256, ClaimMismatch, "the claim uses different secrets than the "+
+			"permit was issued for")
 	}
 	now, known := a.head.Nodes[d.Dispatcher.Node]
 	a.check(ruleAuthority, d.DeadlineMS > 0 && d.Dispatcher.Incarnation != "" && (!known || now == d.Dispatcher.Incarnation), ClaimMismatch,

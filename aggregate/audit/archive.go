@@ -12,7 +12,7 @@ func (a *Audit) checkArchived(ev *events.Event, d events.Archived) {
 	a.check(ruleAuthority, ev.Tenant == events.SystemTenant && ev.Actor == events.SystemActor, Unauthorized,
 		"entries were archived by an actor other than the ledger")
 	a.check(ruleSequence, d.First == a.head.Archived+1 && d.First <= d.Last && d.Last < a.at.Seq, SequenceGap,
-		fmt.Sprintf("entries %d to %d are archived, but the archive ends at entry %d", d.First, d.Last, a.head.Archived))
+		fmt.Sprintf("the event archives entries %d to %d, but the archive ends at entry %d", d.First, d.Last, a.head.Archived))
 	a.check(ruleDigests, events.ValidDigest(string(d.LastSHA256)) && events.ValidDigest(string(d.ManifestSHA256)), DigestMismatch,
 		"the segment has an invalid digest")
 	a.head.Archived = d.Last

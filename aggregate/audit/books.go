@@ -202,6 +202,7 @@ func (a *Audit) compareTask(key taskKey) {
 	}
 	a.checkLazy(ruleBudget, same, BooksDiffer,
 		func() string {
-			return fmt.Sprintf("task %s: the folded state's accounts differ from the accounts computed from the log", key.id)
+			return fmt.Sprintf("task %s: the accounts in the replayed state differ from the accounts that the audit computed "+
+				"from the log", key.id)
 		})
 }

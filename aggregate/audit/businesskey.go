@@ -83,7 +83,7 @@ func (a *Audit) isDuplicate(e *effectRecord) bool {
 func (a *Audit) businessKey(ev *events.Event, e *effectRecord) {
 	if d, ok := ev.Data.(events.Completed); ok && d.ZeroCost {
 		a.check(ruleBudget, e.Prepared.Binding.BusinessKey != "" && d.Outcome == events.OutcomeFailed && len(d.Cost) == 0 && !d.CostInvalid,
-			CostMismatch, "zero_cost is set, but the job has no business key, did not fail or had a cost")
+			CostMismatch, "zero_cost is set, but the job has no business key, did not fail, or had a nonzero cost")
 	}
 	if e.Prepared.Binding.BusinessKey == "" {
 		return
@@ -92,8 +92,9 @@ func (a *Audit) businessKey(ev *events.Event, e *effectRecord) {
 	case events.TypePermitted, events.TypeAdmitted, events.TypeDispatched:
 		held, approved, retaken := a.keyStatus(e, a.approvedDuplicateOf(e))
 		a.check(ruleUnique, !held || approved || ev.Type == events.TypeDispatched, DuplicateBusinessKey,
-			"another effect holds the business key, and no approval names it")
-		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "a contradiction has given the business key back to another effect")
+			"another effect holds the business key, and no approval allows a duplicate of that effect")
+		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "another effect holds the business key again, because new "+
+			"evidence contradicted that effect's outcome")
 	}
 	if slices.Contains([]events.Type{events.TypeAdmitted, events.TypeUnknown, events.TypeSettled, events.TypeCompleted, events.TypeContradicted}, ev.Type) {
 		a.updateHold(ev, e)
@@ -153,6 +154,6 @@ func (a *Audit) checkLifts(p *events.Permit) {
 	}
 	if p.Authorization.Lifts != nil || signed.Lifts != nil {
 		a.check(ruleDigests, p.Authorization.Kind == events.AuthorizationApproval && reflect.DeepEqual(p.Authorization.Lifts, signed.Lifts),
-			SignatureInvalid, "the permit does not lift exactly what the approver's statement names")
+			SignatureInvalid, "the controls that the permit lifts do not match the approver's statement")
 	}
 }

@@ -65,7 +65,7 @@ func (a *Audit) checkEventID(ev *events.Event) {
 	id, err := ulid.ParseStrict(string(ev.ID))
 	ms := uint64(ev.Time) / 1e6
 	if !a.check(ruleIDs, err == nil && id.String() == string(ev.ID) && id.Time() == ms, EventIDInvalid,
-		"the event id is not a ULID with the event's time, so it may not be unique") {
+		"the event id is not a ULID whose timestamp matches the event's time, so the id may not be unique") {
 		return
 	}
 	h := &a.head
@@ -82,5 +82,5 @@ func (a *Audit) checkEventID(ev *events.Event) {
 func (a *Audit) checkFreshID(id string, what string) {
 	parsed, err := ulid.ParseStrict(id)
 	a.check(ruleIDs, err == nil && parsed.String() == id && parsed.Time() == uint64(a.now)/1e6, EventIDInvalid,
-		what+" is not a ULID with the event's time, so it may not be unique")
+		what+" is not a ULID whose timestamp matches the event's time, so it may not be unique")
 }

@@ -29,8 +29,8 @@ func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Compl
 	if d.Reason == events.ReasonOperatorEstablished {
 		a.checkOperatorSettlement(ev, e, events.Settled{Outcome: d.Outcome, Evidence: d.Evidence, Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn})
 	} else {
-		a.check(ruleTransitions, d.Reason == events.ReasonReconciled && d.Evidence.Source != "operator", IllegalTransition, "the job was completed by neither a "+
-			"reconciliation attempt nor an operator")
+		a.check(ruleTransitions, d.Reason == events.ReasonReconciled && d.Evidence.Source != "operator", IllegalTransition, "the completion does not come from a "+
+			"reconciliation attempt or an operator")
 	}
 	a.checkRequiredEvidence(e, d.Outcome, "", d.Evidence.Named)
 	a.checkWebhook(e, d.Outcome, &d.Evidence)

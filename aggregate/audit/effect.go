@@ -232,7 +232,7 @@ func (a *Audit) checkTransition(ev *events.Event, e *effectRecord) {
 	rule, happened := transitions[ev.Type], e.hasEvent(ev.Type)
 	if rule.once != "" {
 		a.checkLazy(ruleUnique, !happened, rule.once,
-			func() string { return fmt.Sprintf("%s occurs a second time", ev.Type) })
+			func() string { return fmt.Sprintf("the effect has a duplicate %s event", ev.Type) })
 	}
 	if !happened || rule.once == "" {
 		a.checkLazy(ruleTransitions, slices.Contains(rule.from, e.Stage) || isGapUnknown(ev), IllegalTransition,
@@ -245,7 +245,9 @@ func (a *Audit) checkExists(ev *events.Event, e *effectRecord) bool {
 	result := ev.Type == events.TypeSettled || ev.Type == events.TypeUnknown || ev.Type == events.TypeDispatched
 	if result {
 		a.checkLazy(rulePairs, e != nil && (e.Admitted || e.Lost) || isGapUnknown(ev), ResultNoIntent,
-			func() string { return fmt.Sprintf("%s occurs without an admission", ev.Type) })
+			func() string {
+				return fmt.Sprintf("the %s event belongs to an effect that was never admitted", ev.Type)
+			})
 	}
 	return a.check(ruleTransitions, e != nil, IllegalTransition, "the effect was never prepared, or has been garbage-collected")
 }

@@ -52,7 +52,7 @@ func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 			"admission has already reserved it")
 		return
 	}
-	a.check(ruleTransitions, e.Astray, IllegalTransition, "the effect was not open when the gap in the history began")
+	a.check(ruleTransitions, e.Astray, IllegalTransition, "the effect was not open when the history gap began")
 	e.Astray, e.Lost = false, true
 	if e.Admitted {
 		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the event reserves budget, but the effect's "+
@@ -60,7 +60,7 @@ func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 		return
 	}
 	if !a.check(ruleReservations, d.Reservation != nil, ReservationWrong, "another copy of the ledger may have sent the "+
-		"effect, but it has no reservation") {
+		"effect, but no budget is reserved for the effect") {
 		return
 	}
 	want := a.expectedLines(e)

@@ -62,8 +62,8 @@ func headSum(h checkpoint.Head) []byte {
 func (a *Audit) recordHeadMatch(same bool) {
 	s := &a.want
 	s.reached = true
-	a.check(ruleHead, same, HeadMismatch, fmt.Sprintf("the log does not match the head that was signed at %s; it differs at "+
-		"or before this position", s.head.Position))
+	a.check(ruleHead, same, HeadMismatch, fmt.Sprintf("the log does not match the head that was signed at %s; the first "+
+		"difference is at or before this position", s.head.Position))
 }
 
 // reportUnreachedHead adds a finding to r if the log ends before the signed head.
@@ -75,7 +75,7 @@ func (a *Audit) reportUnreachedHead(r *Report) {
 		"head covers %d events, up to %s",
 		a.report.Events, a.want.head.Size, a.want.head.Position)}
 	if a.isPartial {
-		f.Message = "a log can be verified against a signed head only if it starts at entry 1"
+		f.Message = "only a log that starts at entry 1 can be verified against a signed head"
 	}
 	r.Rules[ruleHead] = Rule{Name: ruleNames[ruleHead], Checked: 1, Violations: 1, First: f}
 	if r.First == nil {

@@ -26,7 +26,7 @@ func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
 	a.check(ruleTransitions, !p.InForce[key], IllegalTransition, "the scope is already paused")
 	if ev.Actor == events.SystemActor || d.AfterUnknown != 0 {
 		a.check(ruleAuthority, ev.Actor == events.SystemActor && key == p.due && d.AfterUnknown == p.Unknowns[key], ReasonUnfounded,
-			"the log does not contain the consecutive unknown outcomes that the pause states")
+			"the log does not contain the consecutive unknown outcomes that the pause gives as its reason")
 		p.due = ""
 	} else {
 		a.role(ev.Actor, ev.Tenant, events.RoleOperator)
@@ -70,7 +70,7 @@ func (a *Audit) checkNotPaused(e *effectRecord, action string) {
 	for _, id := range ids {
 		paused = paused || inForce[scopeKey(e.Tenant, "", id, "")]
 	}
-	a.check(ruleAuthority, !paused, PauseIgnored, "the effect was "+action+" while a pause covered it")
+	a.check(ruleAuthority, !paused, PauseIgnored, "the effect was "+action+" while a pause applied to it")
 }
 
 // countSend updates the operation's count of consecutive unknown outcomes with the first result of

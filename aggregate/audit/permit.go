@@ -17,7 +17,7 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 	a.checkFreshID(string(p.ID), "the permit id")
 	a.check(ruleDigests, p.BindingDigest == e.Prepared.BindingDigest && p.EffectID == e.ID, DigestMismatch, "the permit belongs to a different effect or binding")
 	a.check(ruleDigests, p.V == events.Format && auth.V == events.Format, UnknownVersion, "the permit or its authorization has an unknown version")
-	a.check(ruleDigests, auth.PolicySHA256 == a.rules.digest, DigestMismatch, "policy_sha256 does not match the policy in force")
+	a.check(ruleDigests, auth.PolicySHA256 == a.rules.digest, DigestMismatch, "policy_sha256 does not match the active policy")
 	a.check(ruleAuthority, auth.PolicyRevision == a.rules.revision && auth.Decision == "allow", Unauthorized, "the authorization does not record an "+
 		"\"allow\" decision by the active policy revision")
 	a.check(ruleAuthority, maps.Equal(p.MaxCost, e.Prepared.Binding.MaxCost), Unauthorized, "the permit's max_cost does not match the binding")
@@ -155,8 +155,8 @@ func (a *Audit) checkRefusal(e *effectRecord, d events.Refused) {
 		a.requireFormat3("a refusal that names its policies")
 	}
 	if want != nil || d.Refusal != nil {
-		a.check(ruleAuthority, reflect.DeepEqual(want, d.Refusal), ReasonUnfounded, "the refusal does not name the policies that "+
-			"forbid the effect, with their reasons")
+		a.check(ruleAuthority, reflect.DeepEqual(want, d.Refusal), ReasonUnfounded, "the refusal does not match the ids and "+
+			"reasons of the policies that forbid the effect")
 	}
 }
 

@@ -90,8 +90,7 @@ func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 	_, tasks := a.books.chain(ev.Tenant, b.TaskID)
 	a.check(ruleAuthority, len(tasks) > 0 && a.mayUse(tasks[0], ev.Actor), Unauthorized, "the producer does not hold the task")
 	a.check(ruleAuthority, taskEndReason(tasks, a.now) == "", Unauthorized, "the task or one of its ancestors is closed or has expired")
-	a.check(ruleAuthority, b.PolicyRevision == a.rules.revision, Unauthorized, "the binding's policy revision is not the "+
-		"revision in force")
+	a.check(ruleAuthority, b.PolicyRevision == a.rules.revision, Unauthorized, "the binding's policy revision is not the active revision")
 	a.check(ruleContracts, b.ExpiresAt > a.now, ContractMismatch, "the binding had already expired when it was created")
 	if u := a.rules.users[ev.Actor]; u.ExpiresAt != 0 {
 		a.check(ruleAuthority, b.ExpiresAt <= u.ExpiresAt, Unauthorized, "the binding expires later than its user")
@@ -137,8 +136,8 @@ func (a *Audit) checkContract(e *effectRecord) {
 	}
 	a.checkBusinessKey(e, c, payload)
 	resource, err := c.Resource(payload) // depends only on exposed fields
-	a.check(ruleContracts, err == nil && resource == b.Resource, ContractMismatch, "the resource does not match the resource "+
-		"computed from the payload")
+	a.check(ruleContracts, err == nil && resource == b.Resource, ContractMismatch, "the binding's resource does not match the "+
+		"resource computed from the payload")
 	if protected { // the other fields are outside the log, and may have been shredded
 		a.check(ruleContracts, string(events.CanonicalOf(c.Exposed(payload))) == string(kept), ContractMismatch, "the log contains payload fields that the "+
 			"contract does not expose")
@@ -164,7 +163,7 @@ func (a *Audit) checkGuarantees(e *effectRecord, c *contract) {
 	}
 	lacks := c.Withholds(wanted)
 	a.checkLazy(ruleContracts, len(lacks) == 0, ContractMismatch,
-		func() string { return fmt.Sprintf("the contract does not guarantee %s, which was required", lacks) })
+		func() string { return fmt.Sprintf("the contract does not provide the required guarantee %s", lacks) })
 }
 
 // checkPreview checks that the contract declares the recorded preview, and that the policy allowed
@@ -172,7 +171,8 @@ func (a *Audit) checkGuarantees(e *effectRecord, c *contract) {
 func (a *Audit) checkPreview(e *effectRecord, c *contract) {
 	shown, read := e.Prepared.Preview, e.Prepared.Previewed
 	if read == nil {
-		a.check(ruleContracts, shown == nil, ContractMismatch, "the effect has a preview, but no record of fetching it")
+		a.check(ruleContracts, shown == nil, ContractMismatch, "the effect has a preview, but there is no record that the "+
+			"preview was fetched")
 		return
 	}
 	if !a.check(ruleContracts, c.Preview != nil, ContractMismatch, "the contract declares no preview") {

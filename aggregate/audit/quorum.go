@@ -41,13 +41,13 @@ func (a *Audit) checkPartialApproval(ev *events.Event, e *effectRecord, d events
 	a.requireFormat3("an approval without a permit")
 	a.checkAuthority(e)
 	if u, ok := a.role(ev.Actor, e.Tenant, events.RoleApprover); ok {
-		a.check(ruleAuthority, d.UserID == u.Identity() && !e.ownedBy(u), Unauthorized, "the effect was approved by its own producer, "+
-			"or user_id is not the approver's")
+		a.check(ruleAuthority, d.UserID == u.Identity() && !e.ownedBy(u), Unauthorized, "the effect was approved by its own "+
+			"producer, or user_id does not match the approver")
 		a.checkEligible(e, u)
 		a.verifyStatement(e, u, signatureOf(d), policy.DecisionApprove)
 		_, again := a.signers(e, liftsOf(d))[u.Identity()]
-		a.check(ruleTransitions, !again && a.missingQuorum(e, u, liftsOf(d)) != "", IllegalTransition, "the approver had already signed, or "+
-			"the approval completed the quorums and issued no permit")
+		a.check(ruleTransitions, !again && a.missingQuorum(e, u, liftsOf(d)) != "", IllegalTransition, "the approver had already signed, or no "+
+			"permit was issued although the approval completed every quorum")
 	}
 	e.addApproval(ev.Actor, d)
 }
@@ -69,7 +69,7 @@ func (l *rules) quorums(e *effectRecord) []policy.Quorum {
 func (a *Audit) checkEligible(e *effectRecord, u events.User) {
 	if quorums := a.rules.quorums(e); len(quorums) > 0 {
 		a.check(ruleAuthority, slices.ContainsFunc(quorums, func(q policy.Quorum) bool { return isMember(u, q.Group) }), Unauthorized,
-			"the approver is in none of the groups that the policy requires")
+			"the approver is not a member of any group that the policy requires")
 	}
 }
 
@@ -131,7 +131,8 @@ func (a *Audit) checkEarlierApprovals(r ruleID, e *effectRecord, p *events.Permi
 		i := slices.IndexFunc(e.Approvals, func(x approval) bool { return x.Statement == digest })
 		ok := i >= 0 && p.Authorization.Kind == events.AuthorizationApproval && !names[e.Approvals[i].By] && !keys[e.Approvals[i].Key] &&
 			e.Approvals[i].Lifts.OrZero().Covers(p.Authorization.Lifts.OrZero())
-		if a.check(r, ok, TooFewApprovers, "the permit lists an approval that is not recorded or lifts too little, or counts an approver twice") {
+		if a.check(r, ok, TooFewApprovers, "the permit counts an approver twice, or lists an approval that is not in the log "+
+			"or does not lift every required control") {
 			names[e.Approvals[i].By], keys[e.Approvals[i].Key] = true, true
 		}
 	}
@@ -142,7 +143,8 @@ func (a *Audit) checkEarlierApprovals(r ruleID, e *effectRecord, p *events.Permi
 func (a *Audit) checkPassportApproval(ev *events.Event, e *effectRecord, d events.Approved) {
 	signed := signatureOf(d)
 	_, err := policy.Verify(signed, signed.Named(), a.expectedStatement(e, ev.Actor, policy.DecisionApprove), e.Since)
-	a.check(ruleDigests, err == nil, SignatureInvalid, "an approval is not signed by the key that it specifies, or does not match this effect")
+	a.check(ruleDigests, err == nil, SignatureInvalid, "an approval's signature does not match its public key, or the "+
+		"approval does not match this effect")
 	e.addApproval(ev.Actor, d)
 }
 
@@ -153,5 +155,6 @@ func (a *Audit) checkPassportDenial(ev *events.Event, e *effectRecord, d events.
 	}
 	signed := policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn, Batch: d.Batch}
 	_, err := policy.Verify(signed, signed.Named(), a.expectedStatement(e, ev.Actor, policy.DecisionDeny), e.Since)
-	a.check(ruleDigests, err == nil, SignatureInvalid, "the denial is not signed by the key that it specifies, or does not match this effect")
+	a.check(ruleDigests, err == nil, SignatureInvalid, "the denial's signature does not match its public key, or the denial "+
+		"does not match this effect")
 }

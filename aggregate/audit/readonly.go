@@ -22,7 +22,8 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 	switch {
 	case a.rules.contractOf(&e.Prepared.Binding) == nil && isOneRead && len(d.Overrun) == 0:
 	case a.isRead(e) && e.Claim != nil:
-		a.check(ruleBudget, isOneRead && len(d.Overrun) == 0, CostMismatch, "a claimed read must spend exactly one of effects")
+		a.check(ruleBudget, isOneRead && len(d.Overrun) == 0, CostMismatch, "a claimed read must spend exactly 1 from the "+
+			"\"effects\" budget")
 	default:
 		a.check(ruleBudget, isFree && len(d.Overrun) == 0, CostMismatch, "the outcome is no_effect, but a cost was charged")
 	}
@@ -33,7 +34,7 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 	if d.Reason == events.ReasonDispatcherLost {
 		a.check(ruleContracts, a.isRead(e) && d.Outcome == events.OutcomeNoEffect, ContractMismatch,
-			"a lost send was settled, but its contract is not read_only")
+			"the effect was settled after its response was lost, but the contract is not read_only")
 	}
 }
 

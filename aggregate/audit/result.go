@@ -56,7 +56,7 @@ func (a *Audit) checkRetryRule(e *effectRecord, d events.Settled) {
 	byRule := e.Claim != nil && c != nil && !c.ReadOnly && c.RuleRetries(d.Evidence.Rule) &&
 		(d.Reason == events.ReasonClassified || d.Reason == events.ReasonReconciled)
 	a.check(ruleContracts, d.Outcome == events.OutcomeNoEffect && d.RetryAfterMS >= 0 && (!d.Retry || byRule), RetryUnfounded,
-		"no rule of the contract allows a retry after this outcome")
+		"the contract has no rule that allows a retry after this outcome")
 }
 
 // checkReferences checks that the payload refers only to effects of the same producer, and that the

@@ -109,7 +109,7 @@ type entryRef struct {
 // before the first entry.
 func (a *Audit) Knows(seq uint64, sha256 events.Digest) { a.earlier = entryRef{seq, sha256} }
 
-const differentLogMessage = "this is not the log that was verified earlier, which had a different entry at this position"
+const differentLogMessage = "this is not the log that was verified earlier: the entry at this position has changed"
 
 // recheckVerified reports whether an entry was verified by the saved audit, and if so checks only
 // its hashes.

@@ -56,9 +56,10 @@ func (a *Audit) checkRetry(e *effectRecord) {
 		return
 	}
 	require := func(ok bool, message string) { a.check(ruleTransitions, ok, RetryUnfounded, message) }
-	require(previous.Format >= 3 && previous.endedRetryably() && !a.isRead(previous), "the previous attempt did not end in a way that allows a retry")
+	require(previous.Format >= 3 && previous.endedRetryably() && !a.isRead(previous), "the previous attempt did not end with a "+
+		"retryable outcome")
 	require(!previous.Retried, "the previous attempt has already been retried")
-	require(!a.isStepContradicted(previous), "an attempt of the step was contradicted")
+	require(!a.isStepContradicted(previous), "new evidence contradicted the outcome of an earlier attempt of the step")
 	require(previous.Gaps == a.head.Gaps, "the step began before a gap in the history")
 	previous.Retried = true
 

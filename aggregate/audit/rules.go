@@ -73,7 +73,8 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 			"than the pinned store")
 		a.check(ruleLedger, d.Confirmed != nil || d.LastGood.Seq+1 == a.at.Seq, SequenceGap, "the recovery is not recorded directly after "+
 			"the last good entry")
-		a.check(ruleLedger, d.Confirmed == nil || d.OldFingerprint == d.NewFingerprint, ForeignLedger, "a location confirmation changes the store fingerprint")
+		a.check(ruleLedger, d.Confirmed == nil || d.OldFingerprint == d.NewFingerprint, ForeignLedger, "the event that confirms the ledger's "+
+			"location also changes the store fingerprint")
 		a.head.Store = d.NewFingerprint
 		if d.HistoryMissing {
 			a.markOpenAtGap()
@@ -109,8 +110,8 @@ func (a *Audit) checkLedgerOpened(d events.LedgerOpened) {
 	a.head.Store = d.StoreFingerprint
 	format := max(d.Format, 1)
 	a.check(ruleLedger, format >= a.head.Format && d.Format != 1, UnknownVersion, "the log format was downgraded")
-	a.check(ruleLedger, !d.Standby || format >= 2 && d.Limits == a.rules.limits, UnknownVersion, "a standby changes the ledger's limits, or "+
-		"joins a log in format 1")
+	a.check(ruleLedger, !d.Standby || format >= 2 && d.Limits == a.rules.limits, UnknownVersion, "a standby changed the ledger's limits, or "+
+		"joined a ledger that uses log format 1")
 	a.check(ruleLedger, d.Store == events.Store{} || format >= 2 && !d.Standby, UnknownVersion, "the store settings were recorded by a "+
 		"standby, or in log format 1")
 	a.check(ruleLedger, a.head.Format < 2 || d.Limits == a.rules.limits, RulesInvalid, "the event that opens the ledger also changes the limits")
@@ -149,7 +150,7 @@ func (a *Audit) checkPolicyChanged(d events.PolicyChanged) {
 	a.check(ruleChanges, err == nil, RulesInvalid, "the policy does not parse")
 	a.rules.revision, a.rules.digest, a.rules.policy = d.Revision, d.PolicySHA256, p
 	if a.rules.hasQuorums = a.head.Format >= 3 && p.HasQuorums(); a.rules.hasQuorums {
-		a.check(ruleChanges, p.CheckQuorums() == nil, RulesInvalid, "the policy has an invalid @approvals or @approvers")
+		a.check(ruleChanges, p.CheckQuorums() == nil, RulesInvalid, "the policy has an invalid @approvals or @approvers annotation")
 	}
 }
 
@@ -167,7 +168,7 @@ func (a *Audit) checkAccessChanged(d events.AccessChanged) {
 		if u.ID != "" || u.Log != nil || u.ExpiresAt != 0 {
 			a.requireFormat2("a user with user_id, expires_at or log")
 		}
-		a.check(ruleChanges, a.rules.format < 2 || !who[u.Identity()], RulesInvalid, "two names share one user identity")
+		a.check(ruleChanges, a.rules.format < 2 || !who[u.Identity()], RulesInvalid, "two principals have the same user identity")
 		if len(u.Groups) > 0 {
 			a.requireFormat3("a user with groups")
 		}

@@ -45,7 +45,7 @@ func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
 	a.check(ruleTransitions, d.Reason != events.ReasonOperatorEstablished || e.Stage == admitted || e.Stage == unknown, IllegalTransition,
 		"an operator settled an effect that was not unknown")
 	a.check(ruleTransitions, e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition, "the effect was settled while an attempt was "+
-		"running, or attempt_id is not the conclusive attempt")
+		"running, or attempt_id does not identify the conclusive attempt")
 	a.check(ruleTransitions, !d.Late || e.Stage == unknown, IllegalTransition, "the settlement is marked late, but the "+
 		"effect was not unknown")
 	a.checkRequiredEvidence(e, d.Outcome, d.Means, d.Evidence.Named)
@@ -126,8 +126,8 @@ func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
 	}
 	a.checkWebhook(e, d.Outcome, &d.Evidence)
 	disagrees := d.Outcome != e.Settled.Outcome || e.Completed != nil && d.Outcome != e.Completed.Outcome
-	a.check(ruleTransitions, disagrees && d.Outcome != events.OutcomeUnknown, IllegalTransition, "the contradicting evidence agrees with the "+
-		"recorded outcome, or proves nothing")
+	a.check(ruleTransitions, disagrees && d.Outcome != events.OutcomeUnknown, IllegalTransition, "the evidence is recorded as a "+
+		"contradiction, but it matches the recorded outcome or is inconclusive")
 	ok := d.Outcome != events.OutcomeNoEffect || len(d.Cost) == 0
 	for u, amount := range d.Cost {
 		ok = ok && amount > 0 && amount <= events.MaxAmount
@@ -167,8 +167,8 @@ func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.
 	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil {
 		a.check(ruleContracts, c.Supports()[string(d.Method)], ContractMismatch, "the contract does not declare the method")
 		if d.Method == events.MethodResubmitSameKey && e.Claim != nil {
-			a.check(ruleContracts, d.Deadline < e.Claim.IdempotencyUntil, ContractMismatch, "the effect was resubmitted when the service "+
-				"may have forgotten the idempotency key")
+			a.check(ruleContracts, d.Deadline < e.Claim.IdempotencyUntil, ContractMismatch, "the effect was resubmitted when its "+
+				"idempotency key may have expired at the service")
 			a.checkResubmission(ev, e, d)
 		}
 	}
@@ -205,8 +205,8 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	a.checkOperator(ev, e, policy.ActionResubmit)
 	a.checkNotPaused(e, "resubmitted")
 	_, _, retaken := a.keyStatus(e, "")
-	a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the effect was resubmitted after a contradiction had given its business "+
-		"key back to another effect")
+	a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the effect was resubmitted although another effect held the "+
+		"business key again after a contradiction")
 	a.check(ruleAuthority, a.closeReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authorization")
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt's deadline is later than its task's expiry")

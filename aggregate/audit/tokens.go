@@ -35,7 +35,7 @@ func (a *Audit) checkTokenAdded(t events.Token) {
 func (a *Audit) checkTokenRemoved(d events.TokenRemoved) {
 	a.requireFormat3("a token")
 	t, known := a.rules.tokens[d.ID]
-	a.check(ruleChanges, known && t.User == d.User, RulesInvalid, "the user does not have the revoked token")
+	a.check(ruleChanges, known && t.User == d.User, RulesInvalid, "the revoked token does not belong to the user")
 	delete(a.rules.tokens, d.ID)
 }
 

@@ -229,7 +229,7 @@ func (e *Endpoints) refuseIfFull(cmd aggregate.Prepare) *wire.Error {
 }
 
 func unreadableRecordError() *wire.Error {
-	return unavailable("a record that the request needs cannot be read right now; nothing was written")
+	return unavailable("cannot read a record that is required for the request right now; nothing was written")
 }
 
 // bind submits a Prepare command, and resubmits it with each preview, credential or sealing step

@@ -33,12 +33,12 @@ func evidenceOf(document events.Raw) (events.Evidence, *wire.Error) {
 		Reference string `json:"reference"`
 	}
 	if err := json.Unmarshal(document, &fields); err != nil {
-		return events.Evidence{}, wire.FieldError(wire.InvalidRequest, "evidence", "must be an object in which who, source and "+
-			"reference are strings")
+		return events.Evidence{}, wire.FieldError(wire.InvalidRequest, "evidence", "must be an object whose \"who\", \"source\" "+
+			"and \"reference\" fields are strings")
 	}
 	if fields.Source == "" && fields.Reference == "" {
 		return events.Evidence{}, wire.FieldError(wire.InvalidRequest, "evidence", "must have a source or a reference that "+
-			"shows how the outcome is known")
+			"shows how the outcome was determined")
 	}
 	return events.Evidence{Named: document, Reference: fields.Reference}, nil
 }

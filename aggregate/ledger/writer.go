@@ -120,8 +120,8 @@ func (l *Ledger) checkWritable() *wire.Error {
 		return f
 	}
 	if _, trusted := l.clock.now(); !trusted {
-		return wire.NewError(wire.ClockUntrusted, "writes are paused because the wall clock jumped; wait for it to be "+
-			"corrected, or have an operator confirm the clock")
+		return wire.NewError(wire.ClockUntrusted, "writes are paused because the wall clock jumped; wait until the clock is "+
+			"corrected, or ask an operator to confirm the clock")
 	}
 	return nil
 }

@@ -96,7 +96,7 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 			names = append(names, out.Precondition.Header)
 		}
 		if i := slices.IndexFunc(names, out.send.transport.Auth.setsHeader); i >= 0 {
-			c.errorf(n.get("auth"), "sets the header %s, which carries the idempotency key or the precondition", names[i])
+			c.errorf(n.get("auth"), "sets the header %s, which is already used for the idempotency key or the precondition", names[i])
 		}
 	}
 	for _, key := range []string{"outcomes", "audit", "cleanup"} {

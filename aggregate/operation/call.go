@@ -14,7 +14,8 @@ var (
 	ErrPrecondition = errors.New("precondition not supported")
 	// ErrNoPrecondition is returned when the contract requires a precondition and the request has
 	// none.
-	ErrNoPrecondition = errors.New("the operation requires a precondition: send the last version or digest of the resource that you read")
+	ErrNoPrecondition = errors.New("the operation requires a precondition: send the version or digest that the resource had " +
+		"when you last read it")
 	// ErrUnsendable is returned when the request cannot be built from the input. Nothing was sent.
 	ErrUnsendable = errors.New("request cannot be built")
 	// ErrSecretMissing is returned when a declared secret has no value. It wraps [ErrUnsendable].

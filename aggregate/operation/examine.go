@@ -314,8 +314,8 @@ func (x *examiner) checkExpression(key string, p *program, responses []Response,
 	fails := func(s sample, a Response) bool { _, err := p.eval(x.scopeFor(s, a)); return err != nil }
 	good := slices.IndexFunc(responses, func(a Response) bool { return !fails(samples[0], a) })
 	if good < 0 {
-		x.reportDoubt(key, "cannot be evaluated for any sample response that the rule matches", "check the expression against a real response "+
-			"of the service", true)
+		x.reportDoubt(key, "cannot be evaluated for any sample response that the rule matches", "check the expression against a real "+
+			"response from the service", true)
 		return
 	}
 	for _, s := range samples {
@@ -347,7 +347,7 @@ func (x *examiner) reportUnmatched(r *rule, responses []Response, s sample) {
 		}
 	}
 	x.reportDoubt(r.name+".when", "cannot be evaluated for any sample response, so the rule does not match", "check the expression against a real "+
-		"response of the service, and test optional members with has(…)", true)
+		"response from the service, and test optional fields with has(…)", true)
 }
 
 func (x *examiner) scopeFor(s sample, a Response) *scope {

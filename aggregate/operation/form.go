@@ -18,7 +18,7 @@ var (
 	errFormNotMap   = errors.New("form encoding requires a map")
 	errNestedList   = errors.New("a form cannot contain a nested list (a list directly inside a list)")
 	errRepeatedMap  = errors.New("a form with \"form_lists: repeat\" cannot contain a map inside a list")
-	errFormBrackets = errors.New("a nested member of a form has an empty name or a bracket in its name")
+	errFormBrackets = errors.New("a nested form field has an empty name, or a name that contains a bracket")
 )
 
 // encodeForm encodes a JSON object as application/x-www-form-urlencoded, with members in the order

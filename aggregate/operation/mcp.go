@@ -51,7 +51,7 @@ func (c *compiler) mcp(n *node, top section, l *language) *MCP {
 	out := &MCP{}
 	switch command, url := n.get("command"), n.get("url"); {
 	case (command == nil) == (url == nil):
-		c.errorf(n, `must have either "command", for a server that effectd starts, or "url"`)
+		c.errorf(n, `must have either "command" (for a server that effectd starts) or "url"`)
 	case url != nil:
 		s := c.section(n, slices.Concat(keys, transportKeys, []string{"url", "headers", "keep_alive"})...)
 		out.endpoint = &request{method: "POST"}
@@ -78,7 +78,7 @@ func (c *compiler) checkToolGetsKey(m *MCP, top section) {
 	switch resubmit := top.get("reconcile").get("resubmit_same_key"); {
 	case m.arguments.reads("idempotency_key"):
 	case resubmit != nil && resubmit.value == true:
-		c.errorf(resubmit, "the tool does not receive the idempotency key, so it would act twice; %s", remedy)
+		c.errorf(resubmit, "the tool does not receive the idempotency key, so a resubmission would repeat the action; %s", remedy)
 	case top.get("idempotency") != nil:
 		c.warn(top.get("idempotency"), "the tool does not receive the idempotency key, so it cannot recognize a repeated call", remedy)
 	}
@@ -112,7 +112,7 @@ func (c *compiler) stdioServer(out *MCP, s, top section, l *language) {
 	}
 	for _, f := range c.mapFields(s.get("env"), maxNames) {
 		if !secretName.MatchString(f.name) || slices.Contains(l.secrets, f.name) {
-			c.errorf(f.value, "the key must be the name of an environment variable, and not also the name of a secret")
+			c.errorf(f.value, "the key must be a valid environment variable name that is not also the name of a secret")
 		}
 		out.Env = append(out.Env, f.name+"="+literal(f.value))
 	}
@@ -150,7 +150,7 @@ func (c *Contract) ToolCall(in Input) (ToolCall, error) {
 		return ToolCall{}, fmt.Errorf("adapter.body: %w: %w", ErrUnsendable, err)
 	}
 	if !bytes.HasPrefix(out.Arguments, []byte("{")) {
-		return ToolCall{}, fmt.Errorf("adapter.body: %w: the arguments of a tool must be a JSON object", ErrUnsendable)
+		return ToolCall{}, fmt.Errorf("adapter.body: %w: the tool's arguments must be a JSON object", ErrUnsendable)
 	}
 	if m.endpoint != nil {
 		call, err := m.endpoint.build(v)

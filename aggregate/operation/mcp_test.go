@@ -50,7 +50,7 @@ func TestMCPFaults(t *testing.T) {
 		tool(stdio, "read_only: true\ncost: {}\npause_after_unknown: 3\n"):            "7 read_only: cannot be combined with pause_after_unknown",
 		tool(stdio, "read_only: true\n"):                                              "7 read_only: requires",
 		tool(stdio, "read_only: true\ncost: {calls: 1}\n"):                            "7 read_only: requires",
-		tool(stdio, "read_only: true\ncost: {}\nunique: {key: \"k/${payload.a}\"}\n"): "7 read_only: cannot be combined with unique",
+		tool(stdio, "read_only: true\ncost: {}\nunique: {key: \"k/${payload.a}\"}\n"): "7 read_only: cannot be combined with \"unique\"",
 		tool(stdio, "reconcile: {not_found_is_conclusive: true, query: {url: \"http://localhost/\"}, rules: [{when: 'true', not_found: true}]}\n"): "7 reconcile.not_found_is_conclusive: not allowed",
 	} {
 		wantFault(t, text, want)

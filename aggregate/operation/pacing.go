@@ -51,7 +51,7 @@ func (c *compiler) pacing(out *Contract, s section) {
 	n := s.get("on_unreachable")
 	out.WaitsIfUnreachable = c.oneOf(n, "fail", "wait") == "wait"
 	if out.WaitsIfUnreachable && out.Kind != KindHTTP && out.Kind != KindMCP && out.Kind != "" {
-		c.errorf(n, "\"wait\" requires the http or mcp adapter, because only they connect before the effect is claimed")
+		c.errorf(n, "\"wait\" requires the http or mcp adapter, because only these adapters connect before the effect is claimed")
 	}
 }
 

@@ -180,7 +180,7 @@ func (c *Contract) nextPage(current string, v *scope) (string, error) {
 	}
 	next = base.ResolveReference(next)
 	if next.User != nil || next.Opaque != "" || origin(next.Scheme, next.Host) != q.origin() {
-		return "", errors.New("reconcile.query.next evaluates to a URL outside of the query's origin, which was not read")
+		return "", errors.New("reconcile.query.next evaluates to a URL outside of the query's origin, so the next page was not read")
 	}
 	next.Host, next.Fragment, next.RawFragment = q.host, "", ""
 	return next.String(), nil

@@ -68,7 +68,7 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	members, _ := value.(map[string]any)
 	for _, name := range c.neededMembers() {
 		if _, ok := members[name]; !ok {
-			return incompleteError("the precondition is missing the member " + name + ", which the operation sends")
+			return incompleteError("the precondition is missing the field " + name + ", which the operation sends")
 		}
 	}
 	if err := p.checkValue("the precondition's value", state); err != nil || c.send == nil || p.Header != "" {
@@ -78,7 +78,7 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	// differ from the members that the `from` expression reads.
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if text, ok := members[name].(string); ok && c.send.reads("precondition", name) {
-			if err := p.checkValue("the precondition's member "+name, text); err != nil {
+			if err := p.checkValue("the precondition's field "+name, text); err != nil {
 				return err
 			}
 		}
@@ -90,7 +90,7 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 type incompleteError string
 
 func (e incompleteError) Error() string {
-	return string(e) + "; send the last version or digest of the resource that you read"
+	return string(e) + "; send the version or digest that the resource had when you last read it"
 }
 
 func (incompleteError) Unwrap() error { return ErrNoPrecondition }
@@ -155,7 +155,7 @@ func (c *Contract) precondition(raw events.Raw) (string, error) {
 	case err != nil || state == "" || len(state) > maxRenderedBytes:
 		return "", fmt.Errorf("%w: precondition.from does not evaluate to a usable string", ErrPrecondition)
 	case c.Kind == KindFile && !isDigest(state):
-		return "", fmt.Errorf("%w: precondition.from does not evaluate to a SHA-256 in lower-case hex", ErrPrecondition)
+		return "", fmt.Errorf("%w: precondition.from does not evaluate to a SHA-256 digest in lower-case hex", ErrPrecondition)
 	}
 	if _, err := escapeLine(state); err != nil {
 		return "", fmt.Errorf("%w: the value of precondition.from contains %w", ErrPrecondition, err)

@@ -43,7 +43,7 @@ func (c *compiler) references(input, exposes *node) (names []string) {
 		case c.format < 2:
 			c.errorf(format, "not supported in log format 1; run effectd ledger upgrade first")
 		case !slices.Contains(here, format):
-			c.errorf(format, "%s is only allowed on a top-level member of the payload", effectRef)
+			c.errorf(format, "%s is only allowed on a top-level field of the payload", effectRef)
 		}
 	}
 	return names

@@ -61,7 +61,8 @@ func (c *compiler) ruleRequirements(r *rule, s section, l *language, vars varSet
 		}
 		for _, name := range names {
 			if needed && !slices.ContainsFunc(out, func(d requirement) bool { return d.name == name }) {
-				c.errorAt(s.line, s.column, joinKey(joinKey(s.key, key), name), "missing; the contract requires it for every success")
+				c.errorAt(s.line, s.column, joinKey(joinKey(s.key, key), name), "missing; the contract requires this field "+
+					"for every success")
 			}
 		}
 		return out

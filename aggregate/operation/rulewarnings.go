@@ -19,8 +19,8 @@ import (
 func (x *examiner) checkAmbiguousStatuses(s sample) {
 	for _, status := range []int64{408, 409, 500, 502, 503, 504} {
 		if rule := x.noEffectRule(status, s); rule != "" {
-			x.reportDoubt(rule+".when", fmt.Sprintf("matches status %d, which services also return during or after the action; "+
-				"recording no_effect would allow the action to be repeated", status),
+			x.reportDoubt(rule+".when", fmt.Sprintf("matches status %d, which a service may also return during or after the "+
+				"action; recording no_effect would allow the action to be repeated", status),
 				"remove that status unless the service guarantees that it did nothing; the effect then stays unknown until "+
 					"it is reconciled", true)
 		}
@@ -37,7 +37,7 @@ func (x *examiner) checkRepeatedMethod(s sample) {
 		if rule := x.noEffectRule(status, s); rule != "" {
 			x.add(rule+".when", fmt.Sprintf("concludes no_effect for status %d, but a proxy may retry a %s request, and the "+
 				"retry can return %[1]d after the first request took effect", status, x.send.method),
-				"leave that status out, so that the effect is unknown until it is reconciled", true)
+				"remove that status from the rule, so that the effect stays unknown until it is reconciled", true)
 			return
 		}
 	}

@@ -61,7 +61,7 @@ func TestInvalidSettings(t *testing.T) {
 		{"tls: {cert: A}", secrets, "9 adapter.tls.key: missing"},
 		{"tls: {key: A}", secrets, "9 adapter.tls.cert: missing"},
 		{"tls: {ca: /etc/ca.pem}", "", "9 adapter.tls.ca: must be the name of a secret"},
-		{"tls: {}", "", "9 adapter.tls: must set ca"},
+		{"tls: {}", "", "9 adapter.tls: must set \"ca\""},
 		{"proxy: socks5://p:1080", "", "9 adapter.proxy: must be a literal"},
 		{"proxy: http://p:3128/path", "", "9 adapter.proxy: must be a literal"},
 		{"proxy: http://u:hunter2@p", "", "9 adapter.proxy: credentials"},
@@ -87,7 +87,7 @@ func TestInvalidSettings(t *testing.T) {
 		{"", "idempotency: {mismatch: replayed, mismatch_rejected: true}", "9 idempotency.mismatch_rejected: conflicts with"},
 		{"", "precondition: {from: precondition.rv}", "9 precondition.header: missing"},
 		{"body: '[1].map(precondition, precondition)'", "precondition: {from: precondition.rv}", "10 precondition.header: missing"},
-		{"body: references.charge.provider_ref", "", "9 adapter.body: references.charge: the input schema has no such member"},
+		{"body: references.charge.provider_ref", "", "9 adapter.body: references.charge: the input schema has no such field"},
 		{"body: references", "", "9 adapter.body: a reference must have the form references.MEMBER"},
 		{"body: secret.?A", secrets, "9 adapter.body: a secret must be referenced as secret.NAME"},
 	} {

@@ -115,7 +115,7 @@ func (c *compiler) tls(n *node, l *language) TLS {
 		out.Key = c.secret(s.need("key"), l, checkKeyOf(out.Cert))
 	}
 	if n.shape == object && len(n.fields) == 0 {
-		c.errorf(n, "must set ca, or cert and key, or all three")
+		c.errorf(n, "must set \"ca\", both \"cert\" and \"key\", or all three")
 	}
 	return out
 }
@@ -161,7 +161,7 @@ func (c *compiler) secret(n *node, l *language, check secretCheck) string {
 		return ""
 	}
 	if !slices.Contains(l.secrets, name) {
-		next := "add the name to \"secrets\", and put the value in a file or an environment variable of that name"
+		next := "add the name to \"secrets\", and put the value in a file or an environment variable with that name"
 		if strings.Contains(name, "${") {
 			next = "write only the name, without ${secret.…}"
 		}

@@ -60,7 +60,7 @@ func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
 	}
 	if !strings.Contains(u.Key, "${") {
 		c.warn(key, "the key is the same for every payload, so every effect is a duplicate of the first",
-			"name the fields that identify the action, as in invoice/${payload.invoice}")
+			"include the payload fields that identify the action, as in invoice/${payload.invoice}")
 	}
 	return u
 }

@@ -30,8 +30,8 @@ func (c *compiler) checkSecretsUsed(out *Contract, n *node) {
 	case out.Kind == KindExec, out.MCP != nil && out.MCP.Command != nil:
 		c.warn(n, "the program does not receive "+names, "set adapter.secrets_in: env to pass secrets as environment variables")
 	case out.Kind == KindHTTP, out.Kind == KindMCP:
-		c.warn(n, "no request uses "+names, "use it in auth, tls, a header or the body, or remove it")
+		c.warn(n, "no request uses "+names, "use the secret in \"auth\", \"tls\", a header or the body, or remove it from \"secrets\"")
 	default:
-		c.warn(n, "the "+out.Kind+" adapter passes no secrets, and no query uses "+names, "remove it from secrets")
+		c.warn(n, "the "+out.Kind+" adapter passes no secrets, and no query uses "+names, "remove the secret from \"secrets\"")
 	}
 }

@@ -63,7 +63,7 @@ func (c *compiler) webhook(n *node, l *language) *Webhook {
 	if !out.ByReference {
 		subject = s.need("key")
 	} else if s.get("key") != nil {
-		c.errorf(subject, "cannot be combined with \"key\"; keep one of them")
+		c.errorf(subject, "cannot be combined with \"key\"; remove one of the two settings")
 	}
 	out.subject = c.expression(subject, l, varRequest, textKinds...)
 	rules := s.need("rules")
@@ -106,10 +106,11 @@ func (c *compiler) checkWebhookRule(r *rule, s section) {
 	final := c.boolean(s.get("final"))
 	switch {
 	case r.outcome == events.OutcomeNoEffect:
-		c.errorf(s.get("outcome"), "cannot be no_effect, because a webhook does not prove that nothing happened; use reconcile.query for that")
+		c.errorf(s.get("outcome"), "cannot be no_effect, because a webhook does not prove that nothing happened; use "+
+			"reconcile.query instead")
 	case r.outcome == events.OutcomeFailed && !final:
-		c.errorf(s.get("outcome"), "\"failed\" requires \"final: true\", because many services report a failed try before a success; "+
-			"set it only if the service never succeeds after this event")
+		c.errorf(s.get("outcome"), "\"failed\" requires \"final: true\", because many services report a failed attempt "+
+			"before a success; set \"final\" only if the service never succeeds after this event")
 	case final && r.means == events.MeansAccepted:
 		c.errorf(s.get("final"), "cannot be combined with \"means: accepted\"")
 	}

@@ -52,7 +52,7 @@ func (b Batch) check(text string, want Statement, since events.Instant) error {
 	case len(b.Statements) == 0 || len(b.Statements) > events.MaxBatch:
 		return fmt.Errorf("statements: must contain 1 to %d digests", events.MaxBatch)
 	case !slices.Contains(b.Statements, events.DigestBytes([]byte(text))):
-		return errors.New("statements: the list does not contain the SHA-256 of this effect's statement")
+		return errors.New("statements: the list does not contain the SHA-256 digest of this effect's statement")
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func parsePasskeyKey(text string) (crypto.PublicKey, error) {
 // verified the user (WebAuthn, section 7.2). It depends only on its arguments.
 func VerifyPasskey(text string, w events.WebAuthn, p events.Passkey) error {
 	if w.CredentialID != p.ID {
-		return errors.New("webauthn.credential_id: not a passkey of the signer")
+		return errors.New("webauthn.credential_id: not one of the signer's passkeys")
 	}
 	client, err := fromBase64URL(w.ClientDataJSON)
 	if err != nil {
@@ -118,7 +118,7 @@ func VerifyPasskey(text string, w events.WebAuthn, p events.Passkey) error {
 	}
 	clientHash := sha256.Sum256(client)
 	if !isValidSignature(key, append(data, clientHash[:]...), signature) {
-		return errors.New("webauthn.signature: not a valid signature by this passkey")
+		return errors.New("webauthn.signature: not a valid signature from this passkey")
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		return nil, Faults{{Says: fmt.Sprintf("the policy file is longer than %d bytes (1 MiB); combine similar policies", maxPolicyBytes)}}
 	}
 	if line := findLongStatement(string(text)); line > 0 {
-		return nil, Faults{{line, fmt.Sprintf("this policy is longer than %d bytes (48 KiB); split it into several", maxStatementText)}}
+		return nil, Faults{{line, fmt.Sprintf("this policy is longer than %d bytes (48 KiB); split it into several policies", maxStatementText)}}
 	}
 	text = events.WithoutMark(text)
 	if line, by := findFalseLineBreak(string(text)); by != "" && operations != nil {

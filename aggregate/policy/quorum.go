@@ -95,11 +95,11 @@ func (p *Policy) addQuorum(id string, one *cedar.Policy) {
 	}
 	switch {
 	case one.Effect() != cedar.Forbid || !coversCommit((*ast.Policy)(one.AST()).Action):
-		p.quorumFaults.add(line, `@approvals and @approvers apply only to a forbid of Action::"commit"; move them to the policy that makes the effect need approval`)
+		p.quorumFaults.add(line, `@approvals and @approvers apply only to a forbid policy for Action::"commit"; move them to the policy that requires approval for the effect`)
 	case q.Count < 1 || q.Count > MaxApprovals || hasCount && strconv.Itoa(q.Count) != string(count):
-		p.quorumFaults.add(line, `@approvals: want a whole number from 1 to %d, such as @approvals("2")`, MaxApprovals)
+		p.quorumFaults.add(line, `@approvals: must be a whole number from 1 to %d, such as @approvals("2")`, MaxApprovals)
 	case hasGroup && !events.ValidToken(q.Group):
-		p.quorumFaults.add(line, `@approvers: want the name of one group, 1 to 64 characters of a-z 0-9 - _, such as @approvers("finance")`)
+		p.quorumFaults.add(line, `@approvers: must be a single group name of 1 to 64 characters from a-z 0-9 - _, such as @approvers("finance")`)
 	default:
 		if p.quorums == nil {
 			p.quorums = map[string]Quorum{}

@@ -43,7 +43,7 @@ func Registered(text string, w events.WebAuthn, publicKey, origin string) (event
 	id, _ := fromBase64URL(p.ID) // CheckPasskey has validated it
 	if data[flagsOffset]&hasCredential == 0 || len(data) < credentialOffset+len(id) || int(binary.BigEndian.Uint16(data[idLengthOffset:])) != len(id) ||
 		string(data[credentialOffset:credentialOffset+len(id)]) != string(id) {
-		return p, errors.New("webauthn.authenticator_data: does not contain the credential that credential_id specifies")
+		return p, errors.New("webauthn.authenticator_data: does not contain the credential specified by credential_id")
 	}
 	key, _ := parsePasskeyKey(p.PublicKey) // CheckPasskey has parsed it
 	if !isCOSEKey(data[credentialOffset+len(id):], key) {

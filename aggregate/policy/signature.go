@@ -134,7 +134,7 @@ func VerifySettlement(s Signed, keys Keys, want Settlement) (Settlement, error) 
 func (s Signed) checkNonce(nonce string) error {
 	switch {
 	case s.WebAuthn == nil && nonce != "":
-		return errors.New("nonce: only allowed in a statement that a passkey signs")
+		return errors.New("nonce: only allowed in a statement that is signed with a passkey")
 	case s.WebAuthn != nil && !isValidNonce(nonce) && (s.Batch == "" || nonce != ""):
 		return errors.New("nonce: must be 32 random bytes in hexadecimal or base64url")
 	}
@@ -150,7 +150,7 @@ func (s Signed) verify(keys Keys) error {
 	if s.WebAuthn != nil {
 		p, known := keys.passkey(s.WebAuthn.CredentialID)
 		if !known || s.PublicKey != p.PublicKey || s.Signature != "" {
-			return errors.New("webauthn.credential_id: not a registered passkey of the signer")
+			return errors.New("webauthn.credential_id: not one of the signer's registered passkeys")
 		}
 		return VerifyPasskey(cmp.Or(s.Batch, s.Statement), *s.WebAuthn, p)
 	}
@@ -158,7 +158,7 @@ func (s Signed) verify(keys Keys) error {
 		return errors.New("webauthn: a decision on several effects must be signed with a passkey")
 	}
 	if s.PublicKey != keys.Public || !nkeys.IsValidPublicUserKey(keys.Public) {
-		return errors.New("public_key: not the registered key of the signer")
+		return errors.New("public_key: not the signer's registered key")
 	}
 	pair, err := nkeys.FromPublicKey(keys.Public)
 	if err != nil {

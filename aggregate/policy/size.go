@@ -11,7 +11,7 @@ import (
 const maxComparisons = 500_000
 
 // ErrTooComplex is returned for exposed fields that would make every decision about them slow.
-var ErrTooComplex = errors.New("the exposed fields are too complex for the policy; send fewer items in arrays")
+var ErrTooComplex = errors.New("the exposed fields are too complex for the policy; send fewer array items")
 
 // CheckFields returns [ErrTooComplex] if building the sets in the exposed fields of a payload
 // exceeds a fixed number of comparisons. The result depends only on the fields.

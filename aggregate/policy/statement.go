@@ -99,7 +99,7 @@ func parse[S any](text string) (S, error) {
 		return s, err
 	}
 	if err := json.Unmarshal([]byte(text), &s, json.RejectUnknownMembers(true)); err != nil {
-		return s, errors.New("invalid statement: a member is unknown or has the wrong type")
+		return s, errors.New("invalid statement: a field is unknown or has the wrong type")
 	}
 	return s, nil
 }

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var errNoCgroup = errors.New("this process is not in a cgroup v2 in which it can create child groups")
+var errNoCgroup = errors.New("this process is not in a cgroup v2 that allows it to create child groups")
 
 // A cgroup is the control group of one run, nested in this process's group. A process cannot leave
 // it unless it has write access to another group.

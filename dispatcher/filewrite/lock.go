@@ -80,7 +80,7 @@ func (p *target) isCurrentLockFile(file *os.File) (bool, error) {
 	case err != nil:
 		return false, ioError("stat "+lockName, err)
 	case !now.Mode().IsRegular():
-		return false, newNotWrittenError(FaultIO, lockName+" is not a regular file; remove it, and it will be recreated")
+		return false, newNotWrittenError(FaultIO, lockName+" is not a regular file; remove it so that effectd can recreate it")
 	}
 	return os.SameFile(now, opened), nil
 }

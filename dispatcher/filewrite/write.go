@@ -88,7 +88,7 @@ func (w Write) Validate() error {
 		errs = append(errs, errors.New("root: missing"))
 	}
 	if strings.ContainsRune(w.Path, 0) || w.Path == "" || strings.HasSuffix(w.Path, "/") || filepath.Base(w.Path) == "." {
-		errs = append(errs, errors.New("path: does not name a file"))
+		errs = append(errs, errors.New("path: must end with a file name"))
 	}
 	switch name := filepath.Base(w.Path); {
 	case IsLeftover(name):
@@ -97,7 +97,7 @@ func (w Write) Validate() error {
 		errs = append(errs, errors.New("path: the name is reserved for the directory's lock file"))
 	}
 	if sum, err := hex.DecodeString(w.Expect); w.Expect != "" && (err != nil || len(sum) != 32 || strings.ToLower(w.Expect) != w.Expect) {
-		errs = append(errs, errors.New("expect: not a SHA-256 in lower-case hexadecimal"))
+		errs = append(errs, errors.New("expect: not a SHA-256 digest in lower-case hexadecimal"))
 	}
 	if w.Mode&^fs.ModePerm != 0 {
 		errs = append(errs, errors.New("mode: only permission bits are allowed"))

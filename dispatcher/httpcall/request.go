@@ -100,7 +100,7 @@ func headerOf(fields [][2]string) (http.Header, error) {
 		case !isToken(field[0]):
 			return nil, errors.New("header: a name is malformed")
 		case reservedHeaders[name]:
-			return nil, fmt.Errorf("header %s: reserved, so a contract cannot set it", name)
+			return nil, fmt.Errorf("header %s: the name is reserved and cannot be set by a contract", name)
 		case !isValidHeaderValue(field[1]):
 			return nil, fmt.Errorf("header %s: the value must not contain control characters", name)
 		}

@@ -98,7 +98,7 @@ func (m *message) answer() Answer {
 	case m.Result.Kind() != '{' || decode(m.Result, &result) != nil:
 		a.Detail = "the server's result is malformed"
 	case result.ResultType != "" && result.ResultType != "complete":
-		a.Detail = "the server's result is not final; it needs further requests, which effectd does not send"
+		a.Detail = "the server's result is not final and requires follow-up requests, which effectd does not send"
 	case result.IsError:
 		return Answer{Sent: Answered, Status: 1, Body: m.Result}
 	default:

@@ -24,7 +24,7 @@ var (
 	// ErrTooLarge is returned when the encoded record exceeds [MaxRecord].
 	ErrTooLarge = errors.New("record is too large")
 	// ErrExists is returned when the effect already has a different record, which may be damaged.
-	ErrExists = errors.New("the effect already has a different record")
+	ErrExists = errors.New("the spool already contains a different record for the effect")
 )
 
 // A Spool is an open spool directory. It is safe for concurrent use.

@@ -64,7 +64,7 @@ func TestAmendTask(t *testing.T) {
 		"not a valid amount":       b.amendForm("shop", "budget.usd_cents", "1,000"),
 		// less than is spent
 		"budgets.usd_cents":   b.amendForm("shop", "budget.usd_cents", "8.99"),
-		"want hour, day":      b.amendForm("shop", "new.max", "1", "new.unit", "notes", "new.window", "fortnight"),
+		"must be hour, day":   b.amendForm("shop", "new.max", "1", "new.unit", "notes", "new.window", "fortnight"),
 		"at least one holder": b.amendForm("shop", "holders", " "),
 	} {
 		status, page := b.post("/task/amend", form)

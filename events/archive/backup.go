@@ -69,8 +69,8 @@ func findPrefix(dir string) (first uint64, newest events.Archived, err error) {
 // openBackup opens a backup that must begin at entry first. If first is 0, it may begin anywhere.
 func openBackup(dir string, first uint64) (*Reader, *backup, error) {
 	if _, err := os.Stat(filepath.Join(dir, legacyBackupFile)); err == nil {
-		return nil, nil, fmt.Errorf("%w: %s was created by a NATS server older than 2.15; restore it to a server and read from "+
-			"that server instead", eventlog.ErrUnavailable, dir)
+		return nil, nil, fmt.Errorf("%w: %s was created by a NATS server older than 2.15; restore the backup to a server and "+
+			"read from that server instead", eventlog.ErrUnavailable, dir)
 	}
 	r, err := openFile(filepath.Join(dir, backupFile))
 	if err != nil {

@@ -22,10 +22,10 @@ var errTornMember = errors.New("the compressed file is truncated")
 // Errors for changes that text editors make to an export.
 var (
 	errCRLF          = errors.New("this copy was converted to CR LF line endings; use the original file, or convert CR LF to LF")
-	errByteOrderMark = errors.New("this copy was converted: it begins with a byte-order mark; use the original file, or save it " +
-		"as UTF-8 without the mark")
+	errByteOrderMark = errors.New("this copy was converted: it begins with a byte-order mark; use the original file, or save " +
+		"the copy as UTF-8 without the mark")
 	errUTF16 = errors.New("this copy was converted to UTF-16; use the original file")
-	errBlank = errors.New("this copy was edited: it has an empty line; use the original file, or remove that line")
+	errBlank = errors.New("this copy was edited: it contains an empty line; use the original file, or remove the empty line")
 )
 
 // A lineReader splits its input at each \n.

@@ -77,7 +77,7 @@ func (h Head) Contains(leaf int64, body []byte, proof tlog.RecordProof) error {
 		return fmt.Errorf("%w: the head does not cover leaf %d", ErrInvalid, leaf)
 	}
 	if err := tlog.CheckRecord(proof, h.Size, h.Root, leaf, tlog.RecordHash(body)); err != nil {
-		return fmt.Errorf("%w: the event is not leaf %d of the head's log", ErrInvalid, leaf)
+		return fmt.Errorf("%w: the event is not leaf %d of the signed log", ErrInvalid, leaf)
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (h Head) Continues(earlier Head, proof tlog.TreeProof) error {
 	case h.Size < earlier.Size:
 		return fmt.Errorf("%w: the log has %d events, but previously had %d", ErrInvalid, h.Size, earlier.Size)
 	case h.Size == earlier.Size && h.Root != earlier.Root:
-		return fmt.Errorf("%w: two heads of %d events have different root hashes", ErrInvalid, h.Size)
+		return fmt.Errorf("%w: two heads that both cover %d events have different root hashes", ErrInvalid, h.Size)
 	case h.Size == earlier.Size:
 		return nil
 	}

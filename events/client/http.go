@@ -145,7 +145,7 @@ func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) 
 	var body bytes.Buffer
 	body.Grow(int(min(max(response.ContentLength, 0), wire.MaxHTTPBody)) + bytes.MinRead)
 	if _, err := body.ReadFrom(io.LimitReader(response.Body, 2*wire.MaxHTTPBody)); err != nil {
-		return nil, fmt.Errorf("%w: read the response of %s: %w", ErrNoAnswer, request.URL.Host, err)
+		return nil, fmt.Errorf("%w: read the response from %s: %w", ErrNoAnswer, request.URL.Host, err)
 	}
 	return parseResponse(request.URL, response, body.Bytes())
 }
@@ -172,7 +172,7 @@ func parseResponse(to *url.URL, r *http.Response, body []byte) (*nats.Msg, error
 			return &nats.Msg{Data: body, Header: nats.Header{wire.HeaderErrorCode: {strconv.Itoa(r.StatusCode)}}}, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: %s returned status %d with %q, which is not a reply of effectd; check the URL and any proxy",
+	return nil, fmt.Errorf("%w: %s returned status %d with %q, which is not an effectd response; check the URL and any proxy",
 		ErrNoAnswer, to, r.StatusCode, cmp.Or(r.Header.Get("Content-Type"), "no content type"))
 }
 

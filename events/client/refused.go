@@ -20,15 +20,15 @@ var nextSteps = map[wire.Code]string{
 	wire.InvalidPayload:       "correct the payload and retry the same step",
 	wire.InputSchemaViolation: "make the payload match the operation's input schema and retry the same step",
 	wire.RecordTooLarge:       "reduce the size of the payload and retry the same step",
-	wire.CostUnbounded: "the operation's cost expression yields no amount for this payload; correct the payload or " +
-		"the expression and retry the same step",
+	wire.CostUnbounded: "the operation's cost expression cannot be evaluated for this payload; correct the payload or the " +
+		"expression and retry the same step",
 
 	wire.PreconditionRequired:    "read the current state of the resource, pass it as the precondition, and retry the same step",
 	wire.PreconditionUnsupported: "the operation does not support preconditions; retry the same step without one",
 
 	wire.UnknownOperation: "call Operations to list the registered operations, then retry the same step",
 	wire.OperationRetired: "call Operations to list the registered operations, then retry the same step",
-	wire.Unsupported:      "the operation or the ledger does not provide a required guarantee; see the message for which one",
+	wire.Unsupported:      "the operation or the ledger does not provide a required guarantee; see the error message for details",
 
 	wire.UnknownTask: "an operator must open the task with this user as a holder; then retry the same step",
 	wire.TaskClosed:  "the task is closed; make sure that this action was not submitted under another step, then use an open task",
@@ -44,8 +44,8 @@ var nextSteps = map[wire.Code]string{
 
 	wire.Paused:       "this request had no effect; retry the same step after an operator has lifted the pause",
 	wire.PolicyDenied: "the owner's policy does not allow this request",
-	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost; raise it (effectd task " +
-		"amend) or wait for budget to be released, then retry the same step",
+	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost; raise the budget (effectd task " +
+		"amend) or the maximum cost, or wait for budget to be released, then retry the same step",
 	wire.LimitExceeded: "the cost exceeds a limit of the task; retry the same step when the limit has reset or has been raised " +
 		"(effectd task amend), with Retry in case the effect has expired by then",
 	wire.ExposureExceeded:  "too much of the task's budget is held by unknown effects; retry the same step after they are settled",
@@ -54,16 +54,17 @@ var nextSteps = map[wire.Code]string{
 		"for this step may still have taken effect",
 	wire.Forbidden: "this user's role may not submit effects, or the user has expired. An earlier request for this " +
 		"step may still have taken effect",
-	wire.LedgerUntrusted: "the ledger writes and sends nothing until an operator repairs it; then retry the same step. An " +
-		"earlier request for this step may still have taken effect",
+	wire.LedgerUntrusted: "the ledger cannot record or send effects until an operator repairs it; then retry the same step. " +
+		"An earlier request for this step may still have taken effect",
 	wire.ClockUntrusted: "an operator must correct the ledger's clock; then retry the same step. An earlier request for " +
 		"this step may still have taken effect",
 	wire.NotDispatching: "the ledger is not sending effects at the moment; retry the same step later. An earlier request " +
 		"for this step may still have taken effect",
-	wire.UnknownVerb:      "correct the URL of the HTTP API; then retry the same step. An earlier request for this step may still have taken effect",
-	wire.MethodNotAllowed: "a proxy must not change the request's method; then retry the same step. An earlier request for this step may still have taken effect",
-	wire.UnknownEffect: "this user has no effect with this run and step; call Do to submit it, which is safe even if it " +
-		"was already submitted",
+	wire.UnknownVerb: "correct the URL of the HTTP API; then retry the same step. An earlier request for this step may still have taken effect",
+	wire.MethodNotAllowed: "configure the proxy to preserve the request's method; then retry the same step. An earlier " +
+		"request for this step may still have taken effect",
+	wire.UnknownEffect: "this user has no effect with this run and step; call Do to submit the step, which is safe even if " +
+		"it was already submitted",
 }
 
 // stepConsumedCodes lists the refusals that create no effect but still rule out reusing the run and
@@ -81,8 +82,8 @@ func refusedResult(e *wire.Error) Refused {
 		return r
 	}
 	if e.Code == wire.DuplicateEffect {
-		r.Again, r.Next = false, "it was not sent, because the action was already requested; do not submit it under another "+
-			"step, and do not change its payload to get around that"
+		r.Again, r.Next = false, "the effect was not sent, because the action was already requested; do not submit it under "+
+			"another step, and do not change its payload to bypass the duplicate check"
 		return r
 	}
 	switch e.Effect.State {

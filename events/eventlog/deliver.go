@@ -66,7 +66,7 @@ func (d *deliveries) open(ctx context.Context) error {
 	}
 	if c := consumer.CachedInfo().Config; c.AckPolicy != jetstream.AckExplicitPolicy || c.MaxDeliver > 0 ||
 		c.FilterSubject != "" || len(c.FilterSubjects) > 0 || c.HeadersOnly || c.InactiveThreshold > 0 {
-		return &Distrust{Reason: "the configuration of consumer " + d.durable + " could skip entries"}
+		return &Distrust{Reason: "consumer " + d.durable + " is configured in a way that could skip entries"}
 	}
 	messages, err := consumer.Messages(jetstream.PullMaxMessages(prefetchMessages), jetstream.PullHeartbeat(heartbeatInterval))
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 var (
 	// ErrConflict is returned when another entry is provably stored at the sequence. The caller
 	// should catch up and decide again.
-	ErrConflict = errors.New("another entry is at this sequence")
+	ErrConflict = errors.New("another entry already exists at this sequence")
 	// ErrFull is returned when the log or its disk is full. The entry was not stored.
 	ErrFull = errors.New("log is full")
 	// ErrUnavailable is returned when an append was provably not stored, or a read got no reply.
@@ -20,7 +20,7 @@ var (
 	ErrUnavailable = errors.New("log is unavailable")
 	// ErrTooLarge is returned, together with [ErrUnavailable], when the entry exceeds the server's
 	// maximum payload. The entry was not stored.
-	ErrTooLarge = errors.New("the NATS server's max_payload is smaller than the entry")
+	ErrTooLarge = errors.New("the entry exceeds the NATS server's max_payload")
 	// ErrAppendUnknown is returned when this append, or an earlier one, may or may not have been
 	// stored. The caller must append the same entry again, or read the log, until the sequence is
 	// resolved. The error matches no other sentinel.

@@ -16,7 +16,7 @@ func (s *Stream) Grow(ctx context.Context, bytes int64) error {
 	}
 	larger := info.Config
 	larger.MaxBytes = bytes
-	return s.update(ctx, larger, "raise the size limit of the log")
+	return s.update(ctx, larger, "raise the log's size limit")
 }
 
 // Compress sets the compression of the log's full blocks, and reports whether it changed. The
@@ -28,7 +28,7 @@ func (s *Stream) Compress(ctx context.Context, how jetstream.StoreCompression) (
 	}
 	other := info.Config
 	other.Compression = how
-	err = s.update(ctx, other, "change the compression of the log")
+	err = s.update(ctx, other, "change the log's compression")
 	return err == nil, err
 }
 

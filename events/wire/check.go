@@ -64,7 +64,7 @@ func CheckActor(field string, a events.Actor) *Error {
 func CheckAmounts(field string, amounts events.Amounts) *Error {
 	for unit, n := range amounts {
 		if refusal := CheckToken(field, unit); refusal != nil {
-			return FieldError(InvalidRequest, field, "a unit name must be 1 to 64 characters of a-z 0-9 - _")
+			return FieldError(InvalidRequest, field, "a unit name must be 1 to 64 characters from a-z 0-9 - _")
 		}
 		if refusal := CheckAmount(field+"."+string(unit), n); refusal != nil {
 			return refusal

@@ -199,7 +199,8 @@ func (r *ProposeRequest) check() *Error {
 		}
 	}
 	if parts != 1 {
-		return NewError(InvalidRequest, "exactly one of users, policy, contract, retire, limits, passkey and token must be set")
+		return NewError(InvalidRequest, "exactly one of \"users\", \"policy\", \"contract\", \"retire\", \"limits\", "+
+			"\"passkey\" and \"token\" must be set")
 	}
 	return CheckID("ledger_id", r.LedgerID)
 }

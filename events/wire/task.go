@@ -51,7 +51,7 @@ type LimitUse struct {
 
 func (r *TaskAmendRequest) check() *Error {
 	if r.Holders != nil && len(r.Holders) == 0 {
-		return FieldError(InvalidRequest, "holders", "it must not be empty if it is present; to end a task, close it")
+		return FieldError(InvalidRequest, "holders", "must not be empty if present; to end a task, close it")
 	}
 	var limits []events.TaskLimit
 	if r.Limits != nil {
@@ -85,13 +85,16 @@ func CheckLimits(limits []events.TaskLimit) *Error {
 		_, rolls := l.Window.Rolling()
 		switch {
 		case !rolls && !l.Window.IsCalendar():
-			return FieldError(InvalidRequest, field+".window", "want hour, day, week, month, or a duration from 1s to 90d such as 24h")
+			return FieldError(InvalidRequest, field+".window", "must be hour, day, week, month, or a duration from 1s to 90d such as 24h")
 		case l.Per != "" && l.Per != events.PerResource && l.Per != events.PerPrincipal:
-			return FieldError(InvalidRequest, field+".per", "want resource or principal; omit it to count all effects together")
+			return FieldError(InvalidRequest, field+".per", "must be \"resource\" or \"principal\"; omit the field to count "+
+				"all effects together")
 		case l.Over != "" && !l.IsSoft():
-			return FieldError(InvalidRequest, field+".over", "want approval; omit it to refuse effects beyond the limit")
+			return FieldError(InvalidRequest, field+".over", "must be \"approval\"; omit the field to refuse effects that "+
+				"exceed the limit")
 		case slices.ContainsFunc(limits[:i], l.SameCounter):
-			return FieldError(InvalidRequest, field, "an earlier limit has the same unit, window, per and over; keep only one of them")
+			return FieldError(InvalidRequest, field, "an earlier limit has the same \"unit\", \"window\", \"per\" and "+
+				"\"over\"; remove one of the two limits")
 		}
 	}
 	return nil

@@ -42,12 +42,12 @@ func LoadHead(fs vfs.FS, dir string) (string, error) {
 		return "", nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("last signed head: %w", err)
+		return "", fmt.Errorf("read the last signed head: %w", err)
 	}
 	defer f.Close()
 	content, err := io.ReadAll(f)
 	if err != nil {
-		return "", fmt.Errorf("last signed head: %w", err)
+		return "", fmt.Errorf("read the last signed head: %w", err)
 	}
 	sum, signed, _ := strings.Cut(string(content), "\n")
 	if sum != string(events.DigestBytes([]byte(signed))) {

@@ -50,7 +50,7 @@ func (r record) encode() ([]byte, error) {
 	r.V = events.Format
 	text := events.CanonicalOf(r)
 	if len(text) > slotSize-sumSize {
-		return nil, fmt.Errorf("a mark of %d bytes does not fit", len(text))
+		return nil, fmt.Errorf("a mark of %d bytes does not fit in an anchor slot", len(text))
 	}
 	slot := make([]byte, slotSize)
 	for i := range slot {

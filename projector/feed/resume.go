@@ -158,11 +158,11 @@ func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, 
 	consumer, err := stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{
 		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: at.number})
 	if err != nil {
-		return at, fmt.Errorf("the end of the feed cannot be read: %w", err)
+		return at, fmt.Errorf("cannot read the end of the feed: %w", err)
 	}
 	messages, err := consumer.Messages()
 	if err != nil {
-		return at, fmt.Errorf("the end of the feed cannot be read: %w", err)
+		return at, fmt.Errorf("cannot read the end of the feed: %w", err)
 	}
 	defer messages.Stop()
 	var entries []events.Stored
@@ -178,11 +178,11 @@ func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, 
 		}
 		m, err := messages.Next(jetstream.NextContext(ctx))
 		if err != nil {
-			return at, fmt.Errorf("the end of the feed cannot be read: %w", err)
+			return at, fmt.Errorf("cannot read the end of the feed: %w", err)
 		}
 		meta, err := m.Metadata()
 		if err != nil {
-			return at, fmt.Errorf("the end of the feed cannot be read: %w", err)
+			return at, fmt.Errorf("cannot read the end of the feed: %w", err)
 		}
 		if meta.Sequence.Stream != at.number {
 			return at, f.explainMissing(ctx, at.number)

@@ -82,11 +82,11 @@ func (f *Feed) attach(ctx context.Context) (jetstream.Stream, error) {
 func Newest(ctx context.Context, js jetstream.JetStream) (at events.Position, entry events.Digest, err error) {
 	m, err := beside.AtLeader(ctx, js, wire.FeedStream, beside.Request{LastFor: wire.FeedPrefix + ">"})
 	if err != nil {
-		return at, "", fmt.Errorf("newest event of the feed: %w", err)
+		return at, "", fmt.Errorf("read the feed's newest event: %w", err)
 	}
 	at, err = events.ParsePosition(m.Header.Get(HeaderPosition))
 	if entry = events.Digest(m.Header.Get(HeaderEntrySHA256)); err != nil || !events.ValidDigest(string(entry)) {
-		return at, "", fmt.Errorf("newest event of the feed: %w: the last message is not a valid event", jetstream.ErrMsgNotFound)
+		return at, "", fmt.Errorf("read the feed's newest event: %w: the last message is not a valid event", jetstream.ErrMsgNotFound)
 	}
 	return at, entry, nil
 }

@@ -82,7 +82,7 @@ func Make(ctx context.Context, js jetstream.JetStream, replicas int) (jetstream.
 func Newest(ctx context.Context, js jetstream.JetStream) (string, error) {
 	m, err := beside.AtLeader(ctx, js, wire.HeadStream, beside.Request{LastFor: wire.HeadSubject})
 	if err != nil {
-		return "", fmt.Errorf("newest head: %w", err)
+		return "", fmt.Errorf("read the newest head: %w", err)
 	}
 	return string(m.Data), nil
 }

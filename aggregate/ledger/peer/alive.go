@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNobody is returned when no process replies as the leader.
-var ErrNobody = errors.New("the ledger has no responding leader")
+var ErrNobody = errors.New("no ledger leader is responding")
 
 // Alive replies to liveness probes as the leader until ctx is canceled.
 func Alive(ctx context.Context, conn *nats.Conn, of events.LedgerID, self wire.AliveReply) error {

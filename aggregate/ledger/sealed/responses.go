@@ -173,7 +173,7 @@ func (r *Responses) ensureStream(ctx context.Context) (jetstream.Stream, error) 
 	stream, err := js.Stream(ctx, wire.ResponseStream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		stream, err = js.CreateStream(ctx, jetstream.StreamConfig{
-			Name: wire.ResponseStream, Description: "Sealed responses of services.", Subjects: []string{responseSubject("*", "*")},
+			Name: wire.ResponseStream, Description: "Encrypted responses from services.", Subjects: []string{responseSubject("*", "*")},
 			Storage: jetstream.FileStorage, Replicas: max(1, c.Replicas), Discard: jetstream.DiscardOld, MaxBytes: limit, AllowMsgTTL: true,
 		})
 	} else if err == nil && c.ResponseBytes != beside.AsItIs && stream.CachedInfo().Config.MaxBytes != limit {

@@ -19,7 +19,7 @@ import (
 )
 
 // ErrAway is returned when the stream is unavailable. The payload may still exist.
-var ErrAway = errors.New("the store of protected payloads is unavailable")
+var ErrAway = errors.New("the protected payload store is unavailable")
 
 const apiTimeout = 5 * time.Second
 
@@ -149,7 +149,7 @@ func (s *Store) put(ctx context.Context, at *attachment, subject string, payload
 		}
 	}
 	if isStorageFull(err) {
-		return wire.NewError(wire.CapacityExhausted, "the store of protected payloads is full")
+		return wire.NewError(wire.CapacityExhausted, "the protected payload store is full")
 	}
 	return wire.NewError(wire.LedgerUnavailable, "the payload could not be stored; nothing was prepared")
 }

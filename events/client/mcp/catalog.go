@@ -133,7 +133,7 @@ func toolOf(name string, o catalogEntry) *sdk.Tool {
 	text = append(text, costText(o))
 	if u := o.Unique; u != nil {
 		duplicate := map[string]string{"refuse": "is refused", "approval": "waits for a person's approval"}[u.Duplicate]
-		text = append(text, "An action is identified by "+u.Key+". A second request for it "+duplicate+", whatever its step.")
+		text = append(text, "An action is identified by "+u.Key+". A second request for the same action "+duplicate+", even under a different step.")
 	}
 	if len(o.lacks) > 0 {
 		text = append(text, "Its contract does not guarantee: "+strings.Join(o.lacks, "; ")+". If a response is lost, the outcome may stay unknown.")
@@ -165,7 +165,7 @@ func costText(o catalogEntry) string {
 	case o.Supports[string(events.GuaranteeFiniteCost)]:
 		return "It costs nothing."
 	}
-	return "Its contract does not specify a cost."
+	return "The operation's contract does not specify a cost."
 }
 
 // withBudgets appends the remaining budget to the description of each operation's tool.

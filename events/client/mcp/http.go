@@ -44,7 +44,7 @@ func (s *Server) HTTP(token string, hosts ...string) http.Handler {
 			http.Error(w, "Cross-origin requests are not allowed.", http.StatusForbidden)
 		case !isAuthorized(r.Header.Get("Authorization"), token):
 			w.Header().Set("WWW-Authenticate", `Bearer realm="effectd"`)
-			http.Error(w, "Missing or wrong token. Send this server's token in the header Authorization: Bearer TOKEN", http.StatusUnauthorized)
+			http.Error(w, "The token is missing or invalid. Send this server's token in the header Authorization: Bearer TOKEN", http.StatusUnauthorized)
 		case version >= firstStatelessVersion:
 			requests.ServeHTTP(w, r)
 		default:

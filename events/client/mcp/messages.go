@@ -45,7 +45,7 @@ func describeSettled(x *wire.Effect) (what, next string) {
 			what = "Done: the service accepted " + name + ", and has finished it."
 		} else if c != nil {
 			what = "The service accepted " + name + ", but the job did not succeed (" + string(c.Outcome) + ")."
-			next = tellUser + " Do not do it in another way unless your user asks for that."
+			next = tellUser + " Do not attempt the action in another way unless your user asks you to."
 		}
 	case events.OutcomeNoEffect:
 		what, next = "It is proven that "+name+" did not happen.", newStep
@@ -56,13 +56,13 @@ func describeSettled(x *wire.Effect) (what, next string) {
 			next = alreadyRequested
 		}
 	case events.OutcomePartial:
-		what, next = name+" only partially succeeded.", tellUser+" Do not do the rest in another way: a person must decide what is missing."
+		what, next = name+" only partially succeeded.", tellUser+" Do not complete the rest in another way: a person must determine what is missing."
 	default:
-		what, next = name+" was sent, and the service reported that it failed.", tellUser+" Do not do it in another way unless your user asks for that."
+		what, next = name+" was sent, and the service reported that it failed.", tellUser+" Do not attempt the action in another way unless your user asks you to."
 	}
 	if len(x.Contradicted) > 0 {
 		what = name + " was recorded as " + string(x.Outcome) + ", but later evidence contradicts that."
-		next = tellUser + " An operator must check it. Do not do it again in any way."
+		next = tellUser + " An operator must check the effect. Do not repeat the action in any way."
 	}
 	if x.ProviderRef != "" {
 		what += " Reference: " + x.ProviderRef + "."
@@ -114,7 +114,7 @@ func adviceAfterMismatch(x *wire.Effect) string {
 	const other = " If you meant a different action, give it a different step name."
 	switch {
 	case x.Retryable:
-		return "To try the earlier action again, call the tool with its first payload and retry: true." + other
+		return "To try the earlier action again, call the tool with the original payload and retry: true." + other
 	case x.State == wire.StateRefused, x.Reason == events.ReasonDuplicate:
 		return adviceAfterRefusal(x.Reason)
 	case x.State == wire.StatePermitted && x.AdmitError != nil:
@@ -189,11 +189,9 @@ func adviceForCode(c wire.Code) string {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:
 		return "Correct the reported problem, and call the tool again with the same step."
 	case wire.BudgetExceeded:
-		return "Check the budget tool. Splitting the action into more steps or using another tool does not help, because all are paid from the same budget. " + tellUser +
-			" An operator can raise the budget with effectd task amend." + sameStepLater
+		return "Check the budget tool. Splitting the action into more steps or using another tool does not help, because all steps and tools share the same budget. " + tellUser + " An operator can raise the budget with effectd task amend." + sameStepLater
 	case wire.LimitExceeded:
-		return "The budget tool shows when the limit resets. Splitting the action or using another tool does not help, because " +
-			"all count against the same limit. " + tellUser + " Wait, or an operator can raise the limit with effectd task amend." + sameStepLater
+		return "The budget tool shows when the limit resets. Splitting the action or using another tool does not help, because every call counts against the same limit. " + tellUser + " Wait for the reset, or ask an operator to raise the limit with effectd task amend." + sameStepLater
 	case wire.ExposureExceeded:
 		return "Too much of the budget is held by effects whose outcome is not known. " + tellUser + " Once their outcomes are known, call again with the same step."
 	case wire.Paused:
@@ -205,7 +203,7 @@ func adviceForCode(c wire.Code) string {
 	case wire.PreconditionUnsupported:
 		return "Call the tool again with the same step and without the \"precondition\" argument."
 	case wire.PolicyDenied, wire.Forbidden, wire.Unsupported:
-		return "You cannot change this, and must not work around it with another tool. " + tellUser
+		return "You cannot change this restriction, and must not work around it with another tool. " + tellUser
 	case wire.TaskClosed, wire.Expired:
 		return "The task has ended, and nothing more is sent. " + tellUser + continueElsewhere
 	case wire.UnknownTask, wire.RunCancelled, wire.RunFinished:

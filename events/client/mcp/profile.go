@@ -32,7 +32,7 @@ func missingGuarantees(o *wire.Operation) (out []string) {
 		lacks string
 	}{
 		{o.Supports[string(events.GuaranteeFiniteCost)], "a finite cost (cost)"},
-		{o.Outcomes, "rules for what the service's responses prove (outcomes)"},
+		{o.Outcomes, "rules that derive the outcome from the service's response (outcomes)"},
 		{o.Supports[string(events.GuaranteeKeyEnforced)], "an idempotency key that the service enforces (idempotency with scope, retention, concurrent and mismatch)"},
 		{o.Supports[string(events.GuaranteeQuery)], "a way to query the service for the outcome of an effect (reconcile.query)"},
 	} {

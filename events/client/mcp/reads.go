@@ -29,11 +29,12 @@ type Budget struct {
 func (s *Server) addReadOnlyTools() {
 	closed := false
 	reads := &sdk.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true, OpenWorldHint: &closed}
-	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget, which pays for every tool of this server, and the limits on how fast it may be spent.", Annotations: reads,
+	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget, which all tools on this server " +
+		"share, and the limits on how fast the budget may be spent.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "properties": {}, "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.budget)
-	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Call it after a result said " +
-		"that something is being sent, is waiting for a person or is unknown. Without arguments it lists the " +
-		"latest steps of this run. It changes nothing.", Annotations: reads,
+	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Call this tool when an " +
+		"earlier result reported that the step is being sent, is waiting for a person or has an unknown outcome. " +
+		"Without arguments, the tool lists the latest steps of this run. It changes nothing.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "additionalProperties": false, "properties": {
 			"step": {"type": "string", "description": "The step that the tool was called with."},
 			"effect_id": {"type": "string", "description": "Alternatively, the effect_id from its result."}}}`), OutputSchema: jsontext.Value(resultSchema)}, s.status)

@@ -192,7 +192,7 @@ func refusedResult(step events.CausalID, e *wire.Error) Result {
 		}
 		if e.RetryAfterMS > 0 {
 			r.RetryAfterMS = e.RetryAfterMS
-			r.summary += " The effect fits the limit in " + strconv.FormatInt((e.RetryAfterMS+999)/1000, 10) + " s."
+			r.summary += " The effect will fit within the limit in " + strconv.FormatInt((e.RetryAfterMS+999)/1000, 10) + " s."
 		}
 		if e.Effect != nil {
 			r.summary += describeRefusal(e.Effect, why) + describeIdentity(e.Effect)

@@ -16,8 +16,8 @@ const retryDescription = "Set to true, with the same step and payload, after a r
 	"never repeats an action that may have happened."
 
 // preconditionDescription describes the precondition argument to a model.
-const preconditionDescription = "The last state of the resource that you read, such as a version or ETag. The service acts only if " +
-	"that state has not changed."
+const preconditionDescription = "The state of the resource when you last read it, such as a version or ETag. The service " +
+	"acts only if that state has not changed."
 
 // object is a decoded JSON object in a schema.
 type object = map[string]any

@@ -128,7 +128,7 @@ func (s *Server) Follow(ctx context.Context) {
 			checkedRun = s.warnOfNewRun(ctx) == nil
 		}
 		if err != nil && answered && ctx.Err() == nil {
-			s.cfg.Logger.Warn("cannot refresh the list of operations; keeping it until the ledger replies again", "err", err)
+			s.cfg.Logger.Warn("cannot refresh the list of operations; keeping the cached list until the ledger replies again", "err", err)
 		}
 		answered = err == nil
 		select {

@@ -25,7 +25,8 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 	if err != nil {
 		return readFailure(err)
 	}
-	list := Result{Steps: []Result{}, Next: "To continue a step, use its name. For its details, call effect_status with that name."}
+	list := Result{Steps: []Result{}, Next: "To continue a step, reuse its name. For details about a step, call " +
+		"effect_status with the step's name."}
 	lines := []string{"The latest steps of this run, newest first:"}
 	seen := map[events.CausalID]bool{}
 	for i := range effects {

@@ -33,8 +33,8 @@ NEXT: dict[str | None, str] = {
     "input_schema_violation": "make the payload match the operation's input schema and retry the "
     "same step",
     "record_too_large": "reduce the size of the payload and retry the same step",
-    "cost_unbounded": "the operation's cost expression yields no amount for this payload; correct "
-    "the payload or the expression and retry the same step",
+    "cost_unbounded": "the operation's cost expression cannot be evaluated for this payload; "
+    "correct the payload or the expression and retry the same step",
     "precondition_required": "read the current state of the resource, pass it as the "
     "precondition, and retry the same step",
     "precondition_unsupported": "the operation does not support preconditions; retry the same "
@@ -42,7 +42,7 @@ NEXT: dict[str | None, str] = {
     "unknown_operation": _OPERATIONS,
     "operation_retired": _OPERATIONS,
     "unsupported": "the operation or the ledger does not provide a required guarantee; see the "
-    "message for which one",
+    "error message for details",
     "unknown_task": "an operator must open the task with this user as a holder; then retry the "
     "same step",
     "task_closed": f"the task is closed; {_NO_OTHER_STEP}, then use an open task",
@@ -61,10 +61,11 @@ NEXT: dict[str | None, str] = {
     "duplicate_effect": "this action was already requested; check the earlier effect's outcome, "
     "and do not submit the action under another step",
     "unknown_verb": f"correct the URL of the HTTP API; then retry the same step{_EARLIER}",
-    "method_not_allowed": "a proxy must not change the request's method; then retry the same "
-    f"step{_EARLIER}",
+    "method_not_allowed": "configure the proxy to preserve the request's method; then retry the "
+    f"same step{_EARLIER}",
     "budget_exceeded": "the cost exceeds the task's budget or the request's maximum cost; raise "
-    "it (effectd task amend) or wait for budget to be released, then retry the same step",
+    "the budget (effectd task amend) or the maximum cost, or wait for budget to be released, then "
+    "retry the same step",
     "exposure_exceeded": "too much of the task's budget is held by unknown effects; retry the "
     "same step after they are settled",
     "capacity_exhausted": "the ledger is full; retry the same step after an operator has freed "
@@ -72,14 +73,14 @@ NEXT: dict[str | None, str] = {
     "quota_exceeded": "this user has too many open requests or effects; retry the same step "
     f"later{_EARLIER}",
     "forbidden": f"this user's role may not submit effects, or the user has expired{_EARLIER}",
-    "ledger_untrusted": "the ledger writes and sends nothing until an operator repairs it; then "
-    f"retry the same step{_EARLIER}",
+    "ledger_untrusted": "the ledger cannot record or send effects until an operator repairs it; "
+    f"then retry the same step{_EARLIER}",
     "clock_untrusted": "an operator must correct the ledger's clock; then retry the same "
     f"step{_EARLIER}",
     "not_dispatching": "the ledger is not sending effects at the moment; retry the same step "
     f"later{_EARLIER}",
-    "unknown_effect": "this user has no effect with this run and step; call do() to submit it, "
-    "which is safe even if it was already submitted",
+    "unknown_effect": "this user has no effect with this run and step; call do() to submit the "
+    "step, which is safe even if it was already submitted",
 }
 
 

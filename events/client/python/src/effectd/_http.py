@@ -95,7 +95,7 @@ class Endpoint:
                 refusal = Refusal(error)
                 return _NOT_REFUSALS[code](str(refusal)) if code in _NOT_REFUSALS else refusal
         return NoAnswer(  # a proxy may have forwarded the request
-            f"{response.url} returned status {status}, which is not a reply of effectd; "
+            f"{response.url} returned status {status}, which is not an effectd response; "
             "check the URL and any proxy"
         )
 
