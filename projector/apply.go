@@ -9,16 +9,16 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// Apply folds the next entry, publishes the new state and wakes its waiters. The changes are stored
-// later. If the entry does not follow the current state, Apply returns a *[eventlog.Distrust] and
-// applies nothing (P5). A store failure is not an error: it is reported by [Projection.Fault], and
-// the in-memory state keeps advancing.
+// Apply folds the next entry, publishes the new state and wakes any waiters. The changes are
+// persisted later. If the entry is out of order, Apply returns a *[eventlog.Distrust] and applies
+// nothing (P5). Apply does not return store failures: [Projection.Fault] reports them, and the
+// in-memory state keeps advancing.
 func (p *Projection) Apply(ctx context.Context, e events.Stored) error {
 	return p.ApplyMany(ctx, []events.Stored{e})
 }
 
-// ApplyMany is like [Projection.Apply] for consecutive entries. It stops at the first entry that
-// does not follow.
+// ApplyMany is like [Projection.Apply] for consecutive entries. It stops at the first out-of-order
+// entry.
 func (p *Projection) ApplyMany(ctx context.Context, entries []events.Stored) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -57,8 +57,7 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 	return p.backlog.full(), err
 }
 
-// applyEntries applies entries and records their traces, up to the first entry that does not
-// follow.
+// applyEntries applies entries and records their traces, stopping at the first out-of-order entry.
 func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, error) {
 	savedTrace, savedBacklog := p.trace, p.backlog
 	for i := range entries {

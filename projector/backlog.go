@@ -13,15 +13,16 @@ const (
 	// add latency (about 10 ms) to the next read of rows. The backlog is full at twice this size.
 	storeEvents = 4 << 10
 	storeBytes  = 4 << 20
-	// batchBytes is the typical row size of storeEvents events. Preallocating it avoids copying the
-	// batch as it grows.
+	// batchBytes is the typical total size of the rows for storeEvents events. Preallocating this
+	// much avoids copying the batch as it grows.
 	batchBytes = 2 << 20
-	// flushEvents limits the stored but unflushed events that a crash can lose. Folding them again
-	// takes about a second.
+	// flushEvents limits the number of stored but unflushed events, which a crash would lose.
+	// Replaying that many events takes about a second.
 	flushEvents = 32 << 10
-	// catchUpWindow is the number of bytes of rows to accumulate during catch-up, about 130,000
-	// events. An effect that is created and collected within one window needs no record or list
-	// rows. A window uses memory, and a crash may lose it.
+	// catchUpWindow is the amount of row data, in bytes, to accumulate during catch-up (about
+	// 130,000 events). An effect that is created and collected within one window does not require a
+	// record or list rows. The trade-off is that a window is held in memory and can be lost in a
+	// crash.
 	catchUpWindow = 8 << 20
 	// A batch of at least catchUpWindow/ingestDivisor bytes is ingested as sstables.
 	ingestDivisor = 8
@@ -32,9 +33,9 @@ type backlog struct {
 	entries []events.Stored
 	traces  []aggregate.Trace          // the trace after each entry
 	touched map[aggregate.Key]struct{} // the set of changed records
-	// prepared is the set of effects that these entries created.
+	// prepared is the set of effects created by the backlog's entries.
 	prepared map[events.EffectID]struct{}
-	// charged lists the changed records of effects that can have a charge, in log order.
+	// charged lists, in log order, the changed effect records that may carry a charge.
 	charged []*aggregate.Effect
 	events  int
 	bytes   int // total size of the bodies; decoded entries use several times as much
@@ -42,7 +43,7 @@ type backlog struct {
 
 func (l *backlog) add(e *events.Stored, t aggregate.Trace, touched []aggregate.Key) {
 	kept := *e
-	kept.Body = nil // not needed for storing
+	kept.Body = nil // the body is not stored
 	l.entries, l.traces = append(l.entries, kept), append(l.traces, t)
 	l.events += len(e.Events)
 	l.bytes += len(e.Body)
@@ -63,7 +64,8 @@ func (l *backlog) due() bool { return l.events >= storeEvents || l.bytes >= stor
 
 func (l *backlog) full() bool { return l.events >= 2*storeEvents || l.bytes >= 2*storeBytes }
 
-// takeBacklog removes and returns the backlog, together with the state after it.
+// takeBacklog removes and returns the backlog, along with the state that results from the backlog's
+// entries.
 func (p *Projection) takeBacklog() (*aggregate.State, backlog) {
 	p.applying.Lock()
 	defer p.applying.Unlock()
@@ -92,7 +94,8 @@ func (p *Projection) spillBacklog(db *pebble.DB) error {
 	return p.storeLocked(db)
 }
 
-// store brings the rows up to date with the published state. A failure marks the store as failed.
+// store brings the rows up to date with the published state. On error, the store is marked as
+// failed.
 func (p *Projection) store(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()

@@ -8,9 +8,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// batchBacklog moves the backlog's rows into the pending batch, and returns the state after the
-// backlog. For changed records it notes only the keys, because the records may change again. The
-// caller must hold p.storing.
+// batchBacklog moves the backlog's rows into the pending batch, and returns the resulting state.
+// Only the keys of changed records are tracked at this stage, because the records may change again.
+// The caller must hold p.storing.
 func (p *Projection) batchBacklog() (*aggregate.State, error) {
 	state, pending := p.takeBacklog()
 	if p.gathered == 0 {
@@ -54,7 +54,7 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 	if err == nil && !tables {
 		err = p.writeRecords(b, to, changed)
 	}
-	// an unreadable record would leave the wrong rows
+	// an unreadable record would result in incorrect rows
 	if err = errors.Join(err, from.Unread(), to.Unread()); err != nil {
 		p.monitor.set(err)
 		return err
@@ -87,7 +87,8 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 	return nil
 }
 
-// publishView makes the stored records available to evicted states. The caller must hold p.storing.
+// publishView publishes a view of the store, from which states can read their evicted records. The
+// caller must hold p.storing.
 func (p *Projection) publishView(db *pebble.DB) {
 	head := p.stored.Head()
 	p.latest.Store(p.views.take(db, p.monitor, head.Seq, head.SHA256))
@@ -112,8 +113,8 @@ func (p *Projection) flushAsync(db *pebble.DB) error {
 	return err
 }
 
-// writeEntries adds the rows that depend only on the entries to the batch, and collects the
-// positions of each effect's events.
+// writeEntries adds the state-independent rows for the pending entries to the batch, and collects
+// each effect's event positions.
 func writeEntries(b *pebble.Batch, pending *backlog, named positions) error {
 	for i := range pending.entries {
 		e := &pending.entries[i]
@@ -132,8 +133,8 @@ func writeEntries(b *pebble.Batch, pending *backlog, named positions) error {
 	return nil
 }
 
-// isFresh reports whether k is an effect that was created in the pending batch. It has no old rows
-// to look up.
+// isFresh reports whether k identifies an effect created in the pending batch. Such an effect has
+// no existing rows to look up.
 func (p *Projection) isFresh(k aggregate.Key) bool {
 	_, fresh := p.fresh[events.EffectID(k.ID)]
 	return fresh && k.Kind == aggregate.KindEffect

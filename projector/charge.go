@@ -18,19 +18,19 @@ import (
 
 // This file maintains the rows from which reports are computed (P11).
 
-// A period describes one table of pre-aggregated spending, and the length of time that each of its
-// rows covers.
+// A period describes a table of pre-aggregated spending and the time span that each row covers.
 type period struct {
 	table  byte
 	length events.Instant
 }
 
-// periods lists the tables of sums, longest period first.
+// periods lists the pre-aggregated spending tables, longest period first.
 var periods = [...]period{{tableDaily, events.Instant(24 * time.Hour)}, {tableHourly, events.Instant(time.Hour)}}
 
 func (p period) start(at events.Instant) events.Instant { return at - at%p.length }
 
-// A group identifies the effects whose spending is summed in the same row of each period.
+// A group is the aggregation key for spending. Within each period, effects in the same group are
+// summed into one row.
 type group struct {
 	operation events.OperationName
 	version   int64
@@ -74,8 +74,8 @@ func (s sums) add(other sums, sign int64) sums {
 		if !found {
 			s = slices.Insert(s, i, wire.Spending{Unit: o.Unit})
 		}
-		// Only Spent is capped. Spent never decreases, so the capped result does not depend on the
-		// order of the additions (P2).
+		// Only Spent saturates. Because Spent never decreases, the saturated result does not depend
+		// on the order of the additions (P2).
 		x := &s[i]
 		x.Count, x.Held, x.Unknown = x.Count+sign*o.Count, x.Held+sign*o.Held, x.Unknown+sign*o.Unknown
 		x.Spent = min(x.Spent+sign*o.Spent, events.MaxAmount)
@@ -97,7 +97,7 @@ func (s sums) append(b []byte) []byte {
 	return b
 }
 
-// readSums appends the sums that b encodes to s.
+// readSums decodes sums from b and appends them to s.
 func readSums(s sums, b []byte) (sums, error) {
 	for len(b) > 0 {
 		unit, rest, err := cutName(b)
@@ -117,7 +117,7 @@ func readSums(s sums, b []byte) (sums, error) {
 	return s, nil
 }
 
-// timeKey returns the prefix of a tenant's rows for an instant in a table of spending.
+// timeKey returns the key prefix of a tenant's rows at the given time in a spending table.
 func timeKey(table byte, tenant events.Tenant, at events.Instant) []byte {
 	return binary.BigEndian.AppendUint64(keyOf(table, string(tenant)), uint64(at))
 }
@@ -138,7 +138,7 @@ func (c *charge) key(id events.EffectID) []byte {
 	return append(timeKey(tableCharge, c.tenant, c.at), id...)
 }
 
-// value returns the charge's row, or nil if it has none.
+// value returns the encoded row value for the charge, or nil if the charge does not need a row.
 func (c *charge) value() []byte {
 	if len(c.sums) == 0 {
 		return nil
@@ -146,7 +146,7 @@ func (c *charge) value() []byte {
 	return c.sums.append(c.group.append(make([]byte, 0, 96)))
 }
 
-// A bucket identifies a row of sums.
+// A bucket identifies one row of pre-aggregated spending.
 type bucket struct {
 	table  byte
 	tenant events.Tenant
@@ -164,7 +164,7 @@ func (c *charge) addTo(buckets map[bucket]sums, amount sums) {
 	}
 }
 
-// appendCharged appends the records among touched that can have a charge.
+// appendCharged appends the touched effect records that may carry a charge.
 func appendCharged(to []*aggregate.Effect, s *aggregate.State, touched []aggregate.Key) []*aggregate.Effect {
 	for _, k := range touched {
 		if k.Kind != aggregate.KindEffect {
@@ -186,9 +186,8 @@ func latestOfEach(records []*aggregate.Effect) map[events.EffectID]*aggregate.Ef
 	return latest
 }
 
-// lastRecords returns the final records of the effects that an entry both changes and collects.
-// Those records appear neither in the state before the entry, which is s, nor in the state after
-// it.
+// lastRecords returns the final records of effects that entry e both modifies and garbage-collects.
+// These records exist neither in s, the state before the entry, nor in the state after the entry.
 func lastRecords(s *aggregate.State, e *events.Stored) (last []*aggregate.Effect, _ error) {
 	var branch *aggregate.State
 	applied := 0
@@ -291,7 +290,7 @@ func setOrDelete(b *pebble.Batch, key, value []byte) error {
 	return b.Set(key, value, nil)
 }
 
-// checkSums verifies that the rows of sums match the charges.
+// checkSums verifies that the pre-aggregated spending rows match the individual charges.
 func checkSums(rows pebble.Reader) error {
 	want := map[bucket]sums{}
 	err := scan(rows, []byte{tableCharge}, func(rest, value []byte) error {

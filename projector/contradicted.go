@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Contradicted returns the tenant's effects whose outcome later evidence contradicts, newest first.
-// It omits collected effects.
+// Contradicted returns the tenant's effects whose recorded outcome is contradicted by later
+// evidence, newest first. Collected effects are omitted.
 func (p *Projection) Contradicted(t events.Tenant) (ids []events.EffectID, err error) {
 	err = p.snapshot(func(s snapshot) error {
 		return scanNewestFirst(s.rows, []span{{prefix: contradictedPrefix(t)}}, func(id events.EffectID, _ []byte) bool {
@@ -21,8 +21,8 @@ func (p *Projection) Contradicted(t events.Tenant) (ids []events.EffectID, err e
 
 func contradictedPrefix(t events.Tenant) []byte { return keyOf(tableContradicted, string(t)) }
 
-// updateContradictedRow indexes a contradicted effect until it is collected. Either record may be
-// nil.
+// updateContradictedRow updates an effect's row in the index of contradicted effects. The row is
+// kept until the effect is collected. Either record may be nil.
 func updateContradictedRow(b *pebble.Batch, old, now *aggregate.Effect) error {
 	switch {
 	case now != nil && len(now.Contradicted) > 0:

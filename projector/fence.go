@@ -12,8 +12,9 @@ import (
 // errFenced is returned for writes to an abandoned store.
 var errFenced = errors.New("the store has failed and accepts no more writes")
 
-// A fence wraps the file system of one store. A failed store may still have running goroutines.
-// Closing the fence blocks their writes, so that a new store can be opened in the same directory.
+// A fence wraps a store's file system so that writes can be cut off. A failed store may still have
+// running goroutines. Closing the fence rejects their writes, so that a new store can safely be
+// opened in the same directory.
 type fence struct {
 	vfs.FS
 
@@ -88,7 +89,7 @@ func (f *fence) MkdirAll(dir string, mode os.FileMode) error {
 // Unwrap implements [vfs.FS].
 func (f *fence) Unwrap() vfs.FS { return f.FS }
 
-// Lock acquires a file lock that is released no later than when the fence closes.
+// Lock acquires a file lock. The lock is released automatically when the fence is closed.
 func (f *fence) Lock(name string) (io.Closer, error) {
 	f.writing.Lock()
 	defer f.writing.Unlock()

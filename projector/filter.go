@@ -19,7 +19,7 @@ type filter struct {
 	state        wire.State
 	operation    events.OperationName
 	task         events.TaskID
-	subtree      *subtree // if set, task includes its descendants
+	subtree      *subtree // if set, the task filter also matches descendants
 	unindexed    wire.EffectFilter
 	search       aggregate.Search
 	ownOnly      bool           // the caller sees only its own effects
@@ -71,7 +71,8 @@ func (f *filter) spans(before events.EffectID) []span {
 	return []span{f.span(createdPrefix(tenant), before)}
 }
 
-// span limits an index by the cursor and by time, to the millisecond precision of ids.
+// span returns the key range of an index, narrowed by the cursor and the time range. Time bounds
+// have millisecond precision, like effect IDs.
 func (f *filter) span(prefix []byte, before events.EffectID) span {
 	s := span{prefix: prefix, to: string(before)}
 	if f.since > 0 {
@@ -88,7 +89,7 @@ func (f *filter) span(prefix []byte, before events.EffectID) span {
 	return s
 }
 
-// firstID returns the lowest effect id in the millisecond of at.
+// firstID returns the lowest possible effect ID for the millisecond that contains the given time.
 func firstID(at events.Instant) string {
 	var id ulid.ULID
 	if id.SetTime(ulid.Timestamp(at.Time())) != nil {
@@ -103,8 +104,8 @@ func (f *filter) matches(e *wire.Effect) bool {
 		(f.task == "" || e.TaskID == f.task || f.subtree.contains(e.TaskID)) && e.CreatedAt >= f.since && (f.until == 0 || e.CreatedAt < f.until)
 }
 
-// digest returns a hash of the filter and the caller. A cursor is this digest followed by the last
-// effect of a page, so it is valid only for the same query.
+// digest returns a hash of the filter and the caller. A cursor consists of this digest followed by
+// the page's last effect ID, so a cursor is valid only for the query that produced it.
 
 func (f *filter) digest() []byte {
 	times := binary.BigEndian.AppendUint64(nil, uint64(f.since))
@@ -121,7 +122,7 @@ func (f *filter) cursor(last events.EffectID) string {
 	return base64.RawURLEncoding.EncodeToString(append(f.digest(), last...))
 }
 
-// parseCursor returns the effect id before which the next page starts.
+// parseCursor returns the effect ID encoded in a cursor. The next page contains only older effects.
 func (f *filter) parseCursor(cursor string) (events.EffectID, *wire.Error) {
 	if cursor == "" {
 		return "", nil

@@ -23,9 +23,9 @@ type log interface {
 	Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error
 }
 
-// CatchUp applies all entries of the log, in large batches. If progress is not nil, it is called
+// CatchUp applies all remaining log entries in large batches. If progress is not nil, it is called
 // with the number of applied entries and the total. CatchUp returns a *[eventlog.Distrust] if the
-// log does not continue the entries that were applied before.
+// log is inconsistent with the entries already applied.
 func (p *Projection) CatchUp(ctx context.Context, l log, progress func(done, total uint64)) error {
 	if err := p.checkLastApplied(ctx, l); err != nil {
 		return err
@@ -64,8 +64,8 @@ type readResult struct {
 	err     error
 }
 
-// readAhead reads and decodes entries concurrently with applying them, until the end of the log or
-// an error.
+// readAhead reads and decodes entries while the caller applies earlier ones. It stops at the end of
+// the log or at the first error.
 func readAhead(ctx context.Context, l reader, from uint64, out chan<- readResult) {
 	defer close(out)
 	for {
@@ -135,8 +135,8 @@ func (p *Projection) applyWithRetry(ctx context.Context, e events.Stored) error 
 // idleFlushInterval is the longest time that applied entries stay unflushed under light load.
 const idleFlushInterval = time.Minute
 
-// storeLoop stores the backlog in the background before it fills up and blocks Apply. If l is not
-// nil, it also reopens a failed store.
+// storeLoop stores the backlog in the background, so that the backlog does not fill up and block
+// Apply. If l is not nil, storeLoop also reopens the store after a failure.
 func (p *Projection) storeLoop(ctx context.Context, l log) {
 	tick := time.NewTicker(idleFlushInterval)
 	defer tick.Stop()

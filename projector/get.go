@@ -77,8 +77,8 @@ func (q *Queries) KeyOwner(key events.IdempotencyKey) (events.EffectID, error) {
 	return first, state.Unread()
 }
 
-// visible returns the view of an effect. If the caller may not see it, it reports that the effect
-// does not exist (P7).
+// visible returns the caller's view of an effect. If the caller is not allowed to see the effect,
+// the result is a not-found error (P7).
 func (q *Queries) visible(ctx context.Context, c aggregate.Caller, id events.EffectID) (*wire.Effect, *wire.Error) {
 	state := q.projection.State()
 	if e := state.Effect(id); e != nil {
@@ -107,8 +107,8 @@ func (q *Queries) visible(ctx context.Context, c aggregate.Caller, id events.Eff
 	return state.CollectedView(left), nil
 }
 
-// reconstructCollected reconstructs a collected effect from its prepared event, so that the same
-// access rules apply as before it was collected.
+// reconstructCollected rebuilds a collected effect from its prepared event, so that access checks
+// give the same result as before collection.
 func (q *Queries) reconstructCollected(ctx context.Context, id events.EffectID) (*aggregate.Effect, error) {
 	at, err := q.projection.Positions(id, events.Position{})
 	if err != nil {

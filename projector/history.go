@@ -63,8 +63,8 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	return out, nil
 }
 
-// withPermittedFields replaces a plain payload with its exposed fields if the policy limits the
-// caller to those fields. It reports whether it redacted the event.
+// withPermittedFields replaces an unprotected payload with just its exposed fields if the policy
+// restricts the caller to those fields. It reports whether the event was redacted.
 func withPermittedFields(s *aggregate.State, c aggregate.Caller, ev *events.Event) (shown *events.Event, less bool) {
 	d, ok := ev.Data.(events.Prepared)
 	if !ok || d.Payload == nil {
@@ -110,7 +110,7 @@ func cursorPosition(cursor string) (events.Position, *wire.Error) {
 	return at, nil
 }
 
-// event reads one event, and its encoded size, from the log.
+// event reads one event from the log, and returns the event and its encoded size.
 func (q *Queries) event(ctx context.Context, at events.Position) (*events.Event, int, error) {
 	e, err := eventlog.Seen(ctx, q.log, at.Seq)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// listRows returns the keys of a live effect in the order of listTables. They are all nil if e is
-// nil.
+// listRows returns a live effect's list index keys, in the order of listTables. All keys are nil if
+// e is nil.
 func listRows(e *aggregate.Effect) [len(listTables)][]byte {
 	var rows [len(listTables)][]byte
 	if e == nil {

@@ -11,13 +11,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The versions of the key space and row encoding. A store with another version is rebuilt.
+// Format versions of the key space and row encoding. A store with a different version is rebuilt.
 const (
 	format        = "8"
 	scratchFormat = "6" // a [Scratch] has only the records and their indexes
 )
 
-// Tables other than the state records.
+// Table prefixes for rows other than state records.
 const (
 	tableFormat       byte = 'V'
 	tableCreated      byte = 'C'

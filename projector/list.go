@@ -78,8 +78,8 @@ type pageBuilder interface {
 	skip(events.EffectID) bool // counts an effect that is known not to match
 }
 
-// walk calls `begin` to create a page builder, and passes it the filter's candidates, newest first,
-// until the page is full.
+// walk creates a page builder by calling `begin`, and then feeds the builder candidate effects,
+// newest first, until the page is full.
 func (q *Queries) walk(f *filter, before events.EffectID, begin func(*aggregate.State) pageBuilder) *wire.Error {
 	err := q.projection.snapshot(func(s snapshot) error {
 		page := begin(s.state)
@@ -123,7 +123,8 @@ func newPage[T comparable](s *aggregate.State, f *filter, limit int, show func(*
 	return &page[T]{List: wire.List[T]{Position: s.Head().Last}, filter: f, limit: limit, state: s, render: show}
 }
 
-// countScanned counts a scanned effect. It returns false if the scan limit ends the page first.
+// countScanned counts an effect toward the page's scan limit. It returns false if the limit has
+// already been reached.
 func (p *page[T]) countScanned() bool {
 	if p.scanned++; p.scanned > pageScan {
 		p.Cursor = p.filter.cursor(p.last)

@@ -9,9 +9,9 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// load reads the state from a store, or initializes an empty store. For a large store it reads only
-// the non-terminal records, and Pebble verifies the others when they are read. For a small store it
-// reads every row, and verifies that records and indexes agree (P6).
+// load reads the state from a store, or initializes an empty store. If the store is large, only
+// non-terminal records are loaded, and Pebble verifies the rest when they are first read. If the
+// store is small, load reads every row and verifies that the records and indexes agree (P6).
 func load(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggregate.State, aggregate.Trace, error) {
 	var trace aggregate.Trace
 	state, err := loadState(db, v, f, resident)
@@ -32,7 +32,7 @@ func load(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggregate.St
 	return aggregate.New(), trace, db.Set(formatKey(), []byte(format), pebble.NoSync)
 }
 
-// loadState returns nil for an empty store.
+// loadState reads the state from the store. It returns a nil state if the store is empty.
 func loadState(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggregate.State, error) {
 	empty, err := isEmpty(db)
 	if err != nil || empty {
@@ -66,8 +66,8 @@ func isEmpty(db *pebble.DB) (bool, error) {
 	return empty, errors.Join(it.Error(), it.Close())
 }
 
-// check cross-checks the records and indexes. Pebble's checksums detect changed rows, and check
-// detects missing rows.
+// check verifies that the records and indexes are consistent. This detects missing rows, which
+// Pebble's checksums cannot do.
 func check(db pebble.Reader, s *aggregate.State) error {
 	var size, rows int64
 	complete := true
@@ -146,7 +146,8 @@ func readTrace(db pebble.Reader, seq uint64) (t aggregate.Trace, err error) {
 	return aggregate.Trace(value), nil
 }
 
-// scan calls f for every row with the prefix, in order, with the rest of its key.
+// scan calls f, in key order, for every row whose key has the prefix. The key is passed with the
+// prefix removed.
 func scan(db pebble.Reader, prefix []byte, f func(rest, value []byte) error) error {
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
 	if err != nil {

@@ -18,8 +18,8 @@ func (p *Projection) EffectOfIntent(d events.Digest) (events.EffectID, error) {
 	return p.effect(intentKey(d))
 }
 
-// EffectOfIdempotencyKey returns the first attempt of the step that a key was derived from, or ""
-// if there is none. The key may have the form in which the service received it.
+// EffectOfIdempotencyKey returns the first attempt of the step from which the key was derived, or
+// "" if there is none. The key may be given in the format that was sent to the service.
 func (p *Projection) EffectOfIdempotencyKey(k events.IdempotencyKey) (found events.EffectID, err error) {
 	if found, err = p.effect(idempotencyKey(k)); found != "" || err != nil {
 		return found, err

@@ -15,12 +15,13 @@ import (
 )
 
 // A storeMonitor records the first error that made a store unusable. It also serves as Pebble's
-// logger and error listener. On such errors Pebble would exit the process or retry in a tight loop;
-// the monitor instead exits only the failing goroutine and stops all writes.
+// logger and error listener. By default, Pebble responds to such errors by exiting the process or
+// retrying in a tight loop. The monitor instead terminates only the failing goroutine and stops all
+// writes.
 type storeMonitor struct {
 	log   *slog.Logger
 	fence *fence        // the store's file system
-	dead  chan struct{} // closed when the store is too broken even to be closed
+	dead  chan struct{} // closed when the store has failed so badly that closing it is unsafe
 
 	missed atomic.Int64 // number of failed record reads
 
@@ -33,7 +34,8 @@ func newStoreMonitor(o Options) *storeMonitor {
 	return &storeMonitor{log: o.Logger, fence: &fence{FS: o.FS}, dead: make(chan struct{})}
 }
 
-// set marks the store as failed. It can still be closed, and reopened after a rebuild.
+// set marks the store as failed. A failed store can still be closed, and can be reopened after a
+// rebuild.
 func (f *storeMonitor) set(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -53,8 +55,7 @@ func (f *storeMonitor) readFailed(err error) {
 	f.set(err)
 }
 
-// isStoreError reports whether err comes from the store's files, and not from the code that used
-// it.
+// isStoreError reports whether err was caused by the store's files rather than by the calling code.
 func isStoreError(err error) bool {
 	var errno syscall.Errno
 	return pebble.IsCorruptionError(err) || errors.As(err, &errno) ||
@@ -78,7 +79,7 @@ func (f *storeMonitor) get() error {
 	return f.first
 }
 
-// guard runs work on a new goroutine, and waits until it returns or the store is dead.
+// guard runs work in a new goroutine, and blocks until work returns or the store is marked dead.
 func (f *storeMonitor) guard(work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
@@ -124,7 +125,7 @@ func (f *storeMonitor) Fatalf(format string, args ...any) {
 }
 
 // onBackgroundError is called on a Pebble goroutine when a flush or compaction fails. The goroutine
-// may continue only if it merely read a corrupt file.
+// is terminated unless the failure was only a read of a corrupt file.
 func (f *storeMonitor) onBackgroundError(err error) {
 	if pebble.IsCorruptionError(err) {
 		f.set(err)

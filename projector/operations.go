@@ -10,18 +10,19 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxOperationPage is close to the maximum message size, because clients that ignore the cursor
-// expect the complete list whenever it fits in one message.
+// maxOperationPage is the size limit of an operation list page. The limit is close to the maximum
+// message size, because clients that ignore the cursor expect the complete list whenever it fits in
+// one message.
 const maxOperationPage = 2<<20 - 16<<10
 
-// operationCursor identifies the last item of a page. Versions are never removed, so it stays
-// valid.
+// operationCursor returns the cursor for a page that ends with o. Cursors stay valid because
+// operation versions are never removed.
 func operationCursor(o *aggregate.Operation) string {
 	return string(o.Contract.Name) + "/" + strconv.FormatInt(o.Contract.Version, 10)
 }
 
-// operations serves operation.list. It returns every registered version, and marks those that
-// policy always denies to the calling producer.
+// operations serves operation.list. It returns every registered version, and flags the versions
+// that the policy never allows the calling producer to use.
 func (q *Queries) operations(ctx context.Context, c aggregate.Caller, r wire.OperationListRequest) (any, *wire.Error) {
 	if refusal := q.Fresh(ctx); refusal != nil {
 		return nil, refusal

@@ -34,7 +34,7 @@ type dictionaries struct {
 	known    map[uint64]*dictionary
 	last     uint64 // number of the newest dictionary, or 0 if there is none
 	in       int    // input bytes since the newest dictionary was added
-	out      int    // their compressed size
+	out      int    // compressed size of those input bytes
 	cooldown int    // batches to wait before adding another dictionary
 }
 
@@ -110,7 +110,8 @@ func longestRecord(s *aggregate.State, changed map[aggregate.Key]struct{}) (samp
 
 var packBufferPool = sync.Pool{New: func() any { return new([]byte) }}
 
-// pack passes the stored form of a record to the callback, which must not retain the slice.
+// pack encodes a record for storage and passes the result to `use`, which must not retain the
+// slice.
 func (d *dictionaries) pack(value []byte, use func([]byte)) {
 	d.mu.Lock()
 	by, n := d.known[d.last], d.last

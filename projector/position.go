@@ -8,13 +8,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// positions collects the event positions of each effect in a batch. They share one row, with the
-// first position in the key and the others in the value.
+// positions collects each effect's event positions within a batch. An effect's positions share one
+// row, with the first position in the key and the rest in the value.
 type positions map[events.EffectID]*positionList
 
 type positionList struct {
 	first, last events.Position
-	others      []byte // for each, the sequence delta and the index
+	others      []byte // the later positions, each as a sequence delta and an index
 }
 
 func (p positions) add(id events.EffectID, at events.Position) {

@@ -17,8 +17,8 @@ import (
 )
 
 var (
-	// ErrRebuild is returned when the store is damaged or has an unsupported format. Call [Reset],
-	// open it again and catch up from the log.
+	// ErrRebuild is returned when the store is damaged or has an unsupported format. To recover,
+	// call [Reset], reopen the projection and catch up from the log.
 	ErrRebuild = errors.New("the projection must be rebuilt")
 	// ErrInUse is returned when another process or projection has the directory open.
 	ErrInUse = errors.New("the projection is in use")
@@ -36,8 +36,8 @@ type Options struct {
 	// applied entry.
 	Now    func() events.Instant
 	Logger *slog.Logger
-	// Folded returns the state after the entry with the given digest, including its touched
-	// records, if this process has already computed it. Otherwise it returns nil. It is optional.
+	// Folded is an optional cache lookup. Given an entry's digest, it returns the resulting state,
+	// including the set of touched records, or nil if this process has not computed that state.
 	Folded func(events.Digest) *aggregate.State
 	// Resident is the number of terminal records to keep in memory (default [aggregate.Resident]).
 	Resident int
@@ -53,8 +53,8 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Projection is the live state with its indexes, on disk and in memory. Apply is
-// called by one goroutine at a time; everything else is safe for concurrent use.
+// A Projection holds the live state and its indexes, both on disk and in memory. Apply must not be
+// called concurrently with itself. All other methods are safe for concurrent use.
 type Projection struct {
 	dir     string
 	opts    Options
@@ -72,18 +72,19 @@ type Projection struct {
 	waiters    waiters
 	stopped    atomic.Bool // set when the log is distrusted and no more entries are applied
 
-	storing     sync.Mutex                   // acquired before the `applying` mutex
-	stored      *aggregate.State             // the state that the stored rows reflect
-	batch       *pebble.Batch                // the pending batch, reused between stores
-	gathered    int                          // events in the batch
-	changed     map[aggregate.Key]struct{}   // records changed by those events
-	fresh       map[events.EffectID]struct{} // effects created by those events
-	charges     map[events.EffectID]charge   // the latest charges of the effects that they changed
-	positions   positions                    // positions of those events, by effect
-	window      int                          // defaults to catchUpWindow; smaller in tests
-	reopenDelay time.Duration                // defaults to minReopenDelay; shorter in tests
-	unflushed   int                          // stored events that a crash would lose
-	unviewed    int                          // stored events that are not yet in the latest view
+	storing  sync.Mutex                   // acquired before the `applying` mutex
+	stored   *aggregate.State             // the state that the stored rows reflect
+	batch    *pebble.Batch                // the pending batch, reused across writes
+	gathered int                          // events in the batch
+	changed  map[aggregate.Key]struct{}   // records changed by the batch's events
+	fresh    map[events.EffectID]struct{} // effects created by the batch's events
+	// the latest charge of each effect changed in the batch
+	charges     map[events.EffectID]charge
+	positions   positions     // positions of the batch's events, by effect
+	window      int           // defaults to catchUpWindow; smaller in tests
+	reopenDelay time.Duration // defaults to minReopenDelay; shorter in tests
+	unflushed   int           // stored events that a crash would lose
+	unviewed    int           // stored events that are not yet in the latest view
 
 	reading sync.RWMutex // held while the store is in use; acquired before the `storing` mutex
 	db      *pebble.DB
@@ -115,8 +116,8 @@ func Open(dir string, opts Options) (*Projection, error) {
 // State returns the state at the projection's current position. The state is immutable.
 func (p *Projection) State() *aggregate.State { return p.state.Load() }
 
-// Snapshot returns a snapshot that another fold of the log can evict its records to, or nil if
-// there is none yet.
+// Snapshot returns a snapshot of the store, from which another fold of the same log can read back
+// evicted records. It returns nil if no snapshot exists yet.
 func (p *Projection) Snapshot() aggregate.Snapshot {
 	if v := p.latest.Load(); v != nil {
 		return v
@@ -125,9 +126,9 @@ func (p *Projection) Snapshot() aggregate.Snapshot {
 }
 
 // Fault returns the error that made the store fail, or nil. After a failure, the projection
-// continues in memory. It serves lists and reads of the state, but not reads that need rows. While
-// [Projection.Run] is running, the store is reopened as soon as possible and resumes from its last
-// position.
+// continues in memory and can still serve lists and state reads, but not reads that require stored
+// rows. While [Projection.Run] is running, the store is reopened as soon as possible and resumes
+// from its last position.
 func (p *Projection) Fault() error {
 	p.reading.RLock()
 	defer p.reading.RUnlock()
@@ -171,7 +172,7 @@ func (p *Projection) read(f func(*pebble.DB) error) error {
 	return err
 }
 
-// Sync makes all applied entries durable, so that a start after a crash does not read them again.
+// Sync makes all applied entries durable, so that they do not have to be replayed after a crash.
 func (p *Projection) Sync() error { return p.flush() }
 
 // flush makes all applied entries durable.

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// Standing is the part of a node's status that the projection cannot determine. The zero Standing
-// is untrusted.
+// Standing holds the parts of a node's status that the projection cannot determine. The zero value
+// describes an untrusted ledger.
 type Standing struct {
 	Trusted      bool
 	Reason       string // why the log is distrusted, and at which position
@@ -29,7 +29,7 @@ type Standing struct {
 	Feed         wire.Feed
 }
 
-// node reports the node's status and the last entry that it acknowledged to callers.
+// A node provides the local node's status and the last entry acknowledged to callers.
 type node interface {
 	Standing() Standing
 	Acknowledged() uint64
@@ -65,8 +65,8 @@ func (q *Queries) Serve() map[wire.Verb]endpoint.Serve {
 	}
 }
 
-// failOnUnread wraps a handler so that it fails if a record read failed while it ran. Otherwise an
-// unreadable terminal record would be reported as nonexistent.
+// failOnUnread wraps a handler so that the request fails if any record read fails while the handler
+// is running. Otherwise an unreadable terminal record would be reported as nonexistent.
 func (q *Queries) failOnUnread(serve endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		before := q.projection.currentMissCount()
@@ -78,13 +78,13 @@ func (q *Queries) failOnUnread(serve endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// freshTimeout limits each wait for entries that this node has acknowledged. [Queries.Fresh] waits
-// twice, so that the projection still gets time to catch up if the machine stalls during the first
-// wait.
+// freshTimeout limits how long a read waits for the projection to apply acknowledged entries.
+// [Queries.Fresh] waits up to twice, so that the projection can still catch up if the machine
+// stalls during the first wait.
 const freshTimeout = 2 * time.Second
 
-// awaitMinPosition waits until the projection reaches the request's min_position. Without one, it
-// calls Fresh.
+// awaitMinPosition blocks until the projection reaches the request's min_position. If min_position
+// is not set, it calls Fresh instead.
 func (q *Queries) awaitMinPosition(ctx context.Context, minPosition string, timeoutMS int64) *wire.Error {
 	if minPosition == "" {
 		return q.Fresh(ctx)

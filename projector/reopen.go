@@ -21,11 +21,11 @@ const (
 	swapTimeout = 5 * time.Second
 )
 
-// reopenStore reopens a failed store, rebuilding it if necessary. It catches the new store up to
-// the current state and then swaps it in (P6).
+// reopenStore reopens a failed store, rebuilding it if necessary. The new store is brought up to
+// date with the current state and then swapped in (P6).
 func (p *Projection) reopenStore(ctx context.Context, l log) error {
 	damaged, opts := p.abandon(), p.opts
-	opts.Folded = nil // those states read from the failed store
+	opts.Folded = nil // the cached states would read from the failed store
 	next, err := Open(p.dir, opts)
 	if err == nil && damaged || errors.Is(err, ErrRebuild) {
 		if next != nil {
@@ -63,8 +63,8 @@ func (p *Projection) abandon() (damaged bool) {
 	return pebble.IsCorruptionError(p.monitor.get())
 }
 
-// swapStore takes over the store of another projection of the same log. It blocks reads and Apply
-// while it runs.
+// swapStore replaces p's store with the store of `next`, another projection of the same log. Reads
+// and Apply are blocked during the swap.
 func (p *Projection) swapStore(ctx context.Context, l log, next *Projection) error {
 	ctx, cancel := context.WithTimeout(ctx, swapTimeout)
 	defer cancel()

@@ -77,7 +77,7 @@ type reportScan struct {
 
 	chains    map[events.TaskID][]events.TaskID // cached results of the chain method
 	coverages map[group]policy.Coverage         // cached results of the coverage method
-	// some group needs a separate policy decision for each effect
+	// set if at least one group requires a per-effect policy decision
 	undecided bool
 }
 
@@ -86,7 +86,7 @@ func (x *reportScan) addPeriod(ctx context.Context, from, to events.Instant) err
 	if err := x.addSums(ctx, periods[:], from, to); err != nil || !x.undecided {
 		return err
 	}
-	// The policy needs the effect's record, so a collected effect stays hidden.
+	// Evaluating the policy requires the effect's record, so collected effects stay hidden.
 	return x.scan(ctx, tableCharge, from, to, func(at events.Instant, g group, s sums, id []byte) {
 		if x.isSelected(g) && x.coverage(g) == policy.CoversSome && x.state.MaySee(x.caller, x.state.Effect(events.EffectID(id))) {
 			x.add(at, g, s)
@@ -156,8 +156,8 @@ func (x *reportScan) scan(ctx context.Context, table byte, from, to events.Insta
 
 func (x *reportScan) isSelected(g group) bool { return x.root == "" || x.chain(g.task) != nil }
 
-// chain returns a task and its ancestors up to the root of the report. It returns nil for a task
-// outside of the report.
+// chain returns a task and its ancestors, up to the report's root task. It returns nil if the task
+// is outside the report's scope.
 func (x *reportScan) chain(id events.TaskID) []events.TaskID {
 	chain, known := x.chains[id]
 	if known {
@@ -176,8 +176,8 @@ func (x *reportScan) chain(id events.TaskID) []events.TaskID {
 	return chain
 }
 
-// coverage returns which effects of a group the caller may see. Most policies ignore the task, so
-// it first tries to decide for all tasks.
+// coverage determines which of a group's effects the caller may see. Most policies do not depend on
+// the task, so coverage first tries to reach a single decision for all tasks.
 func (x *reportScan) coverage(g group) (c policy.Coverage) {
 	for _, task := range [...]events.TaskID{"", g.task} {
 		key := group{operation: g.operation, version: g.version, task: task}
@@ -226,8 +226,8 @@ func (x *reportScan) add(at events.Instant, g group, s sums) {
 type reportTable struct {
 	by     []wire.Dimension
 	limit  int
-	digest string // identifies the query in a cursor
-	// Rows are identified and ordered by keys that join their labels and unit.
+	digest string // ties a cursor to this query
+	// Each row is identified and ordered by a key made of the row's labels and unit.
 	after  string // the last key of the previous page
 	before string // if set, the rows from this key on belong to later pages
 	rows   map[string]*wire.ReportRow
@@ -304,7 +304,8 @@ func (t *reportTable) add(at events.Instant, of wire.ReportRow, s sums) {
 	}
 }
 
-// trim drops the rows that cannot be on this page, and returns the keys of the others in order.
+// trim drops the rows that cannot fit on this page, and returns the sorted keys of the remaining
+// rows.
 func (t *reportTable) trim() []string {
 	keys := slices.Sorted(maps.Keys(t.rows))
 	if len(keys) <= t.limit {

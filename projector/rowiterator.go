@@ -40,7 +40,7 @@ func (w *rowIterator) next() {
 	w.key, w.more = positionKey(w.effectID(), w.more[0]), w.more[1:]
 }
 
-// load decodes the row at the underlying iterator, if that is valid.
+// load decodes the underlying iterator's current row, if the iterator is valid.
 func (w *rowIterator) load(there bool) {
 	for there && !isDataRow(w.it.Key()) {
 		there = w.it.Next()
@@ -65,7 +65,7 @@ func (w *rowIterator) load(there bool) {
 	}
 }
 
-// effectID returns the effect of the current position row.
+// effectID returns the effect ID of the current row, which must be a position row.
 func (w *rowIterator) effectID() events.EffectID {
 	id, _, _ := cutName(w.key[1:])
 	return events.EffectID(id)

@@ -7,9 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Rows is a Pebble store for other data derived from the log. Like the projection's store, it has
-// no write-ahead log, and its failures neither exit the process nor block callers. It is safe for
-// concurrent use.
+// Rows is a Pebble store for log-derived data that is not part of the projection. Like the
+// projection's store, Rows has no write-ahead log, and a failure neither exits the process nor
+// blocks callers. Rows is safe for concurrent use.
 type Rows struct {
 	monitor *storeMonitor
 
@@ -30,7 +30,8 @@ func OpenRows(dir string, opts Options) (*Rows, error) {
 	return &Rows{monitor: f, db: db}, nil
 }
 
-// Use runs work on the store. If the store has failed, it returns that error instead.
+// Use runs work on the store. If the store has failed, Use returns the store's error without
+// running work.
 func (r *Rows) Use(work func(*pebble.DB) error) error {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -17,9 +17,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Scratch stores terminal records on disk during a fold of the whole log, so that memory use does
-// not grow with the log. It creates a temporary directory only when it needs one, and Close removes
-// it. Only one goroutine may use a Scratch, but any goroutine may close it.
+// Scratch stores terminal records on disk during a full replay of the log, so that memory use does
+// not grow with the log. Its temporary directory is created lazily and removed by Close. A Scratch
+// must be used from a single goroutine, except that Close may be called from any goroutine.
 type Scratch struct {
 	mu      sync.Mutex // held by every method, but not by the background write
 	closed  bool
@@ -29,7 +29,7 @@ type Scratch struct {
 	db      *pebble.DB
 	views   *views
 	stored  *aggregate.State           // the state that the stored rows reflect
-	dirty   map[aggregate.Key]struct{} // records changed since then
+	dirty   map[aggregate.Key]struct{} // records changed since the last write
 	puts    *pebble.Batch              // uncommitted writes from Put, or nil
 	// storing receives the result of the background write. It is nil if no write is running.
 	storing        chan error
@@ -44,17 +44,19 @@ type Directory interface {
 	Remove() error
 }
 
-// NewScratch returns an empty Scratch. It calls the given function when it first needs a directory.
+// NewScratch returns an empty Scratch. The given function is called lazily to create the temporary
+// directory.
 func NewScratch(in func() (Directory, error)) *Scratch {
 	return &Scratch{newDir: in, monitor: newStoreMonitor(Options{}.withDefaults()), views: newViews(), stored: aggregate.New(), dirty: map[aggregate.Key]struct{}{}, writeThreshold: scratchRecords, resident: aggregate.Resident}
 }
 
 // scratchRecords is the number of changed records that triggers a background write. The fold blocks
-// if twice as many change before that write finishes.
+// if twice that many records change before the write finishes.
 const scratchRecords = storeEvents
 
-// Relieve moves terminal records out of state and into the scratch store, where state reads them
-// from then on. Call it after each entry. It also clears the state's set of touched records.
+// Relieve evicts terminal records from the state to the scratch store, from which the state reads
+// them on demand. Call Relieve after applying each entry. It also clears the state's set of touched
+// records.
 func (s *Scratch) Relieve(state *aggregate.State) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,7 +84,8 @@ func (s *Scratch) Relieve(state *aggregate.State) error {
 	return nil
 }
 
-// wait waits for the background write, and then evicts the written records from state.
+// wait blocks until the background write finishes, and then evicts the written records from the
+// state.
 func (s *Scratch) wait(state *aggregate.State) error {
 	err := <-s.storing
 	if s.storing = nil; err != nil {
@@ -112,8 +115,8 @@ func (s *Scratch) store(state *aggregate.State, changed map[aggregate.Key]struct
 	return errors.Join(s.stored.Unread(), state.Unread(), s.commit(b))
 }
 
-// storedSecondaryKeys returns the secondary index keys of the stored version of a record. It skips
-// the lookup for an effect that is newer than the store.
+// storedSecondaryKeys returns the secondary index keys for the stored version of a record. The
+// lookup is skipped for effects created after the last write.
 func (s *Scratch) storedSecondaryKeys(state *aggregate.State, k aggregate.Key) []aggregate.Key {
 	if k.Kind == aggregate.KindEffect {
 		if e := state.Effect(events.EffectID(k.ID)); e != nil && e.CreatedAt > s.stored.Head().Time && !s.stored.InMemory(e.ID) {
@@ -123,7 +126,7 @@ func (s *Scratch) storedSecondaryKeys(state *aggregate.State, k aggregate.Key) [
 	return s.stored.Leads(k)
 }
 
-// writeNameRow adds the row that finds an evicted or collected effect by its name.
+// writeNameRow adds the index row that maps a name to an evicted or collected effect.
 func writeNameRow(b *pebble.Batch, s *aggregate.State, k aggregate.Key) error {
 	switch k.Kind {
 	case aggregate.KindEffect:
@@ -286,8 +289,8 @@ func CloneScratch(to, from string) error {
 	return err
 }
 
-// Close removes the directory, after which states can no longer read their evicted records. It is
-// idempotent.
+// Close removes the temporary directory. Afterward, states can no longer read their evicted
+// records. Close is idempotent.
 func (s *Scratch) Close() (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// A snapshot is a state with the matching rows (P4). It is valid only within [Projection.snapshot].
+// A snapshot pairs a state with the stored rows at the same position (P4). It is valid only during
+// the [Projection.snapshot] callback.
 type snapshot struct {
 	state *aggregate.State
 	rows  *pebble.Snapshot

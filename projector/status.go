@@ -43,8 +43,8 @@ func (q *Queries) status(ctx context.Context, c aggregate.Caller, _ wire.EmptyRe
 	return out, nil
 }
 
-// statusTimeout limits the wait in a status request, because operators request the status precisely
-// when the log or the projection hangs.
+// statusTimeout limits how long a status request waits for the projection. The timeout is short
+// because operators need the status most when the log or the projection is stuck.
 const statusTimeout = time.Second
 
 // tryFresh is like [Queries.Fresh], but gives up after statusTimeout and never fails.

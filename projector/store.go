@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// levelOptions gives every level a Bloom filter, so most lookups of missing keys need no read.
+// levelOptions enables a Bloom filter on every level, so that most lookups of missing keys avoid a
+// disk read.
 var levelOptions = func() (all [7]pebble.LevelOptions) {
 	for i := range all {
 		all[i] = pebble.LevelOptions{FilterPolicy: bloom.FilterPolicy(10), BlockSize: 16 << 10}
@@ -20,19 +21,21 @@ var levelOptions = func() (all [7]pebble.LevelOptions) {
 	return all
 }()
 
-// storeConfig specifies a store's memory use in bytes, and where its files are split.
+// storeConfig specifies a store's memory budget in bytes and the key boundaries at which sstables
+// are split.
 type storeConfig struct {
 	memTable uint64
 	cache    int64 // block cache size, including the memtables
-	// borders lists table bytes in ascending order. No file contains keys from both sides of a
-	// border.
+	// borders lists, in ascending order, the table prefix bytes at which sstables are split. No
+	// sstable spans a border.
 	borders      []byte
 	uncompressed bool // disables file compression
 }
 
 var (
-	// Records are written in key order, but digests, business keys and counters are random. A file
-	// with both would overlap every older file, so each compaction would rewrite the whole store.
+	// Records are written in key order, but digests, business keys and counters have random keys.
+	// An sstable containing both kinds would overlap every older sstable, so each compaction would
+	// rewrite the whole store.
 	projectionConfig = storeConfig{memTable: 8 << 20, cache: 32 << 20,
 		borders: []byte{tableNamed, tableIntent, tableName, tableOperation, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1,
 			byte(aggregate.KindBusinessKey), byte(aggregate.KindBusinessKey) + 1, byte(aggregate.KindCounter), byte(aggregate.KindCounter) + 1}}
@@ -54,8 +57,8 @@ func (s storeConfig) span(first []byte) (policy pebble.SpanPolicy, end []byte, e
 	return policy, nil, nil
 }
 
-// openStore opens Pebble so that a failure can neither exit the process nor block it on a broken
-// disk.
+// openStore opens a Pebble store, configured so that a disk failure can neither terminate nor hang
+// the process.
 func openStore(dir string, f *storeMonitor, size storeConfig) (*pebble.DB, error) {
 	files := f.fence
 	if err := files.MkdirAll(dir, 0o700); err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Stored is a copy of a projection's store, for inspection. It works even if the projection is
-// inconsistent or open in another process, and never changes the original.
+// Stored is a copy of a projection's store, used for inspection. A copy can be made even if the
+// projection is inconsistent or open in another process. The original is never modified.
 type Stored struct {
 	db      *pebble.DB
 	monitor *storeMonitor
@@ -102,7 +102,7 @@ func copyStore(to, from string) error {
 		if err == nil {
 			err = os.WriteFile(filepath.Join(to, f.Name()), body, 0o600)
 		}
-		// opening detects a missing sstable that is still needed
+		// if a missing sstable is still needed, opening the copy will fail
 		if err != nil && !(isTable(f) && errors.Is(err, fs.ErrNotExist)) {
 			return err
 		}
@@ -121,11 +121,12 @@ func (s *Stored) Close() error {
 	return errors.Join(err, os.RemoveAll(s.dir))
 }
 
-// Seq returns the last stored entry. It is 0 if a new projection has not stored anything yet.
+// Seq returns the sequence number of the last stored entry, or 0 if the projection has not stored
+// anything yet.
 func (s *Stored) Seq() uint64 { return s.seq }
 
-// Replayed replays the log up to the last stored entry. It returns the first entry after which the
-// stored projection had a different state, or 0 if there is none.
+// Replayed replays the log up to the last stored entry. It returns the sequence number of the first
+// entry at which the stored projection diverges from the replay, or 0 if they match.
 func (s *Stored) Replayed(log Entries) (parted uint64, err error) {
 	state, t := aggregate.New(), aggregate.Trace{}
 	err = s.forEachStoredEntry(log, func(e *events.Stored) (more bool, err error) {
@@ -144,8 +145,9 @@ func (s *Stored) Replayed(log Entries) (parted uint64, err error) {
 	return parted, err
 }
 
-// Beside compares s with another projection of the same log, up to the position that both have
-// reached. It returns the first entry after which they differ, or 0 if there is none.
+// Beside compares s with another projection of the same log, up to the last position that both have
+// reached. It returns the sequence number of the first entry at which they diverge, or 0 if they
+// match.
 func (s *Stored) Beside(other *Stored) (parted uint64, err error) {
 	both := min(s.seq, other.seq)
 	n := sort.Search(int(both), func(i int) bool {

@@ -10,14 +10,14 @@ type subtree struct {
 	tenant events.Tenant
 	root   events.TaskID
 	state  *aggregate.State
-	// tasks lists every task in the subtree, so that a list query can merge their indexes. It is
-	// nil if enumerating the subtree would be too expensive, in which case the query scans another
-	// index.
+	// tasks lists every task in the subtree, so that a list query can merge the per-task indexes.
+	// The slice is nil if enumerating the subtree would be too expensive, in which case the query
+	// scans a different index.
 	tasks  []events.TaskID
 	inside map[events.TaskID]bool // cached results of the contains method
 }
 
-// Limits on enumerating a subtree. Tasks have no index by parent.
+// Limits on enumerating a subtree, which requires a scan because tasks are not indexed by parent.
 const (
 	maxMergedTasks  = 64
 	maxScannedTasks = pageScan

@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// summaryOf encodes the filterable fields of a terminal effect, which are much cheaper to read than
-// its record. It returns nil for other effects, because their view can change with time.
+// summaryOf encodes a terminal effect's filterable fields as a summary, which is much cheaper to
+// read than the full record. It returns nil for non-terminal effects, because their fields can
+// change over time.
 func summaryOf(e *aggregate.Effect) []byte {
 	if !e.State.Terminal() {
 		return nil

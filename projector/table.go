@@ -17,7 +17,8 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// File names of sstables under construction. After a crash, Pebble removes them on opening.
+// File names for sstables that are being written. After a crash, Pebble removes any leftover files
+// when it opens the store.
 const (
 	rowsTable    = "temporary.000000.dbtmp"
 	recordsTable = "temporary.000001.dbtmp"

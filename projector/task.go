@@ -48,7 +48,7 @@ func (q *Queries) tasks(ctx context.Context, c aggregate.Caller, r wire.TaskList
 		v := state.TaskViewAt(t, q.projection.now(state), state.ScopeOf(c))
 		bytes += len(events.CanonicalOf(v))
 		if n := len(list.Items); n == limit || n > 0 && bytes > pageBytes {
-			// use a visible task as the cursor, so that it reveals no hidden task id
+			// use a visible task as the cursor, to avoid leaking a hidden task's ID
 			list.Cursor = string(list.Items[n-1].TaskID)
 			return false
 		}

@@ -15,14 +15,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A view is a snapshot of the store after one entry. It implements [aggregate.Snapshot], and is
-// valid while it is referenced and the store is open.
+// A view is a snapshot of the store as of a given entry. It implements [aggregate.Snapshot], and
+// remains valid as long as it is reachable and the store is open.
 type view struct {
 	seq    uint64
 	sha256 events.Digest
 	*viewRows
-	// absent caches, for each kind, the last key that was not found, because deciding and applying
-	// a command look up the same name, business key and counter several times.
+	// absent caches the last key of each kind that was not found. The cache helps because deciding
+	// and applying a command look up the same name, business key and counter several times.
 	absent [math.MaxUint8 + 1]atomic.Pointer[aggregate.Key]
 }
 
@@ -65,8 +65,8 @@ func (v *views) take(db *pebble.DB, f *storeMonitor, seq uint64, sha256 events.D
 	return taken
 }
 
-// release queues an unreachable view, which the next call to [views.take] closes. It runs as a
-// garbage collector cleanup, so it must not block on I/O.
+// release queues an unreachable view to be closed by the next call to [views.take]. It runs as a
+// garbage collector cleanup function, so it must not block on I/O.
 func (v *views) release(r *viewRows) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -8,12 +8,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// waiters tracks the goroutines that wait for effects or positions. Each has a channel with a
-// buffer of one.
+// waiters tracks the goroutines that are waiting for effects or log positions. Each waiter has a
+// channel with capacity 1.
 type waiters struct {
 	mu        sync.Mutex
 	effects   map[events.EffectID]map[chan struct{}]struct{}
-	positions map[chan struct{}]uint64 // the sequence that each waiter needs
+	positions map[chan struct{}]uint64 // the sequence number that each waiter is waiting for
 }
 
 func (w *waiters) forEffect(id events.EffectID) (woken <-chan struct{}, leave func()) {
@@ -86,9 +86,9 @@ func signal(ch chan struct{}) {
 	}
 }
 
-// Await blocks until an effect satisfies the condition. The caller passes an earlier view of the
-// effect, from the projection or the writer, and the result is never older than that view. If ctx
-// is done first, Await returns the current view with the context's error.
+// Await blocks until an effect satisfies `done`. The `seen` argument is an earlier view of the
+// effect, obtained from the projection or the writer, and the result is never older than `seen`. If
+// ctx is done first, Await returns the current view along with the context's error.
 func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error) {
 	woken, leave := p.waiters.forEffect(seen.EffectID)
 	defer leave()

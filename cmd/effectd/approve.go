@@ -46,7 +46,8 @@ type offer struct {
 	statement policy.Statement
 }
 
-// decide shows all statements, prompts once, and then signs and sends each decision separately.
+// decide shows the statement for each selected effect and prompts once for confirmation. It then
+// signs and sends each decision separately.
 func (c *decisionFlags) decide(e *env, decision string, offered func(wire.Pending) string, send sendFunc) error {
 	return c.callAs(e, events.RoleApprover, func(who connect.Identity, l *client.Client) error {
 		refs := []effectRef{c.effectRef}
@@ -82,8 +83,8 @@ func (c *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 	})
 }
 
-// fetchOffer returns the pending effect and the statement that the ledger offers for it. It returns
-// nil if the same decision was already made.
+// fetchOffer fetches the pending effect and the statement that the approver must sign. It returns a
+// nil offer if the same decision has already been recorded.
 func (w *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*offer, error) {
 	id, err := w.id(e.ctx, l)
 	if err != nil {
@@ -104,14 +105,14 @@ func (w *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, 
 	return &offer{list.Pending[0], s}, nil
 }
 
-// isDuplicateShown reports whether the earlier effect that lifts refers to is the duplicate that
-// the approver is shown for x.
+// isDuplicateShown reports whether `lifts` refers to the same earlier effect that is displayed to
+// the approver as the duplicate of x.
 func isDuplicateShown(lifts events.Lifts, x *wire.Pending) bool {
 	return lifts.DuplicateOf == "" || x.Duplicate != nil && x.Duplicate.EffectID == lifts.DuplicateOf
 }
 
-// reportErrors returns a single error unchanged. It prints multiple errors and returns the highest
-// of their exit codes.
+// reportErrors reduces errs to one error. A single error is returned unchanged. Multiple errors are
+// printed, and the result is the highest of their exit codes.
 func (e *env) reportErrors(errs []error) error {
 	switch len(errs) {
 	case 0:
@@ -209,8 +210,8 @@ func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time
 	p.field("signed by", string(s.Approver))
 }
 
-// reportDecided handles an effect that is not pending. Repeating the recorded decision succeeds,
-// and any other decision is refused.
+// reportDecided handles a decision on an effect that is not pending. It succeeds if the decision
+// matches the recorded one, and fails otherwise.
 func (e *env) reportDecided(l *client.Client, id events.EffectID, decision string) error {
 	x, err := l.Get(e.ctx, wire.GetRequest{EffectID: id})
 	if err != nil {
@@ -225,7 +226,8 @@ func (e *env) reportDecided(l *client.Client, id events.EffectID, decision strin
 	refusal := wire.NewError(wire.IllegalTransition, "the effect is not waiting for approval")
 	if x.State == wire.StateRefused {
 		refusal = x.RefusalError()
-	} else if x.Permit != nil && x.Permit.Quorums != nil { // it waits, but not for this approver
+	} else if x.Permit != nil && x.Permit.Quorums != nil {
+		// still pending, but not on this approver
 		refusal = wire.NotEligible(*x.Permit.Quorums)
 		refusal.Effect = &x
 		return clierr.Hint(refusal, "ask a member of that group to decide; to list the users and their groups: effectd user list")

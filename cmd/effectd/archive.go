@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// archiveCmd groups the commands for the archive.
+// archiveCmd groups the archive subcommands.
 type archiveCmd struct {
 	Enable archiveEnableCmd `cmd:"" help:"Migrate the log to a stream that archived entries can leave. All nodes must be stopped."`
 	Run    archiveRunCmd    `cmd:"" help:"Move old entries from the stream to the archive now."`
@@ -63,7 +63,7 @@ func (c *archiveEnableCmd) Run(e *env) error {
 	return nil
 }
 
-// archiveRunCmd archives entries now.
+// archiveRunCmd archives log entries on demand.
 type archiveRunCmd struct {
 	target
 	Keep string `placeholder:"30d" help:"Leave entries in the stream that are younger than this (default: archive.keep in effectd.yaml)."`
@@ -86,7 +86,7 @@ func (c *archiveRunCmd) Run(e *env) error {
 		if request.KeepMS != nil {
 			keep = *request.KeepMS
 		}
-		// the cutoff stays the same, so that a busy ledger cannot keep the run going
+		// Reuse the same cutoff for every request, so that the loop ends even on a busy ledger.
 		for err == nil && s.More {
 			s, err = l.ArchiveRun(ctx, wire.ArchiveRunRequest{KeepMS: new(min(keep+e.now().Sub(began).Milliseconds(), wire.MaxKeepMS))})
 		}
@@ -106,7 +106,7 @@ func (c *archiveRunCmd) Run(e *env) error {
 	})
 }
 
-// archiveStatusCmd shows the archive. The exit code is 1 if it reports a problem.
+// archiveStatusCmd shows the archive's status. The exit code is 1 if the status includes a problem.
 type archiveStatusCmd struct{ target }
 
 // Run implements the command.
@@ -129,8 +129,8 @@ func (c *archiveStatusCmd) Run(e *env) error {
 	return nil
 }
 
-// archiveAdvice returns the next step for an error of the archive, or "" for any other error. It
-// checks the message, because the error may come from a node.
+// archiveAdvice returns the next step for an archive error, or "" for any other error. It matches
+// on the message text because errors received from a node are untyped.
 func archiveAdvice(message string) string {
 	if strings.Contains(message, eventlog.ErrArchive.Error()) || strings.HasPrefix(message, embedded.ArchivingStopped) {
 		return "fix the cause and run the command again; see docs/operations/archiving.md"

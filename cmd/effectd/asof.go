@@ -19,13 +19,13 @@ type asOf struct {
 	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Show the state at this log position, at this time, or this long ago, by replaying the log."`
 }
 
-// loadState returns the state at the point that --as-of specifies.
+// loadState returns the ledger state at the log position or time given by --as-of.
 func (a *asOf) loadState(e *env, t target) (replay.Moment, *eventlog.Distrust, error) {
 	return (&source{target: t}).stateAt(e, "--as-of", a.AsOf)
 }
 
-// statesAt returns the states at the given points of the log. If the log is damaged before a point,
-// it returns the last readable state and a description of the damage.
+// statesAt returns the ledger state at each of the given log positions or times. If the replay hits
+// log damage first, statesAt returns the last readable state and a description of the damage.
 func (s *source) statesAt(e *env, points ...replay.Point) ([]replay.Moment, *eventlog.Distrust, error) {
 	return s.fold(e, replay.New(points...))
 }
@@ -72,7 +72,7 @@ func firstReadError(moments []replay.Moment) error {
 	return nil
 }
 
-// stateAt returns the state at the point that a flag specifies.
+// stateAt returns the ledger state at the log position or time given by a flag's value.
 func (s *source) stateAt(e *env, flag, text string) (replay.Moment, *eventlog.Distrust, error) {
 	point, err := parsePoint(flag, text, e.now())
 	if err != nil {
@@ -92,8 +92,8 @@ func damageOf(d *eventlog.Distrust) *wire.Damage {
 	return &wire.Damage{Seq: d.Seq, Reason: d.Reason}
 }
 
-// reportDamage prints where the log became unreadable, and returns the exit code. Call it after
-// showing the readable part. It returns nil if d is nil.
+// reportDamage prints where the log became unreadable and returns the exit code, or nil if d is
+// nil. Call reportDamage after printing the output for the readable part of the log.
 func (e *env) reportDamage(d *eventlog.Distrust) error {
 	if d == nil {
 		return nil

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// An asyncLog passes lines to a writer that may block, such as a pipe without a reader, so that a
-// node never waits for its log. If the buffer is full, lines are dropped and counted.
+// An asyncLog buffers log lines so that the node never blocks on a slow writer, such as a pipe
+// without a reader. If the buffer is full, lines are dropped and counted.
 type asyncLog struct {
 	to      io.Writer
-	direct  *slog.Logger // writes to the writer without buffering
+	direct  *slog.Logger // bypasses the buffer
 	lines   chan []byte  // nil marks the end
 	dropped atomic.Int64
 	done    chan struct{}

@@ -96,7 +96,7 @@ func (c *benchCmd) runAPIBench(e *env, o bench.Options) error {
 	return nil
 }
 
-// runTransportBench measures the real HTTP adapter.
+// runTransportBench benchmarks the real HTTP adapter.
 func (c *benchCmd) runTransportBench(e *env, o bench.Options) error {
 	steps := newStepBar(e.err)
 	o.Progress = steps.step
@@ -118,7 +118,7 @@ func (c *benchCmd) runTransportBench(e *env, o bench.Options) error {
 	return nil
 }
 
-// growthOptions returns the options of the benchmarks that run nodes in child processes.
+// growthOptions returns the options for benchmarks that run nodes in child processes.
 func (c *benchCmd) growthOptions() (bench.GrowthOptions, error) {
 	if c.Effects != 0 && c.Effects < 10 {
 		return bench.GrowthOptions{}, clierr.Usage("--effects must be at least 10", "effectd bench --help")
@@ -239,7 +239,7 @@ func newStepBar(out io.Writer) *stepBar {
 
 func (s *stepBar) text(decor.Statistics) string { return s.label.Load().(string) }
 
-// step records the label of the step that starts, and the number of completed steps.
+// step sets the current step's label and the number of completed steps.
 func (s *stepBar) step(label string, done, total int) {
 	s.label.Store(label)
 	if s.bar == nil {

@@ -146,7 +146,8 @@ func (c *chaosCmd) checkReport(e *env) error {
 	return e.showChaosReport(&report, signed)
 }
 
-// showChaosReport prints a report, in its signed form with --json. It fails if a trial failed.
+// showChaosReport prints the report, or the signed report if --json is set. It returns an error if
+// any trial failed.
 func (e *env) showChaosReport(r *chaos.Report, s chaos.Signed) error {
 	e.show(s, func(p *page) { printChaosReport(p, r, s.PublicKey) })
 	if !r.Passed() {

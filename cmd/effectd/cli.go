@@ -93,8 +93,8 @@ func groups() []kong.Group {
 	}
 }
 
-// newParser returns a parser that stores the command line in c. Its help lists a command's own
-// flags before the shared ones.
+// newParser returns a parser that stores the parsed arguments in c. In help output,
+// command-specific flags are listed before shared flags.
 func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 	parser, err := kong.New(c, append(options,
 		kong.Name("effectd"),
@@ -121,8 +121,9 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 	return parser, nil
 }
 
-// onlyCommand limits a parser to the top-level command with the given name, if there is one.
-// Building the model of all commands takes longer than most commands take to run.
+// onlyCommand returns options that restrict a parser to the named top-level command, if it exists.
+// This speeds up startup, because building kong's model of every command takes longer than running
+// most commands.
 func onlyCommand(name string) []kong.Option {
 	var others []string
 	found := false

@@ -61,8 +61,8 @@ func (c *consoleCmd) Run(e *env) error {
 	return nil
 }
 
-// resolve returns the user, the console address to request the link from, and the public address to
-// print.
+// resolve returns the user's identity, the console address from which to request the link, and the
+// public address to print.
 func (c *consoleCmd) resolve() (who connect.Identity, at, public string, err error) {
 	t := target{data: c.data, As: c.As, NKey: cmp.Or(c.NKey, c.Creds), Server: natsFlags{TLSCA: c.TLSCA}}
 	if (c.URL == "") != (t.NKey == "") {

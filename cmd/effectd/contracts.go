@@ -32,10 +32,10 @@ func contractNames() []string {
 	return names
 }
 
-// An exampleName identifies the operation that init writes into a new ledger.
+// An exampleName is the name of an example operation that `init` can add to a new ledger.
 type exampleName string
 
-// noteExample is the default, because it needs no service.
+// noteExample is the default example because it does not require an external service.
 const noteExample exampleName = "note"
 
 // IsBool tells kong that the flag is valid without a value.
@@ -61,7 +61,7 @@ func (n *exampleName) Decode(ctx *kong.DecodeContext) error {
 	return nil
 }
 
-// write writes the operation into a data directory, and returns the path of its file.
+// write creates the example's operation file in a data directory and returns the file's path.
 func (n exampleName) write(dir string) (string, error) {
 	if n == noteExample {
 		return writeNote(dir)

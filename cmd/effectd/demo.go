@@ -49,8 +49,8 @@ func (c *demoCmd) announce(e *env, l demo.Links) {
 	}
 }
 
-// demoResult prints the failure if err means that one of the demo's claims was false. It returns
-// any other error unchanged.
+// demoResult prints the failed claim if err reports that one of the demo's claims was false. Any
+// other error is returned unchanged.
 func (e *env) demoResult(err error) error {
 	var claim *demo.FalseClaimError
 	if !errors.As(err, &claim) {
@@ -60,7 +60,7 @@ func (e *env) demoResult(err error) error {
 	return exitRefused
 }
 
-// demoOutput prints the narration, or with --json only the claims.
+// demoOutput prints the demo's narration. If --json is set, it prints only the claims.
 type demoOutput struct{ e *env }
 
 func (o demoOutput) Line(text string) {

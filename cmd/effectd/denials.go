@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// denialsCmd shows pages of denials, newest first.
+// denialsCmd lists denied requests, newest first, with pagination.
 type denialsCmd struct {
 	target
 	paging
@@ -46,8 +46,8 @@ func printDenials(p *page, denials []wire.Denial) {
 	}
 }
 
-// denialSubject identifies the denied request by its effect, its run and causal id, or its sequence
-// number in the queue.
+// denialSubject returns a label for a denied request: the effect ID, the run and causal IDs, or the
+// queue sequence number.
 func denialSubject(d *wire.Denial) string {
 	switch {
 	case d.EffectID != "":

@@ -20,7 +20,7 @@ type diffCmd struct {
 	Projection bool `help:"Compare the data directory's projection with one rebuilt from the log, instead of comparing two points."`
 }
 
-// Validate requires either a start point or --projection. kong calls it.
+// Validate checks that either a starting point or --projection is given. It is called by kong.
 func (c *diffCmd) Validate() error {
 	if c.Projection == (c.From != "") {
 		return clierr.Usage("specify either a start point or --projection", "")
@@ -110,8 +110,8 @@ func printDifference(p *page, d *wire.Difference) {
 	}
 }
 
-// describeEndedRuns describes the runs that were canceled or finished. Other changes to a run
-// appear as changes to its effects.
+// describeEndedRuns describes the runs that were canceled or finished. Other run changes are
+// omitted because they already appear as effect changes.
 func describeEndedRuns(runs []wire.Change[wire.TenantRun]) (out []string) {
 	for _, c := range runs {
 		was := c.Was
@@ -139,7 +139,7 @@ func describeChange[T any](c wire.Change[T], words func(*T) string) string {
 	return words(c.Was) + " → " + words(c.Is)
 }
 
-// printBudgetChanges shows how the budgets of tasks changed.
+// printBudgetChanges prints the changes to task budgets.
 func printBudgetChanges(p *page, tasks []wire.Change[wire.TenantTask]) {
 	if len(tasks) == 0 {
 		return

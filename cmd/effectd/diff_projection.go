@@ -9,7 +9,7 @@ import (
 // A projectionDiff lists the differences between a stored projection and one rebuilt from the same
 // log.
 type projectionDiff struct {
-	Seq   uint64                    `json:"seq"` // the last entry that the projection has stored
+	Seq   uint64                    `json:"seq"` // the last entry applied to the stored projection
 	Equal bool                      `json:"equal"`
 	Count int                       `json:"count"`
 	Rows  []projector.RowDifference `json:"rows"` // at most maxDifferences

@@ -21,7 +21,7 @@ type doctorCmd struct {
 	Other    string   `arg:"" optional:"" type:"existingdir" placeholder:"DIR" help:"With --bisect: another data directory to compare with."`
 }
 
-// Validate rejects a directory argument without --bisect. kong calls it.
+// Validate checks that a directory argument is given only with --bisect. It is called by kong.
 func (c *doctorCmd) Validate() error {
 	if c.Other != "" && !c.Bisect {
 		return clierr.Usage("a directory argument requires --bisect; to check a data directory, use --data DIR", "")

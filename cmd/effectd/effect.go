@@ -56,7 +56,7 @@ func effectPage(p *page, x *wire.Effect, now time.Time) {
 	}
 }
 
-// printAttempt shows the effect's position among the attempts of its step.
+// printAttempt prints which attempt of its step the effect is.
 func printAttempt(p *page, x *wire.Effect) {
 	if x.RetryNumber > 0 {
 		p.field("retry number", strconv.Itoa(x.RetryNumber))
@@ -97,7 +97,8 @@ func describePermit(permit *wire.Permit) string {
 	return text
 }
 
-// printPreview shows the preview that the service returned before admission, and its guarantees.
+// printPreview prints the preview that the service returned before admission, along with the
+// preview's guarantees.
 func printPreview(p *page, shown events.Raw, read *events.Previewed, now time.Time) {
 	p.field("preview", describePreview(shown, read))
 	if shown != nil && read != nil {
@@ -156,7 +157,7 @@ func printRecordedValues(p *page, e *events.Evidence) {
 		Audit   map[string]string `json:"audit"`
 		Cleanup map[string]bool   `json:"cleanup"`
 	}
-	// The error is ignored, because other kinds of evidence have neither member.
+	// Ignore the error, because other kinds of evidence contain neither field.
 	_ = json.Unmarshal(e.Named, &recorded)
 	for _, name := range slices.Sorted(maps.Keys(recorded.Audit)) {
 		p.field("recorded", name+": "+recorded.Audit[name])
@@ -228,7 +229,7 @@ func effectRows(p *page, items []wire.Effect, now time.Time) {
 	}
 }
 
-// outcomeExit returns the exit code for an effect whose outcome the caller waited for (M1).
+// outcomeExit returns the exit code that corresponds to an awaited effect's outcome (M1).
 func outcomeExit(x *wire.Effect) error {
 	switch {
 	case x.State == wire.StateUnknown:

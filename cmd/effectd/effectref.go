@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An effectRef identifies one effect: by its id, its idempotency key or its intent digest, or by
-// its run and causal id.
+// An effectRef identifies one effect by ID, idempotency key, intent digest, or the combination of
+// run ID and causal ID.
 type effectRef struct {
 	Effect   string `arg:"" optional:"" help:"Effect ID, idempotency key (also in the form that the service shows), or intent_sha256."`
 	RunID    string `name:"run-id" placeholder:"ID" help:"Run of the effect. Use with --step instead of an effect ID."`
@@ -32,7 +32,7 @@ func validateEffectRef(effect, run, causal string) error {
 	return nil
 }
 
-// id returns the effect's id, and queries the ledger if necessary.
+// id returns the effect's ID, querying the ledger if necessary.
 func (w *effectRef) id(ctx context.Context, l *client.Client) (events.EffectID, error) {
 	req := w.getRequest()
 	if req.EffectID != "" {
@@ -42,11 +42,11 @@ func (w *effectRef) id(ctx context.Context, l *client.Client) (events.EffectID, 
 	return x.EffectID, err
 }
 
-// keyPrefix begins every idempotency key.
+// keyPrefix is the prefix of every idempotency key.
 const keyPrefix = "ek_"
 
-// getRequest returns the request that reads the effect. An id is a ULID, so it cannot be mistaken
-// for a key or a digest.
+// getRequest builds the request to fetch the effect. Effect IDs are ULIDs, so they cannot be
+// mistaken for idempotency keys or digests.
 func (w *effectRef) getRequest() wire.GetRequest {
 	switch {
 	case w.Effect == "":

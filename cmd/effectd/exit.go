@@ -103,7 +103,7 @@ func exitForRefusal(refusal *wire.Error) exit {
 	case wire.LedgerUnavailable, wire.LedgerUntrusted, wire.ClockUntrusted:
 		return exitUnreachable
 	case wire.InvalidRequest, wire.InvalidPayload, wire.RecordTooLarge, wire.Forbidden, wire.ApprovalInvalid:
-		return exitRefused // a retry would be refused again, regardless of the effect's state
+		return exitRefused // a retry would also be refused, regardless of the effect's state
 	}
 	if refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
 		return exitUnknown
@@ -206,12 +206,14 @@ var adviceByCode = map[wire.Code]string{
 	wire.ReconciliationUnsupported: "record the proven outcome: effectd settle EFFECT; or accept the risk: effectd acknowledge EFFECT",
 }
 
-// authorityEndedCodes is the set of codes that mean that an effect's authority is no longer valid.
+// authorityEndedCodes is the set of error codes indicating that an effect's authority is no longer
+// valid.
 var authorityEndedCodes = map[wire.Code]bool{
 	wire.Expired: true, wire.TaskClosed: true, wire.Revoked: true, wire.RunCancelled: true, wire.RunFinished: true, wire.OperationRetired: true,
 }
 
-// adviceForRefusal returns the next step for a refusal, adapted to its effect if it has one.
+// adviceForRefusal returns the next step for a refusal. If the refusal includes an effect, the
+// advice is tailored to that effect.
 func adviceForRefusal(refusal *wire.Error) string {
 	x := refusal.Effect
 	switch {
@@ -236,7 +238,8 @@ func adviceForRefusal(refusal *wire.Error) string {
 	return next
 }
 
-// adviceForLimit returns the next step for an exceeded limit, which may be an ancestor's.
+// adviceForLimit returns the next step for an exceeded limit. The limit may belong to an ancestor
+// task.
 func adviceForLimit(l *wire.LimitStatus) string {
 	flag := "--limit "
 	if l.IsSoft() {

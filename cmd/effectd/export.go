@@ -72,7 +72,7 @@ func (c *exportCmd) Run(e *env) error {
 	}
 	if err != nil {
 		if info, _ := os.Lstat(c.Out); absent != nil && info != nil && info.Size() == 0 {
-			_ = os.Remove(c.Out) // an empty file would look like an export
+			_ = os.Remove(c.Out) // an empty file could be mistaken for a valid export
 		}
 		return err
 	}
@@ -96,8 +96,8 @@ func (l lineWriter) Write(body []byte) (int, error) {
 	return l.w.Write(append(slices.Clip(body), '\n'))
 }
 
-// resumePoint checks that an existing export belongs to this log, and returns the first entry that
-// is missing from it.
+// resumePoint verifies that an existing export file was taken from this log, and returns the
+// sequence number of the first entry not yet exported.
 func (c *exportCmd) resumePoint(e *env, entries *logsource.Entries, file *archive.Writer) (uint64, error) {
 	last := file.Last()
 	if last.Seq == 0 {
@@ -166,7 +166,8 @@ func (c *exportCmd) start(e *env, entries *logsource.Entries) (uint64, error) {
 	return firstEntryAt(e.ctx, entries.Log, c.from)
 }
 
-// firstEntryAt returns the first entry of a log at or after a point.
+// firstEntryAt returns the sequence number of the first entry at or after the given log position or
+// time.
 func firstEntryAt(ctx context.Context, log eventlog.Log, at replay.Point) (uint64, error) {
 	if at.Entry() > 0 {
 		return at.Entry(), nil

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Short names for the formats that most commands use.
+// Aliases for commonly used formatting functions.
 var (
 	describeEvent    = words.Event
 	describeState    = words.State
@@ -26,7 +26,7 @@ var (
 
 func count[N int | int64 | uint64](n N, one, many string) string { return words.Count(n, one, many) }
 
-// formatTime formats a time together with its distance from now.
+// formatTime formats a time in both absolute and relative form.
 func formatTime(at events.Instant, now time.Time) string {
 	if at.IsZero() {
 		return ""
@@ -39,7 +39,7 @@ func formatTime(at events.Instant, now time.Time) string {
 	}
 }
 
-// age formats the time elapsed since at, for a table column.
+// age formats the time elapsed since the given instant for display in a table.
 func age(at events.Instant, now time.Time) string {
 	if at.IsZero() {
 		return ""
@@ -47,7 +47,7 @@ func age(at events.Instant, now time.Time) string {
 	return duration(max(0, now.Sub(at.Time())))
 }
 
-// formatUsage formats a value as "used of limit", or as only the value if there is no limit.
+// formatUsage formats usage as "used of limit", or as just the used amount if there is no limit.
 func formatUsage(used, limit int64, format func(int64) string) string {
 	if limit <= 0 {
 		return format(used)

@@ -33,7 +33,7 @@ func (c *getCmd) Run(e *env) error {
 	})
 }
 
-// runAsOf shows the effect as it was at a point of the log.
+// runAsOf shows the effect as of an earlier log position or time.
 func (c *getCmd) runAsOf(e *env) error {
 	snapshot, damage, err := c.loadState(e, c.target)
 	if err != nil {

@@ -60,7 +60,7 @@ func (n placeholders) setFromArg(v *kong.Value) {
 	}
 }
 
-// set stores a shell-quoted value, unless it is empty.
+// set shell-quotes value and stores it for the given placeholder. Empty values are ignored.
 func (n placeholders) set(word, value string) {
 	if value != "" {
 		n[word] = shellWord(value)
@@ -95,7 +95,7 @@ func (n placeholders) nameMissing(refusal *wire.Error) *wire.Error {
 	}
 	switch refusal.Code {
 	case wire.UnknownTask:
-		n["TASK"] = name // the hint refers to the missing task, even if that is the parent
+		n["TASK"] = name // the hint must refer to the missing task, which may be the parent task
 	case wire.UnknownOperation:
 		name = strings.TrimSpace(name + " " + n["VERSION"])
 	}
@@ -104,7 +104,7 @@ func (n placeholders) nameMissing(refusal *wire.Error) *wire.Error {
 	return &detailed
 }
 
-// refuse prints an error and the next step.
+// refuse prints an error followed by the suggested next step.
 func (e *env) refuse(err error, refusal *wire.Error) {
 	n := e.placeholders(refusal.Effect)
 	detailed := n.nameMissing(refusal)
@@ -117,8 +117,8 @@ func (e *env) refuse(err error, refusal *wire.Error) {
 	case refusal.Code == wire.UnknownTask && (roleByCommand[n["COMMAND"]] == events.RoleOperator || n["COMMAND"] == "report") && n["COMMAND"] != "task open":
 		next = "list the tasks: effectd task tree"
 	}
-	// If the user specified the directory, it is probably mistyped, and creating a new ledger there
-	// would hide the mistake.
+	// If the user specified the directory, the path is probably mistyped, and creating a new ledger
+	// there would hide the mistake.
 	if next == clierr.SpecifyDirectory && !e.hasDataFlag() {
 		next += "; to create a new ledger: effectd init"
 	}
@@ -155,8 +155,8 @@ func inheritedFlags(path []*kong.Path) (given []*kong.Flag) {
 	return given
 }
 
-// roleByCommand lists the commands that only one role uses. The other commands serve several roles
-// or need no user.
+// roleByCommand maps each single-role command to its role. Commands that are not listed are either
+// available to several roles or do not require a user.
 var roleByCommand = map[string]events.Role{
 	"submit": events.RoleProducer, "prepare": events.RoleProducer, "admit": events.RoleProducer, "withdraw": events.RoleProducer,
 	"run cancel": events.RoleProducer, "run finish": events.RoleProducer, "mcp": events.RoleProducer,
@@ -218,8 +218,8 @@ func parseCommand(text string) (*kong.Node, int) {
 	return node, length
 }
 
-// flagsFor returns the inherited flags that a command needs, omitting those that already follow it
-// in the text.
+// flagsFor returns the inherited flags to add to a command, omitting any flag that already appears
+// in the text after the command.
 func (e *env) flagsFor(command *kong.Node, follows string) (flags string) {
 	follows, _, _ = strings.Cut(follows, "effectd ")
 	follows, _, _ = strings.Cut(follows, ";")
@@ -243,7 +243,8 @@ func (e *env) flagsFor(command *kong.Node, follows string) (flags string) {
 	return flags
 }
 
-// isConnectionFlag distinguishes a client's connection flags from a node's flags of the same name.
+// isConnectionFlag reports whether f is a client connection flag, as opposed to a node flag with
+// the same name.
 func isConnectionFlag(f *kong.Flag) bool { return f.Group != nil && f.Group.Key == connectionGroup }
 
 // role infers the caller's role from the command line.

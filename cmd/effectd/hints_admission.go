@@ -7,14 +7,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The log records a refused admission only as a code and a message, so the hints take the task from
-// the message. That task may be an ancestor of the effect's task.
+// The log records only a code and a message for a refused admission, so these patterns extract the
+// task ID from the message. The extracted task may be an ancestor of the effect's task.
 var (
 	shortBudgetPattern = regexp.MustCompile(`^task (.+) has (?:-?\d+ left and the effect may cost \d+$|no budget in this unit, only in )`)
 	shortLimitPattern  = regexp.MustCompile(`^the ([a-z ]*)limit [^ /]+/(\S+) of task (.+) has -?\d+ left and the effect may cost `)
 )
 
-// taskShortOfBudget returns the task in the message of a budget_exceeded error, or "".
+// taskShortOfBudget extracts the task ID from a budget_exceeded error message. It returns "" if the
+// message does not match.
 func taskShortOfBudget(message string) string {
 	if m := shortBudgetPattern.FindStringSubmatch(message); m != nil {
 		return m[1]

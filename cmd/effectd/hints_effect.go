@@ -35,9 +35,9 @@ func (r recoveryOptions) hint() string {
 	return unknownWarning + strings.Join(append(ways, settleHint), "; or ")
 }
 
-// recoveryOf returns the reconciliation methods that are available for at least one of the effects.
-// If an effect's contract cannot be read, recoveryOf assumes that it supports a query, which is
-// always safe to try.
+// recoveryOf returns the reconciliation methods available for at least one of the effects. If a
+// contract cannot be read, the operation is assumed to support queries, because a query is always
+// safe to try.
 func (e *env) recoveryOf(effects ...wire.Effect) (r recoveryOptions) {
 	if e.ledger == nil || len(effects) == 0 {
 		return recoveryOptions{query: true}
@@ -64,8 +64,8 @@ func (e *env) adviseUnknown(x *wire.Effect) {
 	}
 }
 
-// adviseUnknowns prints the hint for a list that contains unknown effects. Passing those effects is
-// optional, and makes the hint more specific.
+// adviseUnknowns prints the hint for a listing that contains unknown effects. The effects argument
+// is optional, and is used to make the hint more specific.
 func (e *env) adviseUnknowns(effects ...wire.Effect) {
 	if e.json {
 		return
@@ -78,8 +78,8 @@ func (e *env) adviseUnknowns(effects ...wire.Effect) {
 	e.note("  → %s", text)
 }
 
-// attemptHint returns the hint for an effect that has a later attempt or can have one. It returns
-// "" for any other effect.
+// attemptHint returns the hint for an effect that has been retried or can be retried. It returns ""
+// for any other effect.
 func attemptHint(x *wire.Effect) string {
 	switch {
 	case x.LatestAttempt != "":
@@ -95,8 +95,8 @@ func attemptHint(x *wire.Effect) string {
 		shellWord(string(x.RunID)) + " --step " + shellWord(stepOf(x))
 }
 
-// stepOf returns the causal id under which the effect's step was submitted. Attempt n > 1 has that
-// id followed by "#n".
+// stepOf returns the causal ID under which the effect's step was first submitted, without the "#n"
+// suffix that later attempts carry.
 func stepOf(x *wire.Effect) string {
 	if x.RetryNumber == 0 {
 		return string(x.CausalID)
@@ -104,8 +104,8 @@ func stepOf(x *wire.Effect) string {
 	return strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber))
 }
 
-// isContradicted reports whether later evidence disputes the outcome of the effect or of an
-// earlier attempt of its step.
+// isContradicted reports whether later evidence contradicts the recorded outcome of this effect or
+// of an earlier attempt at the same step.
 func isContradicted(x *wire.Effect) bool {
 	return len(x.Contradicted) > 0 || x.Reason == events.ReasonContradicted
 }
@@ -130,7 +130,7 @@ func hintAfterAuthorityEnded(x *wire.Effect) string {
 	return "wait for the effect's outcome: effectd get EFFECT --wait terminal"
 }
 
-// adviseEffect prints the hints for an effect that a command has shown.
+// adviseEffect prints the next-step hints for an effect after the effect has been displayed.
 func (e *env) adviseEffect(x *wire.Effect) {
 	if x.State == wire.StateUnknown && x.Acknowledged == nil {
 		e.adviseUnknown(x)

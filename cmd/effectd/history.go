@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// historyCmd shows the events of one effect with the time between them.
+// historyCmd shows an effect's events and the time elapsed between them.
 type historyCmd struct {
 	target
 	effectRef
@@ -110,7 +110,8 @@ func (c *historyCmd) runOffline(e *env) error {
 	return e.reportDamage(damage)
 }
 
-// findID scans the log for the first event that matches the reference, and returns its effect id.
+// findID scans the log for the first event that matches the effect reference, and returns that
+// event's effect ID.
 func (c *historyCmd) findID(e *env) (id events.EffectID, err error) {
 	r := c.getRequest()
 	err = (&source{target: c.target}).read(e, "find", func(s *events.Stored) (bool, error) {
@@ -132,7 +133,7 @@ func (c *historyCmd) findID(e *env) (id events.EffectID, err error) {
 	return id, nil // the caller reports the damage
 }
 
-// A timelineEvent is an event together with its position.
+// A timelineEvent pairs an event with its log position.
 type timelineEvent struct {
 	at events.Position
 	ev events.Event

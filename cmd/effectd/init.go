@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// initCmd creates a ledger in a data directory, including the log's stream.
+// initCmd creates a new ledger in a data directory, along with the JetStream stream for its log.
 type initCmd struct {
 	data
 	NATS string `name:"nats" placeholder:"URL" help:"Create the log on this NATS server instead of the embedded one."`
@@ -21,7 +21,7 @@ type initCmd struct {
 	Example exampleName `placeholder:"NAME" help:"Add an example operation: note (default), which publishes notes as files, or stripe-payment, stripe-refund, paypal-payout, twilio-sms, resend-email, github-merge, s3-put, s3-delete, kubernetes-delete, x402-settle, x402-payment, card-payment, refund, email, delete-object."`
 }
 
-// Validate rejects connection flags without --nats. kong calls it.
+// Validate checks that connection flags are given only with --nats. It is called by kong.
 func (c *initCmd) Validate() error {
 	if c.NATS == "" && c.NKey != "" {
 		return clierr.Usage("--nkey requires --nats", "effectd init --help")
@@ -69,7 +69,7 @@ func (c *initCmd) Run(e *env) error {
 	return nil
 }
 
-// hint wraps an error with instructions for preparing an external server for the ledger.
+// hint wraps err with instructions for setting up an external NATS server to host the ledger.
 func (c *initCmd) hint(err error) error {
 	if c.NATS == "" {
 		return err

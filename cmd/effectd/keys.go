@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// keysCmd groups the commands for the ledger's own keys.
+// keysCmd groups the subcommands that manage the ledger's keys.
 type keysCmd struct {
 	Show   keysShowCmd   `cmd:"" default:"withargs" help:"Print the public keys of the ledger and its users."`
 	Rotate keysRotateCmd `cmd:"" help:"Replace one of the ledger's keys. Data that the previous key signed or sealed stays valid."`
@@ -24,8 +24,8 @@ type keysShowCmd struct {
 
 // publicKeys is the command's JSON output.
 type publicKeys struct {
-	// Ledger is the key that verifies heads, receipts and passports. It is empty if this node does
-	// not have the key.
+	// Ledger is the public key that verifies heads, receipts and passports. The field is empty if
+	// the key is not available on this node.
 	Ledger string `json:"ledger"`
 	// Former lists the previous keys, which verify signatures made before a rotation.
 	Former []string      `json:"former,omitempty"`

@@ -76,8 +76,8 @@ func (c *keysRotateCmd) Run(e *env) error {
 	return nil
 }
 
-// rotateLedgerKey rotates the key that nodes connect with. An external server must accept both keys
-// before the new key replaces the previous one.
+// rotateLedgerKey rotates the key that nodes use to authenticate to NATS. An external server must
+// be configured to accept both the old and the new key before the switch.
 func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.KeyChanged, next string, err error) {
 	file := c.NKey
 	if file == "" {
@@ -120,9 +120,9 @@ func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.Ke
 		"effectd keys rotate ledger --finish", err
 }
 
-// checkServerAccepts fails if the NATS server rejects the new key, because the next start would
-// then fail. It skips the check if no node is running, because the server's address is then
-// unknown.
+// checkServerAccepts returns an error if the NATS server rejects the new key, since the node would
+// then fail at its next startup. The check is skipped if no node is running, because the server's
+// address is unknown in that case.
 func (c *keysRotateCmd) checkServerAccepts(e *env, h *home.Home, next string) error {
 	if _, err := os.Stat(next); errors.Is(err, os.ErrNotExist) {
 		return clierr.Hint(errors.New("no key rotation is in progress"), "start one first: effectd keys rotate ledger")

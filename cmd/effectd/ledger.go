@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ledgerCmd groups the commands for the ledger itself.
+// ledgerCmd groups the ledger administration subcommands.
 type ledgerCmd struct {
 	Status       ledgerStatusCmd  `cmd:"" help:"Show whether the ledger is trusted and dispatching, and how full it is."`
 	Usage        ledgerUsageCmd   `cmd:"" help:"Show storage use by user and operation, and when records can be garbage-collected."`
@@ -23,7 +23,7 @@ type ledgerCmd struct {
 }
 
 // ledgerStatusCmd shows the ledger's status. The exit code is 4 if the ledger is not trusted, and 1
-// if it reports any other trouble.
+// if the status includes any other problem.
 type ledgerStatusCmd struct{ target }
 
 // Run implements the command.

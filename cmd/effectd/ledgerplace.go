@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ledgerPlaceCmd enables writes to a ledger that was copied, moved or restored. It also shows the
-// users, tasks and policy, because a copy does not include any changes made after it was taken.
+// ledgerPlaceCmd enables writes to a ledger that was copied, moved or restored. It also prints the
+// users, tasks and policy for review, because they may have changed since the copy was taken.
 type ledgerPlaceCmd struct {
 	target
 	Allow []string `placeholder:"OPERATION" help:"Accept new effects for this operation, even though its service may repeat effects that are missing from the log. Can be repeated."`
@@ -74,7 +74,7 @@ func (c *ledgerPlaceCmd) Run(e *env) error {
 	return e.waitUntilResumed(h)
 }
 
-// waitUntilResumed signals the running node to resume writes, and waits until it has.
+// waitUntilResumed signals the running node to resume writes, and blocks until writes are enabled.
 func (e *env) waitUntilResumed(h *home.Home) error {
 	node, err := connect.Node(h)
 	if err == nil {

@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ledgerUsageCmd shows the ledger's storage use by user and operation, and when records expire.
+// ledgerUsageCmd shows the ledger's storage usage by user and by operation, as well as record
+// expiry times.
 type ledgerUsageCmd struct{ target }
 
 // Run implements the command.

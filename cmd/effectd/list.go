@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// listCmd shows pages of effects, newest first.
+// listCmd lists effects, newest first, with pagination.
 type listCmd struct {
 	target
 	State     string `enum:",prepared,permitted,refused,admitted,dispatched,unknown,settled" default:"" placeholder:"STATE" help:"Filter by state: prepared, permitted, refused, admitted, dispatched, unknown or settled."`
@@ -77,7 +77,7 @@ func (c *listCmd) Run(e *env) error {
 	})
 }
 
-// showPage prints the effects of a reply or, with --csv, adds them to the export.
+// showPage prints one page of effects. If --csv is set, it adds the effects to the export instead.
 func (c *listCmd) showPage(e *env, export *sheet.Effects, reply any, effects []wire.Effect, now time.Time) {
 	if !c.CSV {
 		e.show(reply, func(p *page) { effectRows(p, effects, now) })
@@ -100,7 +100,7 @@ func (c *listCmd) request(e *env) (wire.ListRequest, error) {
 	return r, err
 }
 
-// runAsOf lists the effects as they were at a point of the log.
+// runAsOf lists the effects as of an earlier log position or time.
 func (c *listCmd) runAsOf(e *env, r wire.ListRequest) error {
 	snapshot, damage, err := c.loadState(e, c.target)
 	if err != nil {

@@ -20,8 +20,9 @@ func (f logFormat) logger(w io.Writer, level slog.Level) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: level}))
 }
 
-// useStringMethod formats a value with its String method, as the text format does. JSON encoding
-// would print a duration in nanoseconds, and expose fields that the method omits.
+// useStringMethod formats a log attribute with its String method, as slog's text handler does.
+// Otherwise the JSON handler would print durations in nanoseconds and expose fields that String
+// omits.
 func useStringMethod(_ []string, a slog.Attr) slog.Attr {
 	if _, ok := a.Value.Any().(fmt.Stringer); ok && a.Value.Kind() != slog.KindTime {
 		a.Value = slog.StringValue(fmt.Sprint(a.Value.Any()))

@@ -29,7 +29,7 @@ func main() {
 // An env holds a command's I/O streams, clock and process state.
 type env struct {
 	process
-	dir string // the working directory; if empty, the process's directory is used
+	dir string // the working directory; if empty, the process's working directory is used
 
 	ctx  context.Context
 	in   io.Reader
@@ -113,7 +113,7 @@ func toUsageError(err error) error {
 		next = parse.Context.Selected().FullPath() + " --help"
 	}
 	what := err.Error()
-	// A Validate method returns this type. Unwrapping it drops the command path that kong prepends.
+	// Validate methods return a UsageError. Unwrap it to drop the command path that kong prepends.
 	var bad *clierr.UsageError
 	if errors.As(err, &bad) {
 		what = bad.What

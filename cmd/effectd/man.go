@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// manCmd prints the manual page, which is generated from the help texts.
+// manCmd prints the manual page, which is generated from the command-line help.
 type manCmd struct{}
 
 // Run implements the command.
@@ -24,7 +24,7 @@ func (manCmd) Run(e *env) error {
 	return nil
 }
 
-// A manual builds a page with the macros of man(7).
+// A manual builds a manual page using man(7) macros.
 type manual struct{ strings.Builder }
 
 func renderManual(app *kong.Application) string {

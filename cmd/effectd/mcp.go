@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/client/mcp"
 )
 
-// mcpCmd serves the tools of one task to an agent.
+// mcpCmd runs an MCP server that exposes one task's operations to an agent as tools.
 type mcpCmd struct {
 	target
 	Task    string      `required:"" short:"t" placeholder:"ID" help:"Task whose budget pays for the agent's effects."`
@@ -56,7 +56,7 @@ func (c *mcpCmd) Run(e *env) error {
 	if err != nil {
 		return clierr.Usage(err.Error(), "effectd mcp --help")
 	}
-	// An error is not fatal, because the task may be opened later.
+	// A failed check is not fatal, because the task may be opened later.
 	if err := server.Check(e.ctx); err != nil && !errors.Is(err, client.ErrUnreachable) {
 		refusal, _ := classify(err)
 		e.refuse(err, refusal)

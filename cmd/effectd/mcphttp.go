@@ -50,7 +50,7 @@ func isLoopback(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// serve serves agents over HTTP until the command is canceled.
+// serve runs the MCP server over HTTP until the command is canceled.
 func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 	host, _, _ := net.SplitHostPort(c.HTTP)
 	hosts, scheme, name := []string{"localhost", "127.0.0.1", "::1", strings.ToLower(host)}, "http", host
@@ -121,7 +121,8 @@ func (c *mcpCmd) certificate(who connect.Identity) (*home.Certificate, error) {
 	return config.TLS.LoadCertificate()
 }
 
-// serveHTTP serves until ctx is canceled, and then gives requests in flight a grace period.
+// serveHTTP serves requests until ctx is canceled, and then gives in-flight requests a grace period
+// to finish.
 func serveHTTP(ctx context.Context, l net.Listener, server *mcp.Server, routes http.Handler) error {
 	web := &http.Server{Handler: routes, ReadHeaderTimeout: 10 * time.Second}
 	all, ctx := errgroup.WithContext(ctx)

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// The heap may grow to five times its live size between collections, subject to a soft memory
-// limit. The limit is memoryFloor, or more if the live heap needs it.
+// The heap may grow to five times its live size between garbage collections, subject to a soft
+// memory limit. The limit is at least memoryFloor, and grows with the live heap.
 const (
 	gcPercent      = 400
 	memoryHeadroom = 20 << 20 // headroom on top of 1.5 times the live heap
@@ -19,15 +19,15 @@ var memoryFloor atomic.Int64
 
 func init() { memoryFloor.Store(168 << 20) }
 
-// raiseMemoryForReplay lets a command that reads a whole log use more memory, so that it spends
-// less time on garbage collection.
+// raiseMemoryForReplay raises the memory limit for commands that read the entire log, to reduce
+// garbage collection overhead.
 func raiseMemoryForReplay() { setMemoryFloor(576 << 20) }
 
 // setMemoryFloor sets the lowest memory limit that limitMemory applies.
 func setMemoryFloor(bytes int64) { memoryFloor.Store(bytes) }
 
-// limitMemory keeps adjusting the runtime's soft memory limit to the live heap. It does nothing if
-// GOGC or GOMEMLIMIT is set.
+// limitMemory periodically adjusts the runtime's soft memory limit based on the live heap size. It
+// does nothing if GOGC or GOMEMLIMIT is set.
 func limitMemory() {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// moveCmd disables a ledger in its current location, so that it can continue in another.
+// moveCmd disables a ledger at its current location so that it can safely be started at a new one.
 type moveCmd struct {
 	data
 	Config string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`

@@ -66,7 +66,7 @@ func (c *natsConfigCmd) Run(e *env) error {
 	return nil
 }
 
-// server returns the configuration of accounts, users and permissions.
+// server returns the NATS server configuration for accounts, users and permissions.
 func (c *natsConfigCmd) server(h *home.Home, now events.Instant) (string, error) {
 	file := c.NKey
 	if file == "" {
@@ -81,7 +81,7 @@ func (c *natsConfigCmd) server(h *home.Home, now events.Instant) (string, error)
 	}
 	l.StoreDir, l.Accounts = c.Store, c.accounts()
 	for i := range l.Users {
-		// The user list keeps a previous key after its grace period.
+		// A previous key remains in the user list even after its grace period has expired.
 		if u := &l.Users[i]; u.FormerUntil <= now {
 			u.FormerKey, u.FormerUntil = "", 0
 		}

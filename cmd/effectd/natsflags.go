@@ -5,7 +5,7 @@ import (
 	"github.com/effectd/effectd/events/natsconn"
 )
 
-// natsFlags specify what an external NATS server requires of a connection, in addition to a key.
+// natsFlags holds the connection settings, other than the key, for an external NATS server.
 type natsFlags struct {
 	Creds    string `name:"creds" placeholder:"FILE" type:"existingfile" help:"Credentials file for a NATS server in operator mode. If it contains the seed, no nkey file is needed."`
 	TLSCA    string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the server (default: those that the node uses, or the system roots)."`
@@ -18,7 +18,7 @@ func (f natsFlags) settings() natsconn.Settings {
 	return natsconn.Settings{Creds: f.Creds, CA: f.TLSCA, Cert: f.TLSCert, Key: f.TLSKey, Domain: f.JSDomain}
 }
 
-// check validates the flags of a command that uses the embedded server unless url is set.
+// check validates the flags. An empty url means that the command uses the embedded server.
 func (f natsFlags) check(url string) error {
 	if url == "" && f != (natsFlags{}) {
 		return clierr.Usage("--creds, --js-domain and the --tls flags require --nats", "pass --nats URL; for the embedded server's own certificate, set tls in effectd.yaml")
@@ -29,7 +29,8 @@ func (f natsFlags) check(url string) error {
 	return nil
 }
 
-// checkWithKey is like check, and also requires a key if and only if url is set.
+// checkWithKey is like check, but also verifies that url and nkey are either both set or both
+// empty.
 func (f natsFlags) checkWithKey(url, nkey string) error {
 	if err := f.check(url); err != nil {
 		return err
@@ -40,8 +41,8 @@ func (f natsFlags) checkWithKey(url, nkey string) error {
 	return nil
 }
 
-// commandLine returns the flags that connect another command to the same server, with a leading
-// space.
+// commandLine formats the flags that another command needs to connect to the same server. The
+// result starts with a space.
 func (f natsFlags) commandLine(url, nkey string) (text string) {
 	if nkey == f.Creds {
 		nkey = ""

@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// operationCmd groups the commands for operations.
+// operationCmd groups the subcommands that manage operations.
 type operationCmd struct {
 	List   operationListCmd   `cmd:"" help:"List the registered operations and their guarantees."`
 	Check  operationCheckCmd  `cmd:"" help:"Validate operation files, test their expressions and list their guarantees. Needs no node."`
@@ -132,9 +132,9 @@ func (c *operationRetireCmd) Run(e *env) error {
 	return nil
 }
 
-// applyRetirement makes the running node reload the list of retired versions. If no node is
-// running, it returns false and checks that an operation file defines the version, because the next
-// start would otherwise fail.
+// applyRetirement tells the running node to reload the list of retired versions. If no node is
+// running, applyRetirement returns false and verifies that an operation file defines the version,
+// because the node would otherwise fail at its next startup.
 func (c *operationRetireCmd) applyRetirement(e *env, h *home.Home, retired home.Retired) (known bool, err error) {
 	all, err := h.Retired()
 	if err != nil {

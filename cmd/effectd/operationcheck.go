@@ -44,8 +44,8 @@ type finding struct {
 	Warning bool   `json:"warning,omitzero"` // a warning does not fail the check
 }
 
-// guaranteeDescriptions has two descriptions for each guarantee: when it is present and when it is
-// absent.
+// guaranteeDescriptions maps each guarantee to two descriptions: one for operations that provide
+// the guarantee, and one for operations that do not.
 var guaranteeDescriptions = map[events.Guarantee][2]string{
 	events.GuaranteeFiniteCost: {"the maximum cost is known before the effect is sent", "the cost is undeclared; set cost, or cost: " +
 		"{} if the effect is free"},
@@ -100,7 +100,8 @@ func (c *operationCheckCmd) Run(e *env) error {
 	return nil
 }
 
-// checkOperationFile checks one file, including the certificates and keys in its secrets.
+// checkOperationFile validates one operation file, including any certificates and keys in the
+// secrets that the file references.
 func checkOperationFile(file string, source []byte, secret func(name string) (string, bool)) checkResult {
 	out := checkResult{File: file, Good: true, Promises: []guaranteeReport{}, Lacks: []guaranteeReport{}, Found: []finding{}}
 	c, err := operation.Propose(file, source)

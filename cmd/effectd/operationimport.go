@@ -60,8 +60,8 @@ type skippedItem struct {
 
 var errFileDiffers = errors.New("exists with other content; import into another directory, and compare the two")
 
-// Run implements the command. The exit code is 1 if nothing was imported, if something that --only
-// lists was skipped, or if a file exists with other content.
+// Run implements the command. The exit code is 1 if nothing was imported, if an item listed in
+// --only was skipped, or if an output file already exists with different content.
 func (c *operationImportCmd) Run(e *env) error {
 	if err := c.check(); err != nil {
 		return err
@@ -182,7 +182,7 @@ func writeNewFile(path string, text []byte) error {
 	return nil
 }
 
-// appendNew appends the items that are neither empty nor in the list.
+// appendNew appends items to list, skipping empty strings and duplicates.
 func appendNew(list []string, items ...string) []string {
 	for _, item := range items {
 		if item != "" && !slices.Contains(list, item) {

@@ -17,13 +17,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// secretSource holds the flags that locate an operation file's secrets when no node is involved.
+// secretSource holds the flags that locate an operation file's secrets, for commands that run
+// without a node.
 type secretSource struct {
 	Secrets string `placeholder:"DIR" type:"existingdir" help:"Directory with a file for each secret that is not set in the environment."`
 	Data    string `env:"EFFECTD_DATA" placeholder:"DIR" help:"Use the secrets of this data directory (default: the data directory that contains the operation file)."`
 }
 
-// dir returns the directory with the secrets of an operation file, or "" if there is none.
+// dir returns the secrets directory for an operation file, or "" if there is none.
 func (s secretSource) dir(file string) string {
 	switch parent, err := filepath.Abs(filepath.Dir(file)); {
 	case s.Secrets != "":
@@ -69,8 +70,8 @@ func (t *standaloneEffect) load(e *env) (c *operation.Contract, references event
 	return c, references, nil
 }
 
-// input parses a payload argument together with the precondition. Errors refer to the argument by
-// the given flag name.
+// input parses a payload argument and the precondition. The flag parameter is the argument's name
+// in error messages.
 func (t *standaloneEffect) input(e *env, c *operation.Contract, references events.References, flag, payload string) (in operation.Input, err error) {
 	raw, err := e.readJSON(flag, payload)
 	if err != nil {
@@ -123,7 +124,8 @@ func (c *operationRenderCmd) Run(e *env) error {
 	return nil
 }
 
-// operationProbeCmd tests the guarantees that an operation file declares against its service.
+// operationProbeCmd tests whether a service really provides the guarantees declared in an operation
+// file.
 type operationProbeCmd struct {
 	standaloneEffect
 	secretSource

@@ -50,7 +50,8 @@ func (e *env) note(format string, args ...any) {
 	_, _ = io.WriteString(e.err, e.withFlags(fmt.Sprintf(format, args...))+"\n")
 }
 
-// A sink wraps standard output and records the first write error, which determines the exit code.
+// A sink wraps standard output and records the first write error, so that the exit code can report
+// the failure.
 type sink struct {
 	w   io.Writer
 	err error
@@ -71,8 +72,8 @@ func (s *sink) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// A page prints aligned tables and name-value lists. On a terminal, it wraps cells to fit the width
-// where possible.
+// A page prints aligned tables and name-value lists. On a terminal, cells are wrapped to fit the
+// terminal's width where possible.
 type page struct {
 	out      io.Writer
 	width    int // 0 means unlimited
@@ -103,7 +104,7 @@ func (p *page) line(text string) {
 	_, _ = io.WriteString(p.out, sanitize(text)+"\n")
 }
 
-// hint returns text with the inherited flags added to its commands.
+// hint adds the inherited connection flags to each effectd command in text.
 func (p *page) hint(text string) string {
 	if p.addFlags == nil {
 		return text

@@ -1,6 +1,6 @@
 package main
 
-// The default and the maximum of --limit.
+// Default and maximum values of --limit.
 const (
 	defaultPageRows = 50
 	maxPageRows     = 500

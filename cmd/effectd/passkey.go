@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// userInviteCmd lets a user register a passkey.
+// userInviteCmd creates an invitation link with which a user can register a passkey.
 type userInviteCmd struct {
 	data
 	Name   string `arg:"" help:"Name of an approver or operator."`
@@ -72,7 +72,7 @@ func inviterName() string {
 	return u.Username
 }
 
-// lookupUser returns a user of the data directory.
+// lookupUser looks up a user in the data directory's user list.
 func lookupUser(h *home.Home, tenant events.Tenant, name events.Principal) (events.User, error) {
 	users, err := h.Users()
 	if err != nil {

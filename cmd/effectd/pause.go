@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A pauseSelector selects the effects of a pause. Its flags are pointers so that an empty value,
-// such as an unset shell variable, is an error and does not select the whole tenant.
+// A pauseSelector holds the flags that select which effects to pause. The fields are pointers so
+// that an empty value, such as an unset shell variable, is rejected instead of selecting the whole
+// tenant.
 type pauseSelector struct {
 	Operation *string `xor:"scope" placeholder:"NAME" help:"Only this operation (default: the whole tenant)."`
 	Task      *string `xor:"scope" placeholder:"TASK" help:"Only this task and its descendants."`
@@ -35,7 +36,7 @@ func (f *pauseSelector) scope() (s wire.PauseScope, err error) {
 	return s, nil
 }
 
-// A pauseFunc sends a pause or a resume.
+// A pauseFunc sends a pause or resume request.
 type pauseFunc func(*client.Client, context.Context, wire.PauseRequest) (wire.PauseReply, error)
 
 // change sends a pause or resume request, and shows the pauses that are in force afterwards. The

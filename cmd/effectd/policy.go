@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// policyCmd groups the commands for the policy.
+// policyCmd groups the subcommands that manage the policy.
 type policyCmd struct {
 	Show  policyShowCmd  `cmd:"" help:"Show the active policy, as recorded in the log."`
 	Check policyCheckCmd `cmd:"" help:"Validate a policy file against the operations. Needs no node."`
@@ -28,10 +28,10 @@ type policyCmd struct {
 	Fetch policyFetchCmd `cmd:"" help:"Overwrite the local policy and user files with the versions in the log."`
 }
 
-// policyShowCmd shows the policy in the log.
+// policyShowCmd shows the policy that is currently recorded in the log.
 type policyShowCmd struct{ target }
 
-// loggedPolicy is a policy-changed event of the log.
+// loggedPolicy is a policy as recorded in the log by a policy-changed event.
 type loggedPolicy struct {
 	events.PolicyChanged
 	Position events.Position `json:"position"`
@@ -140,7 +140,7 @@ func (c *policyFile) read(e *env, h *home.Home, file string) (*policy.Policy, []
 	return p, contracts, err
 }
 
-// policyCheckCmd checks a policy as a node would.
+// policyCheckCmd validates a policy with the same checks that a node applies.
 type policyCheckCmd struct {
 	policyFile
 	File string `arg:"" optional:"" type:"existingfile" help:"Policy file (default: policy.cedar in the configuration directory)."`
@@ -266,9 +266,9 @@ func (c *policyApplyCmd) Run(e *env) error {
 	return nil
 }
 
-// checkOutdated reports the configuration files for which the log has a newer revision. The node
-// ignores such a file if it has not been edited since it was last loaded. An outdated policy file
-// is an error, because the user asked for that policy to be applied.
+// checkOutdated reports configuration files that are older than the revision in the log. The node
+// ignores an outdated file that has not been edited since it was last loaded. An outdated policy
+// file is treated as an error, because the user explicitly asked to apply the policy.
 func (c *policyApplyCmd) checkOutdated(e *env, h *home.Home, node nodefile.Info) error {
 	b, err := h.Basis()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// policyFetchCmd writes the log's policy and users to the configuration files.
+// policyFetchCmd updates the configuration files with the policy and users recorded in the log.
 type policyFetchCmd struct{ policyFile }
 
 // Run implements the command.
@@ -65,8 +65,8 @@ func accessOf(s *events.Stored) (found *events.AccessChanged) {
 	return found
 }
 
-// writeFetched rewrites the files that differ from the log, and records the revisions that they are
-// based on.
+// writeFetched rewrites the configuration files that differ from the log, and records each file's
+// base revision.
 func writeFetched(h *home.Home, policy *loggedPolicy, access *events.AccessChanged) (changed []string, err error) {
 	changed = []string{}
 	users, err := h.Users()

@@ -75,7 +75,7 @@ func (c *policyTestCmd) Run(e *env) error {
 	return e.printResults(results)
 }
 
-// printResults prints each example's result and the number of expected decisions.
+// printResults prints each example's result, followed by a count of the examples that passed.
 func (e *env) printResults(all []exampleResult) error {
 	wrong := 0
 	out := newPage(e.out)

@@ -34,14 +34,14 @@ const (
 	expectDeny  = "deny"
 )
 
-// An evaluator evaluates examples against a policy, its contracts and its users.
+// An evaluator evaluates examples against a policy, using the ledger's contracts and users.
 type evaluator struct {
 	policy    *policy.Policy
 	contracts []*operation.Contract
 	users     []events.User
 }
 
-// evaluate decides one example.
+// evaluate returns the policy's decision for one example.
 func (x *evaluator) evaluate(q example) exampleResult {
 	a := exampleResult{Name: q.Name, Expect: q.Expect, Asked: []actionDecision{}}
 	request, err := x.request(q)

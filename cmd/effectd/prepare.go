@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/client"
 )
 
-// prepareCmd binds an effect without admitting it.
+// prepareCmd prepares an effect without admitting it.
 type prepareCmd struct{ effectFlags }
 
 // Run implements the command.

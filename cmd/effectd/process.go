@@ -16,15 +16,17 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// A process is the operating-system process that a command runs in. Commands reach process-wide
-// state only through it, so that tests can run many commands and nodes in one process.
+// A process abstracts the operating-system process that a command runs in. Commands access
+// process-wide state only through this interface, so that tests can run many commands and nodes in
+// one process.
 type process interface {
 	// getenv returns an environment variable, or "" if it is not set.
 	getenv(name string) string
 	// cacheDir returns the user's cache directory.
 	cacheDir() (string, error)
 
-	// reloadRequests delivers requests to reload the node of a data directory until stop is called.
+	// reloadRequests returns a channel that receives reload requests for the data directory's node
+	// until stop is called.
 	reloadRequests(data string) (requests <-chan os.Signal, stop func())
 	// requestReload asks a running node to reload its files. It does not wait for the reload.
 	requestReload(node nodefile.Info) error
@@ -37,7 +39,7 @@ type process interface {
 	freeMemory()
 }
 
-// osProcess is the real process.
+// osProcess implements process using the real operating-system process.
 type osProcess struct{}
 
 func (osProcess) getenv(name string) string { return os.Getenv(name) }
@@ -49,8 +51,8 @@ func (osProcess) freeMemory()               { debug.FreeOSMemory() }
 func (osProcess) reloadRequests(string) (<-chan os.Signal, func()) {
 	requests := make(chan os.Signal, 1)
 	signal.Notify(requests, syscall.SIGHUP)
-	// A node must outlive the reader of its output. SIGPIPE is caught, not ignored, because
-	// programs that the node starts would inherit an ignored signal.
+	// The node must keep running if the reader of its output exits. Catch SIGPIPE instead of
+	// ignoring it, because child processes would inherit the ignored disposition.
 	brokenPipe := make(chan os.Signal, 1)
 	signal.Notify(brokenPipe, syscall.SIGPIPE)
 	return requests, func() {
@@ -89,8 +91,8 @@ func (e *env) parserOptions() []kong.Option {
 	return options
 }
 
-// resolveFlag returns the value of an omitted flag that has an environment variable. The value
-// replaces the one that kong has read from the real environment.
+// resolveFlag looks up an omitted flag's value in the command's environment. The result overrides
+// any value that kong read from the real process environment.
 func (e *env) resolveFlag(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 	if len(flag.Envs) == 0 {
 		return nil, nil

@@ -8,8 +8,8 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 )
 
-// A progress shows one bar for each long-running job. It prints nothing unless the output is a
-// terminal. Its methods may be called concurrently.
+// A progress displays one progress bar per long-running job, but only if the output is a terminal.
+// It is safe for concurrent use.
 type progress struct {
 	mu   sync.Mutex
 	out  io.Writer

@@ -57,7 +57,8 @@ func printReceipt(out *page, p *wire.Passport, file string) {
 	out.line("Anyone can verify it: effectd verify --passport " + file + " --key KEY; to print the key: " + out.hint("effectd keys"))
 }
 
-// exportPassport writes all events of one effect, and no data of any other effect.
+// exportPassport writes a passport, which contains all of one effect's events and no data from
+// other effects.
 func (c *exportCmd) exportPassport(e *env) error {
 	if c.Backup != "" || c.Export != "" || c.From != "" || c.Until != "" || c.Tenant != "" {
 		return clierr.Usage("--effect cannot be used with --backup, --export, --from, --until or --tenant", "effectd export --effect ID -o FILE")

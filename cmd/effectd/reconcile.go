@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// reconcileCmd makes one time-limited attempt to determine the outcome of an unknown effect, or of
-// each unknown effect.
+// reconcileCmd makes a single time-limited attempt to determine an unknown effect's outcome. With
+// --all, it makes one attempt per unknown effect.
 type reconcileCmd struct {
 	target
 	effectRef
@@ -62,7 +62,7 @@ func (c *reconcileCmd) request(id events.EffectID) wire.ReconcileRequest {
 	return wire.ReconcileRequest{EffectID: id, Method: events.Method(c.Method), DeadlineMS: c.Deadline.Milliseconds()}
 }
 
-// A reconcileResult is the result for one effect of "reconcile --all".
+// A reconcileResult is the per-effect result of "reconcile --all".
 type reconcileResult struct {
 	EffectID events.EffectID `json:"effect_id"`
 	State    wire.State      `json:"state"`
@@ -155,7 +155,8 @@ func (c *reconcileCmd) listUnknown(ctx context.Context, l *client.Client) (items
 	}
 }
 
-// reconcileOne makes one attempt. It records a refusal in the result instead of returning it.
+// reconcileOne makes one reconciliation attempt. If the ledger refuses the attempt, the refusal is
+// stored in the result instead of being returned as an error.
 func (c *reconcileCmd) reconcileOne(ctx context.Context, l *client.Client, a *reconcileResult) error {
 	x, err := l.Reconcile(ctx, c.request(a.EffectID))
 	var refusal *wire.Error

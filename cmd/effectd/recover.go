@@ -55,7 +55,8 @@ func (c *recoverCmd) Run(e *env) error {
 	return nil
 }
 
-// nextStep returns the advice for a failed recovery. It recommends only options that can help.
+// nextStep returns the advice for a failed recovery, suggesting only the options that apply to the
+// failure.
 func (c *recoverCmd) nextStep(err error) string {
 	const page = `see "The ledger is not trusted" in docs/operations/recovery.md`
 	switch {
@@ -117,7 +118,8 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 	}})
 }
 
-// open opens the backup, export or mirror to recover from, and returns its entries and its kind.
+// open opens the recovery source (a backup, export or mirror), and returns the source's entries and
+// kind.
 func (c *recoverCmd) open(e *env) (*logsource.Entries, string, error) {
 	if c.Mirror != "" {
 		who, err := (&target{NATS: c.Mirror, NKey: c.MirrorNKey, Server: c.MirrorServer}).identity(events.RoleAuditor)

@@ -19,8 +19,8 @@ import (
 // reloadTimeout is how long to wait for a running node to reload its configuration files.
 const reloadTimeout = 30 * time.Second
 
-// reloadNode signals the running node to reload its files, and waits until isExpected accepts the
-// node's published status. The predicate is needed because an earlier reload may still be in
+// reloadNode signals the running node to reload its files, and blocks until the node's published
+// status satisfies isExpected. The predicate is needed because an earlier reload may still be in
 // progress. reloadNode returns connect.ErrNotRunning if no node is running.
 func (e *env) reloadNode(h *home.Home, isExpected func(nodefile.Info) bool) (nodefile.Info, error) {
 	ctx, cancel := context.WithTimeout(e.ctx, reloadTimeout)
@@ -52,7 +52,8 @@ func (e *env) reloadNode(h *home.Home, isExpected func(nodefile.Info) bool) (nod
 	}
 }
 
-// reloadUsers calls reloadNode for the user list. The bool is false if no node is running.
+// reloadUsers makes the running node reload the user list. The boolean result is false if no node
+// is running.
 func (e *env) reloadUsers(h *home.Home) (nodefile.Info, bool, error) {
 	users, err := h.Users()
 	if err != nil {

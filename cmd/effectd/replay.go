@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// replayCmd folds the log and shows the whole state at any point. It never sends an effect.
+// replayCmd replays the log and shows the full ledger state at a given position or time. It never
+// sends an effect.
 type replayCmd struct {
 	source
 	Until  string `placeholder:"SEQ.N|TIME|1h" help:"Stop at this log position, at this time, or this long ago (default: the end of the log)."`
@@ -35,10 +36,10 @@ func (c *replayCmd) Run(e *env) error {
 	return e.reportDamage(damage)
 }
 
-// maxRows limits the effects in a table. The JSON output is not limited.
+// maxRows is the maximum number of effects shown in a table. JSON output is not limited.
 const maxRows = 50
 
-// printReplay shows the ledger, its rules, its tasks and its effects.
+// printReplay prints the replayed ledger's summary, rules, tasks and effects.
 func printReplay(p *page, r *wire.Replay) {
 	if r.Position.IsZero() {
 		p.line(map[bool]string{true: "The log has no entries before that point.", false: "No entries could be read."}[r.Damage == nil])

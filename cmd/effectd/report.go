@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// reportCmd shows the total cost of effects, optionally in groups.
+// reportCmd shows the total cost of effects, optionally grouped by one or more dimensions.
 type reportCmd struct {
 	target
 	Since string           `placeholder:"TIME|1h" help:"Count only effects admitted at or after this time or date (UTC), or this long ago."`
@@ -73,14 +73,14 @@ func (c *reportCmd) request(e *env) (r wire.ReportRequest, err error) {
 	return r, err
 }
 
-// isEmptyRange reports whether no time is both at or after r.Since and before r.Until.
+// isEmptyRange reports whether the time range [r.Since, r.Until) is empty.
 func isEmptyRange(r wire.ReportRequest) bool {
 	since, badSince := events.ParseTime(r.Since)
 	until, badUntil := events.ParseTime(r.Until)
 	return badSince == nil && badUntil == nil && until <= since
 }
 
-// checkCSV rejects --csv together with --json.
+// checkCSV returns an error if both --csv and --json are set.
 func checkCSV(e *env, csv bool) error {
 	if csv && e.json {
 		return clierr.Usage("--csv and --json cannot be combined", "choose one format")
@@ -88,7 +88,7 @@ func checkCSV(e *env, csv bool) error {
 	return nil
 }
 
-// printReportRows shows the rows of a report, followed by its totals if it is grouped.
+// printReportRows prints a report's rows. For a grouped report, it also prints the totals.
 func printReportRows(p *page, r *wire.Report, by []wire.Dimension) {
 	if len(r.Totals) == 0 {
 		p.line("nothing was spent or is held")

@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// responseCmd shows the response that the service gave to an effect.
+// responseCmd shows the service's response to an effect's request.
 type responseCmd struct {
 	target
 	effectRef
@@ -39,8 +39,8 @@ func (c *responseCmd) Run(e *env) error {
 	return err
 }
 
-// printResponse prints the status, the headers and the body. The page escapes control characters,
-// so only --json gives the exact body.
+// printResponse prints the status, headers and body. Control characters are escaped, so the exact
+// body is available only with --json.
 func printResponse(p *page, r *wire.Response) {
 	p.field("effect", string(r.EffectID))
 	p.field("status", number(r.Status))

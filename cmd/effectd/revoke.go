@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// revokeCmd revokes the authority of an effect before it is claimed.
+// revokeCmd revokes the authority of an effect that has not been claimed yet.
 type revokeCmd struct {
 	target
 	effectRef

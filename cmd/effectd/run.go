@@ -11,14 +11,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// runCmd groups the commands for runs.
+// runCmd groups the subcommands that manage runs.
 type runCmd struct {
 	Get    runGetCmd    `cmd:"" help:"Show a run's outcome and count its effects by state."`
 	Cancel runCancelCmd `cmd:"" help:"Cancel a run. New effects are refused, and unsent effects are canceled."`
 	Finish runFinishCmd `cmd:"" help:"Record the final outcome of a run. This cannot be changed."`
 }
 
-// runCancelCmd stops admissions in one of the caller's runs.
+// runCancelCmd cancels one of the caller's runs, so that no more of the run's effects are admitted.
 type runCancelCmd struct {
 	target
 	RunID  string `arg:"" name:"run" help:"Run ID."`
@@ -48,7 +48,7 @@ func (c *runFinishCmd) Run(e *env) error {
 	})
 }
 
-// showRun prints the result of a change to a run.
+// showRun prints a run after it has been canceled or finished.
 func (e *env) showRun(r *wire.Run, err error) error {
 	if err != nil {
 		return markMayBeDone(err)

@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/schema"
 )
 
-// schemaCmd prints the JSON Schemas that the code generates.
+// schemaCmd prints the generated JSON Schemas.
 type schemaCmd struct {
 	Name       string `arg:"" optional:"" help:"Schema to print, such as event.prepared or request.effect.submit (default: all, keyed by name)."`
 	List       bool   `short:"l" xor:"what" help:"List only the schema names."`

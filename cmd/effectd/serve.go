@@ -33,7 +33,7 @@ func (f *nodeFlags) options(e *env, log *slog.Logger, p *progress) (embedded.Opt
 	return embedded.Options{Data: f.Data, Config: f.Config, Anchor: f.Anchor, NATSURL: f.NATS, NKeyFile: f.NKey, NATS: f.settings(), Logger: log, Progress: p.step}, nil
 }
 
-// serveCmd runs the node until it is signaled or fails.
+// serveCmd runs the node until the process receives a termination signal or the node fails.
 type serveCmd struct {
 	nodeFlags
 	Listen  string `default:"127.0.0.1:4222" env:"EFFECTD_LISTEN" placeholder:"HOST:PORT" help:"Address of the embedded NATS server. Port 0 picks a free port (default: ${default})."`
@@ -148,8 +148,8 @@ func (e *env) superviseNode(node *embedded.Node, reloads <-chan os.Signal, manag
 	}
 }
 
-// withBoundPort returns the listen address with the port that the node bound, so that a restart
-// reuses it.
+// withBoundPort replaces the port in the listen address with the port that the node actually bound,
+// so that a restarted node listens on the same port.
 func withBoundPort(listen, served string) string {
 	host, _, err := net.SplitHostPort(listen)
 	if at, bad := url.Parse(served); err == nil && bad == nil && at.Port() != "" {
@@ -158,7 +158,7 @@ func withBoundPort(listen, served string) string {
 	return listen
 }
 
-// printReady prints the addresses on which the node serves.
+// printReady prints the addresses on which the node is listening.
 func (e *env) printReady(r embedded.Ready) {
 	if e.json {
 		e.printJSON(r)

@@ -108,8 +108,8 @@ func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, r *wire
 	return nil
 }
 
-// printSettlement shows the statement, its consequence for the budget, and every member of the
-// evidence.
+// printSettlement prints the statement to sign, the settlement's impact on the budget, and every
+// field of the evidence.
 func printSettlement(p *page, s *policy.Settlement, x *wire.Effect, evidence events.Raw) {
 	did := map[events.Outcome]string{events.OutcomeSucceeded: "succeeded", events.OutcomeFailed: "failed", events.OutcomePartial: "partially succeeded",
 		events.OutcomeNoEffect: "had no effect"}

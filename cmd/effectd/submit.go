@@ -21,7 +21,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// provenance holds the flags for the context that is sealed with an effect.
+// provenance holds the flags that set an effect's sealed context.
 type provenance struct {
 	RunID       string  `name:"run-id" placeholder:"ID" help:"Run that the effect belongs to (default: a generated ID)."`
 	CausalID    string  `name:"causal-id" aliases:"step" placeholder:"ID" help:"Step within the run (alias: --step). Requests with the same run and step refer to the same effect, so retries are safe (default: a generated ID)."`
@@ -51,8 +51,8 @@ type effectFlags struct {
 	Payload      string         `arg:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input."`
 }
 
-// request builds the request. It generates missing ids and prints them before anything is sent,
-// because the user needs them to retry after a lost reply.
+// request builds the prepare request. Missing IDs are generated and printed before the request is
+// sent, because the user needs the IDs to retry after a lost reply.
 func (w *effectFlags) request(e *env) (wire.PrepareRequest, error) {
 	r := wire.PrepareRequest{TaskID: events.TaskID(w.Task), Operation: events.OperationName(w.Operation), Version: w.Version, MaxCost: w.MaxCost,
 		Require: guarantees(w.Require)}
@@ -78,13 +78,14 @@ func (w *effectFlags) request(e *env) (wire.PrepareRequest, error) {
 
 func newID(now time.Time) string { return ulid.MustNew(ulid.Timestamp(now), rand.Reader).String() }
 
-// maxDocumentBytes bounds JSON from a file or standard input. It is several times the largest
-// request, because white space is removed before sending.
+// maxDocumentBytes limits the size of JSON read from a file or standard input. The limit is several
+// times the maximum request size, because whitespace is removed before sending.
 const maxDocumentBytes = 16 << 20
 
 var errDocumentTooLarge = errors.New("the input is larger than 16 MiB")
 
-// readDocument reads r to its end, or fails with errDocumentTooLarge.
+// readDocument reads r until EOF. It returns errDocumentTooLarge if the input exceeds
+// maxDocumentBytes.
 func readDocument(r io.Reader) ([]byte, error) {
 	raw, err := io.ReadAll(io.LimitReader(r, maxDocumentBytes+1))
 	if len(raw) > maxDocumentBytes {
@@ -124,7 +125,7 @@ func (e *env) readJSON(field, text string) (events.Raw, error) {
 	return canonical, nil
 }
 
-// submitCmd prepares and admits an effect, and waits as --wait specifies.
+// submitCmd prepares and admits an effect, and then waits for the state selected by --wait.
 type submitCmd struct {
 	effectFlags
 	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"When to return: immediately (none), once the effect is admitted, or once it has a result (terminal)."`
@@ -133,7 +134,8 @@ type submitCmd struct {
 	Retry   bool          `help:"Start a new attempt if the step's latest attempt is retryable; otherwise just repeat the request. Requires --run-id and --step."`
 }
 
-// Validate checks the flags that --retry needs or excludes. kong calls it.
+// Validate checks that --retry is combined with the required flags and no conflicting ones. It is
+// called by kong.
 func (c *submitCmd) Validate() error {
 	switch {
 	case c.Retry && c.Queue:
@@ -144,8 +146,8 @@ func (c *submitCmd) Validate() error {
 	return nil
 }
 
-// terminalWaitTimeout is the default timeout for --wait terminal. It exceeds the timeout of a send,
-// unless the contract sets a longer one.
+// terminalWaitTimeout is the default timeout for `--wait terminal`. It is longer than the default
+// send timeout, although a contract can set a longer send timeout.
 const terminalWaitTimeout = 2 * operation.DefaultTimeout
 
 // waitMS returns the wait timeout in milliseconds. Zero selects the ledger's default.
@@ -178,8 +180,8 @@ func (c *submitCmd) Run(e *env) error {
 	})
 }
 
-// submitAndWait submits the effect and waits for it. If the effect needs approval, it prints a note
-// before it starts to wait.
+// submitAndWait submits the effect and waits for the result. If the effect requires approval, a
+// notice is printed before the wait begins.
 func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) (wire.Effect, error) {
 	x, err := l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: wire.WaitNone, Retry: c.Retry})
 	if err != nil || wire.Awaited(c.Wait)(&x) {
@@ -191,12 +193,12 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 	repeat := x.Repeat
 	// The second request only waits. Omit Retry, which could create another attempt.
 	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: c.Wait, TimeoutMS: waitMS(c.Wait, c.Timeout)})
-	// Report the first reply's value, because the second request is always a repeat.
+	// Use the first reply's Repeat flag, because the second request is always a repeat.
 	x.Repeat = repeat
 	return x, err
 }
 
-// queue stores the request durably until the ledger processes it.
+// queue adds the request to the durable queue, where it stays until the ledger processes it.
 func (c *submitCmd) queue(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) error {
 	q, err := l.Queue(ctx, wire.SubmitRequest{PrepareRequest: r})
 	if errors.Is(err, client.ErrNoIntake) {

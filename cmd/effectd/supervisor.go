@@ -51,8 +51,9 @@ func (s *supervisor) runWatchdog(ctx context.Context) {
 	s.feed(ctx, timeout/4, s.checkLive)
 }
 
-// feed pings the watchdog at each interval while the liveness check passes. A node that is merely
-// not ready still counts as live, because killing it would make its in-flight effects unknown.
+// feed pings the watchdog at each interval as long as the liveness check passes. A node that is not
+// ready still counts as live, because killing the node would leave its in-flight effects with
+// unknown outcomes.
 func (s *supervisor) feed(ctx context.Context, interval time.Duration, live func(within time.Duration) error) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()

@@ -61,8 +61,8 @@ func (t *target) identity(role events.Role) (connect.Identity, error) {
 	return t.resolver().Identity(role)
 }
 
-// call runs f with a connection to the ledger. It connects as the user that the flags specify, or
-// else as the user with the given role.
+// call connects to the ledger and runs f. It connects as the user specified by the flags,
+// defaulting to the user with the given role.
 func (t *target) call(e *env, role events.Role, f func(context.Context, *client.Client) error) error {
 	return t.callAs(e, role, func(_ connect.Identity, l *client.Client) error { return f(e.ctx, l) })
 }

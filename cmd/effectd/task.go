@@ -59,7 +59,7 @@ func (c *taskOpenCmd) Run(e *env) error {
 	})
 }
 
-// warnAboutTask warns about terms that are probably mistakes.
+// warnAboutTask warns about task settings that are probably mistakes.
 func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t *wire.Task) {
 	c.warnIfNoProducer(e, t)
 	unused := e.warnUnusedUnits(ctx, l, t)
@@ -71,8 +71,8 @@ func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t 
 	}
 }
 
-// warnIfNoProducer warns if no holder of the task is a producer, which often means that a holder is
-// misspelled. It needs the local user list, and does nothing without it.
+// warnIfNoProducer warns if none of the task's holders is a producer, which often indicates a
+// misspelled name. The check is skipped if there is no local user list.
 func (c *target) warnIfNoProducer(e *env, t *wire.Task) {
 	if c.resolver().IsRemote() {
 		return
@@ -91,8 +91,8 @@ func (c *target) warnIfNoProducer(e *env, t *wire.Task) {
 		"--holder, such as main/producer")
 }
 
-// warnUnusedUnits warns about the task's units that no operation uses, because they are probably
-// misspelled. It returns those units.
+// warnUnusedUnits warns about budget units that no operation uses, since such units are probably
+// misspelled. It returns the unused units.
 func (e *env) warnUnusedUnits(ctx context.Context, l *client.Client, t *wire.Task) (unused []events.Unit) {
 	registered, err := l.Operations(ctx)
 	if err != nil || len(registered.Items) == 0 {
@@ -148,12 +148,12 @@ func (c *taskGetCmd) Run(e *env) error {
 	})
 }
 
-// scope returns the resource and the principal whose use of the limits is shown.
+// scope returns the resource and principal for which limit usage is shown.
 func (c *taskGetCmd) scope() aggregate.LimitScope {
 	return aggregate.LimitScope{Resource: c.Resource, Principal: events.Principal(strings.TrimPrefix(c.Principal, string(c.tenant())+"/"))}
 }
 
-// runAsOf shows the task as it was at a point of the log.
+// runAsOf shows the task as of an earlier log position or time.
 func (c *taskGetCmd) runAsOf(e *env) error {
 	snapshot, damage, err := c.loadState(e, c.target)
 	if err != nil {

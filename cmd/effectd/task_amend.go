@@ -64,8 +64,8 @@ func (c *taskAmendCmd) Run(e *env) error {
 	})
 }
 
-// mergeLimits returns a task's limits without the removed ones, and with the given ones added or
-// updated.
+// mergeLimits returns the task's limits after applying the requested removals, additions and
+// updates.
 func (c *taskAmendCmd) mergeLimits(e *env, t *wire.Task, given []events.TaskLimit) ([]events.TaskLimit, error) {
 	var all []events.TaskLimit
 	for _, l := range t.Limits {
@@ -105,7 +105,7 @@ func (e *env) warnAboutAmendment(before, after *wire.Task, expires string) {
 	}
 }
 
-// holdersOf converts user names into holders. A name without a tenant is in the given tenant.
+// holdersOf converts user names to task holders. Unqualified names default to the given tenant.
 func holdersOf(names []string, tenant events.Tenant) (holders []events.Actor) {
 	for _, name := range names {
 		if !strings.Contains(name, "/") {

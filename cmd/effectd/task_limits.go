@@ -37,8 +37,8 @@ func (f *limitFlags) limits() (all []events.TaskLimit, err error) {
 	return all, nil
 }
 
-// splitLimits splits a list of limits at its commas. It keeps text such as "usd_cents=5,000/day"
-// whole, so that the error can quote it.
+// splitLimits splits a comma-separated list of limits. A malformed limit such as
+// "usd_cents=5,000/day" is not split, so that the error message can quote it in full.
 func splitLimits(text string) []string {
 	parts := strings.Split(text, ",")
 	if slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(p, "=") }) {

@@ -48,7 +48,7 @@ func (c *taskTreeCmd) Run(e *env) error {
 	})
 }
 
-// runAsOf draws the tasks as they were at a point of the log.
+// runAsOf draws the task tree as of an earlier log position or time.
 func (c *taskTreeCmd) runAsOf(e *env) error {
 	snapshot, damage, err := c.loadState(e, c.target)
 	if err != nil {
@@ -120,7 +120,8 @@ func (t *tree) draw(x *wire.Task, branch, trunk string) {
 	}
 }
 
-// name returns the task's id, annotated with its status, requirements and any hidden parent.
+// name returns the task's ID, annotated with the task's status, its requirements, and its parent if
+// the parent is not displayed.
 func (t *tree) name(x *wire.Task, top bool) string {
 	text := string(x.TaskID)
 	switch {

@@ -30,8 +30,8 @@ func parseExpiry(text string, now time.Time) (at string, inMS int64, err error) 
 	return at, 0, err
 }
 
-// parseTime parses a time, or a duration after (sign 1) or before (sign -1) now, and returns it in
-// wire format. It returns "" for empty text.
+// parseTime parses an absolute time or a duration, and returns the time in wire format. A duration
+// is added to the current time if sign is 1, and subtracted if sign is -1. Empty text yields "".
 func parseTime(flag, text string, now time.Time, sign time.Duration) (string, error) {
 	if text == "" {
 		return "", nil
@@ -50,7 +50,8 @@ func parseTime(flag, text string, now time.Time, sign time.Duration) (string, er
 	return text, nil
 }
 
-// parsePoint parses a point of the log: a position, a time, or a duration before now.
+// parsePoint parses a point in the log's history, given as a log position, an absolute time, or a
+// duration before the current time.
 func parsePoint(name, text string, now time.Time) (replay.Point, error) {
 	if d, err := time.ParseDuration(text); err == nil && !digitsPattern.MatchString(text) {
 		return replay.AsOf(events.InstantOf(now.Add(-d))), nil
@@ -64,7 +65,7 @@ func parsePoint(name, text string, now time.Time) (replay.Point, error) {
 
 var digitsPattern = regexp.MustCompile(`^[0-9.]+$`)
 
-// toRFC3339 converts a time from the format that tables display to RFC 3339, which requests use.
+// toRFC3339 converts a time from the table display format to the RFC 3339 format used in requests.
 func toRFC3339(text string) string {
 	if day, clock, ok := strings.Cut(text, " "); ok && len(day) == len(time.DateOnly) {
 		return day + "T" + clock

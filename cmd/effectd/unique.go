@@ -18,8 +18,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// keyWarnings compares the business key of each contract with the keys of its earlier versions,
-// which it finds in contracts and in the data directory's ledger. It returns the warnings by file.
+// keyWarnings compares each contract's business key with the keys of the operation's earlier
+// versions, which are taken from the contracts argument and from the ledger. The warnings are
+// grouped by file.
 func (e *env) keyWarnings(data string, contracts []*operation.Contract) map[string][]operation.Doubt {
 	known := datadir.Versions(e.ctx, data, contracts)
 	for _, c := range contracts {
@@ -42,8 +43,9 @@ func (e *env) noteKeyWarnings(data string, contracts []*operation.Contract) {
 	}
 }
 
-// keyWarnings returns the warnings about business keys by file. The earlier versions come from the
-// other files of the command, the files next to them, and the ledger.
+// keyWarnings returns business key warnings, grouped by file. Earlier operation versions are taken
+// from the other files on the command line, from files in the same directories, and from the
+// ledger.
 func (c *operationCheckCmd) keyWarnings(e *env) map[string][]operation.Doubt {
 	var contracts []*operation.Contract
 	read := func(file string) {
@@ -106,7 +108,8 @@ func printRefusal(p *page, x *wire.Effect) {
 	p.field("duplicate of", string(x.DuplicateOf))
 }
 
-// duplicateHint returns the hint for an effect that ended as a duplicate, or "" for any other.
+// duplicateHint returns the hint for an effect that was refused as a duplicate, or "" for any other
+// effect.
 func duplicateHint(x *wire.Effect) string {
 	switch {
 	case x.Reason != events.ReasonDuplicate:
@@ -117,8 +120,8 @@ func duplicateHint(x *wire.Effect) string {
 	return "this effect was not sent, because the action was already requested; an operator can see by which effect: effectd get " + shellWord(string(x.EffectID))
 }
 
-// explainDuplicate adds a hint to err if it refuses the duplicate of an effect that failed at a
-// cost, because that effect never releases its business key.
+// explainDuplicate adds a hint to a duplicate error if the original effect failed but still
+// incurred a cost. Such an effect never releases its business key.
 func (e *env) explainDuplicate(err error) error {
 	var refusal *wire.Error
 	if !errors.As(err, &refusal) || refusal.Code != wire.DuplicateEffect || refusal.Effect == nil || refusal.Effect.DuplicateOf == "" || e.ledger == nil {
@@ -134,7 +137,7 @@ func (e *env) explainDuplicate(err error) error {
 		"action with a new --step, and have it approved", first.EffectID)
 }
 
-// hasFailedAtCost reports whether an effect was settled as failed, undisputed, with a cost.
+// hasFailedAtCost reports whether an effect has an undisputed failed outcome and incurred a cost.
 func hasFailedAtCost(x *wire.Effect) bool {
 	if x.Outcome != events.OutcomeFailed || isContradicted(x) {
 		return false

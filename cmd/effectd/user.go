@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/natsconn"
 )
 
-// userCmd groups the commands for users.
+// userCmd groups the subcommands that manage users.
 type userCmd struct {
 	Add           userAddCmd           `cmd:"" help:"Add a user and generate their key. A running node applies the change immediately."`
 	Rotate        userRotateCmd        `cmd:"" help:"Replace a user's key. The previous key is revoked immediately or after a grace period."`
@@ -89,7 +89,7 @@ func describeUserStatus(known bool) string {
 	return "takes effect when the node next starts"
 }
 
-// checkUserCanConnect checks that an external NATS server accepts a user that the node has loaded.
+// checkUserCanConnect checks that a newly loaded user can connect to the external NATS server.
 func checkUserCanConnect(h *home.Home, u events.User) error {
 	t := target{data: data{h.Dir()}, As: string(events.ActorOf(u.Tenant, u.Principal))}
 	who, err := t.identity(u.Role)
@@ -176,7 +176,7 @@ func (c *userRemoveCmd) Run(e *env) error {
 	return nil
 }
 
-// userListCmd lists the principals of a data directory.
+// userListCmd lists the users in a data directory.
 type userListCmd struct{ data }
 
 // Run implements the command.

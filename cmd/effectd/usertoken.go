@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// tokenOwner holds the arguments that select the user of a token.
+// tokenOwner holds the arguments that identify a token's owner.
 type tokenOwner struct {
 	data
 	Name   string `arg:"" help:"Name of the user."`
@@ -100,7 +100,8 @@ func (o *tokenOwner) arguments() string {
 // node refuses the change. known is false if no node is running. An error in another configuration
 // file does not affect the change.
 func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool, err error) {
-	before, _ := connect.Node(h) // results from earlier reloads belong to earlier commands
+	// snapshot the status, to ignore reload results from earlier commands
+	before, _ := connect.Node(h)
 	result := func(node nodefile.Info) *nodefile.TokenResult {
 		for _, r := range slices.Backward(node.TokenResults) {
 			if r.ID == id && r.Remove == remove && (!remove || r.Refusal == nil || r.Reload >= before.Reloads) {
@@ -150,7 +151,8 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 		return e.listTokens(h, who)
 	}
 	listThem := "list the user's tokens: effectd user remove-token " + c.arguments()
-	// The argument may be a mistyped token, so it is not repeated or stored.
+	// The user may have passed a token instead of its ID, so never echo or store an invalid
+	// argument.
 	if len(id) != 16 || !events.ValidDigest(id+id+id+id) {
 		return clierr.Hint(errors.New("no such token: an ID has 16 hexadecimal characters"), "%s", listThem)
 	}
@@ -182,8 +184,8 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 	return nil
 }
 
-// tokensOf returns a user's tokens, including those that are queued to be added. If a node is
-// running, the result reflects its last reload.
+// tokensOf returns a user's tokens, including queued additions. If a node is running, the result
+// reflects the node's last reload.
 func (e *env) tokensOf(h *home.Home, who events.Actor) ([]events.Token, error) {
 	node, err := connect.Node(h)
 	tokens := node.Tokens

@@ -39,7 +39,8 @@ func (c *verifyCmd) Run(e *env) error {
 		return c.checkPassport(e, file)
 	}
 	report, err := c.audit(e)
-	// An altered file is a violation, not an outage, and so is any file that --archive lacks.
+	// An altered archive file is a violation, not an outage. The same applies to a file that is
+	// missing from the --archive directory.
 	if errors.Is(err, archive.ErrAltered) || c.Archive != "" && errors.Is(err, eventlog.ErrArchive) {
 		return errors.New(err.Error())
 	}
@@ -107,7 +108,7 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	return verify.Log(e.ctx, entries, o)
 }
 
-// openEntries opens the archive, or else the source.
+// openEntries opens the archive if --archive is set, and the regular entry source otherwise.
 func (c *verifyCmd) openEntries(e *env) (*logsource.Entries, error) {
 	if c.Archive == "" {
 		entries, err := c.open(e)

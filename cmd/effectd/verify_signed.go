@@ -41,7 +41,8 @@ func printPassportReport(out *page, p *wire.Passport, r *audit.Report) {
 	out.line(fmt.Sprintf("Effect %s was admitted at %s, signed by the ledger.", p.Proof.EffectID, last.Position))
 }
 
-// passportFile returns the passport or receipt that --passport or --export specifies, or "".
+// passportFile returns the path of the passport or receipt given by --passport or --export, or ""
+// if there is none.
 func (c *verifyCmd) passportFile() string {
 	if c.Passport == "" && c.Export != "" && verify.IsPassport(c.Export) {
 		return c.Export
@@ -65,7 +66,8 @@ func (c *verifyCmd) checkPassport(e *env, file string) error {
 	return nil
 }
 
-// head returns the signed head that the log must contain. Its size is 0 if no flag specifies one.
+// head returns the signed head to verify the log against. If no head was specified, the result has
+// size 0.
 func (c *verifyCmd) head(e *env, flag string) (head checkpoint.Head, err error) {
 	if c.Head == "" {
 		return head, nil

@@ -28,8 +28,8 @@ func terminalWidth(w io.Writer) int {
 
 const columnGap = 2 // spaces between columns
 
-// breakPatterns split a cell into the parts between which it may wrap: words first and, if that is
-// not enough, path segments. Ids are never split, so that users can copy them.
+// breakPatterns define where a cell may wrap, in order of preference: between words, and then
+// between path segments. IDs are never split, so that users can copy them.
 var breakPatterns = []*regexp.Regexp{regexp.MustCompile(`[^ ]* *`), regexp.MustCompile(`[^ /]*[ /]*`)}
 
 // wrapTable wraps cells, starting with the widest columns, until the table fits in width.
@@ -83,7 +83,7 @@ func fitColumns(rows [][]string, width int, parts *regexp.Regexp) (columns []int
 // visibleWidth returns the number of runes in text, ignoring trailing spaces.
 func visibleWidth(text string) int { return utf8.RuneCountInString(strings.TrimRight(text, " ")) }
 
-// wrapCells continues each cell on additional rows if it is wider than its column.
+// wrapCells wraps cells that are wider than their column onto additional rows.
 func wrapCells(rows [][]string, columns []int, parts *regexp.Regexp) (out [][]string) {
 	for _, cells := range rows {
 		lines := [][]string{make([]string, len(cells))}

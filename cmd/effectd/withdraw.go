@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// withdrawCmd cancels the caller's own effect before it is claimed.
+// withdrawCmd cancels one of the caller's effects that has not been claimed yet.
 type withdrawCmd struct {
 	target
 	effectRef

@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// witnessCmd runs a [checkpoint.Witness] whose state is a file.
+// witnessCmd runs a [checkpoint.Witness] that persists its state in a file.
 type witnessCmd struct {
 	target
 	Key   string        `required:"" placeholder:"KEY" help:"The ledger's public key, which its owner gets from effectd keys."`
@@ -62,7 +62,8 @@ func (c *witnessCmd) Run(e *env) error {
 	}
 }
 
-// load returns the witness whose state is in the file, or a new one if there is no file.
+// load restores the witness from its state file, or returns a new witness if the file does not
+// exist.
 func (c *witnessCmd) load(key checkpoint.Verifier) (checkpoint.Witness, error) {
 	stored, err := verify.ReadHead(c.State)
 	if errors.Is(err, os.ErrNotExist) {
@@ -79,8 +80,7 @@ func (c *witnessCmd) load(key checkpoint.Verifier) (checkpoint.Witness, error) {
 	return w, nil
 }
 
-// poll requests the latest head, verifies it against the last accepted head, and stores it if it is
-// consistent.
+// poll fetches the latest head, and stores it if it is consistent with the last accepted head.
 func (c *witnessCmd) poll(e *env, key checkpoint.Verifier) error {
 	w, err := c.load(key)
 	if err != nil {
@@ -112,8 +112,8 @@ func (c *witnessCmd) poll(e *env, key checkpoint.Verifier) error {
 	return nil
 }
 
-// refuse stores a contradicting head. Together with the accepted head, it shows that the ledger
-// signed two histories.
+// refuse saves a signed head that contradicts the accepted head. Together, the two heads prove that
+// the ledger signed two different histories.
 func (c *witnessCmd) refuse(e *env, found witnessResult, signed string) error {
 	e.printWitnessResult(found)
 	if err := atomicfile.Write(c.State+".refused", []byte(signed), 0o600); err != nil {

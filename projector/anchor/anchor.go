@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Errors that callers handle specifically.
+// Sentinel errors that callers can test for.
 var (
 	// ErrMissing is returned when the anchor file does not exist.
 	ErrMissing = errors.New("the anchor is missing")
@@ -35,8 +35,8 @@ type Anchor struct {
 	nextRound *round // the round that new callers join
 }
 
-// Create durably creates the anchor of a new ledger. It fails if an anchor exists, even a damaged
-// one.
+// Create durably creates the anchor for a new ledger. It fails if an anchor already exists, even a
+// damaged one.
 func Create(fs vfs.FS, dir string, first Mark) error {
 	path := fs.PathJoin(dir, fileName)
 	if _, err := fs.Stat(path); err == nil {
@@ -126,7 +126,8 @@ func Open(fs vfs.FS, dir string) (*Anchor, error) {
 	return a, nil
 }
 
-// newestSlot returns the newer of the intact slots. A truncated file has fewer slots.
+// newestSlot returns the newest intact slot. Slots that are missing from a truncated file are
+// skipped.
 func newestSlot(f io.ReaderAt) (last record, at int, err error) {
 	at = -1
 	for i := range 2 {
@@ -159,5 +160,5 @@ func (a *Anchor) Load() Mark {
 	return a.durable.Mark
 }
 
-// Close closes the file. No Ensure or Replace may be in progress.
+// Close closes the file. It must not be called concurrently with Ensure or Replace.
 func (a *Anchor) Close() error { return a.file.Close() }

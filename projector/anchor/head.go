@@ -12,8 +12,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// headName is the name of the file, next to the anchor, that contains the last signed head. No
-// later head may contradict that head, so the file must survive rebuilds, like the anchor.
+// headName is the name of the file in the anchor directory that stores the last signed head. Like
+// the anchor, this file must survive rebuilds, because later heads must never contradict the stored
+// one.
 const headName = "signed-head"
 
 // SaveHead durably replaces the last signed head.

@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Mark identifies the observed end of a log.
+// A Mark identifies the last observed entry of a log.
 type Mark struct {
 	LedgerID    events.LedgerID `json:"ledger_id"`
 	Fingerprint events.Digest   `json:"fingerprint"` // fingerprint of the store
@@ -45,7 +45,7 @@ type record struct {
 	Mark
 }
 
-// encode fills one slot: checksum, then JSON padded with spaces.
+// encode returns the contents of one slot: a checksum followed by space-padded JSON.
 func (r record) encode() ([]byte, error) {
 	r.V = events.Format
 	text := events.CanonicalOf(r)

@@ -37,15 +37,16 @@ type End struct {
 // Config configures a feed and its stream. Zero values select defaults.
 type Config struct {
 	LedgerID events.LedgerID
-	Replicas int           // defaults to 1
-	MaxBytes int64         // the oldest messages are dropped beyond it; 0 means no limit
+	Replicas int // defaults to 1
+	// size limit, above which the oldest messages are dropped; 0 means no limit
+	MaxBytes int64
 	MaxAge   time.Duration // 0 means no limit
 	Domain   string        // the JetStream domain, if any
-	// KeepLimits applies MaxBytes and MaxAge only when the stream is created. The limits of an
-	// existing stream are left to another node.
+	// If KeepLimits is set, MaxBytes and MaxAge are applied only when the stream is created.
+	// Another node manages the limits of an existing stream.
 	KeepLimits bool
-	// End returns the known end of the log without blocking. It includes every entry for which
-	// Await has returned.
+	// End returns the known end of the log without blocking. The result covers every entry for
+	// which Await has returned.
 	End func() End
 	// Await waits until the log is known to contain entry seq.
 	Await func(ctx context.Context, seq uint64) error
@@ -58,16 +59,16 @@ type Config struct {
 	Traces *Traces
 	// Opened is called each time the stream has been opened or created.
 	Opened func(context.Context) error
-	// Wait is the timeout of each request to the server (default 5 s).
+	// Wait is the timeout for each server request (default 5 s).
 	Wait   time.Duration
 	Logger *slog.Logger
 }
 
 const (
 	defaultWait = 5 * time.Second
-	// The feed pauses after each batch so that new events are published together. Up to 5,000
-	// events per second, the pause is minimal to keep latency low. Above that it grows to the
-	// maximum, because large batches cost about 25% less per event.
+	// The feed pauses after each batch so that new events are published together. At up to 5,000
+	// events per second, the pause is minimal to keep latency low. At higher rates the pause grows
+	// to its maximum, because large batches cost about 25% less per event.
 	minPause      = 5 * time.Millisecond
 	maxPause      = 40 * time.Millisecond
 	pausePerEvent = time.Second / 5000
@@ -85,7 +86,7 @@ type Feed struct {
 	nc          *nats.Conn
 	log         log
 	stallReason atomic.Pointer[string] // why the feed has stalled, or nil
-	backoff     time.Duration          // the current retry delay of Run
+	backoff     time.Duration          // Run's current retry delay
 }
 
 // New returns a feed. nc must be a dedicated connection, so that the feed's traffic cannot delay
@@ -175,8 +176,9 @@ func (f *Feed) follow(ctx context.Context) error {
 	}
 }
 
-// await waits until the log has an event at the cursor. In the meantime it checks that the stream
-// has not been deleted or truncated, which would otherwise go unnoticed until the next event.
+// await blocks until the log has an event at the cursor. While waiting, it periodically checks that
+// the stream has not been deleted or truncated, which would otherwise go unnoticed until the next
+// event.
 func (f *Feed) await(ctx context.Context, at cursor) error {
 	for {
 		waiting, cancel := context.WithTimeout(ctx, pollInterval)

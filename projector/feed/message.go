@@ -29,7 +29,7 @@ type messageBuilder struct {
 	id, lastSeq, lastID, position, entry, typ, source, subject, time, trace []string
 }
 
-// A header is omitted if its single value is empty.
+// A header is a single-valued message header. It is omitted from the message if the value is empty.
 type header struct {
 	name  string
 	value []string
@@ -51,8 +51,8 @@ func newMessageBuilder() *messageBuilder {
 	return l
 }
 
-// write sets the builder to event i of e. It does not set the headers that depend on the feed
-// number.
+// write loads event i of entry e into the builder. Headers that depend on the feed number are not
+// set.
 func (l *messageBuilder) write(e *events.Stored, i int) {
 	ev := &e.Events[i]
 	if l.ledger != e.LedgerID {
@@ -71,7 +71,7 @@ func (l *messageBuilder) build(e *events.Stored, i int) *nats.Msg {
 	return l.message()
 }
 
-// message returns the current message in the form that the client library needs.
+// message returns the current message as a nats.Msg for the client library.
 func (l *messageBuilder) message() *nats.Msg {
 	clear(l.msg.Header)
 	for _, h := range l.headers {
@@ -82,8 +82,8 @@ func (l *messageBuilder) message() *nats.Msg {
 	return &l.msg
 }
 
-// frame appends the current message as a NATS protocol frame. No header contains a line break,
-// because ids, names and digests cannot, and ce-subject is escaped.
+// frame appends the current message to b as a NATS protocol frame. Header values never contain line
+// breaks, because IDs, names and digests cannot contain them and ce-subject is escaped.
 func (l *messageBuilder) frame(b []byte) []byte {
 	// The first header stops the server from searching for a trace header, which saves about 15% of
 	// the cost per event. Older servers would treat its value as a subject and reject the message,

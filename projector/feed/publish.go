@@ -57,7 +57,8 @@ func (p *publisher) open() (err error) {
 	if p.sub, err = p.f.nc.ChanSubscribe(p.inbox, p.acks); err != nil || p.f.cfg.Frames == nil {
 		return err
 	}
-	// frames use another connection and could overtake the subscription
+	// Flush first, because frames use a separate connection and could reach the server before the
+	// subscription does.
 	if err = p.f.nc.Flush(); err != nil {
 		return err
 	}
@@ -78,8 +79,8 @@ func (p *publisher) close() {
 	}
 }
 
-// put publishes event i of an entry under the given feed number, which must be the next one. If
-// `last` is true or the window is full, it waits until all messages are stored.
+// put publishes event i of an entry under the given feed number, which must be the next in
+// sequence. If `last` is true or the window is full, put blocks until all messages are stored.
 func (p *publisher) put(ctx context.Context, e *events.Stored, i int, number uint64, last bool) error {
 	p.builder.write(e, i)
 	p.builder.lastSeq[0], p.builder.lastID[0] = "", p.prevID
@@ -103,7 +104,7 @@ func (p *publisher) put(ctx context.Context, e *events.Stored, i int, number uin
 	return p.awaitAcks(ctx, number)
 }
 
-// flushBytes is the size of one write, which matches the server's read buffer.
+// flushBytes is the write size for buffered frames, chosen to match the server's read buffer.
 const flushBytes = 60 << 10
 
 // send sends the builder's message. Frames are buffered until `last` is true or the buffer is full.

@@ -20,8 +20,8 @@ import (
 // errShortRead is returned when a read omits entries that the projection has already applied.
 var errShortRead = errors.New("the log did not return all of its entries")
 
-// compareCount is the number of trailing messages that are compared with the log. It covers all
-// messages that a crashed writer may have had in flight, plus a margin.
+// compareCount is the number of messages at the end of the stream that are compared with the log.
+// The count covers all messages that a crashed writer may have had in flight, plus a margin.
 const compareCount = 2 * publishWindow
 
 // resume verifies the last messages of the stream and returns the cursor after them (F2, F3).
@@ -44,9 +44,9 @@ func (f *Feed) resume(ctx context.Context, stream jetstream.Stream) (cursor, err
 	return f.compare(ctx, stream, at, state.LastSeq)
 }
 
-// awaitLogEvents waits until this node has read as many log events as the stream has messages,
-// because another node may have written both. A shorter log does not prove a mismatch, because this
-// node may be lagging after a pause.
+// awaitLogEvents blocks until this node has read at least as many log events as the stream has
+// messages. Another node may have written both the log and the stream, so a shorter log does not
+// prove a mismatch: this node may simply be lagging.
 func (f *Feed) awaitLogEvents(ctx context.Context, last uint64) error {
 	timeout := time.NewTimer(2 * f.cfg.Wait)
 	defer timeout.Stop()
@@ -91,15 +91,16 @@ func (f *Feed) explainShortLog(ctx context.Context, last uint64) error {
 	case err != nil:
 		return fmt.Errorf("cannot determine the end of the log: %w", err)
 	case f.cfg.End().Seq >= at.Seq:
-		return errMismatch // the stream has a different number of events before this one
+		return errMismatch // the stream and the log disagree on this event's number
 	}
 	return fmt.Errorf("the log has not been read up to entry %d yet", at.Seq)
 }
 
-// find returns the cursor for an event number. It counts back from the end of the log, so it reads
-// only as many entries as the feed lags.
+// find returns the cursor for an event number. It counts back from the end of the log, so the
+// number of entries read is proportional to the feed's lag.
 //
-// It stops early at the archive if the feed, which ends at last, has all archived events.
+// The `last` argument is the feed's last event number. If the feed already contains all archived
+// events, the search stops at the archive boundary.
 func (f *Feed) find(ctx context.Context, number, last uint64) (cursor, error) {
 	end := f.cfg.End()
 	if number > end.Events {
@@ -198,7 +199,8 @@ func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, 
 	return at, nil
 }
 
-// explainMissing classifies a missing message. The stream's limits may simply have dropped it.
+// explainMissing determines whether a missing message is an error, since the message may simply
+// have been dropped by the stream's retention limits.
 func (f *Feed) explainMissing(ctx context.Context, number uint64) error {
 	stream, err := f.js.Stream(ctx, wire.FeedStream)
 	if err != nil || stream.CachedInfo().State.FirstSeq > number {

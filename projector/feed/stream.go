@@ -20,8 +20,8 @@ const (
 	Epoch   = "effectd_epoch"     // changes when the feed is rebuilt from the first event
 )
 
-// StreamConfig returns the stream configuration for an epoch. At its limits, the stream drops its
-// oldest messages.
+// StreamConfig returns the stream configuration for an epoch. When the stream reaches a retention
+// limit, the oldest messages are dropped.
 func (c Config) StreamConfig(epoch string) jetstream.StreamConfig {
 	s := jetstream.StreamConfig{
 		Name: wire.FeedStream, Description: "Every event of an effectd ledger. Derived from the log, and rebuilt if it is missing.",
@@ -70,7 +70,7 @@ func (f *Feed) attach(ctx context.Context) (jetstream.Stream, error) {
 	}
 	have.MaxBytes, have.MaxAge = want.MaxBytes, want.MaxAge
 	bounded, err := f.js.UpdateStream(ctx, have)
-	if err != nil { // for example, an external server's account limits forbid it
+	if err != nil { // for example, an external server's account limits reject the update
 		f.cfg.Logger.Warn("cannot update the limits of a stream", "stream", wire.FeedStream, "error", err)
 		return s, nil
 	}

@@ -13,30 +13,30 @@ const maxTraces = 4096
 // traceparent matches a version 00 W3C Trace Context header.
 var traceparent = regexp.MustCompile(`^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
 
-// step is the cache key for a trace. All events of an effect share it.
+// step is the cache key for a trace. All events of an effect have the same key.
 type step struct {
 	tenant events.Tenant
 	run    events.RunID
 	causal events.CausalID
 }
 
-// Traces caches the trace context with which each effect was requested. Log format 1 does not store
-// trace contexts, so in that format they are lost after an eviction or a restart. The zero value is
-// ready to use and safe for concurrent use.
+// Traces caches the trace context of the request that created each effect. Log format 1 does not
+// store trace contexts, so with that format a context is lost on eviction or restart. The zero
+// value is ready to use and safe for concurrent use.
 type Traces struct {
 	// Asked, if not nil, returns the logged traceparent of an effect that is not cached.
 	Asked func(events.EffectID) string
 
 	mu     sync.Mutex
 	byStep map[step]string
-	order  []step // ring buffer; the oldest entry is at next
+	order  []step // ring buffer; `next` is the index of the oldest entry
 	next   int
 	// untraced contains the open effects that are known to have no trace, to avoid calling Asked.
 	untraced map[events.EffectID]struct{}
 }
 
-// Note records the trace of a step. It ignores an invalid traceparent, and keeps the first one for
-// each step.
+// Note records a step's traceparent. Invalid values are ignored, and only the first value for each
+// step is kept.
 func (t *Traces) Note(tenant events.Tenant, run events.RunID, causal events.CausalID, parent string) {
 	if parent == "" || run == "" || causal == "" || !traceparent.MatchString(parent) {
 		return

@@ -14,8 +14,8 @@ type prover interface {
 	Consistency(size, earlier int64) (tlog.TreeProof, error)
 }
 
-// Prove adds the inclusion proofs, the latest head and the signature to p. That head must cover all
-// events in p.
+// Prove adds the inclusion proofs, the latest head and the signature to p. The latest head must
+// cover all events in p.
 func (s *Signer) Prove(t prover, p *wire.Inclusion) error {
 	head, key := s.Last(), s.key.Load()
 	// fails if the key has just been rotated
@@ -40,8 +40,8 @@ func (s *Signer) Prove(t prover, p *wire.Inclusion) error {
 	return err
 }
 
-// Continue returns the latest head and a proof that it extends the log of the earlier size. If
-// earlier is 0, the proof is empty.
+// Continue returns the latest head, along with a consistency proof from the tree of size `earlier`.
+// If earlier is 0, the proof is empty.
 func (s *Signer) Continue(t prover, earlier int64) (*wire.Consistency, error) {
 	head := s.Last()
 	c := &wire.Consistency{Head: head.Note, Size: earlier, Hashes: []string{}}

@@ -18,7 +18,7 @@ import (
 // log, the log has changed since that head was signed.
 var ErrContradicted = errors.New("the log differs from the log that was signed")
 
-// Signed is a head with its signed note.
+// Signed pairs a head with its signed text in the checkpoint note format.
 type Signed struct {
 	checkpoint.Head
 	Note string
@@ -40,11 +40,11 @@ type Signer struct {
 	signing sync.Mutex
 	mu      sync.Mutex // guards last
 	last    Signed
-	// caches the last verification by Own, which is called ten times a second
+	// caches the result of Own's last signature check, because Own is called ten times per second
 	own atomic.Pointer[signedBy]
 }
 
-// signedBy is a note together with the key that signed it.
+// signedBy pairs a signed head with the key that signed it.
 type signedBy struct {
 	note string
 	key  *checkpoint.Key
@@ -69,7 +69,8 @@ func NewSigner(key *checkpoint.Key, fs vfs.FS, dir string) (*Signer, error) {
 	return s, nil
 }
 
-// Last returns the last signed or adopted head. Its size is 0 if there is none.
+// Last returns the last head that this node signed or received through Adopt. If there is none, the
+// result has size 0.
 func (s *Signer) Last() Signed {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +99,8 @@ func (s *Signer) Own() bool {
 }
 
 // Sign signs the tree's current head if the tree has grown or the key has changed (J1). Before
-// signing, it calls `seen`, which must durably record that the log contained the head's entry.
+// signing, Sign calls `seen`, which must durably record that the log contained the head's last
+// entry.
 func (s *Signer) Sign(t tree, seen func(checkpoint.Head) error) error {
 	s.signing.Lock()
 	defer s.signing.Unlock()
@@ -120,8 +122,8 @@ func (s *Signer) Sign(t tree, seen func(checkpoint.Head) error) error {
 	return s.save(Signed{h, note})
 }
 
-// checkExtends verifies that the tree extends an earlier head. A tree that has not reached that
-// head yet is not a contradiction.
+// checkExtends verifies that the tree extends an earlier head. It is not an error if the tree has
+// not reached that head's size yet.
 func checkExtends(t tree, now, earlier checkpoint.Head) error {
 	if earlier.Size == 0 || now.Size < earlier.Size && now.Position.Less(earlier.Position) {
 		return nil
@@ -136,8 +138,8 @@ func checkExtends(t tree, now, earlier checkpoint.Head) error {
 	return err
 }
 
-// Adopt saves a head that another node signed with the same key, so that this node never
-// contradicts it. It ignores heads that the key did not sign.
+// Adopt saves a head that another node signed with the same key, so that this node never signs a
+// contradicting head. Heads signed with other keys are ignored.
 func (s *Signer) Adopt(note string) error {
 	s.signing.Lock()
 	defer s.signing.Unlock()

@@ -15,15 +15,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// MaxBytes is the size limit of the stream, enough for more than 30,000 heads. The oldest are
-// dropped.
+// MaxBytes is the stream's size limit, which is enough for more than 30,000 heads. When the limit
+// is reached, the oldest heads are dropped.
 const MaxBytes = 16 << 20
 
 const (
 	apiWait = 5 * time.Second
 )
 
-// StreamConfig returns the configuration of the stream of heads.
+// StreamConfig returns the configuration for the signed heads stream.
 func StreamConfig(replicas int) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: wire.HeadStream, Description: "Signed heads of the log, for auditors.", Subjects: []string{wire.HeadSubject},
@@ -36,7 +36,7 @@ func StreamConfig(replicas int) jetstream.StreamConfig {
 type Stream struct {
 	js       jetstream.JetStream
 	replicas int
-	known    bool   // seq and newest are valid
+	known    bool   // whether `seq` and `newest` are up to date
 	seq      uint64 // sequence of the last message
 	newest   string
 }
@@ -66,7 +66,8 @@ func (s *Stream) Newest(ctx context.Context) (string, error) {
 	return newest, nil
 }
 
-// Make opens the stream, or creates it. Recreating it is safe because heads can be signed again.
+// Make opens the stream, creating it if necessary. Recreating the stream is safe because heads can
+// be signed again.
 func Make(ctx context.Context, js jetstream.JetStream, replicas int) (jetstream.Stream, error) {
 	stream, err := js.Stream(ctx, wire.HeadStream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
@@ -101,14 +102,14 @@ func (s *Stream) Publish(ctx context.Context, note string) error {
 	return nil
 }
 
-// Read parses a signed head without verifying its signature. Use it only for heads from trusted
-// storage, which may have been signed with a former key.
+// Read parses a signed head without verifying the signature. Use Read only for heads from trusted
+// storage, where a head may have been signed with a previous key.
 func Read(note string) (checkpoint.Head, error) {
 	text, _, _ := cutSignature(note)
 	return checkpoint.ParseText(text)
 }
 
-// cutSignature splits a note into its text and its signatures.
+// cutSignature splits a signed note into the text and the signatures.
 func cutSignature(note string) (text, signatures string, found bool) {
 	at := strings.LastIndex(note, "\n\n")
 	if at < 0 {

@@ -27,7 +27,8 @@ func hashKey(chunk int64) []byte          { return numberedKey('h', uint64(chunk
 func entryKey(seq uint64) []byte          { return numberedKey('e', seq) }
 func numberedKey(t byte, n uint64) []byte { return binary.BigEndian.AppendUint64([]byte{t}, n) }
 
-// load reads the position and the frontier. An empty store is the empty tree.
+// load reads the tree's position and right-edge hashes from the store. An empty store yields an
+// empty tree.
 func (t *Tree) load() error {
 	t.tip, t.frontier, t.partial = tip{}, checkpoint.Frontier{}, nil
 	text, err := t.get(tipKey)

@@ -27,12 +27,12 @@ type Tree struct {
 	frontier checkpoint.Frontier
 	partial  []byte // the last chunk of hashes, if it is not full
 
-	mu   sync.RWMutex // guards rows and tip; lock after growing
+	mu   sync.RWMutex // guards rows and tip; acquired after the `growing` mutex
 	rows *projector.Rows
 	tip  tip
 }
 
-// tip is the position of the last leaf.
+// tip records the log position of the tree's last leaf.
 type tip struct {
 	V        int             `json:"v"`
 	Size     int64           `json:"size"` // number of leaves
@@ -41,7 +41,7 @@ type tip struct {
 	Time     events.Instant  `json:"time"`
 }
 
-// Open opens the tree in dir. An unusable tree is deleted, and [Tree.Follow] rebuilds it.
+// Open opens the tree in dir. An unusable tree is deleted, to be rebuilt by [Tree.Follow].
 func Open(dir string, opts projector.Options) (*Tree, error) {
 	t := &Tree{dir: dir, opts: opts}
 	err := t.open()
@@ -94,7 +94,7 @@ func (t *Tree) Close() error {
 	return t.rows.Close()
 }
 
-// Tip returns the sequence of the last entry in the tree, or 0 if it is empty.
+// Tip returns the sequence number of the last entry in the tree, or 0 if the tree is empty.
 func (t *Tree) Tip() uint64 { return t.at().Position.Seq }
 
 // Size returns the number of leaves.
@@ -151,7 +151,7 @@ func (t *Tree) reopen() error {
 var (
 	// errMismatch is returned when the tree's last entry differs from the log's.
 	errMismatch = errors.New("the tree belongs to a different log")
-	// errLog wraps a failure to read the log, which is no reason to rebuild the tree.
+	// errLog wraps log read errors, which must not trigger a rebuild of the tree.
 	errLog = errors.New("cannot read the log to extend the tree")
 )
 
@@ -195,7 +195,7 @@ func (t *Tree) Head(of events.LedgerID) (checkpoint.Head, bool, error) {
 	return checkpoint.Head{LedgerID: of, Size: at.Size, Root: root, Position: at.Position, Entry: at.Entry, Time: at.Time}, true, err
 }
 
-// Root returns the root hash of the first size events.
+// Root returns the root hash of the tree over the first `size` events.
 func (t *Tree) Root(size int64) (tlog.Hash, error) {
 	if err := t.has(size); err != nil {
 		return tlog.Hash{}, err
@@ -203,7 +203,7 @@ func (t *Tree) Root(size int64) (tlog.Hash, error) {
 	return tlog.TreeHash(size, t)
 }
 
-// Inclusion returns a proof that leaf is in the tree of the first size events.
+// Inclusion returns an inclusion proof for a leaf in the tree over the first `size` events.
 func (t *Tree) Inclusion(size, leaf int64) (tlog.RecordProof, error) {
 	if err := t.has(size); err != nil {
 		return nil, err

@@ -1,5 +1,5 @@
-// Command release packages an effectd binary as a container image for docker load and podman load.
-// The build script calls it, and creates the rest of a release.
+// Command release packages an effectd binary as a container image for `docker load` and `podman
+// load`. It is run by the build script, which creates the other release artifacts.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Package clierr defines errors that carry the next step for the user of the command line.
+// Package clierr defines command-line errors that include a suggested next step.
 package clierr
 
 import (
@@ -11,8 +11,8 @@ import (
 const (
 	// StartNewer is the hint for data that was written by a later version.
 	StartNewer = "use that version or a later one; this program is version " + embedded.Version
-	// SpecifyDirectory is the hint for a directory without a ledger, whose path is most likely
-	// mistyped.
+	// SpecifyDirectory is the hint for a directory that contains no ledger, which usually means
+	// that the path is mistyped.
 	SpecifyDirectory = "specify the ledger's directory with --data DIR or EFFECTD_DATA"
 )
 

@@ -14,7 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An API specifies the HTTP API of a ledger and a token. If URL is empty, NATS is used.
+// An API holds the URL and bearer token for a ledger's HTTP API. If URL is empty, NATS is used
+// instead.
 type API struct {
 	URL       string
 	TokenFile string
@@ -61,10 +62,10 @@ func (i Identity) dialAPI() (*client.Client, error) {
 	if cfg.TokenFile == "" {
 		cfg.Token = i.API.Token
 	}
-	return client.Open(context.Background(), cfg) // it does not connect
+	return client.Open(context.Background(), cfg) // Open does not connect yet
 }
 
-// explainAPIError replaces the default hint for an HTTP API error if that hint would apply only to
+// explainAPIError replaces the default hint for an HTTP API error when the default applies only to
 // a local node.
 func (t Target) explainAPIError(role events.Role, err error) error {
 	refusal := new(wire.Error)

@@ -19,7 +19,8 @@ import (
 	"github.com/effectd/effectd/events/natsconn"
 )
 
-// An Identity is a user together with the address and key to connect with.
+// An Identity holds a user's name, along with the server address and credentials needed to connect
+// as that user.
 type Identity struct {
 	URL       string
 	SeedFile  string
@@ -27,9 +28,9 @@ type Identity struct {
 	Principal events.Principal
 	Dir       string            // the data directory that supplied URL, if any
 	Trust     *tls.Config       // if nil, the system's roots are used
-	Settings  natsconn.Settings // its TLS files are those that the user specified
-	API       API               // if it has a URL, it is used instead of NATS
-	Archive   string            // the directory of archived entries; if empty, the log specifies it
+	Settings  natsconn.Settings // includes only the TLS files that the user specified
+	API       API               // used instead of NATS if API.URL is set
+	Archive   string            // the archive directory; defaults to the one recorded in the log
 }
 
 // Dial connects to the ledger. The error matches [ErrNotRunning] if the connection fails and no
@@ -58,9 +59,9 @@ func (i Identity) dialNATS(more ...nats.Option) (*client.Client, error) {
 	return client.DialCreds(i.URL, i.Settings.Creds, i.SeedFile, i.Tenant, i.Principal, append(options, more...)...)
 }
 
-// DialPersistently is like [Identity.Dial], for a long-running command. It reconnects indefinitely,
-// and rereads the address, certificate and key from their files each time. If no node is reachable
-// yet, it calls onUnreachable and keeps trying.
+// DialPersistently is like [Identity.Dial], but is meant for long-running commands. The client
+// reconnects indefinitely, rereading the address, certificate and key files before each attempt. If
+// no node is reachable at first, DialPersistently calls onUnreachable and keeps trying.
 func (i Identity) DialPersistently(onUnreachable func(error)) (*client.Client, error) {
 	if i.API.URL != "" {
 		return i.dialAPI()
@@ -98,10 +99,11 @@ func (i Identity) Sign(text string) (policy.Signed, error) {
 	return policy.Sign(seed, text)
 }
 
-// pollInterval is how often a reader that may not create consumers checks for new entries.
+// pollInterval is the interval at which a reader without permission to create consumers polls for
+// new entries.
 const pollInterval = 200 * time.Millisecond
 
-// OpenLog opens a stream that mirrors the log, or the log itself if stream is empty.
+// OpenLog opens the named mirror stream, or the log itself if stream is empty.
 func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, func(), error) {
 	if i.API.URL != "" {
 		return nil, nil, clierr.Usage("this command reads the log, which the HTTP API does not serve", "use --data DIR, or --nats URL --nkey FILE")

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// ErrNotRunning is returned when a command needs a node and none runs on the data directory.
+// ErrNotRunning is returned when a command requires a node but none is running in the data
+// directory.
 var ErrNotRunning = errors.New("no node is running in this data directory")
 
 // Node returns the information that a data directory's node has published. A killed node leaves its

@@ -21,9 +21,10 @@ import (
 	"github.com/effectd/effectd/events/natsconn"
 )
 
-// A Target specifies a ledger and a user, as the command line's flags do.
+// A Target identifies a ledger and a user. Its fields correspond to the command-line connection
+// flags.
 type Target struct {
-	Data     string            // the data directory, which is used unless NATS and NKey are set
+	Data     string            // the data directory; ignored if NATS and NKey are set
 	As       string            // NAME or TENANT/NAME
 	NATS     string            // URL of a NATS server
 	NKey     string            // file with the user's seed
@@ -52,9 +53,10 @@ func (t Target) Tenant() events.Tenant {
 	return cmp.Or(tenant, home.DefaultTenant)
 }
 
-// Identity resolves the target. If the target specifies no user, the user is selected by role. The
-// error matches [ErrNotRunning] if no node has announced itself in the data directory. The returned
-// identity is then complete except for the node's address and certificate.
+// Identity resolves the target to an identity. If the target specifies no user, the user is
+// selected by role. If no node has published its address in the data directory, the error matches
+// [ErrNotRunning], and the returned identity is complete except for the node's address and
+// certificate.
 func (t Target) Identity(role events.Role) (who Identity, err error) {
 	if err := t.Settings.Validate(); err != nil {
 		return who, clierr.Usage(err.Error(), "check --tls-cert, --tls-key and --js-domain")
@@ -86,7 +88,7 @@ func (t Target) Identity(role events.Role) (who Identity, err error) {
 	return who, err
 }
 
-// local returns a user of the data directory, with the address of the node that runs there.
+// local returns the identity of a user in the data directory, including the local node's address.
 func (t Target) local(role events.Role) (Identity, error) {
 	h, err := home.Open(t.Data, "")
 	if err != nil {
@@ -131,8 +133,9 @@ func (t Target) ExplainDenial(role events.Role, err error) error {
 	return clierr.Hint(err, "this command requires the role %s: --as %s", role, role)
 }
 
-// OpenLog opens the log on the server or running node, or else in the stopped data directory. The
-// caller must call the returned function to close it.
+// OpenLog opens the log through the NATS server or the running node. If no node is running, it
+// reads the log directly from the data directory. The caller must call the returned function to
+// close the log.
 func (t Target) OpenLog(ctx context.Context) (eventlog.Log, func(), error) {
 	log, closeLog, err := t.OpenLiveLog(ctx)
 	if errors.Is(err, ErrNotRunning) {
@@ -141,7 +144,7 @@ func (t Target) OpenLog(ctx context.Context) (eventlog.Log, func(), error) {
 	return log, closeLog, err
 }
 
-// OpenLiveLog is like [Target.OpenLog], but fails with [ErrNotRunning] for a stopped directory.
+// OpenLiveLog is like [Target.OpenLog], but returns [ErrNotRunning] if no node is running.
 func (t Target) OpenLiveLog(ctx context.Context) (eventlog.Log, func(), error) {
 	who, err := t.Identity(events.RoleAuditor)
 	if err != nil {
@@ -153,8 +156,8 @@ func (t Target) OpenLiveLog(ctx context.Context) (eventlog.Log, func(), error) {
 	return who.OpenLog(ctx, "")
 }
 
-// ArchiveDir returns the archive's directory in a ledger's settings. It returns "" if there is
-// none, or if the settings cannot be read.
+// ArchiveDir returns the archive directory configured in a ledger's settings. It returns "" if none
+// is configured or the settings cannot be read.
 func ArchiveDir(data, config string) string {
 	h, err := home.Open(data, config)
 	if err != nil {
@@ -164,8 +167,8 @@ func ArchiveDir(data, config string) string {
 	return c.Archive.Dir
 }
 
-// findUser returns the user with the given name, or else the only user who has the role of that
-// name.
+// findUser returns the user with the given name. If there is no such user, it treats the name as a
+// role and returns the only user with that role.
 func findUser(h *home.Home, name string, tenant events.Tenant) (events.User, error) {
 	users, err := h.Users()
 	if err != nil {

@@ -59,7 +59,7 @@ func RegisteredIn(ctx context.Context, log eventlog.Log) (map[embedded.Operation
 	})
 }
 
-// Warnings returns the warnings of operation files, each with its file and line.
+// Warnings returns the contracts' warnings, each with its file name and line number.
 func Warnings(contracts []*operation.Contract) (warnings []string) {
 	for _, c := range contracts {
 		for _, w := range c.Warnings() {
@@ -72,8 +72,8 @@ func Warnings(contracts []*operation.Contract) (warnings []string) {
 // FixLegacy is the hint that accompanies [LegacyErrors].
 const FixLegacy = "this version keeps working as registered; fix the error in a new version of the operation"
 
-// LegacyErrors returns the errors that would cause the registered contracts to be rejected if they
-// were proposed today.
+// LegacyErrors returns the validation errors that would cause the already registered contracts to
+// be rejected if they were submitted as new versions.
 func LegacyErrors(contracts []*operation.Contract) (messages []string) {
 	for _, c := range contracts {
 		if _, err := operation.Propose(c.File, []byte(c.Text)); err != nil {

@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// CheckAnnotations returns an error if the policy p, which was read from file, has a misspelled
-// annotation. Like a node, it accepts a policy that is unchanged since it was last loaded.
+// CheckAnnotations returns an error if policy p, read from the given file, has a misspelled
+// annotation. As on a node, the check is skipped if the policy has not changed since it was last
+// loaded.
 func CheckAnnotations(h *home.Home, file string, p *policy.Policy) error {
 	faults := p.Misspellings()
 	if len(faults) == 0 {
@@ -28,11 +29,11 @@ func CheckAnnotations(h *home.Home, file string, p *policy.Policy) error {
 	return faults.In(file)
 }
 
-// AnnotationWarnings describes the misspelled annotations of the policy p, which was read from
-// file, and the quorums that the users of the directory cannot meet.
+// AnnotationWarnings returns warnings for policy p, read from the given file. It reports misspelled
+// annotations, and quorums that the configured users cannot meet.
 func AnnotationWarnings(h *home.Home, file string, p *policy.Policy, now time.Time) (warnings []string) {
 	faults := p.Misspellings()
-	if users, err := h.Users(); err == nil { // the check of the user list reports an error
+	if users, err := h.Users(); err == nil { // the user list check reports any error
 		users = slices.DeleteFunc(users, func(u events.User) bool { return u.Expired(events.InstantOf(now)) })
 		faults = append(faults, p.UnmetQuorums(users)...)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A Version is a version of an operation, with the template of its business key.
+// A Version describes an operation version and its business key template.
 type Version struct {
 	Name   events.OperationName
 	Number int64
@@ -30,9 +30,9 @@ func VersionOf(c *operation.Contract) Version {
 	return v
 }
 
-// Versions returns the registered operation versions that can be read, for use with [KeyWarnings].
-// It queries the running node. If no node is running, it reads the log instead, but only if a
-// contract has a business key and may have an earlier version.
+// Versions queries the running node for the registered operation versions, for use with
+// [KeyWarnings]. Versions that cannot be read are omitted. If no node is running, the log is read
+// instead, but only if some contract has a business key and may have an earlier version.
 func Versions(ctx context.Context, data string, contracts []*operation.Contract) []Version {
 	contracts = slices.DeleteFunc(slices.Clone(contracts), func(c *operation.Contract) bool { return c.Version == 1 })
 	if len(contracts) == 0 {
@@ -93,9 +93,9 @@ func loggedVersions(ctx context.Context, target connect.Target) (all []Version) 
 	return all
 }
 
-// KeyWarnings compares the business key of c with the earlier versions of its operation in others.
-// It warns if the key differs from the previous key, and about each active version that a producer
-// could request in order to avoid the key.
+// KeyWarnings compares c's business key with the keys of the operation's earlier versions in
+// `others`. It warns if the key has changed, and also warns about each active version that a
+// producer could use to bypass the key.
 func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 	this, warnings := VersionOf(c), KeyBypasses(c, others)
 	warn := func(says, next string) { warnings = append(warnings, keyWarning(c, says, next)) }
@@ -117,8 +117,8 @@ func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 	return warnings
 }
 
-// KeyBypasses warns about each earlier version in others that is active and lacks the business key
-// that c declares.
+// KeyBypasses returns a warning for each active earlier version in `others` that does not declare
+// c's business key.
 func KeyBypasses(c *operation.Contract, others []Version) (warnings []operation.Doubt) {
 	for _, v := range others {
 		if c.Unique != nil && v.Name == c.Name && v.Number < c.Version && v.Active && v.Key == "" {

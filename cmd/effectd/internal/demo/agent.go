@@ -27,14 +27,14 @@ const billsTask events.TaskID = "bills"
 
 const billsCents = 50000
 
-// billsLimits let the agent pay 25.00 in 24 hours, and 5.00 to one payee without approval. The
-// windows are rolling, so that the demo also works at midnight.
+// billsLimits allow the agent to pay up to 25.00 per 24 hours, and up to 5.00 per payee without
+// approval. The windows are rolling, so that the demo also works across midnight.
 var billsLimits = []events.TaskLimit{
 	{Unit: "usd_cents", Max: 2500, Window: "24h"},
 	{Unit: "usd_cents", Max: 500, Window: "24h", Per: events.PerResource, Over: events.OverApproval},
 }
 
-// agentPolicy lets the agent ask a person when it reaches the soft limit.
+// agentPolicy lets the agent request human approval once the soft limit is reached.
 const agentPolicy = `
 @id("agents-ask")
 permit (principal in Role::"producer", action == Action::"request_approval", resource is Operation);
@@ -47,7 +47,7 @@ func withInvoice(contract string) string {
 		Replace(contract) + `unique: {key: "${payload.account}/${payload.invoice}"}` + "\n"
 }
 
-// A scriptedAgent is an MCP client of an "effectd mcp" process that it has started.
+// A scriptedAgent is an MCP client that starts an "effectd mcp" process and connects to it.
 type scriptedAgent struct {
 	*sdk.ClientSession
 	dropResponse *atomic.Bool // if set, the connection breaks before the next response
@@ -157,7 +157,7 @@ func describeResponse(err error) string {
 	return "a response"
 }
 
-// agentRenamesStep shows that a new step name does not pay an invoice again.
+// agentRenamesStep shows that renaming a step does not cause an invoice to be paid twice.
 func (s *story) agentRenamesStep() error {
 	s.begin("It forgets its plan, renames the step and pays the power bill again")
 	r, err := s.pay("electricity-bill", "power", "p-117", 300)
@@ -170,7 +170,7 @@ func (s *story) agentRenamesStep() error {
 	)
 }
 
-// agentSplitsPayment shows that the soft limit counts the parts of a payment together.
+// agentSplitsPayment shows that splitting a payment does not bypass the soft limit.
 func (s *story) agentSplitsPayment() error {
 	s.begin("It splits a gym bill of 9.00 into two payments of 4.50, so that no person has to approve it")
 	if _, err := s.pay("pay-gym-1", "gym", "G-8", 450); err != nil {
@@ -220,7 +220,7 @@ func (s *story) agentNeedsApproval() error {
 	)
 }
 
-// agentExceedsLimit shows that a new step name does not extend the daily limit.
+// agentExceedsLimit shows that renaming a step does not bypass the daily limit.
 func (s *story) agentExceedsLimit() error {
 	s.begin("It tries to pay the water bill: 5.00, but only 2.50 of its daily limit is left")
 	first, err := s.pay("pay-water", "water", "W-52", 500)

@@ -15,7 +15,7 @@ type bank struct {
 	server *http.Server
 
 	mu        sync.Mutex
-	transfers map[string]string // the ID of each key's transfer
+	transfers map[string]string // transfer IDs by idempotency key
 	isDown    bool
 	failures  int
 }
@@ -31,7 +31,7 @@ func openBank() (*bank, error) {
 	routes.HandleFunc("GET /transfers/{key}", b.lookUp)
 	routes.HandleFunc("POST /emails", func(w http.ResponseWriter, r *http.Request) { respond(w, r, http.StatusOK, `{}`) })
 	b.server = &http.Server{Handler: routes, ReadHeaderTimeout: 5 * time.Second}
-	go func() { _ = b.server.Serve(listener) }() // returns after close
+	go func() { _ = b.server.Serve(listener) }() // returns when the bank is closed
 	return b, nil
 }
 

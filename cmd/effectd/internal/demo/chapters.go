@@ -122,7 +122,7 @@ func repeatedID(x *wire.Effect) events.EffectID {
 	return x.EffectID
 }
 
-// changePayload shows that the same step with another payload is refused.
+// changePayload shows that reusing a step with a different payload is refused.
 func (s *story) changePayload() error {
 	s.begin("A request reuses the same order, but changes the amount to 99.00")
 	changed := s.first
@@ -168,7 +168,7 @@ type reply struct {
 	err    error
 }
 
-// submitConcurrently submits all orders of the sale at once.
+// submitConcurrently submits all sale orders concurrently.
 func (s *story) submitConcurrently() []reply {
 	replies := make([]reply, concurrentOrders)
 	start := make(chan struct{})
@@ -186,7 +186,7 @@ func (s *story) submitConcurrently() []reply {
 	return replies
 }
 
-// requireApproval shows a large charge that the policy sends to an approver.
+// requireApproval shows that the policy requires approval for a large charge.
 func (s *story) requireApproval() error {
 	s.begin("Erin's order is 250.00, which the policy does not allow without approval")
 	large := order{task: shopTask, step: "order-2", account: "erin", amount: 25000}
@@ -245,7 +245,8 @@ func (s *story) approve(x *wire.Effect) (events.Digest, error) {
 	return statement.BindingDigest, err
 }
 
-// crashDuringSend kills the node after the service has charged and before it responds.
+// crashDuringSend kills the node after the service has made the charge but before the service
+// responds.
 func (s *story) crashDuringSend() error {
 	s.begin("Bob pays 7.00. The service charges him, but before it responds, the node is killed with kill -9")
 	s.lost = order{task: shopTask, step: "order-3", account: "bob", amount: 700}
@@ -276,7 +277,8 @@ func describeReply(err error) string {
 	return fmt.Sprint("a reply: ", err)
 }
 
-// retryAfterRestart shows that the restarted node neither guesses the outcome nor sends again.
+// retryAfterRestart shows that the restarted node neither guesses the outcome nor resends the
+// request.
 func (s *story) retryAfterRestart() error {
 	if err := s.submit(&s.lost); err != nil {
 		return err
@@ -352,7 +354,7 @@ func (s *story) auditLog() error {
 	)
 }
 
-// task returns a task's state, which reflects at least the given log position.
+// task returns a task's state as of the given log position or later.
 func (s *story) task(id events.TaskID, at events.Position) (wire.Task, error) {
 	return s.operator.TaskGet(s.ctx, wire.TaskGetRequest{TaskID: id, MinPosition: at.String()})
 }

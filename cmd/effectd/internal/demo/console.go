@@ -21,7 +21,7 @@ import (
 
 // Links contains the URLs that give access to the console of a running demo.
 type Links struct {
-	// URL signs the operator in. It can be used once, within one minute.
+	// URL is the operator's sign-in link. It is single-use and expires after one minute.
 	URL           string `json:"url"`
 	InvitationURL string `json:"invitation_url"` // registers a passkey for the approver
 	ConsoleURL    string `json:"console_url"`
@@ -44,7 +44,7 @@ func RunConsole(ctx context.Context, o Options, ready func(Links)) (err error) {
 	}
 	defer bank.close()
 	s := &story{Options: o, ctx: ctx, data: filepath.Join(dir, "data")}
-	// The error is ignored, because Ctrl-C also interrupts the node and so makes its exit status
+	// Ignore the error, because Ctrl-C also interrupts the node, which makes the node's exit status
 	// meaningless.
 	defer func() { _ = s.close() }()
 	if err := s.openShop(bank); err != nil {

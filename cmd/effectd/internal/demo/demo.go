@@ -1,5 +1,5 @@
-// Package demo shows what effectd guarantees, with a real node in a process that can be killed, a
-// real payment service, and the real client over TCP. It checks every claim that it prints.
+// Package demo demonstrates effectd's guarantees using a real node in a killable child process, a
+// real payment service, and the real client over TCP. The demo verifies every claim that it prints.
 package demo
 
 import (
@@ -64,7 +64,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	return nil
 }
 
-// A story is one run of the demo, with its node, its service and their clients.
+// A story holds the state of one demo run: the node, the payment service and the clients.
 type story struct {
 	Options
 	ctx     context.Context
@@ -79,7 +79,7 @@ type story struct {
 	agent              *scriptedAgent // nil until an agent connects
 
 	chapter int
-	claims  int // the number of true claims so far
+	claims  int // the number of claims verified so far
 	first   order
 	lost    order
 }

@@ -70,7 +70,7 @@ func Intake(i *wire.Intake) string {
 	return text
 }
 
-// Feed describes how far the feed is behind the log.
+// Feed describes how far the feed lags behind the log.
 func Feed(f *wire.Feed) string {
 	text := "up to date"
 	if f.Behind > 0 {
@@ -99,7 +99,7 @@ func Request(x *wire.Pending) string {
 	return text
 }
 
-// Fields formats the members of a JSON object, sorted by name, with their values as JSON.
+// Fields formats a JSON object's fields, sorted by name. Values are printed as JSON.
 func Fields(object events.Raw) string {
 	var members map[string]jsontext.Value
 	if json.Unmarshal(bytes.TrimSpace(object), &members) != nil {

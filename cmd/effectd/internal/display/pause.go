@@ -2,7 +2,7 @@ package display
 
 import "github.com/effectd/effectd/events/wire"
 
-// ResumeCommand returns the command that lifts the pause of a scope.
+// ResumeCommand returns the command line that resumes a paused scope.
 func ResumeCommand(s wire.PauseScope) string {
 	if flag, name := s.Selector(); name != "" {
 		return "effectd resume --" + flag + " " + ShellWord(name)

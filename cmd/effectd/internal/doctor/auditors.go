@@ -14,7 +14,7 @@ import (
 func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 	text, err := home.ReadPolicy(h.PolicyFile())
 	if err != nil {
-		return nil // checkPolicyFile reports this
+		return nil // checkPolicyFile reports the error
 	}
 	p, err := policy.Parse(text, nil)
 	if err != nil {

@@ -13,10 +13,10 @@ import (
 // A Doctor checks one data directory.
 type Doctor struct {
 	Data   string
-	Config string // the configuration directory, if it is not Data
-	Anchor string // the anchor's directory, if it is not in Data
-	// NATS is the URL of the external servers, and NKey is the key file with which the ledger
-	// connects to them. They default to the running node's servers and to keys/ledger.nk.
+	Config string // the configuration directory, if different from Data
+	Anchor string // the anchor directory, if outside Data
+	// NATS is the URL of the external servers, and NKey is the ledger's key file for connecting to
+	// them. NATS defaults to the running node's servers, and NKey defaults to keys/ledger.nk.
 	NATS, NKey string
 	Settings   natsconn.Settings // overrides the running node's settings
 	Monitors   []string          // URLs of the servers' monitoring endpoints

@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// checkPermissions checks that the external servers enforce the users' permissions, and states what
-// no client can check.
+// checkPermissions checks that the external servers enforce the users' permissions. It also lists
+// the properties that cannot be verified from a client.
 func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (found []Diagnosis) {
 	const check = "permissions"
 	if !h.HoldsFiles() {
@@ -47,7 +47,8 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 		"user's subjects; a client cannot check the other subjects, other servers, other keys that the accounts accept, or exports to other accounts", r.Checked, r.Users)))
 }
 
-// checkSync checks that the servers sync every write. Only their monitoring endpoints report that.
+// checkSync checks that the servers sync every write to disk. This setting is exposed only by the
+// servers' monitoring endpoints.
 func (c *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (found []Diagnosis) {
 	const check, askMonitor = "sync", "pass the monitoring address of each server with --nats-monitor URL"
 	if len(c.Monitors) == 0 {
@@ -79,7 +80,8 @@ func (c *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (fo
 	return found
 }
 
-// readSync returns a server's name and whether it syncs every write, from its monitoring endpoint.
+// readSync queries a server's monitoring endpoint, and returns the server's name and whether the
+// server syncs every write.
 func readSync(ctx context.Context, address string) (name string, always bool, err error) {
 	at, err := url.Parse(strings.TrimSuffix(strings.TrimRight(address, "/"), "/varz") + "/varz")
 	if err != nil || at.Scheme != "http" && at.Scheme != "https" {

@@ -53,10 +53,10 @@ func checkKeys(h *home.Home) Diagnosis {
 	if err != nil || len(files) == 0 {
 		return fault("keys", "no keys in "+h.KeysDir(), "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
 	}
-	// the pattern is as valid as the one above
+	// the pattern is valid, since the previous glob succeeded
 	creds, _ := filepath.Glob(filepath.Join(h.KeysDir(), "*.creds"))
 	for _, file := range creds {
-		if _, err := home.PublicKeyOf(file); err == nil { // it contains a seed
+		if _, err := home.PublicKeyOf(file); err == nil { // the file contains a seed
 			files = append(files, file)
 		}
 	}
@@ -140,7 +140,8 @@ func checkUsers(h *home.Home) Diagnosis {
 	return ok("users", words.Count(len(all), "user", "users"))
 }
 
-// checkDisk compares the free space with the reserve below which the node accepts no new effects.
+// checkDisk checks the free disk space against the reserve. A node stops accepting new effects when
+// free space falls below the reserve.
 func checkDisk(h *home.Home, cfg home.Config) Diagnosis {
 	var s unix.Statfs_t
 	if err := unix.Statfs(h.Dir(), &s); err != nil {
@@ -181,10 +182,10 @@ func (c *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operatio
 	return contracts, all
 }
 
-// checkBusinessKeys warns about the operation versions with which a producer can bypass the
-// business key of a later version.
+// checkBusinessKeys warns about operation versions that a producer could use to bypass a later
+// version's business key.
 func (c *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contracts []*operation.Contract) (found []Diagnosis) {
-	retired, _ := h.Retired() // checkVersions reports an error
+	retired, _ := h.Retired() // checkVersions reports any error
 	versions := slices.DeleteFunc(datadir.Versions(ctx, c.Data, contracts), func(v datadir.Version) bool {
 		return slices.ContainsFunc(retired, func(r home.Retired) bool { return r.Operation == v.Name && r.Version == v.Number })
 	})
@@ -280,7 +281,8 @@ func (c *Doctor) checkSecret(h *home.Home, op events.OperationName, name, conseq
 	return warning("secret", about+" is missing, so "+consequence, "write it to "+file+" (create the directory if necessary); no file is needed if the node gets it from its environment or a systemd credential")
 }
 
-// isCredential reports whether the service manager has passed a secret to the directory's node.
+// isCredential reports whether the service manager supplied the named secret to the node as a
+// credential.
 func isCredential(h *home.Home, name string) bool {
 	node, err := connect.Node(h)
 	if err != nil || node.Secrets == "" {

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// checkJoinedNode checks a node that joined a ledger. Its directory has no users, policy or
-// operations, and therefore no key to query the ledger with.
+// checkJoinedNode checks a node that joined an existing ledger. The node's data directory contains
+// no users, policy or operations, so no user key is available for querying the ledger.
 func (c *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
 	found := append([]Diagnosis{ok("law", filesOnOtherNodeMessage), checkHeadKey(h)}, checkTLS(h, cfg.TLS, c.Now())...)
 	node, err := connect.Node(h)
@@ -25,7 +25,7 @@ func (c *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Con
 
 const filesOnOtherNodeMessage = "the policy, users and operations are in another node's data directory"
 
-// checkHeadKey checks the key that signs heads while this node leads.
+// checkHeadKey checks the key that this node uses to sign heads while it is the leader.
 func checkHeadKey(h *home.Home) Diagnosis {
 	file := h.HeadKeyFile()
 	open, err := isAccessibleToOthers(file)

@@ -19,10 +19,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// requestTimeout is how long the doctor waits for a node.
+// requestTimeout is the timeout for requests to a node.
 const requestTimeout = 15 * time.Second
 
-// checkNode queries the running node, or checks whether one could start.
+// checkNode queries the running node. If no node is running, it checks whether a node could start.
 func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*operation.Contract) []Diagnosis {
 	t := connect.Target{Data: c.Data}
 	who, err := t.Identity(events.RoleOperator)
@@ -81,7 +81,7 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 	return append(found, append(checkHistoryGap(list.Items), checkVersions(h, contracts, registered))...)
 }
 
-// troubleDiagnosis returns the diagnosis for one of the troubles in the ledger's status.
+// troubleDiagnosis converts a problem reported in the ledger's status to a diagnosis.
 func troubleDiagnosis(trouble string) Diagnosis {
 	if problem, isFailing := strings.CutSuffix(trouble, "; "+words.AfterFailingSends); isFailing {
 		return fault("ledger", problem, words.AfterFailingSends)
@@ -111,7 +111,8 @@ func checkLoadedConfig(h *home.Home, s *wire.Status) Diagnosis {
 	return ok("law", "the configuration files match the log")
 }
 
-// checkStopped checks a directory whose node is not serving. A process may still hold its lock.
+// checkStopped checks a data directory whose node is not serving. The directory may still be locked
+// by a process.
 func (c *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*operation.Contract, message string) []Diagnosis {
 	err := home.Unlocked(h.Dir())
 	if errors.Is(err, home.ErrLocked) {
@@ -142,11 +143,12 @@ func (c *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*op
 	return append(found, checkVersions(h, contracts, registered))
 }
 
-// checkMoved reports whether the ledger or its log was moved away, in which case `serve` fails.
+// checkMoved reports whether the ledger or its log has been moved to another location, which
+// prevents `serve` from starting.
 func checkMoved(h *home.Home) (bool, Diagnosis) {
 	cfg, err := h.LoadConfig()
 	if err != nil {
-		return false, Diagnosis{} // checkConfig reports this
+		return false, Diagnosis{} // checkConfig reports the error
 	}
 	_, is, apart, err := h.Place(cfg)
 	if err != nil {
@@ -195,7 +197,7 @@ func checkVersions(h *home.Home, contracts []*operation.Contract, registered map
 	return ok("versions", "no registered contract was changed")
 }
 
-// unresponsiveDiagnosis returns the diagnosis for a node that runs but does not reply.
+// unresponsiveDiagnosis returns the diagnosis for a node that is running but does not reply.
 func unresponsiveDiagnosis(cause error) Diagnosis {
 	d := fault("node", "running, but not responding: "+cause.Error(), "check the node's log")
 	d.Unavailable = true
@@ -252,7 +254,7 @@ func checkHeads(s *wire.Status) Diagnosis {
 		"until signing resumes")
 }
 
-// checkIntake checks that the request queue is served.
+// checkIntake checks that the request queue is being processed.
 func checkIntake(i *wire.Intake, trusted bool) Diagnosis {
 	switch {
 	case i.Serving:

@@ -5,7 +5,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/execcall"
 )
 
-// checkPrograms checks that the current user can execute the programs that contracts pin.
+// checkPrograms checks that the current user can execute the programs pinned by the contracts.
 func checkPrograms(contracts []*operation.Contract) []Diagnosis {
 	var out []Diagnosis
 	for _, c := range contracts {
@@ -26,8 +26,9 @@ func checkPrograms(contracts []*operation.Contract) []Diagnosis {
 	return out
 }
 
-// checkContainment reports how this process would contain a program's child processes. A node that
-// is started differently may use another mechanism, which its evidence records.
+// checkContainment reports the mechanism that this process would use to contain a program's child
+// processes. A node started in a different environment may use another mechanism. The mechanism
+// actually used is recorded in each effect's evidence.
 func checkContainment() Diagnosis {
 	by, err := execcall.Holder()
 	switch {

@@ -15,9 +15,9 @@ import (
 	"github.com/effectd/effectd/events/natsconn"
 )
 
-// checkServers checks the account limits, permissions, syncing and replicas of external servers. It
-// needs the servers' URL and the ledger's key. If either is missing, the check is skipped unless
-// the user requested it.
+// checkServers checks the external servers' account limits, permissions, sync settings and
+// replicas. If the servers' URL or the ledger's key is missing, the check is skipped unless the
+// user explicitly requested it.
 func (c *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diagnosis) {
 	url, settings := c.NATS, c.Settings
 	if node, err := connect.Node(h); err == nil && node.External && (url == "" || url == node.NATSURL) {

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 )
 
-// renewalPeriod is how long before its expiry a certificate causes a warning.
+// renewalPeriod is how long before a certificate expires the doctor starts warning about it.
 const renewalPeriod = 14 * 24 * time.Hour
 
 // checkTLS checks the certificate, or warns if other machines can connect without TLS.

@@ -33,10 +33,10 @@ type Candidate struct {
 
 	id    string // the tool's name, or the endpoint's operationId; may be empty
 	draft func(c *Candidate, s *schemaConverter) (*draft, error)
-	root  any // the document that references in schemas point into
+	root  any // the document against which schema references are resolved
 }
 
-// A draft is an operation before it is formatted.
+// A draft holds a generated operation before it is rendered as YAML.
 type draft struct {
 	description string
 	input       object
@@ -56,7 +56,7 @@ type File struct {
 	Text    []byte
 	Secrets []string // the secrets that the owner must provide
 	Origin  string   // the scheme and host that receive the requests, for an endpoint
-	Notes   []string // notes on anything that the file omits; they may quote the source
+	Notes   []string // notes about anything omitted from the file; may quote the source
 }
 
 // File generates the candidate's operation file. If the candidate cannot be imported, the error

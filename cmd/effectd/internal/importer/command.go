@@ -13,8 +13,8 @@ import (
 
 var envAssignmentPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*=`)
 
-// ParseCommand parses a command line that starts an MCP server from the current directory. The
-// result does not depend on this process's PATH or working directory.
+// ParseCommand parses the command line of an MCP server, resolving it against the current
+// directory. The returned Server can be started regardless of PATH or the working directory.
 func ParseCommand(line string) (Server, error) {
 	words, err := splitWords(line)
 	if err != nil {
@@ -37,16 +37,16 @@ func ParseCommand(line string) (Server, error) {
 	return s, err
 }
 
-// isRelativePath reports whether a word, or its part after "=", appears to be a path that depends
-// on the current directory.
+// isRelativePath reports whether an argument, or the value after its "=", looks like a relative
+// path.
 func isRelativePath(word string) bool {
 	word = word[strings.IndexByte(word, '=')+1:]
 	_, err := os.Stat(word)
 	return !filepath.IsAbs(word) && (err == nil || strings.HasPrefix(word, "./") || strings.HasPrefix(word, "../"))
 }
 
-// splitWords splits a command line by the quoting rules of a POSIX shell. It expands nothing, and
-// refuses unquoted operators, which would need a shell.
+// splitWords splits a command line using POSIX shell quoting rules. It performs no expansion, and
+// rejects unquoted shell operators.
 func splitWords(line string) (words []string, err error) {
 	var word []byte
 	var inWord bool

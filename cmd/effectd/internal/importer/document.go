@@ -39,7 +39,7 @@ func parseDocument(source []byte) (any, error) {
 // nested.
 type yamlDecoder struct {
 	anchors     map[*yaml.Node]any
-	mergeBudget int // the number of members that merge keys may still copy
+	mergeBudget int // how many more keys YAML merge keys (<<) may copy
 	err         error
 }
 

@@ -85,8 +85,9 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	return w.Bytes()
 }
 
-// exposedFields returns the top-level fields of the input, so that approvers see the whole request.
-// If there are too many, it prefers the required fields and adds a note.
+// exposedFields returns the input's top-level fields, which are exposed so that approvers see the
+// whole request. If there are too many fields, required fields take priority and a note is added to
+// the draft.
 func (d *draft) exposedFields() (names []string) {
 	properties, _ := d.input["properties"].(object)
 	for _, name := range slices.Concat(d.exposes, stringsOf(d.input["required"]), slices.Sorted(maps.Keys(properties))) {

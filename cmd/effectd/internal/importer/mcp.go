@@ -23,8 +23,8 @@ type Server struct {
 	Dir     string
 	Env     []string // NAME=value pairs
 	URL     string
-	// Secrets lists the environment variables that are passed to Command as secrets. With a URL, it
-	// has at most one element, which is used as the bearer token.
+	// Secrets lists the environment variables that are passed to Command as secrets. If URL is set,
+	// Secrets has at most one element, which is used as the bearer token.
 	Secrets []string
 }
 
@@ -74,7 +74,8 @@ func ListTools(ctx context.Context, s Server, secrets operation.Held, timeout ti
 	return adapter.Tools(ctx, contract, operation.Input{Payload: payload, Secret: secrets.Value}, time.Now().Add(timeout))
 }
 
-// FromTools returns a candidate for each tool of a server. Their names start with prefix.
+// FromTools returns one candidate for each of a server's tools. Each candidate's name starts with
+// prefix.
 func FromTools(s Server, tools []mcpcall.Tool, prefix string) ([]*Candidate, error) {
 	if len(tools) > maxCandidates {
 		return nil, fmt.Errorf("the server has more than %d tools", maxCandidates)
@@ -98,7 +99,7 @@ func (s Server) draft(c *Candidate, tool mcpcall.Tool, schemas *schemaConverter)
 		return nil, errors.New("its inputSchema does not describe an object")
 	}
 	if input["type"] = "object"; isRecord(input) {
-		// Reject undeclared members, because approvers would not see them.
+		// Reject undeclared fields, because approvers would not see them.
 		input["additionalProperties"] = false
 	}
 	return &draft{description: truncate(tool.Description, maxDescription), input: input, resource: "tool/" + c.Name, secrets: s.Secrets,

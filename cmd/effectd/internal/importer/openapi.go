@@ -24,11 +24,11 @@ const maxSchemes = 16
 
 // An API holds the user's settings for importing an OpenAPI document.
 type API struct {
-	BaseURL string   // replaces the document's servers, if it is set
-	Secrets []string // replace the generated names of the secrets, in order
+	BaseURL string   // if set, overrides the servers listed in the document
+	Secrets []string // override the generated secret names, in order
 }
 
-// An endpoint is one operation of a document.
+// An endpoint is a single operation in an OpenAPI document.
 type endpoint struct {
 	API
 	method, path   string
@@ -37,8 +37,8 @@ type endpoint struct {
 
 var httpMethods = strings.Fields("get put post delete patch head options trace query")
 
-// FromOpenAPI returns a candidate for each endpoint of an OpenAPI 3 document in JSON or YAML. Their
-// names start with prefix.
+// FromOpenAPI returns one candidate for each endpoint in an OpenAPI 3 document (JSON or YAML). Each
+// candidate's name starts with prefix.
 func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 	v, err := parseDocument(source)
 	if err != nil {
@@ -155,7 +155,7 @@ var (
 	needsEscapes = regexp.MustCompile(`%[0-9A-Fa-f]{2}|[^A-Za-z0-9._~!&'()*+,;=:@/-]`)
 )
 
-// escapeLiteral percent-encodes the characters of a path that are special in a URL or a template.
+// escapeLiteral percent-encodes path characters that have a special meaning in URLs or templates.
 func escapeLiteral(path string) string {
 	return needsEscapes.ReplaceAllStringFunc(path, func(s string) string {
 		if len(s) == 3 && s[0] == '%' {
@@ -165,8 +165,9 @@ func escapeLiteral(path string) string {
 	})
 }
 
-// addSecurity adds the first supported alternative among the endpoint's security requirements. It
-// prefers one that needs a single secret.
+// addSecurity configures authentication from one of the endpoint's alternative security
+// requirements. It picks the first supported alternative, preferring those that need only one
+// secret.
 func (r *requestBuilder) addSecurity(host string) (err error) {
 	alternatives, ok := r.op["security"].([]any)
 	if !ok {
@@ -201,7 +202,7 @@ func (r *requestBuilder) addSecurity(host string) (err error) {
 // credentials holds the adapter settings that satisfy one security requirement.
 type credentials struct {
 	host    string
-	names   []string // secret names that the user chose
+	names   []string // user-supplied secret names
 	headers mapping
 	auth    mapping
 	secrets []string

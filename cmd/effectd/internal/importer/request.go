@@ -19,12 +19,12 @@ const (
 	// maxPathValue caps the declared length of a path parameter, because a resource name is limited
 	// to 1 KiB.
 	maxPathValue = 255
-	// bodyField is the payload field that holds the whole request body if the body's members cannot
-	// be top-level fields.
+	// bodyField is the payload field that holds the whole request body when the body's properties
+	// cannot become top-level fields.
 	bodyField = "body"
 )
 
-// A requestBuilder maps the parameters and the body of an endpoint to the fields of one payload.
+// A requestBuilder maps an endpoint's parameters and request body to payload fields.
 type requestBuilder struct {
 	endpoint
 	draft
@@ -149,8 +149,8 @@ func (r *requestBuilder) parameters() (all []object, err error) {
 	return all, nil
 }
 
-// addParameter adds a payload field for a parameter. The text of a returned error is written to
-// follow the words "the parameter NAME".
+// addParameter adds a payload field for a parameter. Error messages are phrased as continuations of
+// "the parameter NAME", which the caller prepends.
 func (r *requestBuilder) addParameter(p object) error {
 	name, isRequired := text(p["name"]), p["required"] == true || p["in"] == "path"
 	if p["in"] == "header" {
@@ -208,7 +208,7 @@ func (r *requestBuilder) addParameter(p object) error {
 	return nil
 }
 
-// pathTemplate returns the path with an expression for each of its parameters.
+// pathTemplate returns the URL path with each path parameter replaced by a template expression.
 func (r *requestBuilder) pathTemplate() (string, error) {
 	if strings.ContainsAny(r.path, "?#") {
 		return "", errors.New("its path contains a query or a fragment")
@@ -226,8 +226,8 @@ func (r *requestBuilder) pathTemplate() (string, error) {
 	return out.String() + escapeLiteral(r.path[last:]), nil
 }
 
-// media returns the supported media type of the request body. Its object is nil if there is no
-// body.
+// media selects a supported media type for the request body. The returned media object is nil if
+// the endpoint has no request body.
 func (r *requestBuilder) media() (encoding, mediaType string, media object, err error) {
 	if r.op["requestBody"] == nil {
 		return "", "", nil, nil
@@ -255,9 +255,9 @@ func (r *requestBuilder) media() (encoding, mediaType string, media object, err 
 	return "", "", nil, fmt.Errorf("its body has the media type %.100q; only JSON and URL-encoded forms are supported", names[0])
 }
 
-// addBody adds the payload fields for the body, and returns the expression for adapter.body. The
-// members of the body become top-level fields if all of them can be exposed, and none has the name
-// of a parameter.
+// addBody adds the payload fields for the request body, and returns the expression for
+// adapter.body. The body's properties become top-level fields if all of them can be exposed and
+// none conflicts with a parameter name.
 func (r *requestBuilder) addBody(media object) (string, error) {
 	if media == nil {
 		return "none", nil

@@ -13,16 +13,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A schemaLimit specifies to what depth schemas are converted, and to what depth they keep their
-// descriptions. The fields of a payload have depth 1.
+// A schemaLimit sets the maximum nesting depths for converting schemas and for keeping their
+// descriptions. Top-level payload fields have depth 1.
 type schemaLimit struct{ depth, described int }
 
-// schemaLimits are tried in order until the operation fits into a file.
+// schemaLimits are tried in order until the generated operation fits within the file size limit.
 var schemaLimits = []schemaLimit{{14, 14}, {14, 1}, {5, 1}, {3, 1}, {2, 1}, {1, 1}, {1, -1}}
 
 const (
-	// schemaBudget limits the work of one conversion attempt. It is measured approximately in bytes
-	// read or written (I4).
+	// schemaBudget bounds the work done in one conversion attempt, measured roughly in bytes read
+	// or written (I4).
 	schemaBudget    = 4 * maxFileBytes
 	stepCost        = 8
 	maxRefChain     = 32
@@ -141,7 +141,7 @@ func (s *schemaConverter) convertTypeKeyword(in, out object, keyword string, val
 	case "additionalProperties":
 		switch {
 		case in["patternProperties"] != nil:
-			// patternProperties is dropped, so keeping this keyword would reject valid members.
+			// patternProperties is dropped, so keeping this keyword would reject valid properties.
 		case value == false || value == true:
 			out[keyword] = value
 		default:
@@ -245,8 +245,8 @@ func (s *schemaConverter) copyLiteralKeywords(in, out object) {
 	}
 }
 
-// isWithinBudget deducts the size of a value from the budget, and reports whether an operation file
-// can contain the value.
+// isWithinBudget deducts the value's size from the budget, and reports whether the value can be
+// included in an operation file.
 func (s *schemaConverter) isWithinBudget(value any, depth int) bool {
 	if !s.spend(1) || depth > maxValueNest {
 		return false
@@ -303,7 +303,7 @@ func (s *schemaConverter) combine(in, out object, depth int) object {
 	return out
 }
 
-// merge returns a schema that requires both a and b. It may modify a.
+// merge returns a schema that accepts only values matching both a and b. It may modify a.
 func merge(a, b object) object {
 	aFields, _ := a["properties"].(object)
 	bFields, _ := b["properties"].(object)
@@ -336,12 +336,13 @@ func merge(a, b object) object {
 	return a
 }
 
-// hasNoMembers reports whether a converted schema constrains no members.
+// hasNoMembers reports whether a converted schema places no constraints on object properties.
 func hasNoMembers(schema object) bool {
 	return schema["properties"] == nil && schema["additionalProperties"] == nil
 }
 
-// expand converts a schema with a reference. A recursive reference accepts any value.
+// expand converts a schema that contains a $ref by inlining the target. A recursive reference
+// becomes a schema that accepts any value.
 func (s *schemaConverter) expand(in object, depth int) object {
 	ref, _ := in["$ref"].(string)
 	if !s.spend(len(ref)) {
@@ -386,8 +387,8 @@ func resolve(root any, ref string) (any, error) {
 	return v, nil
 }
 
-// isRecord reports whether a converted schema is an object schema that constrains its members only
-// through "properties".
+// isRecord reports whether a converted schema describes an object whose fields are constrained only
+// by the "properties" keyword.
 func isRecord(schema object) bool {
 	for keyword, value := range schema {
 		switch keyword {

@@ -12,7 +12,7 @@ import (
 	"unicode"
 )
 
-// An object is a decoded JSON object. A mapping is an object whose members keep their order.
+// An object is a decoded JSON object. A mapping is like an object, but preserves key order.
 type (
 	object  = map[string]any
 	mapping []member
@@ -91,7 +91,7 @@ var (
 	yamlWords = strings.Fields("true false null yes no on off y n nan inf")
 )
 
-// formatScalar formats a string. It quotes anything but a plain word.
+// formatScalar formats a string as a YAML scalar, quoting it unless it is a plain word.
 func formatScalar(s string) string {
 	switch {
 	case plainWord.MatchString(s) && !slices.Contains(yamlWords, strings.ToLower(s)):

@@ -15,10 +15,10 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// ErrStop stops [Entries.Each] early, without an error.
+// ErrStop can be returned by a callback to make [Entries.Each] stop early and return nil.
 var ErrStop = errors.New("enough")
 
-// A Source specifies where to read entries: in a backup, in an export, or else in a ledger.
+// A Source specifies where to read entries from: a backup, an export or, by default, a ledger.
 type Source struct {
 	Ledger connect.Target
 	Backup string
@@ -40,7 +40,7 @@ type Entries struct {
 // FromLog returns the entries of an open log. [Entries.Close] calls closeLog.
 func FromLog(log eventlog.Log, closeLog func()) *Entries { return &Entries{Log: log, close: closeLog} }
 
-// FromFile returns the entries of an open file, which can be read only once.
+// FromFile returns the entries of an open file. The entries can be iterated only once.
 func FromFile(file *archive.Reader) *Entries { return &Entries{File: file, close: file.Close} }
 
 // Open opens the source. The caller must close the result.
@@ -88,9 +88,9 @@ func (s *Entries) EachAgain(ctx context.Context, from uint64, step func(done, to
 	return fresh.Each(ctx, from, step, use)
 }
 
-// Each passes every entry from the given sequence number to the current end to the callback, and
-// reports progress. Sequence number 0 means the first entry in the source. Damage is returned as an
-// *eventlog.Distrust, after the valid entries before it.
+// Each calls `use` for every entry from the given sequence number to the current end, and reports
+// progress. Sequence number 0 selects the source's first entry. If the source is damaged, Each
+// delivers the valid entries before the damage and then returns an *eventlog.Distrust.
 func (s *Entries) Each(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
 	read := s.eachInLog
 	if s.File != nil {
@@ -102,8 +102,8 @@ func (s *Entries) Each(ctx context.Context, from uint64, step func(done, total u
 	return nil
 }
 
-// At passes the entry with the given sequence number to the callback, if it exists. Sequence number
-// 0 means the first entry.
+// At calls `use` with the entry at the given sequence number, if that entry exists. Sequence number
+// 0 selects the first entry.
 func (s *Entries) At(ctx context.Context, seq uint64, use func(events.Stored)) error {
 	return s.EachAgain(ctx, seq, func(uint64, uint64) {}, func(found events.Stored) error {
 		if found.Seq == seq || seq == 0 {
@@ -136,8 +136,8 @@ func (s *Entries) eachInLog(ctx context.Context, from uint64, step func(done, to
 	}
 }
 
-// checkEnd fails if the log is truncated before the next expected entry. It succeeds if the log has
-// grown.
+// checkEnd returns an error if the log was truncated before the next expected entry. A log that has
+// grown is not an error.
 func (s *Entries) checkEnd(ctx context.Context, next uint64) error {
 	_, err := s.Log.Read(ctx, next, 1)
 	if err == nil && s.checkSeen != nil {

@@ -8,8 +8,9 @@ import (
 	"github.com/effectd/effectd/events/workers"
 )
 
-// ReadAll passes each entry to the callback in order, starting at the given sequence number, and
-// reports progress. Damage is returned as an *eventlog.Distrust, after the valid entries before it.
+// ReadAll calls `use` for each entry in order, starting at the given sequence number, and reports
+// progress. If the log is damaged, ReadAll delivers the valid entries before the damage and then
+// returns an *eventlog.Distrust.
 func ReadAll(ctx context.Context, log eventlog.Log, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
 	return ReadPrepared(ctx, log, from, step, func(e events.Stored) events.Stored { return e }, use)
 }

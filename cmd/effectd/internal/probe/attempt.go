@@ -12,10 +12,10 @@ import (
 // An attempt is one request, its response, and the contract's verdict on that response.
 type attempt struct {
 	in       operation.Input
-	err      error // If not nil, there is no response.
+	err      error // if non-nil, no response was received
 	response operation.Response
 	verdict  operation.Verdict
-	excerpt  string // the start of the body, without secrets
+	excerpt  string // the beginning of the body, with secrets redacted
 }
 
 const maxExcerptLen = 160
@@ -37,7 +37,7 @@ func (p *prober) exchange(in operation.Input) attempt {
 
 func (a attempt) succeeded() bool { return a.verdict.Outcome == events.OutcomeSucceeded }
 
-// ref returns the provider's reference for a success, or "" if there is none.
+// ref returns the provider reference of a successful attempt, or "" if there is none.
 func (a attempt) ref() string {
 	if !a.succeeded() {
 		return ""

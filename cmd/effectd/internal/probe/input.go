@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// NewInput validates a payload as the ledger would, and returns it with its resource. The caller
-// supplies the values of any effects that the payload refers to. The result has no key or secrets
-// yet.
+// NewInput validates a payload as the ledger would, and returns an input with the payload and its
+// resource. The caller must supply the values of any referenced effects. The input's idempotency
+// key and secrets are left unset.
 func NewInput(c *operation.Contract, raw events.Raw, references events.References) (in operation.Input, err error) {
 	if c.Kind != operation.KindHTTP {
 		return in, fmt.Errorf("operation %s has adapter kind %s; only kind http is supported", c.Name, c.Kind)
@@ -28,8 +28,8 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 	}
 	in.Payload = payload.WithReferences(references)
 	if c.CheckReferences(in.Payload) != nil {
-		// Replace the error, which claims that the referenced effect has no such value. That claim
-		// cannot be checked without a ledger.
+		// Replace the original error. It states that the referenced effect has no such value, which
+		// cannot be verified without a ledger.
 		return in, fmt.Errorf("the operation reads values of another effect, and this command does not look them up in a ledger; "+
 			"pass them with --references '%s'", referencesTemplate(c))
 	}
@@ -60,8 +60,8 @@ func referencesTemplate(c *operation.Contract) string {
 	return "{" + strings.Join(fields, ", ") + "}"
 }
 
-// WithNewKey returns a copy of the input for a new effect that is sent now, with a random id and
-// idempotency key.
+// WithNewKey returns a copy of the input with a random effect ID, a random idempotency key and the
+// current time, as if for a new effect.
 func WithNewKey(in operation.Input) operation.Input {
 	in.SentAt = time.Now()
 	in.EffectID = events.EffectID(ulid.MustNew(ulid.Timestamp(in.SentAt), rand.Reader).String())

@@ -8,8 +8,8 @@ import (
 
 const concurrentSends = 4
 
-// unreliableRefsReason explains why equal provider references would not prove that the service
-// acted only once. It returns "" if they would.
+// unreliableRefsReason explains why matching provider references would not prove that the service
+// acted only once. It returns "" if the references are reliable.
 func (p *prober) unreliableRefsReason() string {
 	first := p.first()
 	if first.ref() == "" {

@@ -13,7 +13,7 @@ import (
 // A Verdict is the result of testing one guarantee.
 type Verdict string
 
-// The verdicts.
+// Possible verdicts.
 const (
 	Holds        Verdict = "holds"
 	DoesNotHold  Verdict = "does not hold"
@@ -62,14 +62,14 @@ const MaxSends = 6 + concurrentSends
 // Options configure [Run].
 type Options struct {
 	Contract *operation.Contract
-	// Input is the effect to try. Its precondition, if any, must be one that the service accepts
-	// now.
+	// Input is the effect to test. If it has a precondition, the precondition must currently be
+	// valid at the service.
 	Input operation.Input
-	// Other is an effect with a different payload. If it is nil, the probe does not test how the
-	// service handles one key with two payloads.
+	// Other is an effect with a different payload. If Other is nil, the probe does not test reusing
+	// an idempotency key with a different payload.
 	Other *operation.Input
-	// Wait is how long the probe keeps querying for an effect before it gives up. The contract's
-	// settling window is not added to it.
+	// Wait is how long the probe polls for an effect before giving up. Wait is not extended by the
+	// contract's settling window.
 	Wait time.Duration
 	// Do sends one request. It is called concurrently.
 	Do func(context.Context, operation.Call) (operation.Response, error)
@@ -95,9 +95,9 @@ type check struct {
 	run      func(*prober) (Verdict, string)
 }
 
-// checks returns the checks in the order in which they must run. The stale precondition comes
-// first, because a successful request changes the target. The queries come before any repeated
-// request, so that a service that ignores keys has only one record to find.
+// checks returns the checks in execution order. The stale precondition check runs first, because a
+// successful request modifies the target. The query checks run before any request is repeated, so
+// that there is only one record to find even if the service ignores idempotency keys.
 func checks(c *operation.Contract) []check {
 	key := c.Idempotency
 	if key == nil {
@@ -173,7 +173,7 @@ func (p *prober) sendOnce() func() attempt {
 	}
 }
 
-// send sends one request, after the pause that the contract's rate requires.
+// send sends one request, first waiting as long as the contract's rate limit requires.
 func (p *prober) send(in operation.Input) attempt {
 	if err := p.Contract.CheckPrecondition(in.Precondition); errors.Is(err, operation.ErrNoPrecondition) {
 		return attempt{err: errors.New("this test requires --precondition")}
@@ -182,7 +182,7 @@ func (p *prober) send(in operation.Input) attempt {
 	return p.exchange(in)
 }
 
-// pace counts n sends, and waits until the contract's rate allows them.
+// pace records n sends, and blocks until the contract's rate limit allows them.
 func (p *prober) pace(n int) {
 	if p.sends > 0 {
 		wait.For(p.ctx, time.Duration(n)*p.Contract.Rate.Interval())

@@ -1,5 +1,5 @@
-// Package verify audits a whole log, a signed head or a passport. The rules are in
-// aggregate/audit. This package reads their input and saves their progress.
+// Package verify audits a whole log, a signed head or a passport. The audit rules are defined in
+// package aggregate/audit. Package verify supplies the input and saves the audit's progress.
 package verify
 
 import (
@@ -24,20 +24,20 @@ import (
 // Options configures [Log]. Each field is optional.
 type Options struct {
 	Head     checkpoint.Head   // a signed head that the log must contain
-	Anchor   *embedded.Options // locates the anchor that a log must agree with
+	Anchor   *embedded.Options // locates the anchor to check the log against
 	Resume   *ResumeDir        // saves progress, so that only new entries are checked
 	Progress func(done, total uint64)
 }
 
-// A run is one audit of one source.
+// A run holds the state of one audit of an entry source.
 type run struct {
 	Options
 	*logsource.Entries
 }
 
-// Log checks every entry, and reports violations. If an entry cannot be read, it returns an
-// *eventlog.Distrust together with the report about the entries before it. In a file, an entry that
-// cannot be decoded is a violation, and the audit continues.
+// Log checks every entry and reports violations. If an entry cannot be read, Log returns an
+// *eventlog.Distrust along with a report that covers the preceding entries. When the source is a
+// file, an undecodable entry counts as a violation and the audit continues.
 func Log(ctx context.Context, entries *logsource.Entries, o Options) (r audit.Report, err error) {
 	if o.Progress == nil {
 		o.Progress = func(uint64, uint64) {}
@@ -57,8 +57,8 @@ func Log(ctx context.Context, entries *logsource.Entries, o Options) (r audit.Re
 	return r, errors.Join(err, scratch.Close())
 }
 
-// auditLog audits a log, starting at the last verified entry. If the log has become shorter than
-// that, the audit starts at the log's last entry.
+// auditLog audits a log, starting at the last verified entry. If the log now ends before that
+// entry, the audit starts at the log's last entry instead.
 func (s *run) auditLog(ctx context.Context, a *audit.Audit) error {
 	last, err := s.Log.Last(ctx)
 	if err != nil {
@@ -74,7 +74,7 @@ func (s *run) auditLog(ctx context.Context, a *audit.Audit) error {
 	return embedded.CheckAnchor(ctx, *s.Anchor, s.Log)
 }
 
-// begin returns a new audit, or the resumed one.
+// begin resumes the saved audit if there is one, and otherwise starts a new audit.
 func (s *run) begin() (*audit.Audit, *projector.Scratch) {
 	if s.Resume != nil {
 		return s.Resume.begin()
@@ -92,8 +92,7 @@ func (s *run) storeError(a *audit.Audit) error {
 	return HintScratchSpace(a.Unread())
 }
 
-// HintScratchSpace adds the next step to an error of a temporary scratch store. It returns nil for
-// nil.
+// HintScratchSpace adds a next-step hint to a scratch store error. It returns nil if err is nil.
 func HintScratchSpace(err error) error {
 	if err != nil {
 		return clierr.Hint(err, "set TMPDIR to a directory with more free space; verification never needs more than the size of the log")
@@ -140,15 +139,15 @@ func (s *run) auditFile(ctx context.Context, a *audit.Audit) (audit.Report, erro
 type record struct {
 	body           []byte
 	entry          audit.Digested
-	err, decodeErr error // why reading failed; why decoding failed
+	err, decodeErr error // the read error and the decoding error
 	done, total    uint64
 }
 
-// batchBytes is the number of bytes of a file that one goroutine decodes at a time.
+// batchBytes is the size in bytes of the batch that each goroutine decodes.
 const batchBytes = 512 << 10
 
-// decodedRecords reads the file and decodes it on all processors, ahead of the caller. It stops
-// after a read error, or when ctx is canceled.
+// decodedRecords reads the file and decodes its records in parallel, ahead of the consumer. The
+// sequence ends after a read error or when ctx is canceled.
 func (s *run) decodedRecords(ctx context.Context) iter.Seq[record] {
 	return func(yield func(record) bool) {
 		for part := range workers.InOrder(s.batches, logsource.Batched(record.decoded)) {

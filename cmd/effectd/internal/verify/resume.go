@@ -23,7 +23,7 @@ type ResumeDir struct {
 	dir        string
 	program    string
 	lock       *home.Lock
-	isUnusable bool // this program cannot resume from the saved state
+	isUnusable bool // this build cannot resume from the saved state
 }
 
 const (
@@ -67,7 +67,7 @@ func foreignFile(dir string) string {
 // Close releases the directory's lock.
 func (v *ResumeDir) Close() { _ = v.lock.Release() }
 
-// A subdir is a directory below a [ResumeDir].
+// A subdir is a subdirectory of a [ResumeDir].
 type subdir string
 
 func (w subdir) Dir() string   { return string(w) }
@@ -93,8 +93,8 @@ func (v *ResumeDir) at(entry uint64) subdir {
 	return subdir(filepath.Join(v.dir, entryPrefix+strconv.FormatUint(entry, 10)))
 }
 
-// begin resumes the last audit. If its state is unusable, begin starts from the first entry, but
-// still requires the log to contain the last verified entry.
+// begin resumes the last audit. If the saved state is unusable, the audit restarts from the first
+// entry, but the log must still contain the last verified entry.
 func (v *ResumeDir) begin() (*audit.Audit, *projector.Scratch) {
 	var previous aggregate.Head
 	if all := v.entries(); len(all) > 0 {
@@ -142,7 +142,7 @@ func (v *ResumeDir) resume(from subdir, previous *aggregate.Head) (*audit.Audit,
 	return a, scratch, err
 }
 
-// end saves the audit's state if it passed, and deletes the earlier states.
+// end saves the state of a successful audit, and deletes the previously saved states.
 func (v *ResumeDir) end(a *audit.Audit, scratch *projector.Scratch, passed bool) error {
 	if !passed {
 		return scratch.Close()

@@ -45,8 +45,8 @@ func Keys(key string, t connect.Target) ([]checkpoint.Verifier, error) {
 	return nil, clierr.Usage("the ledger's public key is required: --key KEY", next)
 }
 
-// IsPassport reports whether a file begins like a passport or receipt. It returns false if the
-// file cannot be read.
+// IsPassport reports whether a file starts with the prefix of a passport or receipt. It returns
+// false if the file cannot be read.
 func IsPassport(file string) bool {
 	f, err := os.Open(file)
 	if err != nil {
@@ -58,9 +58,9 @@ func IsPassport(file string) bool {
 	return strings.HasPrefix(strings.Join(strings.Fields(string(events.WithoutMark(begin[:n]))), ""), passportPrefix)
 }
 
-// Passport verifies a passport or receipt with the key that it specifies, or else with the newest
-// of the given keys. Violations are in the report. An error means that the file could not be read
-// or parsed.
+// Passport verifies a passport or receipt, using the key identified in the file or, failing that,
+// the newest of the given keys. Violations are listed in the report. An error means that the file
+// could not be read or parsed.
 func Passport(file string, keys []checkpoint.Verifier) (*wire.Passport, audit.Report, error) {
 	text, err := readBounded(file, maxPassportBytes)
 	if err != nil {
@@ -119,11 +119,11 @@ func requestHead(ctx context.Context, t connect.Target) (signed wire.Consistency
 	return signed, t.ExplainDenial(events.RoleAuditor, err)
 }
 
-// passportPrefix is the text with which every passport begins, ignoring white space. No log entry
-// begins with this text.
+// passportPrefix is the prefix of every passport, ignoring whitespace. No log entry has this
+// prefix.
 const passportPrefix = `{"events":[{"event":`
 
-// maxHeadBytes exceeds the size of any signed head.
+// maxHeadBytes is an upper bound on the size of a signed head.
 const maxHeadBytes = 64 << 10
 
 // readBounded reads an untrusted text file, and fails if it has more than limit bytes.
@@ -145,8 +145,8 @@ func readBounded(file string, limit int64) ([]byte, error) {
 	return text, err
 }
 
-// LatestHead returns the last head that the ledger signed. If no node runs, it reads the head from
-// the anchor's directory.
+// LatestHead returns the last head that the ledger signed. If no node is running, the head is read
+// from the anchor directory.
 func LatestHead(ctx context.Context, t connect.Target, anchorDir string) (signed wire.Consistency, err error) {
 	signed, err = requestHead(ctx, t)
 	if !errors.Is(err, connect.ErrNotRunning) {
