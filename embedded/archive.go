@@ -40,7 +40,7 @@ const feedTimeout = 10 * time.Second
 func (n *Node) awaitCopies(ctx context.Context, head aggregate.Head) error {
 	if n.backup != nil {
 		if err := n.backup.update(ctx); err != nil {
-			return fmt.Errorf("the backup does not have the entries yet: %w", err)
+			return fmt.Errorf("the entries have not been backed up yet: %w", err)
 		}
 	}
 	for began := time.Now(); !n.dir.opts.NoFeed; {
@@ -49,7 +49,7 @@ func (n *Node) awaitCopies(ctx context.Context, head aggregate.Head) error {
 		case s.Last >= head.Events:
 			return nil
 		case time.Since(began) > feedTimeout:
-			return fmt.Errorf("the feed does not have the entries yet: %s", cmp.Or(s.Reason, "it is catching up"))
+			return fmt.Errorf("the entries have not been published to the feed yet: %s", cmp.Or(s.Reason, "it is catching up"))
 		case !wait.For(ctx, 20*time.Millisecond):
 			return ctx.Err()
 		}

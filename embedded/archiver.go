@@ -208,9 +208,9 @@ func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, n
 		err = fmt.Errorf("%s is not a directory", c.Dir)
 	}
 	if err != nil {
-		next := "mount or create it"
+		next := "mount or create the directory"
 		if newest.Last > 0 {
-			next = "mount it, or restore it from a copy"
+			next = "mount the directory, or restore it from a copy"
 		}
 		return fmt.Errorf("the archive directory is unavailable: %w; %s", err, next)
 	}
@@ -230,8 +230,8 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 	}
 	if m != nil || !errors.Is(err, os.ErrNotExist) {
 		if err != nil {
-			return nil, fmt.Errorf("the archive has a segment after entry %d that the log does not record and cannot use: %w; if "+
-				"the directory belongs to this ledger, move that segment's files elsewhere", newest.Last, err)
+			return nil, fmt.Errorf("the archive contains an unusable segment after entry %d that is not recorded in the log: "+
+				"%w; if the directory belongs to this ledger, move that segment's files elsewhere", newest.Last, err)
 		}
 		return m, a.awaitCopies(ctx, a.ledger.State().Head())
 	}
@@ -249,11 +249,11 @@ func (a *archiver) checkUnrecorded(ctx context.Context, m *archive.Manifest, new
 	keys, err := a.home.HeadKeys()
 	switch {
 	case m.LedgerID != a.home.LedgerID():
-		return errors.New("it belongs to another ledger")
+		return errors.New("the segment belongs to another ledger")
 	case err != nil:
 		return err
 	case !m.IsSignedBy(keys...):
-		return errors.New("its manifest is not signed with this ledger's key")
+		return errors.New("the segment's manifest is not signed with this ledger's key")
 	}
 	last, err := a.log.Last(ctx)
 	if err == nil {
@@ -263,7 +263,7 @@ func (a *archiver) checkUnrecorded(ctx context.Context, m *archive.Manifest, new
 		return err
 	}
 	if !m.Follows(newest) {
-		return errors.New("its manifest does not continue the archive")
+		return errors.New("the segment's manifest does not follow the previous segment")
 	}
 	return archive.VerifySegment(ctx, a.config.Dir, m)
 }

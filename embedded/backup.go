@@ -286,6 +286,7 @@ func (q *queue) submitRestored(ctx context.Context) {
 		return
 	}
 	if err := os.Remove(file); err != nil && !errors.Is(err, os.ErrNotExist) {
-		q.logger.Error("cannot remove the file of restored requests; the next start processes them again, which is harmless", "file", file, "error", err)
+		q.logger.Error("cannot remove the file of restored requests; the requests will be processed again at the next "+
+			"startup, which is harmless", "file", file, "error", err)
 	}
 }

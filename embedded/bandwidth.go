@@ -34,7 +34,8 @@ func (b *bandwidth) limit(next endpoint.Serve) endpoint.Serve {
 		if len(r.Body) > largeRequestBytes {
 			limiter, _ := b.limiters.LoadOrStore(r.Caller, rate.NewLimiter(principalBandwidth, bandwidthBurst))
 			if limiter.(*rate.Limiter).WaitN(ctx, min(len(r.Body), bandwidthBurst)) != nil {
-				return nil, wire.NewError(wire.QuotaExceeded, "the request was canceled while it waited for the principal's other large requests")
+				return nil, wire.NewError(wire.QuotaExceeded, "the request was canceled while it was queued behind other "+
+					"large requests from the same principal")
 			}
 		}
 		return next(ctx, r)

@@ -118,7 +118,7 @@ func (c *capacity) growLog(ctx context.Context, bytes int64) {
 		return
 	}
 	if err := c.log.Grow(ctx, bytes); err != nil {
-		c.logger.Warn("cannot raise the size limit of the log", "err", err)
+		c.logger.Warn("cannot raise the log's size limit", "err", err)
 	}
 	how := storeCompression(c.config.Compression)
 	changed, err := c.log.Compress(ctx, how)
@@ -128,7 +128,7 @@ func (c *capacity) growLog(ctx context.Context, bytes int64) {
 		c.logger.Warn("the log's compression setting has changed; restart each NATS server to apply it", "compression", c.config.Compression)
 	}
 	if err != nil {
-		c.logger.Warn("cannot change the compression of the log", "err", err)
+		c.logger.Warn("cannot change the log's compression", "err", err)
 	}
 }
 

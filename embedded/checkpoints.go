@@ -159,7 +159,7 @@ func (c *checkpoints) update(ctx context.Context, wanted bool) bool {
 		c.ledger.Distrust(err.Error())
 	}
 	if c.recordError(err) {
-		c.logger.Warn("cannot update the signed heads of the log", "error", err)
+		c.logger.Warn("cannot update the log's signed heads", "error", err)
 	}
 	return err == nil
 }
@@ -280,7 +280,7 @@ func (c *checkpoints) status(ctx context.Context, writes bool) wire.Heads {
 		s.Key, s.Size, s.Position, s.Time = c.signer.Verifier().String(), last.Size, last.Position, last.Time
 	}
 	if s.Reason == "" && !writes {
-		s.Reason = "this node is a standby, and only the leader signs"
+		s.Reason = "this node is a standby, and only the leader signs heads"
 	}
 	if s.Signing = s.Reason == ""; s.Signing {
 		return s

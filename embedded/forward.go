@@ -60,7 +60,7 @@ func forwardError(err error) *wire.Error {
 		return leadership.StandbyError()
 	case errors.Is(err, nats.ErrReconnectBufExceeded), errors.Is(err, nats.ErrConnectionDraining):
 		return wire.NewError(wire.LedgerUnavailable, "this node is a standby and is disconnected from the NATS server, so "+
-			"nothing was done; retry after it has reconnected")
+			"nothing was done; retry after the node has reconnected")
 	case errors.Is(err, nats.ErrMaxPayload):
 		return wire.NewError(wire.RecordTooLarge, "nothing was done: the request exceeds the maximum message size")
 	}

@@ -159,7 +159,7 @@ func (h *heldReasons) serveStandbys(ctx context.Context) {
 		}
 	})
 	if err != nil {
-		h.logger.Warn("cannot report to standbys why effects are waiting", "error", err)
+		h.logger.Warn("cannot report the status of waiting effects to standbys", "error", err)
 		return
 	}
 	<-ctx.Done()

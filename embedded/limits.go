@@ -166,7 +166,7 @@ func queueLimit(ctx context.Context, s jetstream.Stream) monitor.Limit {
 	if i, err := s.Info(ctx, jetstream.WithSubjectFilter(wire.RequestPrefix+">")); err == nil {
 		for _, waiting := range i.State.Subjects {
 			one := monitor.Limit{Name: all.Name, Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Consequence: "the queue refuses one user's requests",
-				Usage: fmt.Sprintf("the user has %d queued requests, and the per-user share of request_bytes allows %d", waiting, i.Config.MaxMsgsPerSubject)}
+				Usage: fmt.Sprintf("the user has %d queued requests, and the per-user limit derived from request_bytes is %d", waiting, i.Config.MaxMsgsPerSubject)}
 			if one.Ratio() > all.Ratio() {
 				all = one
 			}

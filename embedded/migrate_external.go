@@ -108,7 +108,7 @@ func (m *streamMigration) replaceWithCopy(ctx context.Context, config jetstream.
 	}
 	if len(config.Subjects) == 1 && config.Subjects[0] == fencedSubject {
 		if !pathExists(m.plan) {
-			return fmt.Errorf("%w in another data directory; run it there again", ErrMigrating)
+			return fmt.Errorf("%w in another data directory; rerun the command in that directory", ErrMigrating)
 		}
 		config.Subjects = []string{wire.LogSubject}
 		// the checks below expect the log's subject
@@ -172,7 +172,7 @@ func (m *streamMigration) copy(ctx context.Context, old *eventlog.Stream) error 
 		return err
 	}
 	if now, err := old.Last(ctx); err != nil || now != copied {
-		return errors.Join(errors.New("the log may have grown while it was copied; stop all nodes first"), err)
+		return errors.Join(errors.New("the log may have grown while it was being copied; stop all nodes first"), err)
 	}
 	if err := os.Rename(fresh, m.copyFile); err != nil {
 		return err

@@ -227,7 +227,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 // nodes cannot dispatch effects.
 func (n *Node) servePeers(ctx context.Context) {
 	if err := peer.Serve(ctx, n.connections.ledger, n.ledger.Writer(), n.logger); err != nil {
-		n.logger.Error("cannot serve the requests of other nodes", "error", err)
+		n.logger.Error("cannot serve requests from other nodes", "error", err)
 	}
 }
 
@@ -271,7 +271,7 @@ func (n *Node) Reload(ctx context.Context) error {
 		return nil
 	}
 	if err := n.apiCert.load(n.dir.config.TLS); err != nil {
-		n.logger.Error("cannot reload the certificate of the HTTP API; keeping the previous certificate", "error", err)
+		n.logger.Error("cannot reload the HTTP API certificate; keeping the previous certificate", "error", err)
 	}
 	n.checkpoints.reloadKeys()
 	n.payloads.Renew()

@@ -73,7 +73,7 @@ func (p *peerHealth) listen() error {
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("subscribe to the health reports of other nodes: %w", err)
+		return fmt.Errorf("subscribe to health reports from other nodes: %w", err)
 	}
 	p.publish(p.own())
 	return nil

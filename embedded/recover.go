@@ -328,7 +328,8 @@ func (f *recovery) validate() error {
 	}
 	// The archive ends long before its log, and an anchor that is older still proves nothing.
 	if f.last <= f.archivedAhead && !f.acceptLoss {
-		return incompleteError{distrust(f.last+1, "the archive is ahead of the anchor, so the ledger had later entries than any source has")}
+		return incompleteError{distrust(f.last+1, "the archive is ahead of the anchor, so the log had entries that are "+
+			"missing from every recovery source")}
 	}
 	if first := f.audit.Report().First; first != nil && (f.acceptLoss || first.Position.Seq > f.seen[0].seq) {
 		return distrust(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))

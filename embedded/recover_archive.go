@@ -36,7 +36,8 @@ func (n *offlineNode) continueInArchive(source entrySource) entrySource {
 				s, err = events.Open(bodies[0])
 			}
 			if err != nil || s.Prev != sha {
-				n.dir.opts.Logger.Warn("the archive does not continue the copy", "entry", last+1, "error", err)
+				n.dir.opts.Logger.Warn("cannot extend the recovered log from the archive: the next entry is unreadable or "+
+					"breaks the hash chain", "entry", last+1, "error", err)
 				break
 			}
 			if err := use(s); err != nil {

@@ -47,7 +47,7 @@ func (s *store) watchReplicas(ctx context.Context) {
 	w := &replicaWatcher{log: s.log, problems: s.problems, scrubInterval: s.scrubInterval}
 	for next := streamCheckInterval; wait.For(ctx, next); next = replicaInterval {
 		if err := w.check(ctx); err != nil && ctx.Err() == nil {
-			s.logger.Debug("cannot check the replicas of the log", "error", err)
+			s.logger.Debug("cannot check the log replicas", "error", err)
 		}
 	}
 }

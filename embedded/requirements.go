@@ -58,7 +58,7 @@ func streamSizes(c home.Config) map[string]int64 {
 func checkAccount(ctx context.Context, js jetstream.JetStream, c home.Config) error {
 	account, err := js.AccountInfo(ctx)
 	if err != nil {
-		return fmt.Errorf("read the limits of the account: %w", err)
+		return fmt.Errorf("read the account limits: %w", err)
 	}
 	// Without tiers, the account is charged for each replica.
 	tier, copies := account.Tier, int64(c.Replicas)
@@ -98,4 +98,4 @@ func describeInsufficientLimits(l jetstream.AccountLimits, sizes map[string]int6
 }
 
 // AccountRemedy is the next step after [ErrAccountLimits].
-const AccountRemedy = "raise the limits on every server, or lower the sizes of the streams in effectd.yaml"
+const AccountRemedy = "raise the limits on every server, or lower the stream sizes in effectd.yaml"

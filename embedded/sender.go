@@ -132,7 +132,7 @@ func (s *sender) Recover(ctx context.Context) bool {
 			s.ledger.Distrust(err.Error())
 			return false
 		}
-		s.logger.Warn("cannot record the results of earlier incarnations yet; retrying", "error", err)
+		s.logger.Warn("cannot record send results from before the restart yet; retrying", "error", err)
 		wait.For(ctx, time.Second)
 	}
 	return false
@@ -180,7 +180,7 @@ func (d *directory) execAdapter() dispatcher.Exec {
 func (s services) Again(ctx context.Context, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error) {
 	a, ok := s.adapters[c.Kind]
 	if !ok {
-		return operation.Response{}, fmt.Errorf("this build has no adapter of kind %s", c.Kind)
+		return operation.Response{}, fmt.Errorf("this build does not include the %s adapter", c.Kind)
 	}
 	return dispatcher.Again(ctx, a, e, p, c, secret, deadline)
 }

@@ -151,7 +151,7 @@ func TestWebhookOvertakesResponse(t *testing.T) {
 				return
 			}
 			about = "ch_" + about
-			r.deliver(webhookSecret, "paid", about, 503, "still running")
+			r.deliver(webhookSecret, "paid", about, 503, "still in flight")
 			close(unblock)
 			r.awaitOutcome(id)
 			r.restart()

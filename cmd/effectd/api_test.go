@@ -56,7 +56,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 	if again := decodeJSON[wire.Effect](t, effectd(t, append(submit, "--data", dir)...).want(t, 0)); !again.Repeat || again.EffectID != first.EffectID {
 		t.Errorf("%+v", again)
 	}
-	remote.run(t, "ledger", "usage").want(t, 1).wantStderr(t, "forbidden", "role operator", "EFFECTD_TOKEN in the environment", "--data DIR")
+	remote.run(t, "ledger", "usage").want(t, 1).wantStderr(t, "forbidden", "role operator", "environment variables EFFECTD_URL and EFFECTD_TOKEN", "--data DIR")
 	remote.run(t, "list", "--as", "operator").want(t, 2).wantStderr(t, "belongs to main/producer")
 	remote.run(t, "verify").want(t, 2).wantStderr(t, "HTTP API does not serve")
 	remote.run(t, "verify", "--data", dir).want(t, 0)

@@ -99,7 +99,7 @@ func (w *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, 
 	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
 	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !isDuplicateShown(s.Lifts.OrZero(), &list.Pending[0]) {
-		return nil, clierr.Hint(fmt.Errorf("the statement from the ledger does not match this decision by %s, so it was not signed", approver), "check that this program and the node have "+
+		return nil, clierr.Hint(fmt.Errorf("the ledger's approval statement does not match the decision by %s, so nothing was signed", approver), "check that this program and the node have "+
 			"the same version: effectd ledger status")
 	}
 	return &offer{list.Pending[0], s}, nil

@@ -20,9 +20,9 @@ import (
 
 // archiveCmd groups the archive subcommands.
 type archiveCmd struct {
-	Enable archiveEnableCmd `cmd:"" help:"Migrate the log to a stream that archived entries can leave. All nodes must be stopped."`
+	Enable archiveEnableCmd `cmd:"" help:"Migrate the log to a stream that supports archiving. All nodes must be stopped."`
 	Run    archiveRunCmd    `cmd:"" help:"Move old entries from the stream to the archive now."`
-	Status archiveStatusCmd `cmd:"" help:"Show what is archived, and why nothing is being archived."`
+	Status archiveStatusCmd `cmd:"" help:"Show which entries are archived and, if archiving has stopped, the reason."`
 }
 
 // archiveEnableCmd migrates the log of a stopped ledger.
@@ -42,7 +42,8 @@ func (c *archiveEnableCmd) Run(e *env) error {
 	case errors.Is(err, home.ErrLocked):
 		return clierr.Hint(err, "stop all nodes of the ledger, and run the command again")
 	case errors.Is(err, embedded.ErrMigrating):
-		return clierr.Hint(err, "keep the data directory, which may have the only copy of the log; fix the cause, and run the same command again")
+		return clierr.Hint(err, "do not delete the data directory, because it may contain the only copy of the log; fix the "+
+			"cause, and run the same command again")
 	case err != nil:
 		return err
 	}
@@ -66,7 +67,7 @@ func (c *archiveEnableCmd) Run(e *env) error {
 // archiveRunCmd archives log entries on demand.
 type archiveRunCmd struct {
 	target
-	Keep string `placeholder:"30d" help:"Leave entries in the stream that are younger than this (default: archive.keep in effectd.yaml)."`
+	Keep string `placeholder:"30d" help:"Keep entries newer than this duration in the stream (default: archive.keep in effectd.yaml)."`
 }
 
 // Run implements the command.

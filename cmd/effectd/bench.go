@@ -17,15 +17,15 @@ import (
 
 // benchCmd runs benchmarks in temporary directories.
 type benchCmd struct {
-	InFlight    []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Numbers of concurrent requests to measure, one row for each (default: ${default})."`
+	InFlight    []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Concurrency levels to measure. Each level produces one row (default: ${default})."`
 	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long to measure effectd and the baseline for each row (default: ${default})."`
 	Effects     int           `placeholder:"N" help:"Instead of comparing with a baseline, grow one ledger to N settled effects, and report throughput, memory and disk use at every 10%. The node runs in a separate process and sends to an HTTP service."`
-	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: compression of the log (default: ${default})."`
-	Archive     bool          `help:"With --effects: archive the log while it grows, and compare with a ledger that does not."`
-	Service     string        `placeholder:"http|https" help:"Send to a web server on loopback instead, and compare with plain HTTP that opens a new connection for each effect."`
+	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: compression algorithm for the log (default: ${default})."`
+	Archive     bool          `help:"With --effects: archive the log while it grows, and compare with an unarchived ledger."`
+	Service     string        `placeholder:"http|https" help:"Send effects to a local web server, and compare with a plain HTTP client that opens a new connection for each effect."`
 	KeepAlive   bool          `name:"keep-alive" help:"With --service: set keep_alive in the operation."`
-	API         bool          `name:"api" help:"Submit through the HTTP API instead, and compare with NATS."`
-	Controls    bool          `help:"Compare a ledger in which every effect has its own business key and its own limit with a ledger that has neither. Both grow to --effects (default: 20000)."`
+	API         bool          `name:"api" help:"Submit effects through the HTTP API, and compare with submitting them through NATS."`
+	Controls    bool          `help:"Measure the overhead of business keys and limits, by comparing a ledger that uses both for every effect with a ledger that uses neither. Each ledger grows to --effects (default: 20000)."`
 	Dir         string        `placeholder:"DIR" type:"existingdir" help:"Directory for temporary data, on the disk that you want to measure (default: the system's temporary directory)."`
 }
 
@@ -205,7 +205,7 @@ func archiveBenchPage(p *page, r *bench.ArchiveGrowth) {
 	p.field("archive", size(int64(r.ArchiveBytesPerEffect))+" per effect")
 	p.field("projection, tree", size(int64(r.OtherBytesPerEffect))+" per effect")
 	p.field("peak memory", size(r.PeakResidentBytes))
-	p.field("start after kill", fmt.Sprintf("%.0f ms at the end, %.0f ms after the first tenth", r.StartMS, r.FirstStartMS))
+	p.field("restart after kill", fmt.Sprintf("%.0f ms at the end, %.0f ms after the first tenth", r.StartMS, r.FirstStartMS))
 	p.field("verify", fmt.Sprintf("%.1f s", r.VerifyMS/1000))
 }
 

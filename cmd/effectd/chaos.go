@@ -26,7 +26,7 @@ type chaosCmd struct {
 	Secrets      string `placeholder:"DIR" type:"existingdir" help:"Directory with a file for each secret that is not set in the environment."`
 	Out          string `placeholder:"FILE" type:"path" help:"Write the signed report to this file."`
 	SignWith     string `placeholder:"FILE" type:"existingfile" help:"File with the nkey seed to sign the report with (default: a key generated for this run)."`
-	Check        string `placeholder:"FILE" type:"existingfile" help:"Verify the signature of an existing report and show it, without running any tests."`
+	Check        string `placeholder:"FILE" type:"existingfile" help:"Verify an existing report's signature and print the report, without running any tests."`
 	Keep         bool   `help:"Keep the temporary directory and print its path."`
 }
 

@@ -114,7 +114,7 @@ func TestChaosRejectsInvalidInput(t *testing.T) {
 		"payload without a contract": {"", `{"account":"a","amount":1}`, "payload: "},
 		"invalid contract":           {"name: charge\n", `{}`, "contract: "},
 		"custom idempotency key":     {withCustomKey(good), `{"account":"a","amount":1}`, "no idempotency key header"},
-		"unsupported adapter":        {fileContract, `{}`, "its adapter is file"},
+		"unsupported adapter":        {fileContract, `{}`, "the adapter kind is file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			args := []string{"chaos"}

@@ -39,9 +39,9 @@ type cli struct {
 	Approve     approveCmd     `cmd:"" group:"people" help:"Approve a pending effect with your signature."`
 	Deny        denyCmd        `cmd:"" group:"people" help:"Deny a pending effect with your signature, so that it is never sent."`
 	Task        taskCmd        `cmd:"" group:"people" help:"Open, show and close tasks, which hold the budgets for effects."`
-	Report      reportCmd      `cmd:"" group:"people" help:"Total the amounts spent and held, by day, month, task, operation or principal."`
-	Pause       pauseCmd       `cmd:"" group:"people" help:"Stop new requests and sends: all of them, or those of one operation, task or producer."`
-	Resume      resumeCmd      `cmd:"" group:"people" help:"Lift the pause with the same selector, so that waiting effects are sent."`
+	Report      reportCmd      `cmd:"" group:"people" help:"Sum the amounts spent and held, by day, month, task, operation or principal."`
+	Pause       pauseCmd       `cmd:"" group:"people" help:"Pause new requests and sends for the whole tenant, or for one operation, task or producer."`
+	Resume      resumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Use the flags that created the pause."`
 	Revoke      revokeCmd      `cmd:"" group:"people" help:"Cancel any user's effect before it is sent."`
 	Reconcile   reconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
 	Settle      settleCmd      `cmd:"" group:"people" help:"Record the outcome of an unknown effect, with evidence."`
@@ -64,7 +64,7 @@ type cli struct {
 
 	Join       joinCmd       `cmd:"" group:"node" help:"Create the data directory for an additional node of a ledger on an external NATS server."`
 	NATSConfig natsConfigCmd `cmd:"" name:"nats-config" group:"node" help:"Print the configuration for an external NATS server."`
-	Move       moveCmd       `cmd:"" group:"node" help:"Move a ledger to another directory or machine, and disable it in this one."`
+	Move       moveCmd       `cmd:"" group:"node" help:"Move a ledger to another directory or machine, and disable the original directory."`
 	Recover    recoverCmd    `cmd:"" group:"node" help:"Restore a damaged store from a copy of the log. The node must be stopped."`
 	Rebuild    rebuildCmd    `cmd:"" group:"node" help:"Rebuild the projection from the log. The node must be stopped."`
 	Archive    archiveCmd    `cmd:"" group:"node" help:"Move old entries from the log's stream to compressed, signed segments."`

@@ -25,7 +25,7 @@ type consoleCmd struct {
 	URL    string `group:"where" name:"url" placeholder:"URL" help:"Sign in to the console at this address instead of the local node. Requires --nkey."`
 	NKey   string `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the user's nkey seed."`
 	Creds  string `group:"where" name:"creds" placeholder:"FILE" type:"existingfile" help:"Credentials file with the user's seed, instead of --nkey."`
-	TLSCA  string `group:"where" name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the console (default: the running node's certificate, or the system roots)."`
+	TLSCA  string `group:"where" name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the console's certificate (default: the running node's certificate, or the system roots)."`
 	NoOpen bool   `help:"Print the link without opening a browser."`
 }
 

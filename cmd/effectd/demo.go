@@ -11,7 +11,7 @@ import (
 
 // demoCmd runs the narrated demonstration that package demo implements.
 type demoCmd struct {
-	Console bool `xor:"story" help:"Open the web console on a ledger with sample data, until you interrupt the command."`
+	Console bool `xor:"story" help:"Run a ledger with sample data and open its web console. Press Ctrl-C to stop."`
 	Agent   bool `xor:"story" help:"Show what an agent can and cannot do over the Model Context Protocol."`
 	Keep    bool `help:"Keep the data directory and print its path."`
 }
@@ -45,7 +45,7 @@ func (c *demoCmd) announce(e *env, l demo.Links) {
 	if c.Keep {
 		e.printf("Press Ctrl-C to stop. The ledger is kept.")
 	} else {
-		e.printf("Press Ctrl-C to stop and to delete the ledger.")
+		e.printf("Press Ctrl-C to stop the demo and delete the ledger.")
 	}
 }
 

@@ -16,8 +16,8 @@ type doctorCmd struct {
 	NATS   string `name:"nats" placeholder:"URL" help:"External NATS servers to check (default: the servers that the running node uses)."`
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for those servers (default: keys/ledger.nk in the data directory)."`
 	natsFlags
-	Monitors []string `name:"nats-monitor" placeholder:"URL" help:"Monitoring addresses of the external servers, such as http://nats-1:8222, to check that they sync every write."`
-	Replicas bool     `help:"Read the whole log from every server in the cluster, regardless of its size, and fail if a server cannot be read."`
+	Monitors []string `name:"nats-monitor" placeholder:"URL" help:"Monitoring URLs of the external NATS servers, such as http://nats-1:8222. Used to check that the servers sync every write."`
+	Replicas bool     `help:"Read the whole log from every server in the cluster, even if the log is large, and fail if a server cannot be read."`
 	Other    string   `arg:"" optional:"" type:"existingdir" placeholder:"DIR" help:"With --bisect: another data directory to compare with."`
 }
 

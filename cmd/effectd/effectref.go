@@ -14,7 +14,7 @@ import (
 // An effectRef identifies one effect by ID, idempotency key, intent digest, or the combination of
 // run ID and causal ID.
 type effectRef struct {
-	Effect   string `arg:"" optional:"" help:"Effect ID, idempotency key (also in the form that the service shows), or intent_sha256."`
+	Effect   string `arg:"" optional:"" help:"Effect ID, idempotency key (as effectd or the service displays it), or intent_sha256."`
 	RunID    string `name:"run-id" placeholder:"ID" help:"Run of the effect. Use with --step instead of an effect ID."`
 	CausalID string `name:"causal-id" aliases:"step" placeholder:"ID" help:"Step of the effect (alias: --step). Use with --run-id instead of an effect ID."`
 }

@@ -94,7 +94,7 @@ const codeUsage wire.Code = "usage"
 const codeFailed wire.Code = "failed"
 
 // errMayBeDone is returned when a mutating request got no reply, so its outcome is unknown.
-var errMayBeDone = errors.New("no reply, so the request may have taken effect")
+var errMayBeDone = errors.New("no reply was received, so the request may have taken effect")
 
 func exitForRefusal(refusal *wire.Error) exit {
 	switch refusal.Code {
@@ -143,17 +143,16 @@ var adviceByCode = map[wire.Code]string{
 	wire.InvalidPayload:          "fix the JSON; in a shell, put it in single quotes or pass it as @FILE",
 	wire.InputSchemaViolation:    "fix the payload to match the input schema in the operation file",
 	wire.PreconditionRequired:    "read the current state of the resource, and pass it with --precondition JSON",
-	wire.PreconditionUnsupported: "retry without --precondition; to see which operations support it: effectd operation list",
+	wire.PreconditionUnsupported: "retry without --precondition; to see which operations support preconditions: effectd operation list",
 	wire.ApprovalInvalid:         "sign the ledger's statement unchanged: effectd pending, then effectd approve EFFECT",
 	wire.PolicyDenied:            "review the policy: effectd policy show; to test a change: effectd policy test",
 	wire.EffectContextMismatch:   "use the same user, run, step, service, session, process and host as when the effect was prepared",
-	wire.Forbidden:               "use --as NAME with a user whose role allows this; to list users: effectd user list",
+	wire.Forbidden:               "use --as NAME with a user whose role allows this command; to list users: effectd user list",
 	wire.SelfApproval:            "ask another approver to decide",
 	wire.UnknownEffect:           "list the effects that you are allowed to see: effectd list",
 	wire.UnknownTask:             "an operator must open the task with you as a holder: effectd task open TASK --holder TENANT/NAME",
 	wire.UnknownOperation:        "list the operations: effectd operation list; to load a new file in operations/: effectd policy apply",
-	wire.UnknownRun: "a run is created by its first effect, and belongs to the producer of that effect; select that producer " +
-		"with --as NAME",
+	wire.UnknownRun:              "a run is created by its first effect, and belongs to that effect's producer; select the producer with --as NAME",
 	wire.BindingMismatch: "this step was already used for a different request: effectd get --run-id RUN --step " +
 		"ID; to repeat the step, submit the original request unchanged",
 	wire.PermitRequired:    "an approver must approve the effect: effectd pending, then effectd approve EFFECT",
@@ -175,13 +174,13 @@ var adviceByCode = map[wire.Code]string{
 	wire.RunCancelled:     "first check the outcomes of the run's effects: effectd run get RUN; use another run only for new work",
 	wire.OperationRetired: "list the available operations: effectd operation list",
 	wire.RecordTooLarge:   "reduce the payload's size, for example by referring to a file instead of including its content",
-	wire.BudgetExceeded: "check the remaining budget: effectd task get TASK; an operator can raise it: effectd task amend TASK " +
-		"--budget UNIT=N",
-	wire.LimitExceeded: "see when the limit resets: effectd task get TASK; an operator can raise it: effectd task amend TASK " +
-		"--limit UNIT=N/WINDOW",
+	wire.BudgetExceeded: "check the remaining budget: effectd task get TASK; an operator can raise the budget: effectd task " +
+		"amend TASK --budget UNIT=N",
+	wire.LimitExceeded: "see when the limit resets: effectd task get TASK; an operator can raise the limit: effectd task " +
+		"amend TASK --limit UNIT=N/WINDOW",
 	wire.RevisionMismatch: "review the task's current terms: effectd task get TASK; then repeat the command",
 	wire.ExposureExceeded: "resolve the task's outstanding effects first: effectd list --state unknown",
-	wire.CostUnbounded: "the operation's cost expression gives no valid amount for this payload; fix the " +
+	wire.CostUnbounded: "the operation's cost expression does not evaluate to a valid amount for this payload; fix the " +
 		"expression or the payload",
 	wire.CapacityExhausted: "check which limit was reached: effectd ledger status, effectd ledger usage",
 	wire.QuotaExceeded:     "wait for some of this user's open effects to finish: effectd list",
@@ -192,8 +191,8 @@ var adviceByCode = map[wire.Code]string{
 	wire.ClockUntrusted: "check the system clock, then run effectd ledger confirm-clock",
 	wire.Paused:         "retry the same command after an operator has run effectd resume; list the pauses: effectd ledger status",
 	wire.NotDispatching: "check the cause: effectd ledger status",
-	wire.NoResponse: "a response is stored only for the response_keep period, and only if the effect did not succeed or the " +
-		"operation sets return_response; see the recorded evidence: effectd get EFFECT",
+	wire.NoResponse: "a response is stored only if the effect did not succeed or the operation sets \"return_response\", and " +
+		"is deleted after the \"response_keep\" period; see the recorded evidence: effectd get EFFECT",
 	wire.WaitTimeout: "the effect is still in progress; to keep waiting: effectd get EFFECT --wait terminal",
 
 	wire.Unauthenticated:  "use a valid token; the ledger's owner creates one with effectd user token NAME",
@@ -269,17 +268,18 @@ func adviceFor(err error, refusal *wire.Error) string {
 		return next
 	}
 	if errors.Is(err, home.ErrLocked) {
-		return "stop that process first; if it is a node, check it with effectd ledger status"
+		return "stop that process first; if the process is a node, check its status with effectd ledger status"
 	}
 	var untrusted *tls.CertificateVerificationError
 	if errors.As(err, &untrusted) {
 		return "pass the server's CA certificate with --tls-ca FILE, and use a host name that the certificate covers"
 	}
 	if strings.Contains(refusal.Message, "remote error: tls: ") && strings.Contains(refusal.Message, "certificate") {
-		return "the server requires a client certificate that it trusts: --tls-cert FILE --tls-key FILE"
+		return "the server requires a trusted client certificate: --tls-cert FILE --tls-key FILE"
 	}
 	if errors.Is(err, natsconn.ErrNoJWT) {
-		return "run the output of effectd nats-config --nsc, which writes the credentials files, and then push both accounts with nsc push"
+		return "run the script printed by effectd nats-config --nsc, which writes the credentials files, and then push both " +
+			"accounts with nsc push"
 	}
 	if errors.Is(err, client.ErrDenied) {
 		return "the NATS server rejected this user; run effectd doctor; with --nkey, --as TENANT/NAME must match the key's user"

@@ -22,8 +22,8 @@ type exportCmd struct {
 	Out    string `short:"o" placeholder:"FILE" type:"path" help:"Write to this file, compressed if its name ends in .gz or .zst. New entries are appended to an existing export (default: standard output)."`
 	From   string `placeholder:"SEQ|TIME|1h" help:"Start at this entry, at this time, or this long ago."`
 	Until  string `placeholder:"SEQ|TIME|1h" help:"Stop at this entry, at this time, or this long ago."`
-	Tenant string `placeholder:"NAME" help:"Export only entries that contain an event of this tenant. Entries are always written in full."`
-	Effect string `placeholder:"ID" help:"Export this effect's passport instead: its events, with proof that they are in the log."`
+	Tenant string `placeholder:"NAME" help:"Export only entries that contain an event for this tenant. Entries are always written in full."`
+	Effect string `placeholder:"ID" help:"Instead of the log, export this effect's passport: its events, with proof that they are in the log."`
 
 	from, until replay.Point
 }

@@ -111,7 +111,7 @@ func (e *env) refuse(err error, refusal *wire.Error) {
 	next := adviceFor(err, refusal)
 	switch {
 	case refusal.Code == wire.BudgetExceeded && strings.Contains(refusal.Message, "its parent's"):
-		next = "lower the budget, or raise the parent's first: effectd task amend PARENT --budget UNIT=N"
+		next = "lower the budget, or raise the parent task's budget first: effectd task amend PARENT --budget UNIT=N"
 	case refusal.Code == wire.BudgetExceeded:
 		n.set("TASK", taskShortOfBudget(refusal.Message))
 	case refusal.Code == wire.UnknownTask && (roleByCommand[n["COMMAND"]] == events.RoleOperator || n["COMMAND"] == "report") && n["COMMAND"] != "task open":

@@ -17,7 +17,7 @@ const (
 	unknownWarning = "the effect may have happened, so do not submit it as a new request; "
 	settleHint     = "an operator can record the proven outcome: effectd settle EFFECT"
 	queryHint      = "an operator can query the service: effectd reconcile EFFECT"
-	resubmitHint   = "an operator can resend it with the same key: effectd reconcile EFFECT --method resubmit_same_key"
+	resubmitHint   = "an operator can resend the request with the same key: effectd reconcile EFFECT --method resubmit_same_key"
 )
 
 // recoveryOptions lists the reconciliation methods that are available for unknown effects.
@@ -89,7 +89,7 @@ func attemptHint(x *wire.Effect) string {
 	}
 	delay := ""
 	if x.RetryAfterMS > 0 {
-		delay = "wait " + duration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requests, then "
+		delay = "wait " + duration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requested, then "
 	}
 	return "the effect did not happen; to try again, " + delay + "submit the same request with --retry --run-id " +
 		shellWord(string(x.RunID)) + " --step " + shellWord(stepOf(x))

@@ -18,7 +18,7 @@ func TestMalformedFlagErrors(t *testing.T) {
 	for typed, says := range map[string]string{
 		"list --limit 010":                    `"010" is not a valid integer`,
 		"task open t -b notes=010":            `notes: "010" is not a valid integer`,
-		"task open t -b notes=1,000":          "notes=1,000: a comma separates units, so write the number without it, such as notes=1000",
+		"task open t -b notes=1,000":          "notes=1,000: commas separate units, so write the number without commas, such as notes=1000",
 		"task open t -b notes=1.000":          `notes: "1.000" is not a valid integer`,
 		"task open t -b notes":                `"notes" is not in the form UNIT=N`,
 		"task open t --exposure a=2,notes=":   `"notes=" is not in the form UNIT=N`,

@@ -14,7 +14,7 @@ type joinCmd struct {
 	NATS string `name:"nats" required:"" placeholder:"URL" help:"NATS server that stores the log."`
 	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
 	natsFlags
-	Archive string `placeholder:"DIR" type:"existingdir" help:"Directory of the archive on this machine, which is saved in effectd.yaml (default: read the directory that the log records)."`
+	Archive string `placeholder:"DIR" type:"existingdir" help:"Archive directory on this machine. The path is saved in effectd.yaml (default: read from the directory recorded in the log)."`
 }
 
 // Run implements the command.

@@ -37,12 +37,12 @@ func (c *keysRotateCmd) Run(e *env) error {
 		next = "give the new public key to your auditors; witnesses switch automatically. Other nodes need a copy of " + h.HeadKeyFile()
 	case events.KeyOfPayloads:
 		changed, err = h.RotatePayloads()
-		next = "back up " + h.PayloadKeyFile() + " with the previous key. Copy it to the other nodes and reload them"
+		next = "back up " + h.PayloadKeyFile() + " together with the previous key. Copy the file to the other nodes and reload them"
 	case events.KeyOfLedger:
 		changed, next, err = c.rotateLedgerKey(e, h)
 	}
 	if errors.Is(err, os.ErrNotExist) {
-		return clierr.Hint(err, "run this on the node that has the key, after that node has started once")
+		return clierr.Hint(err, "run this command on the node that has the key; the node must have been started at least once")
 	}
 	if err != nil {
 		return err

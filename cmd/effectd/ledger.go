@@ -15,7 +15,7 @@ import (
 
 // ledgerCmd groups the ledger administration subcommands.
 type ledgerCmd struct {
-	Status       ledgerStatusCmd  `cmd:"" help:"Show whether the ledger is trusted and dispatching, and how full it is."`
+	Status       ledgerStatusCmd  `cmd:"" help:"Show the ledger's trust status, dispatch status and storage use."`
 	Usage        ledgerUsageCmd   `cmd:"" help:"Show storage use by user and operation, and when records can be garbage-collected."`
 	ConfirmPlace ledgerPlaceCmd   `cmd:"" name:"confirm-place" help:"Review a copied, moved or restored ledger, and enable writes in its new location."`
 	ConfirmClock ledgerConfirmCmd `cmd:"" name:"confirm-clock" help:"Accept the current system time after a clock jump, and resume writes."`
@@ -160,8 +160,8 @@ func (c *ledgerUpgradeCmd) Run(e *env) error {
 		return nil
 	})
 	if errors.Is(err, client.ErrDenied) {
-		return clierr.Hint(err, "run this as an operator; if an earlier version generated the NATS server's configuration, "+
-			"regenerate and reload it: effectd nats-config")
+		return clierr.Hint(err, "run this command as an operator; if an earlier version generated the NATS server's "+
+			"configuration, regenerate and reload the configuration: effectd nats-config")
 	}
 	return err
 }

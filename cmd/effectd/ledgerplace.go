@@ -132,8 +132,9 @@ func printConfirmedPlace(p *page, r *confirmedPlace, now time.Time) {
 	if r.HistoryMissing {
 		p.line("The log has no record of effects after " + clockTime(r.Since) + ". Check the services for effects since then, and do not submit them again.")
 		p.line(count(r.Unknown, "effect was", "effects were") + " open and may have been sent. Open effects become unknown, and this ledger never sends them.")
-		p.line("Whatever else was recorded in the gap is lost: unique keys, the use of limits, pauses, task amendments and revoked tokens. " +
-			"Pause, amend and revoke again where needed, and expect limits and unique keys to allow more than they should.")
+		p.line("Everything else in the missing entries is also lost: unique keys, limit usage, pauses, task amendments and " +
+			"token revocations. Repeat any pauses, amendments and revocations that you still need. Limits and unique " +
+			"keys may allow effects that they would otherwise refuse.")
 	}
 	if r.HeadKey != "" {
 		p.line("Heads are now signed with a new key. Copy keys/heads.key to the ledger's other nodes, and give this public key to your witnesses and auditors: " + r.HeadKey)
@@ -152,6 +153,6 @@ func printConfirmedPlace(p *page, r *confirmedPlace, now time.Time) {
 		p.line("These operations accept new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")
 	}
 	if r.Confirmed {
-		p.line("Confirmed: the ledger continues in this location. Do not run any other copy of it.")
+		p.line("Confirmed: the ledger continues in this location. Do not run any other copy of this ledger.")
 	}
 }

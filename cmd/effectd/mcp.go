@@ -17,7 +17,7 @@ import (
 type mcpCmd struct {
 	target
 	Task    string      `required:"" short:"t" placeholder:"ID" help:"Task whose budget pays for the agent's effects."`
-	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. Give each agent on a task its own run (default: mcp-USER-TASK, so a restarted server continues the same run)."`
+	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. Use a separate run for each agent that shares a task (default: mcp-USER-TASK, so a restarted server continues the same run)."`
 	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Operations to serve: \"strict\" serves only operations whose contracts can resolve an unknown outcome; \"ordinary\" serves all operations and lists their missing guarantees (default: ${default})."`
 	httpFlags
 	Verbose bool `short:"v" help:"Enable debug logging."`

@@ -30,8 +30,8 @@ func (f *httpFlags) check() error {
 	host, _, err := net.SplitHostPort(f.HTTP)
 	switch {
 	case f.HTTP == "" && (f.TokenFile != "" || f.OpenLoopback):
-		return clierr.Usage("--token-file and --open-loopback require --http", "add --http, or omit these flags; standard "+
-			"input and output need no token")
+		return clierr.Usage("--token-file and --open-loopback require --http", "add --http, or omit these flags; the stdio "+
+			"transport does not require a token")
 	case f.HTTP == "":
 		return nil
 	case err != nil:
@@ -84,7 +84,7 @@ func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 	}
 	listener, err := net.Listen("tcp", c.HTTP)
 	if err != nil {
-		return clierr.Hint(fmt.Errorf("serve agents: %w", err), "use port 0 to pick a free port, which is then printed")
+		return clierr.Hint(fmt.Errorf("serve agents: %w", err), "use port 0 to pick a free port automatically")
 	}
 	if secure != nil {
 		listener = tls.NewListener(listener, secure)

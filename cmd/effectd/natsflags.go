@@ -7,9 +7,9 @@ import (
 
 // natsFlags holds the connection settings, other than the key, for an external NATS server.
 type natsFlags struct {
-	Creds    string `name:"creds" placeholder:"FILE" type:"existingfile" help:"Credentials file for a NATS server in operator mode. If it contains the seed, no nkey file is needed."`
-	TLSCA    string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the server (default: those that the node uses, or the system roots)."`
-	TLSCert  string `name:"tls-cert" placeholder:"FILE" type:"existingfile" help:"PEM file with a client certificate for the server."`
+	Creds    string `name:"creds" placeholder:"FILE" type:"existingfile" help:"Credentials file for a NATS server in operator mode. If the file contains the seed, --nkey is not required."`
+	TLSCA    string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the server (default: the node's CA certificates, or the system roots)."`
+	TLSCert  string `name:"tls-cert" placeholder:"FILE" type:"existingfile" help:"PEM file with the client certificate to present to the server."`
 	TLSKey   string `name:"tls-key" placeholder:"FILE" type:"existingfile" help:"PEM file with the client certificate's private key."`
 	JSDomain string `name:"js-domain" placeholder:"NAME" help:"JetStream domain of the ledger's streams."`
 }

@@ -58,7 +58,7 @@ func (amountsMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error
 	for part := range strings.SplitSeq(text, ",") {
 		unit, number, named := strings.Cut(part, "=")
 		if !named && before != "" && digitsPattern.MatchString(part) {
-			return fmt.Errorf("%s: a comma separates units, so write the number without it, such as %s", before+","+part, before+part)
+			return fmt.Errorf("%s: commas separate units, so write the number without commas, such as %s", before+","+part, before+part)
 		}
 		if !named || unit == "" || number == "" {
 			return fmt.Errorf("%q is not in the form UNIT=N, such as usd_cents=20000", part)

@@ -19,8 +19,8 @@ import (
 // operationCmd groups the subcommands that manage operations.
 type operationCmd struct {
 	List   operationListCmd   `cmd:"" help:"List the registered operations and their guarantees."`
-	Check  operationCheckCmd  `cmd:"" help:"Validate operation files, test their expressions and list their guarantees. Needs no node."`
-	Import operationImportCmd `cmd:"" help:"Write operation files for the tools of an MCP server, or the endpoints of an OpenAPI document. Needs no node."`
+	Check  operationCheckCmd  `cmd:"" help:"Validate operation files, test their expressions and list their guarantees. Does not require a node."`
+	Import operationImportCmd `cmd:"" help:"Generate operation files from an MCP server's tools or an OpenAPI document's endpoints. Does not require a node."`
 	Render operationRenderCmd `cmd:"" help:"Print the request that an operation file would send, with secrets masked."`
 	Probe  operationProbeCmd  `cmd:"" help:"Test an operation file's guarantees against a sandbox of its service."`
 	Retire operationRetireCmd `cmd:"" help:"Permanently retire a version of an operation. New effects are refused, and unsent effects are canceled."`

@@ -47,18 +47,18 @@ type finding struct {
 // guaranteeDescriptions maps each guarantee to two descriptions: one for operations that provide
 // the guarantee, and one for operations that do not.
 var guaranteeDescriptions = map[events.Guarantee][2]string{
-	events.GuaranteeFiniteCost: {"the maximum cost is known before the effect is sent", "the cost is undeclared; set cost, or cost: " +
-		"{} if the effect is free"},
+	events.GuaranteeFiniteCost: {"the maximum cost is known before the effect is sent", "the cost is undeclared; set \"cost\", or " +
+		"use \"cost: {}\" if the effect is free"},
 	events.GuaranteeQuery: {"the service can be queried for an effect's outcome", "an unknown outcome must be resolved " +
 		"manually; declare reconcile.query"},
-	events.GuaranteeConclusiveAbsence: {"if a query does not find an effect, the effect did not happen", "if a query does not find an effect, it may " +
-		"still have happened"},
+	events.GuaranteeConclusiveAbsence: {"if a query does not find an effect, the effect did not happen", "an effect may have happened even if a query " +
+		"does not find it"},
 	events.GuaranteeCompletion: {"a response can prove that the effect completed", "a response can prove only that the request " +
 		"was accepted, not that it completed"},
-	events.GuaranteeIdempotency: {"the service uses the effect's idempotency key", "the service is not declared to detect " +
-		"duplicates by idempotency key"},
-	events.GuaranteeKeyEnforced: {"the service acts at most once per key, for a declared period", "the service is not declared to act at most " +
-		"once per key; see the idempotency section"},
+	events.GuaranteeIdempotency: {"the service uses the effect's idempotency key", "the contract does not declare that the " +
+		"service detects duplicates by idempotency key"},
+	events.GuaranteeKeyEnforced: {"the service acts at most once per key, for a declared period", "the contract does not declare that the " +
+		"service acts at most once per key; see the \"idempotency\" section"},
 	events.GuaranteeResubmitSameKey: {"an operator can resend the request with the same key", "the request is never resent"},
 	events.GuaranteePrecondition: {"a request can include the expected state of the resource", "a request cannot include the expected state " +
 		"of the resource"},
@@ -66,7 +66,7 @@ var guaranteeDescriptions = map[events.Guarantee][2]string{
 	events.GuaranteeConditionalWrite: {"the change is applied only if the precondition is still true", "the change is applied even if the resource " +
 		"has changed in the meantime"},
 	events.GuaranteePreview: {"approvers see a preview from the service", "approvers see only the request"},
-	events.GuaranteeAudit:   {"the log records the required audit fields for every success", "a success requires no audit fields"},
+	events.GuaranteeAudit:   {"the log records the required audit fields for every success", "no audit fields are required for a successful effect"},
 	events.GuaranteeCleanup: {"a success proves that the required cleanup is complete", "a success does not prove any cleanup"},
 }
 

@@ -22,16 +22,16 @@ import (
 // operationImportCmd writes operation files for the tools of an MCP server, or for the endpoints of
 // an OpenAPI document.
 type operationImportCmd struct {
-	MCPCommand string        `name:"mcp-command" placeholder:"ARGV" help:"Command that starts an MCP server. It is split like a shell would, without running a shell."`
+	MCPCommand string        `name:"mcp-command" placeholder:"ARGV" help:"Command that starts an MCP server. The command is split into arguments with shell quoting rules, but is not run by a shell."`
 	MCPURL     string        `name:"mcp-url" placeholder:"URL" help:"URL of an MCP server."`
 	OpenAPI    string        `name:"openapi" placeholder:"FILE" help:"OpenAPI 3 document, in JSON or YAML."`
 	Out        string        `required:"" placeholder:"DIR" help:"Directory for the operation files. Existing files are never overwritten."`
 	Only       []string      `placeholder:"NAME" help:"Import only these tools or endpoints."`
-	ReadOnly   []string      `placeholder:"NAME" help:"Mark these tools or endpoints as changing nothing."`
-	Prefix     string        `placeholder:"TEXT" help:"Start each operation's name with this text."`
-	Secret     []string      `placeholder:"NAME" help:"Secrets that the service needs: environment variables of a command, the bearer token of a URL, or the credentials of an API."`
-	BaseURL    string        `name:"base-url" placeholder:"URL" help:"Address of the API, instead of the servers in the OpenAPI document."`
-	Timeout    time.Duration `default:"1m" help:"How long an MCP server may take to list its tools (default: ${default})."`
+	ReadOnly   []string      `placeholder:"NAME" help:"Mark these tools or endpoints as read-only."`
+	Prefix     string        `placeholder:"TEXT" help:"Prefix to add to each operation name."`
+	Secret     []string      `placeholder:"NAME" help:"Secrets that the service requires: environment variables for --mcp-command, a bearer token for --mcp-url, or API credentials for --openapi."`
+	BaseURL    string        `name:"base-url" placeholder:"URL" help:"Base URL of the API. Overrides the servers in the OpenAPI document."`
+	Timeout    time.Duration `default:"1m" help:"Timeout for listing an MCP server's tools (default: ${default})."`
 	secretSource
 }
 
@@ -58,7 +58,7 @@ type skippedItem struct {
 	Reason string `json:"reason"`
 }
 
-var errFileDiffers = errors.New("exists with other content; import into another directory, and compare the two")
+var errFileDiffers = errors.New("already exists with different content; import into another directory, and compare the two files")
 
 // Run implements the command. The exit code is 1 if nothing was imported, if an item listed in
 // --only was skipped, or if an output file already exists with different content.
@@ -115,7 +115,7 @@ func (c *operationImportCmd) check() error {
 	case c.BaseURL != "" && !strings.HasPrefix(c.BaseURL, "http://") && !strings.HasPrefix(c.BaseURL, "https://"):
 		return clierr.Usage("--base-url must start with http:// or https://", help)
 	case c.MCPURL != "" && len(c.Secret) > 1:
-		return clierr.Usage("--mcp-url takes one --secret, its bearer token", help)
+		return clierr.Usage("--mcp-url accepts only one --secret, which is used as the bearer token", help)
 	case c.Prefix != "" && (!events.ValidToken(c.Prefix) || len(c.Prefix) > 32):
 		return clierr.Usage("--prefix must be at most 32 characters of a-z 0-9 - _", help)
 	}
@@ -145,20 +145,22 @@ func (c *operationImportCmd) candidates(e *env) (all []*importer.Candidate, err 
 		}
 	}
 	if len(server.Env) > 0 && !e.json {
-		e.note("The values before the command are written to the files, and a node stores the files in its log permanently. " +
-			"If one is a credential, delete the files and pass its name with --secret instead.")
+		e.note("The environment variables in the command are written to the operation files, which a node stores in its log " +
+			"permanently. If a variable contains a credential, delete the files and pass the variable's name with " +
+			"--secret instead.")
 	}
 	server.Secrets = c.Secret
 	secrets := operation.Held{}
 	for _, name := range c.Secret {
 		if secrets[name], err = home.Secret(c.dir(filepath.Join(c.Out, "any.yaml")), name); err != nil {
-			return nil, clierr.Hint(fmt.Errorf("cannot read secret %s: %w", name, err), "set it in the environment, or pass --secrets DIR")
+			return nil, clierr.Hint(fmt.Errorf("cannot read secret %s: %w", name, err), "set the secret as an environment variable, "+
+				"or pass --secrets DIR")
 		}
 	}
 	tools, err := importer.ListTools(e.ctx, server, secrets, c.Timeout)
 	if err != nil {
-		return nil, clierr.Hint(errors.New(sanitize(err.Error())), "check the command or URL; the server gets only the "+
-			"credentials in --secret and the settings before the command")
+		return nil, clierr.Hint(errors.New(sanitize(err.Error())), "check the command or URL; the server receives only the "+
+			"credentials named by --secret and the environment variables set in the command")
 	}
 	return importer.FromTools(server, tools, c.Prefix)
 }
@@ -224,7 +226,8 @@ func (r importReport) show(p *page, dir string) {
 		p.line("The node needs these secrets, in its environment or its secrets directory: " + strings.Join(r.Secrets, ", "))
 	}
 	if hasHints {
-		p.line("The service describes the suggested operations as reads. After checking one, set read_only: true and cost: {} in its file.")
+		p.line("The service describes the suggested operations as read-only. For each one that you have verified, set " +
+			"\"read_only: true\" and \"cost: {}\" in its file.")
 	}
 	if hasWrites {
 		p.line("The operations that are not read-only declare no cost, idempotency or query, so effectd mcp needs --profile ordinary to serve them.")

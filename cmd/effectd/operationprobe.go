@@ -130,8 +130,8 @@ type operationProbeCmd struct {
 	standaloneEffect
 	secretSource
 	OtherPayload string        `placeholder:"JSON|@FILE" help:"A second valid payload, to test reuse of an idempotency key with different content."`
-	Wait         time.Duration `default:"10s" help:"How long the query may take to find the effect (default: ${default})."`
-	Yes          bool          `help:"Send real requests. Use a sandbox of the service, because they take effect."`
+	Wait         time.Duration `default:"10s" help:"How long to wait for the query to find the effect (default: ${default})."`
+	Yes          bool          `help:"Send real requests. The requests take effect, so use the service's sandbox."`
 }
 
 // Run implements the command. The exit code is 1 if the service violates a guarantee.
@@ -184,7 +184,8 @@ func (c *operationProbeCmd) options(e *env) (o probe.Options, err error) {
 	secrets := operation.Held{}
 	for _, name := range contract.OutgoingSecrets() {
 		if secrets[name], err = home.Secret(c.dir(c.File), name); err != nil {
-			return o, clierr.Hint(fmt.Errorf("cannot read secret %s: %w", name, err), "set it in the environment, or pass --secrets DIR; nothing was sent")
+			return o, clierr.Hint(fmt.Errorf("cannot read secret %s: %w", name, err), "set the secret as an environment variable, "+
+				"or pass --secrets DIR; nothing was sent")
 		}
 	}
 	if faults := contract.CheckSecrets(secrets.Value); faults != nil {

@@ -9,7 +9,7 @@ const (
 // paging holds the pagination flags.
 type paging struct {
 	Limit  int64  `default:"50" placeholder:"N" help:"Maximum rows per page (default: ${default})."`
-	Cursor string `placeholder:"CURSOR" help:"Continue from the cursor that the previous page printed."`
+	Cursor string `placeholder:"CURSOR" help:"Continue from the cursor printed after the previous page."`
 	All    bool   `help:"Show all pages."`
 }
 

@@ -31,7 +31,7 @@ func (c *userInviteCmd) Run(e *env) error {
 	}
 	if !h.HoldsFiles() {
 		return clierr.Hint(fmt.Errorf("%s: the user list is in another node's data directory", h.Dir()), "run this command on that node; the invited "+
-			"user registers in that node's console")
+			"user must then register in that node's console")
 	}
 	u, err := lookupUser(h, events.Tenant(c.Tenant), events.Principal(c.Name))
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 // that an empty value, such as an unset shell variable, is rejected instead of selecting the whole
 // tenant.
 type pauseSelector struct {
-	Operation *string `xor:"scope" placeholder:"NAME" help:"Only this operation (default: the whole tenant)."`
-	Task      *string `xor:"scope" placeholder:"TASK" help:"Only this task and its descendants."`
-	Principal *string `xor:"scope" placeholder:"USER" help:"Only this producer."`
+	Operation *string `xor:"scope" placeholder:"NAME" help:"Apply only to this operation (default: the whole tenant)."`
+	Task      *string `xor:"scope" placeholder:"TASK" help:"Apply only to this task and its descendants."`
+	Principal *string `xor:"scope" placeholder:"USER" help:"Apply only to this producer."`
 }
 
 func (f *pauseSelector) scope() (s wire.PauseScope, err error) {

@@ -10,7 +10,7 @@ import (
 
 // payloadCmd groups the commands for protected payloads.
 type payloadCmd struct {
-	Shred payloadShredCmd `cmd:"" help:"Erase an effect's stored responses and, once it is terminal, its protected payload. The log is not changed."`
+	Shred payloadShredCmd `cmd:"" help:"Erase an effect's stored responses and, if the effect is terminal, its protected payload. The log is not changed."`
 }
 
 // payloadShredCmd permanently erases an effect's protected payload and stored responses.

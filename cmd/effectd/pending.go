@@ -33,8 +33,8 @@ func (c *pendingCmd) Run(e *env) error {
 			if err == nil {
 				e.show(list, func(p *page) { printPending(p, list.Pending, e.now()) })
 				if len(list.Pending) == 0 && cursor == "" && !e.json {
-					e.note("  → effects that need another group or another signature are not listed; to check for another approver: " +
-						"effectd pending --as NAME; to list all that you may see: effectd list --state prepared")
+					e.note("  → effects that need another group or another signature are not listed; to check as another " +
+						"approver: effectd pending --as NAME; to list all prepared effects that you can see: effectd list --state prepared")
 				}
 			}
 			return list.Cursor, err

@@ -22,8 +22,8 @@ import (
 // policyCmd groups the subcommands that manage the policy.
 type policyCmd struct {
 	Show  policyShowCmd  `cmd:"" help:"Show the active policy, as recorded in the log."`
-	Check policyCheckCmd `cmd:"" help:"Validate a policy file against the operations. Needs no node."`
-	Test  policyTestCmd  `cmd:"" help:"Evaluate a policy on example requests, and compare with the expected decisions."`
+	Check policyCheckCmd `cmd:"" help:"Validate a policy file against the operations. Does not require a node."`
+	Test  policyTestCmd  `cmd:"" help:"Evaluate a policy on example requests, and compare the results with the expected decisions."`
 	Apply policyApplyCmd `cmd:"" help:"Reload policy.cedar, operations, users and limits in the running node."`
 	Fetch policyFetchCmd `cmd:"" help:"Overwrite the local policy and user files with the versions in the log."`
 }
@@ -112,7 +112,7 @@ func policyOf(s *events.Stored) (found *loggedPolicy) {
 // policyFile holds the flags that locate the configuration directory and its policy.
 type policyFile struct {
 	data
-	Config string `placeholder:"DIR" type:"path" help:"Directory with operations and policy (default: the one that the running node uses, or the data directory)."`
+	Config string `placeholder:"DIR" type:"path" help:"Directory with operations and policy (default: the running node's configuration directory, or the data directory)."`
 }
 
 // home opens the data and configuration directories.

@@ -51,7 +51,7 @@ func printReceipt(out *page, p *wire.Passport, file string) {
 	out.field("committed", clockTime(r.CommittedAt))
 	out.field("signed by", p.Proof.Key)
 	if file == "" {
-		out.line("To save it as a file that anyone can verify, pass --out FILE.")
+		out.line("To save the receipt as a file that anyone can verify, pass --out FILE.")
 		return
 	}
 	out.line("Anyone can verify it: effectd verify --passport " + file + " --key KEY; to print the key: " + out.hint("effectd keys"))

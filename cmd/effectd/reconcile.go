@@ -20,9 +20,9 @@ import (
 type reconcileCmd struct {
 	target
 	effectRef
-	All       bool          `help:"Make one attempt for every unknown effect."`
+	All       bool          `help:"Try to reconcile each unknown effect once."`
 	Operation string        `short:"o" placeholder:"NAME" help:"With --all: reconcile only effects of this operation."`
-	Method    string        `enum:"query,resubmit_same_key" default:"query" help:"Query the service, or resend with the same key if the contract declares that safe: ${enum}."`
+	Method    string        `enum:"query,resubmit_same_key" default:"query" help:"Query the service, or resend with the same key if the contract allows resending: ${enum}."`
 	Deadline  time.Duration `placeholder:"30s" help:"Timeout for each attempt."`
 }
 

@@ -87,7 +87,8 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 		return r, err
 	}
 	if (c.Mirror == "") != (c.MirrorNKey+c.MirrorServer.Creds == "") || (c.NATS == "") != (c.NKey+c.Creds == "") {
-		return r, clierr.Usage("--mirror must be used with --mirror-nkey, and --nats with --nkey; --mirror-creds and --creds can replace the keys", "effectd recover --help")
+		return r, clierr.Usage("--mirror requires --mirror-nkey or --mirror-creds, and --nats requires --nkey or --creds; "+
+			"each key or credentials flag also requires its server flag", "effectd recover --help")
 	}
 	if !c.hasCopy() && c.NATS == "" && !c.AcceptLoss {
 		return r, clierr.Usage("specify a source to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")

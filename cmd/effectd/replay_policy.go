@@ -98,7 +98,7 @@ func summarizeChanges(all []wire.Otherwise) string {
 	for _, o := range all {
 		change := "from " + o.Logged.Decision + " to " + o.Other.Decision
 		if o.Logged.Decision == o.Other.Decision {
-			change = "with other required approvals"
+			change = "with different required approvals"
 		}
 		if counts[change]++; counts[change] == 1 {
 			order = append(order, change)

@@ -43,10 +43,11 @@ func (c *reportCmd) Run(e *env) error {
 			e.show(report, func(p *page) { printReportRows(p, &report, c.By) })
 		}
 		if isEmptyRange(r) {
-			e.note("the range is empty because --until is not after --since; --until is exclusive, so for one day specify the next day")
+			e.note("the range is empty because --until is not after --since; --until is exclusive, so to report on a single " +
+				"day, set --until to the following day")
 		}
 		if !e.json && slices.ContainsFunc(report.Items, func(r wire.ReportRow) bool { return r.Parent != "" }) {
-			e.note("a task includes its descendants, so only the rows without a parent add up to the total")
+			e.note("each task's amounts include its descendants, so only the rows without a parent add up to the total")
 		}
 		if len(report.Restricted) > 0 {
 			e.note("warning: %s", words.Restriction(report.Restricted))
@@ -91,7 +92,7 @@ func checkCSV(e *env, csv bool) error {
 // printReportRows prints a report's rows. For a grouped report, it also prints the totals.
 func printReportRows(p *page, r *wire.Report, by []wire.Dimension) {
 	if len(r.Totals) == 0 {
-		p.line("nothing was spent or is held")
+		p.line("no amounts are spent or held")
 		return
 	}
 	units := words.UnitsOf(r)

@@ -22,7 +22,7 @@ func TestReport(t *testing.T) {
 			t.Errorf("want %q in:\n%s", parts, r.out)
 		}
 	}
-	wantOutput(do("report"), "nothing was spent")
+	wantOutput(do("report"), "no amounts are spent")
 	do("task", "open", "shop", "-b", "usd_cents=9000", "--holder", "main/producer").want(t, 0)
 	do("task", "open", "=1+1", "--parent", "shop", "-b", "usd_cents=900", "--holder", "main/producer", "--expires", "10m").want(t, 0)
 	do("submit", "--wait", "terminal", "-t", "shop", "-o", "charge", "--run-id", "r", "--step", "1", `{"account":"Zoë","amount":1250}`).want(t, 0)
@@ -38,7 +38,7 @@ func TestReport(t *testing.T) {
 	wantOutput(do("report", "--by", "task,operation").wantStderr(t, "descendants"),
 		"TASK", "PARENT", "OPERATION", "=1+1", "shop", "KWD 0.030", "KWD 0.007", "KWD 1.280", "(total)", "KWD 1.280")
 	wantOutput(do("report", "--by", "task", "--csv"), "task,parent,unit,", `"'=1+1","shop","usd_cents",2,30,7,7,"KWD",0.030,0.007,0.007`)
-	wantOutput(do("report", "--until", "1h"), "nothing was spent")
+	wantOutput(do("report", "--until", "1h"), "no amounts are spent")
 
 	for _, flags := range [][]string{{}, {"--limit", "1"}, {"--as-of", "0s", "--as", "auditor"}} {
 		text := do(append([]string{"list", "--csv"}, flags...)...).want(t, 0).out

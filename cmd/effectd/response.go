@@ -33,8 +33,8 @@ func (c *responseCmd) Run(e *env) error {
 		return err
 	})
 	if errors.Is(err, client.ErrDenied) {
-		return clierr.Hint(err, "run this as an operator; if an earlier version generated the NATS server's configuration, "+
-			"regenerate and reload it: effectd nats-config")
+		return clierr.Hint(err, "run this command as an operator; if an earlier version generated the NATS server's "+
+			"configuration, regenerate and reload the configuration: effectd nats-config")
 	}
 	return err
 }

@@ -15,7 +15,7 @@ import (
 type runCmd struct {
 	Get    runGetCmd    `cmd:"" help:"Show a run's outcome and count its effects by state."`
 	Cancel runCancelCmd `cmd:"" help:"Cancel a run. New effects are refused, and unsent effects are canceled."`
-	Finish runFinishCmd `cmd:"" help:"Record the final outcome of a run. This cannot be changed."`
+	Finish runFinishCmd `cmd:"" help:"Record the final outcome of a run. The outcome cannot be changed later."`
 }
 
 // runCancelCmd cancels one of the caller's runs, so that no more of the run's effects are admitted.

@@ -37,12 +37,12 @@ func (f *nodeFlags) options(e *env, log *slog.Logger, p *progress) (embedded.Opt
 type serveCmd struct {
 	nodeFlags
 	Listen  string `default:"127.0.0.1:4222" env:"EFFECTD_LISTEN" placeholder:"HOST:PORT" help:"Address of the embedded NATS server. Port 0 picks a free port (default: ${default})."`
-	Console string `placeholder:"HOST:PORT|off" help:"Address of the web console, the HTTP API, /livez, /readyz and /metrics (default: 127.0.0.1:8222, or a free port if that is in use)."`
-	API     string `name:"api" placeholder:"HOST:PORT" help:"Additional address that serves only the HTTP API, webhooks, /livez and /readyz. An address other than loopback needs tls or api.url in effectd.yaml."`
+	Console string `placeholder:"HOST:PORT|off" help:"Address of the web console, the HTTP API, /livez, /readyz and /metrics (default: 127.0.0.1:8222, or a free port if 8222 is in use)."`
+	API     string `name:"api" placeholder:"HOST:PORT" help:"Additional address that serves only the HTTP API, webhooks, /livez and /readyz. A non-loopback address requires \"tls\" or \"api.url\" in effectd.yaml."`
 	Metrics string `placeholder:"HOST:PORT" help:"Additional address for /livez, /readyz and /metrics. Remote clients need the token in keys/metrics.token to read /metrics."`
 	Verbose bool   `short:"v" help:"Enable debug logging."`
 
-	LogFormat logFormat `enum:"text,json" default:"text" env:"EFFECTD_LOG_FORMAT" placeholder:"text|json" help:"Format of the log on standard error (default: ${default})."`
+	LogFormat logFormat `enum:"text,json" default:"text" env:"EFFECTD_LOG_FORMAT" placeholder:"text|json" help:"Format of the log messages written to standard error (default: ${default})."`
 }
 
 // Run implements the command.

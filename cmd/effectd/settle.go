@@ -20,9 +20,9 @@ type settleCmd struct {
 	Source    string            `placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
 	Reference string            `placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
 	Who       string            `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
-	Audit     map[string]string `mapsep:"none" placeholder:"NAME=TEXT" help:"Audit field that the operation requires for a success."`
-	Cleanup   []string          `placeholder:"NAME" help:"Cleanup that the operation requires for a success, and that you have verified."`
-	Evidence  string            `placeholder:"JSON" help:"Evidence as a document with these fields and any others, instead of separate flags: JSON, @FILE, or - for standard input."`
+	Audit     map[string]string `mapsep:"none" placeholder:"NAME=TEXT" help:"Value of an audit field that the operation requires when the outcome is \"succeeded\"."`
+	Cleanup   []string          `placeholder:"NAME" help:"Cleanup step that you have verified. The operation may require such steps when the outcome is \"succeeded\"."`
+	Evidence  string            `placeholder:"JSON" help:"Evidence as a JSON document, which replaces the separate evidence flags and may contain additional fields: JSON, @FILE, or - for standard input."`
 	Sign      bool              `help:"Sign the settlement even if it releases no budget. A no_effect settlement is always signed."`
 	Yes       bool              `short:"y" help:"Sign without prompting for confirmation."`
 }

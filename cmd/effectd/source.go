@@ -15,7 +15,7 @@ type source struct {
 	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Read a backup created by \"nats backup stream\" instead of a ledger."`
 	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Read a file written by \"effectd export\" instead of a ledger."`
 
-	ArchiveDir string `placeholder:"DIR" type:"path" help:"With --nats or --backup: read archived entries from this directory (default: the directory that the log records)."`
+	ArchiveDir string `placeholder:"DIR" type:"path" help:"With --nats or --backup: read archived entries from this directory (default: the directory recorded in the log)."`
 }
 
 // open opens the source. The caller must close the result.

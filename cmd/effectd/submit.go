@@ -29,7 +29,7 @@ type provenance struct {
 	Session     *string `placeholder:"ID" help:"Session ID, recorded in the effect's context."`
 	Process     *string `placeholder:"ID" help:"Process ID, recorded in the effect's context."`
 	HostBinding *string `name:"host-binding" placeholder:"DIGEST" help:"Opaque digest that identifies the host, recorded in the effect's context."`
-	Subject     *string `placeholder:"WHO" help:"Person or system on whose behalf you request the effect. It is recorded in the effect's context, and is visible to the policy and approvers."`
+	Subject     *string `placeholder:"WHO" help:"Person or system on whose behalf you request the effect. The subject is recorded in the effect's context, and is visible to the policy and approvers."`
 }
 
 func (p *provenance) sealed() wire.SealedContext {

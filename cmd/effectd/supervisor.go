@@ -43,7 +43,7 @@ func (s *supervisor) notifyStopping() {
 func (s *supervisor) runWatchdog(ctx context.Context) {
 	timeout, err := daemon.SdWatchdogEnabled(false)
 	if err != nil {
-		s.log.Warn("watchdog disabled: cannot read its timeout", "error", err)
+		s.log.Warn("watchdog disabled: cannot read the watchdog timeout", "error", err)
 	}
 	if timeout <= 0 {
 		return

@@ -65,8 +65,8 @@ func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t 
 	unused := e.warnUnusedUnits(ctx, l, t)
 	for _, limit := range t.Limits {
 		if _, budgeted := t.Budgets[limit.Unit]; !budgeted && !slices.Contains(unused, limit.Unit) {
-			e.note("warning: the task has a limit but no budget in %s, so every effect that costs it is refused; add a budget: "+
-				"effectd task amend %s --budget %[1]s=N", limit.Unit, shellWord(string(t.TaskID)))
+			e.note("warning: the task has a limit but no budget in %s, so every effect with a cost in that unit is refused; "+
+				"add a budget: effectd task amend %s --budget %[1]s=N", limit.Unit, shellWord(string(t.TaskID)))
 		}
 	}
 }
@@ -131,8 +131,8 @@ type taskGetCmd struct {
 	target
 	Task        string `arg:"" help:"Task ID."`
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
-	Resource    string `placeholder:"NAME" help:"Show how much of each limit per resource this resource has used."`
-	Principal   string `placeholder:"NAME" help:"Show how much of each limit per principal this user has used."`
+	Resource    string `placeholder:"NAME" help:"Show this resource's usage of each per-resource limit."`
+	Principal   string `placeholder:"NAME" help:"Show this user's usage of each per-principal limit."`
 	asOf
 }
 

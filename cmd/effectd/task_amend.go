@@ -15,14 +15,14 @@ import (
 type taskAmendCmd struct {
 	target
 	Task     string         `arg:"" help:"Task ID."`
-	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"New total budget of a unit, including what is already spent. Other units keep their budgets."`
+	Budget   events.Amounts `short:"b" mapsep:"," placeholder:"UNIT=N" help:"New total budget for a unit, including the amount already spent. Budgets for other units are unchanged."`
 	Exposure events.Amounts `mapsep:"," placeholder:"UNIT=N" help:"New maximum amount of a unit that unresolved effects may hold at one time."`
 	limitFlags
-	RemoveLimit        []string `placeholder:"UNIT/WINDOW" help:"Remove a limit, such as usd_cents/day. Other limits stay."`
-	RemoveApproveAbove []string `placeholder:"UNIT/WINDOW" help:"Remove a threshold that --approve-above set."`
+	RemoveLimit        []string `placeholder:"UNIT/WINDOW" help:"Remove a limit, such as usd_cents/day. Other limits are unchanged."`
+	RemoveApproveAbove []string `placeholder:"UNIT/WINDOW" help:"Remove a threshold that was set with --approve-above."`
 	Holder             []string `placeholder:"USER" help:"User who may use the task. The given users replace all current holders."`
 	Expires            string   `placeholder:"TIME|24h" help:"When the task expires, as a time or a duration from now."`
-	Revision           int64    `placeholder:"N" help:"Refuse if the task has been amended since this revision (default: the current revision)."`
+	Revision           int64    `placeholder:"N" help:"Fail if the task has been amended since this revision (default: the current revision)."`
 }
 
 // Run implements the command.
@@ -97,11 +97,11 @@ func (c *taskAmendCmd) mergeLimits(e *env, t *wire.Task, given []events.TaskLimi
 func (e *env) warnAboutAmendment(before, after *wire.Task, expires string) {
 	for _, h := range before.Holders {
 		if !slices.Contains(after.Holders, h) {
-			e.note("%s was removed from the holders, so its unsent effects in this task and its subtasks have ended", h)
+			e.note("%s was removed from the holders, so that user's unsent effects in this task and its subtasks were canceled", h)
 		}
 	}
 	if wanted, err := events.ParseTime(expires); err == nil && after.ExpiresAt < wanted {
-		e.note("warning: the task expires with its parent; to extend it further, amend %s first", sanitize(string(after.Parent)))
+		e.note("warning: the task expires with its parent; to set a later expiry, amend %s first", sanitize(string(after.Parent)))
 	}
 }
 

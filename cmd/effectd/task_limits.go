@@ -13,9 +13,9 @@ import (
 
 // limitFlags holds the flags that limit a task's spending per time window.
 type limitFlags struct {
-	Limit        []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Refuse effects beyond N within a window: hour, day, week, month, or a rolling duration from 1s to 90d. Append /resource or /principal to count each separately."`
-	ApproveAbove []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Like --limit, but an effect beyond N needs approval."`
-	Timezone     string   `placeholder:"ZONE" help:"Time zone of the calendar windows, such as Europe/Berlin (a new task's default: UTC)."`
+	Limit        []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Refuse effects that would bring the total above N within a window: hour, day, week, month, or a rolling duration from 1s to 90d. Append /resource or /principal to apply the limit per resource or per principal."`
+	ApproveAbove []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Like --limit, but effects that exceed N require approval instead of being refused."`
+	Timezone     string   `placeholder:"ZONE" help:"Time zone for calendar windows, such as Europe/Berlin (default for a new task: UTC)."`
 }
 
 // limits parses the flags.
@@ -128,6 +128,6 @@ func printLimits(p *page, t *wire.Task, now time.Time) {
 	}
 	slices.Sort(unselected)
 	for _, per := range slices.Compact(unselected) {
-		p.line("for the use of one " + string(per) + ": effectd task get " + shellWord(string(t.TaskID)) + " --" + string(per) + " NAME")
+		p.line("to see the usage of one " + string(per) + ": effectd task get " + shellWord(string(t.TaskID)) + " --" + string(per) + " NAME")
 	}
 }

@@ -117,7 +117,7 @@ func duplicateHint(x *wire.Effect) string {
 	case x.DuplicateOf != "":
 		return "this effect was not sent, because the action was already requested; see its outcome: effectd get " + shellWord(string(x.DuplicateOf))
 	}
-	return "this effect was not sent, because the action was already requested; an operator can see by which effect: effectd get " + shellWord(string(x.EffectID))
+	return "this effect was not sent, because the action was already requested; an operator can look up the earlier effect: effectd get " + shellWord(string(x.EffectID))
 }
 
 // explainDuplicate adds a hint to a duplicate error if the original effect failed but still

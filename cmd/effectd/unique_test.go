@@ -92,7 +92,7 @@ func TestChangedKeyIsReported(t *testing.T) {
 	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "warning: unique.key: the key expression changes")
 	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "unique.key: the key expression changes")
 	write("5", "")
-	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "this version has none")
+	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "this version has no key")
 }
 
 func TestRefusalShowsTheReason(t *testing.T) {

@@ -18,8 +18,8 @@ type userCmd struct {
 	Add           userAddCmd           `cmd:"" help:"Add a user and generate their key. A running node applies the change immediately."`
 	Rotate        userRotateCmd        `cmd:"" help:"Replace a user's key. The previous key is revoked immediately or after a grace period."`
 	Remove        userRemoveCmd        `cmd:"" help:"Remove a user and their key. A running node applies the change immediately."`
-	Invite        userInviteCmd        `cmd:"" help:"Create a single-use link, valid for one hour, with which a user registers a passkey."`
-	RemovePasskey userRemovePasskeyCmd `cmd:"" help:"Remove a passkey, for example after a phone is lost. Unsent effects that it approved are canceled."`
+	Invite        userInviteCmd        `cmd:"" help:"Create a single-use link that lets a user register a passkey. The link is valid for one hour."`
+	RemovePasskey userRemovePasskeyCmd `cmd:"" help:"Remove a passkey, for example after a phone is lost. Unsent effects approved with the passkey are canceled."`
 	Token         userTokenCmd         `cmd:"" help:"Create a bearer token for the HTTP API, and print it once."`
 	RemoveToken   userRemoveTokenCmd   `cmd:"" help:"Revoke a bearer token. A running node applies the change immediately."`
 	List          userListCmd          `cmd:"" help:"List the users of a data directory."`
@@ -31,8 +31,8 @@ type userAddCmd struct {
 	Name       string   `arg:"" help:"Name of the user. Allowed characters: a-z 0-9 - _."`
 	Role       string   `required:"" enum:"producer,approver,operator,auditor,executor" placeholder:"ROLE" help:"Role of the user: ${enum}."`
 	Tenant     string   `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
-	Operations []string `placeholder:"NAME" help:"For an executor: the operations that it serves."`
-	Group      []string `placeholder:"NAME" help:"Group that the user belongs to, which a policy can require with @approvers. Repeat it for several groups."`
+	Operations []string `placeholder:"NAME" help:"Operations that the user executes (executor role only)."`
+	Group      []string `placeholder:"NAME" help:"Group that the user belongs to. A policy can require approval from a group with @approvers. Repeat the flag for several groups."`
 	Expires    string   `placeholder:"TIME|720h" help:"When the user and their key expire, as a time or a duration (default: never)."`
 	NoLog      bool     `help:"For an auditor: allow only signed heads, proofs and histories without payloads, and deny access to the log and the feed."`
 }

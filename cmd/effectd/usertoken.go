@@ -26,8 +26,8 @@ type tokenOwner struct {
 func (o *tokenOwner) open() (*home.Home, error) {
 	h, err := home.Open(o.Data, "")
 	if err == nil && !h.HoldsFiles() {
-		err = clierr.Hint(fmt.Errorf("%s: the user list is in another node's data directory", h.Dir()), "run this command on that node; "+
-			"its tokens are valid on every node")
+		err = clierr.Hint(fmt.Errorf("%s: the user list is in another node's data directory", h.Dir()), "run this command on that node; tokens "+
+			"created there are valid on every node")
 	}
 	return h, err
 }

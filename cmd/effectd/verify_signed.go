@@ -14,7 +14,7 @@ import (
 type signedFlags struct {
 	Passport string `placeholder:"FILE" type:"existingfile" help:"Verify this receipt or passport instead of a log. Only --key is needed."`
 	Head     string `placeholder:"FILE|latest" help:"Also verify the log against a signed head: a file, such as a witness's state, or the latest published head."`
-	Key      string `placeholder:"KEY" help:"The ledger's public key, which its owner gets from effectd keys (default: the key in the data directory)."`
+	Key      string `placeholder:"KEY" help:"The ledger's public key, as printed by \"effectd keys\" (default: the key in the data directory)."`
 }
 
 // latestHead is the value of --head that selects the last head that the ledger published.

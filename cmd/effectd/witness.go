@@ -19,7 +19,7 @@ import (
 // witnessCmd runs a [checkpoint.Witness] that persists its state in a file.
 type witnessCmd struct {
 	target
-	Key   string        `required:"" placeholder:"KEY" help:"The ledger's public key, which its owner gets from effectd keys."`
+	Key   string        `required:"" placeholder:"KEY" help:"The ledger's public key, as printed by \"effectd keys\"."`
 	State string        `required:"" placeholder:"FILE" type:"path" help:"File that stores the last accepted head. Keep it on the witness's machine."`
 	Once  bool          `help:"Check once and exit."`
 	Every time.Duration `default:"10s" help:"Polling interval."`
@@ -40,7 +40,7 @@ type witnessResult struct {
 func (c *witnessCmd) Run(e *env) error {
 	key, err := checkpoint.ParseVerifier(c.Key)
 	if err != nil {
-		return clierr.Usage("--key: "+err.Error(), "get the key by running this on the ledger's machine: effectd keys --ledger")
+		return clierr.Usage("--key: "+err.Error(), "get the key by running this command on the ledger's machine: effectd keys --ledger")
 	}
 	if _, err := c.load(key); err != nil {
 		return err
@@ -74,8 +74,8 @@ func (c *witnessCmd) load(key checkpoint.Verifier) (checkpoint.Witness, error) {
 	}
 	w, err := checkpoint.ResumeWitness(key, stored)
 	if err != nil {
-		return w, clierr.Hint(fmt.Errorf("--state: %s: %w", c.State, err), "restore the file from a backup; without it, the "+
-			"witness cannot detect changes to earlier history")
+		return w, clierr.Hint(fmt.Errorf("--state: %s: %w", c.State, err), "restore the file from a backup; without the "+
+			"file, the witness cannot detect changes to earlier history")
 	}
 	return w, nil
 }

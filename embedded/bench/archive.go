@@ -49,7 +49,7 @@ const (
 func GrowArchived(ctx context.Context, o GrowthOptions) (result ArchiveGrowth, err error) {
 	o.InFlight = cmp.Or(o.InFlight, 256)
 	if o.Effects < tenths || o.InFlight < 1 || o.InFlight > MaxInFlight {
-		return result, fmt.Errorf("the run needs at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
+		return result, fmt.Errorf("the benchmark requires at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
 	}
 	dir, remove, err := Options{Dir: o.Dir}.scratch()
 	if err != nil {

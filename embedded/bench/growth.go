@@ -69,7 +69,7 @@ const (
 
 func (o GrowthOptions) validate() error {
 	if o.Effects < tenths || o.InFlight < 1 || o.InFlight > MaxInFlight {
-		return fmt.Errorf("the run needs at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
+		return fmt.Errorf("the benchmark requires at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
 	}
 	return nil
 }

@@ -24,10 +24,10 @@ var errUntestable = errors.New("this contract cannot be tested")
 // renderSend renders the request for a payload, with placeholder secrets.
 func renderSend(c *operation.Contract, payload, precondition events.Raw) (send, error) {
 	if c.Kind != operation.KindHTTP {
-		return send{}, fmt.Errorf("%w: its adapter is %s, but faults can only be injected into HTTP requests", errUntestable, c.Kind)
+		return send{}, fmt.Errorf("%w: the adapter kind is %s, but faults can only be injected into HTTP requests", errUntestable, c.Kind)
 	}
 	if c.KeyHeader() == "" {
-		return send{}, fmt.Errorf("%w: its requests have no idempotency key header, which is needed to count sends", errUntestable)
+		return send{}, fmt.Errorf("%w: the contract declares no idempotency key header, which is needed to count sends", errUntestable)
 	}
 	p, err := operation.ParsePayload(payload)
 	if err == nil {

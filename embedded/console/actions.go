@@ -41,8 +41,8 @@ var actions = []action{
 	{Name: "reconcile", Label: "Query the service", Verb: wire.EffectReconcile, Description: "Queries the service once for the outcome of " +
 		"each effect. Nothing is resent.", appliesTo: isUnknown, guarantee: supportsQuery,
 		request: func(id events.EffectID, _ url.Values) any { return wire.ReconcileRequest{EffectID: id} }},
-	{Name: "resubmit", Label: "Resend with the same key", Verb: wire.EffectReconcile, Description: "Sends each request again. If the first one never " +
-		"arrived, the effect happens now. The contract declares that the service acts only once per key.",
+	{Name: "resubmit", Label: "Resend with the same key", Verb: wire.EffectReconcile, Description: "Sends each request again. If the original " +
+		"request never arrived, the effect happens now. The contract declares that the service acts only once per key.",
 		appliesTo: isUnknown, guarantee: supportsResubmit, Confirms: true,
 		request: func(id events.EffectID, _ url.Values) any {
 			return wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey}

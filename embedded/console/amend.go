@@ -98,7 +98,7 @@ func (v *visit) submitAmendment(t *wire.Task) *wire.Error {
 	case amended.Repeat:
 		v.session.setNotice(&notice{Good: true, Text: "Nothing was changed, because the task already has these values."})
 	default:
-		v.session.setNotice(&notice{Good: true, Text: "The task is amended."})
+		v.session.setNotice(&notice{Good: true, Text: "The task was amended."})
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ func (v *visit) reserve(a *approval, taken map[counter]int64) (after map[counter
 			if n > 0 && l.LimitUse != nil && l.Used+add(counter{t.ID, l.TaskLimit, subject}, n) > l.Max && !a.Pending.Lifts.OrZero().HasLimit(t.ID, l.TaskLimit) {
 				shortfall = "exceeds a limit"
 				if l.IsSoft() && l.Used+n <= l.Max {
-					shortfall = "exceeds a soft limit together with the others, and needs a separate approval after them"
+					shortfall = "exceeds a soft limit when combined with the other effects, and must be approved separately after them"
 				}
 			}
 		}

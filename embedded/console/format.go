@@ -183,7 +183,7 @@ func heldBy(by wire.HeldBy) string {
 	case wire.HeldByPause:
 		return "Sending is paused."
 	case wire.HeldByConcurrency:
-		return "All send slots of the operation are in use."
+		return "The operation has reached its concurrency limit."
 	}
 	return strings.ReplaceAll(string(by), "_", " ")
 }

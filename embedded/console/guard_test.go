@@ -70,7 +70,7 @@ func TestLinkNeedsKey(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	_, err := console.Link(t.Context(), http.DefaultClient, w.url, "main/operator", w.signer("producer"))
-	if err == nil || !strings.Contains(err.Error(), "not a valid key of user") {
+	if err == nil || !strings.Contains(err.Error(), "not valid for user") {
 		t.Errorf("signed with another key: %v", err)
 	}
 	var signed policy.Signed

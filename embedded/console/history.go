@@ -100,7 +100,7 @@ func (h *history) isCached(m *moment) bool {
 }
 
 // errEvicted aborts the fold of a moment that was evicted from the cache.
-var errEvicted = errors.New("the replay was canceled to make room for replays of other points in time; reload the page")
+var errEvicted = errors.New("the replay was canceled to free resources for other replays; reload the page")
 
 func (h *history) fold(m *moment) {
 	defer close(m.ready)

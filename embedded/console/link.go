@@ -118,7 +118,7 @@ func (s *Console) link(w http.ResponseWriter, r *http.Request) {
 	case !s.sessions.consumeChallenge(statement.Challenge):
 		http.Error(w, "the sign-in challenge has expired or was already used; try again", http.StatusForbidden)
 	case !known || user.Expired(s.node.Now()) || !isSignedBy(signed, user.PublicKey):
-		http.Error(w, "this key is not a valid key of user "+string(statement.User), http.StatusForbidden)
+		http.Error(w, "this key is not valid for user "+string(statement.User), http.StatusForbidden)
 	default:
 		secret, ok := s.sessions.offer(endpoint.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(principal)}, user.PublicKey)
 		if !ok {

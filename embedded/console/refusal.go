@@ -16,7 +16,7 @@ func refusalHeading(e *wire.Error) string {
 	case http.StatusBadRequest:
 		return "The request is not valid"
 	case http.StatusForbidden:
-		return "This is not allowed"
+		return "This action is not allowed"
 	case http.StatusNotFound:
 		return "Nothing was found"
 	}

@@ -36,7 +36,7 @@ func (c *UnitsConfig) validate() (errs []error) {
 		case !events.ValidToken(name):
 			errs = append(errs, fmt.Errorf("units: %q is not a valid unit; use 1 to 64 characters from a-z 0-9 - _", name))
 		case !currencyCode.MatchString(u.Currency):
-			errs = append(errs, fmt.Errorf("units.%s.currency: must be a currency code in capitals, as in {currency: JPY, exponent: 0}", name))
+			errs = append(errs, fmt.Errorf("units.%s.currency: must be an uppercase currency code, as in {currency: JPY, exponent: 0}", name))
 		case u.Exponent != nil && (*u.Exponent < 0 || *u.Exponent > maxExponent):
 			errs = append(errs, fmt.Errorf("units.%s.exponent: must be between 0 and %d", name, maxExponent))
 		}

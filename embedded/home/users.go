@@ -116,8 +116,8 @@ func (h *Home) Users() ([]events.User, error) {
 // such a list, so that users can be removed from it.
 func (h *Home) FitsLog(users []events.User) error {
 	if size := len(events.CanonicalOf(users)); size > MaxTable {
-		return fmt.Errorf("%s: %w: %d users need %d bytes in the log, but the limit is %d; remove some from the file, then "+
-			"run effectd policy apply",
+		return fmt.Errorf("%s: %w: %d users need %d bytes in the log, but the limit is %d; remove some users from the file, "+
+			"then run effectd policy apply",
 			h.UsersFile(), ErrTableTooLong, len(users), size, MaxTable)
 	}
 	return nil

@@ -25,7 +25,7 @@ func (s *Server) BoundCaches() {
 		return
 	}
 	if err := eachStore(running, func(c *server.FileStoreConfig) { c.CacheExpire = cacheExpire }); err != nil {
-		s.log.Warn("cannot limit the NATS server's caches; it will use more memory under load", "reason", err)
+		s.log.Warn("cannot limit the NATS server's caches; the server will use more memory under load", "reason", err)
 	}
 }
 

@@ -42,7 +42,7 @@ func Handler(node Node) http.Handler {
 		switch {
 		case refusal != nil:
 		case !slices.Contains(verbs, verb):
-			refusal = wire.NewError(wire.UnknownVerb, "the path is not /v1/ followed by a verb, such as /v1/effect.submit; "+
+			refusal = wire.NewError(wire.UnknownVerb, "the path must be /v1/ followed by a verb, such as /v1/effect.submit; "+
 				"effectd schema --openapi lists the verbs")
 		case r.Method != http.MethodPost:
 			w.Header().Set("Allow", http.MethodPost)

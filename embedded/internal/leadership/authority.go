@@ -198,5 +198,6 @@ func (a *Authority) Distrusted() string {
 
 // StandbyError returns the refusal for a request that only the leader can serve.
 func StandbyError() *wire.Error {
-	return wire.NewError(wire.LedgerUnavailable, "this node is a standby, and only the leader can decide this; retry the same request")
+	return wire.NewError(wire.LedgerUnavailable, "this node is a standby, and only the leader can process this request; "+
+		"retry the same request")
 }

@@ -29,7 +29,7 @@ func (m *Member) Listen(ctx context.Context) error {
 		wire.NodeCede:     func(msg *nats.Msg) { m.onCede(ctx, msg) },
 	} {
 		if _, err := m.cfg.Peers.Subscribe(m.subject(verb), handle); err != nil {
-			return fmt.Errorf("subscribe to %s messages of other nodes: %w", verb, err)
+			return fmt.Errorf("subscribe to %s messages from other nodes: %w", verb, err)
 		}
 	}
 	if !m.ledger.HasWriter() && m.isTrusted() {

@@ -111,7 +111,7 @@ func (m *Member) answerProbes() error {
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("subscribe to the probes of other nodes: %w", err)
+		return fmt.Errorf("subscribe to probes from other nodes: %w", err)
 	}
 	m.stopAnswering = stop
 	return nil

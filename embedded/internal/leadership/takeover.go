@@ -89,7 +89,7 @@ func (m *Member) openFirst(ctx context.Context, replaces *aggregate.Life) (opene
 	case errors.Is(err, eventlog.ErrUntrusted):
 		return false, nil
 	case hasCode(err, wire.ClockUntrusted):
-		m.cfg.Logger.Warn("the clock is not trusted; nothing is written until it is trusted again or an operator confirms it")
+		m.cfg.Logger.Warn("the clock is not trusted; writes are blocked until the clock is corrected or an operator confirms it")
 		return false, nil
 	}
 	return err == nil, err

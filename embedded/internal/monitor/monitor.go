@@ -51,9 +51,10 @@ func New(view func() View) *Monitor {
 	m.settled = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_settled_total", Help: "Effects settled with a proven outcome."}, []string{"operation", "outcome", "reason"})
 	m.unknown = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_unknown_total", Help: "Effects whose outcome became unknown."}, []string{"operation", "reason"})
 	m.refused = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_refused_total", Help: "Requests that were refused, by error code."}, []string{"code"})
-	m.duplicates = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_duplicates_total", Help: "Effects whose business key was held, by whether they were refused or approved."}, []string{"operation", "decision"})
+	m.duplicates = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_duplicates_total", Help: "Effects with a duplicate business key, by " +
+		"whether they were refused or approved."}, []string{"operation", "decision"})
 	m.webhooks = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_webhooks_total", Help: "Webhooks that this node has received, by result."}, []string{"operation", "result"})
-	m.takeovers = prometheus.NewCounter(prometheus.CounterOpts{Name: "effectd_takeovers_total", Help: "Times that this node has become the leader."})
+	m.takeovers = prometheus.NewCounter(prometheus.CounterOpts{Name: "effectd_takeovers_total", Help: "Number of times that this node has become the leader."})
 	m.admit = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_admit_seconds", Help: "Time from an admission request to its durable decision.", Buckets: durationBuckets})
 	m.appends = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_append_seconds", Help: "Time from appending an entry to its acknowledgement.", Buckets: durationBuckets})
 	m.send = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "effectd_send_seconds", Help: "Time from claiming an effect to recording its result.", Buckets: durationBuckets}, []string{"operation"})

@@ -64,19 +64,21 @@ func newDesc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	descEffects  = newDesc("effects", "Retained effects, by state and operation.", "state", "operation")
-	descUnknown  = newDesc("unknown_oldest_seconds", "Age of the oldest unacknowledged unknown outcome; 0 if there is none.")
+	descEffects = newDesc("effects", "Retained effects, by state and operation.", "state", "operation")
+	descUnknown = newDesc("unknown_oldest_seconds", "Age of the oldest unknown effect that has not been acknowledged; 0 if "+
+		"there is none.")
 	descWaiting  = newDesc("approvals_waiting", "Effects awaiting approval.")
 	descApproval = newDesc("approval_oldest_seconds", "Longest time that an effect has been awaiting approval; 0 if there is none.")
-	descAdmitted = newDesc("admitted_oldest_seconds", "Longest time that an admitted effect has been waiting to be sent, unless it is paused; 0 "+
-		"if there is none.")
+	descAdmitted = newDesc("admitted_oldest_seconds", "Longest time that an admitted effect has been waiting to be sent, "+
+		"excluding paused effects; 0 if there is none.")
 	descBudget    = newDesc("budget_ratio", "Fraction of the budget that is reserved or spent, for the root tasks with the highest usage.", "task", "unit")
-	descTaskLimit = newDesc("task_limit_ratio", "Used fraction of each limit over time that counts a whole root task, for the limits "+
-		"with the highest usage.", "task", "unit", "window", "over")
-	descLimit       = newDesc("limit_ratio", "Used fraction of each limit in effectd.yaml; at 1, requests are refused.", "limit")
-	descLog         = newDesc("log_bytes", "Size of the log.")
-	descSilent      = newDesc("log_silent_seconds", "Time since this node last received a reply from the log.")
-	descTrusted     = newDesc("trusted", "1 if this node trusts the log, because it is consistent with the history that the node has seen.")
+	descTaskLimit = newDesc("task_limit_ratio", "Fraction used of each time-window limit that applies to a whole root task, "+
+		"for the limits with the highest usage.", "task", "unit", "window", "over")
+	descLimit   = newDesc("limit_ratio", "Fraction used of each limit in effectd.yaml; at 1, requests are refused.", "limit")
+	descLog     = newDesc("log_bytes", "Size of the log.")
+	descSilent  = newDesc("log_silent_seconds", "Time since this node last received a reply from the log.")
+	descTrusted = newDesc("trusted", "1 if this node trusts the log, meaning that the log is consistent with the history "+
+		"that the node has seen.")
 	descClock       = newDesc("clock_trusted", "1 if this node's clock is trusted; 0 after a clock jump.")
 	descDispatching = newDesc("dispatching", "1 if this node is sending effects.")
 	descHeld        = newDesc("sends_held", "1 if this node has stopped sending because a write that must precede a send has failed.")
@@ -86,11 +88,11 @@ var (
 	descFeedLate    = newDesc("feed_behind_seconds", "How long the oldest unpublished event has been waiting; 0 if the feed is up to date.")
 	descBackup      = newDesc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
 		"not configured.")
-	descFailing     = newDesc("failing_sends", "Consecutive sends that did not get a response expected by the contract.", "operation")
+	descFailing     = newDesc("failing_sends", "Consecutive sends that got no response that the contract expects.", "operation")
 	descPaused      = newDesc("paused", "Pauses in force; scope is tenant, operation, task or principal.", "tenant", "scope", "operation")
 	descCertificate = newDesc("certificate_expiry_seconds", "Time until this node's certificate expires; absent if it has none.")
-	descLedger      = newDesc("ledger_info", "Always 1; the label identifies the ledger of this node.", "ledger")
-	descProblem     = newDesc("problem", "1 while a check of this node fails; effectd ledger status reports the cause.", "check", "level")
+	descLedger      = newDesc("ledger_info", "Always 1; the label identifies this node's ledger.", "ledger")
+	descProblem     = newDesc("problem", "1 while a health check on this node is failing; effectd ledger status reports the cause.", "check", "level")
 	descriptions    = []*prometheus.Desc{descEffects, descUnknown, descWaiting, descApproval, descAdmitted, descBudget, descTaskLimit, descLimit, descLog, descSilent, descTrusted,
 		descClock, descDispatching, descHeld, descLeader, descReady, descFeed, descFeedLate, descBackup, descFailing, descPaused, descCertificate, descProblem, descLedger}
 )

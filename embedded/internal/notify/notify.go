@@ -179,7 +179,7 @@ func (n *Notifier) post(ctx context.Context, notice *Notice) error {
 	}
 	if cause := n.to.failure(); cause != nil {
 		n.Problems.Raise(monitor.Problem{Check: checkReceiver,
-			Message: "notifications are not delivered: " + cause.Error() + "; repair the receiver, or correct notify.url in effectd.yaml and restart the node"})
+			Message: "notifications are not delivered: " + cause.Error() + "; fix the receiver, or correct notify.url in effectd.yaml and restart the node"})
 	} else {
 		n.Problems.Clear(checkReceiver)
 	}

@@ -70,7 +70,7 @@ func deleteFormerUserConsumer(ctx context.Context, js jetstream.JetStream, strea
 		err = js.DeleteConsumer(ctx, stream, want.Durable)
 	}
 	if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
-		return fmt.Errorf("consumer %s of the stream %s: %w", want.Durable, stream, err)
+		return fmt.Errorf("consumer %s on stream %s: %w", want.Durable, stream, err)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func setConsumers(ctx context.Context, js jetstream.JetStream, stream, prefix st
 			return err
 		}
 		if _, err := js.CreateOrUpdateConsumer(ctx, stream, c); err != nil {
-			return fmt.Errorf("consumer %s of the stream %s: %w", c.Durable, stream, err)
+			return fmt.Errorf("consumer %s on stream %s: %w", c.Durable, stream, err)
 		}
 		kept[c.Durable] = true
 	}
@@ -125,11 +125,11 @@ func setConsumers(ctx context.Context, js jetstream.JetStream, stream, prefix st
 	}
 	for _, name := range gone {
 		if err := s.DeleteConsumer(ctx, name); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
-			return fmt.Errorf("consumer %s of the stream %s: %w", name, stream, err)
+			return fmt.Errorf("consumer %s on stream %s: %w", name, stream, err)
 		}
 	}
 	if err := names.Err(); err != nil {
-		return fmt.Errorf("consumers of the stream %s: %w", stream, err)
+		return fmt.Errorf("list consumers on stream %s: %w", stream, err)
 	}
 	return nil
 }

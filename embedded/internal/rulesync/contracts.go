@@ -90,7 +90,8 @@ func CheckVersions(contracts []*operation.Contract, registered Registry) error {
 	for _, c := range contracts {
 		v := version{c.Name, c.Version}
 		if known := registered(c.Name, c.Version); known != "" && known != c.Digest {
-			errs = append(errs, fmt.Errorf("%s: operation %s version %d is registered with another contract; give it a new version", c.File, c.Name, c.Version))
+			errs = append(errs, fmt.Errorf("%s: operation %s version %d is registered with another contract; increase the "+
+				"version in this file", c.File, c.Name, c.Version))
 		} else if other, twice := proposed[v]; twice && other.Digest != c.Digest {
 			errs = append(errs, fmt.Errorf("%s: operation %s version %d is also defined, with a different contract, in %s", c.File, c.Name, c.Version, other.File))
 		}

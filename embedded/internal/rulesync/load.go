@@ -57,7 +57,8 @@ func (s *Syncer) load(ctx context.Context) error {
 	}
 	if users.isChanged() {
 		for _, name := range reassignedNames(s.cfg.Ledger.State(), users.table) {
-			s.cfg.Logger.Warn("the name now belongs to a new user, who inherits no task, run or effect; to change a key and keep the user, run effectd user rotate", "user", name)
+			s.cfg.Logger.Warn("this name now belongs to a new user, who does not inherit the previous user's tasks, runs or "+
+				"effects; to replace an existing user's key, run effectd user rotate", "user", name)
 		}
 		if err := s.submit(ctx, aggregate.ChangeAccess{Users: users.table, Replaces: users.revision}); err != nil {
 			return fmt.Errorf("%s: %w", users.file, err)

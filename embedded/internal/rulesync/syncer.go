@@ -110,8 +110,8 @@ func (s *Syncer) checkWritable() error {
 		return wire.NewError(wire.LedgerUntrusted, reason)
 	}
 	if _, trusted := s.cfg.Ledger.Now(); !trusted {
-		return wire.NewError(wire.ClockUntrusted, "the clock is not trusted; wait for it to be corrected, or have an "+
-			"operator confirm the clock")
+		return wire.NewError(wire.ClockUntrusted, "the clock is not trusted; wait for it to be corrected, or ask an operator "+
+			"to confirm the clock")
 	}
 	return nil
 }
@@ -188,7 +188,7 @@ func (s *Syncer) announceStart(err error) {
 		s.noteRefusal(err)
 	}
 	if err := s.cfg.Announce(s.result); err != nil {
-		s.cfg.Logger.Warn("cannot write the result of loading the files to node.json", "error", err)
+		s.cfg.Logger.Warn("cannot write the configuration load status to node.json", "error", err)
 	}
 }
 

@@ -87,7 +87,7 @@ func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effe
 		return nil, nil, err
 	}
 	if e, c, err = h.find(state, d); err == nil && e == nil && isAnyRunning(state, running) {
-		err = errors.New("no effect has this provider reference yet, but a send that may return it is still running")
+		err = errors.New("no effect has this provider reference yet, but a send that may return the reference is still in flight")
 	}
 	return e, c, err
 }
@@ -133,7 +133,7 @@ func (h *Handler) find(s *aggregate.State, d *delivery) (*aggregate.Effect, *ope
 			return nil, nil, err
 		}
 		if len(candidates) > 1 {
-			h.cfg.Logger.Warn("ignoring a webhook whose reference belongs to several effects", "operation", d.name, "effect_id", candidates[0].ID)
+			h.cfg.Logger.Warn("ignoring a webhook whose reference matches several effects", "operation", d.name, "effect_id", candidates[0].ID)
 		}
 		if len(candidates) != 1 || !candidates[0].MayHaveBeenSent() {
 			continue
@@ -176,7 +176,7 @@ func (h *Handler) classify(ctx context.Context, d *delivery, e *aggregate.Effect
 		return r, false, err
 	}
 	if err != nil { // without the payload, its values cannot be scrubbed from the evidence
-		h.cfg.Logger.Warn("ignoring a webhook about an effect whose payload is gone", "effect_id", e.ID, "error", err)
+		h.cfg.Logger.Warn("ignoring a webhook for an effect whose payload is no longer available", "effect_id", e.ID, "error", err)
 		return r, false, nil
 	}
 	b, secrets := &e.Prepared.Binding, c.Hold(h.cfg.Secret)

@@ -77,7 +77,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := events.OperationName(strings.TrimPrefix(r.URL.Path, Prefix))
 	versions := webhookVersions(h.cfg.Ledger.State(), name)
 	if len(versions) == 0 {
-		httpapi.RefuseUnread(w, r, wire.NewError(wire.UnknownOperation, "the path is not /hooks/ followed by an operation that declares a webhook"))
+		httpapi.RefuseUnread(w, r, wire.NewError(wire.UnknownOperation, "the path must be /hooks/ followed by an operation "+
+			"that declares a webhook"))
 		return
 	}
 	var body []byte

@@ -74,14 +74,14 @@ func (t Target) explainAPIError(role events.Role, err error) error {
 	case errors.As(err, new(*clierr.HintError)), errors.As(err, new(*tls.CertificateVerificationError)), errors.Is(err, client.ErrNoAnswer):
 		return err
 	case refusal.Code == wire.Forbidden && t.API.FromEnvironment:
-		return clierr.Hint(err, "EFFECTD_URL and EFFECTD_TOKEN in the environment chose the user; override them with --data DIR, or "+
-			"use the token of a user who may do this, such as one with the role %s", role)
+		return clierr.Hint(err, "the user was selected by the environment variables EFFECTD_URL and EFFECTD_TOKEN; override "+
+			"them with --data DIR, or use the token of a user who may run this command, such as one with the role %s", role)
 	case refusal.Code == wire.Forbidden:
-		return clierr.Hint(err, "use the token of a user who may do this, such as one with the role %s", role)
+		return clierr.Hint(err, "use the token of a user who may run this command, such as one with the role %s", role)
 	case errors.Is(err, client.ErrNeedsNATS):
 		return clierr.Hint(err, "use --data DIR, or --nats URL --nkey FILE")
 	case errors.Is(err, client.ErrUnreachable):
-		return clierr.Hint(err, "check that a node is running and that its ready line has the api_url %s", t.API.URL)
+		return clierr.Hint(err, "check that a node is running and that it reported the api_url %s at startup", t.API.URL)
 	}
 	return err
 }

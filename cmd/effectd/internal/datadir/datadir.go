@@ -70,7 +70,7 @@ func Warnings(contracts []*operation.Contract) (warnings []string) {
 }
 
 // FixLegacy is the hint that accompanies [LegacyErrors].
-const FixLegacy = "this version keeps working as registered; fix the error in a new version of the operation"
+const FixLegacy = "the registered version continues to work; fix the error in a new version of the operation"
 
 // LegacyErrors returns the validation errors that would cause the already registered contracts to
 // be rejected if they were submitted as new versions.
@@ -116,7 +116,7 @@ func OpenProjection(data string) (*projector.Stored, error) {
 	}
 	s, err := projector.ReadStored(h.ProjectionDir())
 	if errors.Is(err, projector.ErrRebuild) {
-		err = clierr.Hint(err, "the node rebuilds it at startup, or you can run effectd rebuild")
+		err = clierr.Hint(err, "the node rebuilds the projection at startup, or you can run effectd rebuild")
 	}
 	return s, err
 }

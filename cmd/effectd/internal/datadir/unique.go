@@ -108,11 +108,12 @@ func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 	switch {
 	case previous.Key == "" || previous.Key == this.Key:
 	case this.Key == "":
-		warn(fmt.Sprintf("version %d had the key %q, and this version has none, so its effects are never duplicates", previous.Number, previous.Key),
+		warn(fmt.Sprintf("version %d had the key %q, but this version has no key, so duplicate effects are not detected", previous.Number, previous.Key),
 			"keep the \"unique\" section unless the action may be repeated")
 	default:
 		warn(fmt.Sprintf("the key expression changes from %q in version %d to %q, so a repeat of an earlier effect may not be "+
-			"recognized", previous.Key, previous.Number, this.Key), "make sure that both expressions give the same key for the same action")
+			"recognized", previous.Key, previous.Number, this.Key), "make sure that both expressions produce the same key "+
+			"for the same action")
 	}
 	return warnings
 }
@@ -123,9 +124,10 @@ func KeyBypasses(c *operation.Contract, others []Version) (warnings []operation.
 	for _, v := range others {
 		if c.Unique != nil && v.Name == c.Name && v.Number < c.Version && v.Active && v.Key == "" {
 			warnings = append(warnings, keyWarning(c,
-				fmt.Sprintf("version %d has no key, so a producer that requests that version can repeat an action; its past effects "+
-					"have no key either, so their actions can be repeated once more even after it is retired", v.Number),
-				fmt.Sprintf("retire it: effectd operation retire %s %d", v.Name, v.Number)))
+				fmt.Sprintf("version %d has no key, so a producer can repeat an action by requesting that version; past "+
+					"effects of that version also have no key, so each of their actions can be repeated once even after the "+
+					"version is retired", v.Number),
+				fmt.Sprintf("retire that version: effectd operation retire %s %d", v.Name, v.Number)))
 		}
 	}
 	return warnings

@@ -26,7 +26,7 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 	}
 	next := "load the current output of effectd nats-config on every server"
 	if o.NATS.Creds != "" {
-		next = "revoke any JWT with other permissions, run the output of effectd nats-config --nsc, and push both accounts"
+		next = "revoke any JWT with different permissions, run the script printed by effectd nats-config --nsc, and push both accounts"
 	}
 	r, err := embedded.CheckPermissions(ctx, o)
 	for _, excess := range r.Excess {

@@ -32,7 +32,7 @@ func (c *Doctor) checkDirectory() (*home.Home, Diagnosis) {
 			do = clierr.StartNewer
 		}
 		if errors.Is(err, os.ErrPermission) {
-			do = "run this as the user who owns the directory: sudo -u USER effectd doctor --data " + display.ShellWord(c.Data)
+			do = "run this command as the user who owns the directory: sudo -u USER effectd doctor --data " + display.ShellWord(c.Data)
 		}
 		return nil, fault("directory", err.Error(), do)
 	}
@@ -232,7 +232,7 @@ func (c *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) []D
 			value, err := home.Secret(h.SecretsDir(), name)
 			return value, err == nil
 		}) {
-			out = append(out, fault("secret", f.String(), "fix the secret; the operation cannot send until you do"))
+			out = append(out, fault("secret", f.String(), "fix the secret; until then, the operation's effects cannot be sent"))
 		}
 		if contract.Payload == operation.PayloadProtected {
 			out = append(out, checkPayloadKey(h, contract.Name))
@@ -249,14 +249,14 @@ func checkPayloadKey(h *home.Home, op events.OperationName) Diagnosis {
 		if isCredential(h, filepath.Base(file)) {
 			return ok("payloads", about+": provided as a systemd credential")
 		}
-		return fault("payloads", about+" is missing: "+file, "restore it from a backup, or copy it from another node; a new "+
-			"key would not match the log")
+		return fault("payloads", about+" is missing: "+file, "restore the key file from a backup, or copy it from another "+
+			"node; a new key would not match the log")
 	}
 	if open {
 		return fault("payloads", about+" is readable by other users", "chmod 600 "+file)
 	}
 	if _, err := h.PayloadKey(); err != nil {
-		return fault("payloads", about+": "+err.Error(), "restore it from a backup, or copy it from another node")
+		return fault("payloads", about+": "+err.Error(), "restore the key file from a backup, or copy it from another node")
 	}
 	return ok("payloads", about+": readable only by the owner")
 }
@@ -278,7 +278,7 @@ func (c *Doctor) checkSecret(h *home.Home, op events.OperationName, name, conseq
 	if isCredential(h, name) {
 		return ok("secret", about+": provided as a systemd credential")
 	}
-	return warning("secret", about+" is missing, so "+consequence, "write it to "+file+" (create the directory if necessary); no file is needed if the node gets it from its environment or a systemd credential")
+	return warning("secret", about+" is missing, so "+consequence, "write the secret to "+file+" (create the directory if necessary); the file is not required if the secret is provided as an environment variable or a systemd credential")
 }
 
 // isCredential reports whether the service manager supplied the named secret to the node as a

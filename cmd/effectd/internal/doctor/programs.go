@@ -34,7 +34,7 @@ func checkContainment() Diagnosis {
 	switch {
 	case err != nil:
 		return warning("program", "cannot isolate a program's child processes: "+err.Error()+"; effects that run programs settle as no_effect",
-			"run the node on Linux, from a binary that it has permission to execute")
+			"run the node on Linux, and make sure that the node's user can execute the effectd binary")
 	case by == execcall.HeldByCgroup:
 		return ok("program", "programs and their child processes are contained by a cgroup")
 	}

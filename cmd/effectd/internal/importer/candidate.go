@@ -80,7 +80,7 @@ func (c *Candidate) File() (File, error) {
 		}
 		return File{Text: text, Secrets: d.secrets, Origin: d.origin, Notes: d.notes}, c.verify(text, d)
 	}
-	return File{}, errors.New("it is too large for an operation file, even without its nested schemas")
+	return File{}, errors.New("the definition is too large for an operation file, even without its nested schemas")
 }
 
 // verify compiles a generated file, and checks that the strings taken from the source are unchanged
@@ -91,7 +91,7 @@ func (c *Candidate) verify(text []byte, d *draft) error {
 		return fmt.Errorf("%s: %s", faults[0].Key, faults[0].Message)
 	}
 	if err == nil && (contract.Description != d.description || !bytes.Equal(contract.Input, events.CanonicalOf(d.input))) {
-		return errors.New("its text cannot be represented in an operation file")
+		return errors.New("the description or schema contains text that cannot be represented in an operation file")
 	}
 	return err
 }

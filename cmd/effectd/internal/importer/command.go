@@ -73,7 +73,8 @@ func splitWords(line string) (words []string, err error) {
 				words, word, inWord = append(words, string(word)), nil, false
 			}
 		case strings.IndexByte("|&;<>", c) >= 0:
-			return nil, fmt.Errorf("the command contains %q, but no shell runs it; quote the character, or put the command into a script", c)
+			return nil, fmt.Errorf("the command contains %q, but is not run by a shell; quote the character, or put the "+
+				"command into a script", c)
 		default:
 			word, inWord = append(word, c), true
 		}

@@ -85,7 +85,7 @@ func (d *yamlDecoder) object(n *yaml.Node) object {
 		for _, source := range sources {
 			members, _ := source.(object)
 			if d.mergeBudget -= 1 + len(members); d.mergeBudget < 0 {
-				d.err = errors.New("the merge keys of the document copy too many members")
+				d.err = errors.New("the document's YAML merge keys expand to too many fields")
 				return out
 			}
 			for name, member := range members {

@@ -163,7 +163,7 @@ func TestOpenAPI(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	skipped := map[string]string{"HEAD /orders/{id}": "does not send HEAD", "POST /files": "multipart/form-data", "POST /remote": "same document",
+	skipped := map[string]string{"HEAD /orders/{id}": "does not support the HEAD method", "POST /files": "multipart/form-data", "POST /remote": "same document",
 		"/loop": "cycle", "GET /keyed": "API key in the URL", "GET @elsewhere.example/": "does not start with /"}
 	sent := map[string][2]string{
 		"PUT /orders/{id}": {`{"id":"a/b","X-Shop":"s","tag":["x","y"],"ids":[1,2],"total":5,"note":null,"parent":"x"}`,

@@ -85,7 +85,7 @@ func FromTools(s Server, tools []mcpcall.Tool, prefix string) ([]*Candidate, err
 		c := &Candidate{Source: tool.Name, id: tool.Name, LooksReadOnly: tool.Annotations.ReadOnlyHint == true}
 		c.draft = func(c *Candidate, schemas *schemaConverter) (*draft, error) { return s.draft(c, tool, schemas) }
 		if tool.InputSchema.Kind() != '{' || json.Unmarshal(tool.InputSchema, &c.root) != nil {
-			c.draft = failingDraft(errors.New("its inputSchema is not a valid JSON object"))
+			c.draft = failingDraft(errors.New("the tool's inputSchema is not a valid JSON object"))
 		}
 		all = append(all, c)
 	}
@@ -96,7 +96,7 @@ func FromTools(s Server, tools []mcpcall.Tool, prefix string) ([]*Candidate, err
 func (s Server) draft(c *Candidate, tool mcpcall.Tool, schemas *schemaConverter) (*draft, error) {
 	input := schemas.convert(c.root, 0)
 	if types := input["type"]; types != nil && !slices.Contains(stringsOf(types), "object") {
-		return nil, errors.New("its inputSchema does not describe an object")
+		return nil, errors.New("the tool's inputSchema does not describe an object")
 	}
 	if input["type"] = "object"; isRecord(input) {
 		// Reject undeclared fields, because approvers would not see them.

@@ -50,7 +50,7 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 	}
 	number, _ := root["openapi"].(float64)
 	if !strings.HasPrefix(text(root["openapi"]), "3.") && int(number) != 3 {
-		return nil, errors.New(`the document has no member "openapi" with a version 3.x`)
+		return nil, errors.New(`the document has no "openapi" field with a 3.x version`)
 	}
 	var all []*Candidate
 	paths, _ := root["paths"].(object)
@@ -95,7 +95,7 @@ func dereference(root, v any) (object, error) {
 			return nil, err
 		}
 	}
-	return nil, errors.New("its references form a cycle")
+	return nil, errors.New("the references form a cycle")
 }
 
 func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, error) {
@@ -103,9 +103,9 @@ func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, erro
 	case e.op == nil:
 		return nil, errors.New("the operation is not an object")
 	case !slices.Contains([]string{"GET", "PUT", "POST", "DELETE", "PATCH"}, e.method):
-		return nil, fmt.Errorf("the http adapter does not send %s", e.method)
+		return nil, fmt.Errorf("the http adapter does not support the %s method", e.method)
 	case !strings.HasPrefix(e.path, "/") || len(e.path) > maxPathBytes:
-		return nil, errors.New("its path does not start with /, or is too long")
+		return nil, errors.New("the path does not start with /, or is too long")
 	}
 	base, err := e.baseURL()
 	if err != nil {
@@ -241,9 +241,9 @@ func (c *credentials) add(name string, scheme object) error {
 	case kind == "apiKey" && scheme["in"] == "header":
 		c.headers = append(c.headers, member{truncate(text(scheme["name"]), maxPathBytes), "${secret." + c.declareSecret("SECRET") + "}"})
 	case kind == "apiKey" && scheme["in"] == "query":
-		return errors.New("it needs an API key in the URL, where effectd never puts a secret")
+		return errors.New("the endpoint requires an API key in the URL, but effectd never puts secrets in URLs")
 	default:
-		return fmt.Errorf("its security scheme %.100q is not defined or not supported", name)
+		return fmt.Errorf("the security scheme %.100q is not defined or not supported", name)
 	}
 	return nil
 }

@@ -127,7 +127,7 @@ func (r *requestBuilder) parameters() (all []object, err error) {
 	own, _ := r.op["parameters"].([]any)
 	shared, _ := r.item["parameters"].([]any)
 	if len(own)+len(shared) > maxParameters {
-		return nil, fmt.Errorf("it has more than %d parameters", maxParameters)
+		return nil, fmt.Errorf("the endpoint has more than %d parameters", maxParameters)
 	}
 	seen := map[[2]string]bool{}
 	for _, v := range slices.Concat(own, shared) {
@@ -211,7 +211,7 @@ func (r *requestBuilder) addParameter(p object) error {
 // pathTemplate returns the URL path with each path parameter replaced by a template expression.
 func (r *requestBuilder) pathTemplate() (string, error) {
 	if strings.ContainsAny(r.path, "?#") {
-		return "", errors.New("its path contains a query or a fragment")
+		return "", errors.New("the path contains a query or a fragment")
 	}
 	var out strings.Builder
 	last := 0
@@ -239,7 +239,7 @@ func (r *requestBuilder) media() (encoding, mediaType string, media object, err 
 	}
 	if r.method == "GET" {
 		if body["required"] == true {
-			err = errors.New("it needs a body with GET, which the http adapter does not send")
+			err = errors.New("the endpoint requires a body with GET, which the http adapter does not support")
 		}
 		return "", "", nil, err
 	}
@@ -252,7 +252,7 @@ func (r *requestBuilder) media() (encoding, mediaType string, media object, err 
 			}
 		}
 	}
-	return "", "", nil, fmt.Errorf("its body has the media type %.100q; only JSON and URL-encoded forms are supported", names[0])
+	return "", "", nil, fmt.Errorf("the request body has the media type %.100q; only JSON and URL-encoded forms are supported", names[0])
 }
 
 // addBody adds the payload fields for the request body, and returns the expression for
@@ -277,7 +277,7 @@ func (r *requestBuilder) addBody(media object) (string, error) {
 		body = "payload"
 	case isFlat && len(body) <= maxBodyExpression:
 	case r.fields[bodyField] != nil:
-		return "", fmt.Errorf("its body needs the payload field %q, which is the name of a parameter", bodyField)
+		return "", fmt.Errorf("the request body needs the payload field %q, but a parameter already has that name", bodyField)
 	default:
 		r.fields[bodyField], r.required = schema, append(r.required, bodyField)
 		return celSelector(bodyField, false), nil

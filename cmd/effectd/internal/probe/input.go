@@ -30,8 +30,8 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 	if c.CheckReferences(in.Payload) != nil {
 		// Replace the original error. It states that the referenced effect has no such value, which
 		// cannot be verified without a ledger.
-		return in, fmt.Errorf("the operation reads values of another effect, and this command does not look them up in a ledger; "+
-			"pass them with --references '%s'", referencesTemplate(c))
+		return in, fmt.Errorf("the operation uses values from another effect, but this command cannot look them up in a "+
+			"ledger; pass them with --references '%s'", referencesTemplate(c))
 	}
 	if _, err := c.Bound(in.Payload); err != nil {
 		return in, err

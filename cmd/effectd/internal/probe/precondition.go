@@ -37,7 +37,8 @@ func (p *prober) checkStalePrecondition() (Verdict, string) {
 		// needed.
 		return Holds, "a stale precondition was refused with status 412"
 	}
-	return CannotBeTold, fmt.Sprintf("a stale precondition was refused with status %d, which may have another cause; pass the current one with --precondition",
+	return CannotBeTold, fmt.Sprintf("a stale precondition was refused with status %d, which may have another cause; pass "+
+		"the current precondition with --precondition",
 		stale.response.Status)
 }
 

@@ -29,7 +29,7 @@ import (
 // Keys parses the given public key. If key is empty, Keys returns the ledger's public keys from the
 // target's data directory, oldest first.
 func Keys(key string, t connect.Target) ([]checkpoint.Verifier, error) {
-	const next = "get the key by running this on the ledger's machine: effectd keys --ledger"
+	const next = "get the key by running this command on the ledger's machine: effectd keys --ledger"
 	if key != "" {
 		parsed, err := checkpoint.ParseVerifier(key)
 		if err != nil {
