@@ -56,7 +56,7 @@ func TestChangedRecordIsStoredOnce(t *testing.T) {
 	}
 }
 
-// P8: a waiter is woken as soon as the entry is folded, without reading or writing rows.
+// P8: a waiter is woken as soon as the entry is folded, without any row being read or written.
 func TestAwaitDoesNotNeedStore(t *testing.T) {
 	w := newWorld(t)
 	p := fresh(t)
@@ -195,7 +195,8 @@ func TestBacklogIsBounded(t *testing.T) {
 	}
 }
 
-// Run stores a large backlog even if no read needs it and it is not full.
+// Run stores a large backlog in the background, even if the backlog is not full and no read
+// requires it.
 func TestRunStoresLargeBacklog(t *testing.T) {
 	w := newWorld(t)
 	w.fill(60, 33)

@@ -30,7 +30,8 @@ func BenchmarkApply(b *testing.B) {
 	b.ReportMetric(float64(events)/b.Elapsed().Seconds(), "events/s")
 }
 
-// fill appends entries that prepare and admit a number of effects each.
+// fill appends the given number of entries, each of which prepares and admits the given number of
+// effects.
 func (w *world) fill(entries, effects int) {
 	for range entries {
 		commands := make([]aggregate.Command, effects)
@@ -41,7 +42,7 @@ func (w *world) fill(entries, effects int) {
 	}
 }
 
-// BenchmarkList reads pages of 50 of 2,000 effects.
+// BenchmarkList reads 50-item pages from a list of 2,000 effects.
 func BenchmarkList(b *testing.B) {
 	w := newWorld(b)
 	w.fill(20, 100)

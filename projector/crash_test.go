@@ -15,12 +15,12 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// windows are the batch sizes to test: none, as when following a log, and a few entries, which are
-// ingested as tables during catch-up.
+// windows lists the catch-up window sizes to test. Zero disables batching, as when following a live
+// log. The other size holds a few entries, which are ingested as sstables.
 var windows = []int{0, 4 << 10}
 
-// runScenario applies the log with flushes and restarts in between. The projection must survive any
-// file error while it is open. The returned error is from closing it.
+// runScenario applies the log, interleaved with flushes and restarts. The projection must survive
+// any file error while it is open. runScenario returns the error from closing the projection.
 func runScenario(t *testing.T, w *world, window int, files vfs.FS, opening func(bool)) error {
 	t.Helper()
 	opened := func() *Projection {
@@ -57,8 +57,8 @@ func runScenario(t *testing.T, w *world, window int, files vfs.FS, opening func(
 	return p.Close()
 }
 
-// checkRecovery verifies that a crash left the fold of a prefix, and that catching up from there
-// matches a rebuild (P1, P2).
+// checkRecovery verifies that after a crash the store reflects a prefix of the log, and that
+// catching up from there gives the same result as a rebuild (P1, P2).
 func checkRecovery(t *testing.T, w *world, files vfs.FS) uint64 {
 	t.Helper()
 	p := open(t, "p", files)
@@ -179,12 +179,12 @@ func crashed(d *disk, unsynced int, seed uint64) *vfs.MemFS {
 	return d.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsynced, RNG: rand.New(rand.NewPCG(seed, uint64(unsynced)))})
 }
 
-// step is the distance between tested injection points. It is prime so that it does not align with
-// repeating write patterns.
+// step is the stride between tested fault injection points. It is prime so that it does not align
+// with repeating write patterns.
 var step = tiertest.Pick[int64](23, 5, 5)
 
-// P6: a transient or permanent file error is reported. The projection continues, and the store
-// contains the fold of a prefix.
+// P6: a transient or permanent file error is reported. The projection keeps running, and the store
+// still reflects a prefix of the log.
 func TestFileErrors(t *testing.T) {
 	w := newWorld(t).grown(25, 1)
 	for _, window := range windows {

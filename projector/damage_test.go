@@ -171,8 +171,8 @@ func damaged(t *testing.T, dir, name string, at int64) string {
 	return to
 }
 
-// isHarmless reports whether a damaged store opens. If it does, it must contain the fold of a
-// prefix and catch up to the same rows as a rebuild.
+// isHarmless reports whether a damaged store can be opened. If so, it also checks that the store
+// reflects a prefix of the log and catches up to the same rows as a rebuild.
 func isHarmless(t *testing.T, w *world, dir string) bool {
 	t.Helper()
 	p, err := Open(dir, Options{})

@@ -74,8 +74,8 @@ func TestEvictionPreservesState(t *testing.T) {
 	}
 }
 
-// P6: while the store is down, evicted records are reported as unavailable, not as missing. After a
-// repair, they and all newer records are readable.
+// P6: while the store is down, evicted records are reported as unavailable rather than missing.
+// After a repair, all records are readable again, including newer ones.
 func TestEvictedRecordsAreUnavailableWithoutStore(t *testing.T) {
 	w := newWorld(t).grown(100, 7)
 	id := w.settled()
@@ -175,7 +175,8 @@ func TestUnreachableViewsAreReleased(t *testing.T) {
 
 var _ aggregate.Snapshot = (*view)(nil)
 
-// forceView publishes a view of the store, however little has been stored.
+// forceView publishes a view of the store, regardless of how much has been stored since the last
+// view.
 func (p *Projection) forceView(db *pebble.DB) error {
 	p.storing.Lock()
 	defer p.storing.Unlock()

@@ -13,8 +13,9 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// P2, P10: a projection that reuses the writer's states, which are evicted to its views, matches
-// the fold after every entry. That includes entries decided before its store failed.
+// P2, P10: a projection that reuses the writer's states matches an independent fold after every
+// entry, even though those states read evicted records from the projection's views. This also holds
+// for entries that were decided before the store failed.
 func TestReusedWriterStatesMatchFold(t *testing.T) {
 	w, files := newWorld(t), vfs.NewMem()
 	w.folded = map[events.Digest]*aggregate.State{}

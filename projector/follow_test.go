@@ -32,7 +32,7 @@ func TestCatchUpShowsProgress(t *testing.T) {
 	}
 }
 
-// startRun starts Run. stop cancels it and returns its error.
+// startRun calls Run in a goroutine. The returned function cancels Run and returns its error.
 func startRun(p *Projection, l log) (stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -155,8 +155,8 @@ func TestStateReadsSurviveStoreFailure(t *testing.T) {
 	}
 }
 
-// P6: once space is available, a store that could not be written resumes in the same process and
-// catches up. A damaged store is rebuilt.
+// P6: after a write failure, the store is reopened in the same process and catches up once disk
+// space is available. A damaged store is rebuilt.
 func TestFailedStoreIsReopened(t *testing.T) {
 	for _, c := range []struct {
 		what  string

@@ -163,7 +163,8 @@ func TestCursorIsBoundToQueryAndCaller(t *testing.T) {
 	}
 }
 
-// Expired effects are listed as refused before the log records it, merged with the logged refusals.
+// Expired effects are listed as refused even before the log records the expiry, interleaved with
+// the logged refusals.
 func TestListShowsExpiry(t *testing.T) {
 	w := newWorld(t)
 	var ids []events.EffectID

@@ -15,7 +15,7 @@ func pendingFor(t fataler, q *Queries, c aggregate.Caller, body string) *wire.Pe
 	return mustCall[*wire.PendingList](t, q, c, wire.PermitPending, body)
 }
 
-// Only approvers can list pending effects, and only those of their tenant.
+// Only approvers can list pending effects, and they see only effects in their own tenant.
 func TestPendingScope(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.openTask("later", 1000*time.Hour))
@@ -81,7 +81,8 @@ func TestPendingItem(t *testing.T) {
 		Budgets: events.Amounts{"usd_cents": 12, "effects": 3}, Holders: []events.Actor{producer.Actor()}}})
 	w.must(aggregate.OpenTask{Caller: operator, ExpiresAt: w.at.Add(time.Hour), Request: wire.TaskOpenRequest{TaskID: "wide", Parent: "small",
 		Budgets: events.Amounts{"usd_cents": 12, "effects": 2}, Holders: []events.Actor{producer.Actor()}}})
-	w.must(w.prepare(producer, "charge", "small", "r1", true)) // takes 5 of the parent's 12
+	// reserves 5 of the parent task's budget of 12
+	w.must(w.prepare(producer, "charge", "small", "r1", true))
 	id := w.must(w.prepare(producer, "pay", "wide", "r1", true))[0].EffectID
 	_, q := projectWorld(t, w)
 	got := pendingFor(t, q, secondApprover, ``).Pending[0]
@@ -135,7 +136,7 @@ func TestPendingReason(t *testing.T) {
 	}
 }
 
-// Paging returns each of many pending effects once, and every page fits in a message.
+// Pagination returns every pending effect exactly once, and every page fits in a message.
 func TestPendingPages(t *testing.T) {
 	w := newWorld(t)
 	const waiting = 1200

@@ -26,7 +26,7 @@ type fataler interface {
 	Fatalf(string, ...any)
 }
 
-// fresh opens an in-memory projection. At the end of the test, it closes it and checks for leaked
+// fresh opens an in-memory projection. Test cleanup closes the projection and checks for leaked
 // goroutines.
 func fresh(tb testing.TB) *Projection {
 	running := goleak.IgnoreCurrent()
@@ -128,7 +128,7 @@ func TestGeneratorCoversEventTypes(t *testing.T) {
 	t.Errorf("never seen: %v", missing)
 }
 
-// P5: an entry that does not follow the state is not applied.
+// P5: an out-of-order entry is not applied.
 func TestApplyRejectsOutOfOrderEntries(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
@@ -144,7 +144,7 @@ func TestApplyRejectsOutOfOrderEntries(t *testing.T) {
 	if p.State().Seq() != 2 || digest(t, p) != before {
 		t.Error("something was applied")
 	}
-	// In a group, the entries before the bad one are applied.
+	// In a batch, the entries before the invalid entry are still applied.
 	if err := p.ApplyMany(context.Background(), []events.Stored{w.entries[2], withBrokenChain(w.entries[3])}); !errors.Is(err, eventlog.ErrUntrusted) {
 		t.Error(err)
 	}
@@ -153,7 +153,8 @@ func TestApplyRejectsOutOfOrderEntries(t *testing.T) {
 	}
 }
 
-// withBrokenChain returns an entry with the same sequence as e but a wrong prev.
+// withBrokenChain returns an entry with the same sequence number as e but an incorrect
+// previous-entry hash.
 func withBrokenChain(e events.Stored) events.Stored {
 	entry := e.Entry
 	entry.Prev = events.DigestBytes([]byte("other"))

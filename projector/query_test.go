@@ -114,7 +114,8 @@ func TestScope(t *testing.T) {
 	}
 }
 
-// After collection, the same principals can see the tombstone, and the history comes from the log.
+// After an effect is collected, its tombstone is visible to the same principals as before, and its
+// history is read from the log.
 func TestCollectedScope(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
@@ -149,7 +150,7 @@ func TestCollectedScope(t *testing.T) {
 	}
 }
 
-// The history is every event of the effect as stored, in pages.
+// The history contains every event of the effect exactly as stored, and is paginated.
 func TestHistory(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
@@ -280,7 +281,7 @@ func TestCanceledReadIsNotStale(t *testing.T) {
 	}
 }
 
-// noWaitNode fails the test if a read queries its acknowledged entry.
+// noWaitNode is a fake node that fails the test if a read calls Acknowledged.
 type noWaitNode struct{ t *testing.T }
 
 func (noWaitNode) Standing() Standing { return Standing{} }

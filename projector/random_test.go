@@ -105,7 +105,8 @@ func (w *world) someEffect(t *rapid.T) events.EffectID {
 	return rapid.SampledFrom(ids).Draw(t, "effect")
 }
 
-// otherThanRoot avoids the root task, because closing it would stop most activity.
+// otherThanRoot returns a task ID other than the root task's, because closing the root would stop
+// most activity.
 func (w *world) otherThanRoot(id events.TaskID) events.TaskID {
 	if id == "root" {
 		return "none"

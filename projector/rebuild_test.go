@@ -175,7 +175,7 @@ func busyLog(tb testing.TB, js jetstream.JetStream, size, live int) uint64 {
 	}
 	do()
 	const together, pause = 32, 30 * time.Second
-	rounds := live / together // rounds needed to reach live effects
+	rounds := live / together // rounds needed to create `live` effects
 	shared := max(rounds/15, 1)
 	for round := 0; written < size; round++ {
 		if round%shared == 0 {
@@ -255,8 +255,8 @@ func consume(tb testing.TB, js jetstream.JetStream, last uint64) {
 	}
 }
 
-// publish writes count messages of the given size to a new stream configured like the feed. Only
-// every 512th is acknowledged, and publishing continues in the meantime.
+// publish writes `count` messages of the given size to a new stream configured like the feed. It
+// requests an acknowledgement only for every 512th message, and keeps publishing while waiting.
 func publish(tb testing.TB, js jetstream.JetStream, count int, bytes uint64) {
 	cfg := feed.Config{LedgerID: rehearsal.LedgerID}.StreamConfig("measured")
 	if _, err := js.CreateStream(tb.Context(), cfg); err != nil {

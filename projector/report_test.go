@@ -20,7 +20,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A loggedCharge is an effect's spending, counted from the events without the state.
+// A loggedCharge is an effect's spending, computed directly from the events rather than from the
+// state.
 type loggedCharge struct {
 	tenant      events.Tenant
 	at          events.Instant
@@ -183,7 +184,8 @@ func (w *world) createSpendingSamples() (ids []events.EffectID) {
 	return ids
 }
 
-// spendRandomly admits and advances effects in a tree of tasks, over days and across a month's end.
+// spendRandomly admits and advances random effects in a task tree, over several days that span a
+// month boundary.
 func (w *world) spendRandomly(t *rapid.T, n int) {
 	claimed := w.createSpendingSamples()
 	for range n {
@@ -220,8 +222,9 @@ func newTreeWorld(tb testing.TB) *world {
 	return w
 }
 
-// P11: reports equal an independent count from the log and the tasks' accounts, for any period,
-// grouping and page size, wherever the backlog was stored, and after collection.
+// P11: reports match both totals computed independently from the log and the tasks' accounts. This
+// holds for any period, grouping and page size, regardless of when the backlog was stored, and
+// after effects are collected.
 func TestReportMatchesLog(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newTreeWorld(t)
@@ -283,7 +286,8 @@ func checkAgainstTasks(t fataler, q *Queries, w *world) {
 	})
 }
 
-// P11: a cost counts even if the same entry collects the effect, and sums stop at the maximum.
+// P11: a cost is counted even if the same entry collects the effect, and sums saturate at the
+// maximum amount.
 func TestReportEdges(t *testing.T) {
 	w := newWorld(t)
 	ids := []events.EffectID{w.admitted(), w.admitted(), w.admitted()}
@@ -318,7 +322,8 @@ func TestReportEdges(t *testing.T) {
 	}
 }
 
-// P11: an effect that only another copy of the ledger can have admitted counts once it is unknown.
+// P11: an effect that may have been admitted by another copy of the ledger is counted once it
+// becomes unknown.
 func TestReportAfterMissingHistory(t *testing.T) {
 	w := newWorld(t)
 	id := w.must(w.prepare(producer, "charge", "root", "r1", false))[0].EffectID
@@ -449,8 +454,8 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-// BenchmarkReport reports on a month with 100,000 effects of 20 operations in 10 tasks, and with a
-// tenth of them. EFFECTD_BENCH_EFFECTS sets another size.
+// BenchmarkReport measures a monthly report over 10,000 and 100,000 effects, spread across 20
+// operations and 10 tasks. EFFECTD_BENCH_EFFECTS overrides the number of effects.
 func BenchmarkReport(b *testing.B) {
 	size, err := strconv.Atoi(cmp.Or(os.Getenv("EFFECTD_BENCH_EFFECTS"), "100000"))
 	if err != nil {
@@ -486,12 +491,13 @@ func BenchmarkReport(b *testing.B) {
 	}
 }
 
-// reportCPU reports the CPU time since began, which depends less on other programs than wall time.
+// reportCPU reports the CPU time used since `began`. CPU time is less affected by other programs
+// than wall time.
 func reportCPU(b *testing.B, began time.Duration) {
 	b.ReportMetric((cpuTime()-began).Seconds()*1000/float64(b.N), "cpu-ms/op")
 }
 
-// spendMonth projects n effects that are spread evenly over January 2026.
+// spendMonth builds a projection of n effects spread evenly over January 2026.
 func spendMonth(b *testing.B, n int) *Queries {
 	w := newWorld(b)
 	w.must(aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: "01WRITER", Node: "n1", Program: "test", Fingerprint: events.ZeroDigest,

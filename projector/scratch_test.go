@@ -81,7 +81,7 @@ func checkReopen(t *testing.T, s *Scratch, state *aggregate.State) {
 	}
 }
 
-// A scratch store that cannot be written makes the audit fail.
+// An audit fails if its scratch store is not writable.
 func TestUnwritableScratchFailsAudit(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir()+"/not-there")
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}

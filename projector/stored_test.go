@@ -56,7 +56,7 @@ func TestDivergenceIsFound(t *testing.T) {
 	for range 5 {
 		w.settled()
 	}
-	wrong := w.entries[len(w.entries)-1].Seq - 6 // the report of an effect
+	wrong := w.entries[len(w.entries)-1].Seq - 6 // the entry that reports an effect's result
 	for range 3 {
 		w.settled()
 	}

@@ -55,8 +55,8 @@ func TestTaskList(t *testing.T) {
 	}
 }
 
-// A list that sets `under` contains that task and its descendants. A task that the caller may not
-// read is refused as if it did not exist.
+// A task list with `under` set contains the given task and its descendants. If the caller may not
+// read that task, the request fails as if the task did not exist.
 func TestTaskListUnder(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.openChild("a", "root", otherProducer.Actor()), w.openChild("a-deep", "a", otherProducer.Actor()), w.openChild("b", "root", producer.Actor()))

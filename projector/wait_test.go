@@ -28,7 +28,8 @@ func seenAt(id events.EffectID, seq int) *wire.Effect {
 	return &wire.Effect{EffectID: id, State: wire.StatePrepared, Position: events.Position{Seq: uint64(seq)}}
 }
 
-// A wait may start before the effect is applied, and returns the first state that satisfies it.
+// Await can be called before the effect has been applied, and returns the first state that
+// satisfies the condition.
 func TestAwaitWakes(t *testing.T) {
 	w := newWorld(t)
 	p := fresh(t)
@@ -61,7 +62,7 @@ func TestAwaitEndsWithContext(t *testing.T) {
 	if !errors.Is(err, context.Canceled) || v.State != wire.StateAdmitted {
 		t.Error(v, err)
 	}
-	// Await never returns an older view than the one from the writer.
+	// Await never returns a view older than the one supplied by the writer.
 	for _, seen := range []*wire.Effect{seenAt(id, last+1), seenAt("01LATER", last+1)} {
 		if v, err := p.Await(ctx, seen, terminal); !errors.Is(err, context.Canceled) || v != seen {
 			t.Error(v, err)

@@ -72,13 +72,13 @@ type world struct {
 	at      events.Instant
 	ids     uint64
 
-	// If snapshot is set, the state is evicted to the snapshot that it returns before each
-	// decision.
+	// If snapshot is set, it is called before each decision, and the state evicts its records to
+	// the returned snapshot.
 	snapshot func() aggregate.Snapshot
 	folded   map[events.Digest]*aggregate.State
 }
 
-// newWorld opens a ledger with its rules and one task of each tenant.
+// newWorld creates a ledger with the test rules and one task per tenant.
 func newWorld(tb testing.TB) *world {
 	w := &world{tb: tb, state: aggregate.New(), log: eventlog.NewMemory("01LEDGER", time.Unix(1, 0)),
 		at: events.InstantOf(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))}
@@ -196,7 +196,7 @@ func (w *world) admitted() events.EffectID {
 	return w.must(w.prepare(producer, "charge", "root", "r1", true))[0].EffectID
 }
 
-// settled creates a succeeded effect.
+// settled creates an effect that is settled as succeeded.
 func (w *world) settled() events.EffectID {
 	w.tb.Helper()
 	id := w.admitted()

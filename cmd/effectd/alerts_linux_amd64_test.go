@@ -48,7 +48,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 		t.Fatal(err)
 	}
 	fires := func(string, ...string) {}
-	if tiertest.Pick(false, false, true) { // Prometheus takes part in the soak tier only
+	if tiertest.Pick(false, false, true) { // Prometheus runs only in the soak tier
 		fires = alerttest.Watch(t, string(rules), ready.MetricsURL).Fires
 	}
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }

@@ -27,8 +27,8 @@ func issueToken(t *testing.T, dir, user string) issuedToken {
 	return issuedToken{printed["token"].(string), printed["id"].(string)}
 }
 
-// The command line and the MCP server work through the HTTP API, with only a token. A step is one
-// effect on every path, and the token appears in no file and no log.
+// The CLI and the MCP server work through the HTTP API with only a token. The same step maps to the
+// same effect on every transport, and the token never appears in a file or log.
 func TestCommandsOverHTTP(t *testing.T) {
 	t.Parallel()
 	var node *backgroundCmd
@@ -70,7 +70,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 	remote.run(t, approve...).want(t, 1).wantStderr(t, "a token cannot sign", "--nkey")
 	remote.run(t, append(approve, "--nkey", filepath.Join(dir, "keys", "approver.nk"))...).want(t, 0)
 
-	// Revocation does not depend on the other files.
+	// Revoking a token does not depend on the other configuration files.
 	effectd(t, "user", "remove-token", "producer", approver.ID, "--data", dir).want(t, 1).wantStderr(t, "has no token")
 	writeTo(t, dir, "policy.cedar", "invalid")
 	effectd(t, "user", "remove-token", "producer", producer.ID, "--data", dir).want(t, 0)
@@ -90,8 +90,8 @@ func TestCommandsOverHTTP(t *testing.T) {
 	})
 }
 
-// Tokens can be issued and revoked while the node is stopped, and the API uses the node's
-// certificate on an address that other machines can reach.
+// Tokens can be issued and revoked while the node is stopped. On a non-loopback address, the API is
+// served with the node's certificate.
 func TestTokensOfStoppedNode(t *testing.T) {
 	t.Parallel()
 	dir, ca := ledgerDir(t), certtest.New(t)

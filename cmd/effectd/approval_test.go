@@ -112,8 +112,8 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 		t.Errorf("%+v", e)
 	}
 
-	// An effect above the remaining budget can be approved. The reply explains why it is not
-	// admitted.
+	// An effect that exceeds the remaining budget can still be approved. The reply explains why the
+	// effect was not admitted.
 	fifth := ask("5", `{"account":"erin","amount":9000}`)
 	if r := do("pending").want(t, 0); !strings.Contains(r.out, "NOT ENOUGH") {
 		t.Error(r.out)

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// addArchive adds an archive to a ledger's settings, and returns its directory.
+// addArchive configures an archive in a ledger's settings, and returns the archive directory.
 func addArchive(t *testing.T, dir, keep string) string {
 	t.Helper()
 	segments := filepath.Join(t.TempDir(), "archive")
@@ -23,8 +23,8 @@ func addArchive(t *testing.T, dir, keep string) string {
 	return segments
 }
 
-// The ledgers of versions 0.1.0 and 0.2.0 can be migrated and archived, and every command that
-// reads the log works across the boundary.
+// Ledgers from versions 0.1.0 and 0.2.0 can be migrated and archived, and every command that reads
+// the log can read both archived and live entries.
 func TestArchiveEarlierFormats(t *testing.T) {
 	t.Parallel()
 	for _, fixture := range []string{"format1.tgz", "format2.tgz"} {
@@ -106,7 +106,8 @@ func TestArchiveEarlierFormats(t *testing.T) {
 	}
 }
 
-// M11, M13: kill -9 during a migration and during archiving loses nothing and repeats nothing.
+// M11, M13: killing the node with SIGKILL during migration or archiving neither loses nor
+// duplicates anything.
 func TestArchiveKilled(t *testing.T) {
 	tiertest.Soak(t)
 	test := func(t *testing.T, dir string, flags ...string) {
@@ -138,7 +139,7 @@ func TestArchiveKilled(t *testing.T) {
 			node := serveProcess(t, dir, flags...)
 			charge(n)
 			run := invocation{}.background(t, strings.NewReader(""), discard{}, "archive", "run", "--keep", "0s", "--data", dir)
-			// varies the step at which the node dies
+			// vary the point at which the node is killed
 			time.Sleep(time.Duration(n*n) * time.Millisecond)
 			node.signal(t, syscall.SIGKILL)
 			run.signal(t, syscall.SIGINT)

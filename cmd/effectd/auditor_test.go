@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// exampleDir creates a ledger with the note operation, whose text appears only in the payload.
+// exampleDir creates a ledger with the example "note" operation. A note's text appears only in the
+// payload.
 func exampleDir(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -66,7 +67,8 @@ func field(t *testing.T, r cmdResult, name string) string {
 	return text
 }
 
-// doctor warns about auditors who can read payloads in the log that the policy hides from them.
+// `doctor` warns about auditors whose log access lets them read payloads that the policy hides from
+// them.
 func TestDoctorWarnsAboutAuditorLogAccess(t *testing.T) {
 	t.Parallel()
 	dir := exampleDir(t)

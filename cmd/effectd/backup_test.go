@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// After a machine is lost, its backup, keys and configuration files restore everything, including
-// sealed payloads and queued requests. A queued request is executed once.
+// After a machine is lost, the ledger can be fully restored from the backup, keys and configuration
+// files, including sealed payloads and queued requests. A queued request is executed only once.
 func TestBackupRestoresPayloadsAndQueue(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

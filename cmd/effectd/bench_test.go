@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// The growth benchmark reports each tenth of the effects, and then measures a restart and a
-// verification.
+// The growth benchmark reports results after every 10% of the effects, and then measures restart
+// and verification times.
 func TestBenchGrowth(t *testing.T) {
 	tiertest.System(t)
 	r := effectd(t, "bench", "--effects", "40", "--in-flight", "4", "--compression", "s2", "--dir", t.TempDir(), "--json").want(t, 0)
@@ -21,7 +21,7 @@ func TestBenchGrowth(t *testing.T) {
 	}
 }
 
-// The benchmark itself checks that the ledger with controls enforces them.
+// The benchmark itself verifies that business keys and limits are enforced when they are enabled.
 func TestBenchControls(t *testing.T) {
 	tiertest.System(t)
 	r := effectd(t, "bench", "--controls", "--effects", "40", "--in-flight", "4", "--dir", t.TempDir(), "--json").want(t, 0)

@@ -36,8 +36,8 @@ func removeBuildDir() {
 	}
 }
 
-// binary returns the path of the effectd binary, which the first call builds. It fails in the
-// default tier.
+// binary returns the path of the effectd binary, building it on first use. Calling binary in the
+// default tier fails the test.
 func binary(t *testing.T) string {
 	t.Helper()
 	if tiertest.Pick(true, false, false) {
@@ -83,7 +83,7 @@ func start(t *testing.T, cmd *exec.Cmd) *backgroundCmd {
 	return startUntil(t, cmd, "")
 }
 
-// startUntil starts a process and waits until it prints a line that contains words.
+// startUntil starts a process and waits until the process prints a line containing the given text.
 func startUntil(t *testing.T, cmd *exec.Cmd, words string) *backgroundCmd {
 	t.Helper()
 	return startWith(t, cmd, words, (*exec.Cmd).Start)
@@ -109,7 +109,7 @@ func startWith(t *testing.T, cmd *exec.Cmd, words string, begin func(*exec.Cmd) 
 		s.code = cmd.ProcessState.ExitCode()
 		close(s.done)
 	})
-	t.Cleanup(func() { // a surviving process would write into a directory that is being removed
+	t.Cleanup(func() { // a leftover process would write to the directory while it is being removed
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 		<-s.done
 	})

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// wantSurvived opens a signed report, and checks that every trial passed and that the faults were
-// really injected.
+// wantSurvived verifies a signed chaos report, and checks that every trial passed and that the
+// faults were actually injected.
 func wantSurvived(t *testing.T, signed chaos.Signed) chaos.Report {
 	t.Helper()
 	r, err := signed.Open()

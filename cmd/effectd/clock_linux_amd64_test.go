@@ -26,7 +26,8 @@ type gate struct {
 	release chan struct{} // send to release the request
 }
 
-// newGate puts a gate in front of the service in the contract that withCharge wrote.
+// newGate inserts a gate in front of the payment service, by editing the contract written by
+// withCharge.
 func newGate(t *testing.T, dir, service string) *gate {
 	t.Helper()
 	g := &gate{make(chan struct{}, 1), make(chan struct{}), make(chan struct{})}
@@ -60,9 +61,9 @@ func newGate(t *testing.T, dir, service string) *gate {
 	return g
 }
 
-// A running node's wall clock jumps by a day, returns, and then jumps permanently. The node writes
-// nothing on an unconfirmed clock, sends nothing twice and loses no result. No terminal effect
-// becomes live again.
+// A running node's wall clock jumps by a day, jumps back, and then jumps again permanently. The
+// node does not write while the clock is unconfirmed, never sends an effect twice, and loses no
+// results. Terminal effects stay terminal.
 func TestWallClockJump(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -154,8 +155,7 @@ func TestWallClockJump(t *testing.T) {
 				t.Errorf("%+v", e)
 			}
 
-			// The next incarnation starts with the correct clock and the previous incarnation's
-			// log.
+			// Restart the node with the correct clock, on the log written before the restart.
 			if node.signal(t, syscall.SIGKILL) == 0 {
 				t.Fatal("the node exited with code 0 instead of being killed")
 			}

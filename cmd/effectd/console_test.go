@@ -15,7 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The console command signs in the holder of a key, and explains why if the console is unavailable.
+// The `console` command signs in a user who has a key file. If the console is unavailable, the
+// command explains why.
 func TestConsole(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -51,8 +52,8 @@ func TestConsole(t *testing.T) {
 	effectd(t, "console", "--data", other).want(t, 1).wantStderr(t, "console is disabled", "--console 127.0.0.1:8222")
 }
 
-// checkDownloadedProof downloads an effect's proof from the console, and checks that verify accepts
-// it.
+// checkDownloadedProof downloads an effect's proof from the console, and checks that `effectd
+// verify` accepts the proof.
 func checkDownloadedProof(t *testing.T, dir, link string) {
 	t.Helper()
 	effectd(t, "task", "open", "press", "-b", "notes=3", "--holder", "main/producer", "--data", dir).want(t, 0)

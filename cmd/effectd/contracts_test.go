@@ -24,7 +24,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// contractText returns a shipped contract, as init writes it.
+// contractText returns the text of a bundled contract, as written by `effectd init`.
 func contractText(t *testing.T, name string) string {
 	t.Helper()
 	text, err := contracts.ReadFile("contracts/" + name + ".yaml")
@@ -34,7 +34,7 @@ func contractText(t *testing.T, name string) string {
 	return string(text)
 }
 
-// init prints the path of each secret, and creates the secrets directory.
+// `init` prints the path of each secret and creates the secrets directory.
 func TestInitPrintsSecretPaths(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -104,8 +104,8 @@ func TestContractsClassifyDocumentedResponses(t *testing.T) {
 	}
 }
 
-// The shipped contracts survive a fault at every boundary, against a service that provides their
-// declared guarantees. The system tier tests only card-payment.
+// The bundled contracts survive a fault injected at every boundary, when run against a service that
+// provides the declared guarantees. The system tier tests only card-payment.
 func TestContractsSurviveChaos(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -145,8 +145,8 @@ func TestContractsSurviveChaos(t *testing.T) {
 	}
 }
 
-// An idempotentService acts once per key, repeats its first response, and rejects a known key with
-// different parameters.
+// An idempotentService executes each idempotency key once and replays the first response for
+// repeats. It rejects a known key that arrives with different parameters.
 type idempotentService struct {
 	mu        sync.Mutex
 	responses map[string]storedResponse // by idempotency key
@@ -195,7 +195,7 @@ func (f *idempotentService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// executeOnce performs a request unless its key is known.
+// executeOnce executes a request unless its idempotency key has already been seen.
 func (f *idempotentService) executeOnce(r *http.Request, body []byte) (int, map[string]any) {
 	key := r.Header.Get("Idempotency-Key")
 	if known, ok := f.responses[key]; ok {
@@ -227,7 +227,7 @@ func (f *idempotentService) remove(r *http.Request) int {
 	return http.StatusNoContent
 }
 
-// query responds to a query.
+// query handles a reconciliation query.
 func (f *idempotentService) query(r *http.Request) (int, map[string]any) {
 	key := r.URL.Query().Get("effect")
 	if strings.HasPrefix(r.URL.Path, "/bucket/") {

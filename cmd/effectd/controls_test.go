@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An effect gets its two approvals during a pause, and is sent after the resume.
+// An effect that receives both required approvals while paused is sent once the pause is lifted.
 func TestPauseAndSeveralApprovers(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -15,7 +15,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// The console demo prints links that work, has data that verifies, and cleans up after Ctrl-C.
+// The console demo prints working links, creates a ledger that passes verification, and cleans up
+// after Ctrl-C.
 func TestDemoConsole(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -53,7 +54,7 @@ func TestDemoConsole(t *testing.T) {
 		}
 	}
 	spawn(t, "verify", "--data", links.Data).want(t, 0)
-	// as a terminal does
+	// signal the whole process group, as a terminal does
 	if err := syscall.Kill(-running.cmd.Process.Pid, syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}

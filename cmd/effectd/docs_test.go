@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The documented table of commands matches the help in order and wording.
+// The command table in the documentation matches the help output in both order and wording.
 func TestCommandTable(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// doctor does not require users, policy or operations on a joined node. It reports why such a node
-// is not ready.
+// On a joined node, `doctor` does not require users, a policy or operations, and it reports why the
+// node is not ready.
 func TestDoctorOnJoinedNode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

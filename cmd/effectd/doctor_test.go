@@ -87,7 +87,8 @@ func TestDoctorFindsChangedVersion(t *testing.T) {
 	doctor(0, "no registered contract was changed")
 }
 
-// doctor reports a program that does not match its pinned digest, together with its operation.
+// `doctor` reports a program that does not match its pinned digest, and names the affected
+// operation.
 func TestDoctorChecksPinnedPrograms(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -116,7 +117,7 @@ func TestDoctorChecksPinnedPrograms(t *testing.T) {
 	if err := os.Chmod(program, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	says("no permission to execute the program") // not even by root
+	says("no permission to execute the program") // not executable even by root
 	if err := os.WriteFile(program, []byte(text+"#\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An existingNATS is a ledger whose log is on a server that has other accounts too.
+// An existingNATS is a test ledger whose log is stored on a NATS server shared with other accounts.
 type existingNATS struct {
 	*testing.T
 	dir    string
@@ -59,7 +59,8 @@ func (x *existingNATS) charge(step string) {
 	x.do("verify").want(x.T, 0)
 }
 
-// wantConfined checks that a producer can act neither as another user nor on the log (N2, N3).
+// wantConfined checks that a producer can neither impersonate another user nor access the log (N2,
+// N3).
 func (x *existingNATS) wantConfined(cfg client.Config) {
 	x.Helper()
 	cfg.Options = []nats.Option{nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})}
@@ -93,7 +94,8 @@ func (x *existingNATS) wantConfined(cfg client.Config) {
 	x.do("verify").want(x.T, 0)
 }
 
-// wantTypeScript checks that the TypeScript client reaches the ledger with a configuration.
+// wantTypeScript checks that the TypeScript client can reach the ledger with the given
+// configuration.
 func (x *existingNATS) wantTypeScript(config string) {
 	x.Helper()
 	cmd := exec.CommandContext(x.Context(), "node", "--input-type=module", "--eval", `
@@ -117,7 +119,8 @@ func awaitStatus(t *testing.T, c *client.Client) {
 	})
 }
 
-// A ledger runs in operator mode next to another account, from the printed nsc commands (SPEC 12).
+// A ledger that is set up with the printed nsc commands runs in operator mode alongside another
+// account (SPEC 12).
 func TestOperatorMode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -201,7 +204,7 @@ func TestOperatorMode(t *testing.T) {
 	effectd(t, "approve", id, "--yes", "--nats", x.url, "--creds", x.key("approver.creds")).want(t, 0)
 	x.do("get", id, "--wait", "terminal").want(t, 0).wantStdout(t, "succeeded")
 
-	// The other account reaches nothing, even with unrestricted permissions.
+	// The other account cannot access the ledger, even with unrestricted permissions.
 	web, err := nats.Connect(x.url, nats.UserCredentials(filepath.Join(store, "web.creds")), nats.Timeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
@@ -266,7 +269,8 @@ func TestOperatorMode(t *testing.T) {
 	x.do("doctor").want(t, 1).wantStdout(t, "main/approver can publish to effects.log", "can subscribe to effects.exec.", "same account as the log")
 	x.do("verify").want(t, 0)
 
-	// The script refuses a store without the users, because it could not revoke their keys.
+	// The script refuses to run on an nsc store that is missing the users, because it could not
+	// revoke their keys.
 	sh("rm -r $(find . -type d -path '*/accounts/PAY/users')")
 	if out, err := shell(script("--account", "PAY")); err == nil || !strings.Contains(out, "would not be revoked") {
 		t.Errorf("the script accepted a store without users: %v\n%s", err, out)
@@ -327,7 +331,7 @@ func TestMergedAccounts(t *testing.T) {
 	readJSON(t, files[0], &ports)
 	x.do("doctor", "--nats-monitor", ports.Monitoring[0]).want(t, 0).wantStdout(t, "5 of 5 users", "hub-1 does not sync every write")
 
-	// A client presents the certificate that is in the file when it reconnects (C1).
+	// On reconnect, a client presents whichever certificate is currently in the file (C1).
 	running, err := client.Open(t.Context(), remote)
 	if err != nil {
 		t.Fatal(err)

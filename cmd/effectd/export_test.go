@@ -68,7 +68,7 @@ func runVerify(t *testing.T, code int, args ...string) audit.Report {
 	return decodeJSON[audit.Report](t, effectd(t, append([]string{"verify", "--json"}, args...)...).want(t, code))
 }
 
-// A running node and a stopped node export identical lines in every format, and the export can be
+// A running node and a stopped node produce identical exports in every format, and an export can be
 // verified without the ledger (SPEC 17).
 func TestExport(t *testing.T) {
 	t.Parallel()
@@ -219,8 +219,9 @@ func natsClient(t *testing.T) string {
 	return ""
 }
 
-// startExternalServer starts a NATS server on a store. It returns the server's URL and the seed
-// file of an extra user, in addition to the ledger's users.
+// startExternalServer starts a NATS server on the given store directory. The server accepts the
+// ledger's users and one extra user. The results are the server's URL and the extra user's seed
+// file.
 func startExternalServer(t *testing.T, dir, store string) (url, keeper string) {
 	t.Helper()
 	key, err := nkeys.CreateUser()
@@ -273,8 +274,8 @@ func createBackup(t *testing.T, dir string) string {
 	return backup
 }
 
-// A backup by the nats CLI contains the same log as the ledger, and so does its restore on another
-// server (SPEC 17).
+// A backup made with the nats CLI contains the same log as the ledger, both as a file and after
+// being restored on another server (SPEC 17).
 func TestBackup(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

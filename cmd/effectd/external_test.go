@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// natsServer builds the standalone server once, in the same version as the embedded server.
+// natsServer builds the standalone NATS server once, at the same version as the embedded server.
 var natsServer = sync.OnceValues(func() (string, error) {
 	file := filepath.Join(buildDir, "nats-server")
 	out, err := exec.Command("go", "build", "-o", file, "github.com/nats-io/nats-server/v2").CombinedOutput()
@@ -53,8 +53,8 @@ func startNATS(t *testing.T, config string) (*backgroundCmd, string) {
 	return s, "nats://" + address
 }
 
-// A ledger is set up on an external server from scratch, and each step prints the next one (SPEC 2,
-// 12, 20).
+// A ledger can be set up on an external server from scratch, with each command printing the next
+// step (SPEC 2, 12, 20).
 func TestSetupOnExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -62,7 +62,7 @@ func TestSetupOnExternalServer(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 
-	// First there is no server, and then a server that is configured for another ledger.
+	// Try first without a server, and then with a server configured for another ledger.
 	do("init", "--nats", "nats://127.0.0.1:1").want(t, 1).wantStderr(t, "effectd nats-config --data "+dir, "effectd init --data "+dir+" --nats nats://127.0.0.1:1", "replicas: 1 in "+dir)
 	config := do("nats-config", "--store", t.TempDir()).want(t, 0).out
 	_, foreign := startNATS(t, effectd(t, "nats-config", "--data", ledgerDir(t), "--store", t.TempDir()).want(t, 0).out)
@@ -124,7 +124,7 @@ func TestSetupOnExternalServer(t *testing.T) {
 	do("serve", "--nats", url, "--nkey", key).want(t, 1).wantStderr(t, "cannot use the NATS server for this ledger")
 }
 
-// awaitLeader waits until a dispatching leader reports the ledger's status. flags specify how to
+// awaitLeader waits until the status shows a leader that is dispatching. The flags specify how to
 // connect.
 func awaitLeader(t *testing.T, flags ...string) {
 	t.Helper()
@@ -135,8 +135,9 @@ func awaitLeader(t *testing.T, flags ...string) {
 	})
 }
 
-// singleReplica configures nodes on an external server. Their tests stop leaders gracefully, so
-// the long failover timeout only keeps a stall of the machine from changing the leader.
+// singleReplica is the configuration for nodes on an external server. These tests stop leaders
+// gracefully, so the long failover timeout serves only to prevent a spurious failover if the
+// machine stalls.
 const singleReplica = "replicas: 1\n" + noFailover
 
 const noFailover = "failover_timeout: 30s\n"

@@ -20,8 +20,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A killed node leaves node.json behind. Commands report the kill, verify reads the stopped
-// directory, and the next node starts normally.
+// A killed node leaves node.json behind. Commands report that the node was killed, `verify` reads
+// the data directory offline, and a new node starts normally.
 func TestCommandsAfterNodeIsKilled(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -90,7 +90,8 @@ func fillPipe(t *testing.T, pipe *os.File) {
 	}
 }
 
-// An untrusted ledger serves reads and reports the reason, and its status has exit code 4.
+// An untrusted ledger still serves reads and reports why it is untrusted. `ledger status` exits
+// with code 4.
 func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -171,7 +172,7 @@ func TestTruncatedLogIsDetected(t *testing.T) {
 	effectd(t, "doctor", "--data", dir).want(t, 1)
 }
 
-// verify fails on a flipped bit in the store, and reports its position.
+// `verify` fails if a bit is flipped in the store, and reports the position of the damage.
 func TestVerifyDetectsFlippedBit(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -185,7 +186,8 @@ func TestVerifyDetectsFlippedBit(t *testing.T) {
 	}
 }
 
-// A node's first line contains the address of its health endpoints, even if it picked the port.
+// A node's first output line contains the health endpoint address, even if the port was chosen
+// dynamically.
 func TestServePrintsHealthAddress(t *testing.T) {
 	t.Parallel()
 	node := invocation{}.start(t, "serve", "--data", ledgerDir(t), "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0")

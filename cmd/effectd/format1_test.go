@@ -27,7 +27,7 @@ func TestFormat1LedgerOpensUnchanged(t *testing.T) {
 	})
 }
 
-// checkFirstLedger compares a ledger of version 0.1.0 with the replies of that version.
+// checkFirstLedger checks that a 0.1.0 ledger gives the same replies that version 0.1.0 recorded.
 func checkFirstLedger(t *testing.T, dir string) {
 	ledger, file := filepath.Join(dir, "ledger"), func(name string) string { return filepath.Join(dir, name) }
 	const digest = "031e7f0a731b6cfde01647e20a57b2982e317e1a60b6f1d9f71a36ffcfcf87a7"
@@ -40,8 +40,8 @@ func checkFirstLedger(t *testing.T, dir string) {
 	if s := decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", ledger).want(t, 0)); s.Format != events.NewestLogFormat {
 		t.Errorf("a single embedded node must upgrade its log at startup, but the format is %d", s.Format)
 	}
-	// A repeated request finds its effect. Nothing serves the operation's address, so a second send
-	// could not succeed.
+	// A repeated request returns the existing effect. No service is listening at the operation's
+	// address, so a second send would fail.
 	effectd(t, "submit", "--data", ledger, "--task", "office", "--operation", "charge", "--run-id", "monday", "--causal-id", "paid",
 		"--wait", "terminal", `{"account":"acct-1","amount":700}`).want(t, 0).wantStdout(t, "succeeded", "repeat")
 
@@ -104,8 +104,8 @@ func unpackFixture(t *testing.T, name string) string {
 	return dir
 }
 
-// A user in a log of version 0.1.0 keeps their tasks and effects after the upgrade, even if their
-// key was rotated first. A new user with the same name does not inherit them.
+// A user from a 0.1.0 log keeps their tasks and effects after the upgrade, even if the user's key
+// was rotated first. A new user with the same name inherits nothing.
 func TestFormat1UsersKeepIdentityAfterUpgrade(t *testing.T) {
 	t.Parallel()
 	ledger := filepath.Join(firstLedger(t), "ledger")
@@ -137,7 +137,8 @@ func decodeMap(t *testing.T, r cmdResult) (is map[string]any) {
 	return is
 }
 
-// wantSubset checks that every member of `was` has the same value in `is`. New members are allowed.
+// wantSubset checks that every field of `was` has the same value in `is`. Additional fields are
+// allowed.
 func wantSubset(t *testing.T, what string, was, is any) {
 	t.Helper()
 	if members, ok := was.(map[string]any); ok {

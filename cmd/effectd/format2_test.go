@@ -21,7 +21,7 @@ import (
 //
 // The ledger has effects in each terminal state, an unknown one and a protected one.
 
-// A ledger of version 0.2.0 opens, and reports everything that it reported before.
+// A 0.2.0 ledger opens and returns all the data that version 0.2.0 returned.
 func TestFormat2LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
 	t.Run("with its projection", func(t *testing.T) { checkSecondLedger(t, unpackFixture(t, "format2.tgz")) })
@@ -75,8 +75,9 @@ func checkSecondLedger(t *testing.T, dir string) {
 	do("user", "remove-passkey", "approver").want(t, 0).wantStdout(t, rehearsal.NewDevice("phone", "").ID)
 	do("witness", "--once", "--state", "witness", "--key", keys.Former[0]).want(t, 0)
 
-	// A repeated request finds its effect, even if the payload is sealed with a former key. Nothing
-	// serves the operations' address, so a second send could not succeed.
+	// A repeated request returns the existing effect, even if the payload was sealed with a
+	// previous key. No service is listening at the operation's address, so a second send would
+	// fail.
 	step := func(operation, id string, more ...string) cmdResult {
 		return do(append([]string{"submit", "-t", "office", "-o", operation, "--run-id", "monday", "--causal-id", id, "--wait", "terminal", `{"account":"acct-1","amount":700}`}, more...)...)
 	}
@@ -90,7 +91,7 @@ func checkSecondLedger(t *testing.T, dir string) {
 	do("verify").want(t, 0)
 }
 
-// The backup of version 0.2.0 restores the log and the sealed payloads after a total loss.
+// A backup made by version 0.2.0 restores the log and the sealed payloads after a total loss.
 func TestFormat2BackupRestores(t *testing.T) {
 	t.Parallel()
 	dir := unpackFixture(t, "format2.tgz")

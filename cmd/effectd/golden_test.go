@@ -183,7 +183,7 @@ func TestEmptyListPrintsMessage(t *testing.T) {
 	}
 }
 
-// golden compares with testdata/NAME.golden.
+// golden compares got with the contents of testdata/NAME.golden.
 func golden(t *testing.T, name string, got []byte) {
 	t.Helper()
 	file := filepath.Join("testdata", name+".golden")

@@ -19,8 +19,8 @@ var (
 	namedFile = regexp.MustCompile("`([a-z0-9_/]+(?:\\.go|/))`")
 )
 
-// Every file and test that docs/concepts/guarantees.md cites exists, and each test is cited with
-// its tier. Each row cites a test, and each promise cites a file.
+// Every file and test cited in docs/concepts/guarantees.md exists, and each test is cited with its
+// correct tier. Each table row cites a test, and each guarantee cites a file.
 func TestGuarantees(t *testing.T) {
 	t.Parallel()
 	page := docPage(t, "guarantees.md")
@@ -109,8 +109,8 @@ func testTiers(t *testing.T, dir string) map[string]string {
 	return tiers
 }
 
-// tierOf returns the tier that a test's own statements select. Calls in subtests, conditions and
-// helpers do not count.
+// tierOf returns the tier selected by a test's top-level statements. Calls inside subtests,
+// conditionals and helpers are ignored.
 func tierOf(test *ast.FuncDecl) string {
 	tier := "default"
 	for _, statement := range test.Body.List {

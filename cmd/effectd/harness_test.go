@@ -27,8 +27,8 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
-	// demo, chaos and bench start their own executable as a node. If they run in process, that
-	// executable is this test binary.
+	// The `demo`, `chaos` and `bench` commands start a node by re-executing the current program.
+	// When those commands run in process, the current program is this test binary.
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") {
 		main()
 	}
@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// waitTimeout bounds every wait in these tests. It detects hangs, and does not measure speed.
+// waitTimeout bounds every wait in these tests. It is meant to detect hangs, not to measure speed.
 const waitTimeout = 5 * time.Minute
 
 // eventually polls until ok returns true, and fails the test after [waitTimeout].
@@ -53,8 +53,8 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// testProcess is the [process] of a command that runs inside the test binary. Its value is the
-// command's whole environment.
+// testProcess implements [process] for a command that runs inside the test binary. The map holds
+// all of the command's environment variables.
 type testProcess map[string]string
 
 // inProcessNodes maps the data directory of each in-process node to its channel of reload requests.
@@ -98,7 +98,7 @@ func (testProcess) requestReload(node nodefile.Info) error {
 type invocation struct {
 	stdin string
 	env   map[string]string
-	dir   string // the working directory; by default that of the test
+	dir   string // the working directory; defaults to the test's
 }
 
 // call runs a command and returns its exit code.
@@ -165,7 +165,7 @@ func serveArgs(dir string, more []string) []string {
 
 // A backgroundCmd is a command that runs in the background, in process or as a child process.
 type backgroundCmd struct {
-	cmd       *exec.Cmd          // nil in process
+	cmd       *exec.Cmd          // nil for an in-process command
 	interrupt context.CancelFunc // nil for a child process
 	first     string             // the line on standard output that announced readiness
 	errs      *syncBuffer
@@ -173,8 +173,9 @@ type backgroundCmd struct {
 	code      int           // the exit code, once done is closed
 }
 
-// firstLineWith delivers the first line that contains words, discards the others, and calls atEOF
-// when out ends. The channel is closed if there is no such line.
+// firstLineWith returns a channel that receives the first line containing the given text. Other
+// lines are discarded, and atEOF is called at the end of the output. The channel is closed if no
+// line matches.
 func firstLineWith(out io.Reader, words string, atEOF func()) <-chan string {
 	line := make(chan string, 1)
 	go func() {
@@ -270,7 +271,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// edit changes a text file.
+// edit rewrites a text file by applying the given function to its contents.
 func edit(t *testing.T, file string, change func(string) string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -282,7 +283,7 @@ func edit(t *testing.T, file string, change func(string) string) {
 	}
 }
 
-// skipUnless skips a later-tier test if a third-party program is missing.
+// skipUnless skips a system or soak test if a required third-party program is not installed.
 func skipUnless(t *testing.T, installed bool, what string) {
 	t.Helper()
 	if !installed {

@@ -61,8 +61,8 @@ func TestHintsIncludeCommandArguments(t *testing.T) {
 	do("get", "01MACRQ6YRCKG007VVH39X6ZKA", "--min-position", "last").want(t, 1).wantStderr(t, "effectd get --help")
 }
 
-// After its run is canceled or its task is closed, hints still point to the unknown effect. A
-// changed repeat of a request gets a hint to inspect the existing object.
+// Hints still point to an unknown effect after its run is canceled or its task is closed. Repeating
+// a request with different arguments yields a hint to inspect the existing object.
 func TestHintsAfterAuthorityEnds(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -83,7 +83,8 @@ func TestHintsAfterAuthorityEnds(t *testing.T) {
 		service.LoseNext()
 		lost[run] = string(decodeJSON[wire.Effect](t, submit(run).want(t, 3)).EffectID)
 	}
-	// Repeating a command repeats the request, even if its expiry is a duration.
+	// Running the same command again sends an identical request, even if the expiry is given as a
+	// duration.
 	if e := decodeJSON[wire.Effect](t, submit("a").want(t, 3)); string(e.EffectID) != lost["a"] || !e.Repeat {
 		t.Errorf("the repeated command created another effect: %+v", e)
 	}

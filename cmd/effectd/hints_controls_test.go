@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An approved effect that an ancestor cannot pay for leads to that ancestor, and then to a repeat.
+// If an approved effect exceeds an ancestor task's budget, the hint names that ancestor and then
+// suggests repeating the request.
 func TestHintsNameTheTaskThatIsShort(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -47,7 +48,8 @@ forbid (principal, action == Action::"commit", resource);`
 	do("pause", "--task", "nosuch", "--reason", "x").want(t, 1).wantStderr(t, "no such task: nosuch", "effectd task tree")
 }
 
-// The hint for the duplicate of a charged failure gives a way to repeat the action, which works.
+// If a request duplicates an effect that failed at a cost, the hint gives a working way to repeat
+// the action.
 func TestDuplicateOfAFailureAtACost(t *testing.T) {
 	t.Parallel()
 	do, _ := scriptedLedger(t, strings.Replace(retriedCharge, "cost: {}", `cost: {usd_cents: "5"}`, 1)+`unique: {key: "${payload.account}"}`, 400, 200)
@@ -64,7 +66,8 @@ func TestDuplicateOfAFailureAtACost(t *testing.T) {
 	do(submitFor("third", "a", "--wait", "terminal")...).want(t, 0)
 }
 
-// A misspelled annotation is refused in a proposed policy, but only reported in a loaded one.
+// A misspelled annotation is an error in a new policy, but only a warning in a policy that is
+// already loaded.
 func TestMisspelledAnnotation(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Joined local errors are printed on separate lines. A line break from the ledger is escaped.
+// Joined local errors are printed on separate lines, but a line break in an error from the ledger
+// is escaped.
 func TestJoinedErrorsPrintOnSeparateLines(t *testing.T) {
 	t.Parallel()
 	for want, err := range map[string]error{

@@ -28,8 +28,8 @@ cost: {}
 adapter: {kind: file, root: ROOT, path: "${payload.name}.txt", content: payload.text}
 `
 
-// After a rotation, data signed or sealed with the previous key stays valid. Holders of the
-// previous public key can follow to the new key, and the log records the change.
+// After a rotation, data signed or sealed with the previous key stays valid. Anyone who has the
+// previous public key can verify the new key, and the log records the rotation.
 func TestRotateKeys(t *testing.T) {
 	t.Parallel()
 	dir, notes, away := ledgerDir(t), t.TempDir(), t.TempDir()

@@ -82,7 +82,7 @@ func TestKilledCopyIsRemoved(t *testing.T) {
 			default:
 			}
 		}
-		_ = cmd.Process.Kill() // it may already have exited
+		_ = cmd.Process.Kill() // the process may already have exited
 		<-ended
 	}
 

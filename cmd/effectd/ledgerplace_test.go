@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// forgetPlace deletes a directory's recorded location, so that unrelated tests can use a copy
-// without confirming it.
+// forgetPlace deletes a data directory's recorded location, so that tests can use a copy without
+// running `ledger confirm-place`.
 func forgetPlace(t *testing.T, dir string) {
 	t.Helper()
 	if err := os.RemoveAll(filepath.Join(dir, "place.json")); err != nil {
@@ -93,8 +93,9 @@ func wantAliceCharged(t *testing.T, s *payments.Service, want int) {
 	}
 }
 
-// A copied ledger writes and sends nothing until it is confirmed. Its open effects become unknown
-// and are never sent. A resubmitted step gets the same idempotency key as in the original.
+// A copied ledger neither writes nor sends until its location is confirmed. Effects that were open
+// at the time of the copy become unknown and are never sent. A resubmitted step gets the same
+// idempotency key as in the original ledger.
 func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
@@ -217,7 +218,7 @@ cd "$0" && find . -type f | while read -r f; do
 	}
 }
 
-// A backup that replaces only the changed files of a directory still requires confirmation.
+// Restoring a backup in place requires confirmation, even if only the changed files are replaced.
 func TestBackupRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
@@ -235,8 +236,9 @@ func TestBackupRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	wantAliceCharged(t, service, 1)
 }
 
-// A copy taken from a running node has the same location files as the directory. Restoring it over
-// the directory still requires confirmation, because the directory has seen later entries.
+// A copy taken from a running node has the same location files as the original directory. Restoring
+// the copy over the original still requires confirmation, because the original has recorded later
+// entries.
 func TestLiveCopyRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
@@ -324,8 +326,8 @@ func copyKeysAndConfig(t *testing.T, dir string) string {
 	return fresh
 }
 
-// Keys, configuration files and an export are enough to recover from a total loss. The service
-// deduplicates the effects that are missing from the export.
+// The keys, the configuration files and an export are enough to recover from a total loss. The
+// service deduplicates any effects that are missing from the export.
 func TestExportRecoversFromTotalLoss(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
@@ -394,7 +396,7 @@ func TestAcceptLossOnServer(t *testing.T) {
 	}
 	wantAliceCharged(t, service, 1)
 
-	// The other node adopts the restored log, and becomes the leader when the first node stops.
+	// The other node accepts the restored log, and becomes the leader when the first node stops.
 	standby = serve(t, other, on...)
 	if r := readyOf(t, standby); r.Trusted {
 		t.Errorf("%+v", r)
@@ -436,8 +438,8 @@ func TestAcceptLossWithoutCopy(t *testing.T) {
 	runVerify(t, 0, "--data", dir)
 }
 
-// On a copied directory, the node's first line has its address, then the reason for read-only mode,
-// then the next step.
+// In a copied directory, the node's first output line shows the address, the reason for read-only
+// mode and the next step, in that order.
 func TestServeReportsCopiedDirectory(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The list filters give the same results from a node and from a replay of its log.
+// The list filters give the same results whether the effects come from a running node or from a
+// replay of the log.
 func TestListFilters(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

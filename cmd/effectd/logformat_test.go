@@ -26,7 +26,7 @@ func logRecords(t *testing.T, log string) (records []map[string]any) {
 	return records
 }
 
-// With --log-format json, every line on standard error is a record, including a fatal error.
+// With --log-format json, every line on standard error is a JSON record, even for a fatal error.
 func TestJSONLog(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -88,7 +88,7 @@ func TestCompletions(t *testing.T) {
 	}
 }
 
-// Each shell's script calls the program and offers its candidates.
+// Each shell's completion script calls effectd and offers the returned candidates.
 func TestShellCompletionScripts(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

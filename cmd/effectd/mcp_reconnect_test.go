@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/embedded/certtest"
 )
 
-// The node starts after the server, and then restarts on another port with another certificate.
+// The MCP server connects to a node that starts later, and reconnects when the node restarts with a
+// different port and certificate.
 func TestMCPServerFollowsNode(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

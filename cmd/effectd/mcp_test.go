@@ -108,8 +108,9 @@ func (a *agent) try(ctx context.Context, tool string, arguments any) (toolResult
 	return out, err
 }
 
-// call calls a tool. A tool stops waiting after a few seconds, so call polls effect_status while
-// the effect is in flight, as the result instructs. It never repeats a call that failed.
+// call calls a tool and waits for the final result. Tools return after a few seconds even if the
+// effect is still in flight, so call then polls effect_status, as the result instructs. Failed
+// calls are never retried.
 func (a *agent) call(t *testing.T, tool string, arguments any) toolResult {
 	t.Helper()
 	out, err := a.try(t.Context(), tool, arguments)
@@ -143,7 +144,7 @@ func (r toolResult) wantText(t *testing.T, words ...string) {
 	}
 }
 
-// wantCharged checks how often the service has charged an account.
+// wantCharged checks how many times the service has charged an account.
 func wantCharged(t *testing.T, s *payments.Service, account string, times int) {
 	t.Helper()
 	if n, _ := s.Charged(account); n != times {
@@ -371,7 +372,7 @@ func TestSlowToolCallReturnsInTime(t *testing.T) {
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	// A stall of the machine can exceed the bound, so only the soak tier checks it in real time.
+	// A machine stall can exceed this deadline, so only the soak tier checks it against real time.
 	if took := time.Since(began); tiertest.Pick(false, false, true) && took > mcp.AnswerWithin {
 		t.Errorf("the call returned after %s", took)
 	}

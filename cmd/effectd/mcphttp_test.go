@@ -49,8 +49,8 @@ func (b bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return b.next.RoundTrip(r)
 }
 
-// The HTTP transport accepts a client with the token. It rejects other clients and foreign web
-// origins.
+// The HTTP transport accepts clients that present the token. It rejects all other clients, as well
+// as cross-origin requests.
 func TestAgentOverHTTP(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)
@@ -157,7 +157,8 @@ func TestAgentIsServedOverTLS(t *testing.T) {
 	wantCharged(t, service, "anna", 1)
 }
 
-// The configurations on the agents page serve the tools that the page describes.
+// The example configurations in the agent documentation serve the tools that the documentation
+// describes.
 func TestAgentsPage(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -78,9 +78,9 @@ func payBills(dir string) error {
 	return nil
 }
 
-// A killProxy is a proxy for the payment service that kills a process during a charge, before the
-// service receives the request or before the response returns. It forwards every request that it
-// has received, even if the sender has died.
+// A killProxy is a payment service proxy that kills a process during a charge, either before the
+// service receives the request or before the response is returned. Every received request is
+// forwarded, even if the sender has died.
 type killProxy struct {
 	beforeRequest  atomic.Pointer[func()] // runs before the request is forwarded
 	beforeResponse atomic.Pointer[func()] // runs before the response is returned
@@ -107,7 +107,8 @@ func (g *killProxy) open(t *testing.T, service string) string {
 			t.Error(err)
 		}
 		strike(r, &g.beforeRequest)
-		// without a cancelable context, the proxy would watch for a disconnect
+		// without a cancelable context, the proxy would abort the request when the client
+		// disconnects
 		alive, done := context.WithCancel(context.WithoutCancel(r.Context()))
 		defer done()
 		r = r.WithContext(alive)
@@ -220,7 +221,7 @@ func startPayer(t *testing.T, dir string) *payer {
 
 func (p *payer) kill() { _ = p.cmd.Process.Kill() }
 
-// killServer kills the process that serves the agent's tools, if the agent has one.
+// killServer kills the agent's MCP server process, if one is running.
 func (p *payer) killServer(t *testing.T) {
 	t.Helper()
 	for more := true; more; {

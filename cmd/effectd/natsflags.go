@@ -29,8 +29,8 @@ func (f natsFlags) check(url string) error {
 	return nil
 }
 
-// checkWithKey is like check, but also verifies that url and nkey are either both set or both
-// empty.
+// checkWithKey is like check, but also requires that credentials (--nkey or --creds) are given if
+// and only if url is set.
 func (f natsFlags) checkWithKey(url, nkey string) error {
 	if err := f.check(url); err != nil {
 		return err

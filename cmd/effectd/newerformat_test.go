@@ -55,8 +55,8 @@ func appendNewerEntry(t *testing.T, dir string) (seq uint64) {
 	return e.Seq
 }
 
-// An entry from a newer version is not reported as damage. The node reads up to that entry and
-// writes nothing, and every command prints the next step.
+// An entry written by a newer version is not reported as damage. The node reads up to that entry
+// and becomes read-only, and every command prints the next step.
 func TestNewerLogIsNotReportedAsDamage(t *testing.T) {
 	t.Parallel()
 	dir := ledgerWithCharges(t, 2)
@@ -101,7 +101,7 @@ func TestNewerLogIsNotReportedAsDamage(t *testing.T) {
 	}
 }
 
-// An auxiliary file from a newer version is not reported as damage either.
+// An auxiliary file written by a newer version is not reported as damage.
 func TestNewerFilesAreNotReportedAsDamage(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -30,7 +30,8 @@ func readJSON(t *testing.T, file string, into any) {
 	}
 }
 
-// withCharge starts a payment service, and writes the demo's contract for it to the data directory.
+// withCharge starts a payment service, and writes the demo's "charge" contract for that service to
+// the data directory.
 func withCharge(t *testing.T, dir string) *payments.Service {
 	t.Helper()
 	s, err := payments.Open("secret")
@@ -54,7 +55,7 @@ func withCharge(t *testing.T, dir string) *payments.Service {
 	return s
 }
 
-// The later tiers run this test against a child process, with real signals.
+// In the system and soak tiers, this test runs the node as a child process and sends real signals.
 func TestServe(t *testing.T) {
 	t.Parallel()
 	serve := tiertest.Pick(serve, serveProcess, serveProcess)
@@ -135,7 +136,7 @@ func TestReload(t *testing.T) {
 	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "charge", "version")
 }
 
-// A charge passes through every command, and each kind of result has the right exit code.
+// The test takes a charge through every command, and checks the exit code for each kind of result.
 func TestEffects(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

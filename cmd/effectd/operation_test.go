@@ -54,7 +54,7 @@ func TestRetire(t *testing.T) {
 	if r := do("operation", "retire", "charge", "2", "--json").want(t, 0); !strings.Contains(r.out, `"known":false`) {
 		t.Error(r.out)
 	}
-	if err := os.Remove(file); err != nil { // the retirement in the log stays in force
+	if err := os.Remove(file); err != nil { // the logged retirement stays in force
 		t.Fatal(err)
 	}
 	writeTo(t, dir, "retired.yaml", "retired: [{operation: charge, version: 3}]\n")

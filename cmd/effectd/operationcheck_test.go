@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// operation check works without a ledger. It lists the present and missing guarantees, and finds
-// expressions that fail on a valid payload.
+// `operation check` works without a ledger. It lists the guarantees that an operation does and does
+// not provide, and finds expressions that fail on a valid payload.
 func TestOperationCheck(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -23,7 +23,8 @@ func TestImportWarnsThatSettingsAreLogged(t *testing.T) {
 	effectd(t, "operation", "import", "--mcp-command", "API_KEY=abc /bin/false", "--out", t.TempDir()).want(t, 1).wantStderr(t, "in its log permanently")
 }
 
-// A server with a URL and a token is imported and called, until its schema changes.
+// An MCP server with a URL and a token can be imported. Calls to its tools succeed until the
+// server's schema changes.
 func TestImportMCPURL(t *testing.T) {
 	t.Parallel()
 	const token = "open-sesame-4711"
@@ -63,7 +64,7 @@ func TestImportMCPURL(t *testing.T) {
 			t.Fatalf("%+v", report)
 		}
 	}
-	// it would overwrite the file
+	// fails because the import would overwrite the file
 	importWith("--secret", "ISSUES_TOKEN", "--read-only", "createIssue").want(t, 1)
 
 	serve(t, dir)

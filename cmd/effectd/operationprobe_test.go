@@ -13,7 +13,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/probe"
 )
 
-// contractDir returns a directory like a data directory, with one operation file and one secret.
+// contractDir creates a directory with a data directory's layout, containing one operation file and
+// one secret.
 func contractDir(t *testing.T, text, secret, value string) (dir, file string) {
 	t.Helper()
 	dir = t.TempDir()

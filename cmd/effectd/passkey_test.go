@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The owner invites an approver, who registers a passkey, and removes it when the phone is lost.
+// The owner invites an approver, the approver registers a passkey, and the owner later removes the
+// passkey.
 func TestInvite(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

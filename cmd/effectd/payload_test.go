@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// After a protected payload is shredded, the log still verifies and ledger usage still counts the
-// record.
+// After a protected payload is shredded, the log still passes verification and `ledger usage` still
+// counts the record.
 func TestPayloadShred(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

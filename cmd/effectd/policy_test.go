@@ -98,7 +98,7 @@ func TestPolicy(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-// policy test reports each decision and the policies that determined it.
+// `policy test` reports each decision and the policies that determined the decision.
 func TestPolicyExamples(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

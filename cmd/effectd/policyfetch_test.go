@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Two nodes have configuration files. A change that either node applies is in force regardless of
-// the leader. The other node reports its files as outdated, and can fetch or replace the log's
-// revision.
+// When two nodes both have configuration files, a change applied on either node takes effect
+// regardless of which node is the leader. The other node reports its files as outdated, and can
+// either fetch or replace the logged revision.
 func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

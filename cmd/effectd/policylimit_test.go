@@ -28,8 +28,9 @@ forbid (principal, action in [Action::"commit", Action::"request_approval"], res
 forbid (principal, action == Action::"commit", resource) when { context.payload.to == "Müller" };
 `
 
-// A fraction, an absent field or another Unicode form cannot bypass a forbid rule. The rule does
-// not apply to operations without that field, and approvers see every character (SPEC 11).
+// A `forbid` rule on a field cannot be bypassed by using a fraction, omitting the field or changing
+// the Unicode normalization form. The rule does not apply to operations without that field, and
+// approvers see every character (SPEC 11).
 func TestPolicyLimitCannotBeBypassed(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

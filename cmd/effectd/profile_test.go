@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A new ledger is limited by its disk, unless init selects the local profile.
+// A new ledger is limited only by disk space, unless it is created with the local profile.
 func TestInitProfiles(t *testing.T) {
 	t.Parallel()
 	limits := func(flags ...string) (records, bytes int64) {
@@ -29,7 +29,8 @@ func TestInitProfiles(t *testing.T) {
 	}
 }
 
-// policy apply reports changed limits and users once, even if the policy is unchanged.
+// `policy apply` reports changes to the limits and users exactly once, even if the policy is
+// unchanged.
 func TestApplyReportsOtherChanges(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")

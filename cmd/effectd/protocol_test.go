@@ -22,8 +22,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The raw request on the protocol page works byte for byte, and the reply has the documented
-// members.
+// The raw request in the protocol documentation works verbatim, and the reply has the documented
+// fields.
 func TestDocumentedRawRequest(t *testing.T) {
 	t.Parallel()
 	_, section, _ := strings.Cut(docPage(t, "protocol.md"), "## Writing a client")
@@ -67,7 +67,7 @@ func TestDocumentedRawRequest(t *testing.T) {
 	}
 }
 
-// memberNames returns the member names of a JSON object and of the objects directly in it.
+// memberNames returns the field names of a JSON object and of its directly nested objects.
 func memberNames(t *testing.T, text []byte) (names []string) {
 	t.Helper()
 	var object map[string]any
@@ -151,7 +151,8 @@ func (s *rawConn) line() string {
 	return strings.TrimSuffix(text, "\r\n")
 }
 
-// receive returns the next message's subject, or its headers if it has any, and its body.
+// receive reads the next message. It returns the message's headers (or the subject, if there are no
+// headers) and the body.
 func (s *rawConn) receive() (about string, body []byte) {
 	s.t.Helper()
 	for {

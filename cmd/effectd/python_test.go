@@ -17,7 +17,7 @@ import (
 
 const pythonClient = "../../events/client/python"
 
-// python returns the interpreter of an environment that .ci/tools has installed.
+// python returns the Python interpreter of a virtual environment installed by .ci/tools.
 func python(t *testing.T, environment string) string {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join("../../bin/python", environment, "bin/python"))
@@ -42,7 +42,7 @@ func runPython(t *testing.T, interpreter, dir string, args ...string) string {
 	return string(out)
 }
 
-// pytestPassedPattern matches a summary of pytest that has no skipped tests.
+// pytestPassedPattern matches a pytest summary with no skipped tests.
 var pytestPassedPattern = regexp.MustCompile(`(?m)^\d+ passed(, \d+ warnings?)? in `)
 
 // runPytest runs tests of the Python client, which start their own nodes.
@@ -66,7 +66,7 @@ func installPythonClient(t *testing.T, dir string) {
 		"-m", "pip", "install", "--no-index", "--find-links", dist, "effectd=="+embedded.Version)
 }
 
-// The Python clients pass the cases that all clients share, and work with a node.
+// The Python clients pass the shared client test cases, and work against a real node.
 func TestPythonClient(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -85,7 +85,8 @@ func TestPythonRecipes(t *testing.T) {
 	}
 }
 
-// The wheel has the program's version, works outside of the checkout, and declares its types.
+// The wheel has the same version as effectd, works outside the source tree, and includes type
+// information.
 func TestPythonWheel(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -106,7 +107,7 @@ func checkFirstPythonPayment(t *testing.T, dir string) {
 	}
 }
 
-// The guide shows the source of every recipe as it is tested.
+// The Python guide shows the exact source of every tested recipe.
 func TestPythonGuideShowsTestedRecipes(t *testing.T) {
 	t.Parallel()
 	recipes, err := filepath.Glob(pythonClient + "/recipes/*.py")

@@ -36,7 +36,8 @@ type block struct{ mark, text string }
 
 var fencedBlockPattern = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
 
-// continuesMarkPattern matches the mark of a page whose commands follow those of another page.
+// continuesMarkPattern matches the marker indicating that a page's commands continue from another
+// page.
 var continuesMarkPattern = regexp.MustCompile(`(?m)^<!-- test: continues (\S+) -->$`)
 
 // tutorialService is the address of the tutorial's HTTP service. Tests use a free port instead.
@@ -98,8 +99,8 @@ func TestDocuments(t *testing.T) {
 	}
 }
 
-// run runs a block. For a nats CLI in the background, it returns a function that waits for its
-// exit.
+// run executes the code block. If the block starts the nats CLI in the background, run returns a
+// function that waits for the CLI to exit.
 func (b block) run(t *testing.T, dir string) (heard func()) {
 	t.Helper()
 	if reason, skip := strings.CutPrefix(b.mark, "skip"); skip {
@@ -138,7 +139,7 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	if background {
 		cmd = exec.Command("sh", "-eu", "-c", "exec "+b.text)
 	}
-	if merged { // the awaited words may be on standard error
+	if merged { // the expected text may appear on standard error
 		cmd.Args[3] = "exec 2>&1; " + cmd.Args[3]
 	}
 	cmd.Dir = dir
@@ -192,8 +193,8 @@ func awaitFeed(t *testing.T, dir string) {
 	}
 }
 
-// awaitSubscriber waits for a subscriber to exit. It keeps generating events, because the nats CLI
-// reports that it is listening just before it subscribes.
+// awaitSubscriber waits for a subscriber to exit. It keeps generating events in the meantime,
+// because the nats CLI prints that it is listening before it has actually subscribed.
 func (s *backgroundCmd) awaitSubscriber(t *testing.T, dir string) {
 	t.Helper()
 	for n, late := 0, time.After(waitTimeout); ; n++ {
@@ -296,7 +297,7 @@ func TestOperationFiles(t *testing.T) {
 	}
 }
 
-// The clients page shows the same program that its test runs.
+// The client documentation shows the same program that the tests run.
 func TestClientsPageShowsTestedProgram(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../docs/payroll/main.go")
@@ -317,7 +318,7 @@ func TestExampleInReadme(t *testing.T) {
 	}
 }
 
-// Every link between the documents has a target.
+// No link between the documents is broken.
 func TestDocumentLinksHaveTargets(t *testing.T) {
 	t.Parallel()
 	files := docPages(t)

@@ -12,14 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// reconcile --all queries each unknown effect once. An effect without a query stays unknown, which
-// the exit code reports.
+// `reconcile --all` queries the service once for each unknown effect. An effect whose operation has
+// no query stays unknown, and the exit code reflects that.
 func TestReconcileAll(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	service := withCharge(t, dir)
 	text, _, _ := strings.Cut(payments.Contract(service.URL), "reconcile:\n")
-	mute := strings.Replace(text, "name: charge", "name: mute", 1) // it declares no query
+	// this operation declares no query
+	mute := strings.Replace(text, "name: charge", "name: mute", 1)
 	if err := os.WriteFile(filepath.Join(dir, "operations", "mute.yaml"), []byte(mute), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -197,8 +197,8 @@ func truncateAt(block, text string) error {
 	return os.Truncate(block, int64(bytes.Index(body, []byte(text))))
 }
 
-// A copy that is not this ledger's complete log is rejected and changes nothing. Entries that the
-// copy lacks are recovered from the damaged store if possible.
+// Recovery rejects a copy that is not this ledger's complete log, and changes nothing. Entries
+// missing from the copy are recovered from the damaged store where possible.
 func TestRecoverFromIncompleteCopy(t *testing.T) {
 	t.Parallel()
 	sound := ledgerWithCharges(t, 2)
@@ -282,7 +282,8 @@ func TestRecoverRestartsAfterKill(t *testing.T) {
 	}
 }
 
-// ledgerOnExternalServer creates a ledger on an external server. own is the ledger's seed file.
+// ledgerOnExternalServer creates a ledger on an external server. It returns the data directory, the
+// server's URL and the ledger's seed file.
 func ledgerOnExternalServer(t *testing.T) (dir, url, own string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
@@ -296,8 +297,8 @@ func ledgerOnExternalServer(t *testing.T) (dir, url, own string) {
 	return dir, url, filepath.Join(dir, "keys", "ledger.nk")
 }
 
-// A log that was restored on another server is a different store. The node trusts it only after
-// recover, and only if it contains every entry that the anchor has seen.
+// A log restored on another server counts as a different store. The node trusts the restored log
+// only after `effectd recover`, and only if the log contains every entry recorded by the anchor.
 func TestRecoverRestoredStream(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -137,8 +137,8 @@ func TestReplayOfDamagedLog(t *testing.T) {
 	effectd(t, "diff", "1", "--data", dir).want(t, 4)
 }
 
-// A projection diverges at one entry. Bisecting against the log or another node's projection finds
-// that entry, and a rebuild repairs it.
+// If a projection diverges at one entry, bisecting against the log or against another node's
+// projection finds that entry, and a rebuild repairs the projection.
 func TestBisectFindsProjectionDamage(t *testing.T) {
 	t.Parallel()
 	dir, whole := ledgerDir(t), filepath.Join(t.TempDir(), "whole")

@@ -64,7 +64,8 @@ func TestReport(t *testing.T) {
 	do("report", "--as", "producer").want(t, 1)
 }
 
-// The projection of a released version has no spending, so the node rebuilds it.
+// A projection written by a released version has no spending tables, so the node rebuilds the
+// projection.
 func TestReportOfReleasedLedger(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(unpackFixture(t, "format2.tgz"), "ledger")

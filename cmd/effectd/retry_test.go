@@ -56,7 +56,7 @@ func submitStep(more ...string) []string {
 	return append([]string{"submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", "--wait", "terminal", `{"account":"a"}`}, more...)
 }
 
-// Each submit --retry creates at most one attempt, and every hint leads back to the same step.
+// Each `submit --retry` creates at most one attempt, and every hint refers to the same step.
 func TestSubmitRetry(t *testing.T) {
 	t.Parallel()
 	do, keys := scriptedLedger(t, retriedCharge, 429, 429, 200)
@@ -130,7 +130,8 @@ func TestResponse(t *testing.T) {
 	id := string(decodeJSON[wire.Effect](t, do(submitStep("--json")...).want(t, 1)).EffectID)
 	do("get", id).want(t, 0).wantStderr(t, "effectd response "+id)
 	var r cmdResult
-	eventually(t, "the response is stored", func() bool { // storing it never delays the outcome
+	// the response is stored asynchronously, so that it never delays the outcome
+	eventually(t, "the response is stored", func() bool {
 		r = do("response", "--json", id)
 		return !strings.Contains(r.out, string(wire.NoResponse))
 	})
@@ -161,7 +162,7 @@ func TestOperationWarnings(t *testing.T) {
 	}
 }
 
-// Only an effect that provably did not happen, and that cannot be retried, leads to a new step.
+// A hint suggests a new step only if the effect provably did not happen and cannot be retried.
 func TestHintAfterFinalNoEffect(t *testing.T) {
 	t.Parallel()
 	do, _ := scriptedLedger(t, strings.Replace(retriedCharge, ", retry: true", "", 1), 429)

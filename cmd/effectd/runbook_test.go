@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The runbook's commands migrate a used ledger from its embedded server to a cluster, without
-// repeating an effect.
+// The runbook's commands migrate an existing ledger from the embedded server to a cluster without
+// repeating any effect.
 func TestToACluster(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

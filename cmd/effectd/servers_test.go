@@ -21,7 +21,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A runbookCluster is the runbook's three servers and one node, in a temporary directory.
+// A runbookCluster runs the runbook's three NATS servers and one node in a temporary directory.
 type runbookCluster struct {
 	*testing.T
 	dir, data string
@@ -98,8 +98,8 @@ func (c *runbookCluster) submit(operation, causal, payload string) (e wire.Effec
 	return e
 }
 
-// A server with a flipped bit or a truncated block is reported while the ledger keeps working, and
-// the runbook's commands repair it.
+// A replica with a flipped bit or a truncated block is reported while the ledger keeps working, and
+// the runbook's commands repair the replica.
 func TestRepairReplica(t *testing.T) {
 	tiertest.Soak(t)
 	for name, damage := range map[string]func(block []byte) []byte{
@@ -146,8 +146,8 @@ func TestRepairReplica(t *testing.T) {
 	}
 }
 
-// A node's backup restores a cluster whose stores are lost, even if the backup's directory has
-// disappeared and returned.
+// A node's backup can restore a cluster that has lost all its stores, even if the backup directory
+// was temporarily missing.
 func TestRestoreToCluster(t *testing.T) {
 	tiertest.Soak(t)
 	for _, loss := range []string{"stores", "stores and data directory"} {
@@ -215,8 +215,8 @@ func TestRestoreToCluster(t *testing.T) {
 	}
 }
 
-// recover restores an export to an external server, changes nothing there if the export is
-// incomplete, and recommends only options that can help.
+// `recover` restores an export to an external server. If the export is incomplete, the server is
+// left unchanged, and the hint suggests only applicable options.
 func TestRecoverToServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -250,7 +250,7 @@ func TestRecoverToServer(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-// init and doctor name each limit of the account that is too low.
+// `init` and `doctor` report each NATS account limit that is too low.
 func TestAccountLimits(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -273,8 +273,8 @@ func TestAccountLimits(t *testing.T) {
 	}
 }
 
-// The oldest supported nats-server runs an approved payment, with the feed and a notification.
-// The test builds it from the Go module proxy.
+// An approved payment, the feed and notifications all work on the oldest supported nats-server. The
+// test builds that server version from the Go module proxy.
 func TestOldestServer(t *testing.T) {
 	tiertest.Soak(t)
 	for _, version := range []string{"2.11.0", "2.12.7"} {

@@ -35,7 +35,7 @@ func TestSettleAndRuns(t *testing.T) {
 	if x := decodeJSON[wire.Effect](t, do("get", "--json", string(first.EffectID)).want(t, 3)); x.State != wire.StateUnknown || x.Acknowledged == nil {
 		t.Fatalf("%+v", x)
 	}
-	// A no_effect settlement is signed, and only after confirmation.
+	// A no_effect settlement is signed only after the user confirms it.
 	effectdWith(t, "no\n", settle(first.EffectID, "no_effect")...).want(t, 1).wantStderr(t, "had no effect", "frees", "the bank's statement", "Sign this?", "nothing was signed")
 	effectdWith(t, "yes\n", settle(first.EffectID, "no_effect")...).want(t, 0)
 	if x := decodeJSON[wire.Effect](t, effectd(t, append(settle(second.EffectID, "succeeded"), "--json")...).want(t, 0)); x.Outcome != events.OutcomeSucceeded ||
@@ -50,7 +50,8 @@ func TestSettleAndRuns(t *testing.T) {
 	effectd(t, append(settle(second.EffectID, "failed"), "--json")...).want(t, 1).wantStderr(t, "illegal_transition")
 	effectd(t, append(settle(second.EffectID, "perhaps"), "--json")...).want(t, 2)
 
-	// An evidence document may have extra members. Other outcomes are signed with --sign.
+	// An evidence document may have extra fields. Outcomes other than no_effect are signed if
+	// --sign is set.
 	third := lose("3")
 	file := filepath.Join(dir, "call.json")
 	if err := os.WriteFile(file, []byte(`{"source": "a call", "reference": "ticket 12", "who": "Anna", "said": ["half", "of it"]}`), 0o600); err != nil {
@@ -79,8 +80,8 @@ func TestSettleAndRuns(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-// Evidence may have up to 8 KiB. Larger evidence is refused with exit code 1, because a retry would
-// fail too. Operators and auditors can read the run's outcomes.
+// Evidence is limited to 8 KiB. Larger evidence is refused with exit code 1, because a retry would
+// also fail. Operators and auditors can read the run's outcomes.
 func TestOversizedEvidenceIsRefused(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/embedded/payments"
 )
 
-// submit reports immediately that an effect is waiting for approval. If the effect did not happen,
-// it explains how to retry.
+// `submit` reports immediately that an effect is waiting for approval. If the effect did not
+// happen, the command explains how to retry.
 func TestSubmitPrintsNextStep(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -38,7 +38,7 @@ func newNotifySocket(t *testing.T) (notifySocket, string) {
 	return notifySocket{socket}, path
 }
 
-// next waits for a message with this line, and returns it.
+// next waits for a message that contains the given line, and returns the whole message.
 func (n notifySocket) next(t *testing.T, line string) string {
 	t.Helper()
 	if err := n.socket.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {

@@ -39,7 +39,8 @@ func TestAgentContinuesAfterTopUp(t *testing.T) {
 	}
 	do("verify").want(t, 0)
 
-	// Another task would change the default run, in which the steps would be new.
+	// Using another task would change the default run, so the same steps would count as new
+	// effects.
 	do("task", "open", "more", "-b", "usd_cents=2000", "--holder", "producer").want(t, 0)
 	stdin, requests := io.Pipe()
 	responses, stdout := io.Pipe()

@@ -32,7 +32,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A receiver accepts OTLP traces, as a collector does.
+// A receiver is a fake OpenTelemetry collector that accepts OTLP traces.
 type receiver struct {
 	*httptest.Server
 	mu    sync.Mutex
@@ -243,7 +243,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	do("verify").want(t, 0)
 }
 
-// An unsupported value of a variable is logged and ignored.
+// Unsupported values of OpenTelemetry environment variables are logged and ignored.
 func TestUnsupportedTraceSettingsAreIgnored(t *testing.T) {
 	t.Parallel()
 	const endpoint = "OTEL_EXPORTER_OTLP_ENDPOINT"

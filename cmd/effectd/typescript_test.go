@@ -89,7 +89,8 @@ func runNodeJSTests(t *testing.T, client string, env []string, files ...string) 
 	t.Log(out)
 }
 
-// The TypeScript client has the program's version, and its wire.d.ts matches the generated types.
+// The TypeScript client has the same version as effectd, and its wire.d.ts matches the generated
+// types.
 func TestTypeScriptVersion(t *testing.T) {
 	t.Parallel()
 	var packed struct{ Version string }
@@ -120,7 +121,7 @@ func TestTypeScriptTypes(t *testing.T) {
 		}
 	}
 	runNodeJS(t, client, nil, compiler)
-	// They also pass in a project that sets only a target, without lib or types.
+	// The same files also type-check in a project that sets "target" but not "lib" or "types".
 	const plain = `{"compilerOptions": {"noEmit": true, "strict": true, "target": "es2022", "module": "nodenext", "types": []}, "files": ["test/page0.ts"]}`
 	if err := os.WriteFile(filepath.Join(client, "plain.json"), []byte(plain), 0o600); err != nil {
 		t.Fatal(err)
@@ -128,7 +129,7 @@ func TestTypeScriptTypes(t *testing.T) {
 	runNodeJS(t, client, nil, compiler, "--project", "plain.json")
 }
 
-// The TypeScript client passes the cases that all clients share.
+// The TypeScript client passes the shared client test cases.
 func TestTypeScriptCases(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -150,7 +151,7 @@ func TestTypeScriptCases(t *testing.T) {
 		"test/cases.test.js", "test/client.test.js", "test/request.test.js")
 }
 
-// shipContract is an operation for executors.
+// shipContract defines an operation that is performed by an executor.
 const shipContract = `name: ship
 version: 1
 input: {type: object, required: [order], additionalProperties: false, properties: {order: {type: string}}}
@@ -164,7 +165,7 @@ outcomes:
   - {when: response.status == 2, outcome: no_effect}
 `
 
-// The TypeScript client works with a ledger: effects, approvals, executors.
+// The TypeScript client can submit effects, sign approvals and run executors against a real ledger.
 func TestTypeScriptClient(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -306,8 +307,8 @@ func TestTypeScriptClientSurvivesNodeKill(t *testing.T) {
 	}
 }
 
-// The steps in the TypeScript client's README work with the client installed from its directory.
-// The client can also be installed from its package.
+// The steps in the TypeScript client's README work when the client is installed from its source
+// directory. The client can also be installed from a package archive.
 func TestTypeScriptPage(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()

@@ -43,7 +43,7 @@ func TestDuplicateIsApproved(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-// A key survives a restart and a rebuild of the projection, and reveals only exposed fields.
+// A business key survives a restart and a projection rebuild, and reveals only exposed fields.
 func TestBusinessKeyOfProtectedPayloadSurvivesRebuild(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -109,7 +109,8 @@ func TestRefusalShowsTheReason(t *testing.T) {
 	do("get", "--run-id", "s", "--causal-id", "s", "--json").want(t, 0).wantStdout(t, `"refusal":{"policies":["frozen"],"reason":"the books are closed"}`)
 }
 
-// An agent learns why it was refused, and is never advised to use a new step for a duplicate.
+// An agent is told why its request was refused, and is never advised to retry a duplicate under a
+// new step.
 func TestAgentSeesDuplicatesAndReasons(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)

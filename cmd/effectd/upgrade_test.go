@@ -89,7 +89,7 @@ func (c *customer) submitLoop(ctx context.Context, l *client.Client) {
 		run, causal := events.RunID("r"), events.CausalID(fmt.Sprint(n))
 		for ctx.Err() == nil {
 			phase := c.phase.Load()
-			// a node of 0.1.0 can stop without replying
+			// a 0.1.0 node can stop without replying
 			within, cancel := context.WithTimeout(ctx, client.Patience)
 			e, err := l.Submit(within, wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "charge", Payload: events.Raw(`{"account":"a","amount":1}`),
 				SealedContext: wire.SealedContext{RunID: &run, CausalID: &causal}}, Wait: wire.WaitAdmitted, TimeoutMS: 15_000})
@@ -131,8 +131,9 @@ func (c *customer) awaitProgress(when string) {
 	}
 }
 
-// Two nodes on an external server go from each release to this version, back and forward again,
-// one at a time and under load. Then the log is upgraded. No effect is lost or sent twice.
+// Two nodes on an external server are upgraded from each release to this version, rolled back and
+// upgraded again, one node at a time and under load. The log format is then upgraded. No effect is
+// lost or sent twice.
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
 	for _, r := range []release{release1, release2} {
@@ -204,7 +205,7 @@ func replaceNodes(t *testing.T, before string) {
 		}
 		args := []string{"serve", "--data", dirs[i], "--nats", url, "--nkey", key, "--json"}
 		config := fmt.Sprintf("node: node-%d\nreplicas: 1\n", i)
-		if program == binary(t) { // releases do not know this setting
+		if program == binary(t) { // released versions do not support this setting
 			config += noFailover
 		}
 		writeTo(t, dirs[i], "effectd.yaml", config)

@@ -69,8 +69,8 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// A directory without a ledger is probably mistyped, so every command suggests checking the path
-// before it suggests init. Only serve suggests init first.
+// A directory without a ledger usually indicates a mistyped path, so commands suggest checking the
+// path before suggesting `init`. Only `serve` suggests `init` first.
 func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
@@ -90,7 +90,7 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	for _, leaf := range parser.Model.Leaves(true) {
 		name := strings.TrimPrefix(leaf.FullPath(), "effectd ")
 		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "join", "demo", "witness", "operation check", "operation render", "operation probe", "operation import"}, name) {
-			continue // these need no ledger, or fail earlier without a key
+			continue // these commands do not require a ledger, or fail earlier for lack of a key
 		}
 		args := append(strings.Fields(name+" "+arguments[name]), "--data", dir, "--json")
 		r := effectd(t, args...).want(t, 1)
@@ -112,7 +112,7 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	}
 }
 
-// With a ledger and no node, every client command is exit code 4.
+// If the ledger exists but no node is running, every client command exits with code 4.
 func TestClientCommandsFailWithoutNode(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -164,7 +164,7 @@ func TestWorkingDirectoryAndEnvironment(t *testing.T) {
 	here.run(t, "user", "list", "--data", defaultDataDir).want(t, 0)
 }
 
-// A parser that is limited to one command has exactly that command.
+// A parser that is restricted to one command contains only that command.
 func TestOnlyCommand(t *testing.T) {
 	t.Parallel()
 	all, err := newParser(&cli{})

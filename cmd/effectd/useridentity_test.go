@@ -73,7 +73,7 @@ func (s *producerFixture) wantNewUser() {
 	s.do("verify").want(s.t, 0)
 }
 
-// A user that is removed and added again while the node is stopped is another user.
+// A user who is removed and re-added while the node is stopped is treated as a new user.
 func TestRecreatedUserInheritsNothing(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

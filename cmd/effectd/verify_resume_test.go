@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// verify skips previously verified entries, from a ledger or from a file. It detects a different or
-// damaged log, and then keeps the saved state unchanged.
+// `verify` skips previously verified entries, whether it reads from a ledger or from a file. If it
+// detects a different or damaged log, the saved state is left unchanged.
 func TestVerifyResumesFromSavedState(t *testing.T) {
 	t.Parallel()
 	dir, kept := ledgerWithCharges(t, 2), filepath.Join(t.TempDir(), "verified")
@@ -101,7 +101,8 @@ func checkRestartByOtherVersion(t *testing.T, kept string, all []string) {
 	}
 }
 
-// verify refuses a --verified directory that contains other files, and leaves it unchanged.
+// `verify` refuses a --verified directory that contains unrelated files, and leaves the directory
+// unchanged.
 func TestVerifyRefusesForeignDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

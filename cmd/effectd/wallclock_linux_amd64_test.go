@@ -45,8 +45,8 @@ var clockGettime = []byte{
 // errNoClock is returned if the system does not allow patching another process.
 var errNoClock = errors.New("the clock of a process cannot be set here")
 
-// startWithClock starts a process whose wall clock can be set. It patches the vDSO before the first
-// instruction, so no thread can be executing that code.
+// startWithClock starts a process whose wall clock can be set. The vDSO is patched before the
+// process executes its first instruction, so no thread can be running the patched code.
 func startWithClock(cmd *exec.Cmd) (c *wallClock, err error) {
 	runtime.LockOSThread() // ptrace calls must come from one thread
 	defer runtime.UnlockOSThread()

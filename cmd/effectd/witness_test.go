@@ -27,7 +27,7 @@ func stopGracefully(t *testing.T, s *backgroundCmd) {
 }
 
 // A receipt can be verified with only the public key. A remote witness detects a rollback of the
-// ledger's whole disk, which the ledger cannot detect.
+// ledger's entire disk, which the ledger cannot detect on its own.
 func TestWitness(t *testing.T) {
 	t.Parallel()
 	dir, elsewhere := ledgerDir(t), t.TempDir()
@@ -114,8 +114,8 @@ func TestWitness(t *testing.T) {
 	stopGracefully(t, node)
 	effectd(t, "verify", "--data", dir, "--head", "latest").want(t, 0)
 
-	// Simulate a disk rollback. The ledger would detect a mere copy of the files, so remove its
-	// location.
+	// Simulate a disk rollback. The ledger would detect a plain file copy, so delete the copy's
+	// recorded location.
 	forgetPlace(t, backup)
 	for _, err := range []error{os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(backup))} {
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// gated is a file system whose data syncs wait for a token.
+// gated is a file system whose data syncs block until the test sends a token.
 type gated struct {
 	vfs.FS
 	gate  chan struct{}
@@ -171,7 +171,7 @@ func TestReplace(t *testing.T) {
 		synctest.Wait()
 		go func() { replaced <- a.Replace(t.Context(), recovered) }()
 		synctest.Wait()
-		g.gate <- struct{}{} // the write of 5
+		g.gate <- struct{}{} // release the write of mark 5
 		if err := <-writing; err != nil {
 			t.Error(err)
 		}
@@ -201,7 +201,7 @@ func TestReplace(t *testing.T) {
 // A caller in the round that Replace takes over is not told that its mark is durable.
 func TestReplacePreemptsRound(t *testing.T) {
 	taken := false
-	for i := 0; i < 200 && !taken; i++ { // either may get the write token
+	for i := 0; i < 200 && !taken; i++ { // either caller may get the write token
 		synctest.Test(t, func(t *testing.T) {
 			a, g := openGated(t)
 			recovered := at(2)

@@ -157,8 +157,8 @@ func TestForeignMessagesCauseRebuild(t *testing.T) {
 	}
 }
 
-// F3: a paused or partitioned node may have seen fewer events than the stream contains. That is no
-// reason to rebuild the feed.
+// F3: a paused or partitioned node may have seen fewer events than the stream contains. This must
+// not trigger a rebuild of the feed.
 func TestLaggingNodeKeepsFeed(t *testing.T) {
 	s := newFixture(t)
 	s.cfg.Wait = 500 * time.Millisecond
@@ -185,8 +185,8 @@ func TestLaggingNodeKeepsFeed(t *testing.T) {
 	}
 }
 
-// F4: a stream that effectd did not create is left untouched. The feed reports it, and resumes once
-// the stream is deleted.
+// F4: a stream that effectd did not create is left untouched. The feed reports the conflict, and
+// resumes once that stream is deleted.
 func TestForeignStreamIsNotModified(t *testing.T) {
 	s := newFixture(t)
 	s.appendEntries(4)

@@ -87,7 +87,7 @@ func newParallelFixture(t testing.TB) *fixture {
 	return s
 }
 
-// resetLog starts an empty log. Different values of by give different histories.
+// resetLog replaces the log with an empty one. Each distinct actor produces a different history.
 func (s *fixture) resetLog(by events.Actor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -108,7 +108,8 @@ func (tree *Tree) checkAgainst(t *testing.T, log entries) {
 	}
 }
 
-// G1, G2: the tree matches the log after any interruption, whatever its directory contained.
+// G1, G2: the tree matches the log after any interruption, regardless of the directory's previous
+// contents.
 func TestTree(t *testing.T) {
 	log, other := buildLog(150, "a"), buildLog(60, "b")
 	dir := filepath.Join(t.TempDir(), "tree")

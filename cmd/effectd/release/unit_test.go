@@ -15,7 +15,8 @@ func TestUnitAllowsDelegation(t *testing.T) {
 	}
 }
 
-// A start has no time limit, so the package's script must not wait for one.
+// Service startup has no timeout, so the package's postinstall script must not wait for the service
+// to start.
 func TestPostinstallDoesNotWait(t *testing.T) {
 	t.Parallel()
 	for line := range strings.Lines(string(read(t, ".", "postinstall"))) {

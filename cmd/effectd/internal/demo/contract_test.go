@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/embedded/payments"
 )
 
-// The demo's contract compiles. Otherwise only the start of its node would show the error.
+// The demo's contract compiles. Without this test, an error would surface only when the demo starts
+// its node.
 func TestDemoContract(t *testing.T) {
 	t.Parallel()
 	if _, err := operation.Compile("charge.yaml", []byte(payments.Contract("http://127.0.0.1:8099/charges"))); err != nil {

@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A queue that is off because the ledger is untrusted does not lead to a hint about effectd init.
+// If the queue is disabled because the ledger is untrusted, the hint does not suggest `effectd
+// init`.
 func TestIntakeHintDependsOnTrust(t *testing.T) {
 	t.Parallel()
 	off := wire.Intake{Reason: "why"}
@@ -20,7 +21,8 @@ func TestIntakeHintDependsOnTrust(t *testing.T) {
 	}
 }
 
-// A blocked feed is a warning with its reason. Lag is not a warning.
+// A blocked feed produces a warning that includes the reason. A feed that is merely lagging does
+// not.
 func TestBlockedFeedIsWarning(t *testing.T) {
 	t.Parallel()
 	if d := checkFeed(&wire.Feed{Behind: 5, Reason: "why"}); d.Verdict != "warning" || !strings.Contains(d.Says, "5 events behind: why") {
@@ -31,7 +33,7 @@ func TestBlockedFeedIsWarning(t *testing.T) {
 	}
 }
 
-// Failing sends do not recover automatically, so they get their own next step.
+// Failing sends do not recover automatically, so the diagnosis includes a specific next step.
 func TestFailingSendsNameTheRetry(t *testing.T) {
 	t.Parallel()
 	d := troubleDiagnosis("charge: why; " + words.AfterFailingSends)

@@ -46,16 +46,17 @@ reconcile:
 // violation.
 type service struct {
 	ignoresKeys         bool
-	recordsKeyLate      bool // so that simultaneous requests all act
+	recordsKeyLate      bool // so that concurrent requests are all executed
 	replaysMismatch     bool
 	ignoresPrecondition bool
 	ignoresFilter       bool
 	constantID          bool
-	staleStatus         int64 // if not zero, instead of 412
-	repeatStatus        int64 // if not zero, the response to a known key
+	staleStatus         int64 // if nonzero, returned instead of 412
+	repeatStatus        int64 // if nonzero, the status returned for a known key
 	refusesAmount       string
-	lag                 time.Duration // until the query shows a charge
-	everything          int64         // if not zero, the status of every response; -1 loses them
+	lag                 time.Duration // delay before a charge appears in query results
+	// if nonzero, the status of every response; -1 drops all responses
+	everything int64
 
 	mu      sync.Mutex
 	charges map[string]charge
@@ -216,7 +217,8 @@ func TestVerdicts(t *testing.T) {
 				if got != c.want || report.IsBroken() != strings.Contains(c.want, "N") {
 					t.Errorf("verdicts %s, want %s%s", got, c.want, details)
 				}
-				// Scripts search a line for its verdict, so a detail must not contain one.
+				// Scripts grep each line for the verdict, so the detail text must not contain a
+				// verdict word.
 				if strings.Contains(details, "top-secret") || strings.Contains(details, "hold") || strings.Contains(details, string(CannotBeTold)) {
 					t.Errorf("a detail contains the secret or a verdict:%s", details)
 				}

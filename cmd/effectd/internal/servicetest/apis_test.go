@@ -27,7 +27,8 @@ const (
 
 var withKeys = strings.NewReplacer("{key}", sampleKey, "{uuid4}", sampleUUID4)
 
-// Payloads for the contracts whose schema has no example. Effect references name sampleEffect.
+// payloads has sample payloads for contracts whose schema has no example. Effect references point
+// to sampleEffect.
 var payloads = map[string]string{
 	"stripe-refund": `{"payment":"` + sampleEffect + `","amount":500}`,
 	"card-payment":  `{"customer":"erin","amount":5000}`,
@@ -38,7 +39,8 @@ var payloads = map[string]string{
 
 const sampleEffect = "01JZ8M6B7C8D9E0F1G2H3J4K5M"
 
-// sample compiles a shipped contract or one in testdata/apis, and returns an effect of it.
+// sample compiles a bundled contract or a contract in testdata/apis, and returns it with a sample
+// input.
 func sample(t *testing.T, name string) (*operation.Contract, operation.Input) {
 	t.Helper()
 	text, err := os.ReadFile("testdata/apis/" + name + ".yaml")
@@ -64,13 +66,13 @@ func sample(t *testing.T, name string) (*operation.Contract, operation.Input) {
 	return c, in
 }
 
-// Each testdata/apis/NAME.http is the request that the provider's documents describe. The operation
-// file of that name cites them, and marks what they did not confirm. A header that ends in "…"
-// gives only the start of its value.
+// Each testdata/apis/NAME.http file contains the request described in the provider's documentation.
+// The operation file of the same name cites that documentation and marks any unconfirmed details. A
+// header value that ends in "…" is matched as a prefix.
 func TestRequestsMatchProviderDocuments(t *testing.T) {
 	t.Parallel()
 	files := must(filepath.Glob("testdata/apis/*.http"))(t)
-	if len(files) != 21 { // 19 APIs, of which Stripe and S3 have two operations
+	if len(files) != 21 { // 19 APIs; Stripe and S3 have two operations each
 		t.Fatalf("%d requests, want 21", len(files))
 	}
 	for _, file := range files {
@@ -100,7 +102,7 @@ func TestRequestsMatchProviderDocuments(t *testing.T) {
 	}
 }
 
-// parseBody returns a value that does not depend on the order of members.
+// parseBody parses a request body into a value that can be compared regardless of field order.
 func parseBody(t *testing.T, contentType, body string) (v any) {
 	switch contentType {
 	case "application/json":
@@ -112,7 +114,7 @@ func parseBody(t *testing.T, contentType, body string) (v any) {
 	return body
 }
 
-// The refund goes to the charge that approvers see, whatever charge_ref says.
+// The refund applies to the charge shown to approvers, regardless of the value of charge_ref.
 func TestRefundUsesTheNamedEffect(t *testing.T) {
 	t.Parallel()
 	c, in := sample(t, "refund")
@@ -130,7 +132,7 @@ func TestSignedAuthorizationsAreProtected(t *testing.T) {
 			t.Errorf("%s: want a protected payload, two exposed fields, and neither a key nor a query", name)
 		}
 	}
-	// The two names differ only in the member that carries the payment.
+	// The two operations differ only in the field that carries the payment.
 	settle, in := sample(t, "x402-settle")
 	want := must(probe.Render(settle, in))(t)
 	payment, in := sample(t, "x402-payment")

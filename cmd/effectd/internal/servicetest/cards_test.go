@@ -15,9 +15,9 @@ const (
 	cardPayload = `{"customer":"erin","amount":5000}`
 )
 
-// cards is the payment service behind nginx, tinyproxy and OAuth, in the shape of the card-payment
-// contract. It ignores idempotency keys, so a second request would be a second charge. It also
-// ignores the query's filter, and lists all charges.
+// cards is a fake payment service that implements the card-payment contract's API, for use behind
+// nginx, tinyproxy and OAuth. It ignores idempotency keys, so a repeated request creates a second
+// charge. It also ignores query filters and lists all charges.
 type cards struct {
 	mu      sync.Mutex
 	charges []charge
@@ -58,8 +58,9 @@ func (c *cards) last() charge {
 	return c.charges[len(c.charges)-1]
 }
 
-// chargeWithLosses makes three charges: one succeeds, one loses its response and is found by the
-// query, and one never arrives and is not mistaken for another.
+// chargeWithLosses submits three charges. The first succeeds. The second loses its response and is
+// found by the query. The third never reaches the service, and must not be confused with another
+// charge.
 func chargeWithLosses(t *testing.T, n *node, r *relay, service *cards) {
 	t.Helper()
 	n.submit("card-payment", `{"customer":"dana","amount":7}`).want("completed").wantRef("ch_1")

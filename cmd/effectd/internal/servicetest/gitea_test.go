@@ -46,15 +46,15 @@ ENABLED = false
 LEVEL = Warn
 `
 
-// startGitea starts Gitea with the repository erin/shop. It returns access to that repository, a
-// relay in front of the server, and a token.
+// startGitea starts Gitea with the repository erin/shop. It returns an API client for the
+// repository, a relay in front of the server, and an access token.
 func startGitea(t *testing.T) (repo api, r *relay, token string) {
 	installedProgram := installed(t, "conda/bin/gitea")
 	address := freeAddress()
 	r = newRelay(t, forwardTo(t, "http://"+address, nil), nil)
 
-	// Gitea refuses to run as root. If the test runs as root, Gitea runs as the user "nobody", from
-	// a copy in a directory that this user owns.
+	// Gitea refuses to run as root. If the test runs as root, run a copy of Gitea as the user
+	// "nobody", in a directory owned by that user.
 	dir := must(os.MkdirTemp("", "effectd-gitea-"))(t)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	account, program := must(user.Current())(t), installedProgram
@@ -104,7 +104,7 @@ func getPull(t *testing.T, repo api, number int) pullRequest {
 	return decode[pullRequest](t, repo.call(t, 200, "GET", fmt.Sprint("/pulls/", number), ""))
 }
 
-// openPull opens a pull request from the branch name into the branch name-base.
+// openPull opens a pull request from the branch NAME into the branch NAME-base.
 func openPull(t *testing.T, repo api, name string) pullRequest {
 	return decode[pullRequest](t, repo.call(t, 201, "POST", "/pulls", fmt.Sprintf(`{"title": %q, "head": %[1]q, "base": "%[1]s-base"}`, name)))
 }
@@ -113,8 +113,7 @@ func TestGitea(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	repo, relay, token := startGitea(t)
-	// Gitea's API differs from GitHub's in the method, the member names and the response of a
-	// merge.
+	// Gitea's merge API differs from GitHub's in the HTTP method, the field names and the response.
 	merge := edit(t, manual(shipped(t, "github-merge")), "https://api.github.com", relay.url+"/api/v1",
 		"method: PUT", "method: POST", "timeout: 30s", "timeout: 2m",
 		`"sha":`, `"head_commit_id":`, `"merge_method":`, `"Do":`, `"commit_message":`, `"MergeMessageField":`,
@@ -124,15 +123,15 @@ func TestGitea(t *testing.T) {
 	n := startNode(t, map[string]string{"GITHUB_TOKEN": token}, merge, issue,
 		regexp.MustCompile(`(?m)^    next:.*\n`).ReplaceAllString(edit(t, issue, "name: gitea-issue", "name: unpaged"), ""))
 
-	// After a push or an attempt to merge, Gitea checks that branch's pull requests again, and
-	// refuses to merge them until it is done. So all pushes come first, and each attempt has its
-	// own base.
+	// After a push or a merge attempt, Gitea rechecks the branch's pull requests and refuses to
+	// merge them until the check completes. To avoid this, do all pushes first and give each
+	// attempt a separate base branch.
 	for _, name := range []string{"stale", "first", "second", "third"} {
 		repo.call(t, 201, "POST", "/branches", fmt.Sprintf(`{"new_branch_name": "%s-base"}`, name))
 		repo.call(t, 201, "POST", "/contents/"+name, fmt.Sprintf(`{"content": "eA==", "new_branch": %q}`, name))
 	}
 
-	// Newer issues push two lost ones off the first page.
+	// Newer issues push the two issues whose responses were lost off the first page.
 	relay.lose(loseResponse)
 	paged := n.submit("gitea-issue", `{"title":"paged"}`).wantLost()
 	relay.lose(loseResponse)
@@ -166,7 +165,7 @@ func TestGitea(t *testing.T) {
 	e := n.reconcile(submitMerge(second, second.Head.SHA, loseResponse).wantLost()).want("completed")
 	e.wantRef(getPull(t, repo, second.Number).MergeCommitSHA)
 
-	// Somebody else merges a pull request whose effect never arrived.
+	// Another user merges a pull request whose merge request from effectd never arrived.
 	third := openPull(t, repo, "third")
 	e = submitMerge(third, third.Head.SHA, loseRequest).wantLost()
 	repo.call(t, 200, "POST", fmt.Sprintf("/pulls/%d/merge", third.Number), `{"Do": "merge"}`)

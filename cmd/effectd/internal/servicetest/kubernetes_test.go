@@ -71,13 +71,13 @@ func TestKubernetes(t *testing.T) {
 	cluster.call(t, 200, "PATCH", pods+"/held", `{"metadata": {"finalizers": null}}`, "Content-Type", "application/merge-patch+json")
 	n.reconcile(held).want("accepted, succeeded")
 
-	// The ledger polls this one automatically.
+	// The ledger polls this operation for completion automatically.
 	n.await(remove("by-certificate", "plain", create("plain", "")), "accepted, succeeded")
 
 	relay.lose(loseRequest)
 	n.reconcile(remove("kubernetes-delete", "kept", create("kept", "")).wantLost()).want("no_effect")
 
-	// A new pod of the same name is no evidence that the old one was not deleted.
+	// A new pod with the same name does not prove that the original pod was not deleted.
 	relay.lose(loseResponse)
 	lost := remove("kubernetes-delete", "replaced", create("replaced", "")).wantLost()
 	create("replaced", "")

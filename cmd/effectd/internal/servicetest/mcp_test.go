@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// A toolResult is the result of a tool of effectd mcp.
+// A toolResult is the result of a tool call to `effectd mcp`.
 type toolResult struct {
 	Content []struct {
 		Text string `json:"text"`
@@ -30,7 +30,7 @@ type toolResult struct {
 	} `json:"structuredContent"`
 }
 
-// upstream returns the content that follows effectd's own verdict.
+// upstream returns the upstream server's content, which follows effectd's verdict in the result.
 func (r toolResult) upstream() (text string) {
 	for _, c := range r.Content[1:] {
 		text += c.Text
@@ -55,7 +55,8 @@ func (n *node) callTwice(profile, tool, arguments string) (first, second toolRes
 	return first, second, lines[0]
 }
 
-// ended returns the result of a call, or of effect_status if the call was still being sent.
+// ended returns a tool call's final result. If the effect was still in flight, the result is
+// fetched with effect_status.
 func (n *node) ended(r toolResult) toolResult {
 	n.t.Helper()
 	if r.Structured.State == "admitted" || r.Structured.State == "dispatched" {
@@ -122,7 +123,7 @@ func TestOfficialMCPServers(t *testing.T) {
 		t.Errorf("the graph: %s", graph)
 	}
 
-	// A changed schema ends the effect before a claim.
+	// If the tool's schema has changed, the effect terminates before it is claimed.
 	changed := n.submit("create_directory", fmt.Sprintf(`{"path":"%s/dir"}`, files)).want("no_effect")
 	if status := n.run("ledger", "status"); changed.Reason != "unsendable" || !strings.Contains(status.stdout, "input schema of create_directory") {
 		t.Errorf("%s\n%s", changed.text, status.stdout)

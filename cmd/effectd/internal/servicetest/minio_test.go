@@ -73,7 +73,8 @@ func TestMinIO(t *testing.T) {
 		e = n.reconcile(n.submit("s3-put", `{"key":"lost","content":"x"}`).wantLost()).want("completed")
 		e.wantRef(wantContent(t, "/private/lost", "x").header.Get("ETag"))
 
-		// Somebody else stores the same bytes under the key of an effect that never arrived.
+		// Another client stores the same bytes under the object key of an effect whose request
+		// never arrived.
 		relay.lose(loseRequest)
 		e = n.submit("s3-put", `{"key":"foreign","content":"x"}`).wantLost()
 		store.call(t, 200, "PUT", "/private/foreign", "x")
@@ -84,7 +85,8 @@ func TestMinIO(t *testing.T) {
 		n := startNode(t, s3Secrets, edit(t, remove, "/private", "/versioned", "settling_window: 20m", "settling_window: 0s"))
 		store.call(t, 200, "PUT", "/versioned", "")
 		store.call(t, 200, "PUT", "/versioned?versioning=", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
-		large := strings.Repeat("x", 2<<20) // A GET of it would exceed the limit for responses.
+		// A GET of this object would exceed the response size limit.
+		large := strings.Repeat("x", 2<<20)
 		storeAndDelete := func(key string, l loss) effect {
 			h := store.call(t, 200, "PUT", "/versioned/"+key, large).header
 			relay.lose(l)

@@ -41,7 +41,8 @@ func newGateway(t *testing.T) *gateway {
 	return g
 }
 
-// start starts nginx. If rate is not empty, such as "5r/s", nginx responds with 429 beyond it.
+// start starts nginx. If rate is set, for example to "5r/s", nginx responds with 429 to requests
+// that exceed the rate.
 func (g *gateway) start(t *testing.T, rate string) {
 	dir := t.TempDir()
 	g.pki.writeServerFiles(t, dir)
@@ -61,7 +62,8 @@ func (g *gateway) start(t *testing.T, rate string) {
 		}`, limit, g.address, g.relay.url))
 }
 
-// contract returns card-payment with mutual TLS to address, and the given top-level settings.
+// contract returns the card-payment contract, configured for mutual TLS to the given address and
+// extended with the given top-level settings.
 func (g *gateway) contract(t *testing.T, address, settings string) string {
 	return edit(t, shipped(t, "card-payment"), cardsURL, "https://"+address,
 		"  kind: http\n", "  kind: http\n  tls: {ca: CA, cert: CERT, key: KEY}\n",
@@ -128,8 +130,9 @@ func TestNginxMutualTLS(t *testing.T) {
 	}
 }
 
-// With the service's limit declared, 100 payments that are submitted at once succeed, once each. If
-// nginx still responds with 429, the client retries under the same step name.
+// If the contract declares the service's rate limit, 100 concurrently submitted payments each
+// succeed exactly once. If nginx still responds with 429, the client retries under the same step
+// name.
 func TestNginxRateLimit(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -180,8 +183,8 @@ func TestNginxRetryAfter(t *testing.T) {
 	}
 }
 
-// Payments that are submitted while nginx is down wait for it, and keep the key that their permit
-// bound although the secret is rotated in the meantime.
+// Payments submitted while nginx is down are held until nginx is back. They use the API key that
+// was bound by their permit, even though the secret is rotated during the outage.
 func TestNginxOutageAndRotation(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

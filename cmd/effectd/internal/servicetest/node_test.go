@@ -20,7 +20,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// buildDir contains the effectd program, once a test has needed it.
+// buildDir is the directory that contains the effectd binary. It is empty until the first build.
 var buildDir string
 
 var buildProgram = sync.OnceValues(func() (program string, err error) {
@@ -50,8 +50,8 @@ func testdata(t *testing.T, name string) string {
 	return string(must(os.ReadFile(filepath.Join("testdata", name)))(t))
 }
 
-// edit replaces strings in a contract, as its user would. pairs alternates old and new strings, and
-// every old string must occur.
+// edit customizes a contract by replacing strings. The pairs argument alternates old and new
+// strings, and every old string must occur in the contract.
 func edit(t *testing.T, text string, pairs ...string) string {
 	t.Helper()
 	for i := 0; i < len(pairs); i += 2 {
@@ -96,7 +96,7 @@ func newNode(t *testing.T, secrets map[string]string, contracts ...string) *node
 	return n
 }
 
-// startNode is newNode, followed by starting the node and opening a task with large budgets.
+// startNode is like newNode, but also starts the node and opens a task with large budgets.
 func startNode(t *testing.T, secrets map[string]string, contracts ...string) *node {
 	t.Helper()
 	n := newNode(t, secrets, contracts...)
@@ -245,8 +245,8 @@ func (e effect) wantRef(ref string) effect {
 	return e
 }
 
-// wantProbe probes the node's first operation file, and checks the exit code and the verdicts of
-// the given promises.
+// wantProbe probes the node's first operation file, and checks the exit code and the verdict for
+// each given guarantee.
 func (n *node) wantProbe(code int, verdicts map[string]string, flags ...string) {
 	n.t.Helper()
 	r := n.run(append([]string{"operation", "probe", filepath.Join(n.dir, "operations", "0.yaml"), "--yes", "--json"}, flags...)...)

@@ -21,7 +21,8 @@ import (
 // The secret has characters that a client must escape (RFC 6749, section 2.3.1).
 const oauthSecret = "client+secret:with/specials"
 
-// An oauthServer is oidc-provider, and the tokens that services have been shown.
+// An oauthServer runs oidc-provider and records the tokens that were presented to protected
+// services.
 type oauthServer struct {
 	api
 	mu     sync.Mutex
@@ -42,7 +43,8 @@ func startOAuth(t *testing.T) *oauthServer {
 	}}}
 }
 
-// protect passes on only requests whose token the OAuth server reports as active.
+// protect wraps a handler so that it receives only requests whose token the OAuth server reports as
+// active.
 func (o *oauthServer) protect(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
@@ -82,7 +84,7 @@ func TestOAuth(t *testing.T) {
 	chargeWithLosses(t, n, relay, service)
 	token := oauth.wantTokens(t, 1)[0]
 
-	// A 401 causes no second send, but the next effect gets a new token.
+	// A 401 response does not cause a resend, but the next effect gets a new token.
 	oauth.call(t, 200, "POST", "/token/revocation", "token="+token)
 	refused := n.submit("card-payment", cardPayload).want("no_effect")
 	if kept := n.mustRun("response", string(refused.EffectID)); !strings.Contains(kept, "invalid token") || strings.Contains(kept, token) {
@@ -101,7 +103,8 @@ func TestOAuth(t *testing.T) {
 	}
 }
 
-// The OAuth server is real. The payout service is a stand-in with the shapes of PayPal's document.
+// The OAuth server is real. The payout service is a fake that follows the formats in PayPal's
+// documentation.
 func TestOAuthPayout(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

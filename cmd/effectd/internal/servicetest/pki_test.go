@@ -20,7 +20,8 @@ type identity struct {
 	key             *ecdsa.PrivateKey
 }
 
-// A pki is a private certificate authority, with a server at 127.0.0.1 and a client.
+// A pki holds a private certificate authority, a server certificate for 127.0.0.1 and a client
+// certificate.
 type pki struct{ ca, server, client identity }
 
 func newPKI(t *testing.T) pki {
@@ -62,7 +63,7 @@ func (p pki) serverConfig() *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{p.server.cert.Raw}, PrivateKey: p.server.key}}}
 }
 
-// clientConfig trusts the authority, and presents no certificate.
+// clientConfig returns a TLS configuration that trusts the CA and has no client certificate.
 func (p pki) clientConfig() *tls.Config {
 	roots := x509.NewCertPool()
 	roots.AddCert(p.ca.cert)

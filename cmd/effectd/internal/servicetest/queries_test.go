@@ -40,7 +40,7 @@ func page(status int64, body string, headers ...string) operation.Response {
 	return r
 }
 
-// A query concludes only from a record that carries this effect's key or reference.
+// A query draws a conclusion only from a record that carries the effect's own key or reference.
 func TestQueriesOfShippedContracts(t *testing.T) {
 	t.Parallel()
 	const others = `{"id": "other", "status": "succeeded", "amount": 7, "amount_received": 7, "metadata": {"effect": "ek_other"}},
@@ -64,7 +64,7 @@ func TestQueriesOfShippedContracts(t *testing.T) {
 		contract, ref string
 		pages         pages
 		want          string
-		lastURL       string // if not empty, the end of the last page's URL
+		lastURL       string // if set, the expected suffix of the last page's URL
 	}{
 		{contract: "card-payment", pages: pages{list(false, others, untagged)}, want: "not found"},
 		{contract: "card-payment", pages: pages{list(false, others, untagged, own("succeeded"))}, want: "completed own map[usd_cents:5000]"},
@@ -134,7 +134,7 @@ func TestQueriesOfShippedContracts(t *testing.T) {
 			if got := describe(contract, f); got != c.want || len(c.pages) > 0 || !strings.HasSuffix(last.URL, c.lastURL) {
 				t.Errorf("concludes %q from %s with %d pages left, want %q", got, last.URL, len(c.pages), c.want)
 			}
-			// A GET could not read an object above the limit for responses.
+			// A GET would fail for an object larger than the response size limit.
 			if isStore := strings.HasPrefix(c.contract, "s3-") || c.contract == "delete-object"; isStore != (last.Method == "HEAD") {
 				t.Errorf("the query uses %s", last.Method)
 			}

@@ -68,8 +68,9 @@ var (
 	usedPorts atomic.Int32
 )
 
-// freeAddress returns an unused loopback address for a server that cannot report its own. The port
-// is below the ephemeral range, so no outgoing connection takes it before the server binds it.
+// freeAddress returns an unused loopback address, for servers that cannot report a dynamically
+// chosen port. The port is below the ephemeral range, so an outgoing connection cannot claim it
+// before the server binds.
 func freeAddress() string {
 	for {
 		address := fmt.Sprintf("127.0.0.1:%d", firstPort+usedPorts.Add(1))
@@ -80,8 +81,8 @@ func freeAddress() string {
 	}
 }
 
-// serverCommand returns a command that runs in dir, with none of the test's environment, so that it
-// inherits neither credentials nor proxies.
+// serverCommand returns a command that runs in dir without the test's environment, so that the
+// server inherits neither credentials nor proxy settings.
 func serverCommand(dir, program string, args ...string) *exec.Cmd {
 	cmd := exec.Command(program, args...)
 	cmd.Dir = dir
@@ -90,8 +91,8 @@ func serverCommand(dir, program string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// start runs a server until the test ends, and returns when ready reports true. A failed test logs
-// the end of the server's output.
+// start runs a server until the test ends, and blocks until `ready` returns true. If the test
+// fails, the tail of the server's output is logged.
 func start(t *testing.T, cmd *exec.Cmd, ready func() bool) (stop func()) {
 	t.Helper()
 	var output bytes.Buffer
@@ -145,7 +146,8 @@ func accepts(address string) func() bool {
 	}
 }
 
-// An api is a test's own access to a server. It bypasses effectd and the relay.
+// An api is an HTTP client with which a test accesses a server directly, bypassing effectd and the
+// relay.
 type api struct {
 	base      string
 	client    *http.Client                       // If nil, plain HTTP is used.

@@ -37,7 +37,7 @@ func TestStripeMock(t *testing.T) {
 	// The successes show that the requests are valid, because stripe-mock refuses an invalid one.
 	n.submit("misspelled", payload).want("no_effect")
 
-	// stripe-mock accepts the queries, and lists a fixture that is not this effect's.
+	// stripe-mock accepts the queries, but returns a fixture that does not belong to this effect.
 	for operation, payload := range map[string]string{"stripe-payment": payload, "stripe-refund": refund} {
 		stripe.lose(loseResponse)
 		e := n.reconcile(n.submit(operation, payload).wantLost()).want("unknown")

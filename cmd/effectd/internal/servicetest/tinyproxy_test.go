@@ -27,7 +27,7 @@ func TestTinyproxy(t *testing.T) {
 	n := startNode(t, map[string]string{"PAYMENTS_KEY": cardsKey, "CA": certificates.ca.certPEM, "PROXY": "effectd:proxypassword"}, contract)
 	chargeWithLosses(t, n, relay, service)
 
-	// A failed CONNECT comes before the request, and effectd does not go around the proxy.
+	// If CONNECT fails, the request is never sent, and effectd does not bypass the proxy.
 	n.setSecret("PROXY", "effectd:wrong")
 	n.submit("card-payment", cardPayload).want("no_effect")
 	stop()
