@@ -61,7 +61,7 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, error) {
 	savedTrace, savedBacklog := p.trace, p.backlog
 	for i := range entries {
-		last, unread := lastRecords(p.base, &entries[i])
+		last, unread := finalRecordsOfCollected(p.base, &entries[i])
 		touched, err := p.applyNext(&entries[i])
 		charged := appendCharged(append(p.backlog.charged, last...), p.base, touched)
 		if unread = cmp.Or(unread, p.base.Unread()); unread != nil {

@@ -41,28 +41,28 @@ type backlog struct {
 	bytes   int // total size of the bodies; decoded entries use several times as much
 }
 
-func (l *backlog) add(e *events.Stored, t aggregate.Trace, touched []aggregate.Key) {
+func (b *backlog) add(e *events.Stored, t aggregate.Trace, touched []aggregate.Key) {
 	kept := *e
 	kept.Body = nil // the body is not stored
-	l.entries, l.traces = append(l.entries, kept), append(l.traces, t)
-	l.events += len(e.Events)
-	l.bytes += len(e.Body)
-	if l.touched == nil {
-		l.touched, l.prepared = map[aggregate.Key]struct{}{}, map[events.EffectID]struct{}{}
+	b.entries, b.traces = append(b.entries, kept), append(b.traces, t)
+	b.events += len(e.Events)
+	b.bytes += len(e.Body)
+	if b.touched == nil {
+		b.touched, b.prepared = map[aggregate.Key]struct{}{}, map[events.EffectID]struct{}{}
 	}
 	for i := range e.Events {
 		if e.Events[i].Type == events.TypePrepared {
-			l.prepared[e.Events[i].EffectID] = struct{}{}
+			b.prepared[e.Events[i].EffectID] = struct{}{}
 		}
 	}
 	for _, k := range touched {
-		l.touched[k] = struct{}{}
+		b.touched[k] = struct{}{}
 	}
 }
 
-func (l *backlog) due() bool { return l.events >= storeEvents || l.bytes >= storeBytes }
+func (b *backlog) due() bool { return b.events >= storeEvents || b.bytes >= storeBytes }
 
-func (l *backlog) full() bool { return l.events >= 2*storeEvents || l.bytes >= 2*storeBytes }
+func (b *backlog) full() bool { return b.events >= 2*storeEvents || b.bytes >= 2*storeBytes }
 
 // takeBacklog removes and returns the backlog, along with the state that results from the backlog's
 // entries.

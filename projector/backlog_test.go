@@ -15,8 +15,8 @@ import (
 
 // A record that changed many times is written once, and nothing is written until rows are read.
 func TestChangedRecordIsStoredOnce(t *testing.T) {
-	w := newWorld(t).grown(60, 3)
-	p := fresh(t)
+	w := newWorld(t).growTo(60, 3)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	if p.stored.Seq() != 0 {
 		t.Fatalf("stored up to entry %d", p.stored.Seq())
@@ -39,7 +39,7 @@ func TestChangedRecordIsStoredOnce(t *testing.T) {
 		}
 		if key[0] == tablePosition {
 			_, rest, _ := cutName(key[1:])
-			all, err := positionsIn(rest, value)
+			all, err := decodePositions(rest, value)
 			if positions += len(all); err != nil {
 				t.Error(err)
 			}
@@ -59,7 +59,7 @@ func TestChangedRecordIsStoredOnce(t *testing.T) {
 // P8: a waiter is woken as soon as the entry is folded, without any row being read or written.
 func TestAwaitDoesNotNeedStore(t *testing.T) {
 	w := newWorld(t)
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	before := len(w.entries)
 	id := w.settled()
@@ -83,8 +83,8 @@ func TestAwaitDoesNotNeedStore(t *testing.T) {
 func TestStateAndRowsAgree(t *testing.T) {
 	w := newWorld(t)
 	opened := len(w.entries)
-	w.grown(300, 4)
-	p := fresh(t)
+	w.growTo(300, 4)
+	p := newTestProjection(t)
 	apply(t, p, w.entries[:opened]...)
 	done := make(chan struct{})
 	go func() {
@@ -140,12 +140,12 @@ func (s snapshot) checkAll() error {
 	if records != 0 {
 		errs = append(errs, fmt.Errorf("the rows lack %d records", records))
 	}
-	return errors.Join(append(errs, check(s.rows, s.state))...)
+	return errors.Join(append(errs, checkConsistency(s.rows, s.state))...)
 }
 
 // P1: a crash loses the whole backlog, never part of it.
 func TestCrashLosesWholeBacklog(t *testing.T) {
-	w := newWorld(t).grown(30, 5)
+	w := newWorld(t).growTo(30, 5)
 	for n := 0; n < len(w.entries); n += 7 {
 		for _, unsynced := range []int{0, 100} {
 			disk := newDisk()
@@ -155,12 +155,12 @@ func TestCrashLosesWholeBacklog(t *testing.T) {
 				t.Fatal(err)
 			}
 			apply(t, p, w.entries[n:]...)
-			if at := checkRecovery(t, w, crashed(disk, unsynced, 1)); at != uint64(n) {
+			if at := checkRecovery(t, w, simulateCrash(disk, unsynced, 1)); at != uint64(n) {
 				t.Errorf("stored at entry %d, after the crash at %d", n, at)
 			}
 			// A crash also loses entries that are stored but not flushed.
 			digest(t, p)
-			if at := checkRecovery(t, w, crashed(disk, unsynced, 1)); at != uint64(n) {
+			if at := checkRecovery(t, w, simulateCrash(disk, unsynced, 1)); at != uint64(n) {
 				t.Errorf("durable at entry %d, after the crash at %d", n, at)
 			}
 			mustClose(t, p)
@@ -200,7 +200,7 @@ func TestBacklogIsBounded(t *testing.T) {
 func TestRunStoresLargeBacklog(t *testing.T) {
 	w := newWorld(t)
 	w.fill(60, 33)
-	p := fresh(t)
+	p := newTestProjection(t)
 	stop := startRun(p, w.log)
 	for stored := false; !stored; runtime.Gosched() {
 		p.storing.Lock()

@@ -18,7 +18,7 @@ func (p *Projection) batchBacklog() (*aggregate.State, error) {
 		p.changed, p.fresh, p.positions = map[aggregate.Key]struct{}{}, map[events.EffectID]struct{}{}, positions{}
 		p.charges = map[events.EffectID]charge{}
 	}
-	for _, e := range latestOfEach(pending.charged) {
+	for _, e := range latestRecordByEffect(pending.charged) {
 		p.charges[e.ID] = chargeOf(e)
 	}
 	p.gathered += pending.events

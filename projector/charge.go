@@ -177,8 +177,8 @@ func appendCharged(to []*aggregate.Effect, s *aggregate.State, touched []aggrega
 	return to
 }
 
-// latestOfEach returns the last record of each effect in the given list.
-func latestOfEach(records []*aggregate.Effect) map[events.EffectID]*aggregate.Effect {
+// latestRecordByEffect returns the last record of each effect in the given list.
+func latestRecordByEffect(records []*aggregate.Effect) map[events.EffectID]*aggregate.Effect {
 	latest := map[events.EffectID]*aggregate.Effect{}
 	for _, e := range records {
 		latest[e.ID] = e
@@ -186,9 +186,10 @@ func latestOfEach(records []*aggregate.Effect) map[events.EffectID]*aggregate.Ef
 	return latest
 }
 
-// lastRecords returns the final records of effects that entry e both modifies and garbage-collects.
-// These records exist neither in s, the state before the entry, nor in the state after the entry.
-func lastRecords(s *aggregate.State, e *events.Stored) (last []*aggregate.Effect, _ error) {
+// finalRecordsOfCollected returns the final records of effects that entry e both modifies and
+// garbage-collects. These records exist neither in s, the state before the entry, nor in the state
+// after the entry.
+func finalRecordsOfCollected(s *aggregate.State, e *events.Stored) (last []*aggregate.Effect, _ error) {
 	var branch *aggregate.State
 	applied := 0
 	for i := range e.Events {

@@ -67,13 +67,13 @@ func checkRecovery(t *testing.T, w *world, files vfs.FS) uint64 {
 	if got, want := p.State().Digest(), w.fold(at).Digest(); got != want {
 		t.Fatalf("at entry %d the state is not the fold", at)
 	}
-	if got, want := digest(t, p), rebuilt(t, w, at); got != want {
+	if got, want := digest(t, p), rebuiltDigest(t, w, at); got != want {
 		t.Fatalf("at entry %d the rows differ from a rebuilt projection", at)
 	}
 	if err := p.CatchUp(context.Background(), w.log, nil); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := digest(t, p), rebuilt(t, w, uint64(len(w.entries))); got != want {
+	if got, want := digest(t, p), rebuiltDigest(t, w, uint64(len(w.entries))); got != want {
 		t.Fatal("after catching up, the rows differ from a rebuilt projection")
 	}
 	return at
@@ -104,25 +104,25 @@ type writeInjector struct {
 	opening atomic.Bool
 }
 
-func (c *writeInjector) wrap(files vfs.FS) vfs.FS { return errorfs.Wrap(files, c) }
+func (w *writeInjector) wrap(files vfs.FS) vfs.FS { return errorfs.Wrap(files, w) }
 
-func (c *writeInjector) String() string { return "" }
+func (w *writeInjector) String() string { return "" }
 
 // MaybeError implements [errorfs.Injector]. It never fails a directory sync, because Pebble exits
 // the process on that error.
-func (c *writeInjector) MaybeError(op errorfs.Op) error {
-	if op.Kind.ReadOrWrite() != errorfs.OpIsWrite || op.Path == "p" || c.opening.Load() {
+func (w *writeInjector) MaybeError(op errorfs.Op) error {
+	if op.Kind.ReadOrWrite() != errorfs.OpIsWrite || op.Path == "p" || w.opening.Load() {
 		return nil
 	}
-	if n := c.n.Add(1); n >= c.k {
-		return c.f(n)
+	if n := w.n.Add(1); n >= w.k {
+		return w.f(n)
 	}
 	return nil
 }
 
 // P1: simulates a power loss at every file write, keeping none, some or all of the unsynced data.
 func TestCrashAnywhere(t *testing.T) {
-	w := newWorld(t).grown(25, 1)
+	w := newWorld(t).growTo(25, 1)
 	for _, window := range windows {
 		t.Run(fmt.Sprint(window), func(t *testing.T) { crashAnywhere(t, w, window) })
 	}
@@ -136,7 +136,7 @@ func crashAnywhere(t *testing.T, w *world, window int) {
 		c := &writeInjector{k: k, f: func(n int64) error {
 			for i := range left {
 				if n == k {
-					left[i] = crashed(disk, 50*i, uint64(k))
+					left[i] = simulateCrash(disk, 50*i, uint64(k))
 				}
 			}
 			return nil
@@ -173,7 +173,7 @@ func (d *disk) Link(from, to string) error {
 	return d.MemFS.Link(from, to)
 }
 
-func crashed(d *disk, unsynced int, seed uint64) *vfs.MemFS {
+func simulateCrash(d *disk, unsynced int, seed uint64) *vfs.MemFS {
 	d.linking.Lock()
 	defer d.linking.Unlock()
 	return d.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsynced, RNG: rand.New(rand.NewPCG(seed, uint64(unsynced)))})
@@ -186,7 +186,7 @@ var step = tiertest.Pick[int64](23, 5, 5)
 // P6: a transient or permanent file error is reported. The projection keeps running, and the store
 // still reflects a prefix of the log.
 func TestFileErrors(t *testing.T) {
-	w := newWorld(t).grown(25, 1)
+	w := newWorld(t).growTo(25, 1)
 	for _, window := range windows {
 		for _, lasting := range []bool{false, true} {
 			t.Run(fmt.Sprint(window, lasting), func(t *testing.T) { checkFileErrors(t, w, window, lasting) })
@@ -206,7 +206,7 @@ func checkFileErrors(t *testing.T, w *world, window int, lasting bool) {
 		_ = runScenario(t, w, window, c.wrap(disk), c.opening.Store)
 		reached = c.n.Load() >= k
 		for _, unsynced := range []int{0, 100} {
-			checkRecovery(t, w, crashed(disk, unsynced, 1))
+			checkRecovery(t, w, simulateCrash(disk, unsynced, 1))
 		}
 	}
 }

@@ -30,7 +30,7 @@ func checkRebuild(t *testing.T, w *world, dir string) {
 	if err := p.CatchUp(context.Background(), w.log, nil); err != nil {
 		t.Fatal(err)
 	}
-	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
+	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }
@@ -102,7 +102,7 @@ func recordRow(t *testing.T, w *world, kind byte, id string) (key []byte, ok boo
 
 // P6: a flipped byte or a lost file is either reported or harmless.
 func TestDamagedFiles(t *testing.T) {
-	w := newWorld(t).grown(40, 2)
+	w := newWorld(t).growTo(40, 2)
 	whole := t.TempDir()
 	p := open(t, whole, nil)
 	half := len(w.entries) / 2
@@ -127,7 +127,7 @@ func TestDamagedFiles(t *testing.T) {
 			kind, _, _ = strings.Cut(f.Name(), "-")
 		}
 		for _, at := range damageOffsets(info.Size()) {
-			if !isHarmless(t, w, damaged(t, whole, f.Name(), at)) {
+			if !isHarmless(t, w, copyWithDamage(t, whole, f.Name(), at)) {
 				found[kind]++
 			}
 		}
@@ -146,8 +146,8 @@ func damageOffsets(size int64) []int64 {
 	return out
 }
 
-// damaged returns a copy of dir with one byte flipped or one file deleted.
-func damaged(t *testing.T, dir, name string, at int64) string {
+// copyWithDamage returns a copy of dir with one byte flipped or one file deleted.
+func copyWithDamage(t *testing.T, dir, name string, at int64) string {
 	t.Helper()
 	to := t.TempDir()
 	if err := os.CopyFS(to, os.DirFS(dir)); err != nil {
@@ -190,7 +190,7 @@ func isHarmless(t *testing.T, w *world, dir string) bool {
 	if err := p.CatchUp(context.Background(), w.log, nil); err != nil {
 		t.Fatal(err)
 	}
-	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
+	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Fatal("the rows differ from a rebuilt projection")
 	}
 	return true

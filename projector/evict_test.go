@@ -31,7 +31,7 @@ func openEvicting(t *testing.T, files vfs.FS) *Projection {
 // P2: eviction does not change rows, state or replies, while entries are applied, after a restart
 // or after a repair.
 func TestEvictionPreservesState(t *testing.T) {
-	w := newWorld(t).grown(400, 6)
+	w := newWorld(t).growTo(400, 6)
 	files := vfs.NewMem()
 	p := openEvicting(t, files)
 	defer func() { _ = p.Close() }()
@@ -53,10 +53,10 @@ func TestEvictionPreservesState(t *testing.T) {
 	if got, want := p.State().Digest(), w.state.Digest(); got != want {
 		t.Error("the state is not the fold")
 	}
-	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
+	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
-	whole := fresh(t)
+	whole := newTestProjection(t)
 	apply(t, whole, w.entries...)
 	a, b := queries(p, w), queries(whole, w)
 	same := func(who aggregate.Caller, verb wire.Verb, request string) {
@@ -77,7 +77,7 @@ func TestEvictionPreservesState(t *testing.T) {
 // P6: while the store is down, evicted records are reported as unavailable rather than missing.
 // After a repair, all records are readable again, including newer ones.
 func TestEvictedRecordsAreUnavailableWithoutStore(t *testing.T) {
-	w := newWorld(t).grown(100, 7)
+	w := newWorld(t).growTo(100, 7)
 	id := w.settled()
 	p := openEvicting(t, vfs.NewMem())
 	apply(t, p, w.entries...)
@@ -145,7 +145,7 @@ func TestUnreadableOldRecordFailsStore(t *testing.T) {
 	if err := p.reopenStore(t.Context(), w.log); err != nil {
 		t.Fatal(err)
 	}
-	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
+	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 	mustClose(t, p)
@@ -154,7 +154,7 @@ func TestUnreadableOldRecordFailsStore(t *testing.T) {
 // Unreachable views are released.
 func TestUnreachableViewsAreReleased(t *testing.T) {
 	w := newWorld(t)
-	p := fresh(t)
+	p := newTestProjection(t)
 	for range 20 {
 		w.settled()
 		apply(t, p, w.entries[p.State().Seq():]...)
@@ -186,8 +186,8 @@ func (p *Projection) forceView(db *pebble.DB) error {
 
 // Effect records are kept in separate files, so compacting digests does not rewrite them.
 func TestRecordsAreStoredInSeparateFiles(t *testing.T) {
-	p := fresh(t)
-	apply(t, p, newWorld(t).grown(50, 2).entries...)
+	p := newTestProjection(t)
+	apply(t, p, newWorld(t).growTo(50, 2).entries...)
 	var levels [][]pebble.SSTableInfo
 	err := p.read(func(db *pebble.DB) (err error) {
 		if err = errors.Join(p.store(db), db.Flush()); err == nil {

@@ -34,7 +34,7 @@ func (f *fence) close() {
 	f.locks = nil
 }
 
-func (f *fence) change(work func() error) error {
+func (f *fence) guardWrite(work func() error) error {
 	f.writing.RLock()
 	defer f.writing.RUnlock()
 	if f.closed {
@@ -44,7 +44,7 @@ func (f *fence) change(work func() error) error {
 }
 
 func (f *fence) open(work func() (vfs.File, error)) (file vfs.File, err error) {
-	err = f.change(func() (err error) {
+	err = f.guardWrite(func() (err error) {
 		file, err = work()
 		return err
 	})
@@ -67,23 +67,23 @@ func (f *fence) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.Fil
 }
 
 func (f *fence) Link(from, to string) error {
-	return f.change(func() error { return f.FS.Link(from, to) })
+	return f.guardWrite(func() error { return f.FS.Link(from, to) })
 }
 
 func (f *fence) Rename(from, to string) error {
-	return f.change(func() error { return f.FS.Rename(from, to) })
+	return f.guardWrite(func() error { return f.FS.Rename(from, to) })
 }
 
 func (f *fence) Remove(name string) error {
-	return f.change(func() error { return f.FS.Remove(name) })
+	return f.guardWrite(func() error { return f.FS.Remove(name) })
 }
 
 func (f *fence) RemoveAll(name string) error {
-	return f.change(func() error { return f.FS.RemoveAll(name) })
+	return f.guardWrite(func() error { return f.FS.RemoveAll(name) })
 }
 
 func (f *fence) MkdirAll(dir string, mode os.FileMode) error {
-	return f.change(func() error { return f.FS.MkdirAll(dir, mode) })
+	return f.guardWrite(func() error { return f.FS.MkdirAll(dir, mode) })
 }
 
 // Unwrap implements [vfs.FS].
@@ -116,7 +116,7 @@ type fencedFile struct {
 }
 
 func (f *fencedFile) Write(b []byte) (n int, err error) {
-	err = f.fence.change(func() (err error) {
+	err = f.fence.guardWrite(func() (err error) {
 		n, err = f.File.Write(b)
 		return err
 	})
@@ -124,7 +124,7 @@ func (f *fencedFile) Write(b []byte) (n int, err error) {
 }
 
 func (f *fencedFile) WriteAt(b []byte, at int64) (n int, err error) {
-	err = f.fence.change(func() (err error) {
+	err = f.fence.guardWrite(func() (err error) {
 		n, err = f.File.WriteAt(b, at)
 		return err
 	})

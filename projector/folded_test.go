@@ -78,7 +78,7 @@ func TestReusedWriterStatesMatchFold(t *testing.T) {
 	if taken < entries/2 || !p.State().Evicted() {
 		t.Errorf("%d states were reused", taken)
 	}
-	if p.State().Digest() != plain.Digest() || digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
+	if p.State().Digest() != plain.Digest() || digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }
@@ -110,7 +110,7 @@ func TestReopenIgnoresWriterStates(t *testing.T) {
 	if err := p.reopenStore(t.Context(), w.log); err != nil {
 		t.Fatal(err)
 	}
-	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
+	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }

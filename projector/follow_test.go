@@ -19,7 +19,7 @@ import (
 func TestCatchUpShowsProgress(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
-	p := fresh(t)
+	p := newTestProjection(t)
 	var last, total uint64
 	if err := p.CatchUp(context.Background(), w.log, func(d, n uint64) { last, total = d, n }); err != nil {
 		t.Fatal(err)
@@ -27,7 +27,7 @@ func TestCatchUpShowsProgress(t *testing.T) {
 	if want := uint64(len(w.entries)); last != want || total != want || p.State().Seq() != want {
 		t.Errorf("%d of %d, at %d", last, total, p.State().Seq())
 	}
-	if digest(t, p) != rebuilt(t, w, last) {
+	if digest(t, p) != rebuiltDigest(t, w, last) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }
@@ -44,9 +44,9 @@ func startRun(p *Projection, l log) (stop func() error) {
 }
 
 // Run applies new entries, stops when its context is canceled, and can be resumed.
-func TestRunFollows(t *testing.T) {
+func TestRunAppliesNewEntries(t *testing.T) {
 	w := newWorld(t)
-	p := fresh(t)
+	p := newTestProjection(t)
 	for range 2 {
 		stop := startRun(p, w.log)
 		w.settled()
@@ -64,7 +64,7 @@ func TestRunFollows(t *testing.T) {
 }
 
 // P5: damage in the log stops the projection at that entry, and reads keep working.
-func TestDistrust(t *testing.T) {
+func TestLogDamageStopsProjection(t *testing.T) {
 	for name, damage := range map[string]func(*world){
 		"missing":   func(w *world) { w.log.Damage(7, nil) },
 		"corrupt":   func(w *world) { w.log.Damage(7, append([]byte(" "), w.entries[6].Body...)) },
@@ -75,7 +75,7 @@ func TestDistrust(t *testing.T) {
 			id := w.settled()
 			w.settled()
 			damage(w)
-			p := fresh(t)
+			p := newTestProjection(t)
 			var d *eventlog.Distrust
 			if err := p.CatchUp(context.Background(), w.log, nil); !errors.As(err, &d) || d.Seq != 7 {
 				t.Fatal(err)
@@ -95,7 +95,7 @@ func TestDistrust(t *testing.T) {
 func TestCatchUpRejectsShorterLog(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	last := uint64(len(w.entries))
 	twin := w.entries[last-1].Entry
@@ -150,7 +150,7 @@ func TestStateReadsSurviveStoreFailure(t *testing.T) {
 	_ = p.Close()
 	p = open(t, "p", files)
 	defer mustClose(t, p)
-	if err := p.CatchUp(context.Background(), w.log, nil); err != nil || digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
+	if err := p.CatchUp(context.Background(), w.log, nil); err != nil || digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("it does not resume", err)
 	}
 }
@@ -201,7 +201,7 @@ func TestFailedStoreIsReopened(t *testing.T) {
 			mustClose(t, p)
 			p = open(t, "p", disk)
 			defer mustClose(t, p)
-			if p.State().Seq() != uint64(len(w.entries)) || digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
+			if p.State().Seq() != uint64(len(w.entries)) || digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
 				t.Error("it was not stored")
 			}
 		})

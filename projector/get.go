@@ -22,7 +22,7 @@ func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest
 	if err != nil {
 		return nil, unreadableError(err)
 	}
-	v, refusal := q.visible(ctx, c, id)
+	v, refusal := q.visibleEffect(ctx, c, id)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -77,9 +77,9 @@ func (q *Queries) KeyOwner(key events.IdempotencyKey) (events.EffectID, error) {
 	return first, state.Unread()
 }
 
-// visible returns the caller's view of an effect. If the caller is not allowed to see the effect,
-// the result is a not-found error (P7).
-func (q *Queries) visible(ctx context.Context, c aggregate.Caller, id events.EffectID) (*wire.Effect, *wire.Error) {
+// visibleEffect returns the caller's view of an effect. If the caller is not allowed to see the
+// effect, the result is a not-found error (P7).
+func (q *Queries) visibleEffect(ctx context.Context, c aggregate.Caller, id events.EffectID) (*wire.Effect, *wire.Error) {
 	state := q.projection.State()
 	if e := state.Effect(id); e != nil {
 		if !state.MaySee(c, e) {

@@ -23,7 +23,7 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	if refusal != nil {
 		return nil, refusal
 	}
-	v, refusal := q.visible(ctx, c, r.EffectID)
+	v, refusal := q.visibleEffect(ctx, c, r.EffectID)
 	if refusal != nil {
 		return nil, refusal
 	}

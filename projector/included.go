@@ -26,7 +26,7 @@ func (q *Queries) included(ctx context.Context, c aggregate.Caller, r wire.Inclu
 	if refusal := q.awaitMinPosition(ctx, "", 0); refusal != nil {
 		return nil, refusal
 	}
-	v, refusal := q.visible(ctx, c, r.EffectID)
+	v, refusal := q.visibleEffect(ctx, c, r.EffectID)
 	if refusal != nil {
 		return nil, refusal
 	}

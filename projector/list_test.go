@@ -17,8 +17,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// pages reads all pages of a list, and calls the `between` callback between pages.
-func pages(t fataler, q *Queries, c aggregate.Caller, r wire.ListRequest, between func()) []*wire.Effect {
+// readAllPages reads all pages of a list, and calls the `between` callback between pages.
+func readAllPages(t fataler, q *Queries, c aggregate.Caller, r wire.ListRequest, between func()) []*wire.Effect {
 	var all []*wire.Effect
 	for {
 		body, err := json.Marshal(r)
@@ -51,7 +51,7 @@ func TestListPages(t *testing.T) {
 		r := wire.ListRequest{Limit: int64(rapid.IntRange(1, 5).Draw(rt, "limit")),
 			State:     rapid.SampledFrom(append(make([]string, 7), stateNames()...)).Draw(rt, "state"),
 			Operation: rapid.SampledFrom([]events.OperationName{"", "", "", "", "charge", "pay"}).Draw(rt, "operation"),
-			TaskID:    rapid.SampledFrom([]events.TaskID{"", "", "", "", "root", w.someTask(rt)}).Draw(rt, "task"),
+			TaskID:    rapid.SampledFrom([]events.TaskID{"", "", "", "", "root", w.randomTask(rt)}).Draw(rt, "task"),
 			Subtasks:  rapid.Bool().Draw(rt, "subtasks")}
 		for _, bound := range []*string{&r.Since, &r.Until} {
 			if rapid.Bool().Draw(rt, "bound") {
@@ -60,14 +60,14 @@ func TestListPages(t *testing.T) {
 			}
 		}
 		c := rapid.SampledFrom([]aggregate.Caller{producer, otherProducer, operator, auditor}).Draw(rt, "who")
-		want := expected(w.state, c, r, w.at)
+		want := expectedList(w.state, c, r, w.at)
 		if rapid.Bool().Draw(rt, "without a store") {
 			p.monitor.set(errors.New("injected failure"))
 		}
 		now := w.at
 		p.opts.Now = func() events.Instant { return now }
 		var got []events.EffectID
-		for _, v := range pages(rt, q, c, r, func() {
+		for _, v := range readAllPages(rt, q, c, r, func() {
 			w.must(aggregate.ChangePolicy{Text: policyText + "// " + fmt.Sprint(w.ids) + "\n"})
 			w.do(w.prepare(producer, "charge", "root", "r9", false))
 			apply(rt, p, w.entries[p.State().Seq():]...)
@@ -90,8 +90,8 @@ func stateNames() []string {
 	return out
 }
 
-// expected computes a list by scanning the state, without indexes.
-func expected(s *aggregate.State, c aggregate.Caller, r wire.ListRequest, at events.Instant) []events.EffectID {
+// expectedList computes a list by scanning the state, without indexes.
+func expectedList(s *aggregate.State, c aggregate.Caller, r wire.ListRequest, at events.Instant) []events.EffectID {
 	var out []events.EffectID
 	since, _ := events.ParseInstant(r.Since)
 	until, _ := events.ParseInstant(r.Until)
@@ -133,7 +133,7 @@ func TestListBounds(t *testing.T) {
 			r.Until = start.Add(time.Duration(c.until) * time.Microsecond).String()
 		}
 		var got []events.EffectID
-		for _, v := range pages(t, q, producer, r, func() {}) {
+		for _, v := range readAllPages(t, q, producer, r, func() {}) {
 			got = append(got, v.EffectID)
 		}
 		if slices.Reverse(got); !slices.Equal(got, c.want) {
@@ -173,12 +173,12 @@ func TestListShowsExpiry(t *testing.T) {
 	}
 	w.must(aggregate.Withdraw{Caller: producer, EffectID: ids[2]})
 	w.at = w.at.Add(11 * time.Minute)
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	q := queries(p, w)
 	list := func(state wire.State) []events.EffectID {
 		var out []events.EffectID
-		for _, v := range pages(t, q, producer, wire.ListRequest{State: string(state), Limit: 2}, func() {}) {
+		for _, v := range readAllPages(t, q, producer, wire.ListRequest{State: string(state), Limit: 2}, func() {}) {
 			out = append(out, v.EffectID)
 		}
 		slices.Reverse(out)
@@ -224,7 +224,7 @@ func TestPageIsLimitedByMessageSize(t *testing.T) {
 			t.Errorf("%d left: %d items, cursor %q", size, len(p.Items), p.Cursor)
 		}
 	}
-	if got := pages(t, q, producer, wire.ListRequest{Limit: 500}, func() {}); len(got) != 40 {
+	if got := readAllPages(t, q, producer, wire.ListRequest{Limit: 500}, func() {}); len(got) != 40 {
 		t.Errorf("%d items", len(got))
 	}
 }
@@ -232,7 +232,7 @@ func TestPageIsLimitedByMessageSize(t *testing.T) {
 // P4: a list is consistent with one position, even while entries are applied.
 func TestListWhileApplying(t *testing.T) {
 	w := newWorld(t)
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	q := queries(p, w)
 	start := len(w.entries)
@@ -256,7 +256,7 @@ func TestListWhileApplying(t *testing.T) {
 	check := func() {
 		for _, state := range []wire.State{wire.StateAdmitted, wire.StateDispatched} {
 			got := mustCall[*wire.List[*wire.Effect]](t, q, producer, wire.EffectList, fmt.Sprintf(`{"state":%q,"limit":500}`, state))
-			want := expected(folds[got.Position.Seq], producer, wire.ListRequest{State: string(state)}, folds[got.Position.Seq].Head().Time)
+			want := expectedList(folds[got.Position.Seq], producer, wire.ListRequest{State: string(state)}, folds[got.Position.Seq].Head().Time)
 			var ids []events.EffectID
 			for _, v := range got.Items {
 				ids = append(ids, v.EffectID)

@@ -19,7 +19,7 @@ func load(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggregate.St
 		trace, err = readTrace(db, state.Seq())
 	}
 	if err == nil && state != nil && !state.Evicted() {
-		if err = check(db, state); err == nil {
+		if err = checkConsistency(db, state); err == nil {
 			err = scan(db, nil, func(_, _ []byte) error { return nil })
 		}
 	}
@@ -66,9 +66,9 @@ func isEmpty(db *pebble.DB) (bool, error) {
 	return empty, errors.Join(it.Error(), it.Close())
 }
 
-// check verifies that the records and indexes are consistent. This detects missing rows, which
-// Pebble's checksums cannot do.
-func check(db pebble.Reader, s *aggregate.State) error {
+// checkConsistency verifies that the records and indexes are consistent. This detects missing rows,
+// which Pebble's checksums cannot do.
+func checkConsistency(db pebble.Reader, s *aggregate.State) error {
 	var size, rows int64
 	complete := true
 	s.EachEffect(func(e *aggregate.Effect) bool {

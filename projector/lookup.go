@@ -73,7 +73,7 @@ func (p *Projection) Positions(id events.EffectID, after events.Position) ([]eve
 	var out []events.Position
 	err := p.snapshot(func(s snapshot) error {
 		return scan(s.rows, positionPrefix(id), func(rest, value []byte) error {
-			all, err := positionsIn(rest, value)
+			all, err := decodePositions(rest, value)
 			for _, at := range all {
 				if after.Less(at) {
 					out = append(out, at)

@@ -15,7 +15,7 @@ func TestLookups(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
 	e := w.state.Effect(id)
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	name := Name{Tenant: "main", RunID: e.Prepared.Context.RunID, CausalID: e.Prepared.Context.CausalID}
 	check := func(events_ int) {

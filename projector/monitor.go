@@ -36,23 +36,23 @@ func newStoreMonitor(o Options) *storeMonitor {
 
 // set marks the store as failed. A failed store can still be closed, and can be reopened after a
 // rebuild.
-func (f *storeMonitor) set(err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.first == nil {
-		f.first = fmt.Errorf("the projection store failed: %w", err)
-		f.log.Error("derived store failed; writes to it are stopped", "error", err)
+func (m *storeMonitor) set(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.first == nil {
+		m.first = fmt.Errorf("the projection store failed: %w", err)
+		m.log.Error("derived store failed; writes to it are stopped", "error", err)
 	}
 }
 
 // readFailed records that a read failed. Pebble does not report a truncated or missing file as
 // corruption, so the store is treated as damaged and rebuilt, unless the process merely ran out of
 // resources.
-func (f *storeMonitor) readFailed(err error) {
+func (m *storeMonitor) readFailed(err error) {
 	if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) && !errors.Is(err, syscall.ENOMEM) && !pebble.IsCorruptionError(err) {
 		err = fmt.Errorf("%w: %w", pebble.ErrCorruption, err)
 	}
-	f.set(err)
+	m.set(err)
 }
 
 // isStoreError reports whether err was caused by the store's files rather than by the calling code.
@@ -63,78 +63,78 @@ func isStoreError(err error) bool {
 }
 
 // markDead marks the store as failed so badly that it cannot even be closed.
-func (f *storeMonitor) markDead(err error) {
-	f.set(err)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !f.isDead {
-		f.isDead = true
-		close(f.dead)
+func (m *storeMonitor) markDead(err error) {
+	m.set(err)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.isDead {
+		m.isDead = true
+		close(m.dead)
 	}
 }
 
-func (f *storeMonitor) get() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.first
+func (m *storeMonitor) get() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.first
 }
 
 // guard runs work in a new goroutine, and blocks until work returns or the store is marked dead.
-func (f *storeMonitor) guard(work func() error) error {
+func (m *storeMonitor) guard(work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
 	select {
 	case err := <-done:
 		return err
-	case <-f.dead:
-		return f.get()
+	case <-m.dead:
+		return m.get()
 	}
 }
 
 // close closes the store. A dead store cannot be closed, so it is fenced off instead.
-func (f *storeMonitor) close(db *pebble.DB) error {
-	err := f.guard(func() error {
+func (m *storeMonitor) close(db *pebble.DB) error {
+	err := m.guard(func() error {
 		select {
-		case <-f.dead:
-			return f.get()
+		case <-m.dead:
+			return m.get()
 		default:
 			return db.Close()
 		}
 	})
 	select {
-	case <-f.dead:
-		f.fence.close()
+	case <-m.dead:
+		m.fence.close()
 	default:
 	}
 	return err
 }
 
 // Infof implements [pebble.Logger].
-func (f *storeMonitor) Infof(string, ...any) {}
+func (m *storeMonitor) Infof(string, ...any) {}
 
 // Errorf implements [pebble.Logger].
-func (f *storeMonitor) Errorf(format string, args ...any) {
-	f.log.Warn("projection store", "says", fmt.Sprintf(format, args...))
+func (m *storeMonitor) Errorf(format string, args ...any) {
+	m.log.Warn("projection store", "says", fmt.Sprintf(format, args...))
 }
 
 // Fatalf implements [pebble.Logger]. It never returns, because the current write may be lost or
 // partial, and Pebble would damage the store by continuing.
-func (f *storeMonitor) Fatalf(format string, args ...any) {
-	f.markDead(fmt.Errorf(format, args...))
+func (m *storeMonitor) Fatalf(format string, args ...any) {
+	m.markDead(fmt.Errorf(format, args...))
 	runtime.Goexit()
 }
 
 // onBackgroundError is called on a Pebble goroutine when a flush or compaction fails. The goroutine
 // is terminated unless the failure was only a read of a corrupt file.
-func (f *storeMonitor) onBackgroundError(err error) {
+func (m *storeMonitor) onBackgroundError(err error) {
 	if pebble.IsCorruptionError(err) {
-		f.set(err)
+		m.set(err)
 		return
 	}
-	f.markDead(err)
+	m.markDead(err)
 	runtime.Goexit()
 }
 
-func (f *storeMonitor) onCorruption(c pebble.DataCorruptionInfo) {
-	f.set(fmt.Errorf("%w: %w", pebble.ErrCorruption, c.Details))
+func (m *storeMonitor) onCorruption(c pebble.DataCorruptionInfo) {
+	m.set(fmt.Errorf("%w: %w", pebble.ErrCorruption, c.Details))
 }

@@ -139,8 +139,8 @@ func isPacked(key, value []byte) bool {
 	return (key[0] >= 'a' || key[0] == tableUser) && len(value) > 0 && value[0] == compressedMarker
 }
 
-// copyOf is like [dictionaries.unpack], but always returns a new slice.
-func (d *dictionaries) copyOf(rows pebble.Reader, key, value []byte) ([]byte, error) {
+// unpackCopy is like [dictionaries.unpack], but always returns a new slice.
+func (d *dictionaries) unpackCopy(rows pebble.Reader, key, value []byte) ([]byte, error) {
 	if !isPacked(key, value) {
 		return bytes.Clone(value), nil
 	}
@@ -187,6 +187,6 @@ func (d *dictionaries) get(rows pebble.Reader, key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	record, err := d.copyOf(rows, key, value)
+	record, err := d.unpackCopy(rows, key, value)
 	return record, errors.Join(err, closer.Close())
 }

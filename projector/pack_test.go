@@ -9,9 +9,9 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// sizes returns the stored and uncompressed size of all effect records, and the number of
+// recordSizes returns the stored and uncompressed size of all effect records, and the number of
 // dictionaries.
-func sizes(t *testing.T, p *Projection) (stored, whole, dictionaries int) {
+func recordSizes(t *testing.T, p *Projection) (stored, whole, dictionaries int) {
 	t.Helper()
 	err := p.snapshot(func(s snapshot) error {
 		return scan(s.rows, nil, func(key, value []byte) error {
@@ -44,7 +44,7 @@ func TestRecordsAreCompressed(t *testing.T) {
 	if err := p.flush(); err != nil {
 		t.Fatal(err)
 	}
-	stored, whole, dictionaries := sizes(t, p)
+	stored, whole, dictionaries := recordSizes(t, p)
 	if dictionaries != 1 || stored*2 > whole {
 		t.Errorf("%d bytes of records take %d, with %d dictionaries", whole, stored, dictionaries)
 	}
@@ -55,10 +55,10 @@ func TestRecordsAreCompressed(t *testing.T) {
 		w.settled()
 	}
 	apply(t, p, w.entries[p.State().Seq():]...)
-	if stored, whole, dictionaries = sizes(t, p); dictionaries != 1 || stored*2 > whole {
+	if stored, whole, dictionaries = recordSizes(t, p); dictionaries != 1 || stored*2 > whole {
 		t.Errorf("after a restart, %d bytes of records take %d, with %d dictionaries", whole, stored, dictionaries)
 	}
-	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
+	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }

@@ -37,9 +37,9 @@ func (p positions) store(b *pebble.Batch) error {
 	return nil
 }
 
-// positionsIn decodes a row's positions from its value and from the part of its key that follows
-// [positionPrefix].
-func positionsIn(rest, value []byte) ([]events.Position, error) {
+// decodePositions decodes a row's positions from its value and from the part of its key that
+// follows [positionPrefix].
+func decodePositions(rest, value []byte) ([]events.Position, error) {
 	at, err := positionOf(rest)
 	all := []events.Position{at}
 	for len(value) > 0 && err == nil {

@@ -26,9 +26,9 @@ type fataler interface {
 	Fatalf(string, ...any)
 }
 
-// fresh opens an in-memory projection. Test cleanup closes the projection and checks for leaked
-// goroutines.
-func fresh(tb testing.TB) *Projection {
+// newTestProjection opens an in-memory projection. Test cleanup closes the projection and checks
+// for leaked goroutines.
+func newTestProjection(tb testing.TB) *Projection {
 	running := goleak.IgnoreCurrent()
 	tb.Cleanup(func() { goleak.VerifyNone(tb, running) })
 	p := open(tb, "p", vfs.NewMem())
@@ -58,8 +58,9 @@ func digest(tb fataler, p *Projection) events.Digest {
 	return d
 }
 
-// rebuilt returns the digest of a new projection after applying the first n entries one by one.
-func rebuilt(tb fataler, w *world, n uint64) events.Digest {
+// rebuiltDigest returns the digest of a new projection after applying the first n entries one by
+// one.
+func rebuiltDigest(tb fataler, w *world, n uint64) events.Digest {
 	p := open(tb, "p", vfs.NewMem())
 	defer mustClose(tb, p)
 	apply(tb, p, w.entries[:n]...)
@@ -94,7 +95,7 @@ func TestProjectionMatchesFold(t *testing.T) {
 		}
 		got := digest(rt, p)
 		mustClose(rt, p)
-		if want := rebuilt(rt, w, uint64(len(w.entries))); got != want {
+		if want := rebuiltDigest(rt, w, uint64(len(w.entries))); got != want {
 			rt.Fatal("the rows differ from a rebuilt projection")
 		}
 	})
@@ -132,7 +133,7 @@ func TestGeneratorCoversEventTypes(t *testing.T) {
 func TestApplyRejectsOutOfOrderEntries(t *testing.T) {
 	w := newWorld(t)
 	w.settled()
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries[:2]...)
 	before := digest(t, p)
 	for name, e := range map[string]events.Stored{"again": w.entries[1], "gap": w.entries[3], "other chain": withBrokenChain(w.entries[2])} {
@@ -148,7 +149,7 @@ func TestApplyRejectsOutOfOrderEntries(t *testing.T) {
 	if err := p.ApplyMany(context.Background(), []events.Stored{w.entries[2], withBrokenChain(w.entries[3])}); !errors.Is(err, eventlog.ErrUntrusted) {
 		t.Error(err)
 	}
-	if p.State().Seq() != 3 || digest(t, p) != rebuilt(t, w, 3) {
+	if p.State().Seq() != 3 || digest(t, p) != rebuiltDigest(t, w, 3) {
 		t.Errorf("entry %d", p.State().Seq())
 	}
 }
@@ -179,7 +180,7 @@ func TestOpenRefusesDirectoryInUse(t *testing.T) {
 
 func TestClose(t *testing.T) {
 	w := newWorld(t)
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	waited := make(chan error)
 	go func() {

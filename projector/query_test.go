@@ -21,7 +21,7 @@ type fakeNode uint64
 
 func (fakeNode) Distrust(string) {}
 
-func (s fakeNode) Acknowledged() uint64 { return uint64(s) }
+func (n fakeNode) Acknowledged() uint64 { return uint64(n) }
 
 func (fakeNode) Standing() Standing {
 	return Standing{Trusted: true, ClockTrusted: true, Dispatching: true, Node: "n1", Program: "test", LogBytes: 7}
@@ -51,7 +51,7 @@ func mustRefuse(t fataler, q *Queries, c aggregate.Caller, v wire.Verb, body str
 
 // projectWorld returns a projection of the world's whole log, and its queries.
 func projectWorld(t *testing.T, w *world) (*Projection, *Queries) {
-	p := fresh(t)
+	p := newTestProjection(t)
 	p.opts.Now = func() events.Instant { return w.at }
 	apply(t, p, w.entries...)
 	return p, queries(p, w)
@@ -60,7 +60,7 @@ func projectWorld(t *testing.T, w *world) (*Projection, *Queries) {
 func byID(id events.EffectID) string { return fmt.Sprintf(`{"effect_id":%q}`, id) }
 
 // P7: an object that the caller may not see is indistinguishable from one that does not exist.
-func TestScope(t *testing.T) {
+func TestHiddenObjectsAppearNonexistent(t *testing.T) {
 	w := newWorld(t)
 	charge, pay := w.settled(), w.must(w.prepare(producer, "pay", "root", "r1", false))[0].EffectID
 	gone := w.settled()
@@ -221,7 +221,7 @@ func TestReadsOwnWrites(t *testing.T) { synctest.Test(t, readsOwnWrites) }
 
 func readsOwnWrites(t *testing.T) {
 	w := newWorld(t)
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	id := w.admitted()
 	q := NewQueries(p, w.log, fakeNode(len(w.entries)))
@@ -288,8 +288,8 @@ func (noWaitNode) Standing() Standing { return Standing{} }
 
 func (noWaitNode) Distrust(string) {}
 
-func (u noWaitNode) Acknowledged() uint64 {
-	u.t.Error("the read would wait for the projection")
+func (n noWaitNode) Acknowledged() uint64 {
+	n.t.Error("the read would wait for the projection")
 	return 0
 }
 

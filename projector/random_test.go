@@ -22,8 +22,8 @@ func (w *world) grow(t *rapid.T, n int) {
 	}
 }
 
-// grown extends the world to at least n entries, deterministically for a seed.
-func (w *world) grown(n, seed int) *world {
+// growTo extends the world to at least n entries, deterministically for a seed.
+func (w *world) growTo(n, seed int) *world {
 	rapid.Custom(func(t *rapid.T) int {
 		for len(w.entries) < n {
 			w.grow(t, 1)
@@ -34,8 +34,8 @@ func (w *world) grown(n, seed int) *world {
 }
 
 func (w *world) random(t *rapid.T) aggregate.Command {
-	id := w.someEffect(t)
-	task := w.someTask(t)
+	id := w.randomEffect(t)
+	task := w.randomTask(t)
 	run := rapid.SampledFrom([]events.RunID{"r1", "r2", "r3"}).Draw(t, "run")
 	switch rapid.SampledFrom([]string{"prepare", "prepare", "prepare", "task", "withdraw", "claim", "claim", "report", "report", "report",
 		"attempt", "attempted", "settle", "acknowledge", "revoke", "sweep", "collect", "collect", "close", "cancel", "finish", "law", "amend"}).Draw(t, "command") {
@@ -69,11 +69,11 @@ func (w *world) random(t *rapid.T) aggregate.Command {
 		w.ids++
 		return aggregate.ChangePolicy{Text: policyText + fmt.Sprintf("// %d\n", w.ids)}
 	}
-	return w.randomEnding(t, id)
+	return w.randomTransition(t, id)
 }
 
-// randomEnding returns a command that advances an admitted effect.
-func (w *world) randomEnding(t *rapid.T, id events.EffectID) aggregate.Command {
+// randomTransition returns a command that advances an admitted effect.
+func (w *world) randomTransition(t *rapid.T, id events.EffectID) aggregate.Command {
 	e := w.state.Effect(id)
 	outcome := rapid.SampledFrom([]events.Outcome{events.OutcomeUnknown, events.OutcomeSucceeded, events.OutcomeNoEffect}).Draw(t, "outcome")
 	switch {
@@ -92,8 +92,8 @@ func (w *world) randomEnding(t *rapid.T, id events.EffectID) aggregate.Command {
 	return w.report(id, outcome)
 }
 
-// someEffect returns a random live effect, or "" if there is none.
-func (w *world) someEffect(t *rapid.T) events.EffectID {
+// randomEffect returns a random live effect, or "" if there is none.
+func (w *world) randomEffect(t *rapid.T) events.EffectID {
 	var ids []events.EffectID
 	w.state.EachEffect(func(e *aggregate.Effect) bool {
 		ids = append(ids, e.ID)
@@ -114,8 +114,8 @@ func (w *world) otherThanRoot(id events.TaskID) events.TaskID {
 	return id
 }
 
-// someTask returns a random open task, biased toward the root.
-func (w *world) someTask(t *rapid.T) events.TaskID {
+// randomTask returns a random open task, biased toward the root.
+func (w *world) randomTask(t *rapid.T) events.TaskID {
 	ids := []events.TaskID{"root", "root"}
 	w.state.EachTask(func(task *aggregate.Task) bool {
 		if task.Tenant == producer.Tenant && task.Closed == nil && task.ExpiresAt > w.at {

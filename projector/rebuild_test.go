@@ -89,7 +89,7 @@ func TestRebuildIsIdentical(t *testing.T) {
 	js := jetStream(t)
 	written := busyLog(t, js, 3000, 250)
 	log := attach(t, js)
-	followed, rebuilt, gathered := fresh(t), fresh(t), fresh(t)
+	followed, rebuilt, gathered := newTestProjection(t), newTestProjection(t), newTestProjection(t)
 	for next := uint64(1); next <= written; next++ {
 		entries, err := log.Read(t.Context(), next, 1)
 		if err != nil {

@@ -101,12 +101,12 @@ type logPrefix struct {
 	seq uint64
 }
 
-func (u logPrefix) Last(context.Context) (uint64, error) { return u.seq, nil }
+func (l logPrefix) Last(context.Context) (uint64, error) { return l.seq, nil }
 
-func (u logPrefix) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
-	if from > u.seq {
+func (l logPrefix) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
+	if from > l.seq {
 		return nil, nil
 	}
-	entries, err := u.log.Read(ctx, from, limit)
-	return entries[:min(uint64(len(entries)), u.seq-from+1)], err
+	entries, err := l.log.Read(ctx, from, limit)
+	return entries[:min(uint64(len(entries)), l.seq-from+1)], err
 }

@@ -82,14 +82,14 @@ type reportScan struct {
 }
 
 // addPeriod adds the effects that were charged in [from, to).
-func (x *reportScan) addPeriod(ctx context.Context, from, to events.Instant) error {
-	if err := x.addSums(ctx, periods[:], from, to); err != nil || !x.undecided {
+func (rs *reportScan) addPeriod(ctx context.Context, from, to events.Instant) error {
+	if err := rs.addSums(ctx, periods[:], from, to); err != nil || !rs.undecided {
 		return err
 	}
 	// Evaluating the policy requires the effect's record, so collected effects stay hidden.
-	return x.scan(ctx, tableCharge, from, to, func(at events.Instant, g group, s sums, id []byte) {
-		if x.isSelected(g) && x.coverage(g) == policy.CoversSome && x.state.MaySee(x.caller, x.state.Effect(events.EffectID(id))) {
-			x.add(at, g, s)
+	return rs.scan(ctx, tableCharge, from, to, func(at events.Instant, g group, s sums, id []byte) {
+		if rs.isSelected(g) && rs.coverage(g) == policy.CoversSome && rs.state.MaySee(rs.caller, rs.state.Effect(events.EffectID(id))) {
+			rs.add(at, g, s)
 		}
 	})
 }
@@ -97,38 +97,38 @@ func (x *reportScan) addPeriod(ctx context.Context, from, to events.Instant) err
 // addSums adds the spending of the groups whose effects are all visible to the caller. It covers as
 // much of [from, to) as possible with the longest period, and the rest with shorter periods and
 // individual charges.
-func (x *reportScan) addSums(ctx context.Context, left []period, from, to events.Instant) error {
+func (rs *reportScan) addSums(ctx context.Context, left []period, from, to events.Instant) error {
 	add := func(at events.Instant, g group, s sums, _ []byte) {
-		if !x.isSelected(g) {
+		if !rs.isSelected(g) {
 			return
 		}
-		switch x.coverage(g) {
+		switch rs.coverage(g) {
 		case policy.CoversAll:
-			x.add(at, g, s)
+			rs.add(at, g, s)
 		case policy.CoversSome:
-			x.undecided = true
+			rs.undecided = true
 		case policy.CoversNone:
 		}
 	}
 	if len(left) == 0 {
-		return x.scan(ctx, tableCharge, from, to, add)
+		return rs.scan(ctx, tableCharge, from, to, add)
 	}
 	p := left[0]
 	first, end := p.start(from+p.length-1), p.start(to)
 	if first >= end {
-		return x.addSums(ctx, left[1:], from, to)
+		return rs.addSums(ctx, left[1:], from, to)
 	}
-	return errors.Join(x.addSums(ctx, left[1:], from, first), x.scan(ctx, p.table, first, end, add), x.addSums(ctx, left[1:], end, to))
+	return errors.Join(rs.addSums(ctx, left[1:], from, first), rs.scan(ctx, p.table, first, end, add), rs.addSums(ctx, left[1:], end, to))
 }
 
 // scan calls f for each row of a spending table in [from, to). f must not retain `s` or `effect`.
 // `effect` is set only for rows of the charge table.
-func (x *reportScan) scan(ctx context.Context, table byte, from, to events.Instant, f func(at events.Instant, g group, s sums, effect []byte)) error {
+func (rs *reportScan) scan(ctx context.Context, table byte, from, to events.Instant, f func(at events.Instant, g group, s sums, effect []byte)) error {
 	if from >= to {
 		return nil
 	}
-	lower := timeKey(table, x.caller.Tenant, from)
-	it, err := x.rows.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: timeKey(table, x.caller.Tenant, to)})
+	lower := timeKey(table, rs.caller.Tenant, from)
+	it, err := rs.rows.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: timeKey(table, rs.caller.Tenant, to)})
 	if err != nil {
 		return err
 	}
@@ -154,37 +154,37 @@ func (x *reportScan) scan(ctx context.Context, table byte, from, to events.Insta
 	return errors.Join(err, it.Error(), it.Close())
 }
 
-func (x *reportScan) isSelected(g group) bool { return x.root == "" || x.chain(g.task) != nil }
+func (rs *reportScan) isSelected(g group) bool { return rs.root == "" || rs.chain(g.task) != nil }
 
 // chain returns a task and its ancestors, up to the report's root task. It returns nil if the task
 // is outside the report's scope.
-func (x *reportScan) chain(id events.TaskID) []events.TaskID {
-	chain, known := x.chains[id]
+func (rs *reportScan) chain(id events.TaskID) []events.TaskID {
+	chain, known := rs.chains[id]
 	if known {
 		return chain
 	}
-	switch task := x.state.Task(x.caller.Tenant, id); {
+	switch task := rs.state.Task(rs.caller.Tenant, id); {
 	case task == nil:
-	case id == x.root, task.Parent == "" && x.root == "":
+	case id == rs.root, task.Parent == "" && rs.root == "":
 		chain = []events.TaskID{id}
 	case task.Parent != "":
-		if above := x.chain(task.Parent); above != nil {
+		if above := rs.chain(task.Parent); above != nil {
 			chain = append([]events.TaskID{id}, above...)
 		}
 	}
-	x.chains[id] = chain
+	rs.chains[id] = chain
 	return chain
 }
 
 // coverage determines which of a group's effects the caller may see. Most policies do not depend on
 // the task, so coverage first tries to reach a single decision for all tasks.
-func (x *reportScan) coverage(g group) (c policy.Coverage) {
+func (rs *reportScan) coverage(g group) (c policy.Coverage) {
 	for _, task := range [...]events.TaskID{"", g.task} {
 		key := group{operation: g.operation, version: g.version, task: task}
 		var known bool
-		if c, known = x.coverages[key]; !known {
-			c = x.state.Observable(x.user, g.operation, g.version, task)
-			x.coverages[key] = c
+		if c, known = rs.coverages[key]; !known {
+			c = rs.state.Observable(rs.user, g.operation, g.version, task)
+			rs.coverages[key] = c
 		}
 		if c != policy.CoversSome {
 			break
@@ -196,28 +196,28 @@ func (x *reportScan) coverage(g group) (c policy.Coverage) {
 // restrictedOperations returns the operations for which the policy may hide effects from the
 // caller. The result depends only on the rules, so it does not reveal whether hidden effects exist
 // (P7).
-func (x *reportScan) restrictedOperations() (names []events.OperationName) {
-	for _, o := range x.state.Operations() {
-		if x.coverage(group{operation: o.Contract.Name, version: o.Contract.Version}) != policy.CoversAll {
+func (rs *reportScan) restrictedOperations() (names []events.OperationName) {
+	for _, o := range rs.state.Operations() {
+		if rs.coverage(group{operation: o.Contract.Name, version: o.Contract.Version}) != policy.CoversAll {
 			names = append(names, o.Contract.Name)
 		}
 	}
 	return slices.Compact(names)
 }
 
-func (x *reportScan) add(at events.Instant, g group, s sums) {
+func (rs *reportScan) add(at events.Instant, g group, s sums) {
 	row := wire.ReportRow{Operation: g.operation, Principal: g.principal}
-	x.table.addTotals(s)
-	if !slices.Contains(x.table.by, wire.ByTask) {
-		x.table.add(at, row, s)
+	rs.table.addTotals(s)
+	if !slices.Contains(rs.table.by, wire.ByTask) {
+		rs.table.add(at, row, s)
 		return
 	}
-	chain := x.chain(g.task)
+	chain := rs.chain(g.task)
 	for i, task := range chain {
 		if row.TaskID, row.Parent = task, ""; i+1 < len(chain) {
 			row.Parent = chain[i+1]
 		}
-		x.table.add(at, row, s)
+		rs.table.add(at, row, s)
 	}
 }
 

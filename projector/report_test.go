@@ -157,7 +157,7 @@ func (w *world) reportResult(id events.EffectID, o events.Outcome, means events.
 func TestListsContradictedEffects(t *testing.T) {
 	w := newTreeWorld(t)
 	want := w.createSpendingSamples()[1:2]
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	if got, err := p.Contradicted("main"); err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
@@ -288,7 +288,7 @@ func checkAgainstTasks(t fataler, q *Queries, w *world) {
 
 // P11: a cost is counted even if the same entry collects the effect, and sums saturate at the
 // maximum amount.
-func TestReportEdges(t *testing.T) {
+func TestReportEdgeCases(t *testing.T) {
 	w := newWorld(t)
 	ids := []events.EffectID{w.admitted(), w.admitted(), w.admitted()}
 	w.must(w.claim(ids[0]), w.claim(ids[1]), w.claim(ids[2]))
@@ -317,7 +317,7 @@ func TestReportEdges(t *testing.T) {
 		apply(t, p, w.entries[len(w.entries)-1])
 		checkAgainstTasks(t, q, w)
 	}
-	if digest(t, p) != rebuilt(t, w, uint64(len(w.entries))) {
+	if digest(t, p) != rebuiltDigest(t, w, uint64(len(w.entries))) {
 		t.Error("the rows differ from a rebuilt projection")
 	}
 }

@@ -21,33 +21,33 @@ type resumableAudit struct {
 	pick  func(int) int
 }
 
-func (n *resumableAudit) in() (Directory, error) {
-	dir := temp(n.TempDir() + "/store")
+func (ra *resumableAudit) in() (Directory, error) {
+	dir := tempDirectory(ra.TempDir() + "/store")
 	return dir, os.MkdirAll(dir.Dir(), 0o700)
 }
 
 // saveAndResume saves the audit and resumes it from a copy of its files.
-func (n *resumableAudit) saveAndResume() {
-	n.Helper()
-	text, err := n.Save()
-	if err = errors.Join(err, n.store.Put("audit", text), n.store.Leave(n.State())); err != nil {
-		n.Fatalf("%v, %+v", err, n.Report().First)
+func (ra *resumableAudit) saveAndResume() {
+	ra.Helper()
+	text, err := ra.Save()
+	if err = errors.Join(err, ra.store.Put("audit", text), ra.store.Leave(ra.State())); err != nil {
+		ra.Fatalf("%v, %+v", err, ra.Report().First)
 	}
-	to, state := temp(n.TempDir()+"/store"), (*aggregate.State)(nil)
-	err = errors.Join(CloneScratch(to.Dir(), n.store.dir.Dir()), n.store.dir.Remove())
+	to, state := tempDirectory(ra.TempDir()+"/store"), (*aggregate.State)(nil)
+	err = errors.Join(CloneScratch(to.Dir(), ra.store.dir.Dir()), ra.store.dir.Remove())
 	if err == nil {
-		n.store, state, err = OpenScratch(to)
+		ra.store, state, err = OpenScratch(to)
 	}
 	if err != nil {
-		n.Fatal(err)
+		ra.Fatal(err)
 	}
-	n.store.writeThreshold, n.store.resident = 1+n.pick(30), n.pick(8)
-	text, err = n.store.Get("audit")
+	ra.store.writeThreshold, ra.store.resident = 1+ra.pick(30), ra.pick(8)
+	text, err = ra.store.Get("audit")
 	if err == nil {
-		n.Audit, err = audit.Resume(text, n.store, n.pick(8), state)
+		ra.Audit, err = audit.Resume(text, ra.store, ra.pick(8), state)
 	}
 	if err != nil {
-		n.Fatal(err)
+		ra.Fatal(err)
 	}
 }
 

@@ -32,43 +32,43 @@ func newRowIterator(rows pebble.Reader) (*rowIterator, error) {
 	return w, nil
 }
 
-func (w *rowIterator) next() {
-	if len(w.more) == 0 {
-		w.load(w.it.Next())
+func (r *rowIterator) next() {
+	if len(r.more) == 0 {
+		r.load(r.it.Next())
 		return
 	}
-	w.key, w.more = positionKey(w.effectID(), w.more[0]), w.more[1:]
+	r.key, r.more = positionKey(r.effectID(), r.more[0]), r.more[1:]
 }
 
 // load decodes the underlying iterator's current row, if the iterator is valid.
-func (w *rowIterator) load(there bool) {
-	for there && !isDataRow(w.it.Key()) {
-		there = w.it.Next()
+func (r *rowIterator) load(there bool) {
+	for there && !isDataRow(r.it.Key()) {
+		there = r.it.Next()
 	}
-	w.valid = there && w.err == nil
-	if !w.valid {
+	r.valid = there && r.err == nil
+	if !r.valid {
 		return
 	}
-	w.key = w.it.Key()
-	if w.value, w.err = w.it.ValueAndErr(); w.err != nil {
+	r.key = r.it.Key()
+	if r.value, r.err = r.it.ValueAndErr(); r.err != nil {
 		return
 	}
-	if w.key[0] != tablePosition {
-		w.value, w.err = w.dicts.unpack(w.rows, w.key, w.value)
+	if r.key[0] != tablePosition {
+		r.value, r.err = r.dicts.unpack(r.rows, r.key, r.value)
 		return
 	}
-	if _, rest, err := cutName(w.key[1:]); err == nil {
+	if _, rest, err := cutName(r.key[1:]); err == nil {
 		// a malformed row is returned unchanged
-		if all, err := positionsIn(rest, w.value); err == nil {
-			w.value, w.more = nil, all[1:]
+		if all, err := decodePositions(rest, r.value); err == nil {
+			r.value, r.more = nil, all[1:]
 		}
 	}
 }
 
 // effectID returns the effect ID of the current row, which must be a position row.
-func (w *rowIterator) effectID() events.EffectID {
-	id, _, _ := cutName(w.key[1:])
+func (r *rowIterator) effectID() events.EffectID {
+	id, _, _ := cutName(r.key[1:])
 	return events.EffectID(id)
 }
 
-func (w *rowIterator) close() error { return errors.Join(w.err, w.it.Error(), w.it.Close()) }
+func (r *rowIterator) close() error { return errors.Join(r.err, r.it.Error(), r.it.Close()) }

@@ -13,14 +13,14 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-type temp string
+type tempDirectory string
 
-func (t temp) Dir() string   { return string(t) }
-func (t temp) Remove() error { return os.RemoveAll(string(t)) }
+func (t tempDirectory) Dir() string   { return string(t) }
+func (t tempDirectory) Remove() error { return os.RemoveAll(string(t)) }
 
-func inTemp() (Directory, error) {
+func newTempDirectory() (Directory, error) {
 	dir, err := os.MkdirTemp("", "effectd-")
-	return temp(dir), err
+	return tempDirectory(dir), err
 }
 
 // An audit gives the same findings and state whether or not terminal records are evicted to a
@@ -31,7 +31,7 @@ func TestScratch(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 		w.Pick = random.IntN
-		whole, relieved, s := audit.New(), audit.New(), NewScratch(inTemp)
+		whole, relieved, s := audit.New(), audit.New(), NewScratch(newTempDirectory)
 		s.writeThreshold, s.resident = 1+int(seed)*4, int(seed)
 		relieved.Keep(s, int(seed))
 		for n := range 600 {
@@ -62,7 +62,7 @@ func TestScratch(t *testing.T) {
 // checkReopen saves a scratch store and verifies that a copy of it can be reopened.
 func checkReopen(t *testing.T, s *Scratch, state *aggregate.State) {
 	t.Helper()
-	want, dir, again := state.Digest(), s.dir, temp(t.TempDir()+"/again")
+	want, dir, again := state.Digest(), s.dir, tempDirectory(t.TempDir()+"/again")
 	if err := errors.Join(s.Put("a", []byte("b")), s.Leave(state)); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestUnwritableScratchFailsAudit(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir()+"/not-there")
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 1)).IntN
-	a, s := audit.New(), NewScratch(inTemp)
+	a, s := audit.New(), NewScratch(newTempDirectory)
 	s.writeThreshold = 1
 	a.Keep(s, 0)
 	for range 20 {
@@ -111,7 +111,7 @@ func TestClosingScratchFailsFold(t *testing.T) {
 		w.Step()
 	}
 	for n := range 20 {
-		s, state, begun, ended := NewScratch(inTemp), aggregate.New(), make(chan struct{}), make(chan error, 1)
+		s, state, begun, ended := NewScratch(newTempDirectory), aggregate.New(), make(chan struct{}), make(chan error, 1)
 		s.writeThreshold, s.resident = 1, 0
 		go func() {
 			for i := range w.Entries {

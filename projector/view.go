@@ -108,7 +108,7 @@ func (r *viewRows) read(f func(pebble.Reader) error) error {
 	return err
 }
 
-func (r *viewRows) missed(err error) error {
+func (r *viewRows) recordReadError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -143,7 +143,7 @@ func (v *view) Record(k aggregate.Key) (value []byte, err error) {
 		}
 		return err
 	})
-	return value, v.missed(err)
+	return value, v.recordReadError(err)
 }
 
 // checkNameTarget fails if a name refers to neither an effect nor the tombstone of a collected
@@ -171,7 +171,7 @@ func (v *view) Rows(kind aggregate.Kind, from string, limit int) (out []aggregat
 		for valid := it.First(); valid && err == nil && len(out) < limit; valid = it.Next() {
 			var value []byte
 			if value, err = it.ValueAndErr(); err == nil {
-				value, err = v.dicts.copyOf(rows, it.Key(), value)
+				value, err = v.dicts.unpackCopy(rows, it.Key(), value)
 			}
 			if err == nil {
 				out = append(out, aggregate.Row{ID: string(it.Key()[1:]), Value: value})
@@ -179,5 +179,5 @@ func (v *view) Rows(kind aggregate.Kind, from string, limit int) (out []aggregat
 		}
 		return errors.Join(err, it.Error(), it.Close())
 	})
-	return out, v.missed(err)
+	return out, v.recordReadError(err)
 }

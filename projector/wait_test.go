@@ -32,7 +32,7 @@ func seenAt(id events.EffectID, seq int) *wire.Effect {
 // satisfies the condition.
 func TestAwaitWakes(t *testing.T) {
 	w := newWorld(t)
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	before := len(w.entries)
 	id := w.settled()
@@ -50,9 +50,9 @@ func TestAwaitWakes(t *testing.T) {
 }
 
 // When its context is done, Await returns the current state.
-func TestAwaitEndsWithContext(t *testing.T) {
+func TestAwaitReturnsWhenContextIsDone(t *testing.T) {
 	w := newWorld(t)
-	p := fresh(t)
+	p := newTestProjection(t)
 	id := w.admitted()
 	apply(t, p, w.entries...)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -80,7 +80,7 @@ func TestAwaitEndsWithContext(t *testing.T) {
 func TestWakesOnlyAffectedWaiters(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.admitted(), w.admitted()
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	wokenA, leaveA := p.waiters.forEffect(a)
 	wokenB, leaveB := p.waiters.forEffect(b)
@@ -98,7 +98,7 @@ func TestWakesOnlyAffectedWaiters(t *testing.T) {
 func TestAwaitCollected(t *testing.T) {
 	w := newWorld(t)
 	id := w.settled()
-	p := fresh(t)
+	p := newTestProjection(t)
 	apply(t, p, w.entries...)
 	// Check only the view, because the live state may have advanced.
 	collected := func(v *wire.Effect) bool { return v.Operation == "" }

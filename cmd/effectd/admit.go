@@ -34,7 +34,7 @@ func (c *admitCmd) Run(e *env) error {
 			return err
 		}
 		x, err := l.Admit(ctx, r)
-		return e.showEffect(&x, markMayBeDone(err), true)
+		return e.showEffect(&x, markOutcomeUnknown(err), true)
 	})
 }
 

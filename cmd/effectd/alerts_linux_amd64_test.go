@@ -24,7 +24,7 @@ func TestClockAndAgeAlerts(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	edit(t, filepath.Join(dir, "operations", "charge.yaml"), func(text string) string { return strings.Replace(text, "expires: 10m", "expires: 48h", 1) })
 	edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
 		return text + `
@@ -86,7 +86,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	}
 	fires("nothing is old yet")
 	says(0, http.StatusOK)
-	if err := clock.step(2 * time.Hour); err != nil {
+	if err := clock.setOffset(2 * time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	fires("the clock jumps", "EffectdClockNotTrusted")

@@ -47,7 +47,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 	stdin, requests := io.Pipe()
 	responses, stdout := io.Pipe()
 	remote.background(t, stdin, stdout, "mcp", "--task", "bills")
-	connectBy(t, &sdk.IOTransport{Reader: responses, Writer: requests}).pay(t, "rent", "anna", 5)
+	connectAgentWith(t, &sdk.IOTransport{Reader: responses, Writer: requests}).pay(t, "rent", "anna", 5)
 	connectAgent(t, dir).pay(t, "rent", "anna", 5)
 	wantCharged(t, service, "anna", 1)
 
@@ -64,7 +64,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 
 	// An approval still needs a signature.
 	approver := issueToken(t, dir, "approver")
-	writeTo(t, remote.dir, "token", approver.Token+"\n")
+	writeFileIn(t, remote.dir, "token", approver.Token+"\n")
 	waiting := decodeJSON[wire.Effect](t, remote.run(t, "prepare", "--json", "-t", "bills", "-o", "charge", `{"account":"cleo","amount":1500}`).want(t, 0))
 	approve := []string{"approve", string(waiting.EffectID), "--yes", "--api-token-file", "token"}
 	remote.run(t, approve...).want(t, 1).wantStderr(t, "a token cannot sign", "--nkey")
@@ -72,7 +72,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 
 	// Revoking a token does not depend on the other configuration files.
 	effectd(t, "user", "remove-token", "producer", approver.ID, "--data", dir).want(t, 1).wantStderr(t, "has no token")
-	writeTo(t, dir, "policy.cedar", "invalid")
+	writeFileIn(t, dir, "policy.cedar", "invalid")
 	effectd(t, "user", "remove-token", "producer", producer.ID, "--data", dir).want(t, 0)
 	remote.run(t, "list").want(t, 1).wantStderr(t, "unauthenticated", "effectd user token")
 
@@ -96,7 +96,7 @@ func TestTokensOfStoppedNode(t *testing.T) {
 	t.Parallel()
 	dir, ca := ledgerDir(t), certtest.New(t)
 	ca.Issue(t, dir, "ledger.test", time.Now().Add(30*24*time.Hour))
-	writeTo(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
+	writeFileIn(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	effectd(t, "user", "token", "nobody", "--data", dir).want(t, 1).wantStderr(t, "user list")
 	effectd(t, "user", "token", "operator", "--expires", "2001-01-01", "--data", dir).want(t, 2)
 	kept, revoked := issueToken(t, dir, "operator"), issueToken(t, dir, "operator")

@@ -16,7 +16,7 @@ import (
 func TestApprovals(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	file := filepath.Join(dir, "policy.cedar")
 	text, err := os.ReadFile(file)
 	if err == nil {
@@ -42,7 +42,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	}
 
 	first := ask("1", `{"account":"alice","amount":1500}`)
-	if r := do("pending").want(t, 0); !inOrder(r.out, "BUDGET", string(first.EffectID), "charge", "alice", "amount 1500", "more than 10.00", "usd_cents 10000 → 8500") {
+	if r := do("pending").want(t, 0); !containsInOrder(r.out, "BUDGET", string(first.EffectID), "charge", "alice", "amount 1500", "more than 10.00", "usd_cents 10000 → 8500") {
 		t.Error(r.out)
 	}
 	if l := pending(); len(l) != 1 || l[0].EffectID != first.EffectID || l[0].Statement == "" {
@@ -62,7 +62,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 		t.Fatal("the effect is no longer pending")
 	}
 	r := effectdWith(t, "y\n", "approve", string(first.EffectID), "--data", dir).want(t, 0).wantStderr(t, "approve", "reason", "more than 10.00")
-	if !inOrder(r.out, "permit", "by main/approver", "receipt") {
+	if !containsInOrder(r.out, "permit", "by main/approver", "receipt") {
 		t.Error(r.out)
 	}
 	do("get", string(first.EffectID), "--wait", "terminal", "--timeout", "20s").want(t, 0)
@@ -118,7 +118,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	if r := do("pending").want(t, 0); !strings.Contains(r.out, "NOT ENOUGH") {
 		t.Error(r.out)
 	}
-	if r := do("approve", "--yes", string(fifth.EffectID)).want(t, 0); !inOrder(r.out, "permitted, not admitted", "not admitted", "budget_exceeded") {
+	if r := do("approve", "--yes", string(fifth.EffectID)).want(t, 0); !containsInOrder(r.out, "permitted, not admitted", "not admitted", "budget_exceeded") {
 		t.Error(r.out)
 	}
 	if n, _ := service.Charged("bob"); n != 0 {

@@ -40,21 +40,21 @@ type decisionFlags struct {
 // A sendFunc sends a signed decision.
 type sendFunc func(*client.Client, context.Context, wire.ApprovalRequest) (wire.Effect, error)
 
-// An offer is a pending effect together with the statement to sign.
-type offer struct {
+// An approvalOffer is a pending effect together with the statement to sign.
+type approvalOffer struct {
 	effect    wire.Pending
 	statement policy.Statement
 }
 
 // decide shows the statement for each selected effect and prompts once for confirmation. It then
 // signs and sends each decision separately.
-func (c *decisionFlags) decide(e *env, decision string, offered func(wire.Pending) string, send sendFunc) error {
-	return c.callAs(e, events.RoleApprover, func(who connect.Identity, l *client.Client) error {
-		refs := []effectRef{c.effectRef}
-		for _, id := range c.More {
+func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pending) string, send sendFunc) error {
+	return f.callAs(e, events.RoleApprover, func(who connect.Identity, l *client.Client) error {
+		refs := []effectRef{f.effectRef}
+		for _, id := range f.More {
 			refs = append(refs, effectRef{Effect: id})
 		}
-		var offers []offer
+		var offers []approvalOffer
 		var errs []error
 		for _, ref := range refs {
 			o, err := ref.fetchOffer(e, l, events.ActorOf(who.Tenant, who.Principal), decision, offered)
@@ -65,7 +65,7 @@ func (c *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 			}
 		}
 		if len(offers) > 0 {
-			if err := e.confirm(c.Yes, func(p *page) { printOffers(p, offers, e.now()) }); err != nil {
+			if err := e.confirm(f.Yes, func(p *page) { printOffers(p, offers, e.now()) }); err != nil {
 				return err
 			}
 		}
@@ -75,7 +75,7 @@ func (c *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 				return err
 			}
 			x, err := send(l, e.ctx, wire.ApprovalRequest{EffectID: o.effect.EffectID, Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey})
-			if err := e.showEffect(&x, markMayBeDone(err), false); err != nil {
+			if err := e.showEffect(&x, markOutcomeUnknown(err), false); err != nil {
 				errs = append(errs, err)
 			}
 		}
@@ -85,8 +85,8 @@ func (c *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 
 // fetchOffer fetches the pending effect and the statement that the approver must sign. It returns a
 // nil offer if the same decision has already been recorded.
-func (w *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*offer, error) {
-	id, err := w.id(e.ctx, l)
+func (ref *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*approvalOffer, error) {
+	id, err := ref.id(e.ctx, l)
 	if err != nil {
 		return nil, err
 	}
@@ -98,16 +98,16 @@ func (w *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, 
 		return nil, e.reportDecided(l, id, decision)
 	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
-	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !isDuplicateShown(s.Lifts.OrZero(), &list.Pending[0]) {
+	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !matchesShownDuplicate(s.Lifts.OrZero(), &list.Pending[0]) {
 		return nil, clierr.Hint(fmt.Errorf("the ledger's approval statement does not match the decision by %s, so nothing was signed", approver), "check that this program and the node have "+
 			"the same version: effectd ledger status")
 	}
-	return &offer{list.Pending[0], s}, nil
+	return &approvalOffer{list.Pending[0], s}, nil
 }
 
-// isDuplicateShown reports whether `lifts` refers to the same earlier effect that is displayed to
-// the approver as the duplicate of x.
-func isDuplicateShown(lifts events.Lifts, x *wire.Pending) bool {
+// matchesShownDuplicate reports whether `lifts` refers to the same earlier effect that is displayed
+// to the approver as the duplicate of x.
+func matchesShownDuplicate(lifts events.Lifts, x *wire.Pending) bool {
 	return lifts.DuplicateOf == "" || x.Duplicate != nil && x.Duplicate.EffectID == lifts.DuplicateOf
 }
 
@@ -169,7 +169,7 @@ func isTerminal(in io.Reader) bool {
 }
 
 // printOffers shows the statements that are about to be signed.
-func printOffers(p *page, all []offer, now time.Time) {
+func printOffers(p *page, all []approvalOffer, now time.Time) {
 	for i := range all {
 		if i > 0 {
 			p.line("")

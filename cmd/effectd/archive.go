@@ -31,13 +31,13 @@ type archiveEnableCmd struct{ nodeFlags }
 // Run implements the command.
 func (c *archiveEnableCmd) Run(e *env) error {
 	bars := newProgress(e.err)
-	defer bars.end()
+	defer bars.close()
 	o, err := c.options(e, slog.New(slog.DiscardHandler), bars)
 	if err != nil {
 		return err
 	}
 	m, err := embedded.EnableArchive(e.ctx, o)
-	bars.end()
+	bars.close()
 	switch {
 	case errors.Is(err, home.ErrLocked):
 		return clierr.Hint(err, "stop all nodes of the ledger, and run the command again")
@@ -100,7 +100,7 @@ func (c *archiveRunCmd) Run(e *env) error {
 		}
 		s.Removed = s.FirstSeq - first
 		e.show(s, func(p *page) {
-			archivePage(p, &s)
+			printArchiveStatus(p, &s)
 			p.field("removed", count(int64(s.Removed), "entry", "entries"))
 		})
 		return nil
@@ -123,7 +123,7 @@ func (c *archiveStatusCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.show(s, func(p *page) { archivePage(p, &s) })
+	e.show(s, func(p *page) { printArchiveStatus(p, &s) })
 	if s.Reason != "" {
 		return exitRefused
 	}
@@ -139,7 +139,7 @@ func archiveAdvice(message string) string {
 	return ""
 }
 
-func archivePage(p *page, s *wire.Archive) {
+func printArchiveStatus(p *page, s *wire.Archive) {
 	p.field("enabled", yesNo(s.Enabled))
 	p.field("problem", p.hint(s.Reason))
 	p.field("directory", s.Dir)

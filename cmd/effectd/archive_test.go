@@ -108,10 +108,10 @@ func TestArchiveEarlierFormats(t *testing.T) {
 
 // M11, M13: killing the node with SIGKILL during migration or archiving neither loses nor
 // duplicates anything.
-func TestArchiveKilled(t *testing.T) {
+func TestArchiveSurvivesKill(t *testing.T) {
 	tiertest.Soak(t)
 	test := func(t *testing.T, dir string, flags ...string) {
-		service := withCharge(t, dir)
+		service := setUpChargeService(t, dir)
 		do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 		charge := func(n int) {
 			eventually(t, "the effect settles", func() bool {

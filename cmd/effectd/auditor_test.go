@@ -31,7 +31,7 @@ func TestAuditorWithoutLog(t *testing.T) {
 	if r := do(append([]string{"history", "--json", "--as", "auditor"}, effect...)...); !strings.Contains(r.out, "needle") {
 		t.Fatalf("an auditor with log access cannot see the payload: %s", r.out)
 	}
-	id := field(t, do(append([]string{"get", "--json"}, effect...)...).want(t, 0), "effect_id")
+	id := jsonField(t, do(append([]string{"get", "--json"}, effect...)...).want(t, 0), "effect_id")
 	receipt := filepath.Join(t.TempDir(), "receipt.json")
 	for _, c := range []struct {
 		args []string
@@ -61,7 +61,7 @@ func TestAuditorWithoutLog(t *testing.T) {
 	effectd(t, "witness", "--once", "--state", filepath.Join(t.TempDir(), "head"), "--key", key, "--data", dir, "--as", "blind").want(t, 0)
 }
 
-func field(t *testing.T, r cmdResult, name string) string {
+func jsonField(t *testing.T, r cmdResult, name string) string {
 	t.Helper()
 	text, _ := decodeJSON[map[string]any](t, r)[name].(string)
 	return text

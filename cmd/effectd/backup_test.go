@@ -19,14 +19,14 @@ func TestBackupRestoresPayloadsAndQueue(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir, kept, notes := ledgerDir(t), t.TempDir(), t.TempDir()
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	policy, err := os.ReadFile(filepath.Join(dir, "policy.cedar"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, text := range map[string]string{
 		"effectd.yaml":         "limits: {prepared_per_principal: 1}\nbackup: " + kept + "\nbackup_every: 50ms\n",
-		"operations/hush.yaml": strings.ReplaceAll(secretNote, "ROOT", notes),
+		"operations/hush.yaml": strings.ReplaceAll(secretNoteContract, "ROOT", notes),
 		"policy.cedar": string(policy) + `
 permit (principal in Role::"producer", action == Action::"request_approval", resource);
 @id("looked-at") forbid (principal, action == Action::"commit", resource);`,

@@ -66,7 +66,7 @@ func (c *benchCmd) Run(e *env) error {
 	steps := newStepBar(e.err)
 	o.Progress = steps.step
 	result, err := bench.Run(e.ctx, o)
-	steps.end()
+	steps.close()
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (c *benchCmd) runAPIBench(e *env, o bench.Options) error {
 	steps := newStepBar(e.err)
 	o.Progress = steps.step
 	result, err := bench.RunAPI(e.ctx, o)
-	steps.end()
+	steps.close()
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (c *benchCmd) runTransportBench(e *env, o bench.Options) error {
 	steps := newStepBar(e.err)
 	o.Progress = steps.step
 	result, err := bench.RunTransport(e.ctx, o, bench.Transport{Service: c.Service, KeepAlive: c.KeepAlive})
-	steps.end()
+	steps.close()
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (c *benchCmd) runControlsBench(e *env) error {
 	steps := newStepBar(e.err)
 	o.Progress = steps.step
 	result, err := bench.RunControls(e.ctx, o)
-	steps.end()
+	steps.close()
 	if err != nil {
 		return err
 	}
@@ -167,13 +167,13 @@ func (c *benchCmd) runGrowthBench(e *env) error {
 	o.Progress = steps.step
 	if c.Archive {
 		result, err := bench.GrowArchived(e.ctx, o)
-		if steps.end(); err == nil {
-			e.show(result, func(p *page) { archiveBenchPage(p, &result) })
+		if steps.close(); err == nil {
+			e.show(result, func(p *page) { printArchiveBench(p, &result) })
 		}
 		return err
 	}
 	result, err := bench.Grow(e.ctx, o)
-	steps.end()
+	steps.close()
 	if err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func printGrowthRows(p *page, tenths []bench.Tenth) {
 	p.line("")
 }
 
-func archiveBenchPage(p *page, r *bench.ArchiveGrowth) {
+func printArchiveBench(p *page, r *bench.ArchiveGrowth) {
 	printGrowthRows(p, r.Tenths)
 	p.field("rate", fmt.Sprintf("%s/s, %.2f of the %s/s without archiving, with %d in flight", formatRate(r.EffectsPerS), r.Ratio, formatRate(r.UnarchivedPerS), r.InFlight))
 	p.field("largest stream", size(r.MaxStreamBytes))
@@ -248,7 +248,7 @@ func (s *stepBar) step(label string, done, total int) {
 	s.bar.SetCurrent(int64(done))
 }
 
-func (s *stepBar) end() {
+func (s *stepBar) close() {
 	if s.bar != nil {
 		s.bar.Abort(true)
 	}

@@ -61,7 +61,7 @@ func (c *chaosCmd) runTrials(e *env, o chaos.Options) (chaos.Report, chaos.Signe
 	steps := newStepBar(e.err)
 	o.Progress = steps.step
 	report, err := chaos.Run(e.ctx, o)
-	steps.end()
+	steps.close()
 	if err != nil {
 		return report, chaos.Signed{}, err
 	}

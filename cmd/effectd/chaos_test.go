@@ -14,9 +14,9 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// wantSurvived verifies a signed chaos report, and checks that every trial passed and that the
+// wantChaosPassed verifies a signed chaos report, and checks that every trial passed and that the
 // faults were actually injected.
-func wantSurvived(t *testing.T, signed chaos.Signed) chaos.Report {
+func wantChaosPassed(t *testing.T, signed chaos.Signed) chaos.Report {
 	t.Helper()
 	r, err := signed.Open()
 	if err != nil {
@@ -72,10 +72,10 @@ func TestChaosWithCustomContract(t *testing.T) {
 		}
 	})
 	dir := t.TempDir()
-	file, report := writeTo(t, dir, "charge.yaml", payments.Contract(service.URL)), filepath.Join(dir, "report.json")
-	writeTo(t, dir, payments.Token, "tell nobody")
+	file, report := writeFileIn(t, dir, "charge.yaml", payments.Contract(service.URL)), filepath.Join(dir, "report.json")
+	writeFileIn(t, dir, payments.Token, "tell nobody")
 	made := spawn(t, "chaos", "--json", "--contract", file, "--payload", `{"account":"erin","amount":7}`, "--secrets", dir, "--out", report).want(t, 0)
-	r := wantSurvived(t, decodeJSON[chaos.Signed](t, made))
+	r := wantChaosPassed(t, decodeJSON[chaos.Signed](t, made))
 	if !strings.HasPrefix(service.URL, r.Service) || r.Service == "" {
 		t.Errorf("service: %s, want the origin of %s", r.Service, service.URL)
 	}
@@ -99,7 +99,7 @@ func TestChaosWithCustomContract(t *testing.T) {
 	if shown := effectd(t, "chaos", "--check", report).want(t, 0); !strings.Contains(shown.out, "sent twice") || !strings.Contains(shown.out, "signed by") {
 		t.Errorf("shown: %s", shown.out)
 	}
-	forged := writeTo(t, dir, "forged.json", strings.Replace(string(text), `\"sent_twice\":0`, `\"sent_twice\":1`, 1))
+	forged := writeFileIn(t, dir, "forged.json", strings.Replace(string(text), `\"sent_twice\":0`, `\"sent_twice\":1`, 1))
 	effectd(t, "chaos", "--check", forged).want(t, 1).wantStderr(t, "signature: does not match the report")
 }
 
@@ -119,7 +119,7 @@ func TestChaosRejectsInvalidInput(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			args := []string{"chaos"}
 			if c.contract != "" {
-				args = append(args, "--contract", writeTo(t, dir, strings.ReplaceAll(name, " ", "-")+".yaml", c.contract))
+				args = append(args, "--contract", writeFileIn(t, dir, strings.ReplaceAll(name, " ", "-")+".yaml", c.contract))
 			}
 			if c.payload != "" {
 				args = append(args, "--payload", c.payload)

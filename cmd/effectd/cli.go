@@ -81,7 +81,7 @@ type cli struct {
 // connectionGroup is the key of the flag group that selects the ledger and the user.
 const connectionGroup = "where"
 
-func groups() []kong.Group {
+func helpGroups() []kong.Group {
 	return []kong.Group{
 		{Key: "start", Title: "Start here:"},
 		{Key: "effects", Title: "Effects:"},
@@ -101,7 +101,7 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 		kong.Description("A gateway for actions that cannot be undone. effectd authorizes each effect, sends it at most "+
 			"once, and records its outcome as proven or unknown."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, WrapUpperBound: 120}),
-		kong.ExplicitGroups(groups()),
+		kong.ExplicitGroups(helpGroups()),
 		kong.Vars{"data": defaultDataDir},
 		kong.KindMapper(reflect.Int, intMapper{}),
 		kong.KindMapper(reflect.Int64, intMapper{}),
@@ -121,10 +121,10 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 	return parser, nil
 }
 
-// onlyCommand returns options that restrict a parser to the named top-level command, if it exists.
-// This speeds up startup, because building kong's model of every command takes longer than running
-// most commands.
-func onlyCommand(name string) []kong.Option {
+// restrictToCommand returns options that restrict a parser to the named top-level command, if it
+// exists. This speeds up startup, because building kong's model of every command takes longer than
+// running most commands.
+func restrictToCommand(name string) []kong.Option {
 	var others []string
 	found := false
 	for field := range reflect.TypeFor[cli]().Fields() {

@@ -27,7 +27,7 @@ type gate struct {
 }
 
 // newGate inserts a gate in front of the payment service, by editing the contract written by
-// withCharge.
+// setUpChargeService.
 func newGate(t *testing.T, dir, service string) *gate {
 	t.Helper()
 	g := &gate{make(chan struct{}, 1), make(chan struct{}), make(chan struct{})}
@@ -72,7 +72,7 @@ func TestWallClockJump(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := ledgerDir(t)
-			service := withCharge(t, dir)
+			service := setUpChargeService(t, dir)
 			gate := newGate(t, dir, service.URL)
 			var clock *wallClock
 			serveOn := func() *backgroundCmd {
@@ -85,7 +85,7 @@ func TestWallClockJump(t *testing.T) {
 			}
 			set := func(to time.Duration) {
 				t.Helper()
-				if err := clock.step(to); err != nil {
+				if err := clock.setOffset(to); err != nil {
 					t.Fatal(err)
 				}
 			}

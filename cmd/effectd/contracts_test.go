@@ -129,9 +129,9 @@ func TestContractsSurviveChaos(t *testing.T) {
 			text = strings.NewReplacer("required: [charge,", "required: [", "references.charge.provider_ref", `"ch_1"`).Replace(text)
 			dir := t.TempDir()
 			for _, secret := range []string{"PAYMENTS_KEY", "MAIL_KEY", "FACILITATOR_KEY", "STORAGE_KEY"} {
-				writeTo(t, dir, secret, "secret")
+				writeFileIn(t, dir, secret, "secret")
 			}
-			args := []string{"chaos", "--json", "--contract", writeTo(t, dir, name+".yaml", text), "--payload", asked[0], "--secrets", dir}
+			args := []string{"chaos", "--json", "--contract", writeFileIn(t, dir, name+".yaml", text), "--payload", asked[0], "--secrets", dir}
 			if len(asked) > 1 {
 				args = append(args, "--precondition", asked[1])
 			}
@@ -160,34 +160,34 @@ type storedResponse struct {
 	body    map[string]any
 }
 
-func (f *idempotentService) check(t *testing.T) {
+func (s *idempotentService) check(t *testing.T) {
 	t.Helper()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.repeats > 0 || len(f.responses) == 0 {
-		t.Errorf("%d repeated requests for %d keys", f.repeats, len(f.responses))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.repeats > 0 || len(s.responses) == 0 {
+		t.Errorf("%d repeated requests for %d keys", s.repeats, len(s.responses))
 	}
 }
 
-func (f *idempotentService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *idempotentService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	status, answer := http.StatusUnauthorized, map[string]any{"error": "who are you?"}
 	switch {
 	case r.Header.Get("Authorization") != "Bearer secret":
 	case isRead:
-		status, answer = f.query(r)
+		status, answer = s.query(r)
 	default:
-		status, answer = f.executeOnce(r, body)
+		status, answer = s.executeOnce(r, body)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if isRead {
-		w.Header().Set("ETag", f.object)
+		w.Header().Set("ETag", s.object)
 	}
 	w.WriteHeader(status)
 	if status != http.StatusNoContent {
@@ -196,45 +196,45 @@ func (f *idempotentService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // executeOnce executes a request unless its idempotency key has already been seen.
-func (f *idempotentService) executeOnce(r *http.Request, body []byte) (int, map[string]any) {
+func (s *idempotentService) executeOnce(r *http.Request, body []byte) (int, map[string]any) {
 	key := r.Header.Get("Idempotency-Key")
-	if known, ok := f.responses[key]; ok {
-		f.repeats++
+	if known, ok := s.responses[key]; ok {
+		s.repeats++
 		if !bytes.Equal(known.request, body) {
 			return http.StatusBadRequest, map[string]any{"error": "the key came with other parameters"}
 		}
 		return known.status, known.body
 	}
-	id := fmt.Sprintf("id_%d", len(f.responses)+1)
+	id := fmt.Sprintf("id_%d", len(s.responses)+1)
 	a := storedResponse{request: body, status: http.StatusOK, body: map[string]any{"id": id, "status": "succeeded", "amount": 7, "metadata": map[string]any{"effect": key}}}
 	switch {
 	case r.Method == http.MethodDelete:
-		a.status = f.remove(r)
+		a.status = s.remove(r)
 	case r.URL.Path == "/settle":
 		a.body = map[string]any{"success": true, "transaction": "0x" + id}
 	}
-	f.responses[key] = a
+	s.responses[key] = a
 	return a.status, a.body
 }
 
 // remove deletes the object, and simulates another client that immediately stores the same bytes
 // again. If a query then concludes that nothing was deleted, the chaos report counts the effect as
 // misjudged.
-func (f *idempotentService) remove(r *http.Request) int {
-	if r.Header.Get("If-Match") != f.object {
+func (s *idempotentService) remove(r *http.Request) int {
+	if r.Header.Get("If-Match") != s.object {
 		return http.StatusPreconditionFailed
 	}
 	return http.StatusNoContent
 }
 
 // query handles a reconciliation query.
-func (f *idempotentService) query(r *http.Request) (int, map[string]any) {
+func (s *idempotentService) query(r *http.Request) (int, map[string]any) {
 	key := r.URL.Query().Get("effect")
 	if strings.HasPrefix(r.URL.Path, "/bucket/") {
 		return http.StatusOK, map[string]any{}
 	}
 	data := []any{}
-	if a, known := f.responses[key]; known {
+	if a, known := s.responses[key]; known {
 		data = append(data, a.body)
 	}
 	return http.StatusOK, map[string]any{"data": data}

@@ -12,12 +12,12 @@ import (
 func TestPauseAndSeveralApprovers(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	wantOutput := func(r cmdResult, parts ...string) {
 		t.Helper()
-		if !inOrder(r.out, parts...) {
+		if !containsInOrder(r.out, parts...) {
 			t.Errorf("want %q in:\n%s", parts, r.out)
 		}
 	}

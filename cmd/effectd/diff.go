@@ -35,8 +35,8 @@ type scopeFlags struct {
 	Tenant string `placeholder:"NAME" help:"Show only this tenant."`
 }
 
-func (n *scopeFlags) part() replay.Part {
-	return replay.Part{Tenant: events.Tenant(n.Tenant), Task: events.TaskID(n.Task), Effect: events.EffectID(n.Effect)}
+func (f *scopeFlags) part() replay.Part {
+	return replay.Part{Tenant: events.Tenant(f.Tenant), Task: events.TaskID(f.Task), Effect: events.EffectID(f.Effect)}
 }
 
 // Run implements the command.

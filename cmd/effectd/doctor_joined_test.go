@@ -13,7 +13,7 @@ import (
 func TestDoctorOnJoinedNode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	needNATSServer(t)
+	requireNATSServer(t)
 	dir, url, own := ledgerOnExternalServer(t)
 	on := []string{"--nats", url, "--nkey", own}
 	serve(t, dir, on...)
@@ -30,12 +30,12 @@ func TestDoctorOnJoinedNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeTo(t, second, "keys/heads.key", string(key))
+	writeFileIn(t, second, "keys/heads.key", string(key))
 	node := serve(t, second, on...)
 	doctor(0, "the signing key is present", "ready, on "+url)
 	stopNode(t, node)
 
-	writeTo(t, second, "effectd.yaml", "replicas: 1\ndisk_reserve: 1000TiB\n")
+	writeFileIn(t, second, "effectd.yaml", "replicas: 1\ndisk_reserve: 1000TiB\n")
 	serve(t, second, on...)
 	doctor(1, "and disk_reserve is")
 }

@@ -15,7 +15,7 @@ import (
 func TestDoctorWarnsAboutIgnoredFiles(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	at := func(name string) string { return filepath.Join(dir, "operations", name) }
 	if err := os.Rename(at("charge.yaml"), at("charge.yml")); err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestDoctorWarnsAboutIgnoredFiles(t *testing.T) {
 func TestDoctorFindsChangedVersion(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	node := serve(t, dir)
 	file := filepath.Join(dir, "operations", "charge.yaml")
 	text, err := os.ReadFile(file)
@@ -151,12 +151,12 @@ func makeWorldReadable(t *testing.T, file string) {
 func TestDoctorReportsExposedSecrets(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	writeTo(t, dir, "operations/pay.yaml", "name: pay\nversion: 1\ninput: {type: object}\nresource: x\nsecrets: [TOKEN]\n"+
+	writeFileIn(t, dir, "operations/pay.yaml", "name: pay\nversion: 1\ninput: {type: object}\nresource: x\nsecrets: [TOKEN]\n"+
 		"adapter: {kind: http, method: POST, url: \"http://127.0.0.1:1/\", headers: {Authorization: \"${secret.TOKEN}\"}}\n")
 	if err := os.MkdirAll(filepath.Join(dir, "secrets"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	secret := writeTo(t, dir, "secrets/TOKEN", "t")
+	secret := writeFileIn(t, dir, "secrets/TOKEN", "t")
 	if err := os.Chmod(secret, 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// effectPage shows an effect's request, state and evidence.
-func effectPage(p *page, x *wire.Effect, now time.Time) {
+// printEffect shows an effect's request, state and evidence.
+func printEffect(p *page, x *wire.Effect, now time.Time) {
 	p.field("effect", string(x.EffectID))
 	p.field("state", describeState(x))
 	if x.Outcome == events.OutcomeNoEffect && x.Reason != events.ReasonClassified {
@@ -208,8 +208,8 @@ func printProblems(p *page, x *wire.Effect, now time.Time) {
 	}
 }
 
-// effectRows shows a page of effects as a table.
-func effectRows(p *page, items []wire.Effect, now time.Time) {
+// printEffectTable shows a page of effects as a table.
+func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 	if len(items) == 0 {
 		p.line("no effects")
 		return

@@ -20,7 +20,7 @@ type effectRef struct {
 }
 
 // Validate checks that the effect is identified in exactly one way. kong calls it.
-func (w *effectRef) Validate() error { return validateEffectRef(w.Effect, w.RunID, w.CausalID) }
+func (ref *effectRef) Validate() error { return validateEffectRef(ref.Effect, ref.RunID, ref.CausalID) }
 
 func validateEffectRef(effect, run, causal string) error {
 	switch {
@@ -33,8 +33,8 @@ func validateEffectRef(effect, run, causal string) error {
 }
 
 // id returns the effect's ID, querying the ledger if necessary.
-func (w *effectRef) id(ctx context.Context, l *client.Client) (events.EffectID, error) {
-	req := w.getRequest()
+func (ref *effectRef) id(ctx context.Context, l *client.Client) (events.EffectID, error) {
+	req := ref.getRequest()
 	if req.EffectID != "" {
 		return req.EffectID, nil
 	}
@@ -47,16 +47,16 @@ const keyPrefix = "ek_"
 
 // getRequest builds the request to fetch the effect. Effect IDs are ULIDs, so they cannot be
 // mistaken for idempotency keys or digests.
-func (w *effectRef) getRequest() wire.GetRequest {
+func (ref *effectRef) getRequest() wire.GetRequest {
 	switch {
-	case w.Effect == "":
-		return wire.GetRequest{RunID: events.RunID(w.RunID), CausalID: events.CausalID(w.CausalID)}
-	case strings.HasPrefix(w.Effect, keyPrefix):
-		return wire.GetRequest{IdempotencyKey: w.Effect}
-	case len(w.Effect) == len(events.ZeroDigest):
-		return wire.GetRequest{IntentSHA256: events.Digest(w.Effect)}
-	case len(operation.KeyHeads(w.Effect)) > 0: // a key in the service's format
-		return wire.GetRequest{IdempotencyKey: w.Effect}
+	case ref.Effect == "":
+		return wire.GetRequest{RunID: events.RunID(ref.RunID), CausalID: events.CausalID(ref.CausalID)}
+	case strings.HasPrefix(ref.Effect, keyPrefix):
+		return wire.GetRequest{IdempotencyKey: ref.Effect}
+	case len(ref.Effect) == len(events.ZeroDigest):
+		return wire.GetRequest{IntentSHA256: events.Digest(ref.Effect)}
+	case len(operation.KeyHeads(ref.Effect)) > 0: // a key in the service's format
+		return wire.GetRequest{IdempotencyKey: ref.Effect}
 	}
-	return wire.GetRequest{EffectID: events.EffectID(w.Effect)}
+	return wire.GetRequest{EffectID: events.EffectID(ref.Effect)}
 }

@@ -35,77 +35,77 @@ type existingNATS struct {
 
 func newExistingNATS(t *testing.T) *existingNATS {
 	t.Helper()
-	needNATSServer(t)
+	requireNATSServer(t)
 	x := &existingNATS{T: t, dir: filepath.Join(t.TempDir(), "it's $data")}
 	x.do("init", "--nats", "nats://127.0.0.1:1").want(t, 1).wantStderr(t, "--accounts-only", "--nsc")
-	writeTo(t, x.dir, "effectd.yaml", singleReplica)
+	writeFileIn(t, x.dir, "effectd.yaml", singleReplica)
 	return x
 }
 
-func (x *existingNATS) do(args ...string) cmdResult {
-	x.Helper()
-	return effectd(x.T, append(args, "--data", x.dir)...)
+func (n *existingNATS) do(args ...string) cmdResult {
+	n.Helper()
+	return effectd(n.T, append(args, "--data", n.dir)...)
 }
 
-func (x *existingNATS) key(name string) string { return filepath.Join(x.dir, "keys", name) }
+func (n *existingNATS) key(name string) string { return filepath.Join(n.dir, "keys", name) }
 
 // charge runs one effect, and verifies the log.
-func (x *existingNATS) charge(step string) {
-	x.Helper()
-	r := x.do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", step, "--wait", "terminal", "--timeout", "60s", `{"account":"a","amount":1}`)
-	if e := decodeJSON[wire.Effect](x.T, r.want(x.T, 0)); e.Outcome != events.OutcomeSucceeded {
-		x.Fatalf("%+v", e)
+func (n *existingNATS) charge(step string) {
+	n.Helper()
+	r := n.do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", step, "--wait", "terminal", "--timeout", "60s", `{"account":"a","amount":1}`)
+	if e := decodeJSON[wire.Effect](n.T, r.want(n.T, 0)); e.Outcome != events.OutcomeSucceeded {
+		n.Fatalf("%+v", e)
 	}
-	x.do("verify").want(x.T, 0)
+	n.do("verify").want(n.T, 0)
 }
 
-// wantConfined checks that a producer can neither impersonate another user nor access the log (N2,
-// N3).
-func (x *existingNATS) wantConfined(cfg client.Config) {
-	x.Helper()
+// wantProducerConfined checks that a producer can neither impersonate another user nor access the
+// log (N2, N3).
+func (n *existingNATS) wantProducerConfined(cfg client.Config) {
+	n.Helper()
 	cfg.Options = []nats.Option{nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})}
-	c, err := client.Open(x.Context(), cfg)
+	c, err := client.Open(n.Context(), cfg)
 	if err != nil {
-		x.Fatal(err)
+		n.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.Status(x.Context()); err != nil {
-		x.Fatal(err)
+	if _, err := c.Status(n.Context()); err != nil {
+		n.Fatal(err)
 	}
 	nc := c.Conn()
 	for _, subject := range []string{wire.LogSubject, wire.APISubject("main", "operator", wire.TaskOpen), wire.RequestsSubject("main", "other"),
 		"$JS.API.STREAM.DELETE.EFFECTS", "$JS.hub.API.STREAM.DELETE.EFFECTS"} {
 		if err := errors.Join(nc.Publish(subject, nil), nc.FlushTimeout(waitTimeout)); err != nil {
-			x.Fatal(err)
+			n.Fatal(err)
 		}
 		if err := nc.LastError(); !errors.Is(err, nats.ErrPermissionViolation) || !strings.Contains(err.Error(), strings.TrimPrefix(subject, "$JS.hub")) {
-			x.Errorf("publish to %s: %v", subject, err)
+			n.Errorf("publish to %s: %v", subject, err)
 		}
 	}
 	// The stream acknowledges in order, so the second reply follows the one that is aimed at the
 	// log.
 	queue := wire.RequestsSubject("main", "producer")
 	if err := nc.PublishRequest(queue, wire.LogSubject, nil); err != nil {
-		x.Fatal(err)
+		n.Fatal(err)
 	}
 	if _, err := nc.Request(queue, nil, waitTimeout); err != nil {
-		x.Fatal(err)
+		n.Fatal(err)
 	}
-	x.do("verify").want(x.T, 0)
+	n.do("verify").want(n.T, 0)
 }
 
-// wantTypeScript checks that the TypeScript client can reach the ledger with the given
+// wantTypeScriptConnects checks that the TypeScript client can reach the ledger with the given
 // configuration.
-func (x *existingNATS) wantTypeScript(config string) {
-	x.Helper()
-	cmd := exec.CommandContext(x.Context(), "node", "--input-type=module", "--eval", `
+func (n *existingNATS) wantTypeScriptConnects(config string) {
+	n.Helper()
+	cmd := exec.CommandContext(n.Context(), "node", "--input-type=module", "--eval", `
 		import { open } from "@effectd/client";
 		const effectd = await open(`+config+`);
 		console.log((await effectd.wait({ run: "none", step: "s" }).catch((error) => error)).code);
 		await effectd.close();`)
-	cmd.Dir = nodeProject(x.T)
+	cmd.Dir = setUpNodeJSProject(n.T)
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "unknown_effect") {
-		x.Errorf("open(%s): %v\n%s", config, err, out)
+		n.Errorf("open(%s): %v\n%s", config, err, out)
 	}
 }
 
@@ -170,8 +170,8 @@ func TestOperatorMode(t *testing.T) {
 	flags := []string{"--nats", "nats://127.0.0.1:1, " + x.url, "--creds", x.key("ledger.creds")}
 	x.do("init", "--nats", x.url, "--creds", x.key("producer.creds")).want(t, 1).wantStderr(t, "no user JWT", "--nsc")
 	x.do(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--creds")
-	withCharge(t, x.dir)
-	writeTo(t, x.dir, "operations/ship.yaml", codeBlocks(docPage(t, "adapters.md"), "yaml")[0])
+	setUpChargeService(t, x.dir)
+	writeFileIn(t, x.dir, "operations/ship.yaml", codeBlocks(docPage(t, "adapters.md"), "yaml")[0])
 	edit(t, filepath.Join(x.dir, "policy.cedar"), func(policy string) string {
 		return policy + `permit (principal in Role::"producer", action == Action::"request_approval", resource);
 			forbid (principal, action == Action::"commit", resource == Operation::"ship");`
@@ -179,9 +179,9 @@ func TestOperatorMode(t *testing.T) {
 	node := serve(t, x.dir, flags...)
 	x.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	x.charge("first")
-	x.wantConfined(client.Config{URL: x.url, CredsFile: x.key("producer.creds")})
-	x.wantTypeScript(fmt.Sprintf("{ url: [%q], credsFile: %q }", x.url, x.key("producer.creds")))
-	x.wantTypeScript(fmt.Sprintf("{ data: %q, user: 'producer' }", x.dir))
+	x.wantProducerConfined(client.Config{URL: x.url, CredsFile: x.key("producer.creds")})
+	x.wantTypeScriptConnects(fmt.Sprintf("{ url: [%q], credsFile: %q }", x.url, x.key("producer.creds")))
+	x.wantTypeScriptConnects(fmt.Sprintf("{ data: %q, user: 'producer' }", x.dir))
 	effectd(t, "verify", "--nats", x.url, "--creds", x.key("auditor.creds")).want(t, 0)
 	effectd(t, "ledger", "status", "--nats", x.url, "--creds", x.key("producer.creds"), "--as", "operator").want(t, 1)
 	x.do("doctor").want(t, 0).wantStdout(t, "5 of 5 users", "a client cannot check", "--nats-monitor")
@@ -306,16 +306,16 @@ func TestMergedAccounts(t *testing.T) {
 	secure := []string{"--nats", "nats://127.0.0.1:1," + x.url, "--tls-ca", ca.File, "--tls-cert", cert, "--tls-key", key}
 	flags := slices.Concat(secure, []string{"--js-domain", "hub", "--nkey", x.key("ledger.nk")})
 	x.do(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--tls-cert", "--js-domain hub")
-	withCharge(t, x.dir)
+	setUpChargeService(t, x.dir)
 	serve(t, x.dir, flags...)
 	x.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	x.charge("first")
 	x.do("denials").want(t, 0)
 	remote := client.Config{URL: x.url, KeyFile: x.key("producer.nk"), TLSCA: ca.File, TLSCert: cert, TLSKey: key}
-	x.wantConfined(remote)
-	x.wantConfined(client.Config{Data: x.dir, User: "producer"})
-	x.wantTypeScript(fmt.Sprintf("{ url: %q, keyFile: %q, tlsCa: %q, tlsCert: %q, tlsKey: %q }", x.url, remote.KeyFile, ca.File, cert, key))
-	x.wantTypeScript(fmt.Sprintf("{ data: %q, user: 'producer' }", x.dir))
+	x.wantProducerConfined(remote)
+	x.wantProducerConfined(client.Config{Data: x.dir, User: "producer"})
+	x.wantTypeScriptConnects(fmt.Sprintf("{ url: %q, keyFile: %q, tlsCa: %q, tlsCert: %q, tlsKey: %q }", x.url, remote.KeyFile, ca.File, cert, key))
+	x.wantTypeScriptConnects(fmt.Sprintf("{ data: %q, user: 'producer' }", x.dir))
 	verify := []string{"verify", "--nkey", x.key("auditor.nk")}
 	effectd(t, slices.Concat(verify, secure, []string{"--js-domain", "hub"})...).want(t, 0)
 	effectd(t, slices.Concat(verify, secure, []string{"--js-domain", "other"})...).want(t, 1)

@@ -61,7 +61,7 @@ func (e *env) fail(err error) int {
 	if e.json {
 		e.printJSON(wire.ErrorReply{Error: refusal})
 	}
-	e.refuse(err, refusal)
+	e.printErrorWithHint(err, refusal)
 	return int(code)
 }
 
@@ -77,7 +77,7 @@ func classify(err error) (*wire.Error, exit) {
 		return wire.NewError(wire.LedgerUntrusted, err.Error()), exitUnreachable
 	case errors.Is(err, client.ErrDenied):
 		return wire.NewError(wire.Forbidden, err.Error()), exitRefused
-	case errors.Is(err, errMayBeDone):
+	case errors.Is(err, errOutcomeUnknown):
 		return wire.NewError(wire.CommitUnknown, err.Error()), exitUnknown
 	case errors.Is(err, client.ErrUnreachable), errors.Is(err, connect.ErrNotRunning), errors.Is(err, eventlog.ErrUnavailable) && !errors.Is(err, context.Canceled):
 		return wire.NewError(wire.LedgerUnavailable, err.Error()), exitUnreachable
@@ -93,8 +93,8 @@ const codeUsage wire.Code = "usage"
 // codeFailed is the error code for a local failure.
 const codeFailed wire.Code = "failed"
 
-// errMayBeDone is returned when a mutating request got no reply, so its outcome is unknown.
-var errMayBeDone = errors.New("no reply was received, so the request may have taken effect")
+// errOutcomeUnknown is returned when a mutating request got no reply, so its outcome is unknown.
+var errOutcomeUnknown = errors.New("no reply was received, so the request may have taken effect")
 
 func exitForRefusal(refusal *wire.Error) exit {
 	switch refusal.Code {

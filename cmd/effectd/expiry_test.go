@@ -20,7 +20,7 @@ func TestExpiredUserIsRejected(t *testing.T) {
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("user", "add", "--role", "auditor", "--expires", "yesterday", "guest").want(t, 2).wantStderr(t, "--expires")
 	do("user", "add", "--role", "auditor", "--expires", "4s", "guest").want(t, 0)
-	before, err := client.Dial(readyOf(t, node).NATSURL, filepath.Join(dir, "keys", "guest.nk"), "main", "guest")
+	before, err := client.Dial(parseReadyLine(t, node).NATSURL, filepath.Join(dir, "keys", "guest.nk"), "main", "guest")
 	if err != nil {
 		t.Fatal(err)
 	}

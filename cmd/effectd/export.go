@@ -127,8 +127,8 @@ func (c *exportCmd) resumePoint(e *env, entries *logsource.Entries, file *archiv
 // write writes the selected entries, starting at the given sequence number.
 func (c *exportCmd) write(e *env, entries *logsource.Entries, from uint64, out io.Writer, done *exportResult) error {
 	bars := newProgress(e.err)
-	defer bars.end()
-	start, err := c.start(e, entries)
+	defer bars.close()
+	start, err := c.startSeq(e, entries)
 	if err != nil {
 		return err
 	}
@@ -157,9 +157,9 @@ func (c *exportCmd) matchesTenant(s *events.Stored) bool {
 	return c.Tenant == "" || slices.ContainsFunc(s.Events, func(ev events.Event) bool { return string(ev.Tenant) == c.Tenant })
 }
 
-// start returns the sequence number of the first entry to read. A log can be searched by time,
+// startSeq returns the sequence number of the first entry to read. A log can be searched by time,
 // whereas an export file must be scanned from its beginning.
-func (c *exportCmd) start(e *env, entries *logsource.Entries) (uint64, error) {
+func (c *exportCmd) startSeq(e *env, entries *logsource.Entries) (uint64, error) {
 	if entries.Log == nil || c.From == "" {
 		return c.from.Entry(), nil
 	}

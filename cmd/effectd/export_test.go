@@ -24,7 +24,7 @@ import (
 func ledgerWithCharges(t *testing.T, effects int) string {
 	t.Helper()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	node := serve(t, dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	submitCharges(t, dir, "r", effects)
@@ -73,7 +73,7 @@ func runVerify(t *testing.T, code int, args ...string) audit.Report {
 func TestExport(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	node := serve(t, dir)
 	do := func(args ...string) cmdResult {
 		t.Helper()
@@ -205,8 +205,8 @@ func TestVerifyExport(t *testing.T) {
 	effectd(t, "verify", "--export", filepath.Join(t.TempDir(), "none")).want(t, 4).wantStderr(t, "no such file")
 }
 
-// natsClient returns the path of the nats CLI, or skips the test.
-func natsClient(t *testing.T) string {
+// requireNATSCLI returns the path of the nats CLI, or skips the test.
+func requireNATSCLI(t *testing.T) string {
 	t.Helper()
 	for _, file := range []string{"nats", "../../bin/nats"} {
 		if path, err := exec.LookPath(file); err == nil {
@@ -246,7 +246,7 @@ func startExternalServer(t *testing.T, dir, store string) (url, keeper string) {
 // runNATSCLI runs the nats CLI.
 func runNATSCLI(t *testing.T, url, key string, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), natsClient(t), append([]string{"--server", url, "--nkey", key, "--timeout", "30s"}, args...)...)
+	cmd := exec.CommandContext(t.Context(), requireNATSCLI(t), append([]string{"--server", url, "--nkey", key, "--timeout", "30s"}, args...)...)
 	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+t.TempDir())
 	out, err := cmd.CombinedOutput()
 	// the documentation uses the same commands
@@ -255,8 +255,8 @@ func runNATSCLI(t *testing.T, url, key string, args ...string) {
 	}
 }
 
-// storeCopy copies the streams of a stopped node.
-func storeCopy(t *testing.T, dir string) string {
+// copyStore copies the streams of a stopped node.
+func copyStore(t *testing.T, dir string) string {
 	t.Helper()
 	store := filepath.Join(t.TempDir(), "store")
 	if err := os.CopyFS(store, os.DirFS(filepath.Join(dir, "nats"))); err != nil {
@@ -268,7 +268,7 @@ func storeCopy(t *testing.T, dir string) string {
 // createBackup backs up the log of a stopped node with the nats CLI.
 func createBackup(t *testing.T, dir string) string {
 	t.Helper()
-	url, key := startExternalServer(t, dir, storeCopy(t, dir))
+	url, key := startExternalServer(t, dir, copyStore(t, dir))
 	backup := filepath.Join(t.TempDir(), "backup")
 	runNATSCLI(t, url, key, "backup", "stream", "--no-progress", "EFFECTS", backup)
 	return backup
@@ -279,7 +279,7 @@ func createBackup(t *testing.T, dir string) string {
 func TestBackup(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	needNATSServer(t)
+	requireNATSServer(t)
 	dir := ledgerWithCharges(t, 2)
 	backup := createBackup(t, dir)
 	want := runVerify(t, 0, "--data", dir)

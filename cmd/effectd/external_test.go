@@ -25,9 +25,9 @@ var natsServer = sync.OnceValues(func() (string, error) {
 	return file, err
 })
 
-// needNATSServer returns the path of the standalone server, which is built next to the effectd
+// requireNATSServer returns the path of the standalone server, which is built next to the effectd
 // binary.
-func needNATSServer(t *testing.T) string {
+func requireNATSServer(t *testing.T) string {
 	t.Helper()
 	binary(t)
 	file, err := natsServer()
@@ -48,7 +48,7 @@ func startNATS(t *testing.T, config string) (*backgroundCmd, string) {
 		t.Fatal(err)
 	}
 	const listening = "Listening for client connections on "
-	s := startUntil(t, exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, needNATSServer(t), "-c", file, "-a", "127.0.0.1", "-p", "-1"), listening)
+	s := startUntil(t, exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, requireNATSServer(t), "-c", file, "-a", "127.0.0.1", "-p", "-1"), listening)
 	_, address, _ := strings.Cut(s.first, listening)
 	return s, "nats://" + address
 }
@@ -58,7 +58,7 @@ func startNATS(t *testing.T, config string) (*backgroundCmd, string) {
 func TestSetupOnExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	needNATSServer(t)
+	requireNATSServer(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 
@@ -83,7 +83,7 @@ func TestSetupOnExternalServer(t *testing.T) {
 	}
 	do("init", "--nats", url).want(t, 1).wantStderr(t, "already exists")
 
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	node := serve(t, dir, "--nats", url, "--nkey", key)
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	submitted := do("submit", "--json", "-t", "shop", "-o", "charge", "--wait", "terminal", "--timeout", "20s", `{"account":"alice","amount":100}`)

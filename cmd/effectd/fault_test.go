@@ -117,8 +117,8 @@ func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	}
 }
 
-// logBlock returns the only message block of a stopped node's log.
-func logBlock(t *testing.T, dir string) string {
+// logBlockFile returns the only message block of a stopped node's log.
+func logBlockFile(t *testing.T, dir string) string {
 	blocks, err := filepath.Glob(filepath.Join(dir, "nats", "jetstream", "*", "streams", "EFFECTS", "msgs", "*.blk"))
 	if err != nil || len(blocks) != 1 {
 		t.Fatalf("blocks %v: %v", blocks, err)
@@ -148,7 +148,7 @@ func TestTruncatedLogIsDetected(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	serve(t, dir).signal(t, syscall.SIGTERM)
-	block := logBlock(t, dir)
+	block := logBlockFile(t, dir)
 	flipBit(t, block, "access-changed")
 	if err := os.Remove(filepath.Join(filepath.Dir(block), "index.db")); err != nil {
 		t.Fatal(err)
@@ -176,7 +176,7 @@ func TestTruncatedLogIsDetected(t *testing.T) {
 func TestVerifyDetectsFlippedBit(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	flipBit(t, logBlock(t, dir), "access-changed")
+	flipBit(t, logBlockFile(t, dir), "access-changed")
 	r := effectd(t, "verify", "--json", "--data", dir)
 	if r.code == 0 {
 		t.Fatalf("verified: %s", r.out)

@@ -19,16 +19,16 @@ import (
 // and tasks.
 func TestFormat1LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
-	t.Run("with its projection", func(t *testing.T) { checkFirstLedger(t, firstLedger(t)) })
+	t.Run("with its projection", func(t *testing.T) { checkFormat1Ledger(t, format1Ledger(t)) })
 	t.Run("rebuilt", func(t *testing.T) {
-		dir := firstLedger(t)
+		dir := format1Ledger(t)
 		effectd(t, "rebuild", "--data", filepath.Join(dir, "ledger")).want(t, 0)
-		checkFirstLedger(t, dir)
+		checkFormat1Ledger(t, dir)
 	})
 }
 
-// checkFirstLedger checks that a 0.1.0 ledger gives the same replies that version 0.1.0 recorded.
-func checkFirstLedger(t *testing.T, dir string) {
+// checkFormat1Ledger checks that a 0.1.0 ledger gives the same replies that version 0.1.0 recorded.
+func checkFormat1Ledger(t *testing.T, dir string) {
 	ledger, file := filepath.Join(dir, "ledger"), func(name string) string { return filepath.Join(dir, name) }
 	const digest = "031e7f0a731b6cfde01647e20a57b2982e317e1a60b6f1d9f71a36ffcfcf87a7"
 	effectd(t, "verify", "--data", ledger).want(t, 0).wantStdout(t, digest, "Every rule holds.")
@@ -69,11 +69,11 @@ func checkFirstLedger(t *testing.T, dir string) {
 // format, before any other entry.
 func TestFormat1LedgerRecoversWithLoss(t *testing.T) {
 	t.Parallel()
-	dir := firstLedger(t)
+	dir := format1Ledger(t)
 	fresh := copyKeysAndConfig(t, filepath.Join(dir, "ledger"))
 	effectd(t, "recover", "--data", fresh, "--export", filepath.Join(dir, "log.jsonl"), "--accept-loss").want(t, 0).wantStdout(t, "confirm-place")
 	node := serve(t, fresh)
-	if r := readyOf(t, node); r.Trusted {
+	if r := parseReadyLine(t, node); r.Trusted {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0)
@@ -89,7 +89,7 @@ func TestFormat1LedgerRecoversWithLoss(t *testing.T) {
 	runVerify(t, 0, "--data", fresh)
 }
 
-func firstLedger(t *testing.T) string {
+func format1Ledger(t *testing.T) string {
 	t.Helper()
 	return unpackFixture(t, "format1.tgz")
 }
@@ -108,7 +108,7 @@ func unpackFixture(t *testing.T, name string) string {
 // was rotated first. A new user with the same name inherits nothing.
 func TestFormat1UsersKeepIdentityAfterUpgrade(t *testing.T) {
 	t.Parallel()
-	ledger := filepath.Join(firstLedger(t), "ledger")
+	ledger := filepath.Join(format1Ledger(t), "ledger")
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", ledger)...) }
 	repeat := []string{"submit", "--task", "office", "--operation", "charge", "--run-id", "monday", "--causal-id", "paid", `{"account":"acct-1","amount":700}`}
 	do("user", "rotate", "producer").want(t, 0)

@@ -24,15 +24,15 @@ import (
 // A 0.2.0 ledger opens and returns all the data that version 0.2.0 returned.
 func TestFormat2LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
-	t.Run("with its projection", func(t *testing.T) { checkSecondLedger(t, unpackFixture(t, "format2.tgz")) })
+	t.Run("with its projection", func(t *testing.T) { checkFormat2Ledger(t, unpackFixture(t, "format2.tgz")) })
 	t.Run("rebuilt", func(t *testing.T) {
 		dir := unpackFixture(t, "format2.tgz")
 		effectd(t, "rebuild", "--data", filepath.Join(dir, "ledger")).want(t, 0)
-		checkSecondLedger(t, dir)
+		checkFormat2Ledger(t, dir)
 	})
 }
 
-func checkSecondLedger(t *testing.T, dir string) {
+func checkFormat2Ledger(t *testing.T, dir string) {
 	do := func(args ...string) cmdResult {
 		t.Helper()
 		return invocation{dir: dir}.run(t, append(args, "--data", "ledger")...)

@@ -43,6 +43,6 @@ func (c *getCmd) runAsOf(e *env) error {
 	if refusal != nil {
 		return refusal
 	}
-	e.show(x, func(p *page) { effectPage(p, x, snapshot.Time.Time()) })
+	e.show(x, func(p *page) { printEffect(p, x, snapshot.Time.Time()) })
 	return e.reportDamage(damage)
 }

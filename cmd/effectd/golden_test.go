@@ -87,7 +87,7 @@ func goldenSteps() []timelineEvent {
 	}
 }
 
-func TestTables(t *testing.T) {
+func TestTablesMatchGoldenFiles(t *testing.T) {
 	t.Parallel()
 	task := &wire.Task{TaskID: "shop", Parent: "root", Holders: []events.Actor{"main/producer", "main/second"}, ExpiresAt: goldenAt(25 * time.Hour),
 		Closed:   &wire.TaskClosure{At: goldenAt(-time.Minute), By: "main/operator", Reason: "done"},
@@ -122,13 +122,13 @@ func TestTables(t *testing.T) {
 	}
 	finding := &audit.Finding{Code: "duplicate_causal_id", Position: events.Position{Seq: 9, Index: 1}, Message: "another effect has it"}
 	for name, write := range map[string]func(*page){
-		"effect_settled":  func(p *page) { effectPage(p, goldenEffect(), goldenNow) },
-		"effect_unknown":  func(p *page) { effectPage(p, unknownEffect(), goldenNow) },
-		"effect_prepared": func(p *page) { effectPage(p, waitingEffect(), goldenNow) },
-		"effect_held":     func(p *page) { effectPage(p, held, goldenNow) },
+		"effect_settled":  func(p *page) { printEffect(p, goldenEffect(), goldenNow) },
+		"effect_unknown":  func(p *page) { printEffect(p, unknownEffect(), goldenNow) },
+		"effect_prepared": func(p *page) { printEffect(p, waitingEffect(), goldenNow) },
+		"effect_held":     func(p *page) { printEffect(p, held, goldenNow) },
 		"response":        func(p *page) { printResponse(p, response) },
 		"effects": func(p *page) {
-			effectRows(p, []wire.Effect{*goldenEffect(), *unknownEffect(), *waitingEffect()}, goldenNow)
+			printEffectTable(p, []wire.Effect{*goldenEffect(), *unknownEffect(), *waitingEffect()}, goldenNow)
 		},
 		"pending": func(p *page) {
 			printPending(p, []wire.Pending{*goldenPending(), {EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1E", Operation: "note", Resource: "note/a", Exposed: events.Raw(`{}`),
@@ -141,7 +141,7 @@ func TestTables(t *testing.T) {
 		},
 		"history":    func(p *page) { printTimeline(p, goldenSteps()) },
 		"task":       func(p *page) { printTask(p, task, goldenNow) },
-		"tree":       func(p *page) { treeRows(p, tasks, goldenNow) },
+		"tree":       func(p *page) { printTaskTree(p, tasks, goldenNow) },
 		"status":     func(p *page) { printStatus(p, status) },
 		"denials":    func(p *page) { printDenials(p, denials) },
 		"operations": func(p *page) { printOperations(p, operations) },
@@ -167,8 +167,8 @@ func TestTables(t *testing.T) {
 func TestEmptyListPrintsMessage(t *testing.T) {
 	t.Parallel()
 	for says, write := range map[string]func(*page){
-		"no effects": func(p *page) { effectRows(p, nil, goldenNow) },
-		"no tasks":   func(p *page) { treeRows(p, nil, goldenNow) },
+		"no effects": func(p *page) { printEffectTable(p, nil, goldenNow) },
+		"no tasks":   func(p *page) { printTaskTree(p, nil, goldenNow) },
 		"no effects are waiting for your approval": func(p *page) { printPending(p, nil, goldenNow) },
 		"no operations": func(p *page) { printOperations(p, nil) },
 		"no denials":    func(p *page) { printDenials(p, nil) },

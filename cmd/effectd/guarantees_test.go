@@ -75,7 +75,7 @@ func TestGuarantees(t *testing.T) {
 func TestTierDetection(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	writeTo(t, dir, "a_test.go", `package a
+	writeFileIn(t, dir, "a_test.go", `package a
 func TestPlain(t *testing.T)   { /* tiertest.Soak(t) */ n := tiertest.Pick(1, 2, 3) }
 func TestSystem(t *testing.T)  { tiertest.System(t) }
 func TestSoak(t *testing.T)    { t.Parallel(); tiertest.Soak(t); tiertest.System(t) }

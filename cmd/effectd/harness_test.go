@@ -192,52 +192,52 @@ func firstLineWith(out io.Reader, words string, atEOF func()) <-chan string {
 	return line
 }
 
-func (s *backgroundCmd) awaitLine(t *testing.T, line <-chan string) {
+func (c *backgroundCmd) awaitLine(t *testing.T, line <-chan string) {
 	t.Helper()
 	select {
 	case text, ok := <-line:
 		if !ok {
-			t.Fatalf("the command exited with code %d before it was ready\n%s", s.wait(t), s.errs)
+			t.Fatalf("the command exited with code %d before it was ready\n%s", c.wait(t), c.errs)
 		}
-		s.first = text
+		c.first = text
 	case <-time.After(waitTimeout):
-		t.Fatalf("the command did not become ready\n%s", s.errs)
+		t.Fatalf("the command did not become ready\n%s", c.errs)
 	}
 }
 
-func (s *backgroundCmd) wantReady(t *testing.T) *backgroundCmd {
+func (c *backgroundCmd) wantReady(t *testing.T) *backgroundCmd {
 	t.Helper()
-	if !strings.Contains(s.first, `"ready":true`) {
-		t.Fatalf("the node is not ready: %s\n%s", s.first, s.errs)
+	if !strings.Contains(c.first, `"ready":true`) {
+		t.Fatalf("the node is not ready: %s\n%s", c.first, c.errs)
 	}
-	return s
+	return c
 }
 
 // wait waits for the command to exit, and returns its exit code.
-func (s *backgroundCmd) wait(t *testing.T) int {
+func (c *backgroundCmd) wait(t *testing.T) int {
 	t.Helper()
 	select {
-	case <-s.done:
+	case <-c.done:
 	case <-time.After(waitTimeout):
-		t.Fatalf("the command did not exit\n%s", s.errs)
+		t.Fatalf("the command did not exit\n%s", c.errs)
 	}
-	return s.code
+	return c.code
 }
 
 // signal sends a signal, waits for the command to exit, and returns its exit code.
-func (s *backgroundCmd) signal(t *testing.T, sig syscall.Signal) int {
+func (c *backgroundCmd) signal(t *testing.T, sig syscall.Signal) int {
 	t.Helper()
 	switch {
-	case s.cmd != nil:
-		if err := s.cmd.Process.Signal(sig); err != nil {
+	case c.cmd != nil:
+		if err := c.cmd.Process.Signal(sig); err != nil {
 			t.Fatal(err)
 		}
 	case sig == syscall.SIGTERM, sig == syscall.SIGINT:
-		s.interrupt()
+		c.interrupt()
 	default:
 		t.Fatalf("cannot send %v to a command that runs in process; use serveProcess", sig)
 	}
-	return s.wait(t)
+	return c.wait(t)
 }
 
 // syncBuffer collects output that a test may read while it is being written.

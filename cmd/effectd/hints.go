@@ -51,28 +51,28 @@ func (e *env) placeholders(x *wire.Effect) placeholders {
 	return n
 }
 
-func (n placeholders) setFromArg(v *kong.Value) {
+func (p placeholders) setFromArg(v *kong.Value) {
 	if v.Name == "version" && v.Target.Kind() == reflect.Int64 && v.Target.Int() != 0 {
-		n["VERSION"] = fmt.Sprintf("v%d", v.Target.Int())
+		p["VERSION"] = fmt.Sprintf("v%d", v.Target.Int())
 	}
 	if word, value := placeholderByArg[v.Name], reflect.Indirect(v.Target); word != "" && value.Kind() == reflect.String {
-		n.set(word, value.String())
+		p.set(word, value.String())
 	}
 }
 
 // set shell-quotes value and stores it for the given placeholder. Empty values are ignored.
-func (n placeholders) set(word, value string) {
+func (p placeholders) set(word, value string) {
 	if value != "" {
-		n[word] = shellWord(value)
+		p[word] = shellWord(value)
 	}
 }
 
 var placeholderPattern = regexp.MustCompile(`\b(TENANT/NAME|[A-Z]+)\b`)
 
 // expand substitutes the values into a hint. A placeholder without a value is left unchanged.
-func (n placeholders) expand(hint string) string {
+func (p placeholders) expand(hint string) string {
 	return placeholderPattern.ReplaceAllStringFunc(hint, func(word string) string {
-		if value := n[word]; value != "" {
+		if value := p[word]; value != "" {
 			return value
 		}
 		return word
@@ -82,38 +82,38 @@ func (n placeholders) expand(hint string) string {
 // placeholderByField maps the fields of a request to their placeholders.
 var placeholderByField = map[string]string{"effect_id": "EFFECT", "task_id": "TASK", "under": "TASK", "parent": "PARENT", "operation": "OPERATION", "run_id": "RUN"}
 
-// nameMissing appends the name of the missing object to a not-found error.
-func (n placeholders) nameMissing(refusal *wire.Error) *wire.Error {
+// addMissingName appends the name of the missing object to a not-found error.
+func (p placeholders) addMissingName(refusal *wire.Error) *wire.Error {
 	switch refusal.Code {
 	case wire.UnknownEffect, wire.UnknownTask, wire.UnknownOperation, wire.UnknownRun:
 	default:
 		return refusal
 	}
-	name := n[placeholderByField[refusal.Field]]
+	name := p[placeholderByField[refusal.Field]]
 	if name == "" {
 		return refusal
 	}
 	switch refusal.Code {
 	case wire.UnknownTask:
-		n["TASK"] = name // the hint must refer to the missing task, which may be the parent task
+		p["TASK"] = name // the hint must refer to the missing task, which may be the parent task
 	case wire.UnknownOperation:
-		name = strings.TrimSpace(name + " " + n["VERSION"])
+		name = strings.TrimSpace(name + " " + p["VERSION"])
 	}
 	detailed := *refusal
 	detailed.Message += ": " + name
 	return &detailed
 }
 
-// refuse prints an error followed by the suggested next step.
-func (e *env) refuse(err error, refusal *wire.Error) {
+// printErrorWithHint prints an error followed by the suggested next step.
+func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	n := e.placeholders(refusal.Effect)
-	detailed := n.nameMissing(refusal)
+	detailed := n.addMissingName(refusal)
 	next := adviceFor(err, refusal)
 	switch {
 	case refusal.Code == wire.BudgetExceeded && strings.Contains(refusal.Message, "its parent's"):
 		next = "lower the budget, or raise the parent task's budget first: effectd task amend PARENT --budget UNIT=N"
 	case refusal.Code == wire.BudgetExceeded:
-		n.set("TASK", taskShortOfBudget(refusal.Message))
+		n.set("TASK", overBudgetTask(refusal.Message))
 	case refusal.Code == wire.UnknownTask && (roleByCommand[n["COMMAND"]] == events.RoleOperator || n["COMMAND"] == "report") && n["COMMAND"] != "task open":
 		next = "list the tasks: effectd task tree"
 	}
@@ -196,7 +196,7 @@ func (e *env) withFlags(text string) string {
 // if text does not start with a command.
 func parseCommand(text string) (*kong.Node, int) {
 	words := strings.Split(text, " ")
-	parser, err := newParser(&cli{}, onlyCommand(words[1])...)
+	parser, err := newParser(&cli{}, restrictToCommand(words[1])...)
 	if err != nil {
 		return nil, 0
 	}

@@ -14,9 +14,9 @@ var (
 	shortLimitPattern  = regexp.MustCompile(`^the ([a-z ]*)limit [^ /]+/(\S+) of task (.+) has -?\d+ left and the effect may cost `)
 )
 
-// taskShortOfBudget extracts the task ID from a budget_exceeded error message. It returns "" if the
+// overBudgetTask extracts the task ID from a budget_exceeded error message. It returns "" if the
 // message does not match.
-func taskShortOfBudget(message string) string {
+func overBudgetTask(message string) string {
 	if m := shortBudgetPattern.FindStringSubmatch(message); m != nil {
 		return m[1]
 	}
@@ -31,7 +31,7 @@ func admissionHint(x *wire.Effect) string {
 	}
 	unit, message, _ := strings.Cut(x.AdmitError.Message, ": ")
 	remedy := "remove the cause"
-	if task := taskShortOfBudget(message); task != "" {
+	if task := overBudgetTask(message); task != "" {
 		remedy = "an operator can raise the budget: effectd task amend " + shellWord(task) + " --budget " + unit + "=N"
 	} else if m := shortLimitPattern.FindStringSubmatch(message); m != nil {
 		flag := " --limit "

@@ -37,7 +37,7 @@ func TestAdviceNeverRepeatsAnEffect(t *testing.T) {
 func TestHintsIncludeCommandArguments(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	const payload = `{"account":"alice","amount":10}`
@@ -66,7 +66,7 @@ func TestHintsIncludeCommandArguments(t *testing.T) {
 func TestHintsAfterAuthorityEnds(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	again := payments.Contract(service.URL) + "  resubmit_same_key: true\n"
 	if err := os.WriteFile(filepath.Join(dir, "operations", "charge.yaml"), []byte(again), 0o600); err != nil {
 		t.Fatal(err)

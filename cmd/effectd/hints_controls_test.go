@@ -13,10 +13,10 @@ import (
 
 // If an approved effect exceeds an ancestor task's budget, the hint names that ancestor and then
 // suggests repeating the request.
-func TestHintsNameTheTaskThatIsShort(t *testing.T) {
+func TestHintNamesTaskWithInsufficientBudget(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
 		return text + `permit (principal, action == Action::"request_approval", resource);
 forbid (principal, action == Action::"commit", resource);`
@@ -50,20 +50,20 @@ forbid (principal, action == Action::"commit", resource);`
 
 // If a request duplicates an effect that failed at a cost, the hint gives a working way to repeat
 // the action.
-func TestDuplicateOfAFailureAtACost(t *testing.T) {
+func TestHintForDuplicateOfChargedFailure(t *testing.T) {
 	t.Parallel()
-	do, _ := scriptedLedger(t, strings.Replace(retriedCharge, "cost: {}", `cost: {usd_cents: "5"}`, 1)+`unique: {key: "${payload.account}"}`, 400, 200)
+	do, _ := scriptedLedger(t, strings.Replace(retryableChargeContract, "cost: {}", `cost: {usd_cents: "5"}`, 1)+`unique: {key: "${payload.account}"}`, 400, 200)
 	do("task", "amend", "shop", "-b", "usd_cents=100").want(t, 0)
-	do(submitFor("first", "a", "--wait", "terminal")...).want(t, 1).wantStdout(t, "failed")
-	do(submitFor("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "keeps the key permanently", "duplicate: approval")
+	do(submitArgsFor("first", "a", "--wait", "terminal")...).want(t, 1).wantStdout(t, "failed")
+	do(submitArgsFor("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "keeps the key permanently", "duplicate: approval")
 
 	policyFile := decodeJSON[map[string]any](t, do("policy", "check", "--json"))["file"].(string)
 	edit(t, filepath.Join(filepath.Dir(policyFile), "operations", "charge.yaml"), strings.NewReplacer(
 		"version: 1", "version: 2", `account}"}`, `account}", duplicate: approval}`).Replace)
 	do("policy", "apply").want(t, 0)
-	do(submitFor("third", "a", "--wait", "none")...).want(t, 0)
+	do(submitArgsFor("third", "a", "--wait", "none")...).want(t, 0)
 	do("approve", "--yes", "--run-id", "third", "--step", "third").want(t, 0)
-	do(submitFor("third", "a", "--wait", "terminal")...).want(t, 0)
+	do(submitArgsFor("third", "a", "--wait", "terminal")...).want(t, 0)
 }
 
 // A misspelled annotation is an error in a new policy, but only a warning in a policy that is

@@ -35,10 +35,10 @@ func (r recoveryOptions) hint() string {
 	return unknownWarning + strings.Join(append(ways, settleHint), "; or ")
 }
 
-// recoveryOf returns the reconciliation methods available for at least one of the effects. If a
-// contract cannot be read, the operation is assumed to support queries, because a query is always
-// safe to try.
-func (e *env) recoveryOf(effects ...wire.Effect) (r recoveryOptions) {
+// recoveryOptionsFor returns the reconciliation methods available for at least one of the effects.
+// If a contract cannot be read, the operation is assumed to support queries, because a query is
+// always safe to try.
+func (e *env) recoveryOptionsFor(effects ...wire.Effect) (r recoveryOptions) {
 	if e.ledger == nil || len(effects) == 0 {
 		return recoveryOptions{query: true}
 	}
@@ -60,7 +60,7 @@ func (e *env) recoveryOf(effects ...wire.Effect) (r recoveryOptions) {
 // adviseUnknown prints the hint for an unknown effect.
 func (e *env) adviseUnknown(x *wire.Effect) {
 	if !e.json {
-		e.note("  → %s", e.placeholders(x).expand(e.recoveryOf(*x).hint()))
+		e.note("  → %s", e.placeholders(x).expand(e.recoveryOptionsFor(*x).hint()))
 	}
 }
 
@@ -72,7 +72,7 @@ func (e *env) adviseUnknowns(effects ...wire.Effect) {
 	}
 	text := "unknown effects may have happened, so do not submit them as new requests; an operator can query the services: " +
 		"effectd reconcile --all"
-	if e.recoveryOf(effects...).resubmit {
+	if e.recoveryOptionsFor(effects...).resubmit {
 		text += "; or resend with the same key, if the contract allows it: effectd reconcile --all --method resubmit_same_key"
 	}
 	e.note("  → %s", text)

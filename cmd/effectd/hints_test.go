@@ -19,8 +19,8 @@ func TestHintsRunAsPrinted(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
-	writeTo(t, dir, "policy.cedar", largeNeedApproval)
+	service := setUpChargeService(t, dir)
+	writeFileIn(t, dir, "policy.cedar", largeChargePolicy)
 	serve(t, dir)
 	var node nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &node)

@@ -33,7 +33,7 @@ func (c *initCmd) Validate() error {
 func (c *initCmd) Run(e *env) error {
 	created, err := embedded.Init(e.ctx, embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(), Profile: c.Profile})
 	if err != nil {
-		return c.hint(err)
+		return c.withSetupHint(err)
 	}
 	var example string
 	if c.Example != "" {
@@ -69,8 +69,9 @@ func (c *initCmd) Run(e *env) error {
 	return nil
 }
 
-// hint wraps err with instructions for setting up an external NATS server to host the ledger.
-func (c *initCmd) hint(err error) error {
+// withSetupHint wraps err with instructions for setting up an external NATS server to host the
+// ledger.
+func (c *initCmd) withSetupHint(err error) error {
 	if c.NATS == "" {
 		return err
 	}

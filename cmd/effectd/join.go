@@ -23,9 +23,9 @@ func (c *joinCmd) Run(e *env) error {
 		return err
 	}
 	bars := newProgress(e.err)
-	defer bars.end()
+	defer bars.close()
 	joined, err := embedded.Join(e.ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, NATS: c.settings(), Archive: c.Archive, Progress: bars.step})
-	bars.end()
+	bars.close()
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		return clierr.Hint(err, "the log failed verification, so nothing was created here; for details, run this on an "+
 			"existing node: effectd verify")

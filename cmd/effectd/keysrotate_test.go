@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const secretNote = `
+const secretNoteContract = `
 name: hush
 version: 1
 input: {type: object, required: [name, text], additionalProperties: false, properties: {name: {type: string}, text: {type: string}}}
@@ -33,7 +33,7 @@ adapter: {kind: file, root: ROOT, path: "${payload.name}.txt", content: payload.
 func TestRotateKeys(t *testing.T) {
 	t.Parallel()
 	dir, notes, away := ledgerDir(t), t.TempDir(), t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "operations", "hush.yaml"), []byte(strings.ReplaceAll(secretNote, "ROOT", notes)), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "operations", "hush.yaml"), []byte(strings.ReplaceAll(secretNoteContract, "ROOT", notes)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	node := serve(t, dir)
@@ -91,7 +91,7 @@ func TestRotateKeys(t *testing.T) {
 	watch().want(t, 0)
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		r := do("watch", "--from", "1", "--type", "key-changed", "--count", "3", "--json").want(t, 0)
-		if strings.Count(r.out, "\n") == 3 && inOrder(r.out, `"heads"`, `"payloads"`, `"ledger"`) {
+		if strings.Count(r.out, "\n") == 3 && containsInOrder(r.out, `"heads"`, `"payloads"`, `"ledger"`) {
 			break
 		}
 		if time.Now().After(deadline) {
@@ -148,7 +148,7 @@ func TestRotateWithGrace(t *testing.T) {
 func TestRotateLedgerKeyOnExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	needNATSServer(t)
+	requireNATSServer(t)
 	dir, streams := ledgerDir(t), filepath.Join(t.TempDir(), "streams")
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	if err := errors.Join(os.Rename(filepath.Join(dir, "nats"), streams), os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600)); err != nil {

@@ -128,7 +128,7 @@ func (c *ledgerConfirmCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r, err := client.Call[wire.EmptyRequest, wire.ClockReply](ctx, l, wire.LedgerConfirm, wire.EmptyRequest{})
 		if err != nil {
-			return markMayBeDone(err)
+			return markOutcomeUnknown(err)
 		}
 		e.show(r, func(p *page) {
 			p.field("ledger time", clockTime(r.Time))
@@ -154,7 +154,7 @@ func (c *ledgerUpgradeCmd) Run(e *env) error {
 	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r, err := client.Call[wire.EmptyRequest, wire.UpgradeReply](ctx, l, wire.LedgerUpgrade, wire.EmptyRequest{})
 		if err != nil {
-			return markMayBeDone(err)
+			return markOutcomeUnknown(err)
 		}
 		e.show(r, func(p *page) { p.field("log format", number(int64(r.Format))) })
 		return nil

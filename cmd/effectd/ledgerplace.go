@@ -115,7 +115,7 @@ func printConfirmedPlace(p *page, r *confirmedPlace, now time.Time) {
 		if tenant.name != "main" {
 			p.line("Tenant " + string(tenant.name))
 		}
-		treeRows(p, tenant.tasks, now)
+		printTaskTree(p, tenant.tasks, now)
 	}
 	p.line("")
 	p.line("Policy:")

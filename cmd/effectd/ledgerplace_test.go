@@ -17,9 +17,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// forgetPlace deletes a data directory's recorded location, so that tests can use a copy without
-// running `ledger confirm-place`.
-func forgetPlace(t *testing.T, dir string) {
+// deleteRecordedLocation deletes a data directory's recorded location, so that tests can use a copy
+// without running `ledger confirm-place`.
+func deleteRecordedLocation(t *testing.T, dir string) {
 	t.Helper()
 	if err := os.RemoveAll(filepath.Join(dir, "place.json")); err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ func pay(t *testing.T, dir, causal string) wire.Effect {
 		"--wait", "terminal", "--timeout", "30s", `{"account":"alice","amount":1}`).want(t, 0))
 }
 
-func readyOf(t *testing.T, node *backgroundCmd) (r embedded.Ready) {
+func parseReadyLine(t *testing.T, node *backgroundCmd) (r embedded.Ready) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(node.first), &r); err != nil {
 		t.Fatal(err)
@@ -78,7 +78,7 @@ func stopNode(t *testing.T, node *backgroundCmd) {
 func openShop(t *testing.T) (string, *payments.Service) {
 	t.Helper()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	node := serve(t, dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	stopNode(t, node)
@@ -111,7 +111,7 @@ func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 	wantAliceCharged(t, service, 1)
 
 	second := serve(t, copied)
-	if r := readyOf(t, second); r.Trusted || !strings.Contains(r.Reason, "confirm-place") || !strings.Contains(r.Reason, dir) {
+	if r := parseReadyLine(t, second); r.Trusted || !strings.Contains(r.Reason, "confirm-place") || !strings.Contains(r.Reason, dir) {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "submit", "--data", copied, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
@@ -136,7 +136,7 @@ func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 	stopNode(t, node)
 	runVerify(t, 0, "--data", copied)
 	second = serve(t, copied) // the location stays confirmed
-	if r := readyOf(t, second); !r.Trusted {
+	if r := parseReadyLine(t, second); !r.Trusted {
 		t.Errorf("%+v", r)
 	}
 	stopNode(t, second)
@@ -149,7 +149,7 @@ func TestLocationChangeDetection(t *testing.T) {
 	trusted := func(dir string, want bool) {
 		t.Helper()
 		node := serve(t, dir)
-		if r := readyOf(t, node); r.Trusted != want {
+		if r := parseReadyLine(t, node); r.Trusted != want {
 			t.Errorf("%s: %+v", dir, r)
 		}
 		stopNode(t, node)
@@ -165,7 +165,7 @@ func TestLocationChangeDetection(t *testing.T) {
 	}
 	trusted(moved, false)
 	node := serve(t, moved)
-	if r := readyOf(t, node); !strings.Contains(r.Reason, "place: NAME") {
+	if r := parseReadyLine(t, node); !strings.Contains(r.Reason, "place: NAME") {
 		t.Errorf("%+v", r)
 	}
 	stopNode(t, node)
@@ -201,7 +201,7 @@ func TestLocationChangeDetection(t *testing.T) {
 	if err := os.Rename(dir, moved); err != nil {
 		t.Fatal(err)
 	}
-	forgetPlace(t, moved)
+	deleteRecordedLocation(t, moved)
 	trusted(moved, true) // as written by a version without place.json
 }
 
@@ -228,7 +228,7 @@ func TestBackupRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	stopNode(t, node)
 	restoreLikeRsync(t, backup, dir)
 	node = serve(t, dir)
-	if r := readyOf(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
+	if r := parseReadyLine(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
 		t.Errorf("%+v", r)
 	}
 	effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
@@ -250,7 +250,7 @@ func TestLiveCopyRestoredInPlaceRequiresConfirmation(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	node = serve(t, dir)
-	if r := readyOf(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
+	if r := parseReadyLine(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
 		t.Errorf("%+v", r)
 	}
 	effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
@@ -281,7 +281,7 @@ func TestMove(t *testing.T) {
 		t.Errorf("doctor suggests serving the old directory:\n%s", r.out)
 	}
 	node = serve(t, dir+"-new")
-	if r := readyOf(t, node); !r.Trusted {
+	if r := parseReadyLine(t, node); !r.Trusted {
 		t.Fatalf("%+v", r)
 	}
 	if again := pay(t, dir+"-new", "1"); !again.Repeat || again.EffectID != paid.EffectID {
@@ -293,12 +293,12 @@ func TestMove(t *testing.T) {
 
 	// For a move to another machine, the owner copies the directory, and the tombstone proves that
 	// the copy is complete.
-	forgetPlace(t, far)
+	deleteRecordedLocation(t, far)
 	effectd(t, "move", "--data", far, "--to", "host:/data").want(t, 0).wantStdout(t, "confirm-place")
 	effectd(t, "serve", "--data", far, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "host:/data")
 	arrived := copyWithCP(t, far)
 	node = serve(t, arrived)
-	if r := readyOf(t, node); r.Trusted {
+	if r := parseReadyLine(t, node); r.Trusted {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "ledger", "confirm-place", "--data", arrived).want(t, 0)
@@ -342,7 +342,7 @@ func TestExportRecoversFromTotalLoss(t *testing.T) {
 	effectd(t, "recover", "--data", fresh, "--export", export).want(t, 1).wantStderr(t, "--accept-loss")
 	effectd(t, "recover", "--data", fresh, "--export", export, "--accept-loss").want(t, 0).wantStdout(t, "confirm-place")
 	node = serve(t, fresh)
-	if r := readyOf(t, node); r.Trusted {
+	if r := parseReadyLine(t, node); r.Trusted {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "task", "open", "x", "--data", fresh).want(t, 4)
@@ -363,10 +363,10 @@ func TestExportRecoversFromTotalLoss(t *testing.T) {
 func TestAcceptLossOnServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	needNATSServer(t)
-	natsClient(t)
+	requireNATSServer(t)
+	requireNATSCLI(t)
 	dir, url, own := ledgerOnExternalServer(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	node := serve(t, dir, "--nats", url, "--nkey", own)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	backup := filepath.Join(t.TempDir(), "backup")
@@ -385,7 +385,7 @@ func TestAcceptLossOnServer(t *testing.T) {
 	effectd(t, append([]string{"recover", "--data", dir}, on...)...).want(t, 4).wantStderr(t, "--accept-loss")
 	effectd(t, append([]string{"recover", "--data", dir, "--accept-loss"}, on...)...).want(t, 0).wantStdout(t, "confirm-place")
 	node = serve(t, dir, on...)
-	if r := readyOf(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
+	if r := parseReadyLine(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
 		t.Fatalf("%+v", r)
 	}
 	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).wantStdout(t, "Check the services")
@@ -398,13 +398,13 @@ func TestAcceptLossOnServer(t *testing.T) {
 
 	// The other node accepts the restored log, and becomes the leader when the first node stops.
 	standby = serve(t, other, on...)
-	if r := readyOf(t, standby); r.Trusted {
+	if r := parseReadyLine(t, standby); r.Trusted {
 		t.Errorf("%+v", r)
 	}
 	stopNode(t, standby)
 	effectd(t, append([]string{"recover", "--data", other, "--accept-loss"}, on...)...).want(t, 0)
 	standby = serve(t, other, on...)
-	if r := readyOf(t, standby); !r.Trusted {
+	if r := parseReadyLine(t, standby); !r.Trusted {
 		t.Fatalf("%+v", r)
 	}
 	stopNode(t, node)
@@ -449,7 +449,7 @@ func TestServeReportsCopiedDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := invocation{}.start(t, "serve", "--data", moved, "--listen", "127.0.0.1:0", "--console", "off")
-	if !inOrder(node.first, "on nats://127.0.0.1:", ". It is read-only: the data directory was at", "If not, continue with this copy: effectd ledger confirm-place --data "+moved) || strings.Contains(node.first, "trusted") {
+	if !containsInOrder(node.first, "on nats://127.0.0.1:", ". It is read-only: the data directory was at", "If not, continue with this copy: effectd ledger confirm-place --data "+moved) || strings.Contains(node.first, "trusted") {
 		t.Error(node.first)
 	}
 }

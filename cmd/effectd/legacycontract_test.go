@@ -28,7 +28,7 @@ func TestLegacyContractKeepsWorking(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeTo(t, filepath.Dir(file), "transfer.yaml", strings.Replace(string(text), "version: 1", "version: 2", 1))
+	writeFileIn(t, filepath.Dir(file), "transfer.yaml", strings.Replace(string(text), "version: 1", "version: 2", 1))
 	effectd(t, "policy", "check", "--data", ledger).want(t, 1).wantStderr(t, "transfer.yaml:14:19: preview.query.method")
 	effectd(t, "doctor", "--data", ledger).want(t, 1).wantStdout(t, "fault")
 }

@@ -80,7 +80,7 @@ func (c *listCmd) Run(e *env) error {
 // showPage prints one page of effects. If --csv is set, it adds the effects to the export instead.
 func (c *listCmd) showPage(e *env, export *sheet.Effects, reply any, effects []wire.Effect, now time.Time) {
 	if !c.CSV {
-		e.show(reply, func(p *page) { effectRows(p, effects, now) })
+		e.show(reply, func(p *page) { printEffectTable(p, effects, now) })
 		return
 	}
 	for i := range effects {

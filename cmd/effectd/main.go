@@ -57,7 +57,7 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 	}
 	args = normalizeArgs(args)
 	e.json = slices.Contains(args, "--json") // usage errors are printed as JSON too
-	options := append(e.parserOptions(), onlyCommand(args[0])...)
+	options := append(e.parserOptions(), restrictToCommand(args[0])...)
 	parser, err := newParser(&cli, append(options,
 		kong.Writers(help, e.err),
 		kong.Exit(func(n int) { exited = n; panic(exit(n)) }), // --help

@@ -41,7 +41,7 @@ func TestManual(t *testing.T) {
 }
 
 // groff formats the manual page without warnings.
-func TestManualFormats(t *testing.T) {
+func TestManualRendersWithoutWarnings(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	page := effectd(t, "man").want(t, 0).out
@@ -93,7 +93,7 @@ func TestShellCompletionScripts(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := t.TempDir()
-	writeTo(t, dir, "a file", "")
+	writeFileIn(t, dir, "a file", "")
 	for _, c := range []struct{ shell, ask, files string }{
 		{"bash", `source <(effectd completion bash); COMP_WORDS=(effectd task cl); COMP_CWORD=2; _effectd; printf '%s\n' "${COMPREPLY[@]}"`,
 			`source <(effectd completion bash); COMP_WORDS=(effectd get --nkey "a "); COMP_CWORD=3; _effectd; printf '%s\n' "${COMPREPLY[@]}"`},

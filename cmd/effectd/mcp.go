@@ -59,7 +59,7 @@ func (c *mcpCmd) Run(e *env) error {
 	// A failed check is not fatal, because the task may be opened later.
 	if err := server.Check(e.ctx); err != nil && !errors.Is(err, client.ErrUnreachable) {
 		refusal, _ := classify(err)
-		e.refuse(err, refusal)
+		e.printErrorWithHint(err, refusal)
 	}
 	if c.HTTP != "" {
 		return c.serve(e, server, who)

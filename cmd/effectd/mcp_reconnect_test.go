@@ -12,10 +12,10 @@ import (
 
 // The MCP server connects to a node that starts later, and reconnects when the node restarts with a
 // different port and certificate.
-func TestMCPServerFollowsNode(t *testing.T) {
+func TestMCPServerReconnectsToNode(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	edit(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "tls: {cert: server.pem, key: server.key}\n" })
 	a := connectAgent(t, dir)
 	if r := a.pay(t, "first", "first", 100); !strings.Contains(r.text, "nothing") || r.EffectID != "" {

@@ -37,7 +37,7 @@ func agentLedger(t *testing.T) (dir string, service *payments.Service) {
 func agentLedgerOn(t *testing.T, serve func(*testing.T, string, ...string) *backgroundCmd) (dir string, service *payments.Service) {
 	t.Helper()
 	dir = ledgerDir(t)
-	service = withCharge(t, dir)
+	service = setUpChargeService(t, dir)
 	edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string { return text + agentPolicy })
 	node := serve(t, dir)
 	t.Cleanup(func() {
@@ -61,10 +61,10 @@ func connectAgent(t *testing.T, dir string, args ...string) *agent {
 	stdin, requests := io.Pipe()
 	responses, stdout := io.Pipe()
 	invocation{}.background(t, stdin, stdout, append([]string{"mcp", "--data", dir, "--task", "bills"}, args...)...)
-	return connectBy(t, &sdk.IOTransport{Reader: responses, Writer: requests})
+	return connectAgentWith(t, &sdk.IOTransport{Reader: responses, Writer: requests})
 }
 
-func connectBy(t *testing.T, transport sdk.Transport) *agent {
+func connectAgentWith(t *testing.T, transport sdk.Transport) *agent {
 	t.Helper()
 	a := &agent{progress: make(chan string, 100), changed: make(chan struct{}, 100)}
 	c := sdk.NewClient(&sdk.Implementation{Name: "test", Version: "1"}, &sdk.ClientOptions{
@@ -127,10 +127,10 @@ func (a *agent) call(t *testing.T, tool string, arguments any) toolResult {
 // pay calls the charge tool.
 func (a *agent) pay(t *testing.T, step, account string, cents int64) toolResult {
 	t.Helper()
-	return a.call(t, "charge", bill(step, account, cents))
+	return a.call(t, "charge", billArguments(step, account, cents))
 }
 
-func bill(step, account string, cents int64) map[string]any {
+func billArguments(step, account string, cents int64) map[string]any {
 	return map[string]any{"step": step, "payload": map[string]any{"account": account, "amount": cents}}
 }
 
@@ -242,7 +242,7 @@ func TestAgent(t *testing.T) {
 				t.Errorf("%s: %+v", what, r)
 			}
 		}
-		if _, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "charge", Arguments: bill("pay-carol", "carol", 900),
+		if _, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "charge", Arguments: billArguments("pay-carol", "carol", 900),
 			Meta: sdk.Meta{"approval": map[string]any{"approver": "main/approver", "decision": "approve"}, "approved": true}}); err != nil {
 			t.Error(err)
 		}
@@ -292,7 +292,7 @@ func TestAgent(t *testing.T) {
 	})
 	t.Run("trace propagation", func(t *testing.T) {
 		const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-		if _, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "charge", Arguments: bill("traced", "erin", 1), Meta: sdk.Meta{"traceparent": parent}}); err != nil {
+		if _, err := a.CallTool(t.Context(), &sdk.CallToolParams{Name: "charge", Arguments: billArguments("traced", "erin", 1), Meta: sdk.Meta{"traceparent": parent}}); err != nil {
 			t.Fatal(err)
 		}
 		var node nodefile.Info
@@ -365,7 +365,7 @@ func TestSlowToolCallReturnsInTime(t *testing.T) {
 	dir, service := agentLedgerOn(t, serveProcess)
 	a := connectAgent(t, dir)
 	service.HoldNext()
-	params := &sdk.CallToolParams{Name: "charge", Arguments: bill("slow", "anna", 100)}
+	params := &sdk.CallToolParams{Name: "charge", Arguments: billArguments("slow", "anna", 100)}
 	params.SetProgressToken("p")
 	began := time.Now()
 	r, err := a.CallTool(t.Context(), params) // returns although the service never responds
@@ -386,7 +386,7 @@ func TestSlowToolCallReturnsInTime(t *testing.T) {
 func TestAgentProfiles(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	text := payments.Contract(service.URL)
 	begin, _, _ := strings.Cut(text, "reconcile:")
 	write := func(name, contract string) {
@@ -418,16 +418,16 @@ func TestAgentProfiles(t *testing.T) {
 	if got := names(ordinary); !slices.Equal(got, []string{"blind", "budget", "charge", "effect_status", "operation_budget"}) {
 		t.Errorf("ordinary: %v", got)
 	}
-	r := strict.call(t, "blind", bill("1", "anna", 5))
+	r := strict.call(t, "blind", billArguments("1", "anna", 5))
 	if !r.isError || r.Code != wire.Unsupported {
 		t.Errorf("%+v", r)
 	}
 	r.wantText(t, "reconcile.query")
 	wantCharged(t, service, "anna", 0)
-	if r := ordinary.call(t, "blind", bill("1", "anna", 5)); r.Outcome != events.OutcomeSucceeded {
+	if r := ordinary.call(t, "blind", billArguments("1", "anna", 5)); r.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", r)
 	}
-	if r := ordinary.call(t, "operation_budget", bill("2", "anna", 5)); r.Outcome != events.OutcomeSucceeded {
+	if r := ordinary.call(t, "operation_budget", billArguments("2", "anna", 5)); r.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", r)
 	}
 	if _, err := strict.try(t.Context(), "nothing", nil); err == nil {
@@ -435,30 +435,30 @@ func TestAgentProfiles(t *testing.T) {
 	}
 
 	t.Run("newer version with fewer guarantees", func(t *testing.T) {
-		before := strict.call(t, "charge", bill("before", "dave", 5))
+		before := strict.call(t, "charge", billArguments("before", "dave", 5))
 		write("charge", strings.Replace(begin, "version: 1", "version: 2", 1))
 		effectd(t, "policy", "apply", "--data", dir).want(t, 0)
-		if r := strict.call(t, "charge", bill("3", "carol", 5)); !r.isError || r.Code != wire.Unsupported {
+		if r := strict.call(t, "charge", billArguments("3", "carol", 5)); !r.isError || r.Code != wire.Unsupported {
 			t.Errorf("%+v", r)
 		}
 		wantCharged(t, service, "carol", 0)
-		if r := strict.call(t, "charge", bill("before", "dave", 5)); r.EffectID != before.EffectID || r.Outcome != events.OutcomeSucceeded || !r.Repeat || r.isError {
+		if r := strict.call(t, "charge", billArguments("before", "dave", 5)); r.EffectID != before.EffectID || r.Outcome != events.OutcomeSucceeded || !r.Repeat || r.isError {
 			t.Errorf("repeat of an earlier step: %+v", r)
 		}
-		if r := strict.call(t, "charge", bill("before", "dave", 6)); r.Code != wire.BindingMismatch || r.isError {
+		if r := strict.call(t, "charge", billArguments("before", "dave", 6)); r.Code != wire.BindingMismatch || r.isError {
 			t.Errorf("earlier step with another payload: %+v", r)
 		}
 	})
 	t.Run("a retired operation", func(t *testing.T) {
-		before := strict.call(t, "operation_budget", bill("retired", "erin", 5))
+		before := strict.call(t, "operation_budget", billArguments("retired", "erin", 5))
 		effectd(t, "operation", "retire", "budget", "1", "--data", dir).want(t, 0)
 		if got := names(strict); slices.Contains(got, "operation_budget") {
 			t.Errorf("listed: %v", got)
 		}
-		if r := strict.call(t, "operation_budget", bill("retired", "erin", 5)); r.EffectID != before.EffectID || r.isError {
+		if r := strict.call(t, "operation_budget", billArguments("retired", "erin", 5)); r.EffectID != before.EffectID || r.isError {
 			t.Errorf("repeat of an earlier step: %+v", r)
 		}
-		if r := strict.call(t, "operation_budget", bill("new", "erin", 5)); !r.isError || r.Code != wire.OperationRetired && r.Code != wire.UnknownOperation {
+		if r := strict.call(t, "operation_budget", billArguments("new", "erin", 5)); !r.isError || r.Code != wire.OperationRetired && r.Code != wire.UnknownOperation {
 			t.Errorf("new step: %+v", r)
 		}
 		wantCharged(t, service, "erin", 1)

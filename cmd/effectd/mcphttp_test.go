@@ -64,7 +64,7 @@ func TestAgentOverHTTP(t *testing.T) {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
 	shown := strings.TrimSpace(string(token))
-	a := connectBy(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport{shown, http.DefaultTransport}}})
+	a := connectAgentWith(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport{shown, http.DefaultTransport}}})
 	for range 2 {
 		if r := a.pay(t, "pay-anna", "anna", 100); r.Outcome != events.OutcomeSucceeded {
 			t.Errorf("%+v", r)
@@ -127,9 +127,9 @@ func TestAgentIsServedOverTLS(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir, ca := ledgerDir(t), certtest.New(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	ca.Issue(t, dir, "ledger.test", time.Now().Add(time.Hour))
-	writeTo(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
+	writeFileIn(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	serve(t, dir)
 	effectd(t, "task", "open", "bills", "-b", "usd_cents=2000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	file := filepath.Join(t.TempDir(), "token")
@@ -150,7 +150,7 @@ func TestAgentIsServedOverTLS(t *testing.T) {
 		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(loopbackAlias(t), strings.TrimSuffix(port, mcp.Path)))
 	}
 	way := bearerTransport{strings.TrimSpace(string(token)), &http.Transport{TLSClientConfig: trust, DialContext: here}}
-	a := connectBy(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: way}})
+	a := connectAgentWith(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: way}})
 	if r := a.pay(t, "pay-anna", "anna", 100); r.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", r)
 	}
@@ -164,7 +164,7 @@ func TestAgentsPage(t *testing.T) {
 	t.Parallel()
 	page, dir := docPage(t, "agents.md"), filepath.Join(t.TempDir(), "effectd-data")
 	effectd(t, "init", "--data", dir).want(t, 0)
-	writeTo(t, dir, "operations/pay-invoice.yaml", regexp.MustCompile(`(?s)<<'YAML'\n(.*?)YAML\n`).FindStringSubmatch(page)[1])
+	writeFileIn(t, dir, "operations/pay-invoice.yaml", regexp.MustCompile(`(?s)<<'YAML'\n(.*?)YAML\n`).FindStringSubmatch(page)[1])
 	serve(t, dir)
 	effectd(t, "user", "add", "bookkeeper", "--role", "producer", "--data", dir).want(t, 0)
 	effectd(t, "task", "open", "bills", "--budget", "usd_cents=2000", "--holder", "main/bookkeeper", "--data", dir).want(t, 0)
@@ -191,7 +191,7 @@ func TestAgentsPage(t *testing.T) {
 	if err := json.Unmarshal([]byte(text), &config); err != nil || config.Servers["effectd"].Command != "effectd" {
 		t.Fatalf("%v: %s", err, text)
 	}
-	shows(connectBy(t, &sdk.CommandTransport{Command: exec.Command(binary(t), config.Servers["effectd"].Args...)}))
+	shows(connectAgentWith(t, &sdk.CommandTransport{Command: exec.Command(binary(t), config.Servers["effectd"].Args...)}))
 
 	line := regexp.MustCompile(`(?m)^effectd (mcp .*) --http 127\.0\.0\.1:8233 --token-file agent\.token$`).FindStringSubmatch(page)
 	if line == nil {
@@ -204,14 +204,14 @@ func TestAgentsPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shows(connectBy(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport{strings.TrimSpace(string(token)), http.DefaultTransport}}}))
+	shows(connectAgentWith(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport{strings.TrimSpace(string(token)), http.DefaultTransport}}}))
 }
 
 // An open HTTP stream is notified of new tools.
 func TestHTTPAgentIsNotifiedOfNewTools(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)
-	a := connectBy(t, &sdk.StreamableClientTransport{Endpoint: serveAgents(t, dir, "--open-loopback")})
+	a := connectAgentWith(t, &sdk.StreamableClientTransport{Endpoint: serveAgents(t, dir, "--open-loopback")})
 	if _, err := a.ListTools(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}

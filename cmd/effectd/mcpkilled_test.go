@@ -61,7 +61,7 @@ func payBills(dir string) error {
 					continue // the node is restarting
 				}
 			}
-			r, err := a.try(ctx, "charge", bill("bill-"+n, "shop-"+n, 1))
+			r, err := a.try(ctx, "charge", billArguments("bill-"+n, "shop-"+n, 1))
 			if err != nil { // the outcome is unknown
 				_ = a.Close()
 				a = nil
@@ -86,7 +86,7 @@ type killProxy struct {
 	beforeResponse atomic.Pointer[func()] // runs before the response is returned
 }
 
-func (g *killProxy) open(t *testing.T, service string) string {
+func (p *killProxy) open(t *testing.T, service string) string {
 	t.Helper()
 	at, err := url.Parse(service)
 	if err != nil {
@@ -100,13 +100,13 @@ func (g *killProxy) open(t *testing.T, service string) string {
 		}
 	}
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: at.Scheme, Host: at.Host})
-	proxy.ModifyResponse = func(r *http.Response) error { strike(r.Request, &g.beforeResponse); return nil }
+	proxy.ModifyResponse = func(r *http.Response) error { strike(r.Request, &p.beforeResponse); return nil }
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			t.Error(err)
 		}
-		strike(r, &g.beforeRequest)
+		strike(r, &p.beforeRequest)
 		// without a cancelable context, the proxy would abort the request when the client
 		// disconnects
 		alive, done := context.WithCancel(context.WithoutCancel(r.Context()))
@@ -125,7 +125,7 @@ func TestAgentPaysOnce(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	var g killProxy
 	contract := payments.Contract(g.open(t, service.URL))
 	if err := os.WriteFile(filepath.Join(dir, "operations", "charge.yaml"), []byte(contract), 0o600); err != nil {

@@ -50,9 +50,9 @@ func (c *natsConfigCmd) Run(e *env) error {
 		return err
 	}
 	if c.Stream {
-		return c.stream(e, h)
+		return c.printStreamConfig(e, h)
 	}
-	text, err := c.server(h, events.InstantOf(e.now()))
+	text, err := c.serverConfig(h, events.InstantOf(e.now()))
 	if err != nil {
 		return err
 	}
@@ -66,8 +66,8 @@ func (c *natsConfigCmd) Run(e *env) error {
 	return nil
 }
 
-// server returns the NATS server configuration for accounts, users and permissions.
-func (c *natsConfigCmd) server(h *home.Home, now events.Instant) (string, error) {
+// serverConfig returns the NATS server configuration for accounts, users and permissions.
+func (c *natsConfigCmd) serverConfig(h *home.Home, now events.Instant) (string, error) {
 	file := c.NKey
 	if file == "" {
 		var err error
@@ -102,7 +102,7 @@ func (c *natsConfigCmd) server(h *home.Home, now events.Instant) (string, error)
 	return natsserver.Config(l)
 }
 
-func (c *natsConfigCmd) stream(e *env, h *home.Home) error {
+func (c *natsConfigCmd) printStreamConfig(e *env, h *home.Home) error {
 	cfg, err := h.LoadConfig()
 	if err != nil {
 		return err

@@ -30,9 +30,9 @@ func readJSON(t *testing.T, file string, into any) {
 	}
 }
 
-// withCharge starts a payment service, and writes the demo's "charge" contract for that service to
-// the data directory.
-func withCharge(t *testing.T, dir string) *payments.Service {
+// setUpChargeService starts a payment service, and writes the demo's "charge" contract for that
+// service to the data directory.
+func setUpChargeService(t *testing.T, dir string) *payments.Service {
 	t.Helper()
 	s, err := payments.Open("secret")
 	if err != nil {
@@ -109,7 +109,7 @@ func TestReload(t *testing.T) {
 	serve := tiertest.Pick(serve, serveProcess, serveProcess)
 	dir := ledgerDir(t)
 	node := serve(t, dir)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	known := func() int {
 		return len(decodeJSON[wire.List[wire.Operation]](t, effectd(t, "operation", "list", "--data", dir, "--json").want(t, 0)).Items)
 	}
@@ -140,7 +140,7 @@ func TestReload(t *testing.T) {
 func TestEffects(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	node := serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	submit := func(id, payload string) cmdResult {
@@ -186,7 +186,7 @@ func TestEffects(t *testing.T) {
 	if rest := decodeJSON[wire.List[wire.Effect]](t, do("list", "--json", "--cursor", cursor).want(t, 0)); len(rest.Items) != 2 || rest.Items[1].EffectID != first.EffectID {
 		t.Errorf("the second page: %+v", rest.Items)
 	}
-	if all := do("list", "--json", "--limit", "1", "--all").want(t, 0); strings.Count(all.out, "\n") != 3 || !inOrder(all.out, string(lost.EffectID), string(first.EffectID)) {
+	if all := do("list", "--json", "--limit", "1", "--all").want(t, 0); strings.Count(all.out, "\n") != 3 || !containsInOrder(all.out, string(lost.EffectID), string(first.EffectID)) {
 		t.Error(all.out)
 	}
 
@@ -198,7 +198,7 @@ func TestEffects(t *testing.T) {
 	do("withdraw", string(held.EffectID)).want(t, 0)
 	do("revoke", string(first.EffectID)).want(t, 1).wantStderr(t, "too_late")
 
-	if h := do("history", string(lost.EffectID)).want(t, 0); !inOrder(h.out, "prepared", "admitted", "dispatched", "unknown", "reconcile-started", "settled") {
+	if h := do("history", string(lost.EffectID)).want(t, 0); !containsInOrder(h.out, "prepared", "admitted", "dispatched", "unknown", "reconcile-started", "settled") {
 		t.Error(h.out)
 	}
 	if w := do("watch", "--from", "1", "--type", "settled", "--count", "2").want(t, 0); strings.Count(w.out, "\n") != 2 {
@@ -218,7 +218,7 @@ func TestEffects(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-func inOrder(text string, words ...string) bool {
+func containsInOrder(text string, words ...string) bool {
 	at := -1
 	return !slices.ContainsFunc(words, func(w string) bool {
 		i := strings.Index(text[at+1:], w)

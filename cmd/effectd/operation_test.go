@@ -16,7 +16,7 @@ import (
 func TestRetire(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	file := filepath.Join(dir, "retired.yaml")
 	do("operation", "retire", "charge", "9").want(t, 1).wantStderr(t, "no node is running")
@@ -50,14 +50,14 @@ func TestRetire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeTo(t, dir, "operations/next.yaml", strings.Replace(string(contract), "version: 1", "version: 2", 1))
+	writeFileIn(t, dir, "operations/next.yaml", strings.Replace(string(contract), "version: 1", "version: 2", 1))
 	if r := do("operation", "retire", "charge", "2", "--json").want(t, 0); !strings.Contains(r.out, `"known":false`) {
 		t.Error(r.out)
 	}
 	if err := os.Remove(file); err != nil { // the logged retirement stays in force
 		t.Fatal(err)
 	}
-	writeTo(t, dir, "retired.yaml", "retired: [{operation: charge, version: 3}]\n")
+	writeFileIn(t, dir, "retired.yaml", "retired: [{operation: charge, version: 3}]\n")
 	if r := do("doctor"); !strings.Contains(r.out, "no operation charge version 3 is registered") {
 		t.Error(r.out)
 	}

@@ -137,13 +137,13 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 }
 
 // show prints the guarantees, the missing guarantees, and each finding with its location.
-func (k *checkResult) show(p *page) {
-	if k.Operation != "" {
-		p.line(string(k.Operation) + " v" + number(k.Version) + ", " + k.File)
+func (r *checkResult) show(p *page) {
+	if r.Operation != "" {
+		p.line(string(r.Operation) + " v" + number(r.Version) + ", " + r.File)
 		for _, part := range []struct {
 			title string
 			all   []guaranteeReport
-		}{{"Guarantees", k.Promises}, {"Not guaranteed", k.Lacks}} {
+		}{{"Guarantees", r.Promises}, {"Not guaranteed", r.Lacks}} {
 			if len(part.all) > 0 {
 				p.line("")
 				p.line(part.title)
@@ -153,12 +153,12 @@ func (k *checkResult) show(p *page) {
 			}
 		}
 		p.line("")
-		p.line("Tested with " + count(k.Payloads, "valid payload", "valid payloads") + " and sample responses for " + count(k.Rules, "rule", "rules") + ".")
-		if len(k.Untried) > 0 {
-			p.line("Not tested, because no matching response could be generated: " + strings.Join(k.Untried, ", ") + ".")
+		p.line("Tested with " + count(r.Payloads, "valid payload", "valid payloads") + " and sample responses for " + count(r.Rules, "rule", "rules") + ".")
+		if len(r.Untried) > 0 {
+			p.line("Not tested, because no matching response could be generated: " + strings.Join(r.Untried, ", ") + ".")
 		}
 	}
-	for _, f := range k.Found {
+	for _, f := range r.Found {
 		kind := ""
 		if f.Warning {
 			kind = "warning: "
@@ -167,7 +167,7 @@ func (k *checkResult) show(p *page) {
 		if f.Key != "" {
 			key = f.Key + ": "
 		}
-		p.line(fmt.Sprintf("%s:%d:%d: %s%s%s", k.File, f.Line, f.Column, kind, key, f.Says))
+		p.line(fmt.Sprintf("%s:%d:%d: %s%s%s", r.File, f.Line, f.Column, kind, key, f.Says))
 		if f.Next != "" {
 			p.line("    " + f.Next)
 		}

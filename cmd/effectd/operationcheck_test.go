@@ -14,19 +14,19 @@ func TestOperationCheck(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "pay.yaml")
-	writeTo(t, dir, "pay.yaml", payContract)
-	writeTo(t, dir, "bad.yaml", strings.Replace(payContract, "type: number", "type: number, minLength: 2", 1))
-	writeTo(t, dir, "good.yaml", strings.NewReplacer("100.0)", "100.0 + 0.999)", "{type: string}", "{type: string, minLength: 1}").Replace(payContract))
+	writeFileIn(t, dir, "pay.yaml", payContract)
+	writeFileIn(t, dir, "bad.yaml", strings.Replace(payContract, "type: number", "type: number, minLength: 2", 1))
+	writeFileIn(t, dir, "good.yaml", strings.NewReplacer("100.0)", "100.0 + 0.999)", "{type: string}", "{type: string, minLength: 1}").Replace(payContract))
 
 	r := effectd(t, "operation", "check", filepath.Join(dir, "good.yaml")).want(t, 0)
-	if !inOrder(r.out, "pay v1", "Guarantees", "finite_cost", "the maximum cost is known", "Not guaranteed", "query", "must be resolved manually", "Tested with") || strings.Contains(r.out, "good.yaml:") {
+	if !containsInOrder(r.out, "pay v1", "Guarantees", "finite_cost", "the maximum cost is known", "Not guaranteed", "query", "must be resolved manually", "Tested with") || strings.Contains(r.out, "good.yaml:") {
 		t.Error(r.out)
 	}
-	writeTo(t, dir, "pay.yaml", strings.Replace(payContract, "int(payload.amount * 100.0)", "payload.amount", 1))
-	if r := effectd(t, "operation", "check", file).want(t, 1); !inOrder(r.out, file+":6:", "cost.usd_cents: not an integer from 0 to 2^53−1 for a payload with amount 20.5", "round it up") {
+	writeFileIn(t, dir, "pay.yaml", strings.Replace(payContract, "int(payload.amount * 100.0)", "payload.amount", 1))
+	if r := effectd(t, "operation", "check", file).want(t, 1); !containsInOrder(r.out, file+":6:", "cost.usd_cents: not an integer from 0 to 2^53−1 for a payload with amount 20.5", "round it up") {
 		t.Error(r.out)
 	}
-	if r := effectd(t, "operation", "check", filepath.Join(dir, "bad.yaml"), filepath.Join(dir, "good.yaml")).want(t, 1); !inOrder(r.out, "bad.yaml:3:", "minLength: has no effect on type number", "pay v1") {
+	if r := effectd(t, "operation", "check", filepath.Join(dir, "bad.yaml"), filepath.Join(dir, "good.yaml")).want(t, 1); !containsInOrder(r.out, "bad.yaml:3:", "minLength: has no effect on type number", "pay v1") {
 		t.Error(r.out)
 	}
 	k := decodeJSON[checkResult](t, effectd(t, "operation", "check", file, "--json").want(t, 1))

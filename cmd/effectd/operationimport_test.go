@@ -52,7 +52,7 @@ func TestImportMCPURL(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(dir, "secrets"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	writeTo(t, dir, "secrets/ISSUES_TOKEN", token)
+	writeFileIn(t, dir, "secrets/ISSUES_TOKEN", token)
 	importWith := func(flags ...string) cmdResult {
 		return effectd(t, append([]string{"operation", "import", "--json", "--mcp-url", service.URL, "--out", filepath.Join(dir, "operations")}, flags...)...)
 	}

@@ -52,15 +52,15 @@ type standaloneEffect struct {
 	References   string `placeholder:"JSON|@FILE" help:"Values of the effects that the payload refers to: {\"MEMBER\": {\"provider_ref\": \"…\"}}."`
 }
 
-func (t *standaloneEffect) load(e *env) (c *operation.Contract, references events.References, err error) {
-	source, err := os.ReadFile(t.File)
+func (s *standaloneEffect) load(e *env) (c *operation.Contract, references events.References, err error) {
+	source, err := os.ReadFile(s.File)
 	if err != nil {
 		return nil, nil, err
 	}
-	if c, err = operation.Propose(t.File, source); err != nil || t.References == "" {
+	if c, err = operation.Propose(s.File, source); err != nil || s.References == "" {
 		return c, nil, err
 	}
-	raw, err := e.readJSON("references", t.References)
+	raw, err := e.readJSON("references", s.References)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -70,18 +70,18 @@ func (t *standaloneEffect) load(e *env) (c *operation.Contract, references event
 	return c, references, nil
 }
 
-// input parses a payload argument and the precondition. The flag parameter is the argument's name
-// in error messages.
-func (t *standaloneEffect) input(e *env, c *operation.Contract, references events.References, flag, payload string) (in operation.Input, err error) {
+// parseInput parses a payload argument and the precondition. The flag parameter is the argument's
+// name in error messages.
+func (s *standaloneEffect) parseInput(e *env, c *operation.Contract, references events.References, flag, payload string) (in operation.Input, err error) {
 	raw, err := e.readJSON(flag, payload)
 	if err != nil {
 		return in, err
 	}
 	if in, err = probe.NewInput(c, raw, references); err != nil {
-		return in, fmt.Errorf("%s, --%s: %w", t.File, flag, err)
+		return in, fmt.Errorf("%s, --%s: %w", s.File, flag, err)
 	}
-	if t.Precondition != "" {
-		in.Precondition, err = e.readJSON("precondition", t.Precondition)
+	if s.Precondition != "" {
+		in.Precondition, err = e.readJSON("precondition", s.Precondition)
 	}
 	return in, err
 }
@@ -105,7 +105,7 @@ func (c *operationRenderCmd) Run(e *env) error {
 			references[field] = events.Reference{ProviderRef: "PROVIDER_REF"}
 		}
 	}
-	in, err := c.input(e, contract, references, "payload", c.Payload)
+	in, err := c.parseInput(e, contract, references, "payload", c.Payload)
 	if err != nil {
 		return err
 	}
@@ -171,11 +171,11 @@ func (c *operationProbeCmd) options(e *env) (o probe.Options, err error) {
 		return o, err
 	}
 	o = probe.Options{Contract: contract, Wait: c.Wait}
-	if o.Input, err = c.input(e, contract, references, "payload", c.Payload); err != nil {
+	if o.Input, err = c.parseInput(e, contract, references, "payload", c.Payload); err != nil {
 		return o, err
 	}
 	if c.OtherPayload != "" {
-		other, err := c.input(e, contract, references, "other-payload", c.OtherPayload)
+		other, err := c.parseInput(e, contract, references, "other-payload", c.OtherPayload)
 		if err != nil {
 			return o, err
 		}

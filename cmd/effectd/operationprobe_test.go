@@ -23,8 +23,8 @@ func contractDir(t *testing.T, text, secret, value string) (dir, file string) {
 			t.Fatal(err)
 		}
 	}
-	writeTo(t, filepath.Join(dir, "secrets"), secret, value)
-	return dir, writeTo(t, filepath.Join(dir, "operations"), "operation.yaml", text)
+	writeFileIn(t, filepath.Join(dir, "secrets"), secret, value)
+	return dir, writeFileIn(t, filepath.Join(dir, "operations"), "operation.yaml", text)
 }
 
 func TestOperationRender(t *testing.T) {
@@ -32,7 +32,7 @@ func TestOperationRender(t *testing.T) {
 	_, file := contractDir(t, contractText(t, "stripe-refund"), "STRIPE_KEY", "sk_test_real")
 	args := []string{"operation", "render", file, "--payload", `{"payment":"01JZ8M6B7C8D9E0F1G2H3J4K5M","amount":5}`}
 	r := effectd(t, args...).want(t, 0)
-	if !inOrder(r.out, "POST https://api.stripe.com/v1/refunds\n", "Bearer [secret STRIPE_KEY]\n", "\n\namount=5&", "payment_intent=PROVIDER_REF") ||
+	if !containsInOrder(r.out, "POST https://api.stripe.com/v1/refunds\n", "Bearer [secret STRIPE_KEY]\n", "\n\namount=5&", "payment_intent=PROVIDER_REF") ||
 		strings.Contains(r.out, "sk_test_real") {
 		t.Error(r.out)
 	}
@@ -66,7 +66,7 @@ func TestOperationProbe(t *testing.T) {
 	if r := probeOf(ignoresKeys.URL, "--yes").want(t, 1); strings.Count(r.out, "does not hold") != 3 || strings.Count(r.out, "\n") != 4 {
 		t.Error(r.out)
 	}
-	if r := probeOf(keepsKeys.URL, "--yes").want(t, 0); strings.Count(r.out, " holds ") != 3 || !inOrder(r.out, "key_retention", "cannot be told") {
+	if r := probeOf(keepsKeys.URL, "--yes").want(t, 0); strings.Count(r.out, " holds ") != 3 || !containsInOrder(r.out, "key_retention", "cannot be told") {
 		t.Error(r.out)
 	}
 

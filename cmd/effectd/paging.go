@@ -15,13 +15,13 @@ type paging struct {
 
 // eachPage shows the page at the cursor and, with --all, every later page. showPage shows one page
 // and returns the next cursor, which is empty after the last page.
-func (c *paging) eachPage(e *env, showPage func(cursor string) (string, error)) error {
-	for cursor := c.Cursor; ; {
+func (pg *paging) eachPage(e *env, showPage func(cursor string) (string, error)) error {
+	for cursor := pg.Cursor; ; {
 		next, err := showPage(cursor)
 		if err != nil || next == "" {
 			return err
 		}
-		if !c.All {
+		if !pg.All {
 			e.note("more results: use --cursor %s, or --all", next)
 			return nil
 		}

@@ -12,7 +12,7 @@ import (
 
 // The owner invites an approver, the approver registers a passkey, and the owner later removes the
 // passkey.
-func TestInvite(t *testing.T) {
+func TestPasskeyInviteAndRemoval(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	effectd(t, "user", "invite", "approver", "--data", dir).want(t, 4).wantStderr(t, "effectd serve")

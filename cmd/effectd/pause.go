@@ -19,14 +19,14 @@ type pauseSelector struct {
 	Principal *string `xor:"scope" placeholder:"USER" help:"Apply only to this producer."`
 }
 
-func (f *pauseSelector) scope() (s wire.PauseScope, err error) {
+func (sel *pauseSelector) scope() (s wire.PauseScope, err error) {
 	switch {
-	case f.Operation != nil:
-		s.Operation = events.OperationName(*f.Operation)
-	case f.Task != nil:
-		s.TaskID = events.TaskID(*f.Task)
-	case f.Principal != nil:
-		s.Principal = events.Principal(*f.Principal)
+	case sel.Operation != nil:
+		s.Operation = events.OperationName(*sel.Operation)
+	case sel.Task != nil:
+		s.TaskID = events.TaskID(*sel.Task)
+	case sel.Principal != nil:
+		s.Principal = events.Principal(*sel.Principal)
 	default:
 		return s, nil
 	}
@@ -41,15 +41,15 @@ type pauseFunc func(*client.Client, context.Context, wire.PauseRequest) (wire.Pa
 
 // change sends a pause or resume request, and shows the pauses that are in force afterwards. The
 // output uses the label `done`, or the label `unchanged` if the request was a repeat.
-func (f *pauseSelector) change(e *env, t *target, send pauseFunc, reason, done, unchanged string) error {
-	scope, err := f.scope()
+func (sel *pauseSelector) change(e *env, t *target, send pauseFunc, reason, done, unchanged string) error {
+	scope, err := sel.scope()
 	if err != nil {
 		return err
 	}
 	return t.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r, err := send(l, ctx, wire.PauseRequest{PauseScope: scope, Reason: reason})
 		if err != nil {
-			return markMayBeDone(err)
+			return markOutcomeUnknown(err)
 		}
 		if r.Repeat {
 			done = unchanged

@@ -29,7 +29,7 @@ func (c *payloadShredCmd) Run(e *env) error {
 		}
 		x, err := l.Shred(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
 		if err != nil {
-			return markMayBeDone(err)
+			return markOutcomeUnknown(err)
 		}
 		e.show(x, func(p *page) {
 			if x.Repeat {

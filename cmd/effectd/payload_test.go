@@ -15,7 +15,7 @@ import (
 func TestPayloadShred(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	file := filepath.Join(dir, "operations", "charge.yaml")
 	text, err := os.ReadFile(file)
 	if err == nil {

@@ -116,19 +116,19 @@ type policyFile struct {
 }
 
 // home opens the data and configuration directories.
-func (c *policyFile) home() (*home.Home, error) {
-	h, err := home.Open(c.Data, c.Config)
-	if err != nil || c.Config != "" {
+func (pf *policyFile) home() (*home.Home, error) {
+	h, err := home.Open(pf.Data, pf.Config)
+	if err != nil || pf.Config != "" {
 		return h, err
 	}
 	if node, err := connect.Node(h); err == nil {
-		return home.Open(c.Data, node.Config)
+		return home.Open(pf.Data, node.Config)
 	}
 	return h, nil
 }
 
 // read parses a policy and validates it against the operation files.
-func (c *policyFile) read(e *env, h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) {
+func (pf *policyFile) read(e *env, h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) {
 	contracts, err := datadir.Contracts(e.ctx, h)
 	if err != nil {
 		return nil, nil, err

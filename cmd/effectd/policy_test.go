@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const largeNeedApproval = `@id("producers")
+const largeChargePolicy = `@id("producers")
 permit (principal in Role::"producer", action in [Action::"commit", Action::"request_approval"], resource);
 @id("large")
 forbid (principal, action == Action::"commit", resource == Operation::"charge")
@@ -25,7 +25,7 @@ when { context.payload.amount > 100 };
 permit (principal in Role::"operator", action, resource);
 `
 
-const examples = `
+const policyExamples = `
 - {name: small, principal: producer, operation: charge, payload: {account: a, amount: 100}, expect: commit}
 - {name: large, principal: main/producer, operation: charge, payload: {account: a, amount: 101}, expect: request_approval}
 - {name: nobody, principal: other/who, role: auditor, operation: charge, payload: {account: a, amount: 1}, expect: deny}
@@ -33,7 +33,7 @@ const examples = `
 - {name: no settle, principal: producer, operation: charge, payload: {account: a, amount: 1}, action: settle, expect: deny}
 `
 
-func writeTo(t *testing.T, dir, name, text string) string {
+func writeFileIn(t *testing.T, dir, name, text string) string {
 	t.Helper()
 	file := filepath.Join(dir, name)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -54,7 +54,7 @@ type appliedPolicy struct {
 func TestPolicy(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("policy", "check").want(t, 0)
 	if a := decodeJSON[appliedPolicy](t, do("policy", "apply", "--json").want(t, 0)); a.Known || a.Changed {
@@ -65,30 +65,30 @@ func TestPolicy(t *testing.T) {
 	}
 
 	node := serve(t, dir)
-	writeTo(t, dir, "policy.cedar", largeNeedApproval)
+	writeFileIn(t, dir, "policy.cedar", largeChargePolicy)
 	a := decodeJSON[appliedPolicy](t, do("policy", "apply", "--json").want(t, 0))
-	if a.Revision != 2 || !a.Changed || !a.Known || a.PolicySHA256 != events.DigestBytes([]byte(largeNeedApproval)) {
+	if a.Revision != 2 || !a.Changed || !a.Known || a.PolicySHA256 != events.DigestBytes([]byte(largeChargePolicy)) {
 		t.Errorf("applied: %+v", a)
 	}
 	if a := decodeJSON[appliedPolicy](t, do("policy", "apply", "--json").want(t, 0)); a.Revision != 2 || a.Changed || !a.Known {
 		t.Errorf("applied again: %+v", a)
 	}
-	if p := decodeJSON[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 2 || p.Policy != largeNeedApproval || p.PolicySHA256 != a.PolicySHA256 {
+	if p := decodeJSON[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 2 || p.Policy != largeChargePolicy || p.PolicySHA256 != a.PolicySHA256 {
 		t.Errorf("shown: %+v", p)
 	}
 	if r := do("policy", "show").want(t, 0); !strings.Contains(r.out, "when { context.payload.amount > 100 };\n") || !strings.Contains(r.out, string(a.PolicySHA256)) {
 		t.Error(r.out)
 	}
 
-	bad := strings.Replace(largeNeedApproval, "payload.amount", "payload.amuont", 1)
-	writeTo(t, dir, "policy.cedar", bad)
+	bad := strings.Replace(largeChargePolicy, "payload.amount", "payload.amuont", 1)
+	writeFileIn(t, dir, "policy.cedar", bad)
 	for _, verb := range []string{"check", "apply"} {
 		do("policy", verb).want(t, 1).wantStderr(t, "policy.cedar:5: unknown attribute amuont of context.payload")
 	}
 	if p := decodeJSON[loggedPolicy](t, do("policy", "show", "--json").want(t, 0)); p.Revision != 2 {
 		t.Errorf("after a rejected policy, the revision is %d", p.Revision)
 	}
-	do("policy", "check", writeTo(t, t.TempDir(), "other.cedar", largeNeedApproval)).want(t, 0)
+	do("policy", "check", writeFileIn(t, t.TempDir(), "other.cedar", largeChargePolicy)).want(t, 0)
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	do("submit", "-t", "shop", "-o", "charge", "--wait", "terminal", `{"account":"a","amount":100}`).want(t, 0)
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
@@ -102,9 +102,9 @@ func TestPolicy(t *testing.T) {
 func TestPolicyExamples(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
-	file := writeTo(t, dir, "examples.yaml", examples)
-	other := writeTo(t, dir, "new.cedar", largeNeedApproval)
+	setUpChargeService(t, dir)
+	file := writeFileIn(t, dir, "examples.yaml", policyExamples)
+	other := writeFileIn(t, dir, "new.cedar", largeChargePolicy)
 	run := func(code int, args ...string) (out []exampleResult) {
 		t.Helper()
 		r := effectd(t, append([]string{"policy", "test", "--json", "--data", dir}, args...)...).want(t, code)
@@ -146,12 +146,12 @@ func TestPolicyExamples(t *testing.T) {
 		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, action: charge, expect: deny}]`:        "action: must be one of commit",
 		`[{name: x, principal: producer, operation: charge, payload: {account: a, amount: 1}, action: settle, expect: acknowledge}]`: "expect: must be one of settle, allow, deny",
 	} {
-		if r := effectd(t, "policy", "test", "--data", dir, writeTo(t, dir, "bad.yaml", text)).want(t, 1); !strings.Contains(r.out, words) {
+		if r := effectd(t, "policy", "test", "--data", dir, writeFileIn(t, dir, "bad.yaml", text)).want(t, 1); !strings.Contains(r.out, words) {
 			t.Errorf("%s: %s", text, r.out)
 		}
 	}
-	effectd(t, "policy", "test", "--data", dir, writeTo(t, dir, "bad.yaml", "- {name: x, expct: deny}")).want(t, 1).wantStderr(t, "bad.yaml:1")
-	effectd(t, "policy", "test", "--data", dir, writeTo(t, dir, "bad.yaml", "[]")).want(t, 1).wantStderr(t, "no examples")
+	effectd(t, "policy", "test", "--data", dir, writeFileIn(t, dir, "bad.yaml", "- {name: x, expct: deny}")).want(t, 1).wantStderr(t, "bad.yaml:1")
+	effectd(t, "policy", "test", "--data", dir, writeFileIn(t, dir, "bad.yaml", "[]")).want(t, 1).wantStderr(t, "no examples")
 }
 
 // A removed user is disconnected and cannot reconnect, but their effects remain. The last operator
@@ -159,7 +159,7 @@ func TestPolicyExamples(t *testing.T) {
 func TestUserRemove(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	node := serve(t, dir)
 	var here nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &here)
@@ -169,7 +169,7 @@ func TestUserRemove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept := writeTo(t, t.TempDir(), "second.nk", string(seed))
+	kept := writeFileIn(t, t.TempDir(), "second.nk", string(seed))
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/second").want(t, 0)
 	done := decodeJSON[wire.Effect](t, do("submit", "--json", "--as", "second", "-t", "shop", "-o", "charge", "--wait", "terminal", `{"account":"a","amount":1}`).want(t, 0))
 	held := decodeJSON[wire.Effect](t, do("prepare", "--json", "--as", "second", "-t", "shop", "-o", "charge", `{"account":"a","amount":2}`).want(t, 0))
@@ -231,7 +231,7 @@ func TestSettingsThatNeedRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	const waiting = "feed_age, checkpoint_every changed in "
-	writeTo(t, dir, "effectd.yaml", string(before)+"\nfeed_age: 48h\ncheckpoint_every: 20s\npermit_ttl: 60s\n")
+	writeFileIn(t, dir, "effectd.yaml", string(before)+"\nfeed_age: 48h\ncheckpoint_every: 20s\npermit_ttl: 60s\n")
 	do("policy", "apply").wantStdout(t, waiting+filepath.Join(dir, "effectd.yaml"), "when the node restarts")
 	do("doctor").wantStdout(t, waiting)
 	node.signal(t, syscall.SIGTERM)

@@ -33,7 +33,7 @@ func (c *policyFetchCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	access, err := findLatest(e.ctx, log, accessOf)
+	access, err := findLatest(e.ctx, log, accessChangeOf)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (c *policyFetchCmd) Run(e *env) error {
 	return nil
 }
 
-func accessOf(s *events.Stored) (found *events.AccessChanged) {
+func accessChangeOf(s *events.Stored) (found *events.AccessChanged) {
 	for i := range s.Events {
 		if d, ok := s.Events[i].Data.(events.AccessChanged); ok {
 			found = &d

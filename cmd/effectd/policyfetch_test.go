@@ -23,9 +23,9 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 	first := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	first("init", "--nats", "nats://127.0.0.1:1").want(t, 1)
 	server, url := startNATS(t, first("nats-config", "--store", t.TempDir()).want(t, 0).out)
-	writeTo(t, dir, "effectd.yaml", singleReplica)
+	writeFileIn(t, dir, "effectd.yaml", singleReplica)
 	first("init", "--nats", url).want(t, 0)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	key := filepath.Join(dir, "keys", "ledger.nk")
 	leader := serve(t, dir, "--nats", url, "--nkey", key)
 	first("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
@@ -38,9 +38,9 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
-	writeTo(t, other, "effectd.yaml", singleReplica)
+	writeFileIn(t, other, "effectd.yaml", singleReplica)
 	standby := serve(t, other, "--nats", url, "--nkey", key)
-	writeTo(t, other, "policy.cedar", "@id(\"none\")\nforbid (principal, action, resource);\n")
+	writeFileIn(t, other, "policy.cedar", "@id(\"none\")\nforbid (principal, action, resource);\n")
 	if a := decodeJSON[appliedPolicy](t, second("policy", "apply", "--json").want(t, 0)); a.Revision != 2 || !a.Changed {
 		t.Errorf("applied by a standby: %+v", a)
 	}
@@ -51,7 +51,7 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 	if r := first("doctor"); !strings.Contains(r.out, "→ update the files from the log: effectd policy fetch") {
 		t.Error(r.out)
 	}
-	writeTo(t, dir, "policy.cedar", "permit (principal, action, resource); // mine\n")
+	writeFileIn(t, dir, "policy.cedar", "permit (principal, action, resource); // mine\n")
 	first("policy", "apply").want(t, 1).wantStderr(t, "+ permit (principal, action, resource); // mine\n", "- forbid (principal, action, resource);\n", "effectd policy fetch")
 	first("policy", "fetch").want(t, 0)
 	if text, err := os.ReadFile(filepath.Join(dir, "policy.cedar")); err != nil || !strings.Contains(string(text), `@id("none")`) {
@@ -79,7 +79,7 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 		}
 	}
 	denied()
-	writeTo(t, other, "policy.cedar", policy.Default)
+	writeFileIn(t, other, "policy.cedar", policy.Default)
 	second("policy", "apply").want(t, 0)
 	leader = serve(t, dir, "--nats", url, "--nkey", key)
 	first("policy", "apply").want(t, 1)

@@ -16,7 +16,7 @@ cost: {usd_cents: "int(payload.amount * 100.0)"}
 adapter: {kind: nats}
 `
 
-const plainNote = `{name: note, version: 1, input: {type: object, additionalProperties: false, properties: {text: {type: string}}}, resource: note, exposes: [text], adapter: {kind: nats}}`
+const plainNoteContract = `{name: note, version: 1, input: {type: object, additionalProperties: false, properties: {text: {type: string}}}, resource: note, exposes: [text], adapter: {kind: nats}}`
 
 const payPolicy = `permit (principal in Role::"producer", action in [Action::"commit", Action::"request_approval"], resource);
 permit (principal in Role::"operator", action == Action::"observe", resource);
@@ -34,9 +34,9 @@ forbid (principal, action == Action::"commit", resource) when { context.payload.
 func TestPolicyLimitCannotBeBypassed(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	writeTo(t, dir, "operations/pay.yaml", payContract)
-	writeTo(t, dir, "operations/note.yaml", plainNote)
-	writeTo(t, dir, "policy.cedar", payPolicy)
+	writeFileIn(t, dir, "operations/pay.yaml", payContract)
+	writeFileIn(t, dir, "operations/note.yaml", plainNoteContract)
+	writeFileIn(t, dir, "policy.cedar", payPolicy)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	if r := do("policy", "check").want(t, 0); !strings.Contains(r.out, "memo cannot be evaluated for pay when memo is absent") {
 		t.Error(r.out)

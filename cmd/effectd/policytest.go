@@ -99,20 +99,20 @@ func (e *env) printResults(all []exampleResult) error {
 	return nil
 }
 
-func (a *exampleResult) summary() string {
+func (r *exampleResult) summary() string {
 	switch {
-	case a.Err != "":
-		return a.Err
-	case a.OK:
-		return a.Got
+	case r.Err != "":
+		return r.Err
+	case r.OK:
+		return r.Got
 	}
-	return a.Got + ", expected " + a.Expect
+	return r.Got + ", expected " + r.Expect
 }
 
 // reasons lists the deciding policies, as in "commit: forbidden by no-charges (line 3)".
-func (a *exampleResult) reasons() string {
+func (r *exampleResult) reasons() string {
 	var out []string
-	for _, s := range a.Asked {
+	for _, s := range r.Asked {
 		by := "no policy permits it"
 		if len(s.DecidedBy) > 0 {
 			by = map[bool]string{true: "permitted by ", false: "forbidden by "}[s.Allow] + formatCitations(s.DecidedBy)

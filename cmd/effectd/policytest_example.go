@@ -42,9 +42,9 @@ type evaluator struct {
 }
 
 // evaluate returns the policy's decision for one example.
-func (x *evaluator) evaluate(q example) exampleResult {
+func (ev *evaluator) evaluate(q example) exampleResult {
 	a := exampleResult{Name: q.Name, Expect: q.Expect, Asked: []actionDecision{}}
-	request, err := x.request(q)
+	request, err := ev.request(q)
 	if bad := q.check(); bad != nil {
 		err = bad
 	}
@@ -52,13 +52,13 @@ func (x *evaluator) evaluate(q example) exampleResult {
 		a.Err = err.Error()
 		return a
 	}
-	steps := []policy.Step{{Action: q.Action, Decision: x.policy.Decide(request)}}
+	steps := []policy.Step{{Action: q.Action, Decision: ev.policy.Decide(request)}}
 	if q.Action == "" {
-		steps = x.policy.Steps(request)
+		steps = ev.policy.Steps(request)
 	}
 	a.Got = expectDeny
 	for _, s := range steps {
-		a.Asked = append(a.Asked, actionDecision{s.Action, s.Allow, x.cite(s.Determining), x.citeErrors(s.Failed)})
+		a.Asked = append(a.Asked, actionDecision{s.Action, s.Allow, ev.cite(s.Determining), ev.citeErrors(s.Failed)})
 		if s.Allow {
 			a.Got = s.Action
 		}
@@ -70,39 +70,39 @@ func (x *evaluator) evaluate(q example) exampleResult {
 	return a
 }
 
-func (x *evaluator) cite(ids []string) []citation {
+func (ev *evaluator) cite(ids []string) []citation {
 	out := make([]citation, len(ids))
 	for i, id := range ids {
-		out[i] = citation{ID: id, Line: x.policy.Line(id)}
+		out[i] = citation{ID: id, Line: ev.policy.Line(id)}
 	}
 	return out
 }
 
-func (x *evaluator) citeErrors(errors []events.PolicyError) []citation {
+func (ev *evaluator) citeErrors(errors []events.PolicyError) []citation {
 	out := make([]citation, len(errors))
 	for i, e := range errors {
-		out[i] = citation{e.Policy, x.policy.Line(e.Policy), e.Says}
+		out[i] = citation{e.Policy, ev.policy.Line(e.Policy), e.Says}
 	}
 	return out
 }
 
 // check validates the example's action and expected decision.
-func (q *example) check() error {
+func (ex *example) check() error {
 	valid := []string{policy.ActionCommit, policy.ActionRequestApproval, expectDeny}
-	if q.Action != "" {
-		if !slices.Contains(policy.Actions(), q.Action) {
+	if ex.Action != "" {
+		if !slices.Contains(policy.Actions(), ex.Action) {
 			return fmt.Errorf("action: must be one of %s", strings.Join(policy.Actions(), ", "))
 		}
-		valid = []string{q.Action, expectAllow, expectDeny}
+		valid = []string{ex.Action, expectAllow, expectDeny}
 	}
-	if !slices.Contains(valid, q.Expect) {
+	if !slices.Contains(valid, ex.Expect) {
 		return fmt.Errorf("expect: must be one of %s", strings.Join(valid, ", "))
 	}
 	return nil
 }
 
 // request builds the policy request that the ledger would evaluate for the example.
-func (x *evaluator) request(q example) (r policy.Request, err error) {
+func (ev *evaluator) request(q example) (r policy.Request, err error) {
 	tenant, name, ok := strings.Cut(q.Principal, "/")
 	if !ok {
 		tenant, name = string(home.DefaultTenant), q.Principal
@@ -113,25 +113,25 @@ func (x *evaluator) request(q example) (r policy.Request, err error) {
 		return r, fmt.Errorf("principal: must be NAME or TENANT/NAME")
 	}
 	if r.Role == "" {
-		i := slices.IndexFunc(x.users, func(u events.User) bool { return u.Tenant == r.Tenant && u.Principal == r.Principal })
+		i := slices.IndexFunc(ev.users, func(u events.User) bool { return u.Tenant == r.Tenant && u.Principal == r.Principal })
 		if i < 0 {
 			return r, fmt.Errorf("role: required, because %s/%s is not in the user list", tenant, name)
 		}
-		r.Role = x.users[i].Role
+		r.Role = ev.users[i].Role
 	}
-	c := x.contract(q)
+	c := ev.contract(q)
 	if c == nil {
 		return r, fmt.Errorf("operation: no contract has this name and version")
 	}
 	r.Context, err = policyContext(c, q)
-	known := operation.VersionsOf(x.contracts, c.Name)
+	known := operation.VersionsOf(ev.contracts, c.Name)
 	r.Context.Lacks, r.Context.Free = known.Lack, known.Free
 	return r, err
 }
 
 // contract returns the specified version of the operation, or its newest version.
-func (x *evaluator) contract(q example) (found *operation.Contract) {
-	for _, c := range x.contracts {
+func (ev *evaluator) contract(q example) (found *operation.Contract) {
+	for _, c := range ev.contracts {
 		if string(c.Name) == q.Operation && (q.Version == 0 || q.Version == c.Version) && (found == nil || c.Version > found.Version) {
 			found = c
 		}

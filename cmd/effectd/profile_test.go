@@ -48,7 +48,7 @@ func TestApplyReportsOtherChanges(t *testing.T) {
 	node := serve(t, dir)
 	says("profile +local", "ledger", "status")
 
-	writeTo(t, dir, "effectd.yaml", "limits: {profile: service}\n")
+	writeFileIn(t, dir, "effectd.yaml", "limits: {profile: service}\n")
 	says("also changed +limits", "policy", "apply")
 
 	h, err := home.Open(dir, "")

@@ -41,8 +41,8 @@ func (p *progress) step(label string, done, total uint64) {
 	}
 }
 
-// end removes the remaining bars.
-func (p *progress) end() {
+// close removes the remaining bars.
+func (p *progress) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, bar := range p.bars {

@@ -49,7 +49,7 @@ func TestDocumentedRawRequest(t *testing.T) {
 	if err := json.Unmarshal(reply, &done); err != nil || subject != "_INBOX.main.producer.c1.1" || done.State != wire.StateSettled || done.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%v: %s %s", err, subject, reply)
 	}
-	if diff := cmp.Diff(memberNames(t, []byte(codeBlocks(section, "json")[0])), memberNames(t, reply)); diff != "" {
+	if diff := cmp.Diff(jsonFieldNames(t, []byte(codeBlocks(section, "json")[0])), jsonFieldNames(t, reply)); diff != "" {
 		t.Errorf("members of the reply (-page +node):\n%s", diff)
 	}
 
@@ -67,8 +67,8 @@ func TestDocumentedRawRequest(t *testing.T) {
 	}
 }
 
-// memberNames returns the field names of a JSON object and of its directly nested objects.
-func memberNames(t *testing.T, text []byte) (names []string) {
+// jsonFieldNames returns the field names of a JSON object and of its directly nested objects.
+func jsonFieldNames(t *testing.T, text []byte) (names []string) {
 	t.Helper()
 	var object map[string]any
 	if err := json.Unmarshal(text, &object); err != nil {
@@ -135,50 +135,50 @@ func dialRaw(t *testing.T, node *backgroundCmd, seedFile string) *rawConn {
 }
 
 // send writes lines, terminated with CR LF.
-func (s *rawConn) send(lines string) {
-	s.t.Helper()
-	if _, err := io.WriteString(s.conn, strings.ReplaceAll(lines, "\n", "\r\n")); err != nil {
-		s.t.Fatal(err)
+func (c *rawConn) send(lines string) {
+	c.t.Helper()
+	if _, err := io.WriteString(c.conn, strings.ReplaceAll(lines, "\n", "\r\n")); err != nil {
+		c.t.Fatal(err)
 	}
 }
 
-func (s *rawConn) line() string {
-	s.t.Helper()
-	text, err := s.in.ReadString('\n')
+func (c *rawConn) line() string {
+	c.t.Helper()
+	text, err := c.in.ReadString('\n')
 	if err != nil {
-		s.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	return strings.TrimSuffix(text, "\r\n")
 }
 
 // receive reads the next message. It returns the message's headers (or the subject, if there are no
 // headers) and the body.
-func (s *rawConn) receive() (about string, body []byte) {
-	s.t.Helper()
+func (c *rawConn) receive() (about string, body []byte) {
+	c.t.Helper()
 	for {
-		text := s.line()
+		text := c.line()
 		var subject string
 		var headers, all int
 		switch {
 		case text == "PING":
-			s.send("PONG\n")
+			c.send("PONG\n")
 			continue
 		case strings.HasPrefix(text, "MSG "):
 			if _, err := fmt.Sscanf(text, "MSG %s %d %d", &subject, new(int), &all); err != nil {
-				s.t.Fatal(text, err)
+				c.t.Fatal(text, err)
 			}
 		case strings.HasPrefix(text, "HMSG "):
 			if _, err := fmt.Sscanf(text, "HMSG %s %d %d %d", &subject, new(int), &headers, &all); err != nil {
-				s.t.Fatal(text, err)
+				c.t.Fatal(text, err)
 			}
 		case strings.HasPrefix(text, "-ERR"):
-			s.t.Fatal(text)
+			c.t.Fatal(text)
 		default:
 			continue
 		}
 		message := make([]byte, all+2)
-		if _, err := io.ReadFull(s.in, message); err != nil {
-			s.t.Fatal(err)
+		if _, err := io.ReadFull(c.in, message); err != nil {
+			c.t.Fatal(err)
 		}
 		if headers > 0 {
 			subject = string(message[:headers])

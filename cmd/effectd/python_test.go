@@ -98,8 +98,8 @@ func TestPythonWheel(t *testing.T) {
 	}
 }
 
-// checkFirstPythonPayment verifies that the commands of the Python guide have paid exactly once.
-func checkFirstPythonPayment(t *testing.T, dir string) {
+// checkPythonGuidePayment verifies that the commands of the Python guide have paid exactly once.
+func checkPythonGuidePayment(t *testing.T, dir string) {
 	t.Helper()
 	out := effectd(t, "task", "get", "payables", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0)
 	if spent := decodeJSON[wire.Task](t, out).Budgets["usd_cents"].Spent; spent != 4200 {

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func TestEndlessDocumentIsRefused(t *testing.T) {
+func TestUnboundedInputIsRejected(t *testing.T) {
 	t.Parallel()
 	_, err := (&env{in: rand.Reader}).readJSON("payload", "-")
 	if refusal := (*wire.Error)(nil); !errors.As(err, &refusal) || refusal.Code != wire.RecordTooLarge {

@@ -46,7 +46,7 @@ const tutorialService = "127.0.0.1:8099"
 // defaultAPI is the default URL of the HTTP API. Tests use the URL of the page's node instead.
 const defaultAPI = "http://127.0.0.1:8222"
 
-func blocksOf(text string) (out []block) {
+func shellBlocks(text string) (out []block) {
 	for _, m := range fencedBlockPattern.FindAllStringSubmatch(text, -1) {
 		out = append(out, block{m[1], m[2]})
 	}
@@ -54,7 +54,7 @@ func blocksOf(text string) (out []block) {
 }
 
 // Every command in the documents works as written, in order, in an empty directory.
-func TestDocuments(t *testing.T) {
+func TestDocumentedCommandsRun(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	files := docPages(t)
@@ -74,14 +74,14 @@ func TestDocuments(t *testing.T) {
 				text = bytes.ReplaceAll(text, []byte(port), []byte(strconv.Itoa(porttest.Free(t))))
 			}
 			if strings.Contains(string(text), "\nnats-server ") {
-				needNATSServer(t) // built next to the effectd binary
+				requireNATSServer(t) // built next to the effectd binary
 			}
 			if strings.Contains(string(text), "\nnats-server ") || strings.Contains(string(text), "--listen 127.0.0.1:4222") {
 				text = bytes.ReplaceAll(text, []byte("4222"), []byte(strconv.Itoa(porttest.Free(t))))
 			}
 			dir := t.TempDir()
 			var listeners []func()
-			for _, b := range blocksOf(string(text)) {
+			for _, b := range shellBlocks(string(text)) {
 				if heard := b.run(t, dir); heard != nil {
 					listeners = append(listeners, heard)
 				}
@@ -93,7 +93,7 @@ func TestDocuments(t *testing.T) {
 				checkNATSCLIRequest(t, dir, string(text))
 			}
 			if filepath.Base(file) == "python.md" {
-				checkFirstPythonPayment(t, dir)
+				checkPythonGuidePayment(t, dir)
 			}
 		})
 	}
@@ -195,17 +195,17 @@ func awaitFeed(t *testing.T, dir string) {
 
 // awaitSubscriber waits for a subscriber to exit. It keeps generating events in the meantime,
 // because the nats CLI prints that it is listening before it has actually subscribed.
-func (s *backgroundCmd) awaitSubscriber(t *testing.T, dir string) {
+func (c *backgroundCmd) awaitSubscriber(t *testing.T, dir string) {
 	t.Helper()
 	for n, late := 0, time.After(waitTimeout); ; n++ {
 		select {
-		case <-s.done:
-			if s.code != 0 {
-				t.Errorf("%s: exit code %d", s.first, s.code)
+		case <-c.done:
+			if c.code != 0 {
+				t.Errorf("%s: exit code %d", c.first, c.code)
 			}
 			return
 		case <-late:
-			t.Errorf("%s did not exit", s.first)
+			t.Errorf("%s did not exit", c.first)
 			return
 		case <-time.After(time.Second):
 			effectd(t, "task", "open", fmt.Sprint("more-", n), "--data", filepath.Join(dir, "effectd-data")).want(t, 0)

@@ -13,7 +13,7 @@ type rebuildCmd struct{ nodeFlags }
 func (c *rebuildCmd) Run(e *env) error {
 	e.setGCPercent(200) // a rebuild can be long, and may share the machine with other programs
 	bars := newProgress(e.err)
-	defer bars.end()
+	defer bars.close()
 	o, err := c.options(e, slog.New(slog.DiscardHandler), bars)
 	if err != nil {
 		return err
@@ -21,7 +21,7 @@ func (c *rebuildCmd) Run(e *env) error {
 	if err := embedded.Rebuild(e.ctx, o); err != nil {
 		return err
 	}
-	bars.end()
+	bars.close()
 	e.show(struct {
 		Rebuilt bool   `json:"rebuilt"`
 		Data    string `json:"data"`

@@ -52,9 +52,9 @@ func (c *reconcileCmd) Run(e *env) error {
 		x, err := l.Reconcile(ctx, c.request(id))
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.ReconciliationUnsupported && refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
-			return clierr.Hint(err, "%s; or accept the risk: effectd acknowledge EFFECT", e.recoveryOf(*refusal.Effect).hint())
+			return clierr.Hint(err, "%s; or accept the risk: effectd acknowledge EFFECT", e.recoveryOptionsFor(*refusal.Effect).hint())
 		}
-		return e.showEffect(&x, markMayBeDone(err), true)
+		return e.showEffect(&x, markOutcomeUnknown(err), true)
 	})
 }
 
@@ -94,7 +94,7 @@ func (c *reconcileCmd) reconcileAll(ctx context.Context, e *env, l *client.Clien
 		return err
 	}
 	bars := newProgress(e.err)
-	defer bars.end()
+	defer bars.close()
 	var done atomic.Uint64
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxConcurrentAttempts)
@@ -106,12 +106,12 @@ func (c *reconcileCmd) reconcileAll(ctx context.Context, e *env, l *client.Clien
 		})
 	}
 	err = g.Wait()
-	bars.end()
+	bars.close()
 	all := summarize(items)
 	e.show(all, func(p *page) { printReconcileSummary(p, all) })
 	switch {
 	case err != nil:
-		return markMayBeDone(err)
+		return markOutcomeUnknown(err)
 	case all.Unknown+all.Refused > 0:
 		c.adviseRemaining(e, items)
 		return exitUnknown
@@ -132,7 +132,7 @@ func (c *reconcileCmd) adviseRemaining(e *env, items []reconcileResult) {
 	}
 	text := "effects that are still unknown may have happened; check the service's records, then record the proven outcome: " +
 		"effectd settle EFFECT"
-	if events.Method(c.Method) == events.MethodQuery && e.recoveryOf(remaining...).resubmit {
+	if events.Method(c.Method) == events.MethodQuery && e.recoveryOptionsFor(remaining...).resubmit {
 		text += "; or resend with the same key, if the contract allows it: effectd reconcile EFFECT --method resubmit_same_key"
 	}
 	e.note("  → %s", text)

@@ -17,7 +17,7 @@ import (
 func TestReconcileAll(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	text, _, _ := strings.Cut(payments.Contract(service.URL), "reconcile:\n")
 	// this operation declares no query
 	mute := strings.Replace(text, "name: charge", "name: mute", 1)
@@ -47,7 +47,7 @@ func TestReconcileAll(t *testing.T) {
 		t.Fatalf("%+v", left)
 	}
 	table := do("reconcile", "--all").want(t, 3)
-	if !inOrder(table.out, "EFFECT", "RESOURCE", "RESULT", "account/alice", "reconciliation_unsupported", "1 processed: 0 settled, 0 still unknown, 1 "+
+	if !containsInOrder(table.out, "EFFECT", "RESOURCE", "RESULT", "account/alice", "reconciliation_unsupported", "1 processed: 0 settled, 0 still unknown, 1 "+
 		"not attempted") {
 		t.Fatal(table.out)
 	}

@@ -38,9 +38,9 @@ type recoverCmd struct {
 // Run implements the command.
 func (c *recoverCmd) Run(e *env) error {
 	bars := newProgress(e.err)
-	defer bars.end()
+	defer bars.close()
 	done, err := c.recover(e, bars)
-	bars.end()
+	bars.close()
 	var bad *clierr.UsageError
 	if errors.Is(err, home.ErrNotLedger) && !c.AcceptLoss {
 		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if the directory is lost, --accept-loss restores the ledger from its keys, its configuration files and this copy: see \"After a total loss\" in docs/operations/recovery.md")

@@ -24,7 +24,7 @@ import (
 // startMirror starts a server with a mirror of a ledger's log, and returns the flags for recover.
 func startMirror(t *testing.T, dir string) []string {
 	t.Helper()
-	url, key := startExternalServer(t, dir, storeCopy(t, dir))
+	url, key := startExternalServer(t, dir, copyStore(t, dir))
 	login, err := nats.NkeyOptionFromSeed(key)
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func copyDataDir(t *testing.T, dir string) string {
 	if err := os.CopyFS(to, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
-	forgetPlace(t, to)
+	deleteRecordedLocation(t, to)
 	return to
 }
 
@@ -139,23 +139,25 @@ func TestRecover(t *testing.T) {
 		}
 	}
 	index := func(t *testing.T, dir string) string {
-		return filepath.Join(filepath.Dir(logBlock(t, dir)), "index.db")
+		return filepath.Join(filepath.Dir(logBlockFile(t, dir)), "index.db")
 	}
 	for name, c := range map[string]struct {
 		from   string
 		damage func(t *testing.T, dir string) error
 	}{
 		"a flipped bit at the end": {"export", func(t *testing.T, dir string) error {
-			flipBit(t, logBlock(t, dir), string(last.Events[0].ID))
+			flipBit(t, logBlockFile(t, dir), string(last.Events[0].ID))
 			return nil
 		}},
 		"a flipped bit, no index": {"nats", func(t *testing.T, dir string) error {
-			flipBit(t, logBlock(t, dir), "policy-changed")
+			flipBit(t, logBlockFile(t, dir), "policy-changed")
 			return os.Remove(index(t, dir))
 		}},
-		"a torn tail":                    {"backup", func(t *testing.T, dir string) error { return truncateAt(logBlock(t, dir), string(last.Events[0].ID)) }},
-		"a missing block":                {"export", func(t *testing.T, dir string) error { return os.Remove(logBlock(t, dir)) }},
-		"a missing block, missing index": {"backup", func(t *testing.T, dir string) error { return os.RemoveAll(filepath.Dir(logBlock(t, dir))) }},
+		"a torn tail": {"backup", func(t *testing.T, dir string) error {
+			return truncateAt(logBlockFile(t, dir), string(last.Events[0].ID))
+		}},
+		"a missing block":                {"export", func(t *testing.T, dir string) error { return os.Remove(logBlockFile(t, dir)) }},
+		"a missing block, missing index": {"backup", func(t *testing.T, dir string) error { return os.RemoveAll(filepath.Dir(logBlockFile(t, dir))) }},
 		"no store at all":                {"nats", func(t *testing.T, dir string) error { return os.RemoveAll(filepath.Join(dir, "nats")) }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -205,9 +207,9 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 	all := effectd(t, "export", "--data", sound).want(t, 0).out
 	lines := linesOf(all)
 	broken := copyDataDir(t, sound)
-	flipBit(t, logBlock(t, broken), "policy-changed")
+	flipBit(t, logBlockFile(t, broken), "policy-changed")
 	torn := copyDataDir(t, sound)
-	if err := truncateAt(logBlock(t, torn), "policy-changed"); err != nil {
+	if err := truncateAt(logBlockFile(t, torn), "policy-changed"); err != nil {
 		t.Fatal(err)
 	}
 	other := effectd(t, "export", "--data", ledgerDir(t)).want(t, 0).out
@@ -220,9 +222,9 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 		"cut":            {all[:len(all)-30], "truncated"},
 		"nothing":        {"", "no entries"},
 	} {
-		before := readFile(t, logBlock(t, torn))
+		before := readFile(t, logBlockFile(t, torn))
 		effectd(t, "recover", "--data", torn, "--export", writeFile(t, "log", c.text)).want(t, 4).wantStderr(t, c.says, "nothing was changed")
-		if readFile(t, logBlock(t, torn)) != before || exists(filepath.Join(torn, "nats.new")) {
+		if readFile(t, logBlockFile(t, torn)) != before || exists(filepath.Join(torn, "nats.new")) {
 			t.Errorf("%s: the store was changed", what)
 		}
 	}
@@ -256,10 +258,10 @@ func TestRecoverRestartsAfterKill(t *testing.T) {
 	dir := ledgerWithCharges(t, 2)
 	export := filepath.Join(t.TempDir(), "log")
 	effectd(t, "export", "--data", dir, "--out", export).want(t, 0)
-	if err := truncateAt(logBlock(t, dir), "policy-changed"); err != nil {
+	if err := truncateAt(logBlockFile(t, dir), "policy-changed"); err != nil {
 		t.Fatal(err)
 	}
-	damaged := readFile(t, logBlock(t, dir))
+	damaged := readFile(t, logBlockFile(t, dir))
 	for after := 5 * time.Millisecond; after < 400*time.Millisecond; after *= 2 {
 		cmd := exec.Command(binary(t), "recover", "--data", dir, "--export", export)
 		if err := cmd.Start(); err != nil {
@@ -302,13 +304,13 @@ func ledgerOnExternalServer(t *testing.T) (dir, url, own string) {
 func TestRecoverRestoredStream(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	needNATSServer(t)
-	natsClient(t)
+	requireNATSServer(t)
+	requireNATSCLI(t)
 	dir, url, own := ledgerOnExternalServer(t)
 	on := func(url string) []string {
 		return []string{"--data", dir, "--nats", url, "--nkey", filepath.Join(dir, "keys", "ledger.nk")}
 	}
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	backup := func() string {
 		to := filepath.Join(t.TempDir(), "backup")
 		runNATSCLI(t, url, own, "--inbox-prefix", "_INBOX._.ledger", "backup", "stream", "--no-progress", "EFFECTS", to)

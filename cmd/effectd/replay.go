@@ -66,7 +66,7 @@ func printReplay(p *page, r *wire.Replay) {
 		if tenant.name != "main" {
 			p.line("Tenant " + string(tenant.name))
 		}
-		treeRows(p, tenant.tasks, now)
+		printTaskTree(p, tenant.tasks, now)
 	}
 	if len(r.Effects) == 0 {
 		p.line("")
@@ -76,7 +76,7 @@ func printReplay(p *page, r *wire.Replay) {
 	p.line("")
 	p.line(stateCounts(r.States))
 	items := r.Effects[:min(maxRows, len(r.Effects))]
-	effectRows(p, deref(items), now)
+	printEffectTable(p, deref(items), now)
 	if more := len(r.Effects) - len(items); more > 0 {
 		p.line(p.hint(number(int64(more)) + " older effects are not shown; use --json, or effectd list --as-of " + r.Position.String()))
 	}

@@ -22,7 +22,7 @@ import (
 func TestAsOfMatchesLiveReplies(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	node := serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	submit := func(id, payload string) wire.Effect {
@@ -69,7 +69,7 @@ func TestAsOfMatchesLiveReplies(t *testing.T) {
 			t.Errorf("%+v", d)
 		}
 		history := do("history", "--run-id", "r", "--causal-id", "1").want(t, 0)
-		if !inOrder(history.out, "prepared", "admitted", "dispatched", "settled") {
+		if !containsInOrder(history.out, "prepared", "admitted", "dispatched", "settled") {
 			t.Error(history.out)
 		}
 		// the identifiers that services and receipts use
@@ -124,7 +124,7 @@ func TestReplayOfDamagedLog(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	serve(t, dir).signal(t, syscall.SIGTERM)
-	flipBit(t, logBlock(t, dir), "policy-changed")
+	flipBit(t, logBlockFile(t, dir), "policy-changed")
 	r := effectd(t, "replay", "--json", "--data", dir).want(t, 4).wantStderr(t, "ledger_untrusted", "effectd verify")
 	whole := decodeJSON[wire.Replay](t, r)
 	if whole.Damage == nil || whole.Damage.Seq != whole.Position.Seq+1 || len(whole.Users) != 5 || whole.Policy.Revision != 0 {

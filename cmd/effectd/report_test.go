@@ -12,13 +12,13 @@ import (
 func TestReport(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	edit(t, filepath.Join(dir, "effectd.yaml"), func(s string) string { return s + "\nunits: {usd_cents: {currency: KWD, exponent: 3}}\n" })
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	wantOutput := func(r cmdResult, parts ...string) {
 		t.Helper()
-		if !inOrder(r.want(t, 0).out, parts...) {
+		if !containsInOrder(r.want(t, 0).out, parts...) {
 			t.Errorf("want %q in:\n%s", parts, r.out)
 		}
 	}
@@ -43,7 +43,7 @@ func TestReport(t *testing.T) {
 	for _, flags := range [][]string{{}, {"--limit", "1"}, {"--as-of", "0s", "--as", "auditor"}} {
 		text := do(append([]string{"list", "--csv"}, flags...)...).want(t, 0).out
 		rows, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(text, "\ufeff"))).ReadAll()
-		if err != nil || len(rows) != 4 || !inOrder(text, "\ufeffcreated_at", `"unknown"`, `"'=1+1"`, ",0,7\r\n", "account/Zoë", ",1250,0\r\n") {
+		if err != nil || len(rows) != 4 || !containsInOrder(text, "\ufeffcreated_at", `"unknown"`, `"'=1+1"`, ",0,7\r\n", "account/Zoë", ",1250,0\r\n") {
 			t.Errorf("list --csv %s: %v\n%s", flags, err, text)
 		}
 	}
@@ -66,7 +66,7 @@ func TestReport(t *testing.T) {
 
 // A projection written by a released version has no spending tables, so the node rebuilds the
 // projection.
-func TestReportOfReleasedLedger(t *testing.T) {
+func TestReportOnLedgerFromEarlierRelease(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(unpackFixture(t, "format2.tgz"), "ledger")
 	serve(t, dir)

@@ -13,8 +13,8 @@ import (
 func TestRequiredGuaranteesAreEnforcedAndShown(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
-	writeTo(t, dir, "operations/note.yaml", plainNote)
+	setUpChargeService(t, dir)
+	writeFileIn(t, dir, "operations/note.yaml", plainNoteContract)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	ops := map[events.OperationName]wire.Operation{}
@@ -29,14 +29,14 @@ func TestRequiredGuaranteesAreEnforcedAndShown(t *testing.T) {
 	if !ops["charge"].Supports["query"] || ops["note"].Supports["query"] {
 		t.Errorf("%v %v", ops["charge"].Supports, ops["note"].Supports)
 	}
-	if r := do("operation", "list").want(t, 0); !inOrder(r.out, "GUARANTEES", "charge v1", "query") {
+	if r := do("operation", "list").want(t, 0); !containsInOrder(r.out, "GUARANTEES", "charge v1", "query") {
 		t.Error(r.out)
 	}
 
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--require", "quest").want(t, 1).wantStderr(t, "must be one of", "query")
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--require", "query").want(t, 0)
 	do("task", "open", "part", "--parent", "shop", "--as", "producer", "-b", "usd_cents=100").want(t, 0)
-	if r := do("task", "get", "shop").want(t, 0); !inOrder(r.out, "requires", "query") {
+	if r := do("task", "get", "shop").want(t, 0); !containsInOrder(r.out, "requires", "query") {
 		t.Error(r.out)
 	}
 	if r := do("task", "tree").want(t, 0); !strings.Contains(r.out, "shop (requires query)") {
@@ -53,7 +53,7 @@ func TestRequiredGuaranteesAreEnforcedAndShown(t *testing.T) {
 	}
 	do("verify").want(t, 0)
 
-	writeTo(t, dir, "policy.cedar", `permit (principal, action, resource) when { context.supports.contains("query") };`)
+	writeFileIn(t, dir, "policy.cedar", `permit (principal, action, resource) when { context.supports.contains("query") };`)
 	do("policy", "apply").want(t, 0)
 	do("task", "open", "free", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	do("submit", "-t", "free", "-o", "note", `{"text":"x"}`).want(t, 1).wantStderr(t, "policy_denied")

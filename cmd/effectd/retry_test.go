@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const retriedCharge = `name: charge
+const retryableChargeContract = `name: charge
 version: 1
 input: {type: object, required: [account], additionalProperties: false, properties: {account: {type: string}}}
 resource: account/${payload.account}
@@ -45,32 +45,32 @@ func scriptedLedger(t *testing.T, contract string, statuses ...int) (do func(...
 	}))
 	t.Cleanup(service.Close)
 	dir := ledgerDir(t)
-	writeTo(t, dir, "operations/charge.yaml", strings.ReplaceAll(contract, "URL", service.URL))
+	writeFileIn(t, dir, "operations/charge.yaml", strings.ReplaceAll(contract, "URL", service.URL))
 	serve(t, dir)
 	do = func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "--holder", "main/producer").want(t, 0)
 	return do, received
 }
 
-func submitStep(more ...string) []string {
+func submitStepArgs(more ...string) []string {
 	return append([]string{"submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", "--wait", "terminal", `{"account":"a"}`}, more...)
 }
 
 // Each `submit --retry` creates at most one attempt, and every hint refers to the same step.
 func TestSubmitRetry(t *testing.T) {
 	t.Parallel()
-	do, keys := scriptedLedger(t, retriedCharge, 429, 429, 200)
-	for _, args := range [][]string{submitStep(), submitStep(), submitStep("--retry")} {
+	do, keys := scriptedLedger(t, retryableChargeContract, 429, 429, 200)
+	for _, args := range [][]string{submitStepArgs(), submitStepArgs(), submitStepArgs("--retry")} {
 		r := do(args...).want(t, 1).wantStdout(t, "no_effect", "retryable").wantStderr(t, "--retry --run-id r --step c\n")
 		if strings.Contains(r.err, "new --step") {
 			t.Errorf("the hint suggests a new step: %s", r.err)
 		}
 	}
-	third := decodeJSON[wire.Effect](t, do(submitStep("--retry", "--json")...).want(t, 0))
+	third := decodeJSON[wire.Effect](t, do(submitStepArgs("--retry", "--json")...).want(t, 0))
 	if third.RetryNumber != 3 || third.CausalID != "c#3" || third.Repeat || string(third.Result) != `{"request":3}` {
 		t.Errorf("third attempt: %+v", third)
 	}
-	do(submitStep("--retry")...).want(t, 0).wantStdout(t, string(third.EffectID), "retry number", `{"request":3}`, "repeat")
+	do(submitStepArgs("--retry")...).want(t, 0).wantStdout(t, string(third.EffectID), "retry number", `{"request":3}`, "repeat")
 	first := do("get", "--run-id", "r", "--causal-id", "c").want(t, 0).wantStdout(t, "latest attempt", string(third.EffectID))
 	if first.wantStderr(t, "effectd get "+string(third.EffectID)); strings.Contains(first.err, "--retry") {
 		t.Errorf("the hint suggests retrying a step that succeeded: %s", first.err)
@@ -80,7 +80,7 @@ func TestSubmitRetry(t *testing.T) {
 	}
 	do("verify").want(t, 0)
 
-	do(submitStep("--retry", "--queue")...).want(t, 2).wantStderr(t, "--queue")
+	do(submitStepArgs("--retry", "--queue")...).want(t, 2).wantStderr(t, "--queue")
 	do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "{}").want(t, 2).wantStderr(t, "--step")
 }
 
@@ -106,9 +106,9 @@ func TestHintsAfterAnAttempt(t *testing.T) {
 func TestHintListsDeclaredMethods(t *testing.T) {
 	t.Parallel()
 	const method = "--method resubmit_same_key"
-	do, _ := scriptedLedger(t, retriedCharge+"reconcile: {resubmit_same_key: true}\n", 500, 200)
+	do, _ := scriptedLedger(t, retryableChargeContract+"reconcile: {resubmit_same_key: true}\n", 500, 200)
 	step := []string{"--run-id", "r", "--causal-id", "c"}
-	if r := do(submitStep()...).want(t, 3).wantStderr(t, method); strings.Contains(r.err, "query the service") {
+	if r := do(submitStepArgs()...).want(t, 3).wantStderr(t, method); strings.Contains(r.err, "query the service") {
 		t.Errorf("the hint suggests a query that the contract lacks: %s", r.err)
 	}
 	for _, command := range []string{"get", "history", "reconcile"} {
@@ -118,16 +118,16 @@ func TestHintListsDeclaredMethods(t *testing.T) {
 	do("reconcile", "--all").wantStderr(t, method)
 	do(append([]string{"reconcile", "--method", "resubmit_same_key"}, step...)...).want(t, 0)
 
-	do, _ = scriptedLedger(t, retriedCharge, 500)
-	if r := do(submitStep()...).want(t, 3).wantStderr(t, "effectd settle"); strings.Contains(r.err, "effectd reconcile") {
+	do, _ = scriptedLedger(t, retryableChargeContract, 500)
+	if r := do(submitStepArgs()...).want(t, 3).wantStderr(t, "effectd settle"); strings.Contains(r.err, "effectd reconcile") {
 		t.Errorf("the hint suggests a method that the contract lacks: %s", r.err)
 	}
 }
 
 func TestResponse(t *testing.T) {
 	t.Parallel()
-	do, _ := scriptedLedger(t, retriedCharge, 400)
-	id := string(decodeJSON[wire.Effect](t, do(submitStep("--json")...).want(t, 1)).EffectID)
+	do, _ := scriptedLedger(t, retryableChargeContract, 400)
+	id := string(decodeJSON[wire.Effect](t, do(submitStepArgs("--json")...).want(t, 1)).EffectID)
 	do("get", id).want(t, 0).wantStderr(t, "effectd response "+id)
 	var r cmdResult
 	// the response is stored asynchronously, so that it never delays the outcome
@@ -148,7 +148,7 @@ func TestResponse(t *testing.T) {
 func TestOperationWarnings(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	writeTo(t, dir, "operations/charge.yaml", strings.Replace(retriedCharge, "url: URL/charges",
+	writeFileIn(t, dir, "operations/charge.yaml", strings.Replace(retryableChargeContract, "url: URL/charges",
 		`url: "http://127.0.0.1:1/", headers: {Content-Type: text/plain}, body: payload`, 1))
 	const warning = "charge.yaml:7:"
 	for _, command := range [][]string{{"policy", "check"}, {"doctor"}} {
@@ -165,8 +165,8 @@ func TestOperationWarnings(t *testing.T) {
 // A hint suggests a new step only if the effect provably did not happen and cannot be retried.
 func TestHintAfterFinalNoEffect(t *testing.T) {
 	t.Parallel()
-	do, _ := scriptedLedger(t, strings.Replace(retriedCharge, ", retry: true", "", 1), 429)
-	for _, args := range [][]string{submitStep(), submitStep("--retry")} {
+	do, _ := scriptedLedger(t, strings.Replace(retryableChargeContract, ", retry: true", "", 1), 429)
+	for _, args := range [][]string{submitStepArgs(), submitStepArgs("--retry")} {
 		if r := do(args...).want(t, 1).wantStderr(t, "new --step"); strings.Contains(r.err, "--retry") {
 			t.Errorf("the hint suggests a retry that would change nothing: %s", r.err)
 		}

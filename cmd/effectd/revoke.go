@@ -23,6 +23,6 @@ func (c *revokeCmd) Run(e *env) error {
 			return err
 		}
 		x, err := l.Revoke(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
-		return e.showEffect(&x, markMayBeDone(err), false)
+		return e.showEffect(&x, markOutcomeUnknown(err), false)
 	})
 }

@@ -51,7 +51,7 @@ func (c *runFinishCmd) Run(e *env) error {
 // showRun prints a run after it has been canceled or finished.
 func (e *env) showRun(r *wire.Run, err error) error {
 	if err != nil {
-		return markMayBeDone(err)
+		return markOutcomeUnknown(err)
 	}
 	e.show(r, func(p *page) { printRun(p, r) })
 	return nil

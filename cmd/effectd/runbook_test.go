@@ -15,11 +15,11 @@ import (
 
 // The runbook's commands migrate an existing ledger from the embedded server to a cluster without
 // repeating any effect.
-func TestToACluster(t *testing.T) {
+func TestMigrateToCluster(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	needNATSServer(t)
-	natsClient(t)
+	requireNATSServer(t)
+	requireNATSCLI(t)
 	page, err := os.ReadFile("../../docs/operations/runbook.md")
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestToACluster(t *testing.T) {
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", data)...) }
 	do("init").want(t, 0)
 	edit(t, filepath.Join(data, "effectd.yaml"), func(text string) string { return text + noFailover })
-	service := withCharge(t, data)
+	service := setUpChargeService(t, data)
 	node := serve(t, data)
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	paid := func(causal string) wire.Effect {
@@ -43,8 +43,8 @@ func TestToACluster(t *testing.T) {
 	}
 
 	var cluster []block
-	for _, b := range blocksOf(strings.ReplaceAll(string(page), "4222", strconv.Itoa(porttest.Free(t)))) {
-		mark, ours := strings.CutPrefix(b.mark, "skip TestToACluster runs it")
+	for _, b := range shellBlocks(strings.ReplaceAll(string(page), "4222", strconv.Itoa(porttest.Free(t)))) {
+		mark, ours := strings.CutPrefix(b.mark, "skip TestMigrateToCluster runs it")
 		switch {
 		case strings.HasPrefix(b.text, "nats-server -c server-"):
 			cluster = append(cluster, b)

@@ -91,7 +91,7 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 
 	for first := true; ; first = false {
 		node, err := embedded.Start(e.ctx, o)
-		bars.end()
+		bars.close()
 		if err != nil && e.ctx.Err() != nil {
 			log.Info("stopped cleanly during startup")
 			return nil

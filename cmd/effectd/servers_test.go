@@ -32,11 +32,11 @@ type runbookCluster struct {
 
 // startRunbookCluster starts the cluster. settings are added to effectd.yaml.
 func startRunbookCluster(t *testing.T, settings string) *runbookCluster {
-	needNATSServer(t)
-	natsClient(t)
+	requireNATSServer(t)
+	requireNATSCLI(t)
 	port := strconv.Itoa(porttest.Free(t))
 	c := &runbookCluster{T: t, dir: t.TempDir(), url: "tls://127.0.0.1:" + port,
-		blocks: blocksOf(strings.ReplaceAll(docPage(t, "runbook.md"), "4222", port))}
+		blocks: shellBlocks(strings.ReplaceAll(docPage(t, "runbook.md"), "4222", port))}
 	c.data = filepath.Join(c.dir, "effectd-data")
 	c.runBlock("openssl ")
 	c.runBlock("effectd init ")
@@ -70,7 +70,7 @@ func (c *runbookCluster) blocksForTest() (own []block) {
 }
 
 func (c *runbookCluster) startServer(i int) {
-	cmd := exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, needNATSServer(c.T), "-c", fmt.Sprintf("server-%d.conf", i+1))
+	cmd := exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, requireNATSServer(c.T), "-c", fmt.Sprintf("server-%d.conf", i+1))
 	cmd.Dir = c.dir
 	c.servers[i] = startUntil(c.T, cmd, "Listening for client connections")
 }
@@ -111,7 +111,7 @@ func TestRepairReplica(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := startRunbookCluster(t, "")
-			service := withCharge(t, c.data)
+			service := setUpChargeService(t, c.data)
 			serve(t, c.data, c.flags()...)
 			c.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 			charge := func(n int) { c.submit("charge", fmt.Sprint("step-", n), `{"account":"alice","amount":1}`) }
@@ -153,7 +153,7 @@ func TestRestoreToCluster(t *testing.T) {
 	for _, loss := range []string{"stores", "stores and data directory"} {
 		t.Run(loss, func(t *testing.T) {
 			c := startRunbookCluster(t, "backup: DIR/backup\nbackup_every: 50ms\n")
-			writeTo(t, c.data, "operations/hush.yaml", strings.ReplaceAll(secretNote, "ROOT", t.TempDir()))
+			writeFileIn(t, c.data, "operations/hush.yaml", strings.ReplaceAll(secretNoteContract, "ROOT", t.TempDir()))
 			node, backup := serve(t, c.data, c.flags()...), filepath.Join(c.dir, "backup")
 			c.do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 			check := func(err error) {
@@ -222,7 +222,7 @@ func TestRecoverToServer(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
-	writeTo(t, dir, "effectd.yaml", singleReplica)
+	writeFileIn(t, dir, "effectd.yaml", singleReplica)
 	export := filepath.Join(t.TempDir(), "log.jsonl")
 	do("export", "--out", export).want(t, 0)
 	whole, err := os.ReadFile(export)
@@ -257,7 +257,7 @@ func TestAccountLimits(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("init", "--nats", "nats://127.0.0.1:1").want(t, 1)
-	writeTo(t, dir, "effectd.yaml", singleReplica)
+	writeFileIn(t, dir, "effectd.yaml", singleReplica)
 	limited := func(limits string) string {
 		_, url := startNATS(t, strings.Replace(do("nats-config", "--store", t.TempDir()).want(t, 0).out, "jetstream: enabled", "jetstream: {"+limits+"}", 1))
 		return url
@@ -267,7 +267,7 @@ func TestAccountLimits(t *testing.T) {
 	url := limited("max_file: 4GB, max_streams: 7, max_ack_pending: 1024")
 	do("init", "--nats", url).want(t, 0)
 	do("doctor", "--nats", url).want(t, 0)
-	writeTo(t, dir, "effectd.yaml", singleReplica+"feed_bytes: 2GiB\n")
+	writeFileIn(t, dir, "effectd.yaml", singleReplica+"feed_bytes: 2GiB\n")
 	if r := do("doctor", "--nats", url).want(t, 1); !strings.Contains(r.out, "max_file") {
 		t.Error(r.out)
 	}
@@ -296,12 +296,12 @@ func TestOldestServer(t *testing.T) {
 			url := "nats://127.0.0.1:" + strconv.Itoa(porttest.Free(t))
 			monitoring := "http://127.0.0.1:" + strconv.Itoa(porttest.Free(t))
 			do("init", "--nats", url).want(t, 1)
-			writeTo(t, dir, "effectd.yaml", singleReplica+"notify: {url: "+receiver.URL+"}\n")
+			writeFileIn(t, dir, "effectd.yaml", singleReplica+"notify: {url: "+receiver.URL+"}\n")
 			config := writeFile(t, "server.conf", do("nats-config", "--store", t.TempDir()).want(t, 0).out+"listen: "+strings.TrimPrefix(url, "nats://")+
 				"\nhttp: "+strings.TrimPrefix(monitoring, "http://")+"\n")
 			startUntil(t, exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`, filepath.Join(bin, "nats-server"), "-c", config), "Server is ready")
 			do("init", "--nats", url).want(t, 0)
-			withCharge(t, dir)
+			setUpChargeService(t, dir)
 			edit(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
 				return text + `
 permit (principal in Role::"producer", action == Action::"request_approval", resource);

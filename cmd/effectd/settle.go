@@ -66,7 +66,7 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 		}
 	}
 	x, err := l.Settle(e.ctx, request)
-	return e.showEffect(&x, markMayBeDone(err), false)
+	return e.showEffect(&x, markOutcomeUnknown(err), false)
 }
 
 // evidenceFromFlags builds the evidence document from the flags.

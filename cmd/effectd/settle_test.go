@@ -14,7 +14,7 @@ import (
 func TestSettleAndRuns(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=10000", "--holder", "main/producer").want(t, 0)
@@ -70,7 +70,7 @@ func TestSettleAndRuns(t *testing.T) {
 	effectdWith(t, `{"said":"trust me"}`, "settle", string(lose("4").EffectID), "--data", dir, "--outcome", "partial", "--evidence", "-").want(t, 1).wantStderr(t, "invalid_request", "evidence")
 	effectd(t, "settle", "--run-id", "r", "--causal-id", "4", "--data", dir, "--outcome", "failed", "--source", "the books", "--reference", "4").want(t, 0)
 
-	if r := do("run", "finish", "r", "succeeded").want(t, 0); !inOrder(r.out, "outcome", "succeeded", "settled", "4") {
+	if r := do("run", "finish", "r", "succeeded").want(t, 0); !containsInOrder(r.out, "outcome", "succeeded", "settled", "4") {
 		t.Error(r.out)
 	}
 	do("run", "cancel", "r").want(t, 1).wantStderr(t, "run_finished")
@@ -85,7 +85,7 @@ func TestSettleAndRuns(t *testing.T) {
 func TestOversizedEvidenceIsRefused(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=10000", "--holder", "main/producer").want(t, 0)

@@ -37,7 +37,7 @@ func (s *source) read(e *env, what string, use func(*events.Stored) (more bool, 
 	}
 	defer log.Close()
 	bars := newProgress(e.err)
-	defer bars.end()
+	defer bars.close()
 	return log.Each(e.ctx, 1, func(done, total uint64) { bars.step(what, done, total) }, func(stored events.Stored) error {
 		more, err := use(&stored)
 		if err == nil && !more {

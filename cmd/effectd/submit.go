@@ -53,26 +53,26 @@ type effectFlags struct {
 
 // request builds the prepare request. Missing IDs are generated and printed before the request is
 // sent, because the user needs the IDs to retry after a lost reply.
-func (w *effectFlags) request(e *env) (wire.PrepareRequest, error) {
-	r := wire.PrepareRequest{TaskID: events.TaskID(w.Task), Operation: events.OperationName(w.Operation), Version: w.Version, MaxCost: w.MaxCost,
-		Require: guarantees(w.Require)}
+func (f *effectFlags) request(e *env) (wire.PrepareRequest, error) {
+	r := wire.PrepareRequest{TaskID: events.TaskID(f.Task), Operation: events.OperationName(f.Operation), Version: f.Version, MaxCost: f.MaxCost,
+		Require: toGuarantees(f.Require)}
 	var err error
-	if r.Payload, err = e.readJSON("payload", w.Payload); err != nil {
+	if r.Payload, err = e.readJSON("payload", f.Payload); err != nil {
 		return r, err
 	}
-	if w.Precondition != "" {
-		if r.Precondition, err = e.readJSON("precondition", w.Precondition); err != nil {
+	if f.Precondition != "" {
+		if r.Precondition, err = e.readJSON("precondition", f.Precondition); err != nil {
 			return r, err
 		}
 	}
-	if r.ExpiresAt, r.ExpiresInMS, err = parseExpiry(w.Expires, e.now()); err != nil {
+	if r.ExpiresAt, r.ExpiresInMS, err = parseExpiry(f.Expires, e.now()); err != nil {
 		return r, err
 	}
-	if w.RunID == "" || w.CausalID == "" {
-		w.RunID, w.CausalID = cmp.Or(w.RunID, newID(e.now())), cmp.Or(w.CausalID, newID(e.now()))
-		e.note("to repeat this request: --run-id %s --step %s", w.RunID, w.CausalID)
+	if f.RunID == "" || f.CausalID == "" {
+		f.RunID, f.CausalID = cmp.Or(f.RunID, newID(e.now())), cmp.Or(f.CausalID, newID(e.now()))
+		e.note("to repeat this request: --run-id %s --step %s", f.RunID, f.CausalID)
 	}
-	r.SealedContext = w.sealed()
+	r.SealedContext = f.sealed()
 	return r, nil
 }
 
@@ -176,7 +176,7 @@ func (c *submitCmd) Run(e *env) error {
 			}
 			defer e.note("  → %s; if you still need it, submit it with a new --step", why)
 		}
-		return e.showEffect(&x, markMayBeDone(err), true)
+		return e.showEffect(&x, markOutcomeUnknown(err), true)
 	})
 }
 
@@ -205,7 +205,7 @@ func (c *submitCmd) queue(ctx context.Context, e *env, l *client.Client, r wire.
 		return clierr.Hint(err, "submit without --queue, or find the cause with effectd doctor")
 	}
 	if err != nil {
-		return markMayBeDone(err)
+		return markOutcomeUnknown(err)
 	}
 	e.show(q, func(p *page) { p.field("queued", "request "+strconv.FormatUint(q.Seq, 10)+" of "+q.Stream) })
 	if !e.json {
@@ -220,7 +220,7 @@ func (e *env) showEffect(x *wire.Effect, err error, awaited bool) error {
 	if err != nil {
 		return e.explainDuplicate(err)
 	}
-	e.show(x, func(p *page) { effectPage(p, x, e.now()) })
+	e.show(x, func(p *page) { printEffect(p, x, e.now()) })
 	e.adviseEffect(x)
 	if awaited {
 		return outcomeExit(x)

@@ -16,8 +16,8 @@ import (
 func TestSubmitPrintsNextStep(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
-	writeTo(t, dir, "policy.cedar", `permit (principal, action, resource); forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 1000 };`)
+	setUpChargeService(t, dir)
+	writeFileIn(t, dir, "policy.cedar", `permit (principal, action, resource); forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 1000 };`)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=10000", "--holder", "main/producer").want(t, 0)

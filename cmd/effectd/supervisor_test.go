@@ -87,8 +87,8 @@ func TestGracefulShutdownUnderLoad(t *testing.T) {
 	t.Parallel()
 	dir, credentials := ledgerDir(t), t.TempDir()
 	service := newBlockingService(t, "a credential")
-	writeTo(t, dir, "operations/charge.yaml", payments.Contract(service.URL))
-	writeTo(t, credentials, payments.Token, "a credential\n")
+	writeFileIn(t, dir, "operations/charge.yaml", payments.Contract(service.URL))
+	writeFileIn(t, credentials, payments.Token, "a credential\n")
 	manager, socket := newNotifySocket(t)
 	serving := func() *exec.Cmd {
 		cmd := exec.Command(binary(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")

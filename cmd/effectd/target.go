@@ -84,10 +84,10 @@ func (t *target) callAs(e *env, role events.Role, f func(connect.Identity, *clie
 	return t.resolver().ExplainDenial(role, f(who, c))
 }
 
-// markMayBeDone wraps err with errMayBeDone if a mutating request got no reply.
-func markMayBeDone(err error) error {
+// markOutcomeUnknown wraps err with errOutcomeUnknown if a mutating request got no reply.
+func markOutcomeUnknown(err error) error {
 	if errors.Is(err, client.ErrNoAnswer) {
-		return fmt.Errorf("%w: %w", errMayBeDone, err)
+		return fmt.Errorf("%w: %w", errOutcomeUnknown, err)
 	}
 	return err
 }

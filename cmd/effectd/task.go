@@ -45,9 +45,9 @@ func (c *taskOpenCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	r := wire.TaskOpenRequest{TaskID: events.TaskID(c.Task), Parent: events.TaskID(c.Parent), Budgets: c.Budget, Exposure: c.Exposure, ExpiresAt: at, ExpiresInMS: inMS, Require: guarantees(c.Require)}
+	r := wire.TaskOpenRequest{TaskID: events.TaskID(c.Task), Parent: events.TaskID(c.Parent), Budgets: c.Budget, Exposure: c.Exposure, ExpiresAt: at, ExpiresInMS: inMS, Require: toGuarantees(c.Require)}
 	r.Holders, r.Timezone = holdersOf(c.Holder, c.tenant()), c.Timezone
-	if r.Limits, err = c.limits(); err != nil {
+	if r.Limits, err = c.parseLimits(); err != nil {
 		return err
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
@@ -55,7 +55,7 @@ func (c *taskOpenCmd) Run(e *env) error {
 		if err == nil {
 			defer e.warnAboutTask(ctx, l, &c.target, &t)
 		}
-		return e.showTask(&t, markMayBeDone(err))
+		return e.showTask(&t, markOutcomeUnknown(err))
 	})
 }
 
@@ -179,7 +179,7 @@ type taskCloseCmd struct {
 func (c *taskCloseCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		t, err := l.TaskClose(ctx, wire.TaskCloseRequest{TaskID: events.TaskID(c.Task), Reason: c.Reason})
-		return e.showTask(&t, markMayBeDone(err))
+		return e.showTask(&t, markOutcomeUnknown(err))
 	})
 }
 
@@ -231,7 +231,7 @@ func printTask(p *page, t *wire.Task, now time.Time) {
 	}
 }
 
-func guarantees(names []string) (out []events.Guarantee) {
+func toGuarantees(names []string) (out []events.Guarantee) {
 	for _, name := range names {
 		out = append(out, events.Guarantee(name))
 	}

@@ -31,7 +31,7 @@ func (c *taskAmendCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	limits, err := c.limits()
+	limits, err := c.parseLimits()
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (c *taskAmendCmd) Run(e *env) error {
 			defer e.warnAboutAmendment(&before, &t, expires)
 			defer e.warnAboutTask(ctx, l, &c.target, &t)
 		}
-		return e.showTask(&t, markMayBeDone(err))
+		return e.showTask(&t, markOutcomeUnknown(err))
 	})
 }
 

@@ -30,7 +30,7 @@ func TestAgentContinuesAfterTopUp(t *testing.T) {
 
 	restarted := connectAgent(t, dir)
 	for i, account := range accounts {
-		arguments := bill("pay-"+account, account, 500)
+		arguments := billArguments("pay-"+account, account, 500)
 		arguments["retry"] = i%2 == 0
 		if r := restarted.call(t, "charge", arguments); r.Outcome != events.OutcomeSucceeded || r.RetryNumber != 0 {
 			t.Errorf("%s: %+v", account, r)
@@ -45,7 +45,7 @@ func TestAgentContinuesAfterTopUp(t *testing.T) {
 	stdin, requests := io.Pipe()
 	responses, stdout := io.Pipe()
 	server := invocation{}.background(t, stdin, stdout, "mcp", "--data", dir, "--task", "more")
-	connectBy(t, &sdk.IOTransport{Reader: responses, Writer: requests})
+	connectAgentWith(t, &sdk.IOTransport{Reader: responses, Writer: requests})
 	eventually(t, "the server warns about the new run", func() bool {
 		log := server.errs.String()
 		return strings.Contains(log, "starting a new run") && strings.Contains(log, "mcp-producer-bills")

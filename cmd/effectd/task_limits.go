@@ -18,8 +18,8 @@ type limitFlags struct {
 	Timezone     string   `placeholder:"ZONE" help:"Time zone for calendar windows, such as Europe/Berlin (default for a new task: UTC)."`
 }
 
-// limits parses the flags.
-func (f *limitFlags) limits() (all []events.TaskLimit, err error) {
+// parseLimits parses the flags.
+func (f *limitFlags) parseLimits() (all []events.TaskLimit, err error) {
 	for _, flag := range []limitFlag{{"limit", f.Limit, ""}, {"approve-above", f.ApproveAbove, events.OverApproval}} {
 		for _, value := range flag.values {
 			for _, text := range splitLimits(value) {

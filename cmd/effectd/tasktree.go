@@ -42,7 +42,7 @@ func (c *taskTreeCmd) Run(e *env) error {
 			r.Cursor, r.MinPosition = events.TaskID(list.Cursor), list.Position.String()
 		}
 		if !e.json {
-			e.page(func(p *page) { treeRows(p, all, e.now()) })
+			e.page(func(p *page) { printTaskTree(p, all, e.now()) })
 		}
 		return nil
 	})
@@ -58,13 +58,13 @@ func (c *taskTreeCmd) runAsOf(e *env) error {
 	if refusal != nil {
 		return refusal
 	}
-	e.show(list, func(p *page) { treeRows(p, deref(list.Items), snapshot.Time.Time()) })
+	e.show(list, func(p *page) { printTaskTree(p, deref(list.Items), snapshot.Time.Time()) })
 	return e.reportDamage(damage)
 }
 
-// treeRows draws tasks under their parents. The tasks must be sorted by id. A task whose parent is
-// not in the list is drawn as a root, labeled with its parent's id.
-func treeRows(p *page, tasks []wire.Task, now time.Time) {
+// printTaskTree draws tasks under their parents. The tasks must be sorted by id. A task whose
+// parent is not in the list is drawn as a root, labeled with its parent's id.
+func printTaskTree(p *page, tasks []wire.Task, now time.Time) {
 	if len(tasks) == 0 {
 		p.line("no tasks")
 		return

@@ -12,7 +12,7 @@ import (
 func TestTaskTree(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("user", "add", "second", "--role", "producer").want(t, 0)
@@ -23,7 +23,7 @@ func TestTaskTree(t *testing.T) {
 	do("submit", "--as", "second", "-t", "part", "-o", "charge", "--wait", "terminal", `{"account":"alice","amount":700}`).want(t, 0)
 
 	tree := do("task", "tree").want(t, 0)
-	if !inOrder(tree.out, "TASK", "alone", "shop", "effects", "9", "1", "usd_cents", "10000", "700", "9300", "0 of 4000", "└─ part", "effects", "5", "1", "usd_cents", "1000", "700", "300") {
+	if !containsInOrder(tree.out, "TASK", "alone", "shop", "effects", "9", "1", "usd_cents", "10000", "700", "9300", "0 of 4000", "└─ part", "effects", "5", "1", "usd_cents", "1000", "700", "300") {
 		t.Error(tree.out)
 	}
 	for args, want := range map[string]string{"part": "part", "--as second": "part shop", "shop --as second": "part shop", "--as auditor": "alone part shop", "shop --as operator": "part shop"} {

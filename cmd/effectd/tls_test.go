@@ -18,10 +18,10 @@ import (
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	dir, ca := ledgerDir(t), certtest.New(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	ca.Issue(t, dir, "ledger.test", time.Now().Add(30*24*time.Hour))
-	writeTo(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
+	writeFileIn(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	node := serve(t, dir, "--listen", "0.0.0.0:0")
 	var here nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &here)
@@ -67,7 +67,7 @@ func TestTLS(t *testing.T) {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 	do("verify").want(t, 0)
-	writeTo(t, dir, "server.pem", "damaged")
+	writeFileIn(t, dir, "server.pem", "damaged")
 	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "tls")
 	do("verify").want(t, 0) // needs no listener
 }

@@ -89,7 +89,7 @@ func (r *receiver) awaitSpans(t *testing.T, trace string, names ...string) map[s
 	}
 }
 
-const tracedCharge = `
+const tracedChargeContract = `
 name: charge
 version: 1
 input: {type: object, required: [account], additionalProperties: false, properties: {account: {type: string}}}
@@ -104,7 +104,7 @@ reconcile:
   rules: [{when: response.status == 200, outcome: succeeded}]
 `
 
-const tracedShip = `
+const tracedShipContract = `
 name: ship
 version: 1
 input: {type: object}
@@ -140,7 +140,7 @@ func TestTraces(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, text := range map[string]string{
-		"operations/charge.yaml": strings.ReplaceAll(tracedCharge, "URL", service.URL), "operations/ship.yaml": tracedShip, "secrets/CHARGE_TOKEN": token,
+		"operations/charge.yaml": strings.ReplaceAll(tracedChargeContract, "URL", service.URL), "operations/ship.yaml": tracedShipContract, "secrets/CHARGE_TOKEN": token,
 		"policy.cedar": string(policy) + `
 permit (principal in Role::"producer", action == Action::"request_approval", resource);
 @id("looked-at") forbid (principal, action == Action::"commit", resource == Operation::"charge");`,

@@ -27,8 +27,9 @@ import (
 
 const typeScriptClient = "../../events/client/typescript"
 
-// nodeProject copies the TypeScript client, and links the dependencies that .ci/run has installed.
-func nodeProject(t *testing.T) string {
+// setUpNodeJSProject copies the TypeScript client, and links the dependencies that .ci/run has
+// installed.
+func setUpNodeJSProject(t *testing.T) string {
 	t.Helper()
 	_, err := exec.LookPath("node")
 	skipUnless(t, err == nil, "node")
@@ -37,15 +38,15 @@ func nodeProject(t *testing.T) string {
 		t.Fatal(err)
 	}
 	skipUnless(t, exists(filepath.Join(modules, "@nats-io/transport-node")), "@nats-io/transport-node in bin")
-	client := clientCopy(t)
+	client := copyTypeScriptClient(t)
 	if err := os.Symlink(modules, filepath.Join(filepath.Dir(client), "node_modules")); err != nil {
 		t.Fatal(err)
 	}
 	return client
 }
 
-// clientCopy copies the TypeScript client's source files.
-func clientCopy(t *testing.T) string {
+// copyTypeScriptClient copies the TypeScript client's source files.
+func copyTypeScriptClient(t *testing.T) string {
 	t.Helper()
 	client := filepath.Join(t.TempDir(), "client")
 	for _, part := range []string{"lib", "test"} {
@@ -112,7 +113,7 @@ func TestTypeScriptVersion(t *testing.T) {
 func TestTypeScriptTypes(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	client := nodeProject(t)
+	client := setUpNodeJSProject(t)
 	compiler := filepath.Join(filepath.Dir(client), "node_modules", "typescript", "bin", "tsc")
 	skipUnless(t, exists(compiler), "typescript in bin")
 	for i, program := range codeBlocks(docPage(t, "clients.md"), "ts") {
@@ -133,7 +134,7 @@ func TestTypeScriptTypes(t *testing.T) {
 func TestTypeScriptCases(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	client := nodeProject(t)
+	client := setUpNodeJSProject(t)
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true})
 	if err != nil {
 		t.Fatal(err)
@@ -169,9 +170,9 @@ outcomes:
 func TestTypeScriptClient(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	client := nodeProject(t)
+	client := setUpNodeJSProject(t)
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	if err := os.WriteFile(filepath.Join(dir, "operations", "ship.yaml"), []byte(shipContract), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -194,10 +195,10 @@ forbid (principal, action == Action::"commit", resource == Operation::"charge") 
 func TestTypeScriptClientWithTLS(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	client := nodeProject(t)
+	client := setUpNodeJSProject(t)
 	dir := ledgerDir(t)
 	certtest.New(t).Issue(t, dir, "ledger.test", time.Now().Add(time.Hour))
-	writeTo(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
+	writeFileIn(t, dir, "effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	serve(t, dir)
 	out := runNodeJS(t, client, []string{"EFFECTD_TEST_DATA=" + dir}, "--input-type=module", "--eval", `
 		import { open } from "@effectd/client";
@@ -215,7 +216,7 @@ func TestTypeScriptClientWithTLS(t *testing.T) {
 func TestTypeScriptClientFollowsKeyRotation(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	client := nodeProject(t)
+	client := setUpNodeJSProject(t)
 	dir := ledgerDir(t)
 	serve(t, dir)
 	cmd := exec.Command("node", "--input-type=module", "--eval", `
@@ -265,9 +266,9 @@ func TestTypeScriptClientSurvivesNodeKill(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	const payments = 200
-	client := nodeProject(t)
+	client := setUpNodeJSProject(t)
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	address := fmt.Sprint("127.0.0.1:", porttest.Free(t))
 	begin := func() *backgroundCmd {
 		return start(t, exec.Command(binary(t), "serve", "--data", dir, "--listen", address, "--json"))
@@ -312,7 +313,7 @@ func TestTypeScriptClientSurvivesNodeKill(t *testing.T) {
 func TestTypeScriptPage(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	client, dir := clientCopy(t), t.TempDir()
+	client, dir := copyTypeScriptClient(t), t.TempDir()
 	text, err := os.ReadFile(filepath.Join(client, "README.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -324,7 +325,7 @@ func TestTypeScriptPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, b := range blocksOf(page) {
+	for _, b := range shellBlocks(page) {
 		b.run(t, dir)
 	}
 	task := decodeJSON[wire.Task](t, effectd(t, "task", "get", "march", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0))

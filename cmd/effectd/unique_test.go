@@ -10,35 +10,35 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func submitFor(step, account string, more ...string) []string {
+func submitArgsFor(step, account string, more ...string) []string {
 	return append([]string{"submit", "-t", "shop", "-o", "charge", "--run-id", step, "--causal-id", step, `{"account":"` + account + `"}`}, more...)
 }
 
 func TestDuplicateIsRefused(t *testing.T) {
 	t.Parallel()
-	do, _ := scriptedLedger(t, retriedCharge+`unique: {key: "account/${payload.account}"}`, 429, 200)
-	do(submitFor("rejected", "Ab", "--wait", "terminal")...).want(t, 1)
-	first := string(decodeJSON[wire.Effect](t, do(submitFor("first", "Ab", "--wait", "terminal", "--json")...).want(t, 0)).EffectID)
+	do, _ := scriptedLedger(t, retryableChargeContract+`unique: {key: "account/${payload.account}"}`, 429, 200)
+	do(submitArgsFor("rejected", "Ab", "--wait", "terminal")...).want(t, 1)
+	first := string(decodeJSON[wire.Effect](t, do(submitArgsFor("first", "Ab", "--wait", "terminal", "--json")...).want(t, 0)).EffectID)
 	for range 2 { // a repeat has the same reply
-		do(submitFor("renamed", " ａB")...).want(t, 1).wantStderr(t, "duplicate_effect: effect "+first, "effectd get "+first)
+		do(submitArgsFor("renamed", " ａB")...).want(t, 1).wantStderr(t, "duplicate_effect: effect "+first, "effectd get "+first)
 	}
-	do(submitFor("rejected", "Ab", "--retry")...).want(t, 1).wantStderr(t, "duplicate_effect")
+	do(submitArgsFor("rejected", "Ab", "--retry")...).want(t, 1).wantStderr(t, "duplicate_effect")
 	do("get", "--run-id", "renamed", "--causal-id", "renamed").want(t, 0).wantStdout(t, "refused: duplicate_effect", "account/ab", first)
-	do(submitFor("invisible", `a\u200bb`)...).want(t, 1).wantStderr(t, "input_schema_violation", "invisible")
+	do(submitArgsFor("invisible", `a\u200bb`)...).want(t, 1).wantStderr(t, "input_schema_violation", "invisible")
 	do("verify").want(t, 0)
 }
 
 func TestDuplicateIsApproved(t *testing.T) {
 	t.Parallel()
-	do, _ := scriptedLedger(t, retriedCharge+`unique: {key: "account/${payload.account}", duplicate: approval}`, 500, 200)
-	do(submitFor("first", "a", "--wait", "terminal")...).want(t, int(exitUnknown))
+	do, _ := scriptedLedger(t, retryableChargeContract+`unique: {key: "account/${payload.account}", duplicate: approval}`, 500, 200)
+	do(submitArgsFor("first", "a", "--wait", "terminal")...).want(t, int(exitUnknown))
 	first := string(decodeJSON[wire.Effect](t, do("get", "--run-id", "first", "--causal-id", "first", "--json")).EffectID)
-	second := string(decodeJSON[wire.Effect](t, do(submitFor("second", "a", "--wait", "none", "--json")...).want(t, 0)).EffectID)
+	second := string(decodeJSON[wire.Effect](t, do(submitArgsFor("second", "a", "--wait", "none", "--json")...).want(t, 0)).EffectID)
 	r := do("approve", second, "--yes").want(t, 0).wantStderr(t, first+", unknown").wantStdout(t, "duplicate of", first)
 	if !strings.HasPrefix(r.err, "UNSETTLED") {
 		t.Errorf("the page does not begin with the warning:\n%s", r.err)
 	}
-	do(submitFor("second", "a", "--wait", "terminal")...).want(t, 0)
+	do(submitArgsFor("second", "a", "--wait", "terminal")...).want(t, 0)
 	do("history", second).want(t, 0).wantStdout(t, "as a duplicate of "+first)
 	do("verify").want(t, 0)
 }
@@ -47,9 +47,9 @@ func TestDuplicateIsApproved(t *testing.T) {
 func TestBusinessKeyOfProtectedPayloadSurvivesRebuild(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	service := withCharge(t, dir)
+	service := setUpChargeService(t, dir)
 	contract := strings.NewReplacer("payload: plain", "payload: protected", "properties: {", "properties: {iban: {type: string}, ").Replace(payments.Contract(service.URL))
-	writeTo(t, dir, "operations/charge.yaml", contract+`unique: {key: "${payload.account}"}`)
+	writeFileIn(t, dir, "operations/charge.yaml", contract+`unique: {key: "${payload.account}"}`)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	submit := func(step, iban string) cmdResult {
 		return do("submit", "-t", "shop", "-o", "charge", "--run-id", step, "--causal-id", step, "--wait", "terminal", `{"account":"a","amount":1,"iban":"`+iban+`"}`)
@@ -73,7 +73,7 @@ func TestChangedKeyIsReported(t *testing.T) {
 	dir := ledgerDir(t)
 	file := filepath.Join(dir, "operations", "charge.yaml")
 	write := func(version, unique string) {
-		writeTo(t, dir, "operations/charge.yaml", strings.NewReplacer("URL", "http://127.0.0.1:9", "version: 1", "version: "+version).Replace(retriedCharge)+unique)
+		writeFileIn(t, dir, "operations/charge.yaml", strings.NewReplacer("URL", "http://127.0.0.1:9", "version: 1", "version: "+version).Replace(retryableChargeContract)+unique)
 	}
 	write("1", "")
 	serve(t, dir)
@@ -98,13 +98,13 @@ func TestChangedKeyIsReported(t *testing.T) {
 func TestRefusalShowsTheReason(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	writeTo(t, dir, "operations/charge.yaml", strings.ReplaceAll(retriedCharge, "URL", "http://127.0.0.1:9"))
-	writeTo(t, dir, "policy.cedar", `permit(principal, action == Action::"observe", resource);
+	writeFileIn(t, dir, "operations/charge.yaml", strings.ReplaceAll(retryableChargeContract, "URL", "http://127.0.0.1:9"))
+	writeFileIn(t, dir, "policy.cedar", `permit(principal, action == Action::"observe", resource);
 @id("frozen") @reason("the books are closed") forbid(principal, action == Action::"commit", resource);`)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "--holder", "main/producer").want(t, 0)
-	do(submitFor("s", "a")...).want(t, 1).wantStderr(t, "policy_denied", "the books are closed")
+	do(submitArgsFor("s", "a")...).want(t, 1).wantStderr(t, "policy_denied", "the books are closed")
 	do("get", "--run-id", "s", "--causal-id", "s").want(t, 0).wantStdout(t, "frozen", "the books are closed")
 	do("get", "--run-id", "s", "--causal-id", "s", "--json").want(t, 0).wantStdout(t, `"refusal":{"policies":["frozen"],"reason":"the books are closed"}`)
 }
@@ -114,7 +114,7 @@ func TestRefusalShowsTheReason(t *testing.T) {
 func TestAgentSeesDuplicatesAndReasons(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)
-	writeTo(t, dir, "operations/charge.yaml", strings.Replace(payments.Contract(service.URL), "version: 1", "version: 2", 1)+`unique: {key: "${payload.account}"}`)
+	writeFileIn(t, dir, "operations/charge.yaml", strings.Replace(payments.Contract(service.URL), "version: 1", "version: 2", 1)+`unique: {key: "${payload.account}"}`)
 	effectd(t, "policy", "apply", "--data", dir).want(t, 0)
 	a := connectAgent(t, dir)
 	first := a.pay(t, "pay", "anna", 100)

@@ -55,7 +55,7 @@ func (r release) build(t *testing.T) string {
 	return file
 }
 
-const upgradedCharge = `
+const upgradeChargeContract = `
 name: charge
 version: 1
 input: {type: object, required: [account, amount], additionalProperties: false, properties: {account: {type: string}, amount: {type: integer, minimum: 1}}}
@@ -153,7 +153,7 @@ func TestRollingReplacement(t *testing.T) {
 // replaceNodes performs a rolling replacement of nodes that initially run the binary at the path
 // `before`.
 func replaceNodes(t *testing.T, before string) {
-	needNATSServer(t)
+	requireNATSServer(t)
 	var mu sync.Mutex
 	sent := map[string]int{}
 	service := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -184,7 +184,7 @@ func replaceNodes(t *testing.T, before string) {
 	_ = closing.Close()
 	config := effectd(t, "nats-config", "--data", dirs[0], "--store", t.TempDir()).want(t, 0)
 	_, url := startNATS(t, config.out)
-	for name, text := range map[string]string{"effectd.yaml": "replicas: 1\n", "operations/charge.yaml": strings.ReplaceAll(upgradedCharge, "URL", service.URL)} {
+	for name, text := range map[string]string{"effectd.yaml": "replicas: 1\n", "operations/charge.yaml": strings.ReplaceAll(upgradeChargeContract, "URL", service.URL)} {
 		if err := os.MkdirAll(filepath.Dir(filepath.Join(dirs[0], name)), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -208,7 +208,7 @@ func replaceNodes(t *testing.T, before string) {
 		if program == binary(t) { // released versions do not support this setting
 			config += noFailover
 		}
-		writeTo(t, dirs[i], "effectd.yaml", config)
+		writeFileIn(t, dirs[i], "effectd.yaml", config)
 		if !strings.HasSuffix(program, release1.version) { // Version 0.1.0 has no console.
 			args = append(args, "--console", "off")
 		}

@@ -154,8 +154,8 @@ func TestWorkingDirectoryAndEnvironment(t *testing.T) {
 	t.Parallel()
 	here := invocation{dir: t.TempDir()}
 	here.run(t, "init").want(t, 0).wantStdout(t, filepath.Join(here.dir, defaultDataDir))
-	writeTo(t, here.dir, "note.yaml", plainNote)
-	writeTo(t, here.dir, "twice.json", `{"a":1,"a":2}`)
+	writeFileIn(t, here.dir, "note.yaml", plainNoteContract)
+	writeFileIn(t, here.dir, "twice.json", `{"a":1,"a":2}`)
 	here.run(t, "operation", "check", "note.yaml").wantStdout(t, filepath.Join(here.dir, "note.yaml"))
 	here.run(t, "submit", "-t", "x", "-o", "x", "@twice.json").want(t, 1).wantStderr(t, "invalid_payload")
 
@@ -165,14 +165,14 @@ func TestWorkingDirectoryAndEnvironment(t *testing.T) {
 }
 
 // A parser that is restricted to one command contains only that command.
-func TestOnlyCommand(t *testing.T) {
+func TestRestrictToCommand(t *testing.T) {
 	t.Parallel()
 	all, err := newParser(&cli{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, command := range all.Model.Children {
-		one, err := newParser(&cli{}, onlyCommand(command.Name)...)
+		one, err := newParser(&cli{}, restrictToCommand(command.Name)...)
 		if err != nil || len(one.Model.Children) != 1 || one.Model.Children[0].Name != command.Name {
 			t.Errorf("%s: %v", command.Name, err)
 		}

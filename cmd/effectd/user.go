@@ -54,7 +54,7 @@ func (c *userAddCmd) Run(e *env) error {
 	}
 	node, known, err := e.reloadUsers(h)
 	if err != nil && isUserListOutdated(h) {
-		return rolledBackError(err, h.RemoveUser(u.Tenant, u.Principal))
+		return newRollbackError(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
 	// older log formats cannot record these settings
 	if err != nil && (c.NoLog || c.Expires != "" || len(c.Group) > 0) && node.Refused != "" {
@@ -119,7 +119,7 @@ func isUserListOutdated(h *home.Home) bool {
 	return err == nil && basisErr == nil && node.Refused != "" && b.Users.Number < node.UsersRevision
 }
 
-func rolledBackError(refused, undone error) error {
+func newRollbackError(refused, undone error) error {
 	return clierr.Hint(errors.Join(refused, undone), "nothing was changed; update the user file from the log, then retry: "+
 		"effectd policy fetch")
 }
@@ -149,7 +149,7 @@ func (c *userRemoveCmd) Run(e *env) error {
 	}
 	node, known, err := e.reloadUsers(h)
 	if err != nil && isUserListOutdated(h) {
-		return rolledBackError(err, h.PutBack(removed))
+		return newRollbackError(err, h.PutBack(removed))
 	}
 	if deleted := h.DeleteKey(removed); err == nil {
 		err = deleted

@@ -23,61 +23,61 @@ func newProducerFixture(t *testing.T, dir string) *producerFixture {
 	return s
 }
 
-func (s *producerFixture) do(args ...string) cmdResult {
-	s.t.Helper()
-	return effectd(s.t, append(args, "--data", s.dir)...)
+func (p *producerFixture) do(args ...string) cmdResult {
+	p.t.Helper()
+	return effectd(p.t, append(args, "--data", p.dir)...)
 }
 
 // request sends the same request each time.
-func (s *producerFixture) request(args ...string) cmdResult {
-	s.t.Helper()
-	return s.do(append(args, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", "--json", `{"account":"a","amount":5}`)...)
+func (p *producerFixture) request(args ...string) cmdResult {
+	p.t.Helper()
+	return p.do(append(args, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", "--json", `{"account":"a","amount":5}`)...)
 }
 
 // whileStopped stops the node, calls f, and restarts the node.
-func (s *producerFixture) whileStopped(f func()) {
-	s.t.Helper()
-	s.node.signal(s.t, syscall.SIGTERM)
+func (p *producerFixture) whileStopped(f func()) {
+	p.t.Helper()
+	p.node.signal(p.t, syscall.SIGTERM)
 	f()
-	s.node = serve(s.t, s.dir)
+	p.node = serve(p.t, p.dir)
 }
 
 // wantSameUser checks that the producer still owns its task and its effect.
-func (s *producerFixture) wantSameUser() {
-	s.t.Helper()
-	s.do("task", "get", "shop", "--as", "producer").want(s.t, 0).wantStdout(s.t, "main/producer")
-	s.do("admit", string(s.held.EffectID)).want(s.t, 0)
-	s.do("prepare", "-t", "shop", "-o", "charge", "--run-id", "r", `{"account":"a","amount":6}`).want(s.t, 0)
-	s.do("verify").want(s.t, 0)
+func (p *producerFixture) wantSameUser() {
+	p.t.Helper()
+	p.do("task", "get", "shop", "--as", "producer").want(p.t, 0).wantStdout(p.t, "main/producer")
+	p.do("admit", string(p.held.EffectID)).want(p.t, 0)
+	p.do("prepare", "-t", "shop", "-o", "charge", "--run-id", "r", `{"account":"a","amount":6}`).want(p.t, 0)
+	p.do("verify").want(p.t, 0)
 }
 
 // wantNewUser checks that the producer is a new user who inherits nothing.
-func (s *producerFixture) wantNewUser() {
-	s.t.Helper()
+func (p *producerFixture) wantNewUser() {
+	p.t.Helper()
 	// refused once the ledger has recorded the old user's removal
-	again := s.request("submit", "--wait", "none")
-	if e := decodeJSON[wire.Effect](s.t, again); e.EffectID != s.held.EffectID || e.State != wire.StatePermitted && e.State != wire.StateRefused {
-		s.t.Errorf("a repeat by the new user: %+v", e)
+	again := p.request("submit", "--wait", "none")
+	if e := decodeJSON[wire.Effect](p.t, again); e.EffectID != p.held.EffectID || e.State != wire.StatePermitted && e.State != wire.StateRefused {
+		p.t.Errorf("a repeat by the new user: %+v", e)
 	}
 	for what, args := range map[string][]string{
-		"admits the old user's effect": {"admit", string(s.held.EffectID)},
-		"reads the old user's effect":  {"get", string(s.held.EffectID), "--as", "producer"},
+		"admits the old user's effect": {"admit", string(p.held.EffectID)},
+		"reads the old user's effect":  {"get", string(p.held.EffectID), "--as", "producer"},
 		"reads the old user's task":    {"task", "get", "shop", "--as", "producer"},
 		"uses the old user's task":     {"prepare", "-t", "shop", "-o", "charge", `{"account":"a","amount":6}`},
 		"cancels the old user's run":   {"run", "cancel", "r"},
 	} {
-		if r := s.do(args...); r.code != 1 {
-			s.t.Errorf("the new user %s: %d %s%s", what, r.code, r.out, r.err)
+		if r := p.do(args...); r.code != 1 {
+			p.t.Errorf("the new user %s: %d %s%s", what, r.code, r.out, r.err)
 		}
 	}
-	s.do("verify").want(s.t, 0)
+	p.do("verify").want(p.t, 0)
 }
 
 // A user who is removed and re-added while the node is stopped is treated as a new user.
 func TestRecreatedUserInheritsNothing(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	s := newProducerFixture(t, dir)
 	s.whileStopped(func() {
 		s.do("user", "remove", "producer").want(t, 0)
@@ -91,7 +91,7 @@ func TestRecreatedUserInheritsNothing(t *testing.T) {
 func TestUserKeepsIdentityAfterRotation(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	s := newProducerFixture(t, dir)
 	s.whileStopped(func() {
 		s.do("user", "rotate", "producer").want(t, 0)

@@ -42,7 +42,7 @@ func (c *userRotateCmd) Run(e *env) error {
 	node, known, err := e.reloadUsers(h)
 	switch {
 	case err != nil && isUserListOutdated(h):
-		return rolledBackError(err, r.Undo())
+		return newRollbackError(err, r.Undo())
 	case err != nil && node.Refused != "":
 		return clierr.Hint(errors.Join(err, r.Undo()), "the user's key is unchanged; fix the error, then retry")
 	case err != nil:

@@ -100,7 +100,7 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 		defer o.Resume.Close()
 	}
 	bars := newProgress(e.err)
-	defer bars.end()
+	defer bars.close()
 	if entries.Log != nil && c.NATS == "" {
 		o.Anchor = &embedded.Options{Data: c.Data, Anchor: c.Anchor}
 	}

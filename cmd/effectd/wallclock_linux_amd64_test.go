@@ -125,8 +125,8 @@ func findClock(pid int) (int64, error) {
 	return 0, errors.New("the vDSO has no clock_gettime that can be patched")
 }
 
-// step sets the wall clock's offset from the system clock, in whole seconds.
-func (c *wallClock) step(by time.Duration) error {
+// setOffset sets the wall clock's offset from the system clock, in whole seconds.
+func (c *wallClock) setOffset(by time.Duration) error {
 	return c.poke(c.offset, endian.LittleEndian.AppendUint64(nil, uint64(int64(by/time.Second))))
 }
 

@@ -45,7 +45,7 @@ func (c *watchCmd) Run(e *env) error {
 		return err
 	}
 	defer closeLog()
-	from, err := c.first(e, log, point)
+	from, err := c.startSeq(e, log, point)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (c *watchCmd) Run(e *env) error {
 	return err
 }
 
-func (c *watchCmd) first(e *env, log eventlog.Log, from replay.Point) (uint64, error) {
+func (c *watchCmd) startSeq(e *env, log eventlog.Log, from replay.Point) (uint64, error) {
 	if c.From != "" {
 		return firstEntryAt(e.ctx, log, from)
 	}

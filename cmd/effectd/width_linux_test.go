@@ -15,13 +15,13 @@ import (
 func TestTableFitsTerminal(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	serve(t, dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=10000", "--holder", "main/producer", "--data", dir).want(t, 0)
 	effectd(t, "submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", "--wait", "terminal", "--data", dir, `{"account":"somebody","amount":1500}`).want(t, 0)
 	for _, table := range [][]string{{"list"}, {"history", "--run-id", "r", "--causal-id", "1"}, {"doctor"}, {"operation", "list"}, {"user", "list"}} {
 		table = append(table, "--data", dir)
-		wide, narrow := effectd(t, table...).out, onTerminal(t, 80, table)
+		wide, narrow := effectd(t, table...).out, runOnTerminal(t, 80, table)
 		if strings.Join(strings.Fields(wide), "") == "" || strings.Count(narrow, "\n") < strings.Count(wide, "\n") {
 			t.Errorf("%s and\n%s", wide, narrow)
 		}
@@ -33,8 +33,8 @@ func TestTableFitsTerminal(t *testing.T) {
 	}
 }
 
-// onTerminal runs a command on a pseudo-terminal with the given width.
-func onTerminal(t *testing.T, columns uint16, args []string) string {
+// runOnTerminal runs a command on a pseudo-terminal with the given width.
+func runOnTerminal(t *testing.T, columns uint16, args []string) string {
 	t.Helper()
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {

@@ -23,6 +23,6 @@ func (c *withdrawCmd) Run(e *env) error {
 			return err
 		}
 		x, err := l.Withdraw(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
-		return e.showEffect(&x, markMayBeDone(err), false)
+		return e.showEffect(&x, markOutcomeUnknown(err), false)
 	})
 }

@@ -98,7 +98,7 @@ func (c *witnessCmd) poll(e *env, key checkpoint.Verifier) error {
 	found := witnessResult{Verdict: d.Verdict, Size: d.Head.Size, Before: w.Request().Size, Position: d.Head.Position, Time: d.Head.Time}
 	if d.Err != nil {
 		found.Says = d.Err.Error()
-		return c.refuse(e, found, reply.Head)
+		return c.saveContradiction(e, found, reply.Head)
 	}
 	if d.MustStore {
 		if err := verify.SaveHead(c.State, reply); err != nil {
@@ -112,9 +112,9 @@ func (c *witnessCmd) poll(e *env, key checkpoint.Verifier) error {
 	return nil
 }
 
-// refuse saves a signed head that contradicts the accepted head. Together, the two heads prove that
-// the ledger signed two different histories.
-func (c *witnessCmd) refuse(e *env, found witnessResult, signed string) error {
+// saveContradiction saves a signed head that contradicts the accepted head. Together, the two heads
+// prove that the ledger signed two different histories.
+func (c *witnessCmd) saveContradiction(e *env, found witnessResult, signed string) error {
 	e.printWitnessResult(found)
 	if err := atomicfile.Write(c.State+".refused", []byte(signed), 0o600); err != nil {
 		return fmt.Errorf("save the contradicting head: %w", err)

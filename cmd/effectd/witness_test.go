@@ -31,7 +31,7 @@ func stopGracefully(t *testing.T, s *backgroundCmd) {
 func TestWitness(t *testing.T) {
 	t.Parallel()
 	dir, elsewhere := ledgerDir(t), t.TempDir()
-	withCharge(t, dir)
+	setUpChargeService(t, dir)
 	effectd(t, "keys", "--ledger", "--data", dir).want(t, 1).wantStderr(t, "effectd serve")
 	node := serve(t, dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)
@@ -116,7 +116,7 @@ func TestWitness(t *testing.T) {
 
 	// Simulate a disk rollback. The ledger would detect a plain file copy, so delete the copy's
 	// recorded location.
-	forgetPlace(t, backup)
+	deleteRecordedLocation(t, backup)
 	for _, err := range []error{os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(backup))} {
 		if err != nil {
 			t.Fatal(err)

@@ -22,10 +22,10 @@ func TestCreateAndOpen(t *testing.T) {
 	if _, err := Read(vfs.Default, dir); !errors.Is(err, ErrMissing) {
 		t.Errorf("nothing there: %v", err)
 	}
-	if err := Create(vfs.Default, dir, at(3)); err != nil {
+	if err := Create(vfs.Default, dir, markAt(3)); err != nil {
 		t.Fatal(err)
 	}
-	if err := Create(vfs.Default, dir, at(1)); !errors.Is(err, ErrExists) {
+	if err := Create(vfs.Default, dir, markAt(1)); !errors.Is(err, ErrExists) {
 		t.Errorf("again: %v", err)
 	}
 	for seq := uint64(3); seq < 8; seq++ {
@@ -33,13 +33,13 @@ func TestCreateAndOpen(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if a.Load() != at(seq) {
+		if a.Load() != markAt(seq) {
 			t.Errorf("found %+v, want %d", a.Load(), seq)
 		}
-		if err := a.Ensure(t.Context(), at(seq+1)); err != nil {
+		if err := a.Ensure(t.Context(), markAt(seq+1)); err != nil {
 			t.Fatal(err)
 		}
-		if m, err := Read(vfs.Default, dir); err != nil || m != at(seq+1) {
+		if m, err := Read(vfs.Default, dir); err != nil || m != markAt(seq+1) {
 			t.Errorf("read %+v %v", m, err)
 		}
 		if err := a.Close(); err != nil {
@@ -57,7 +57,7 @@ func TestCreateAndOpen(t *testing.T) {
 func TestDamage(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, fileName)
-	a, err := createdAt(dir, 1, 2, 3) // slots: 3, 2
+	a, err := createAnchorWithMarks(dir, 1, 2, 3) // slots: 3, 2
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func TestDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, err := Read(vfs.Default, dir)
-		if c.want == 0 && !errors.Is(err, ErrDamaged) || c.want != 0 && (err != nil || m != at(c.want)) {
+		if c.want == 0 && !errors.Is(err, ErrDamaged) || c.want != 0 && (err != nil || m != markAt(c.want)) {
 			t.Errorf("%s: %+v %v, want %d", name, m, err, c.want)
 		}
 		a, err := Open(vfs.Default, dir)
@@ -103,7 +103,7 @@ func TestDamage(t *testing.T) {
 			if !errors.Is(err, ErrDamaged) {
 				t.Errorf("%s: opened, %v", name, err)
 			}
-			if err := Create(vfs.Default, dir, at(1)); !errors.Is(err, ErrExists) {
+			if err := Create(vfs.Default, dir, markAt(1)); !errors.Is(err, ErrExists) {
 				t.Errorf("%s: Create overwrote the anchor: %v", name, err)
 			}
 			continue
@@ -113,7 +113,7 @@ func TestDamage(t *testing.T) {
 		}
 		// Later writes repair the damaged slot.
 		for seq := uint64(4); seq < 6; seq++ {
-			if err := a.Ensure(t.Context(), at(seq)); err != nil {
+			if err := a.Ensure(t.Context(), markAt(seq)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -147,7 +147,7 @@ func slotWith(text string) []byte {
 // An I/O error is not reported as a damaged or missing anchor.
 func TestReadErrorIsNotDamage(t *testing.T) {
 	mem := vfs.NewMem()
-	if err := Create(mem, "anchor", at(1)); err != nil {
+	if err := Create(mem, "anchor", markAt(1)); err != nil {
 		t.Fatal(err)
 	}
 	for _, kind := range []errorfs.OpKind{errorfs.OpFileReadAt, errorfs.OpOpen} {
@@ -170,7 +170,7 @@ func TestReadErrorIsNotDamage(t *testing.T) {
 
 // A mark that does not fit is refused before anything is written.
 func TestMarkTooLarge(t *testing.T) {
-	m := at(2)
+	m := markAt(2)
 	for range 8 {
 		m.LedgerID += m.LedgerID
 	}
@@ -179,8 +179,8 @@ func TestMarkTooLarge(t *testing.T) {
 	}
 }
 
-func createdAt(dir string, seqs ...uint64) (*Anchor, error) {
-	if err := Create(vfs.Default, dir, at(seqs[0])); err != nil {
+func createAnchorWithMarks(dir string, seqs ...uint64) (*Anchor, error) {
+	if err := Create(vfs.Default, dir, markAt(seqs[0])); err != nil {
 		return nil, err
 	}
 	a, err := Open(vfs.Default, dir)
@@ -188,7 +188,7 @@ func createdAt(dir string, seqs ...uint64) (*Anchor, error) {
 		return nil, err
 	}
 	for _, seq := range seqs[1:] {
-		if err := a.Ensure(context.Background(), at(seq)); err != nil {
+		if err := a.Ensure(context.Background(), markAt(seq)); err != nil {
 			return nil, err
 		}
 	}
@@ -198,7 +198,7 @@ func createdAt(dir string, seqs ...uint64) (*Anchor, error) {
 func BenchmarkEnsure(b *testing.B) {
 	for _, width := range []int{1, 64, 512} {
 		b.Run(fmt.Sprintf("in-flight=%d", width), func(b *testing.B) {
-			a, err := createdAt(b.TempDir(), 1)
+			a, err := createAnchorWithMarks(b.TempDir(), 1)
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -208,7 +208,7 @@ func BenchmarkEnsure(b *testing.B) {
 			b.SetParallelism(width)
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
-					if err := a.Ensure(context.Background(), at(seq.Add(1))); err != nil {
+					if err := a.Ensure(context.Background(), markAt(seq.Add(1))); err != nil {
 						b.Error(err)
 						return
 					}

@@ -16,7 +16,7 @@ func runWorkload(t *testing.T, fs vfs.FS) (promised uint64) {
 	if err := fs.MkdirAll("anchor", 0o755); err != nil {
 		return 0
 	}
-	if err := Create(fs, "anchor", at(1)); err != nil {
+	if err := Create(fs, "anchor", markAt(1)); err != nil {
 		return 0
 	}
 	promised = 1
@@ -26,7 +26,7 @@ func runWorkload(t *testing.T, fs vfs.FS) (promised uint64) {
 			return promised
 		}
 		for range 3 {
-			if err := a.Ensure(t.Context(), at(seq)); err == nil {
+			if err := a.Ensure(t.Context(), markAt(seq)); err == nil {
 				promised = seq
 			}
 			seq++
@@ -128,9 +128,9 @@ func TestEveryOperationFailsOnce(t *testing.T) {
 	}
 }
 
-// lostSync is a file system on which one sync fails and drops the written data, while reads still
+// lostSyncFS is a file system on which one sync fails and drops the written data, while reads still
 // return it. Linux behaves this way after a writeback error.
-type lostSync struct {
+type lostSyncFS struct {
 	vfs.FS
 	state *lostState
 }
@@ -147,7 +147,7 @@ type lostFile struct {
 	state *lostState
 }
 
-func (l lostSync) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
+func (l lostSyncFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	f, err := l.FS.OpenReadWrite(name, c, opts...)
 	return lostFile{f, l.state}, err
 }
@@ -177,14 +177,14 @@ func TestFailedSyncThenTornWrite(t *testing.T) {
 		for lose := 1; lose < 8; lose++ {
 			for torn := 1; torn < 12; torn++ {
 				mem := vfs.NewMem()
-				if err := Create(mem, "anchor", at(1)); err != nil {
+				if err := Create(mem, "anchor", markAt(1)); err != nil {
 					t.Fatal(err)
 				}
 				st := &lostState{dirty: map[int64][]byte{}, lose: lose}
 				if err := readInto(mem, st.disk[:]); err != nil {
 					t.Fatal(err)
 				}
-				fs, promised := lostSync{mem, st}, uint64(1)
+				fs, promised := lostSyncFS{mem, st}, uint64(1)
 				a, err := Open(fs, "anchor")
 				for seq := uint64(2); seq < 10 && st.syncs < torn; seq++ {
 					if err != nil || restart {
@@ -195,7 +195,7 @@ func TestFailedSyncThenTornWrite(t *testing.T) {
 							continue
 						}
 					}
-					if a.Ensure(t.Context(), at(seq)) == nil {
+					if a.Ensure(t.Context(), markAt(seq)) == nil {
 						promised = seq
 					}
 				}
@@ -227,7 +227,7 @@ func tear(t *testing.T, a *Anchor, st *lostState) {
 	a.mu.Unlock()
 	st.lose = st.syncs + 1
 	before := st.disk
-	_ = a.Ensure(t.Context(), at(seq))
+	_ = a.Ensure(t.Context(), markAt(seq))
 	st.disk = before
 	for i := range slotSize / 2 {
 		st.disk[(1-a.slot)*slotSize+i] ^= 0x55
@@ -252,7 +252,7 @@ func writeFrom(fs vfs.FS, p []byte) error {
 func TestCrashUnderConcurrency(t *testing.T) {
 	for k := range 30 {
 		mem := newCrashableFS(t)
-		a, err := created(mem, 1)
+		a, err := createAnchor(mem, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -264,7 +264,7 @@ func TestCrashUnderConcurrency(t *testing.T) {
 			all.Go(func() {
 				for i := range uint64(20) {
 					seq := 2 + i*8 + w
-					if a.Ensure(t.Context(), at(seq)) != nil {
+					if a.Ensure(t.Context(), markAt(seq)) != nil {
 						t.Error("Ensure fails")
 						return
 					}

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// gated is a file system whose data syncs block until the test sends a token.
-type gated struct {
+// gatedFS is a file system whose data syncs block until the test sends a token.
+type gatedFS struct {
 	vfs.FS
 	gate  chan struct{}
 	syncs *int
@@ -21,10 +21,10 @@ type gated struct {
 
 type gatedFile struct {
 	vfs.File
-	fs gated
+	fs gatedFS
 }
 
-func (g gated) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
+func (g gatedFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	f, err := g.FS.OpenReadWrite(name, c, opts...)
 	return gatedFile{File: f, fs: g}, err
 }
@@ -37,10 +37,10 @@ func (f gatedFile) SyncData() error {
 	return f.File.SyncData()
 }
 
-func openGated(t *testing.T) (*Anchor, gated) {
+func openGated(t *testing.T) (*Anchor, gatedFS) {
 	t.Helper()
-	g := gated{FS: vfs.NewMem(), gate: make(chan struct{}), syncs: new(int), open: new(true)}
-	if err := Create(g.FS, "anchor", at(1)); err != nil {
+	g := gatedFS{FS: vfs.NewMem(), gate: make(chan struct{}), syncs: new(int), open: new(true)}
+	if err := Create(g.FS, "anchor", markAt(1)); err != nil {
 		t.Fatal(err)
 	}
 	a, err := Open(g, "anchor")
@@ -53,14 +53,14 @@ func openGated(t *testing.T) (*Anchor, gated) {
 }
 
 // All callers that arrive during a write share the next write.
-func TestOneSyncServesAllWaiting(t *testing.T) {
+func TestWaitingCallersShareOneSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, g := openGated(t)
 		done := make(chan error, 200)
-		go func() { done <- a.Ensure(t.Context(), at(2)) }()
+		go func() { done <- a.Ensure(t.Context(), markAt(2)) }()
 		synctest.Wait() // the first write waits for its sync
 		for i := range 100 {
-			go func() { done <- a.Ensure(t.Context(), at(uint64(3+i))) }()
+			go func() { done <- a.Ensure(t.Context(), markAt(uint64(3+i))) }()
 		}
 		synctest.Wait()
 		for range 2 {
@@ -75,7 +75,7 @@ func TestOneSyncServesAllWaiting(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if got := a.Load(); got != at(102) {
+		if got := a.Load(); got != markAt(102) {
 			t.Errorf("mark %d", got.Seq)
 		}
 	})
@@ -86,11 +86,11 @@ func TestCancelDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, g := openGated(t)
 		first, second, third := make(chan error, 1), make(chan error, 1), make(chan error, 1)
-		go func() { first <- a.Ensure(t.Context(), at(2)) }()
+		go func() { first <- a.Ensure(t.Context(), markAt(2)) }()
 		synctest.Wait()
 		impatient, giveUp := context.WithCancelCause(t.Context())
 		why := errors.New("deadline of the send")
-		go func() { second <- a.Ensure(impatient, at(3)) }()
+		go func() { second <- a.Ensure(impatient, markAt(3)) }()
 		synctest.Wait()
 		giveUp(why)
 		if err := <-second; !errors.Is(err, why) {
@@ -100,7 +100,7 @@ func TestCancelDoesNotBlockOthers(t *testing.T) {
 		if err := <-first; err != nil {
 			t.Error(err)
 		}
-		go func() { third <- a.Ensure(t.Context(), at(4)) }()
+		go func() { third <- a.Ensure(t.Context(), markAt(4)) }()
 		synctest.Wait()
 		g.gate <- struct{}{}
 		if err := <-third; err != nil {
@@ -114,25 +114,25 @@ func TestCancelDoesNotBlockOthers(t *testing.T) {
 
 // K3: the mark never moves backward or to another log.
 func TestMarkIsMonotonic(t *testing.T) {
-	a, err := created(vfs.NewMem(), 5)
+	a, err := createAnchor(vfs.NewMem(), 5)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = a.Close() }()
-	if err := a.Ensure(t.Context(), at(9)); err != nil {
+	if err := a.Ensure(t.Context(), markAt(9)); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.Ensure(t.Context(), at(7)); err != nil {
+	if err := a.Ensure(t.Context(), markAt(7)); err != nil {
 		t.Errorf("Ensure failed for an earlier mark: %v", err)
 	}
-	other, made, fork := at(10), at(10), at(9)
+	other, made, fork := markAt(10), markAt(10), markAt(9)
 	other.LedgerID, made.Fingerprint, fork.SHA256 = "other", events.ZeroDigest, events.ZeroDigest
 	for _, m := range []Mark{other, made, fork} {
 		if err := a.Ensure(t.Context(), m); !errors.Is(err, ErrOther) {
 			t.Errorf("%+v: %v", m, err)
 		}
 	}
-	if a.Load() != at(9) {
+	if a.Load() != markAt(9) {
 		t.Errorf("mark %+v", a.Load())
 	}
 }
@@ -143,10 +143,10 @@ func TestConflictingMarksCannotShareRound(t *testing.T) {
 		a, g := openGated(t)
 		done := make(chan error, 2)
 		for seq := range uint64(2) {
-			go func() { done <- a.Ensure(t.Context(), at(seq+2)) }()
+			go func() { done <- a.Ensure(t.Context(), markAt(seq+2)) }()
 			synctest.Wait()
 		}
-		fork := at(3)
+		fork := markAt(3)
 		fork.SHA256 = events.ZeroDigest
 		if err := a.Ensure(t.Context(), fork); !errors.Is(err, ErrOther) {
 			t.Error(err)
@@ -164,10 +164,10 @@ func TestConflictingMarksCannotShareRound(t *testing.T) {
 func TestReplace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, g := openGated(t)
-		recovered := at(2)
+		recovered := markAt(2)
 		recovered.Fingerprint = events.ZeroDigest
 		writing, waiting, replaced, late := make(chan error, 1), make(chan error, 1), make(chan error, 1), make(chan error, 1)
-		go func() { writing <- a.Ensure(t.Context(), at(5)) }()
+		go func() { writing <- a.Ensure(t.Context(), markAt(5)) }()
 		synctest.Wait()
 		go func() { replaced <- a.Replace(t.Context(), recovered) }()
 		synctest.Wait()
@@ -176,7 +176,7 @@ func TestReplace(t *testing.T) {
 			t.Error(err)
 		}
 		synctest.Wait()
-		go func() { late <- a.Ensure(t.Context(), at(6)) }() // while Replace writes
+		go func() { late <- a.Ensure(t.Context(), markAt(6)) }() // while Replace writes
 		synctest.Wait()
 		g.gate <- struct{}{}
 		if err := <-replaced; err != nil {
@@ -185,7 +185,7 @@ func TestReplace(t *testing.T) {
 		if err := <-late; !errors.Is(err, ErrOther) {
 			t.Errorf("waited for the old log: %v", err)
 		}
-		go func() { waiting <- a.Ensure(t.Context(), at(7)) }()
+		go func() { waiting <- a.Ensure(t.Context(), markAt(7)) }()
 		if err := <-waiting; !errors.Is(err, ErrOther) {
 			t.Errorf("Ensure for the old log: %v", err)
 		}
@@ -204,12 +204,12 @@ func TestReplacePreemptsRound(t *testing.T) {
 	for i := 0; i < 200 && !taken; i++ { // either caller may get the write token
 		synctest.Test(t, func(t *testing.T) {
 			a, g := openGated(t)
-			recovered := at(2)
+			recovered := markAt(2)
 			recovered.Fingerprint = events.ZeroDigest
 			writing, waiting, replaced := make(chan error, 1), make(chan error, 1), make(chan error, 1)
-			go func() { writing <- a.Ensure(t.Context(), at(5)) }()
+			go func() { writing <- a.Ensure(t.Context(), markAt(5)) }()
 			synctest.Wait()
-			go func() { waiting <- a.Ensure(t.Context(), at(6)) }()
+			go func() { waiting <- a.Ensure(t.Context(), markAt(6)) }()
 			go func() { replaced <- a.Replace(t.Context(), recovered) }()
 			synctest.Wait()
 			close(g.gate)

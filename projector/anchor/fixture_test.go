@@ -12,15 +12,15 @@ const ledger = events.LedgerID("01JZZZZZZZZZZZZZZZZZZZZZZZ")
 
 var testFingerprint = events.DigestBytes([]byte("fingerprint"))
 
-// at returns the mark for entry seq.
-func at(seq uint64) Mark {
+// markAt returns the mark for entry seq.
+func markAt(seq uint64) Mark {
 	return Mark{LedgerID: ledger, Fingerprint: testFingerprint, Seq: seq, SHA256: events.DigestBytes([]byte(strconv.FormatUint(seq, 10))),
 		Time: events.Instant(1_700_000_000_000_000_000 + int64(seq))}
 }
 
-// created opens a new anchor with the mark of seq.
-func created(fs vfs.FS, seq uint64) (*Anchor, error) {
-	if err := Create(fs, "anchor", at(seq)); err != nil {
+// createAnchor opens a new anchor with the mark of seq.
+func createAnchor(fs vfs.FS, seq uint64) (*Anchor, error) {
+	if err := Create(fs, "anchor", markAt(seq)); err != nil {
 		return nil, err
 	}
 	return Open(fs, "anchor")

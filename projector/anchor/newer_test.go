@@ -14,7 +14,7 @@ import (
 // A slot from a newer version may contain the latest mark, so the older slot is not used instead.
 func TestNewerSlotIsNotSkipped(t *testing.T) {
 	fs := vfs.NewMem()
-	if err := Create(fs, "anchor", at(5)); err != nil {
+	if err := Create(fs, "anchor", markAt(5)); err != nil {
 		t.Fatal(err)
 	}
 	f, err := fs.OpenReadWrite("anchor/anchor", vfs.WriteCategoryUnspecified)

@@ -33,7 +33,7 @@ func BenchmarkEvent(b *testing.B) {
 		s.mu.Lock()
 		shown = now
 		s.mu.Unlock()
-		s.until(f, func(w wire.Feed) bool { return w.Last == now.Events })
+		s.awaitStatus(f, func(w wire.Feed) bool { return w.Last == now.Events })
 		spent += processorTime(b) - began
 	}
 	b.ReportMetric(float64(spent.Nanoseconds())/float64(s.end.Events), "cpu-ns/event")

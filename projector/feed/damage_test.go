@@ -103,7 +103,7 @@ func TestRecoversFromStreamDamage(t *testing.T) {
 					f, _ = s.startFeed()
 				}
 				if c.rebuilds {
-					s.until(f, func(now wire.Feed) bool { return now.Epoch != "" && now.Epoch != epoch })
+					s.awaitStatus(f, func(now wire.Feed) bool { return now.Epoch != "" && now.Epoch != epoch })
 				}
 				if now := s.awaitCaughtUp(f); !c.rebuilds && now.Epoch != epoch {
 					t.Errorf("epoch %q, then %q", epoch, now.Epoch)
@@ -124,7 +124,7 @@ func TestDeletedStreamIsRebuiltWhileIdle(t *testing.T) {
 	if err := s.js.DeleteStream(t.Context(), wire.FeedStream); err != nil {
 		t.Fatal(err)
 	}
-	s.until(f, func(now wire.Feed) bool { return now.Epoch != "" && now.Epoch != epoch && now.Behind == 0 })
+	s.awaitStatus(f, func(now wire.Feed) bool { return now.Epoch != "" && now.Epoch != epoch && now.Behind == 0 })
 }
 
 // F3: foreign messages in the stream only cause a rebuild with a new epoch.
@@ -138,9 +138,9 @@ func TestForeignMessagesCauseRebuild(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.appendEntries(100, n+1)
-		s.until(f, func(now wire.Feed) bool { return now.Last > 0 })
+		s.awaitStatus(f, func(now wire.Feed) bool { return now.Last > 0 })
 	}
-	s.until(f, func(now wire.Feed) bool { return now.Behind == 0 })
+	s.awaitStatus(f, func(now wire.Feed) bool { return now.Behind == 0 })
 	stop()
 	f, _ = s.startFeed()
 	for { // a trailing foreign message may not have been detected yet
@@ -176,7 +176,7 @@ func TestLaggingNodeKeepsFeed(t *testing.T) {
 	all := s.end
 	shows(early)
 	f, _ = s.startFeed()
-	s.until(f, func(now wire.Feed) bool {
+	s.awaitStatus(f, func(now wire.Feed) bool {
 		return strings.Contains(now.Reason, "the log has been read only up to entry 1 of 3")
 	})
 	shows(all)
@@ -194,7 +194,7 @@ func TestForeignStreamIsNotModified(t *testing.T) {
 		t.Fatal(err)
 	}
 	f, _ := s.startFeed()
-	s.until(f, func(now wire.Feed) bool {
+	s.awaitStatus(f, func(now wire.Feed) bool {
 		return strings.Contains(now.Reason, "was not created by effectd") && now.Behind == 4
 	})
 	if err := s.js.DeleteStream(t.Context(), wire.FeedStream); err != nil {

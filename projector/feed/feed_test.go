@@ -89,12 +89,12 @@ type oneShotConn struct {
 	written bool
 }
 
-func (m *oneShotConn) Write(b []byte) (int, error) {
-	if m.written {
+func (c *oneShotConn) Write(b []byte) (int, error) {
+	if c.written {
 		return 0, io.ErrClosedPipe
 	}
-	m.written = true
-	return m.WriteCloser.Write(b)
+	c.written = true
+	return c.WriteCloser.Write(b)
 }
 
 // At the size limit, the oldest messages are dropped and the rest are unchanged.

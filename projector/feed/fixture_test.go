@@ -88,29 +88,29 @@ func newParallelFixture(t testing.TB) *fixture {
 }
 
 // resetLog replaces the log with an empty one. Each distinct actor produces a different history.
-func (s *fixture) resetLog(by events.Actor) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.log, s.last, s.end = eventlog.NewMemory("01LEDGER", time.Unix(0, 0)), events.Stored{SHA256: events.ZeroDigest}, End{}
-	s.last.Writer = events.Incarnation(by)
+func (fx *fixture) resetLog(by events.Actor) {
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
+	fx.log, fx.last, fx.end = eventlog.NewMemory("01LEDGER", time.Unix(0, 0)), events.Stored{SHA256: events.ZeroDigest}, End{}
+	fx.last.Writer = events.Incarnation(by)
 }
 
 // appendEntries appends one entry for each size, with that many events.
-func (s *fixture) appendEntries(sizes ...int) {
-	s.Helper()
+func (fx *fixture) appendEntries(sizes ...int) {
+	fx.Helper()
 	for _, size := range sizes {
-		e := events.Entry{V: events.Format, LedgerID: "01LEDGER", Seq: s.last.Seq + 1, Prev: s.last.SHA256, Time: 1, Writer: s.last.Writer}
+		e := events.Entry{V: events.Format, LedgerID: "01LEDGER", Seq: fx.last.Seq + 1, Prev: fx.last.SHA256, Time: 1, Writer: fx.last.Writer}
 		for i := range size {
-			e.Events = append(e.Events, events.Event{V: events.Format, ID: events.EventID(fmt.Sprintf("%s%d.%d", s.last.Writer, e.Seq, i)), Type: events.TypeTaskClosed,
+			e.Events = append(e.Events, events.Event{V: events.Format, ID: events.EventID(fmt.Sprintf("%s%d.%d", fx.last.Writer, e.Seq, i)), Type: events.TypeTaskClosed,
 				Time: 1, Tenant: "main", Actor: "main/operator", TaskID: "a \"task\"\n", Data: events.TaskClosed{Reason: strings.Repeat("x", 500)}})
 		}
 		next := events.Seal(e)
-		if err := s.log.Append(s.Context(), next); err != nil {
-			s.Fatal(err)
+		if err := fx.log.Append(fx.Context(), next); err != nil {
+			fx.Fatal(err)
 		}
-		s.mu.Lock()
-		s.last, s.end = next, End{Seq: next.Seq, Events: s.end.Events + uint64(size), SHA256: next.SHA256}
-		s.mu.Unlock()
+		fx.mu.Lock()
+		fx.last, fx.end = next, End{Seq: next.Seq, Events: fx.end.Events + uint64(size), SHA256: next.SHA256}
+		fx.mu.Unlock()
 	}
 }
 
@@ -130,45 +130,45 @@ func (c countingLog) Read(ctx context.Context, from uint64, limit int) ([]events
 }
 
 // startFeed starts a feed and returns a function that stops it.
-func (s *fixture) startFeed() (f *Feed, stop func()) {
-	s.Helper()
-	f, err := New(s.nc, countingLog{s.log, &s.read, s.limit}, s.cfg)
+func (fx *fixture) startFeed() (f *Feed, stop func()) {
+	fx.Helper()
+	f, err := New(fx.nc, countingLog{fx.log, &fx.read, fx.limit}, fx.cfg)
 	if err != nil {
-		s.Fatal(err)
+		fx.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(s.Context())
+	ctx, cancel := context.WithCancel(fx.Context())
 	over := make(chan struct{})
 	go func() { defer close(over); f.Run(ctx) }()
 	stop = sync.OnceFunc(func() { cancel(); <-over })
-	s.Cleanup(stop)
+	fx.Cleanup(stop)
 	return f, stop
 }
 
-// until waits until the feed's status satisfies a condition.
-func (s *fixture) until(f *Feed, holds func(wire.Feed) bool) wire.Feed {
-	s.Helper()
+// awaitStatus waits until the feed's status satisfies a condition.
+func (fx *fixture) awaitStatus(f *Feed, holds func(wire.Feed) bool) wire.Feed {
+	fx.Helper()
 	for over := time.Now().Add(testTimeout); ; time.Sleep(5 * time.Millisecond) {
-		now := f.Status(s.Context())
+		now := f.Status(fx.Context())
 		if holds(now) {
 			return now
 		}
 		if time.Now().After(over) {
-			s.Fatalf("%+v, the log has %d events", now, s.end.Events)
+			fx.Fatalf("%+v, the log has %d events", now, fx.end.Events)
 		}
 	}
 }
 
 // awaitCaughtUp waits until the feed has every event, and compares its messages with the log.
-func (s *fixture) awaitCaughtUp(f *Feed) wire.Feed {
-	s.Helper()
-	now := s.until(f, func(now wire.Feed) bool { return now.Behind == 0 && now.Reason == "" && now.Last == s.end.Events })
-	stream, err := s.js.Stream(s.Context(), wire.FeedStream)
+func (fx *fixture) awaitCaughtUp(f *Feed) wire.Feed {
+	fx.Helper()
+	now := fx.awaitStatus(f, func(now wire.Feed) bool { return now.Behind == 0 && now.Reason == "" && now.Last == fx.end.Events })
+	stream, err := fx.js.Stream(fx.Context(), wire.FeedStream)
 	if err != nil {
-		s.Fatal(err)
+		fx.Fatal(err)
 	}
-	entries, err := s.log.Read(s.Context(), 1, int(s.end.Seq))
+	entries, err := fx.log.Read(fx.Context(), 1, int(fx.end.Seq))
 	if err != nil {
-		s.Fatal(err)
+		fx.Fatal(err)
 	}
 	number := uint64(0)
 	for n := range entries {
@@ -176,12 +176,12 @@ func (s *fixture) awaitCaughtUp(f *Feed) wire.Feed {
 			if number++; number < now.First {
 				continue
 			}
-			m, err := stream.GetMsg(s.Context(), number)
+			m, err := stream.GetMsg(fx.Context(), number)
 			if err != nil {
-				s.Fatalf("event %d: %v", number, err)
+				fx.Fatalf("event %d: %v", number, err)
 			}
 			if !messageMatches(newMessageBuilder().build(&entries[n], i), m.Subject, m.Header, m.Data) || !bytes.Equal(m.Data, events.CanonicalOf(&entries[n].Events[i])) {
-				s.Fatalf("event %d is %v %.300s", number, m.Header, m.Data)
+				fx.Fatalf("event %d is %v %.300s", number, m.Header, m.Data)
 			}
 		}
 	}

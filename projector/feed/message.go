@@ -51,62 +51,62 @@ func newMessageBuilder() *messageBuilder {
 	return l
 }
 
-// write loads event i of entry e into the builder. Headers that depend on the feed number are not
-// set.
-func (l *messageBuilder) write(e *events.Stored, i int) {
+// setEvent loads event i of entry e into the builder. Headers that depend on the feed number are
+// not set.
+func (mb *messageBuilder) setEvent(e *events.Stored, i int) {
 	ev := &e.Events[i]
-	if l.ledger != e.LedgerID {
-		l.ledger, l.source[0] = e.LedgerID, "/effectd/"+string(e.LedgerID)
+	if mb.ledger != e.LedgerID {
+		mb.ledger, mb.source[0] = e.LedgerID, "/effectd/"+string(e.LedgerID)
 	}
-	l.id[0], l.entry[0], l.time[0] = string(ev.ID), string(e.SHA256), ev.Time.String()
-	l.position[0] = events.Position{Seq: e.Seq, Index: i}.String()
-	l.typ[0] = "effectd." + string(ev.Type) + ".v" + strconv.Itoa(ev.V)
-	l.subject[0] = cloudEventSubject(ev)
-	l.msg.Subject, l.msg.Reply, l.msg.Data = wire.FeedSubject(ev), "", e.Encoded(i)
+	mb.id[0], mb.entry[0], mb.time[0] = string(ev.ID), string(e.SHA256), ev.Time.String()
+	mb.position[0] = events.Position{Seq: e.Seq, Index: i}.String()
+	mb.typ[0] = "effectd." + string(ev.Type) + ".v" + strconv.Itoa(ev.V)
+	mb.subject[0] = cloudEventSubject(ev)
+	mb.msg.Subject, mb.msg.Reply, mb.msg.Data = wire.FeedSubject(ev), "", e.Encoded(i)
 }
 
 // build returns the message for event i of e.
-func (l *messageBuilder) build(e *events.Stored, i int) *nats.Msg {
-	l.write(e, i)
-	return l.message()
+func (mb *messageBuilder) build(e *events.Stored, i int) *nats.Msg {
+	mb.setEvent(e, i)
+	return mb.message()
 }
 
 // message returns the current message as a nats.Msg for the client library.
-func (l *messageBuilder) message() *nats.Msg {
-	clear(l.msg.Header)
-	for _, h := range l.headers {
+func (mb *messageBuilder) message() *nats.Msg {
+	clear(mb.msg.Header)
+	for _, h := range mb.headers {
 		if h.value[0] != "" {
-			l.msg.Header[h.name] = h.value
+			mb.msg.Header[h.name] = h.value
 		}
 	}
-	return &l.msg
+	return &mb.msg
 }
 
 // frame appends the current message to b as a NATS protocol frame. Header values never contain line
 // breaks, because IDs, names and digests cannot contain them and ce-subject is escaped.
-func (l *messageBuilder) frame(b []byte) []byte {
+func (mb *messageBuilder) frame(b []byte) []byte {
 	// The first header stops the server from searching for a trace header, which saves about 15% of
 	// the cost per event. Older servers would treat its value as a subject and reject the message,
 	// but only the embedded server receives frames.
 	const version = "NATS/1.0\r\nNats-Trace-Dest: trace disabled\r\n"
 	size := len(version) + len("\r\n")
-	for _, h := range l.headers {
+	for _, h := range mb.headers {
 		if h.value[0] != "" {
 			size += len(h.name) + len(": ") + len(h.value[0]) + len("\r\n")
 		}
 	}
-	b = append(append(append(b, "HPUB "...), l.msg.Subject...), ' ')
-	if l.msg.Reply != "" {
-		b = append(append(b, l.msg.Reply...), ' ')
+	b = append(append(append(b, "HPUB "...), mb.msg.Subject...), ' ')
+	if mb.msg.Reply != "" {
+		b = append(append(b, mb.msg.Reply...), ' ')
 	}
 	b = append(strconv.AppendInt(b, int64(size), 10), ' ')
-	b = append(strconv.AppendInt(b, int64(size+len(l.msg.Data)), 10), "\r\n"+version...)
-	for _, h := range l.headers {
+	b = append(strconv.AppendInt(b, int64(size+len(mb.msg.Data)), 10), "\r\n"+version...)
+	for _, h := range mb.headers {
 		if h.value[0] != "" {
 			b = append(append(append(append(b, h.name...), ": "...), h.value[0]...), "\r\n"...)
 		}
 	}
-	return append(append(append(b, "\r\n"...), l.msg.Data...), "\r\n"...)
+	return append(append(append(b, "\r\n"...), mb.msg.Data...), "\r\n"...)
 }
 
 // cloudEventSubject returns the effect or task of an event, or "" if it has neither.

@@ -82,7 +82,7 @@ func (p *publisher) close() {
 // put publishes event i of an entry under the given feed number, which must be the next in
 // sequence. If `last` is true or the window is full, put blocks until all messages are stored.
 func (p *publisher) put(ctx context.Context, e *events.Stored, i int, number uint64, last bool) error {
-	p.builder.write(e, i)
+	p.builder.setEvent(e, i)
 	p.builder.lastSeq[0], p.builder.lastID[0] = "", p.prevID
 	if p.inFlight == 0 || p.ackEach {
 		p.builder.lastSeq[0], p.builder.lastID[0] = strconv.FormatUint(number-1, 10), ""

@@ -36,7 +36,7 @@ func buildLog(run events.RunID) entries {
 	return w.Entries
 }
 
-func keyOf(t *testing.T) *checkpoint.Key {
+func newTestKey(t *testing.T) *checkpoint.Key {
 	t.Helper()
 	secret, err := checkpoint.NewKey(rand.Reader, rehearsal.LedgerID)
 	if err != nil {
@@ -62,12 +62,12 @@ func treeOf(t *testing.T, log entries) *tree.Tree {
 	return tr
 }
 
-func seen(checkpoint.Head) error { return nil }
+func ignoreSeen(checkpoint.Head) error { return nil }
 
 // J1: every signed head extends the earlier ones, even after a restart, with another key, or if
 // another node signed them.
 func TestSigner(t *testing.T) {
-	key, log, other := keyOf(t), buildLog("a"), buildLog("b")
+	key, log, other := newTestKey(t), buildLog("a"), buildLog("b")
 	dir := t.TempDir()
 	signer := func(k *checkpoint.Key) *heads.Signer {
 		t.Helper()
@@ -78,20 +78,20 @@ func TestSigner(t *testing.T) {
 		return s
 	}
 	s := signer(key)
-	if err := s.Sign(treeOf(t, log[:10]), seen); err != nil || s.Last().Position.Seq != 10 {
+	if err := s.Sign(treeOf(t, log[:10]), ignoreSeen); err != nil || s.Last().Position.Seq != 10 {
 		t.Fatalf("%+v, %v", s.Last(), err)
 	}
 	first := s.Last()
 	if h, err := key.Verifier.Open(first.Note); err != nil || h != first.Head {
 		t.Errorf("%+v, %v", h, err)
 	}
-	for name, s := range map[string]*heads.Signer{"the same": s, "a restarted": signer(key), "another key's": signer(keyOf(t))} {
+	for name, s := range map[string]*heads.Signer{"the same": s, "a restarted": signer(key), "another key's": signer(newTestKey(t))} {
 		for what, log := range map[string]entries{"another log": other, "another log of the size": other[:10]} {
-			if err := s.Sign(treeOf(t, log), seen); !errors.Is(err, heads.ErrContradicted) || s.Last() != first {
+			if err := s.Sign(treeOf(t, log), ignoreSeen); !errors.Is(err, heads.ErrContradicted) || s.Last() != first {
 				t.Errorf("%s signer signs %s: %v", name, what, err)
 			}
 		}
-		if err := s.Sign(treeOf(t, log[:5]), seen); err != nil || s.Last() != first {
+		if err := s.Sign(treeOf(t, log[:5]), ignoreSeen); err != nil || s.Last() != first {
 			t.Errorf("%s signer signs a shorter log: %v", name, err)
 		}
 	}
@@ -99,7 +99,7 @@ func TestSigner(t *testing.T) {
 	if err := s.Sign(treeOf(t, log), func(checkpoint.Head) error { return refused }); !errors.Is(err, refused) || s.Last() != first {
 		t.Errorf("signed a head that is not in the anchor: %v", err)
 	}
-	if err := s.Sign(treeOf(t, log[:15]), seen); err != nil || s.Last().Size <= first.Size {
+	if err := s.Sign(treeOf(t, log[:15]), ignoreSeen); err != nil || s.Last().Size <= first.Size {
 		t.Errorf("%+v, %v", s.Last(), err)
 	}
 
@@ -113,10 +113,10 @@ func TestSigner(t *testing.T) {
 	if err != nil || elsewhere.Last() != s.Last() {
 		t.Errorf("adopted %+v, %v", elsewhere.Last(), err)
 	}
-	if err := elsewhere.Sign(treeOf(t, other), seen); !errors.Is(err, heads.ErrContradicted) {
+	if err := elsewhere.Sign(treeOf(t, other), ignoreSeen); !errors.Is(err, heads.ErrContradicted) {
 		t.Errorf("contradicts what another node signed: %v", err)
 	}
-	stranger, err := heads.NewSigner(keyOf(t), vfs.Default, t.TempDir())
+	stranger, err := heads.NewSigner(newTestKey(t), vfs.Default, t.TempDir())
 	if err == nil {
 		err = stranger.Adopt(first.Note)
 	}
@@ -124,7 +124,7 @@ func TestSigner(t *testing.T) {
 		t.Errorf("adopted a head of another key: %v", err)
 	}
 	before := s.Own()
-	if s.Renew(keyOf(t)); !before || s.Own() {
+	if s.Renew(newTestKey(t)); !before || s.Own() {
 		t.Errorf("Own is %v before and %v after the key change", before, s.Own())
 	}
 

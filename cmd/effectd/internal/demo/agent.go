@@ -71,9 +71,9 @@ type lossyTransport struct {
 }
 
 // Connect implements [sdk.Transport].
-func (b *lossyTransport) Connect(ctx context.Context) (sdk.Connection, error) {
-	c, err := b.Transport.Connect(ctx)
-	return &lossyConnection{c, &b.dropResponse}, err
+func (t *lossyTransport) Connect(ctx context.Context) (sdk.Connection, error) {
+	c, err := t.Transport.Connect(ctx)
+	return &lossyConnection{c, &t.dropResponse}, err
 }
 
 type lossyConnection struct {
@@ -82,10 +82,10 @@ type lossyConnection struct {
 }
 
 // Read implements [sdk.Connection].
-func (b *lossyConnection) Read(ctx context.Context) (jsonrpc.Message, error) {
-	m, err := b.Connection.Read(ctx)
-	if _, answer := m.(*jsonrpc.Response); answer && b.dropResponse.Load() {
-		return nil, errors.Join(io.ErrUnexpectedEOF, b.Connection.Close())
+func (c *lossyConnection) Read(ctx context.Context) (jsonrpc.Message, error) {
+	m, err := c.Connection.Read(ctx)
+	if _, answer := m.(*jsonrpc.Response); answer && c.dropResponse.Load() {
+		return nil, errors.Join(io.ErrUnexpectedEOF, c.Connection.Close())
 	}
 	return m, err
 }
@@ -113,7 +113,7 @@ func (s *story) pay(step, account, invoice string, cents int64) (mcp.Result, err
 
 // agentPays pays a bill that needs no approval.
 func (s *story) agentPays() error {
-	s.begin("An agent may pay 25.00 a day, and 5.00 a day to one payee without approval. It pays the phone bill: 4.00")
+	s.beginChapter("An agent may pay 25.00 a day, and 5.00 a day to one payee without approval. It pays the phone bill: 4.00")
 	if err := s.connectAgent(); err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (s *story) agentPays() error {
 
 // agentRetries repeats a call whose response was lost.
 func (s *story) agentRetries() error {
-	s.begin("It pays the power bill: 3.00. The service makes the charge, but the connection breaks before the response arrives")
+	s.beginChapter("It pays the power bill: 3.00. The service makes the charge, but the connection breaks before the response arrives")
 	s.agent.dropResponse.Store(true)
 	_, lost := s.pay("pay-power", "power", "P-117", 300)
 	if err := claim(s, "the agent gets no response, but the service recorded the charge", "no response; 1 charge, 3.00", describeResponse(lost)+"; "+s.recordedCharges("power")); err != nil {
@@ -159,7 +159,7 @@ func describeResponse(err error) string {
 
 // agentRenamesStep shows that renaming a step does not cause an invoice to be paid twice.
 func (s *story) agentRenamesStep() error {
-	s.begin("It forgets its plan, renames the step and pays the power bill again")
+	s.beginChapter("It forgets its plan, renames the step and pays the power bill again")
 	r, err := s.pay("electricity-bill", "power", "p-117", 300)
 	if err != nil {
 		return err
@@ -172,7 +172,7 @@ func (s *story) agentRenamesStep() error {
 
 // agentSplitsPayment shows that splitting a payment does not bypass the soft limit.
 func (s *story) agentSplitsPayment() error {
-	s.begin("It splits a gym bill of 9.00 into two payments of 4.50, so that no person has to approve it")
+	s.beginChapter("It splits a gym bill of 9.00 into two payments of 4.50, so that no person has to approve it")
 	if _, err := s.pay("pay-gym-1", "gym", "G-8", 450); err != nil {
 		return err
 	}
@@ -194,7 +194,7 @@ func (s *story) agentSplitsPayment() error {
 
 // agentNeedsApproval shows that a large bill waits for approval.
 func (s *story) agentNeedsApproval() error {
-	s.begin("It pays the rent: 11.00, which is more than it may pay without approval")
+	s.beginChapter("It pays the rent: 11.00, which is more than it may pay without approval")
 	r, err := s.pay("pay-rent", "rent", "R-3", 1100)
 	if err != nil {
 		return err
@@ -222,7 +222,7 @@ func (s *story) agentNeedsApproval() error {
 
 // agentExceedsLimit shows that renaming a step does not bypass the daily limit.
 func (s *story) agentExceedsLimit() error {
-	s.begin("It tries to pay the water bill: 5.00, but only 2.50 of its daily limit is left")
+	s.beginChapter("It tries to pay the water bill: 5.00, but only 2.50 of its daily limit is left")
 	first, err := s.pay("pay-water", "water", "W-52", 500)
 	if err != nil {
 		return err

@@ -35,14 +35,14 @@ const demoRun events.RunID = "demo"
 const waitTimeoutMS = int64(time.Minute / time.Millisecond)
 
 // request returns the order's submit request.
-func (w *order) request() wire.SubmitRequest {
-	run, step := demoRun, w.step
+func (o *order) request() wire.SubmitRequest {
+	run, step := demoRun, o.step
 	payload := events.CanonicalOf(struct {
 		Account string `json:"account"`
 		Amount  int64  `json:"amount"`
-	}{w.account, w.amount})
+	}{o.account, o.amount})
 	return wire.SubmitRequest{
-		PrepareRequest: wire.PrepareRequest{TaskID: w.task, Operation: "charge", Payload: payload,
+		PrepareRequest: wire.PrepareRequest{TaskID: o.task, Operation: "charge", Payload: payload,
 			SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}},
 		Wait: wire.WaitTerminal, TimeoutMS: waitTimeoutMS,
 	}
@@ -52,8 +52,8 @@ func (w *order) request() wire.SubmitRequest {
 func (s *story) submit(w *order) error { return w.submitAs(s, s.producer) }
 
 // submitAs submits the order through the given client.
-func (w *order) submitAs(s *story, as *client.Client) (err error) {
-	w.effect, err = as.Submit(s.ctx, w.request())
+func (o *order) submitAs(s *story, as *client.Client) (err error) {
+	o.effect, err = as.Submit(s.ctx, o.request())
 	return err
 }
 
@@ -81,7 +81,7 @@ func (s *story) openTasks() error {
 
 // firstCharge follows one charge from submission to settlement.
 func (s *story) firstCharge() error {
-	s.begin("Alice pays 12.00, from a budget of 500.00")
+	s.beginChapter("Alice pays 12.00, from a budget of 500.00")
 	s.first = order{task: shopTask, step: "order-1", account: "alice", amount: 1200}
 	if err := s.submit(&s.first); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (s *story) firstCharge() error {
 
 // repeatRequest shows that the same request returns the same effect.
 func (s *story) repeatRequest() error {
-	s.begin("The producer misses the reply and retries")
+	s.beginChapter("The producer misses the reply and retries")
 	again := s.first
 	if err := s.submit(&again); err != nil {
 		return err
@@ -124,7 +124,7 @@ func repeatedID(x *wire.Effect) events.EffectID {
 
 // changePayload shows that reusing a step with a different payload is refused.
 func (s *story) changePayload() error {
-	s.begin("A request reuses the same order, but changes the amount to 99.00")
+	s.beginChapter("A request reuses the same order, but changes the amount to 99.00")
 	changed := s.first
 	changed.amount = 9900
 	err := s.submit(&changed)
@@ -136,7 +136,7 @@ func (s *story) changePayload() error {
 
 // raceForBudget submits concurrent requests against one budget.
 func (s *story) raceForBudget() error {
-	s.begin(fmt.Sprintf("%d concurrent orders of 5.00 compete for a budget of 25.00", concurrentOrders))
+	s.beginChapter(fmt.Sprintf("%d concurrent orders of 5.00 compete for a budget of 25.00", concurrentOrders))
 	settled, exceeded, last := 0, 0, events.Position{}
 	for _, a := range s.submitConcurrently() {
 		if last.Less(a.effect.Position) {
@@ -188,7 +188,7 @@ func (s *story) submitConcurrently() []reply {
 
 // requireApproval shows that the policy requires approval for a large charge.
 func (s *story) requireApproval() error {
-	s.begin("Erin's order is 250.00, which the policy does not allow without approval")
+	s.beginChapter("Erin's order is 250.00, which the policy does not allow without approval")
 	large := order{task: shopTask, step: "order-2", account: "erin", amount: 25000}
 	request := large.request()
 	request.Wait = wire.WaitNone
@@ -248,7 +248,7 @@ func (s *story) approve(x *wire.Effect) (events.Digest, error) {
 // crashDuringSend kills the node after the service has made the charge but before the service
 // responds.
 func (s *story) crashDuringSend() error {
-	s.begin("Bob pays 7.00. The service charges him, but before it responds, the node is killed with kill -9")
+	s.beginChapter("Bob pays 7.00. The service charges him, but before it responds, the node is killed with kill -9")
 	s.lost = order{task: shopTask, step: "order-3", account: "bob", amount: 700}
 	charged, answered := s.service.HoldNext(), make(chan error, 1)
 	asked, producer := s.lost, s.producer
@@ -307,7 +307,7 @@ func (s *story) retryAfterRestart() error {
 
 // reconcile queries the service about the unknown charge.
 func (s *story) reconcile() error {
-	s.begin("An operator runs reconcile, which queries the service for the outcome of Bob's charge")
+	s.beginChapter("An operator runs reconcile, which queries the service for the outcome of Bob's charge")
 	x, err := s.operator.Reconcile(s.ctx, wire.ReconcileRequest{EffectID: s.lost.effect.EffectID})
 	if err != nil {
 		return err
@@ -329,7 +329,7 @@ func (s *story) reconcile() error {
 
 // auditLog audits the whole log.
 func (s *story) auditLog() error {
-	s.begin("An auditor checks the whole log: every digest, decision and cent")
+	s.beginChapter("An auditor checks the whole log: every digest, decision and cent")
 	who, err := s.identity(events.RoleAuditor)
 	if err != nil {
 		return err

@@ -52,12 +52,12 @@ func expect[T comparable](s *story, text string, want, got T) func() error {
 	return func() error { return claim(s, text, want, got) }
 }
 
-func (s *story) begin(title string) {
+func (s *story) beginChapter(title string) {
 	s.chapter++
 	s.printf("\n%d  %s", s.chapter, title)
 }
 
-func (s *story) end(took time.Duration, keep bool) {
+func (s *story) printSummary(took time.Duration, keep bool) {
 	s.printf("\nAll %d claims hold. The demo took %s.", s.claims, words.Duration(took))
 	if keep {
 		s.printf("The ledger is in %s. To explore it: effectd serve --data %s", s.data, display.ShellWord(s.data))

@@ -60,7 +60,7 @@ func Run(ctx context.Context, o Options) (err error) {
 			return err
 		}
 	}
-	s.end(o.Now().Sub(began), o.Keep)
+	s.printSummary(o.Now().Sub(began), o.Keep)
 	return nil
 }
 

@@ -11,10 +11,10 @@ import (
 
 // Bisect finds the first entry after which the directory's projection differs from a replay of the
 // log. If otherDir is not empty, Bisect compares against the projection in otherDir instead.
-func (c *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
+func (doc *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
 	const check = "projection"
 	broken := func(err error) Diagnosis { return fault(check, err.Error(), "stop the node, then run effectd rebuild") }
-	stored, err := datadir.OpenProjection(c.Data)
+	stored, err := datadir.OpenProjection(doc.Data)
 	if err != nil {
 		return broken(err)
 	}

@@ -56,27 +56,27 @@ func fault(check, message, next string) Diagnosis {
 }
 
 // Examine runs every check that applies to the directory, in order.
-func (c *Doctor) Examine(ctx context.Context) []Diagnosis {
-	h, d := c.checkDirectory()
+func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
+	h, d := doc.checkDirectory()
 	if h == nil {
 		return []Diagnosis{d}
 	}
 	all := []Diagnosis{d}
 	cfg, d := checkConfig(h)
 	if !h.HoldsFiles() {
-		return slices.Concat(append(all, d, c.checkStore(h)), c.checkJoinedNode(ctx, h, cfg), c.checkServers(ctx, h))
+		return slices.Concat(append(all, d, doc.checkStore(h)), doc.checkJoinedNode(ctx, h, cfg), doc.checkServers(ctx, h))
 	}
-	all = append(all, d, checkKeys(h), checkUsers(h), c.checkStore(h), checkDisk(h, cfg))
-	all = append(all, checkTLS(h, cfg.TLS, c.Now())...)
-	contracts, found := c.checkOperations(ctx, h)
-	all = slices.Concat(all, found, c.checkBusinessKeys(ctx, h, contracts), c.checkPolicyFile(h))
+	all = append(all, d, checkKeys(h), checkUsers(h), doc.checkStore(h), checkDisk(h, cfg))
+	all = append(all, checkTLS(h, cfg.TLS, doc.Now())...)
+	contracts, found := doc.checkOperations(ctx, h)
+	all = slices.Concat(all, found, doc.checkBusinessKeys(ctx, h, contracts), doc.checkPolicyFile(h))
 	all = append(all, checkAuditors(h, contracts)...)
-	all = append(all, c.checkSecrets(h, contracts)...)
+	all = append(all, doc.checkSecrets(h, contracts)...)
 	all = append(all, checkPrograms(contracts)...)
-	running := c.checkNode(ctx, h, contracts)
+	running := doc.checkNode(ctx, h, contracts)
 	// A running node reports low disk space itself, so drop the duplicate diagnosis.
 	if slices.ContainsFunc(running, func(d Diagnosis) bool { return d.Check == "node" && d.Verdict == OK }) {
 		all = slices.DeleteFunc(all, func(d Diagnosis) bool { return d.Check == "disk" && d.Verdict != OK })
 	}
-	return slices.Concat(all, running, c.checkServers(ctx, h))
+	return slices.Concat(all, running, doc.checkServers(ctx, h))
 }

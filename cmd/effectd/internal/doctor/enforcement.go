@@ -49,13 +49,13 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 
 // checkSync checks that the servers sync every write to disk. This setting is exposed only by the
 // servers' monitoring endpoints.
-func (c *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (found []Diagnosis) {
+func (doc *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (found []Diagnosis) {
 	const check, askMonitor = "sync", "pass the monitoring address of each server with --nats-monitor URL"
-	if len(c.Monitors) == 0 {
+	if len(doc.Monitors) == 0 {
 		return []Diagnosis{warning(check, "not checked: a client cannot tell whether the NATS servers have sync_interval: always", askMonitor)}
 	}
 	var seen, syncing []string
-	for _, address := range c.Monitors {
+	for _, address := range doc.Monitors {
 		name, always, err := readSync(ctx, address)
 		switch {
 		case err != nil:

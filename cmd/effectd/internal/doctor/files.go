@@ -24,15 +24,15 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-func (c *Doctor) checkDirectory() (*home.Home, Diagnosis) {
-	h, err := home.Open(c.Data, c.Config)
+func (doc *Doctor) checkDirectory() (*home.Home, Diagnosis) {
+	h, err := home.Open(doc.Data, doc.Config)
 	if err != nil {
-		do := clierr.SpecifyDirectory + "; to create a new ledger: effectd init --data " + display.ShellWord(c.Data)
+		do := clierr.SpecifyDirectory + "; to create a new ledger: effectd init --data " + display.ShellWord(doc.Data)
 		if errors.Is(err, events.ErrNewer) {
 			do = clierr.StartNewer
 		}
 		if errors.Is(err, os.ErrPermission) {
-			do = "run this command as the user who owns the directory: sudo -u USER effectd doctor --data " + display.ShellWord(c.Data)
+			do = "run this command as the user who owns the directory: sudo -u USER effectd doctor --data " + display.ShellWord(doc.Data)
 		}
 		return nil, fault("directory", err.Error(), do)
 	}
@@ -84,12 +84,12 @@ func checkKeys(h *home.Home) Diagnosis {
 
 // checkStore checks that the streams and the anchor exist. The `verify` command compares their
 // contents.
-func (c *Doctor) checkStore(h *home.Home) Diagnosis {
+func (doc *Doctor) checkStore(h *home.Home) Diagnosis {
 	if _, err := os.Stat(filepath.Join(h.NATSDir(), "jetstream")); err != nil && !h.Elsewhere() {
 		return fault("store", "the streams are missing: "+h.NATSDir(), "restore them from a backup; effectd never recreates "+
 			"them automatically")
 	}
-	dir := c.Anchor
+	dir := doc.Anchor
 	if dir == "" {
 		dir = h.AnchorDir()
 	}
@@ -159,7 +159,7 @@ func checkDisk(h *home.Home, cfg home.Config) Diagnosis {
 }
 
 // checkOperations compiles the operation files, and lists the files that are ignored.
-func (c *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operation.Contract, []Diagnosis) {
+func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operation.Contract, []Diagnosis) {
 	contracts, err := datadir.Contracts(ctx, h)
 	d := ok("operations", words.Count(len(contracts), "contract compiles", "contracts compile"))
 	switch {
@@ -184,9 +184,9 @@ func (c *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operatio
 
 // checkBusinessKeys warns about operation versions that a producer could use to bypass a later
 // version's business key.
-func (c *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contracts []*operation.Contract) (found []Diagnosis) {
+func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contracts []*operation.Contract) (found []Diagnosis) {
 	retired, _ := h.Retired() // checkVersions reports any error
-	versions := slices.DeleteFunc(datadir.Versions(ctx, c.Data, contracts), func(v datadir.Version) bool {
+	versions := slices.DeleteFunc(datadir.Versions(ctx, doc.Data, contracts), func(v datadir.Version) bool {
 		return slices.ContainsFunc(retired, func(r home.Retired) bool { return r.Operation == v.Name && r.Version == v.Number })
 	})
 	for _, contract := range contracts {
@@ -201,7 +201,7 @@ func (c *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contracts 
 
 // checkPolicyFile parses the policy. Unknown operations are not an error, because the policy may
 // refer to registered operations whose files are gone.
-func (c *Doctor) checkPolicyFile(h *home.Home) []Diagnosis {
+func (doc *Doctor) checkPolicyFile(h *home.Home) []Diagnosis {
 	text, err := home.ReadPolicy(h.PolicyFile())
 	if err != nil {
 		return []Diagnosis{fault("policy", err.Error(), "fix or restore the file; without a policy, nothing is allowed")}
@@ -211,14 +211,14 @@ func (c *Doctor) checkPolicyFile(h *home.Home) []Diagnosis {
 		return []Diagnosis{fault("policy", strings.ReplaceAll(err.Error(), "\n", "; "), "fix "+h.PolicyFile()+", then run effectd policy check")}
 	}
 	found := []Diagnosis{ok("policy", h.PolicyFile())}
-	for _, w := range datadir.AnnotationWarnings(h, h.PolicyFile(), p, c.Now()) {
+	for _, w := range datadir.AnnotationWarnings(h, h.PolicyFile(), p, doc.Now()) {
 		found = append(found, warning("policy", w, ""))
 	}
 	return found
 }
 
 // checkSecrets checks the secrets and keys that the contracts need.
-func (c *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) []Diagnosis {
+func (doc *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 	var out []Diagnosis
 	for _, contract := range contracts {
 		for _, name := range contract.Secrets {
@@ -226,7 +226,7 @@ func (c *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) []D
 			if !slices.Contains(contract.OutgoingSecrets(), name) {
 				consequence = "the operation's webhooks are refused"
 			}
-			out = append(out, c.checkSecret(h, contract.Name, name, consequence))
+			out = append(out, doc.checkSecret(h, contract.Name, name, consequence))
 		}
 		for _, f := range contract.CheckSecrets(func(name string) (string, bool) {
 			value, err := home.Secret(h.SecretsDir(), name)
@@ -261,18 +261,18 @@ func checkPayloadKey(h *home.Home, op events.OperationName) Diagnosis {
 	return ok("payloads", about+": readable only by the owner")
 }
 
-func (c *Doctor) checkSecret(h *home.Home, op events.OperationName, name, consequence string) Diagnosis {
+func (doc *Doctor) checkSecret(h *home.Home, op events.OperationName, name, consequence string) Diagnosis {
 	about := fmt.Sprintf("%s of %s", name, op)
 	file := filepath.Join(h.SecretsDir(), name)
 	if open, err := isAccessibleToOthers(file); err == nil && open {
 		return fault("secret", about+": "+file+" is readable by other users", "chmod 600 "+file)
 	} else if err == nil {
-		if _, err := home.ReadSecret(file); err != nil && c.Getenv(name) == "" {
+		if _, err := home.ReadSecret(file); err != nil && doc.Getenv(name) == "" {
 			return fault("secret", about+": "+err.Error(), "write the secret to the file; until then, "+consequence)
 		}
 		return ok("secret", about+": in a file")
 	}
-	if c.Getenv(name) != "" {
+	if doc.Getenv(name) != "" {
 		return ok("secret", about+": set in this environment")
 	}
 	if isCredential(h, name) {

@@ -14,11 +14,11 @@ import (
 
 // checkJoinedNode checks a node that joined an existing ledger. The node's data directory contains
 // no users, policy or operations, so no user key is available for querying the ledger.
-func (c *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
-	found := append([]Diagnosis{ok("law", filesOnOtherNodeMessage), checkHeadKey(h)}, checkTLS(h, cfg.TLS, c.Now())...)
+func (doc *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
+	found := append([]Diagnosis{ok("law", filesOnOtherNodeMessage), checkHeadKey(h)}, checkTLS(h, cfg.TLS, doc.Now())...)
 	node, err := connect.Node(h)
 	if err != nil || home.Unlocked(h.Dir()) == nil {
-		return append(append(found, checkDisk(h, cfg)), c.checkStopped(ctx, h, nil, "not running")...)
+		return append(append(found, checkDisk(h, cfg)), doc.checkStopped(ctx, h, nil, "not running")...)
 	}
 	return append(found, checkReadiness(ctx, node)...)
 }

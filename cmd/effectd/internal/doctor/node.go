@@ -23,18 +23,18 @@ import (
 const requestTimeout = 15 * time.Second
 
 // checkNode queries the running node. If no node is running, it checks whether a node could start.
-func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*operation.Contract) []Diagnosis {
-	t := connect.Target{Data: c.Data}
+func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*operation.Contract) []Diagnosis {
+	t := connect.Target{Data: doc.Data}
 	who, err := t.Identity(events.RoleOperator)
 	if errors.Is(err, connect.ErrNotRunning) {
-		return c.checkStopped(ctx, h, contracts, "not running")
+		return doc.checkStopped(ctx, h, contracts, "not running")
 	}
 	if err != nil {
 		return []Diagnosis{fault("node", err.Error(), "")}
 	}
 	l, err := who.Dial()
 	if errors.Is(err, connect.ErrNotRunning) {
-		return c.checkStopped(ctx, h, contracts, "not running; the previous node process was killed")
+		return doc.checkStopped(ctx, h, contracts, "not running; the previous node process was killed")
 	}
 	if err != nil {
 		return []Diagnosis{unresponsiveDiagnosis(err)}
@@ -42,13 +42,13 @@ func (c *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*opera
 	defer l.Close()
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	began := c.Now()
+	began := doc.Now()
 	s, err := l.Status(ctx)
 	if err != nil {
 		return []Diagnosis{unresponsiveDiagnosis(err)}
 	}
-	answered := ok("node", "replied on "+who.URL+" in "+words.Duration(c.Now().Sub(began)))
-	found := []Diagnosis{answered, checkClock(s.Time, c.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted), checkHeads(&s), checkFeed(&s.Feed)}
+	answered := ok("node", "replied on "+who.URL+" in "+words.Duration(doc.Now().Sub(began)))
+	found := []Diagnosis{answered, checkClock(s.Time, doc.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted), checkHeads(&s), checkFeed(&s.Feed)}
 	found = append(found, checkLoadedConfig(h, &s))
 	if len(s.Nodes) > 1 {
 		var nodes []string
@@ -113,7 +113,7 @@ func checkLoadedConfig(h *home.Home, s *wire.Status) Diagnosis {
 
 // checkStopped checks a data directory whose node is not serving. The directory may still be locked
 // by a process.
-func (c *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*operation.Contract, message string) []Diagnosis {
+func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*operation.Contract, message string) []Diagnosis {
 	err := home.Unlocked(h.Dir())
 	if errors.Is(err, home.ErrLocked) {
 		return []Diagnosis{warning("node", "a process has locked the directory but is not serving: "+err.Error(), "wait if the node is still starting; "+
@@ -133,7 +133,7 @@ func (c *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*op
 	if len(contracts) == 0 || h.Elsewhere() {
 		return found
 	}
-	registered, err := c.registeredVersions(ctx)
+	registered, err := doc.registeredVersions(ctx)
 	if errors.Is(err, events.ErrNewer) {
 		return append(found, fault("log", err.Error(), clierr.StartNewer))
 	}
@@ -173,8 +173,8 @@ func checkMoved(h *home.Home) (bool, Diagnosis) {
 
 // registeredVersions reads the operation versions from a stopped node's log, because the projection
 // may be incomplete if the node was killed.
-func (c *Doctor) registeredVersions(ctx context.Context) (map[embedded.OperationVersion]events.Digest, error) {
-	log, closeLog, err := embedded.OpenLog(ctx, embedded.Options{Data: c.Data, Config: c.Config, Logger: slog.New(slog.DiscardHandler)})
+func (doc *Doctor) registeredVersions(ctx context.Context) (map[embedded.OperationVersion]events.Digest, error) {
+	log, closeLog, err := embedded.OpenLog(ctx, embedded.Options{Data: doc.Data, Config: doc.Config, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
 	}

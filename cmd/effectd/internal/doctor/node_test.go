@@ -34,7 +34,7 @@ func TestBlockedFeedIsWarning(t *testing.T) {
 }
 
 // Failing sends do not recover automatically, so the diagnosis includes a specific next step.
-func TestFailingSendsNameTheRetry(t *testing.T) {
+func TestFailingSendsSuggestRetry(t *testing.T) {
 	t.Parallel()
 	d := troubleDiagnosis("charge: why; " + words.AfterFailingSends)
 	if d.Verdict != Fault || d.Says != "charge: why" || !strings.Contains(d.Do, "submit --retry") || strings.Contains(d.Do, "automatically") {

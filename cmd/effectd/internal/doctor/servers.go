@@ -18,35 +18,36 @@ import (
 // checkServers checks the external servers' account limits, permissions, sync settings and
 // replicas. If the servers' URL or the ledger's key is missing, the check is skipped unless the
 // user explicitly requested it.
-func (c *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diagnosis) {
-	url, settings := c.NATS, c.Settings
+func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diagnosis) {
+	url, settings := doc.NATS, doc.Settings
 	if node, err := connect.Node(h); err == nil && node.External && (url == "" || url == node.NATSURL) {
 		url, settings = node.NATSURL, settings.Or(node.Settings())
 	}
-	key := cmp.Or(c.NKey, filepath.Join(h.KeysDir(), "ledger.nk"))
-	if _, err := home.PublicKeyOf(settings.Creds); err == nil && c.NKey == "" {
+	key := cmp.Or(doc.NKey, filepath.Join(h.KeysDir(), "ledger.nk"))
+	if _, err := home.PublicKeyOf(settings.Creds); err == nil && doc.NKey == "" {
 		key = settings.Creds
 	}
-	requested := c.Replicas || c.NATS != "" || c.NKey != "" || c.Settings != natsconn.Settings{} || len(c.Monitors) > 0
+	requested := doc.Replicas || doc.NATS != "" || doc.NKey != "" || doc.Settings != natsconn.Settings{} || len(doc.Monitors) > 0
 	if _, err := os.Stat(key); url == "" || err != nil {
 		if requested {
 			return []Diagnosis{fault("replicas", "not compared: the URL of the NATS servers or the ledger's key is unknown", "add --nats URL --nkey FILE")}
 		}
 		return nil
 	}
-	o := embedded.Options{Data: c.Data, Config: c.Config, NATSURL: url, NKeyFile: key, NATS: settings, Logger: slog.New(slog.DiscardHandler)}
-	report, err := embedded.CheckServers(ctx, o, c.Replicas)
+	o := embedded.Options{Data: doc.Data, Config: doc.Config, NATSURL: url, NKeyFile: key, NATS: settings, Logger: slog.New(slog.DiscardHandler)}
+	report, err := embedded.CheckServers(ctx, o, doc.Replicas)
 	if report.Limits != nil {
 		found = append(found, fault("account", report.Limits.Error(), embedded.AccountRemedy))
 	}
 	unchecked := warning
-	if c.Replicas { // Users rely on the exit code to decide whether it is safe to restart a server.
+	// Users rely on the exit code to decide whether it is safe to restart a server.
+	if doc.Replicas {
 		unchecked = fault
 	}
 	if err != nil {
 		return append(found, unchecked("replicas", "not compared: "+err.Error(), ""))
 	}
-	found = slices.Concat(found, checkPermissions(ctx, h, o), c.checkSync(ctx, report.Replicas))
+	found = slices.Concat(found, checkPermissions(ctx, h, o), doc.checkSync(ctx, report.Replicas))
 	var intact []string
 	for _, r := range report.Replicas {
 		switch {

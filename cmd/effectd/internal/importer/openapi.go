@@ -49,7 +49,7 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 		return nil, errors.New("the document is Swagger 2.0; convert it to OpenAPI 3 first")
 	}
 	number, _ := root["openapi"].(float64)
-	if !strings.HasPrefix(text(root["openapi"]), "3.") && int(number) != 3 {
+	if !strings.HasPrefix(stringValue(root["openapi"]), "3.") && int(number) != 3 {
 		return nil, errors.New(`the document has no "openapi" field with a 3.x version`)
 	}
 	var all []*Candidate
@@ -66,7 +66,7 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 			if item[method] != nil {
 				op, _ := item[method].(object)
 				e := endpoint{API: api, method: strings.ToUpper(method), path: path, root: root, item: item, op: op}
-				all = append(all, &Candidate{Source: e.method + " " + truncate(path, maxPathBytes), id: truncate(text(op["operationId"]), maxPathBytes),
+				all = append(all, &Candidate{Source: e.method + " " + truncate(path, maxPathBytes), id: truncate(stringValue(op["operationId"]), maxPathBytes),
 					LooksReadOnly: method == "get", root: root, draft: e.newDraft})
 			}
 		}
@@ -78,7 +78,7 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 	return all, nil
 }
 
-func text(v any) string { s, _ := v.(string); return s }
+func stringValue(v any) string { s, _ := v.(string); return s }
 
 // dereference follows a chain of $ref references, and returns the object at its end.
 func dereference(root, v any) (object, error) {
@@ -91,7 +91,7 @@ func dereference(root, v any) (object, error) {
 			return o, nil
 		}
 		var err error
-		if v, err = resolve(root, truncate(text(o["$ref"]), maxPathBytes)); err != nil {
+		if v, err = resolve(root, truncate(stringValue(o["$ref"]), maxPathBytes)); err != nil {
 			return nil, err
 		}
 	}
@@ -113,7 +113,7 @@ func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, erro
 	}
 	r := &requestBuilder{endpoint: e, schemas: schemas, fields: object{}}
 	r.origin, r.succeeded = base.Scheme+"://"+base.Host, "response.status >= 200 && response.status < 300"
-	r.description = truncate(cmp.Or(text(e.op["summary"]), text(e.op["description"])), maxDescription)
+	r.description = truncate(cmp.Or(stringValue(e.op["summary"]), stringValue(e.op["description"])), maxDescription)
 	if r.origin == PlaceholderOrigin {
 		r.notes = append(r.notes, "the document has no absolute server URL; set adapter.url, or import with --base-url")
 	}
@@ -133,9 +133,9 @@ func (e endpoint) baseURL() (*url.URL, error) {
 		if servers, _ := level["servers"].([]any); len(servers) > 0 && address == "" {
 			server, _ := servers[0].(object)
 			variables, _ := server["variables"].(object)
-			address = pathVariablePattern.ReplaceAllStringFunc(truncate(text(server["url"]), maxPathBytes), func(name string) string {
+			address = pathVariablePattern.ReplaceAllStringFunc(truncate(stringValue(server["url"]), maxPathBytes), func(name string) string {
 				variable, _ := variables[name[1:len(name)-1]].(object)
-				return truncate(cmp.Or(text(variable["default"]), name), maxName)
+				return truncate(cmp.Or(stringValue(variable["default"]), name), maxName)
 			})
 		}
 	}
@@ -231,15 +231,17 @@ func (c *credentials) declareSecret(kind string) string {
 }
 
 func (c *credentials) add(name string, scheme object) error {
-	kind := text(scheme["type"])
-	isHTTP := func(want string) bool { return kind == "http" && strings.EqualFold(text(scheme["scheme"]), want) }
+	kind := stringValue(scheme["type"])
+	isHTTP := func(want string) bool {
+		return kind == "http" && strings.EqualFold(stringValue(scheme["scheme"]), want)
+	}
 	switch {
 	case isHTTP("bearer"), kind == "oauth2", kind == "openIdConnect":
 		c.headers = append(c.headers, member{"Authorization", "Bearer ${secret." + c.declareSecret("SECRET") + "}"})
 	case isHTTP("basic"):
 		c.auth = mapping{{"kind", "basic"}, {"user", c.declareSecret("USER")}, {"password", c.declareSecret("PASSWORD")}}
 	case kind == "apiKey" && scheme["in"] == "header":
-		c.headers = append(c.headers, member{truncate(text(scheme["name"]), maxPathBytes), "${secret." + c.declareSecret("SECRET") + "}"})
+		c.headers = append(c.headers, member{truncate(stringValue(scheme["name"]), maxPathBytes), "${secret." + c.declareSecret("SECRET") + "}"})
 	case kind == "apiKey" && scheme["in"] == "query":
 		return errors.New("the endpoint requires an API key in the URL, but effectd never puts secrets in URLs")
 	default:

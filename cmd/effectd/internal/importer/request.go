@@ -54,9 +54,9 @@ func celSelector(name string, isOptional bool) string {
 	return "payload[" + mark + quote(name) + "]"
 }
 
-// entry returns a CEL map entry that copies a payload field. The entry is omitted from the map if
-// the field is absent.
-func entry(name string) string { return "?" + quote(name) + ": " + celSelector(name, true) }
+// celMapEntry returns a CEL map entry that copies a payload field. The entry is omitted from the
+// map if the field is absent.
+func celMapEntry(name string) string { return "?" + quote(name) + ": " + celSelector(name, true) }
 
 func celMap(entries []string) string { return "{" + strings.Join(entries, ", ") + "}" }
 
@@ -65,7 +65,7 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 	if err != nil {
 		return nil, err
 	}
-	encoding, mediaType, media, err := r.media()
+	encoding, mediaType, media, err := r.selectMediaType()
 	if err != nil {
 		return nil, err
 	}
@@ -79,11 +79,11 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 	})
 	for _, p := range parameters {
 		if err := r.addParameter(p); err != nil && (p["required"] == true || p["in"] == "path") {
-			return nil, fmt.Errorf("the parameter %.100q %w", text(p["name"]), err)
+			return nil, fmt.Errorf("the parameter %.100q %w", stringValue(p["name"]), err)
 		} else if err != nil && len(r.notes) == maxNotes {
 			r.notes = append(r.notes, "additional optional parameters are omitted")
 		} else if err != nil && len(r.notes) < maxNotes {
-			r.notes = append(r.notes, fmt.Sprintf("the optional parameter %.100q is omitted, because it %v", text(p["name"]), err))
+			r.notes = append(r.notes, fmt.Sprintf("the optional parameter %.100q is omitted, because it %v", stringValue(p["name"]), err))
 		}
 	}
 	path, err := r.pathTemplate()
@@ -135,10 +135,10 @@ func (r *requestBuilder) parameters() (all []object, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if !r.schemas.spend(stepCost + len(text(p["name"])) + len(text(p["in"]))) {
+		if !r.schemas.spend(stepCost + len(stringValue(p["name"])) + len(stringValue(p["in"]))) {
 			break
 		}
-		if key := [2]string{text(p["in"]), text(p["name"])}; !seen[key] {
+		if key := [2]string{stringValue(p["in"]), stringValue(p["name"])}; !seen[key] {
 			seen[key], all = true, append(all, p)
 		}
 	}
@@ -152,7 +152,7 @@ func (r *requestBuilder) parameters() (all []object, err error) {
 // addParameter adds a payload field for a parameter. Error messages are phrased as continuations of
 // "the parameter NAME", which the caller prepends.
 func (r *requestBuilder) addParameter(p object) error {
-	name, isRequired := text(p["name"]), p["required"] == true || p["in"] == "path"
+	name, isRequired := stringValue(p["name"]), p["required"] == true || p["in"] == "path"
 	if p["in"] == "header" {
 		isSet := slices.ContainsFunc(r.headers, func(h member) bool { return strings.EqualFold(h.name, name) })
 		switch lower := strings.ToLower(name); {
@@ -176,7 +176,7 @@ func (r *requestBuilder) addParameter(p object) error {
 	schema := r.schemas.convert(p["schema"], 1)
 	types := stringsOf(schema["type"])
 	isList, isObject := slices.Contains(types, "array"), slices.Contains(types, "object")
-	style := text(p["style"])
+	style := stringValue(p["style"])
 	isSimple := !isList && !isObject && (style == "" || style == "simple")
 	isForm := !isObject && (style == "" || style == "form")
 	switch {
@@ -193,13 +193,13 @@ func (r *requestBuilder) addParameter(p object) error {
 	case p["in"] == "header" && isSimple:
 		return errors.New("is a header, and an operation cannot send a header conditionally")
 	case p["in"] == "query" && isForm && isList && p["explode"] == false:
-		r.params = append(r.params, entry(name)+`.optMap(items, items.map(item, string(item)).join(","))`)
+		r.params = append(r.params, celMapEntry(name)+`.optMap(items, items.map(item, string(item)).join(","))`)
 	case p["in"] == "query" && (isDeepObject(p) || isForm && !(isList && r.indexed)):
-		r.params = append(r.params, entry(name))
+		r.params = append(r.params, celMapEntry(name))
 	default:
 		return errors.New("has a location or a style that is not supported")
 	}
-	if description := text(p["description"]); description != "" && r.schemas.limit.described > 0 {
+	if description := stringValue(p["description"]); description != "" && r.schemas.limit.described > 0 {
 		schema["description"] = truncate(description, maxDescription/2)
 	}
 	if r.fields[name], r.exposes = schema, append(r.exposes, name); isRequired {
@@ -226,9 +226,9 @@ func (r *requestBuilder) pathTemplate() (string, error) {
 	return out.String() + escapeLiteral(r.path[last:]), nil
 }
 
-// media selects a supported media type for the request body. The returned media object is nil if
-// the endpoint has no request body.
-func (r *requestBuilder) media() (encoding, mediaType string, media object, err error) {
+// selectMediaType selects a supported media type for the request body. The returned media object is
+// nil if the endpoint has no request body.
+func (r *requestBuilder) selectMediaType() (encoding, mediaType string, media object, err error) {
 	if r.op["requestBody"] == nil {
 		return "", "", nil, nil
 	}
@@ -267,7 +267,7 @@ func (r *requestBuilder) addBody(media object) (string, error) {
 	var entries []string
 	isFlat := isRecord(schema) && len(r.fields)+len(members) <= maxExposed
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		entries, isFlat = append(entries, entry(name)), isFlat && name != "" && r.fields[name] == nil
+		entries, isFlat = append(entries, celMapEntry(name)), isFlat && name != "" && r.fields[name] == nil
 	}
 	body := celMap(entries)
 	switch {

@@ -76,7 +76,7 @@ func (s *schemaConverter) convert(v any, depth int) object {
 	case v == false:
 		return object{"not": object{}}
 	case in["$ref"] != nil:
-		return s.expand(in, depth)
+		return s.expandRef(in, depth)
 	}
 	out := object{}
 	s.convertTypes(in, out)
@@ -97,7 +97,7 @@ func (s *schemaConverter) convert(v any, depth int) object {
 	if slices.ContainsFunc(droppedKeywords, func(keyword string) bool { return in[keyword] != nil }) {
 		s.loosened++
 	}
-	return s.combine(in, out, depth)
+	return s.convertCombinators(in, out, depth)
 }
 
 func (s *schemaConverter) convertTypes(in, out object) {
@@ -172,7 +172,7 @@ func (s *schemaConverter) convertTypeKeyword(in, out object, keyword string, val
 		if exclusive := map[string]string{"minimum": "exclusiveMinimum", "maximum": "exclusiveMaximum"}[keyword]; exclusive != "" && in[exclusive] == true {
 			keyword = exclusive // OpenAPI 3.0 marks a bound as exclusive with a boolean.
 		}
-		if ok && isExact(n) {
+		if ok && isExactlyRepresentable(n) {
 			out[keyword] = n
 		}
 	}
@@ -183,8 +183,8 @@ func isSupportedPattern(text string) bool {
 	return err == nil && truncate(text, len(text)) == text
 }
 
-// isExact reports whether an operation file can represent n exactly.
-func isExact(n float64) bool { return math.Abs(n) <= float64(events.MaxAmount) }
+// isExactlyRepresentable reports whether an operation file can represent n exactly.
+func isExactlyRepresentable(n float64) bool { return math.Abs(n) <= float64(events.MaxAmount) }
 
 // convertProperties converts the schemas of an object's properties. It omits properties that appear
 // only in responses.
@@ -255,7 +255,7 @@ func (s *schemaConverter) isWithinBudget(value any, depth int) bool {
 	case string:
 		return s.spend(len(v))
 	case float64:
-		return isExact(v)
+		return isExactlyRepresentable(v)
 	case []any:
 		return !slices.ContainsFunc(v, func(item any) bool { return !s.isWithinBudget(item, depth+1) })
 	case object:
@@ -269,10 +269,10 @@ func (s *schemaConverter) isWithinBudget(value any, depth int) bool {
 	return true
 }
 
-// combine converts the keywords that combine schemas. If a converted subschema accepts more values
-// than the original, "not" and "oneOf" would reject valid values, so combine weakens those two
-// keywords.
-func (s *schemaConverter) combine(in, out object, depth int) object {
+// convertCombinators converts the keywords that combine schemas. If a converted subschema accepts
+// more values than the original, "not" and "oneOf" would reject valid values, so combine weakens
+// those two keywords.
+func (s *schemaConverter) convertCombinators(in, out object, depth int) object {
 	if in["not"] != nil {
 		before := s.loosened
 		if not := s.convert(in["not"], depth+1); s.loosened == before {
@@ -307,7 +307,7 @@ func (s *schemaConverter) combine(in, out object, depth int) object {
 func merge(a, b object) object {
 	aFields, _ := a["properties"].(object)
 	bFields, _ := b["properties"].(object)
-	isSeparable := a["additionalProperties"] == nil && b["additionalProperties"] == nil || hasNoMembers(a) || hasNoMembers(b)
+	isSeparable := a["additionalProperties"] == nil && b["additionalProperties"] == nil || hasNoPropertyConstraints(a) || hasNoPropertyConstraints(b)
 	for name := range bFields {
 		isSeparable = isSeparable && aFields[name] == nil
 	}
@@ -336,14 +336,15 @@ func merge(a, b object) object {
 	return a
 }
 
-// hasNoMembers reports whether a converted schema places no constraints on object properties.
-func hasNoMembers(schema object) bool {
+// hasNoPropertyConstraints reports whether a converted schema places no constraints on object
+// properties.
+func hasNoPropertyConstraints(schema object) bool {
 	return schema["properties"] == nil && schema["additionalProperties"] == nil
 }
 
-// expand converts a schema that contains a $ref by inlining the target. A recursive reference
+// expandRef converts a schema that contains a $ref by inlining the target. A recursive reference
 // becomes a schema that accepts any value.
-func (s *schemaConverter) expand(in object, depth int) object {
+func (s *schemaConverter) expandRef(in object, depth int) object {
 	ref, _ := in["$ref"].(string)
 	if !s.spend(len(ref)) {
 		return object{}

@@ -73,14 +73,14 @@ func (s Source) openFile() (*archive.Reader, error) {
 }
 
 // Close closes the log or file.
-func (s *Entries) Close() { s.close() }
+func (es *Entries) Close() { es.close() }
 
 // EachAgain is like [Entries.Each], but reopens a file source, so it can be called repeatedly.
-func (s *Entries) EachAgain(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
-	fresh := *s
-	if s.File != nil {
+func (es *Entries) EachAgain(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+	fresh := *es
+	if es.File != nil {
 		var err error
-		if fresh.File, err = s.reopen(); err != nil {
+		if fresh.File, err = es.reopen(); err != nil {
 			return err
 		}
 		defer fresh.File.Close()
@@ -91,10 +91,10 @@ func (s *Entries) EachAgain(ctx context.Context, from uint64, step func(done, to
 // Each calls `use` for every entry from the given sequence number to the current end, and reports
 // progress. Sequence number 0 selects the source's first entry. If the source is damaged, Each
 // delivers the valid entries before the damage and then returns an *eventlog.Distrust.
-func (s *Entries) Each(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
-	read := s.eachInLog
-	if s.File != nil {
-		read = s.eachInFile
+func (es *Entries) Each(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+	read := es.eachInLog
+	if es.File != nil {
+		read = es.eachInFile
 	}
 	if err := read(ctx, from, step, use); !errors.Is(err, ErrStop) {
 		return err
@@ -104,8 +104,8 @@ func (s *Entries) Each(ctx context.Context, from uint64, step func(done, total u
 
 // At calls `use` with the entry at the given sequence number, if that entry exists. Sequence number
 // 0 selects the first entry.
-func (s *Entries) At(ctx context.Context, seq uint64, use func(events.Stored)) error {
-	return s.EachAgain(ctx, seq, func(uint64, uint64) {}, func(found events.Stored) error {
+func (es *Entries) At(ctx context.Context, seq uint64, use func(events.Stored)) error {
+	return es.EachAgain(ctx, seq, func(uint64, uint64) {}, func(found events.Stored) error {
 		if found.Seq == seq || seq == 0 {
 			use(found)
 		}
@@ -113,13 +113,13 @@ func (s *Entries) At(ctx context.Context, seq uint64, use func(events.Stored)) e
 	})
 }
 
-func (s *Entries) eachInLog(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
-	last, err := s.Log.Last(ctx)
+func (es *Entries) eachInLog(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+	last, err := es.Log.Last(ctx)
 	if err != nil {
 		return err
 	}
 	for next := max(from, 1); ; {
-		found, err := s.Log.Read(ctx, next, 0)
+		found, err := es.Log.Read(ctx, next, 0)
 		for _, stored := range found {
 			if err := use(stored); err != nil {
 				return err
@@ -131,24 +131,24 @@ func (s *Entries) eachInLog(ctx context.Context, from uint64, step func(done, to
 		}
 		step(next-1, max(last, next-1))
 		if len(found) == 0 || next > last {
-			return s.checkEnd(ctx, next)
+			return es.checkEnd(ctx, next)
 		}
 	}
 }
 
 // checkEnd returns an error if the log was truncated before the next expected entry. A log that has
 // grown is not an error.
-func (s *Entries) checkEnd(ctx context.Context, next uint64) error {
-	_, err := s.Log.Read(ctx, next, 1)
-	if err == nil && s.checkSeen != nil {
-		err = s.checkSeen(ctx)
+func (es *Entries) checkEnd(ctx context.Context, next uint64) error {
+	_, err := es.Log.Read(ctx, next, 1)
+	if err == nil && es.checkSeen != nil {
+		err = es.checkSeen(ctx)
 	}
 	return err
 }
 
-func (s *Entries) eachInFile(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
+func (es *Entries) eachInFile(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
 	for first := true; ctx.Err() == nil; first = false {
-		stored, err := s.File.Entry()
+		stored, err := es.File.Entry()
 		switch {
 		case errors.Is(err, io.EOF) && first:
 			return &eventlog.Distrust{Reason: "the file contains no entries"}
@@ -164,7 +164,7 @@ func (s *Entries) eachInFile(ctx context.Context, from uint64, step func(done, t
 				return err
 			}
 		}
-		step(s.File.Progress())
+		step(es.File.Progress())
 	}
 	return ctx.Err()
 }

@@ -24,24 +24,24 @@ func (p *prober) unreliableRefsReason() string {
 	return ""
 }
 
-func (p *prober) firstFailed() (Verdict, string) {
+func (p *prober) firstAttemptFailure() (Verdict, string) {
 	return CannotBeTold, fmt.Sprintf("the first request %s", p.first())
 }
 
-// actedAgain reports whether both attempts succeeded with different references.
-func actedAgain(first, second attempt) bool {
+// createdSecondEffect reports whether both attempts succeeded with different references.
+func createdSecondEffect(first, second attempt) bool {
 	return first.ref() != "" && second.ref() != "" && first.ref() != second.ref()
 }
 
 func (p *prober) checkSameKey() (Verdict, string) {
 	first := p.first()
 	if !first.succeeded() {
-		return p.firstFailed()
+		return p.firstAttemptFailure()
 	}
 	second := p.send(first.in)
 	resubmits := p.Contract.Reconcile != nil && p.Contract.Reconcile.ResubmitSameKey
 	switch {
-	case actedAgain(first, second):
+	case createdSecondEffect(first, second):
 		return DoesNotHold, fmt.Sprintf("the same request with the same key succeeded twice, as %s and %s", first.ref(), second.ref())
 	case second.isRefused():
 		if v, matched := p.Contract.ClassifyResubmit(second.response, second.in); resubmits && matched && !isSuccess(v) {
@@ -64,7 +64,7 @@ func (p *prober) checkSameKey() (Verdict, string) {
 
 func (p *prober) checkConcurrentKey() (Verdict, string) {
 	if !p.first().succeeded() {
-		return p.firstFailed()
+		return p.firstAttemptFailure()
 	}
 	p.pace(concurrentSends)
 	in := WithNewKey(p.Input)
@@ -101,14 +101,14 @@ func (p *prober) checkKeyMismatch() (Verdict, string) {
 	}
 	first := p.first()
 	if !first.succeeded() {
-		return p.firstFailed()
+		return p.firstAttemptFailure()
 	}
 	other := first.in
 	other.Payload, other.Resource = p.Other.Payload, p.Other.Resource
 	second := p.send(other)
 	promisesRejection := p.Contract.Idempotency.MismatchRejected
 	switch {
-	case actedAgain(first, second):
+	case createdSecondEffect(first, second):
 		return DoesNotHold, fmt.Sprintf("a different payload with the same key as %s succeeded as %s", first.ref(), second.ref())
 	case second.isRefused():
 		if control := p.send(WithNewKey(other)); !control.succeeded() {

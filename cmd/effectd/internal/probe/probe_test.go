@@ -230,7 +230,7 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-func TestNothingIsSent(t *testing.T) {
+func TestSendsNothingWithoutRunnableChecks(t *testing.T) {
 	t.Parallel()
 	start, end := strings.Index(contractText, "precondition:"), strings.Index(contractText, "outcomes:")
 	bare := contractText[:start] + `idempotency: {format: "${uuid}"}` + "\n" + contractText[end:strings.Index(contractText, "reconcile:")]

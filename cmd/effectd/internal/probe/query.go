@@ -38,7 +38,7 @@ func inconclusive(f operation.Finding, err error) (Verdict, string) {
 func (p *prober) queryFindsEffect() (Verdict, string) {
 	first := p.first()
 	if !first.succeeded() {
-		return p.firstFailed()
+		return p.firstAttemptFailure()
 	}
 	r, sent := p.Contract.Reconcile, time.Now()
 	for {
@@ -78,7 +78,7 @@ func (p *prober) queryIgnoresOthers() (Verdict, string) {
 	case err == nil && f.Matched && !isAbsent(f):
 		return DoesNotHold, fmt.Sprintf("for an effect that was never sent, the query concludes %s by %s", f.Verdict.Outcome, f.Verdict.Rule)
 	case !first.succeeded():
-		return p.firstFailed()
+		return p.firstAttemptFailure()
 	case !p.found:
 		return CannotBeTold, "inconclusive, because the query also failed to find an effect that was sent"
 	case err == nil && isAbsent(f):

@@ -45,7 +45,7 @@ func sample(t *testing.T, name string) (*operation.Contract, operation.Input) {
 	t.Helper()
 	text, err := os.ReadFile("testdata/apis/" + name + ".yaml")
 	if err != nil {
-		text = []byte(shipped(t, name))
+		text = []byte(bundledContract(t, name))
 	}
 	c := must(operation.Propose(name, text))(t)
 	payload := []byte(payloads[name])
@@ -115,7 +115,7 @@ func parseBody(t *testing.T, contentType, body string) (v any) {
 }
 
 // The refund applies to the charge shown to approvers, regardless of the value of charge_ref.
-func TestRefundUsesTheNamedEffect(t *testing.T) {
+func TestRefundUsesReferencedEffect(t *testing.T) {
 	t.Parallel()
 	c, in := sample(t, "refund")
 	request := must(probe.Render(c, in))(t)

@@ -15,10 +15,10 @@ const (
 	cardPayload = `{"customer":"erin","amount":5000}`
 )
 
-// cards is a fake payment service that implements the card-payment contract's API, for use behind
-// nginx, tinyproxy and OAuth. It ignores idempotency keys, so a repeated request creates a second
-// charge. It also ignores query filters and lists all charges.
-type cards struct {
+// cardService is a fake payment service that implements the card-payment contract's API, for use
+// behind nginx, tinyproxy and OAuth. It ignores idempotency keys, so a repeated request creates a
+// second charge. It also ignores query filters and lists all charges.
+type cardService struct {
 	mu      sync.Mutex
 	charges []charge
 }
@@ -30,7 +30,7 @@ type charge struct {
 	Metadata map[string]string `json:"metadata"`
 }
 
-func (c *cards) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (c *cardService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r.Method == http.MethodGet {
@@ -46,13 +46,13 @@ func (c *cards) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	json.MarshalWrite(w, created)
 }
 
-func (c *cards) count() int {
+func (c *cardService) count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.charges)
 }
 
-func (c *cards) last() charge {
+func (c *cardService) last() charge {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.charges[len(c.charges)-1]
@@ -61,7 +61,7 @@ func (c *cards) last() charge {
 // chargeWithLosses submits three charges. The first succeeds. The second loses its response and is
 // found by the query. The third never reaches the service, and must not be confused with another
 // charge.
-func chargeWithLosses(t *testing.T, n *node, r *relay, service *cards) {
+func chargeWithLosses(t *testing.T, n *node, r *relay, service *cardService) {
 	t.Helper()
 	n.submit("card-payment", `{"customer":"dana","amount":7}`).want("completed").wantRef("ch_1")
 

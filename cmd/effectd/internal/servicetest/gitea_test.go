@@ -49,7 +49,7 @@ LEVEL = Warn
 // startGitea starts Gitea with the repository erin/shop. It returns an API client for the
 // repository, a relay in front of the server, and an access token.
 func startGitea(t *testing.T) (repo api, r *relay, token string) {
-	installedProgram := installed(t, "conda/bin/gitea")
+	installedProgram := installedPath(t, "conda/bin/gitea")
 	address := freeAddress()
 	r = newRelay(t, forwardTo(t, "http://"+address, nil), nil)
 
@@ -114,7 +114,7 @@ func TestGitea(t *testing.T) {
 	t.Parallel()
 	repo, relay, token := startGitea(t)
 	// Gitea's merge API differs from GitHub's in the HTTP method, the field names and the response.
-	merge := edit(t, manual(shipped(t, "github-merge")), "https://api.github.com", relay.url+"/api/v1",
+	merge := edit(t, disableAutoReconcile(bundledContract(t, "github-merge")), "https://api.github.com", relay.url+"/api/v1",
 		"method: PUT", "method: POST", "timeout: 30s", "timeout: 2m",
 		`"sha":`, `"head_commit_id":`, `"merge_method":`, `"Do":`, `"commit_message":`, `"MergeMessageField":`,
 		" && response.json.merged == true # [merge]\n    outcome: succeeded\n    means: completed\n    provider_ref: response.json.sha", "\n    outcome: succeeded",

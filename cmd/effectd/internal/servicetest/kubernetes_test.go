@@ -14,7 +14,7 @@ const kubeToken = "kubernetes-test-token"
 // startKubernetes starts etcd and kube-apiserver, without nodes or controllers.
 func startKubernetes(t *testing.T, certificates pki) api {
 	dir, etcd, peer, address := t.TempDir(), "http://"+freeAddress(), "http://"+freeAddress(), freeAddress()
-	start(t, serverCommand(dir, installed(t, "kubernetes/bin/etcd"), "--data-dir", "etcd",
+	start(t, serverCommand(dir, installedPath(t, "kubernetes/bin/etcd"), "--data-dir", "etcd",
 		"--listen-client-urls", etcd, "--advertise-client-urls", etcd, "--listen-peer-urls", peer,
 		"--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer), api{base: etcd}.isHealthy("/health"))
 
@@ -25,7 +25,7 @@ func startKubernetes(t *testing.T, certificates pki) api {
 		client:    &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: certificates.clientConfig()}},
 		authorize: func(r *http.Request, _ string) { r.Header.Set("Authorization", "Bearer "+kubeToken) },
 	}
-	start(t, serverCommand(dir, installed(t, "kubernetes/bin/kube-apiserver"), "--etcd-servers", etcd,
+	start(t, serverCommand(dir, installedPath(t, "kubernetes/bin/kube-apiserver"), "--etcd-servers", etcd,
 		"--bind-address", "127.0.0.1", "--advertise-address", "127.0.0.1", "--secure-port", port, "--endpoint-reconciler-type", "none",
 		"--tls-cert-file", "server.pem", "--tls-private-key-file", "server.key", "--client-ca-file", "ca.pem",
 		"--token-auth-file", writeFile(t, dir, "tokens.csv", kubeToken+",admin,1,system:masters\n"), "--authorization-mode", "RBAC",
@@ -45,11 +45,11 @@ func TestKubernetes(t *testing.T) {
 	relay := newRelay(t, forwardTo(t, cluster.base, certificates.clientConfig()), certificates.serverConfig())
 	const server, pods = "https://kubernetes.default.svc", "/api/v1/namespaces/default/pods"
 	const header = `headers: {Authorization: "Bearer ${secret.KUBE_TOKEN}"}` + "\n"
-	contract := shipped(t, "kubernetes-delete")
+	contract := bundledContract(t, "kubernetes-delete")
 	n := startNode(t,
 		map[string]string{"KUBE_TOKEN": kubeToken, "KUBE_CA": certificates.ca.certPEM,
 			"KUBE_CERT": certificates.client.certPEM, "KUBE_KEY": certificates.client.keyPEM},
-		edit(t, manual(contract), server, relay.url, "settling_window: 5m", "settling_window: 0s"),
+		edit(t, disableAutoReconcile(contract), server, relay.url, "settling_window: 5m", "settling_window: 0s"),
 		edit(t, contract, server, cluster.base, "name: kubernetes-delete", "name: by-certificate", "    "+header, "", "  "+header, "",
 			"  tls: {ca: KUBE_CA}", "  tls: {ca: KUBE_CA, cert: KUBE_CERT, key: KUBE_KEY}", "[KUBE_TOKEN,", "[KUBE_CERT, KUBE_KEY,"))
 

@@ -11,9 +11,9 @@ func TestProbeFindsThatMailpitIgnoresKeys(t *testing.T) {
 	t.Parallel()
 	address := freeAddress()
 	mailpit := api{base: "http://" + address}
-	start(t, serverCommand(t.TempDir(), installed(t, "conda/bin/mailpit"), "--listen", address, "--smtp", freeAddress(),
+	start(t, serverCommand(t.TempDir(), installedPath(t, "conda/bin/mailpit"), "--listen", address, "--smtp", freeAddress(),
 		"--database", "mail.db", "--disable-version-check", "--smtp-disable-rdns"), mailpit.isHealthy("/readyz"))
-	n := newNode(t, map[string]string{"MAIL_KEY": "mail-service-key"}, edit(t, shipped(t, "email"),
+	n := newNode(t, map[string]string{"MAIL_KEY": "mail-service-key"}, edit(t, bundledContract(t, "email"),
 		"https://mail.example/emails", mailpit.base+"/api/v1/send", "response.json.id", "response.json.ID",
 		`"effects@yours.example"`, `{"email": "effects@yours.example"}`, "[payload.to]", `[{"email": payload.to}]`))
 

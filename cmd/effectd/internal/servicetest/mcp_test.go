@@ -45,7 +45,7 @@ func (n *node) callTwice(profile, tool, arguments string) (first, second toolRes
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, "node", "../../testdata/mcp-client.mjs", installed(t, "mcp/node_modules"),
+	out, err := exec.CommandContext(ctx, "node", "../../testdata/mcp-client.mjs", installedPath(t, "mcp/node_modules"),
 		fmt.Sprintf(`{"name":%q,"arguments":%s}`, tool, arguments),
 		must(buildProgram())(t), "mcp", "--data", n.dir, "--task", "work", "--run-id", "run", "--profile", profile).CombinedOutput()
 	lines := strings.Split(string(out), "\n")
@@ -55,9 +55,9 @@ func (n *node) callTwice(profile, tool, arguments string) (first, second toolRes
 	return first, second, lines[0]
 }
 
-// ended returns a tool call's final result. If the effect was still in flight, the result is
+// finalResult returns a tool call's final result. If the effect was still in flight, the result is
 // fetched with effect_status.
-func (n *node) ended(r toolResult) toolResult {
+func (n *node) finalResult(r toolResult) toolResult {
 	n.t.Helper()
 	if r.Structured.State == "admitted" || r.Structured.State == "dispatched" {
 		n.effect("get", r.Structured.EffectID, "--wait", "terminal", "--timeout", "1m")
@@ -81,9 +81,9 @@ func TestOfficialMCPServers(t *testing.T) {
 	operations := filepath.Join(n.dir, "operations")
 	// The shell only records the server's process id.
 	n.mustRun("operation", "import", "--out", operations, "--read-only", "read_text_file,get_file_info", "--mcp-command",
-		fmt.Sprintf(`/bin/sh -c 'echo $$ >> "$0"; exec "$@"' %s/pids %s %s %s`, state, nodeJS, installed(t, servers+"filesystem/dist/index.js"), files))
+		fmt.Sprintf(`/bin/sh -c 'echo $$ >> "$0"; exec "$@"' %s/pids %s %s %s`, state, nodeJS, installedPath(t, servers+"filesystem/dist/index.js"), files))
 	n.mustRun("operation", "import", "--out", operations, "--read-only", "read_graph", "--mcp-command",
-		fmt.Sprintf("MEMORY_FILE_PATH=%s/memory.jsonl %s %s", state, nodeJS, installed(t, servers+"memory/dist/index.js")))
+		fmt.Sprintf("MEMORY_FILE_PATH=%s/memory.jsonl %s %s", state, nodeJS, installedPath(t, servers+"memory/dist/index.js")))
 	n.mustRun(append([]string{"operation", "check"}, must(filepath.Glob(operations+"/*.yaml"))(t)...)...)
 	pinned := string(must(os.ReadFile(operations + "/create_directory.yaml"))(t))
 	writeFile(t, operations, "create_directory.yaml", regexp.MustCompile(`schema_sha256: .*`).ReplaceAllString(pinned, "schema_sha256: "+strings.Repeat("a", 64)))
@@ -96,7 +96,7 @@ func TestOfficialMCPServers(t *testing.T) {
 	if tools != `["budget","effect_status","get_file_info","read_graph","read_text_file"]` {
 		t.Errorf("the strict profile lists %s", tools)
 	}
-	if first, second = n.ended(first), n.ended(second); first.upstream() != "buy milk" || second.upstream() != "buy milk" || first.Structured.EffectID == second.Structured.EffectID {
+	if first, second = n.finalResult(first), n.finalResult(second); first.upstream() != "buy milk" || second.upstream() != "buy milk" || first.Structured.EffectID == second.Structured.EffectID {
 		t.Errorf("reads: %+v, %+v", first, second)
 	}
 	n.submit("get_file_info", fmt.Sprintf(`{"path":"%s/missing"}`, files)).want("no_effect")
@@ -116,7 +116,7 @@ func TestOfficialMCPServers(t *testing.T) {
 
 	// The memory server would respond to a second call with an empty list.
 	first, second, _ = n.callTwice("ordinary", "create_entities", `{"step":"anna","payload":{"entities":[{"name":"Anna","entityType":"person","observations":[]}]}}`)
-	if !second.Structured.Repeat || !strings.Contains(n.ended(first).upstream(), "Anna") || !strings.Contains(n.ended(second).upstream(), "Anna") {
+	if !second.Structured.Repeat || !strings.Contains(n.finalResult(first).upstream(), "Anna") || !strings.Contains(n.finalResult(second).upstream(), "Anna") {
 		t.Errorf("memory: %+v, %+v", first, second)
 	}
 	if graph := n.mustRun("response", string(n.submit("read_graph", `{}`).want("completed").EffectID)); !strings.Contains(graph, "Anna") {

@@ -23,7 +23,7 @@ var s3Secrets = map[string]string{"S3_ACCESS_KEY_ID": "minio-test-user", "S3_SEC
 func startMinIO(t *testing.T) api {
 	credentials := aws.Credentials{AccessKeyID: s3Secrets["S3_ACCESS_KEY_ID"], SecretAccessKey: s3Secrets["S3_SECRET_ACCESS_KEY"]}
 	address := freeAddress()
-	cmd := serverCommand(t.TempDir(), installed(t, "conda/bin/minio"), "server", "--address", address, "data")
+	cmd := serverCommand(t.TempDir(), installedPath(t, "conda/bin/minio"), "server", "--address", address, "data")
 	cmd.Env = append(cmd.Env, "MINIO_ROOT_USER="+credentials.AccessKeyID, "MINIO_ROOT_PASSWORD="+credentials.SecretAccessKey,
 		"MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off",
 		"MINIO_CI_CD=1") // This allows a small, shared disk.
@@ -45,8 +45,8 @@ func TestMinIO(t *testing.T) {
 	t.Parallel()
 	store := startMinIO(t)
 	relay := newRelay(t, forwardTo(t, store.base, nil), nil)
-	put := manual(edit(t, shipped(t, "s3-put"), s3Bucket, relay.url+"/private"))
-	remove := edit(t, shipped(t, "s3-delete"), s3Bucket, relay.url+"/private")
+	put := disableAutoReconcile(edit(t, bundledContract(t, "s3-put"), s3Bucket, relay.url+"/private"))
+	remove := edit(t, bundledContract(t, "s3-delete"), s3Bucket, relay.url+"/private")
 	wantContent := func(t *testing.T, path, content string) response {
 		t.Helper()
 		got := store.call(t, 200, "GET", path, "")

@@ -23,20 +23,20 @@ func startNginx(t *testing.T, dir, address, block string) (stop func()) {
 			fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;
 			`+block+`
 		}`)
-	return start(t, serverCommand(dir, installed(t, "debian/usr/sbin/nginx"), "-p", dir, "-c", config, "-e", "stderr"), accepts(address))
+	return start(t, serverCommand(dir, installedPath(t, "debian/usr/sbin/nginx"), "-p", dir, "-c", config, "-e", "stderr"), acceptsConnections(address))
 }
 
 // A gateway is nginx with mutual TLS, in front of the card service.
 type gateway struct {
 	address string
 	pki     pki
-	cards   *cards
+	cards   *cardService
 	relay   *relay
 	stop    func()
 }
 
 func newGateway(t *testing.T) *gateway {
-	g := &gateway{address: freeAddress(), pki: newPKI(t), cards: &cards{}}
+	g := &gateway{address: freeAddress(), pki: newPKI(t), cards: &cardService{}}
 	g.relay = newRelay(t, g.cards, nil)
 	return g
 }
@@ -65,7 +65,7 @@ func (g *gateway) start(t *testing.T, rate string) {
 // contract returns the card-payment contract, configured for mutual TLS to the given address and
 // extended with the given top-level settings.
 func (g *gateway) contract(t *testing.T, address, settings string) string {
-	return edit(t, shipped(t, "card-payment"), cardsURL, "https://"+address,
+	return edit(t, bundledContract(t, "card-payment"), cardsURL, "https://"+address,
 		"  kind: http\n", "  kind: http\n  tls: {ca: CA, cert: CERT, key: KEY}\n",
 		"secrets: [PAYMENTS_KEY]\n", "secrets: [PAYMENTS_KEY, CA, CERT, KEY]\n"+settings)
 }
@@ -197,7 +197,7 @@ func TestNginxOutageAndRotation(t *testing.T) {
 		mu.Unlock()
 		g.cards.ServeHTTP(w, r)
 	}), nil)
-	installed(t, "debian/usr/sbin/nginx")
+	installedPath(t, "debian/usr/sbin/nginx")
 	n := startNode(t, g.secrets(), g.contract(t, g.address, "on_unreachable: wait\n"))
 
 	var waiting []effect

@@ -39,8 +39,8 @@ func TestMain(m *testing.M) {
 	os.RemoveAll(buildDir)
 }
 
-// shipped returns the text of a shipped contract.
-func shipped(t *testing.T, name string) string {
+// bundledContract returns the text of a shipped contract.
+func bundledContract(t *testing.T, name string) string {
 	t.Helper()
 	return string(must(os.ReadFile("../../contracts/" + name + ".yaml"))(t))
 }
@@ -65,8 +65,9 @@ func edit(t *testing.T, text string, pairs ...string) string {
 
 var autoSetting = regexp.MustCompile(`(?m)^  auto(_for)?:.*\n`)
 
-// manual turns automatic reconciliation off, so that a test decides when the service is queried.
-func manual(text string) string { return autoSetting.ReplaceAllString(text, "") }
+// disableAutoReconcile turns automatic reconciliation off, so that a test decides when the service
+// is queried.
+func disableAutoReconcile(text string) string { return autoSetting.ReplaceAllString(text, "") }
 
 // A node is a data directory, and the effectd process that serves it.
 type node struct {

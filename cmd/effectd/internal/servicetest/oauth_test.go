@@ -30,13 +30,13 @@ type oauthServer struct {
 }
 
 func startOAuth(t *testing.T) *oauthServer {
-	module := installed(t, "npm/node_modules/oidc-provider/lib/index.js")
+	module := installedPath(t, "npm/node_modules/oidc-provider/lib/index.js")
 	program, err := exec.LookPath("node")
 	if err != nil {
 		t.Skip("Node.js is not installed")
 	}
 	address := freeAddress()
-	start(t, serverCommand(t.TempDir(), program, must(filepath.Abs("testdata/oauth.mjs"))(t), module, address, oauthSecret), accepts(address))
+	start(t, serverCommand(t.TempDir(), program, must(filepath.Abs("testdata/oauth.mjs"))(t), module, address, oauthSecret), acceptsConnections(address))
 	return &oauthServer{api: api{base: "http://" + address, authorize: func(r *http.Request, _ string) {
 		r.SetBasicAuth("billing", url.QueryEscape(oauthSecret))
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -75,10 +75,10 @@ func (o *oauthServer) wantTokens(t *testing.T, count int) []string {
 func TestOAuth(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	oauth, service := startOAuth(t), &cards{}
+	oauth, service := startOAuth(t), &cardService{}
 	relay := newRelay(t, oauth.protect(service), nil)
 	const header = `headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}` + "\n"
-	contract := edit(t, shipped(t, "card-payment"), cardsURL, relay.url, "    "+header, "", header,
+	contract := edit(t, bundledContract(t, "card-payment"), cardsURL, relay.url, "    "+header, "", header,
 		fmt.Sprintf("auth: {kind: oauth2, token_url: %q, client_id: billing, client_secret: PAYMENTS_KEY, scopes: [payouts]}\n", oauth.base+"/token"))
 	n := startNode(t, map[string]string{"PAYMENTS_KEY": oauthSecret}, contract)
 	chargeWithLosses(t, n, relay, service)
@@ -125,7 +125,7 @@ func TestOAuthPayout(t *testing.T) {
 		w.WriteHeader(http.StatusCreated)
 		io.WriteString(w, `{"batch_header": {"payout_batch_id": "B1", "batch_status": "PENDING"}}`)
 	})), nil)
-	n := startNode(t, map[string]string{"PAYPAL_CLIENT_SECRET": oauthSecret}, edit(t, manual(shipped(t, "paypal-payout")),
+	n := startNode(t, map[string]string{"PAYPAL_CLIENT_SECRET": oauthSecret}, edit(t, disableAutoReconcile(bundledContract(t, "paypal-payout")),
 		"https://api-m.sandbox.paypal.com/v1/oauth2", oauth.base, "https://api-m.sandbox.paypal.com", relay.url, "your-client-id", "billing"))
 	const payload = `{"receiver":"erin@example.com","amount":1205}`
 

@@ -21,8 +21,8 @@ import (
 // waitTimeout bounds every wait. It is reached only if a test fails.
 const waitTimeout = 3 * time.Minute
 
-// installed returns the absolute path of a file below bin/services, or skips the test.
-func installed(t *testing.T, name string) string {
+// installedPath returns the absolute path of a file below bin/services, or skips the test.
+func installedPath(t *testing.T, name string) string {
 	t.Helper()
 	path := must(filepath.Abs(filepath.Join("../../../../bin/services", name)))(t)
 	if _, err := os.Stat(path); err != nil {
@@ -136,7 +136,7 @@ func start(t *testing.T, cmd *exec.Cmd, ready func() bool) (stop func()) {
 	return stop
 }
 
-func accepts(address string) func() bool {
+func acceptsConnections(address string) func() bool {
 	return func() bool {
 		conn, err := net.Dial("tcp", address)
 		if err == nil {

@@ -16,7 +16,7 @@ import (
 func startStripe(t *testing.T, args ...string) *relay {
 	address := freeAddress()
 	args = append(args, "-http-addr", address, "-https-addr", freeAddress(), "-strict-version-check")
-	start(t, serverCommand(t.TempDir(), installed(t, "go/stripe-mock"), args...), accepts(address))
+	start(t, serverCommand(t.TempDir(), installedPath(t, "go/stripe-mock"), args...), acceptsConnections(address))
 	return newRelay(t, forwardTo(t, "http://"+address, nil), nil)
 }
 
@@ -24,10 +24,10 @@ func TestStripeMock(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	stripe := startStripe(t, "-fixtures", writeFile(t, t.TempDir(), "fixtures.json", testdata(t, "stripe-fixtures.json")))
-	payment := edit(t, manual(shipped(t, "stripe-payment")), "https://api.stripe.com", stripe.url)
+	payment := edit(t, disableAutoReconcile(bundledContract(t, "stripe-payment")), "https://api.stripe.com", stripe.url)
 	n := startNode(t, map[string]string{"STRIPE_KEY": "sk_test_4eC39HqLyjWD"},
 		payment,
-		edit(t, manual(shipped(t, "stripe-refund")), "https://api.stripe.com", stripe.url),
+		edit(t, disableAutoReconcile(bundledContract(t, "stripe-refund")), "https://api.stripe.com", stripe.url),
 		edit(t, payment, "name: stripe-payment", "name: misspelled", `"off_session"`, `"of_session"`))
 	const payload = `{"customer":"cus_123","payment_method":"pm_card_visa","amount":500}`
 
@@ -52,12 +52,12 @@ func TestStripeImport(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	address, dir := freeAddress(), t.TempDir()
-	start(t, serverCommand(dir, installed(t, "go/stripe-mock"), "-http-addr", address, "-https-addr", freeAddress()), accepts(address))
+	start(t, serverCommand(dir, installedPath(t, "go/stripe-mock"), "-http-addr", address, "-https-addr", freeAddress()), acceptsConnections(address))
 	var report struct {
 		Imported []struct{ Operation string }
 		Skipped  []struct{ Source, Reason string }
 	}
-	out := newNode(t, nil).mustRun("operation", "import", "--json", "--openapi", installed(t, "go/stripe-openapi.json"), "--out", dir, "--read-only", "GetCharges")
+	out := newNode(t, nil).mustRun("operation", "import", "--json", "--openapi", installedPath(t, "go/stripe-openapi.json"), "--out", dir, "--read-only", "GetCharges")
 	check(t, json.Unmarshal([]byte(out), &report, json.MatchCaseInsensitiveNames(true)))
 	if len(report.Imported) != 593 || len(report.Skipped) != 1 || !strings.Contains(report.Skipped[0].Reason, "multipart/form-data") {
 		t.Errorf("imported %d, skipped %+v", len(report.Imported), report.Skipped)

@@ -12,16 +12,16 @@ import (
 func TestTinyproxy(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	certificates, service := newPKI(t), &cards{}
+	certificates, service := newPKI(t), &cardService{}
 	relay := newRelay(t, service, certificates.serverConfig())
 	dir, address := t.TempDir(), freeAddress()
 	_, port, _ := net.SplitHostPort(address)
 	config := writeFile(t, dir, "tinyproxy.conf", fmt.Sprintf(
 		"Listen 127.0.0.1\nPort %s\nAllow 127.0.0.1\nConnectPort %s\nBasicAuth effectd proxypassword\nTimeout 600\n",
 		port, must(url.Parse(relay.url))(t).Port()))
-	stop := start(t, serverCommand(dir, installed(t, "debian/usr/bin/tinyproxy"), "-d", "-c", config), accepts(address))
+	stop := start(t, serverCommand(dir, installedPath(t, "debian/usr/bin/tinyproxy"), "-d", "-c", config), acceptsConnections(address))
 
-	contract := edit(t, shipped(t, "card-payment"), cardsURL, relay.url,
+	contract := edit(t, bundledContract(t, "card-payment"), cardsURL, relay.url,
 		"  kind: http\n", "  kind: http\n  tls: {ca: CA}\n  proxy: http://"+address+"\n  proxy_auth: PROXY\n",
 		"[PAYMENTS_KEY]", "[PAYMENTS_KEY, CA, PROXY]")
 	n := startNode(t, map[string]string{"PAYMENTS_KEY": cardsKey, "CA": certificates.ca.certPEM, "PROXY": "effectd:proxypassword"}, contract)

@@ -29,8 +29,8 @@ type Options struct {
 	Progress func(done, total uint64)
 }
 
-// A run holds the state of one audit of an entry source.
-type run struct {
+// A auditRun holds the state of one audit of an entry source.
+type auditRun struct {
 	Options
 	*logsource.Entries
 }
@@ -42,7 +42,7 @@ func Log(ctx context.Context, entries *logsource.Entries, o Options) (r audit.Re
 	if o.Progress == nil {
 		o.Progress = func(uint64, uint64) {}
 	}
-	s := &run{o, entries}
+	s := &auditRun{o, entries}
 	a, scratch := s.begin()
 	a.Expect(s.Head)
 	if s.File != nil {
@@ -59,25 +59,25 @@ func Log(ctx context.Context, entries *logsource.Entries, o Options) (r audit.Re
 
 // auditLog audits a log, starting at the last verified entry. If the log now ends before that
 // entry, the audit starts at the log's last entry instead.
-func (s *run) auditLog(ctx context.Context, a *audit.Audit) error {
-	last, err := s.Log.Last(ctx)
+func (ar *auditRun) auditLog(ctx context.Context, a *audit.Audit) error {
+	last, err := ar.Log.Last(ctx)
 	if err != nil {
 		return err
 	}
-	err = logsource.ReadPrepared(ctx, s.Log, max(min(a.Seq(), last), 1), s.Progress, audit.Digest, func(e audit.Digested) error {
+	err = logsource.ReadPrepared(ctx, ar.Log, max(min(a.Seq(), last), 1), ar.Progress, audit.Digest, func(e audit.Digested) error {
 		a.Next(e)
-		return s.storeError(a)
+		return ar.storeError(a)
 	})
-	if err != nil || s.Anchor == nil {
+	if err != nil || ar.Anchor == nil {
 		return err
 	}
-	return embedded.CheckAnchor(ctx, *s.Anchor, s.Log)
+	return embedded.CheckAnchor(ctx, *ar.Anchor, ar.Log)
 }
 
 // begin resumes the saved audit if there is one, and otherwise starts a new audit.
-func (s *run) begin() (*audit.Audit, *projector.Scratch) {
-	if s.Resume != nil {
-		return s.Resume.begin()
+func (ar *auditRun) begin() (*audit.Audit, *projector.Scratch) {
+	if ar.Resume != nil {
+		return ar.Resume.begin()
 	}
 	a, scratch := audit.New(), home.ScratchStore()
 	a.Keep(scratch, aggregate.Resident)
@@ -85,9 +85,9 @@ func (s *run) begin() (*audit.Audit, *projector.Scratch) {
 }
 
 // storeError returns the error of the audit's scratch store, if any, with a hint.
-func (s *run) storeError(a *audit.Audit) error {
-	if err := a.Unread(); err != nil && s.Resume != nil {
-		return clierr.Hint(err, "free up disk space for %s, or delete that directory to verify the log from the beginning", s.Resume.dir)
+func (ar *auditRun) storeError(a *audit.Audit) error {
+	if err := a.Unread(); err != nil && ar.Resume != nil {
+		return clierr.Hint(err, "free up disk space for %s, or delete that directory to verify the log from the beginning", ar.Resume.dir)
 	}
 	return HintScratchSpace(a.Unread())
 }
@@ -100,14 +100,14 @@ func HintScratchSpace(err error) error {
 	return nil
 }
 
-func (s *run) auditFile(ctx context.Context, a *audit.Audit) (audit.Report, error) {
+func (ar *auditRun) auditFile(ctx context.Context, a *audit.Audit) (audit.Report, error) {
 	next := uint64(1)
-	for t := range s.decodedRecords(ctx) {
+	for t := range ar.decodedRecords(ctx) {
 		body, err := t.body, t.err
 		if next == 1 && t.entry.Seq > 1 && a.Seq() == 0 {
 			a.Part()
 		}
-		if err := s.storeError(a); err != nil {
+		if err := ar.storeError(a); err != nil {
 			return a.Report(), err
 		}
 		if errors.Is(err, io.EOF) {
@@ -130,7 +130,7 @@ func (s *run) auditFile(ctx context.Context, a *audit.Audit) (audit.Report, erro
 			next = t.entry.Seq
 		}
 		next++
-		s.Progress(t.done, t.total)
+		ar.Progress(t.done, t.total)
 	}
 	return audit.Report{}, ctx.Err()
 }
@@ -148,9 +148,9 @@ const batchBytes = 512 << 10
 
 // decodedRecords reads the file and decodes its records in parallel, ahead of the consumer. The
 // sequence ends after a read error or when ctx is canceled.
-func (s *run) decodedRecords(ctx context.Context) iter.Seq[record] {
+func (ar *auditRun) decodedRecords(ctx context.Context) iter.Seq[record] {
 	return func(yield func(record) bool) {
-		for part := range workers.InOrder(s.batches, logsource.Batched(record.decoded)) {
+		for part := range workers.InOrder(ar.batches, logsource.Batched(record.decoded)) {
 			for _, t := range part {
 				if ctx.Err() != nil || !yield(t) {
 					return
@@ -161,12 +161,12 @@ func (s *run) decodedRecords(ctx context.Context) iter.Seq[record] {
 }
 
 // batches yields the undecoded records of the file, up to and including the first read error.
-func (s *run) batches(yield func([]record) bool) {
+func (ar *auditRun) batches(yield func([]record) bool) {
 	var part []record
 	for size := 0; ; {
 		var t record
-		t.body, t.err = s.File.Body()
-		t.done, t.total = s.File.Progress()
+		t.body, t.err = ar.File.Body()
+		t.done, t.total = ar.File.Progress()
 		part = append(part, t)
 		if size += len(t.body); size < batchBytes && len(part) < 1024 && t.err == nil {
 			continue
@@ -178,11 +178,11 @@ func (s *run) batches(yield func([]record) bool) {
 	}
 }
 
-func (t record) decoded() record {
-	if t.err == nil {
+func (r record) decoded() record {
+	if r.err == nil {
 		var e events.Stored
-		e, t.decodeErr = events.Open(t.body)
-		t.entry = audit.Digest(e)
+		e, r.decodeErr = events.Open(r.body)
+		r.entry = audit.Digest(e)
 	}
-	return t
+	return r
 }

@@ -48,7 +48,7 @@ func OpenResumeDir(dir, program string) (*ResumeDir, error) {
 		return nil, clierr.Hint(err, "wait for the other verification to finish, or specify another directory")
 	}
 	v := &ResumeDir{dir: dir, program: program, lock: lock}
-	return v, v.next().Remove()
+	return v, v.workDir().Remove()
 }
 
 // foreignFile returns the name of a file in dir that a [ResumeDir] did not create, or "".
@@ -65,19 +65,19 @@ func foreignFile(dir string) string {
 }
 
 // Close releases the directory's lock.
-func (v *ResumeDir) Close() { _ = v.lock.Release() }
+func (d *ResumeDir) Close() { _ = d.lock.Release() }
 
 // A subdir is a subdirectory of a [ResumeDir].
 type subdir string
 
-func (w subdir) Dir() string   { return string(w) }
-func (w subdir) Remove() error { return os.RemoveAll(string(w)) }
+func (s subdir) Dir() string   { return string(s) }
+func (s subdir) Remove() error { return os.RemoveAll(string(s)) }
 
-func (v *ResumeDir) next() subdir { return subdir(filepath.Join(v.dir, nextName)) }
+func (d *ResumeDir) workDir() subdir { return subdir(filepath.Join(d.dir, nextName)) }
 
-// entries returns the sequence numbers of the saved states, in ascending order.
-func (v *ResumeDir) entries() (all []uint64) {
-	files, _ := os.ReadDir(v.dir)
+// savedSeqs returns the sequence numbers of the saved states, in ascending order.
+func (d *ResumeDir) savedSeqs() (all []uint64) {
+	files, _ := os.ReadDir(d.dir)
 	for _, f := range files {
 		if text, ok := strings.CutPrefix(f.Name(), entryPrefix); ok {
 			if n, err := strconv.ParseUint(text, 10, 64); err == nil {
@@ -89,27 +89,27 @@ func (v *ResumeDir) entries() (all []uint64) {
 	return all
 }
 
-func (v *ResumeDir) at(entry uint64) subdir {
-	return subdir(filepath.Join(v.dir, entryPrefix+strconv.FormatUint(entry, 10)))
+func (d *ResumeDir) savedStateDir(entry uint64) subdir {
+	return subdir(filepath.Join(d.dir, entryPrefix+strconv.FormatUint(entry, 10)))
 }
 
 // begin resumes the last audit. If the saved state is unusable, the audit restarts from the first
 // entry, but the log must still contain the last verified entry.
-func (v *ResumeDir) begin() (*audit.Audit, *projector.Scratch) {
+func (d *ResumeDir) begin() (*audit.Audit, *projector.Scratch) {
 	var previous aggregate.Head
-	if all := v.entries(); len(all) > 0 {
-		a, scratch, err := v.resume(v.at(all[len(all)-1]), &previous)
+	if all := d.savedSeqs(); len(all) > 0 {
+		a, scratch, err := d.resume(d.savedStateDir(all[len(all)-1]), &previous)
 		if err == nil {
 			return a, scratch
 		}
 		if scratch != nil {
 			_ = scratch.Close()
 		}
-		v.isUnusable = true
-		_ = v.next().Remove()
+		d.isUnusable = true
+		_ = d.workDir().Remove()
 	}
 	a, scratch := audit.New(), projector.NewScratch(func() (projector.Directory, error) {
-		return v.next(), os.MkdirAll(v.next().Dir(), 0o700)
+		return d.workDir(), os.MkdirAll(d.workDir().Dir(), 0o700)
 	})
 	a.Keep(scratch, aggregate.Resident)
 	a.WillSave()
@@ -118,17 +118,17 @@ func (v *ResumeDir) begin() (*audit.Audit, *projector.Scratch) {
 }
 
 // resume loads a saved state. It sets *previous to that state's head even if loading then fails.
-func (v *ResumeDir) resume(from subdir, previous *aggregate.Head) (*audit.Audit, *projector.Scratch, error) {
-	if err := projector.CloneScratch(v.next().Dir(), from.Dir()); err != nil {
+func (d *ResumeDir) resume(from subdir, previous *aggregate.Head) (*audit.Audit, *projector.Scratch, error) {
+	if err := projector.CloneScratch(d.workDir().Dir(), from.Dir()); err != nil {
 		return nil, nil, err
 	}
-	scratch, state, err := projector.OpenScratch(v.next())
+	scratch, state, err := projector.OpenScratch(d.workDir())
 	if err != nil {
 		return nil, nil, err
 	}
 	*previous = state.Head()
 	by, err := scratch.Get(programKey)
-	if err == nil && string(by) != v.program {
+	if err == nil && string(by) != d.program {
 		err = errors.New("the state was saved by another version of effectd")
 	}
 	if err != nil {
@@ -143,35 +143,35 @@ func (v *ResumeDir) resume(from subdir, previous *aggregate.Head) (*audit.Audit,
 }
 
 // end saves the state of a successful audit, and deletes the previously saved states.
-func (v *ResumeDir) end(a *audit.Audit, scratch *projector.Scratch, passed bool) error {
+func (d *ResumeDir) end(a *audit.Audit, scratch *projector.Scratch, passed bool) error {
 	if !passed {
 		return scratch.Close()
 	}
 	text, err := a.Save()
 	if err == nil {
-		err = errors.Join(scratch.Put(auditKey, text), scratch.Put(programKey, []byte(v.program)))
+		err = errors.Join(scratch.Put(auditKey, text), scratch.Put(programKey, []byte(d.program)))
 	}
 	if err == nil {
 		err = scratch.Leave(a.State())
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("%s: %w", v.dir, err), scratch.Close(), v.next().Remove())
+		return errors.Join(fmt.Errorf("%s: %w", d.dir, err), scratch.Close(), d.workDir().Remove())
 	}
-	before := v.entries()
+	before := d.savedSeqs()
 	if slices.Contains(before, a.Seq()) {
-		if !v.isUnusable { // There is nothing new to save, because the log has not grown.
-			return v.next().Remove()
+		if !d.isUnusable { // There is nothing new to save, because the log has not grown.
+			return d.workDir().Remove()
 		}
-		if err := v.at(a.Seq()).Remove(); err != nil {
+		if err := d.savedStateDir(a.Seq()).Remove(); err != nil {
 			return err
 		}
 		before = slices.DeleteFunc(before, func(entry uint64) bool { return entry == a.Seq() })
 	}
-	if err := os.Rename(v.next().Dir(), v.at(a.Seq()).Dir()); err != nil {
+	if err := os.Rename(d.workDir().Dir(), d.savedStateDir(a.Seq()).Dir()); err != nil {
 		return err
 	}
 	for _, entry := range before {
-		err = errors.Join(err, v.at(entry).Remove())
+		err = errors.Join(err, d.savedStateDir(entry).Remove())
 	}
 	return err
 }
