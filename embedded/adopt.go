@@ -33,8 +33,8 @@ func AdoptWithLoss(ctx context.Context, opts Options) (r Recovered, err error) {
 	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true})
 }
 
-// adopt makes a stopped node trust the log on an external server. If o.Entries is not nil, it first
-// writes that copy to the server.
+// adopt makes a stopped node trust the log on an external server. If o.Entries is not nil, adopt
+// first writes those entries to the server.
 func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	n, err := openOffline(o.Options)
 	if err != nil {
@@ -123,7 +123,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 // publishedMarks returns the latest log entries that the heads and the feed refer to, if those
 // streams exist. Other nodes may have written entries and sent effects while this node was down.
 func publishedMarks(ctx context.Context, js jetstream.JetStream) (seen []seenEntry, err error) {
-	// A cluster that is electing its leader does not reply at all.
+	// Use a timeout, because a cluster does not reply at all during a leader election.
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
 	for name, newest := range map[string]func() (seenEntry, error){
@@ -156,7 +156,7 @@ func publishedMarks(ctx context.Context, js jetstream.JetStream) (seen []seenEnt
 	return seen, nil
 }
 
-// checkNextBatch audits the next entries of a log that is already in place.
+// checkNextBatch audits the next batch of entries in a log that is already on the server.
 func (f *recovery) checkNextBatch(ctx context.Context) error {
 	entries, err := f.log.Read(ctx, f.last+1, 0)
 	for _, s := range entries {

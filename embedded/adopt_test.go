@@ -29,8 +29,9 @@ func restoreLog(t testing.TB, js jetstream.JetStream, id events.LedgerID, entrie
 	}
 }
 
-// Adopting a server that has only the log recreates the auxiliary streams. The queue is served,
-// protected payloads are accepted, and new heads are consistent with earlier heads.
+// Adopting a server that has only the log recreates the auxiliary streams. Afterwards, queued
+// requests are served, protected payloads are accepted, and new heads are consistent with earlier
+// heads.
 func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -67,7 +68,7 @@ func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 		t.Errorf("the old store is still served: %v, %v", n, err)
 	}
 	r.start()
-	t.Cleanup(r.stop) // before the server stops
+	t.Cleanup(r.stop) // stop the node before the server
 	if again, err := r.submitProtected("run", "1"); err != nil || !again.Repeat || again.EffectID != before.EffectID {
 		t.Fatal(err, show(again))
 	}
@@ -83,8 +84,8 @@ func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 	}
 }
 
-// A node that was down while others wrote refuses a log that lacks their entries, because those
-// effects could be sent again.
+// A node that was down while other nodes wrote entries refuses a log that is missing those entries,
+// because their effects could be sent again.
 func TestAdoptRefusesLogBehindFeed(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -75,7 +75,8 @@ func checkDashboard(p *alerttest.Prometheus, node *rig) {
 	}
 }
 
-// Each failure fires exactly its alert, and no alert fires once the failure is resolved.
+// Each failure fires its corresponding alert and no other. No alert fires once the failure is
+// resolved.
 func TestAlerts(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
@@ -257,8 +258,8 @@ func TestNoLeaderAlert(t *testing.T) {
 	p.Fires("the standby leads", "EffectdDown")
 }
 
-// checkReported checks that status and doctor report a problem, with the exit code for its
-// severity.
+// checkReported checks that the `status` and `doctor` commands report a problem, and that the exit
+// code matches the problem's severity.
 func (r *rig) checkReported(words, as string) {
 	r.Helper()
 	exit := map[string]int{"trouble": 1, "warning": 0}[as]

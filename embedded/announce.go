@@ -15,12 +15,12 @@ type announcer struct {
 	state       func() *aggregate.State
 	hasWriter   func() bool
 
-	// These URLs are set before the first announcement. Both are empty if the node serves no
-	// console.
+	// The console URLs are set before the first announcement. Both are empty if the node does not
+	// serve the console.
 	consoleURL      string // the URL that users open
 	localConsoleURL string // the URL on this machine
 
-	apiURL string // empty if the node serves no HTTP API
+	apiURL string // empty if the HTTP API is not served
 }
 
 // announce writes node.json with the result of the last reload.

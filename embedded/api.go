@@ -15,7 +15,7 @@ const tokenCheckInterval = 100 * time.Millisecond
 // apiNode adapts a [Node] to the HTTP API.
 type apiNode struct{ node *Node }
 
-// tokenUser returns the user who owns a token, according to the newest state that this node has.
+// tokenUser returns the user who owns a token, according to this node's newest state.
 func (a apiNode) tokenUser(token events.Digest) (events.User, *wire.Error) {
 	return a.node.newestState().Bearer(token, a.node.ledger.Instant())
 }
@@ -54,8 +54,8 @@ func (a apiNode) catchUp(ctx context.Context) *wire.Error {
 	return nil
 }
 
-// Serve serves a request as the user of the token. A standby serves reads, and forwards the other
-// verbs to the leader.
+// Serve serves a request on behalf of the token's owner. A standby serves reads itself and forwards
+// all other requests to the leader.
 func (a apiNode) Serve(ctx context.Context, token events.Digest, r endpoint.Request) (any, *wire.Error) {
 	n := a.node
 	if n.handlers.reads[r.Verb] != nil {
@@ -77,7 +77,7 @@ func (a apiNode) isStandby() bool {
 }
 
 // serveAs calls a handler with the token's user as the caller. If the token becomes invalid before
-// the handler returns, it cancels the handler and withholds the reply.
+// the handler returns, serveAs cancels the handler and withholds the reply.
 func (a apiNode) serveAs(ctx context.Context, token events.Digest, r endpoint.Request, serve endpoint.Serve) (any, *wire.Error) {
 	user, refusal := a.tokenUser(token)
 	if refusal != nil {

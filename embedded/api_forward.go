@@ -17,9 +17,9 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// verbAPI forwards a request of the HTTP API to the leader. The message contains the request's body
-// unchanged, so the leader refuses invalid JSON in the same way as it does over NATS. The leader
-// also checks the token again, because the standby may not have read its revocation yet.
+// verbAPI is the verb that forwards an HTTP API request to the leader. The request body is passed
+// unchanged, so the leader refuses invalid JSON just as it does over NATS. The leader also rechecks
+// the token, because the standby may not have seen the token's revocation yet.
 const verbAPI wire.NodeVerb = "api"
 
 // The headers of a forwarded request.
@@ -28,8 +28,8 @@ const (
 	headerTokenHash = "Effectd-Token-Sha256"
 )
 
-// forward sends a request to the leader, and counts it against this node's quotas while it waits.
-// While no node leads, it waits for a takeover.
+// forward sends a request to the leader. The request counts against this node's quotas until the
+// reply arrives. If there is no leader, forward waits for a takeover.
 func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Request) (any, *wire.Error) {
 	n := a.node
 	for deadline := time.Now().Add(2 * time.Duration(n.dir.config.FailoverTimeout)); a.isStandby(); {
@@ -65,8 +65,8 @@ func (a apiNode) askLeader(ctx context.Context, token events.Digest, r endpoint.
 	go func() {
 		for wait.For(ctx, tokenCheckInterval) {
 			if n.newestState().Head().Writer().Incarnation != leader {
-				// Wait briefly, because a leader that has handed over still replies to its
-				// requests.
+				// Wait briefly, because the previous leader still replies to its pending requests
+				// after a handover.
 				wait.For(ctx, time.Second)
 				cancel()
 			}

@@ -17,9 +17,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// apiRoutes returns the handlers that both the console's listener and the API's listener serve, by
-// pattern. They bypass the console's sessions and origin check, so each authenticates its own
-// requests.
+// apiRoutes returns the handlers that the console and API listeners share, keyed by URL pattern.
+// The handlers bypass the console's session and origin checks, so each must authenticate requests
+// itself.
 func (n *Node) apiRoutes() map[string]http.Handler {
 	return map[string]http.Handler{
 		wire.HTTPPrefix: httpapi.Handler(apiNode{n}),
@@ -109,8 +109,8 @@ func (n *Node) mountAPI(s *web.Server, plainText bool) {
 	n.announcer.apiURL = cmp.Or(strings.TrimRight(n.dir.config.API.URL, "/"), n.certifiedURL(s.URL()))
 }
 
-// certifiedURL returns a listener's URL, with the certificate's name if the certificate does not
-// cover the listener's host.
+// certifiedURL returns a listener's URL. If the TLS certificate does not cover the listener's host,
+// the host is replaced with a name from the certificate.
 func (n *Node) certifiedURL(listener string) string {
 	at, err := url.Parse(listener)
 	if err != nil || at.Scheme != "https" {

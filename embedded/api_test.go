@@ -23,7 +23,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// issueToken gives a user of the tenant main a token.
+// issueToken issues a token to a user in the "main" tenant.
 func (r *rig) issueToken(who string) (token, id string) {
 	r.Helper()
 	users, err := r.home().Users()
@@ -57,7 +57,7 @@ func (r *rig) overHTTP(token string) *client.Client {
 	return c
 }
 
-// post sends a body unchanged, and returns the status and the body of the response.
+// post sends body verbatim, and returns the response's status code and body.
 func post(t testing.TB, url, token, body string) (int, string) {
 	t.Helper()
 	request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader(body))
@@ -76,8 +76,8 @@ func post(t testing.TB, url, token, body string) (int, string) {
 	return response.StatusCode, string(text)
 }
 
-// For every role, verb and request, HTTP returns what NATS returns. Each request is first sent once
-// by HTTP, so that the two compared requests see the same state.
+// For every role, verb and request, the HTTP API returns the same reply as NATS. Each request is
+// first sent once over HTTP, so that the two compared requests see the same state.
 func TestHTTPMatchesNATS(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -99,7 +99,7 @@ func TestHTTPMatchesNATS(t *testing.T) {
 	// These verbs would start a send, which changes the state in the background.
 	r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"})
 	client.Call[any, any](t.Context(), r.as("approver"), wire.PermitDeny, requests[wire.PermitDeny])
-	// These replies contain the time, or figures that change in the background.
+	// These replies contain timestamps or counters that change in the background.
 	volatile := []wire.Verb{wire.LedgerStatus, wire.LedgerUsage, wire.LedgerConfirm, wire.DenialsRead, wire.ProofInclusion, wire.ProofConsistency}
 	succeeded := 0
 	for _, role := range everyRole {
@@ -139,7 +139,8 @@ func TestHTTPMatchesNATS(t *testing.T) {
 	s.wantSends(t, 1)
 }
 
-// checkRevocationEndsWaits revokes a token on owner while a command and a read wait on serving.
+// checkRevocationEndsWaits revokes a token on the `owner` node while a command and a read are
+// waiting on the `serving` node, and checks that both requests end.
 func checkRevocationEndsWaits(t *testing.T, s *service, owner, serving *rig) {
 	token, id := owner.issueToken("producer")
 	c := serving.overHTTP(token)
@@ -165,7 +166,7 @@ func checkRevocationEndsWaits(t *testing.T, s *service, owner, serving *rig) {
 	wantRefusal(t, receive(t, "the reply to the read", read), wire.Unauthenticated)
 }
 
-// A token survives a restart, and its revocation also ends the requests that are waiting.
+// A token survives a restart. Revoking the token also ends any requests that are still waiting.
 func TestTokenRevocation(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -179,7 +180,7 @@ func TestTokenRevocation(t *testing.T) {
 	checkRevocationEndsWaits(t, s, r, r)
 }
 
-// A standby forwards commands, sees a token and its revocation at once, and keeps serving when it
+// A standby forwards commands, sees new and revoked tokens immediately, and keeps serving after it
 // takes over.
 func TestHTTPOnStandby(t *testing.T) {
 	t.Parallel()
@@ -210,7 +211,7 @@ func TestHTTPOnStandby(t *testing.T) {
 	}
 }
 
-// Away from loopback, the API needs a certificate or a declared proxy.
+// On a non-loopback address, the API requires a certificate or a declared proxy.
 func TestHTTPNeedsTLSOrProxy(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
@@ -235,8 +236,8 @@ func TestHTTPNeedsTLSOrProxy(t *testing.T) {
 	check("https://ledger.test", http.StatusOK)
 }
 
-// If the leader is cut off, a forwarded request that is waiting gets commit_unknown instead of
-// hanging. The former leader then serves no read, because it cannot see revocations.
+// If the leader is cut off, a pending forwarded request gets commit_unknown instead of hanging. The
+// previous leader then refuses reads, because it cannot see token revocations.
 func TestHTTPWhenLeaderIsCutOff(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

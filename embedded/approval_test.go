@@ -23,8 +23,8 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 permit (principal, action in [Action::"observe", Action::"reconcile"], resource);
 `
 
-// newApprovalRig returns a running ledger on which charges above 10.00 need approval. Its task
-// "shop" has a budget of cents.
+// newApprovalRig returns a running ledger on which charges above 10.00 need approval. The task
+// "shop" has the given budget in cents.
 func newApprovalRig(t testing.TB, s *service, cents int64) *rig {
 	t.Helper()
 	r := newRig(t, s)
@@ -114,8 +114,8 @@ func (r *rig) deny(p wire.Pending) (wire.Effect, error) {
 	return r.as("approver").Deny(r.Context(), r.decision("approver", p.EffectID, p.DenyStatement))
 }
 
-// checkPermits checks the number of permits that the log has for an effect, and that the log passes
-// verification.
+// checkPermits checks that the log contains the expected number of permits for an effect, and that
+// the log passes verification.
 func (r *rig) checkPermits(id events.EffectID, permits int) {
 	r.Helper()
 	entries := readAll(r, r.log())
@@ -126,8 +126,9 @@ func (r *rig) checkPermits(id events.EffectID, permits int) {
 	r.verify(entries)
 }
 
-// A charge below the limit needs no approval. A submit above the limit waits, and the approval
-// admits it in the same entry. An agent that retries waits for the same effect (SPEC 11).
+// A charge below the limit does not require approval. A charge above the limit waits, and is
+// admitted in the same entry that records the approval. An agent that retries waits for the same
+// effect (SPEC 11).
 func TestApprovalAdmits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -163,7 +164,7 @@ func TestApprovalAdmits(t *testing.T) {
 	if repeats != 3 {
 		t.Errorf("%d repeats of 4 requests", repeats)
 	}
-	again, err := r.approve(p) // a double click
+	again, err := r.approve(p) // simulate a double click
 	if err != nil || !again.Repeat || again.State != wire.StateSettled {
 		t.Fatal(err, show(again))
 	}
@@ -224,7 +225,7 @@ func TestApprovalIssuesPermitWithoutBudget(t *testing.T) {
 		t.Fatal(h.err, show(h.Effect))
 	}
 	r.restart()
-	// it is not admitted automatically, although the budget now allows it
+	// The effect is not admitted automatically, even though the budget now allows it.
 	missing(r.as("producer").Get(t.Context(), get))
 	e, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "large", 1500), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || e.AdmitError != nil || e.State != wire.StateSettled {
@@ -234,8 +235,7 @@ func TestApprovalIssuesPermitWithoutBudget(t *testing.T) {
 	s.wantSends(t, 2)
 }
 
-// An effect that was only prepared is admitted by the submit that waits for it, not by its
-// approval.
+// An effect that was only prepared is admitted by the waiting submit request, not by the approval.
 func TestSubmitAdmitsPreparedEffectAfterApproval(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -289,7 +289,8 @@ func TestPendingSurvivesRestart(t *testing.T) {
 	s.wantSends(t, 1)
 }
 
-// When two approvers approve concurrently, one approval is recorded and the others are repeats.
+// When two approvers approve concurrently, one approval is recorded and the others are reported as
+// repeats.
 func TestTwoApprovers(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -334,8 +335,8 @@ func (r *rig) addUserAndReload(name events.Principal, role events.Role) {
 	}
 }
 
-// submitExpiring submits a charge that expires soon, and returns it with its pending approval. On a
-// slow machine it retries with a longer lifetime.
+// submitExpiring submits a charge that expires soon, and returns the effect and its pending
+// approval. On a slow machine, it retries with a longer lifetime.
 func (r *rig) submitExpiring(causal string) (e wire.Effect, p wire.Pending) {
 	r.Helper()
 	for lifetime := 1500 * time.Millisecond; ; lifetime *= 2 {

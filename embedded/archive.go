@@ -20,7 +20,7 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// withArchive completes the configuration of a log with the ledger's archive.
+// withArchive returns c with the ledger's archive settings added.
 func withArchive(c eventlog.Config, settings home.Config) eventlog.Config {
 	c.Archive, c.Purgeable = archive.NewSegments(settings.Archive.Dir), settings.Archive.Dir != ""
 	return c
@@ -36,7 +36,7 @@ func (n *Node) newArchiver() *archiver {
 // feedTimeout is how long archiving waits for the feed before it reports that the feed is behind.
 const feedTimeout = 10 * time.Second
 
-// awaitCopies returns nil once the feed and this node's backup have the log up to head.
+// awaitCopies blocks until the feed and this node's backup contain every entry up to head.
 func (n *Node) awaitCopies(ctx context.Context, head aggregate.Head) error {
 	if n.backup != nil {
 		if err := n.backup.update(ctx); err != nil {
@@ -57,8 +57,8 @@ func (n *Node) awaitCopies(ctx context.Context, head aggregate.Head) error {
 	return nil
 }
 
-// documentKey returns the key that the log records as the ledger's, and the statements that lead to
-// it from the first key.
+// documentKey returns the ledger's current signing key according to the log, and the chain of
+// rotation statements from the first key to the current one.
 func (c *checkpoints) documentKey(ctx context.Context) (key *checkpoint.Key, successors []string, err error) {
 	if key, err = c.home.HeadKey(); err != nil {
 		return nil, nil, fmt.Errorf("%w; copy %s from the node where you ran effectd init", err, c.home.HeadKeyFile())
@@ -78,7 +78,8 @@ func (c *checkpoints) documentKey(ctx context.Context) (key *checkpoint.Key, suc
 	return key, successors, nil
 }
 
-// archiveReplyTimeout is how long archive.run waits for a pass, which then continues.
+// archiveReplyTimeout is how long an archive.run request waits for an archiving pass. After the
+// timeout, the pass continues in the background.
 const archiveReplyTimeout = 15 * time.Second
 
 // serveRun serves archive.run.
@@ -114,7 +115,8 @@ func (a *archiver) serveRun(ctx context.Context, r endpoint.Request) (any, *wire
 	return s, refusal
 }
 
-// request runs one pass. It reports more if the pass has not finished in time.
+// request asks the archiver to run one pass. The `more` result is true if the pass did not finish
+// before the timeout.
 func (a *archiver) request(ctx context.Context, cutoff events.Instant) (more bool, err error) {
 	timeout := time.NewTimer(archiveReplyTimeout)
 	defer timeout.Stop()
@@ -133,7 +135,8 @@ func (a *archiver) request(ctx context.Context, cutoff events.Instant) (more boo
 	}
 }
 
-// ArchivingStopped begins the message of a refusal of archive.run after a failed step.
+// ArchivingStopped is the prefix of the error message that archive.run returns when an archiving
+// step has failed.
 const ArchivingStopped = "archiving has stopped"
 
 func archiveRefusal(err error) *wire.Error {
@@ -180,7 +183,7 @@ func (a *archiver) status(ctx context.Context) (*wire.Archive, *wire.Error) {
 	return &s, nil
 }
 
-// describeArchive returns the status of an archive, as far as its files show it.
+// describeArchive returns the part of an archive's status that can be derived from its files.
 func describeArchive(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) wire.Archive {
 	s := wire.Archive{Enabled: c.Dir != "" && stream.Purgeable, Dir: cmp.Or(c.Dir, newest.Dir), KeepMS: time.Duration(c.Keep).Milliseconds(),
 		Archived: newest.Last, FirstSeq: stream.FirstSeq, LastSeq: stream.LastSeq, StreamBytes: int64(stream.Bytes)}
@@ -222,15 +225,16 @@ func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error
 	}
 	format := last.V
 	if !n.connections.isShared() {
-		format = events.NewestLogFormat // the next start upgrades the log
+		format = events.NewestLogFormat // the log is upgraded at the next startup
 	}
 	s = describeArchive(n.dir.config.Archive, format, stream, newest)
 	s.Position = events.Position{Seq: last.Seq, Index: len(last.Events) - 1}
 	return s, nil
 }
 
-// checkArchiveEnd distrusts a log that lacks entries that the archive has (M12). It reads only the
-// newest manifest. If that cannot be read, archiving reports it.
+// checkArchiveEnd returns a distrust error if the archive contains entries that are missing from
+// the log (M12). It reads only the newest manifest, and leaves it to the archiver to report an
+// unreadable one.
 func checkArchiveEnd(ctx context.Context, log eventlog.Log, stream eventlog.Status, dir string, h *home.Home) error {
 	m := newestSegment(dir, h)
 	if m == nil || m.Last < stream.FirstSeq {
@@ -239,8 +243,8 @@ func checkArchiveEnd(ctx context.Context, log eventlog.Log, stream eventlog.Stat
 	return checkMark(ctx, log, stream.LastSeq, "the archive in "+dir, m.Last, m.LastSHA256)
 }
 
-// newestSegment returns the ledger's newest manifest in a directory, or nil if there is none that
-// can be read. It checks the signature if this node has the ledger's key.
+// newestSegment returns the ledger's newest manifest in dir, or nil if no manifest is readable. It
+// verifies the manifest's signature if this node has the ledger's key.
 func newestSegment(dir string, h *home.Home) *archive.Manifest {
 	if dir == "" {
 		return nil

@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// M11: while the archive's disk is full, nothing is removed and the ledger keeps working.
+// M11: while the archive's disk is full, no entries are purged and the ledger keeps working.
 func TestFullArchiveDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -23,7 +23,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An archivingRig is a ledger with an archive, and the effects that it has sent.
+// An archivingRig is a rig with archiving enabled. It tracks the effects that the test has sent.
 type archivingRig struct {
 	*rig
 	service *service
@@ -53,8 +53,8 @@ func startArchiving(t *testing.T, settings string) *archivingRig {
 	return a
 }
 
-// onEachServer runs a test on each kind of server, with a stopped ledger that has an archive
-// setting. The cluster is tested only in the soak tier. The `external` function selects the tier
+// onEachServer runs a test against each kind of server, using a stopped ledger with an archive
+// configured. The cluster is tested only in the soak tier. The `external` function selects the tier
 // for the single external server.
 func onEachServer(t *testing.T, external func(testing.TB), test func(t *testing.T, create func() *archivingRig)) {
 	t.Run("embedded", func(t *testing.T) {
@@ -68,7 +68,7 @@ func onEachServer(t *testing.T, external func(testing.TB), test func(t *testing.
 			s := newService(t)
 			r := newRig(t, s)
 			r.moveToExternal()
-			t.Cleanup(r.stop) // before the server stops
+			t.Cleanup(r.stop) // stop the node before the server
 			return withArchiveSetting(r, s, "replicas: 1\n")
 		})
 	})
@@ -92,7 +92,8 @@ func (a *archivingRig) enable() embedded.Migration {
 	return m
 }
 
-// submit repeats a request whose outcome is unknown, as clients do while the leader changes.
+// submit submits a charge and retries while the result is unknown, as clients do during a leader
+// change.
 func (a *archivingRig) submit(run, causal string) (e wire.Effect) {
 	a.Helper()
 	var err error
@@ -121,7 +122,7 @@ func (a *archivingRig) tryArchive() (s wire.Archive, err error) {
 	return s, err
 }
 
-// archiveAll archives every entry except for the archived events at the end.
+// archiveAll archives every entry except for the trailing `archived` events.
 func (a *archivingRig) archiveAll() wire.Archive {
 	a.Helper()
 	s, err := a.tryArchive()
@@ -140,7 +141,8 @@ func (a *archivingRig) archiveStatus() wire.Archive {
 	return s
 }
 
-// checkRepeats checks that each request returns its effect, and that each effect was sent once.
+// checkRepeats checks that repeating each request returns the original effect, and that each effect
+// was sent once.
 func (a *archivingRig) checkRepeats() {
 	a.Helper()
 	for i, was := range a.effects {
@@ -151,7 +153,7 @@ func (a *archivingRig) checkRepeats() {
 	a.service.wantSends(a, len(a.effects))
 }
 
-// wholeLog reads and audits the log of the running node, through the archive.
+// wholeLog reads and audits the running node's entire log, including the archived entries.
 func (a *archivingRig) wholeLog() []events.Stored {
 	a.Helper()
 	js, err := jetstream.New(a.as("auditor").Conn())
@@ -185,7 +187,8 @@ func (a *archivingRig) files(pattern string) []string {
 
 var errCrash = errors.New("crash")
 
-// crashAt makes the next start or migration stop at a step. It reports whether that has happened.
+// crashAt simulates a crash at the given step of the next archiving run or migration. The returned
+// flag is set once the step is reached.
 func (a *archivingRig) crashAt(step string) *atomic.Bool {
 	reached := new(atomic.Bool)
 	a.opts.OnStep(func(at string) error {
@@ -198,7 +201,8 @@ func (a *archivingRig) crashAt(step string) *atomic.Bool {
 	return reached
 }
 
-// M11: archiving that stops at any step loses nothing, and the next pass finishes it.
+// M11: if archiving is interrupted at any step, no entries are lost and the next pass completes the
+// work.
 func TestArchivingResumesAtEveryStep(t *testing.T) {
 	t.Parallel()
 	onEachServer(t, tiertest.System, func(t *testing.T, create func() *archivingRig) {
@@ -234,7 +238,8 @@ func TestArchivingResumesAtEveryStep(t *testing.T) {
 	})
 }
 
-// M13: a migration that stops at any step is finished by the next call, and is recorded once.
+// M13: if a migration is interrupted at any step, the next call completes it, and the log records
+// it only once.
 func TestMigrationResumesAtEveryStep(t *testing.T) {
 	t.Parallel()
 	onEachServer(t, tiertest.System, func(t *testing.T, create func() *archivingRig) {
@@ -255,7 +260,7 @@ func TestMigrationResumesAtEveryStep(t *testing.T) {
 				t.Fatalf("%s: %v", step, err)
 			}
 			a.opts.OnStep(nil)
-			if a.opts.NATSURL == "" { // either store is complete
+			if a.opts.NATSURL == "" { // both the old and the new store are complete
 				a.start()
 				a.checkRepeats()
 				a.charge(1)
@@ -292,7 +297,7 @@ func (a *archivingRig) finishMigration() {
 	}
 }
 
-// M12: without its archive, or with a damaged one, a ledger removes nothing and repeats nothing.
+// M12: if the archive is missing or damaged, the ledger does not purge entries or resend effects.
 func TestDamagedArchive(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -368,7 +373,7 @@ func TestDamagedArchive(t *testing.T) {
 	})
 }
 
-// M11: nothing is removed until the backup has it.
+// M11: entries are not purged until they are in the backup.
 func TestArchivingWaitsForBackup(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -389,8 +394,9 @@ func TestArchivingWaitsForBackup(t *testing.T) {
 	}
 }
 
-// An unknown effect can be reconciled after its entries were archived. The archive can be verified
-// with the ledger's first key after a rotation, and an idle ledger writes no more segments.
+// An unknown effect can be reconciled after its entries were archived. After a key rotation, the
+// archive can still be verified with the ledger's first key. An idle ledger does not write further
+// segments.
 func TestArchivedUnknownEffect(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -425,7 +431,7 @@ func TestArchivedUnknownEffect(t *testing.T) {
 	a.service.wantSends(t, 2)
 }
 
-// Entries that are older than keep leave the stream without a command.
+// Entries older than the `keep` setting are archived automatically.
 func TestArchivingIsAutomatic(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -436,7 +442,8 @@ func TestArchivingIsAutomatic(t *testing.T) {
 	a.checkRepeats()
 }
 
-// L7: a prefix that no archived event covers is damage, even in a stream that allows purges.
+// L7: purging a prefix that no `archived` event covers counts as damage, even in a stream that
+// allows purges.
 func TestUnrecordedPurgeIsDistrusted(t *testing.T) {
 	t.Parallel()
 	a := startArchiving(t, "")
@@ -458,8 +465,8 @@ func TestUnrecordedPurgeIsDistrusted(t *testing.T) {
 	}
 }
 
-// M12: a log that lacks archived entries is not trusted, and a recovery takes them from the
-// archive.
+// M12: a log that is missing archived entries is not trusted, and recovery restores those entries
+// from the archive.
 func TestArchiveAheadOfLog(t *testing.T) {
 	t.Parallel()
 	a := startArchiving(t, "")
@@ -484,7 +491,7 @@ func TestArchiveAheadOfLog(t *testing.T) {
 	}
 	a.stop()
 
-	// If the archive is mounted only after the start, archiving detects it.
+	// If the archive is mounted only after startup, the archiver detects the mismatch.
 	if err := os.Rename(a.archive, a.archive+".away"); err != nil {
 		t.Fatal(err)
 	}
@@ -509,7 +516,8 @@ func TestArchiveAheadOfLog(t *testing.T) {
 	}
 }
 
-// A restore repeats the purges, unless a segment is damaged. Archiving then rewrites that segment.
+// A restore replays the recorded purges unless a segment is damaged, in which case the archiver
+// later rewrites that segment.
 func TestRestoreWithArchive(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -544,8 +552,8 @@ func TestRestoreWithArchive(t *testing.T) {
 	a.wholeLog()
 }
 
-// A standby needs no command after a migration, a new node can join through the archive, and both
-// recognize every request when they lead.
+// After a migration, a standby starts without manual steps and a new node can join by reading the
+// archive. Both nodes recognize every earlier request once they become the leader.
 func TestArchiveWithSeveralNodes(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -566,7 +574,7 @@ func TestArchiveWithSeveralNodes(t *testing.T) {
 	if err := embedded.Rebuild(t.Context(), standby.opts); err != nil {
 		t.Fatal(err)
 	}
-	standby.start() // its anchor ends in the archive
+	standby.start() // the standby's anchor points to an archived entry
 	a.charge(1)
 	a.archiveAll()
 	for _, next := range []*rig{standby, x.join(first)} {

@@ -46,26 +46,28 @@ type archiver struct {
 
 	// mark writes the anchor.
 	mark func(ctx context.Context, seq uint64, sha events.Digest) error
-	// signer returns the ledger's current key, and the statements that lead to it.
+	// signer returns the ledger's current signing key and its chain of rotation statements.
 	signer func(context.Context) (*checkpoint.Key, []string, error)
-	// awaitCopies returns nil once the feed and the backup have the log up to a head.
+	// awaitCopies blocks until the feed and the backup contain every entry up to the given head.
 	awaitCopies func(context.Context, aggregate.Head) error
-	// redispatch queues all admitted effects, whose entries the dispatch consumer may have missed.
+	// redispatch requeues all admitted effects, because the dispatch consumer may have missed their
+	// entries.
 	redispatch func()
 
 	requests chan archiveRequest
 	failure  atomic.Pointer[error] // why the last pass failed, or nil
 	damage   atomic.Pointer[error] // why the last scrub failed, or nil
 
-	// oldest caches the time of the oldest entry after a segment. Only run uses it.
+	// oldest caches the timestamp of the oldest entry that follows a segment. Only the `run`
+	// goroutine uses this field.
 	oldest struct {
 		after uint64
 		time  events.Instant
 	}
 }
 
-// A stepHook is called after each step of archiving or of a migration. Tests return an error from
-// it to stop there. It may be nil.
+// A stepHook is called after each archiving or migration step. Tests return an error from the hook
+// to simulate an interruption at that step. A nil stepHook does nothing.
 type stepHook func(step string) error
 
 func (h stepHook) after(step string, err error) error {
@@ -75,7 +77,7 @@ func (h stepHook) after(step string, err error) error {
 	return h(step)
 }
 
-// An archiveRequest asks for one pass. done must have space for its result.
+// An archiveRequest requests one archiving pass. Its `done` channel must be buffered.
 type archiveRequest struct {
 	cutoff events.Instant
 	done   chan error
@@ -84,12 +86,13 @@ type archiveRequest struct {
 const (
 	archiveProblem       = "archive"
 	archiveDamageProblem = "archive_content"
-	// archiveRetryDelay is the longest backoff after a failed pass, which may have written a whole
-	// segment.
+	// archiveRetryDelay is the maximum backoff after a failed pass. Retries are costly, because
+	// each one may write a whole segment.
 	archiveRetryDelay = 5 * time.Second
 )
 
-// slack returns how long entries may be overdue before a pass begins, so that they share a segment.
+// slack returns how long entries may be overdue before a pass begins. The delay batches entries
+// into fewer segments.
 func (a *archiver) slack() time.Duration {
 	return min(max(time.Duration(a.config.Keep)/30, 2*time.Second), time.Hour)
 }
@@ -127,7 +130,7 @@ func (a *archiver) run(ctx context.Context) {
 	}
 }
 
-// report publishes the result of a pass, and logs the first of consecutive failures.
+// report publishes the result of a pass. Only the first of several consecutive failures is logged.
 func (a *archiver) report(err error) {
 	if err == nil {
 		a.failure.Store(nil)
@@ -140,8 +143,8 @@ func (a *archiver) report(err error) {
 	a.problems.Raise(monitor.Problem{Check: archiveProblem, Warning: true, Message: "no entries are being archived: " + err.Error()})
 }
 
-// pass finishes any interrupted work. If an entry is as old as due, it then archives all entries
-// that are as old as cutoff.
+// pass finishes any interrupted work. Then, if any entry was written at or before `due`, it
+// archives all entries written at or before `cutoff`.
 func (a *archiver) pass(ctx context.Context, due, cutoff events.Instant) error {
 	if reason := a.ledger.Distrusted(); reason != "" {
 		return eventlog.Refusal(reason)
@@ -192,8 +195,8 @@ func (a *archiver) pass(ctx context.Context, due, cutoff events.Instant) error {
 	}
 }
 
-// checkArchivable returns why no entries can be archived, or nil. It detects an unmounted or
-// replaced directory by the newest manifest.
+// checkArchivable returns an error if no entries can be archived. It looks for the newest manifest
+// to detect an unmounted or replaced directory.
 func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) error {
 	switch {
 	case c.Dir == "":
@@ -224,7 +227,7 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 	if err == nil {
 		err = a.checkUnrecorded(ctx, m, newest)
 	}
-	if errors.Is(err, eventlog.ErrUntrusted) { // the start could not read the directory (M12)
+	if errors.Is(err, eventlog.ErrUntrusted) { // the directory was unreadable at startup (M12)
 		a.ledger.Distrust(err.Error())
 		return nil, err
 	}
@@ -244,7 +247,8 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 	return a.write(ctx, head, newest, cutoff)
 }
 
-// checkUnrecorded verifies a segment that an interrupted pass has published.
+// checkUnrecorded verifies a segment that an interrupted pass published but did not record in the
+// log.
 func (a *archiver) checkUnrecorded(ctx context.Context, m *archive.Manifest, newest events.Archived) error {
 	keys, err := a.home.HeadKeys()
 	switch {
@@ -268,9 +272,9 @@ func (a *archiver) checkUnrecorded(ctx context.Context, m *archive.Manifest, new
 	return archive.VerifySegment(ctx, a.config.Dir, m)
 }
 
-// oldestAfter returns the time of the oldest entry after a segment, up to end, or
-// [aggregate.Never]. It skips archived events, because an idle ledger would otherwise archive them
-// forever.
+// oldestAfter returns the timestamp of the oldest entry after sequence `last` and up to sequence
+// `end`, or [aggregate.Never] if there is none. It skips `archived` events, because an idle ledger
+// would otherwise keep archiving them forever.
 func (a *archiver) oldestAfter(ctx context.Context, last, end uint64) (events.Instant, error) {
 	if a.oldest.after == last && a.oldest.time != 0 {
 		return a.oldest.time, nil
@@ -288,7 +292,8 @@ func (a *archiver) oldestAfter(ctx context.Context, last, end uint64) (events.In
 	return aggregate.Never, nil
 }
 
-// write stores and publishes a segment with the entries after newest that are as old as cutoff.
+// write stores and publishes the segment that follows `newest`. The segment contains entries
+// written at or before `cutoff`.
 func (a *archiver) write(ctx context.Context, head aggregate.Head, newest events.Archived, cutoff events.Instant) (*archive.Manifest, error) {
 	key, successors, err := a.signer(ctx)
 	if err != nil {
@@ -313,7 +318,8 @@ func (a *archiver) write(ctx context.Context, head aggregate.Head, newest events
 	return m, a.step.after("published", err)
 }
 
-// fill adds entries up to end to a segment, until wants returns false.
+// fill appends entries to a segment until it reaches sequence `end` or the `wants` callback returns
+// false.
 func (a *archiver) fill(ctx context.Context, w *archive.SegmentWriter, end uint64, wants func(body []byte) bool) error {
 	for last, _ := w.Last(); last < end; {
 		bodies, err := a.log.Bodies(ctx, last+1)
@@ -333,7 +339,8 @@ func (a *archiver) fill(ctx context.Context, w *archive.SegmentWriter, end uint6
 	return nil
 }
 
-// checkEnd verifies the last entry of a segment, which no other entry in the segment vouches for.
+// checkEnd verifies the last entry of a segment, because the segment's own hash chain does not
+// cover that entry.
 func (a *archiver) checkEnd(ctx context.Context, w *archive.SegmentWriter, head aggregate.Head) error {
 	last, sha := w.Last()
 	want := head.SHA256
@@ -350,9 +357,9 @@ func (a *archiver) checkEnd(ctx context.Context, w *archive.SegmentWriter, head 
 	return nil
 }
 
-// verifyOrRewrite verifies the recorded segments whose entries are still in the stream, which
-// begins at first. It rewrites a damaged segment if the stream has all of its entries, as it does
-// after a restore.
+// verifyOrRewrite verifies the recorded segments whose entries are still in the stream; `first` is
+// the stream's first sequence. A damaged segment is rewritten if all of its entries are in the
+// stream, as is the case after a restore.
 func (a *archiver) verifyOrRewrite(ctx context.Context, newest events.Archived, first uint64) error {
 	dir := a.config.Dir
 	return archive.Walk(dir, newest, first, func(m *archive.Manifest) error {
@@ -380,8 +387,8 @@ func (a *archiver) verifyOrRewrite(ctx context.Context, newest events.Archived, 
 	})
 }
 
-// purge removes recorded and verified entries from the stream. The anchor and the projection first
-// move past them, so that the next start needs no segment.
+// purge removes recorded and verified entries from the stream. It first advances the anchor and the
+// projection past those entries, so that the next startup does not need to read a segment.
 func (a *archiver) purge(ctx context.Context, last uint64) error {
 	head := a.ledger.State().Head()
 	err := a.mark(ctx, head.Seq, head.SHA256)
@@ -394,12 +401,12 @@ func (a *archiver) purge(ctx context.Context, last uint64) error {
 	if err := a.step.after("anchored", err); err != nil {
 		return err
 	}
-	defer a.redispatch() // a purge that gets no reply may still happen
+	defer a.redispatch() // the purge may take effect even if its reply is lost
 	return a.step.after("purged", a.log.Purge(ctx, last))
 }
 
-// firstArchiveScrub is the longest time before a node first scrubs the archive, and between two
-// scrubs of a damaged archive.
+// firstArchiveScrub is the maximum delay before a node's first archive scrub. It also limits the
+// interval between scrubs while the archive is damaged.
 const firstArchiveScrub = 10 * time.Minute
 
 // scrub periodically verifies every segment. Damage is reported, but does not stop the ledger,
@@ -410,7 +417,7 @@ func (a *archiver) scrub(ctx context.Context, interval time.Duration) {
 		dir := archive.NewSegments(a.config.Dir).Dir(newest)
 		err := archive.Walk(dir, newest, 1, func(m *archive.Manifest) error {
 			began := time.Now()
-			// leaves most of the processor to requests
+			// Pause to leave most of the CPU time for requests.
 			defer func() { wait.For(ctx, 4*time.Since(began)) }()
 			return archive.VerifySegment(ctx, dir, m)
 		})

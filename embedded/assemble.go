@@ -25,8 +25,8 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// assemble creates and connects all parts of a node, without starting any. Releasing the directory
-// closes them.
+// assemble creates and wires up a node's components without starting them. They are closed when the
+// directory is released.
 func assemble(ctx context.Context, d *directory) (*Node, error) {
 	n := &Node{dir: d, logger: d.opts.Logger, done: make(chan struct{}), leadingDone: make(chan struct{})}
 	n.self = events.Dispatcher{Node: d.Name(), Incarnation: events.Incarnation(newID())}
@@ -194,7 +194,8 @@ func (n *Node) newestState() *aggregate.State {
 	return decided
 }
 
-// afterCatchUp makes a read wait until the projection has every acknowledged entry.
+// afterCatchUp wraps a read handler so that it waits until the projection has applied every
+// acknowledged entry.
 func (n *Node) afterCatchUp(read endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		if refusal := n.queries.Fresh(ctx); refusal != nil {

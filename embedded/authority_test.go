@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Losing authority before the claim, for any reason, prevents the send and releases the budget.
-// After the claim it is too late (SPEC 8, 11).
+// If an effect loses its authorization for any reason before it is claimed, it is not sent and its
+// budget is released. After the claim, the send can no longer be prevented (SPEC 8, 11).
 func TestAuthorityEndsBeforeClaim(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -64,7 +64,7 @@ func TestAuthorityEndsBeforeClaim(t *testing.T) {
 				wantRefusal(t, err, wire.TooLate)
 			}
 			close(unblock)
-			// it was already claimed
+			// The first effect was already claimed.
 			wantSettled(t, r.awaitOutcome(first.EffectID), events.OutcomeSucceeded)
 			r.checkBudget(0, 5, 0)
 			s.wantSends(t, 1)
@@ -85,7 +85,7 @@ func TestExpiry(t *testing.T) {
 	request := charge("r", "c", 5)
 	var e wire.Effect
 	err := error(wire.NewError(wire.Expired, ""))
-	// on a slow machine the request may arrive after its expiry
+	// On a slow machine, the request may expire before it arrives.
 	for lifetime := 500 * time.Millisecond; codeOf(err) == wire.Expired; lifetime *= 2 {
 		request.ExpiresAt = time.Now().Add(lifetime).UTC().Format(time.RFC3339Nano)
 		e, err = r.as("producer").Prepare(t.Context(), request)
@@ -103,8 +103,8 @@ func TestExpiry(t *testing.T) {
 	s.wantSends(t, 0)
 }
 
-// A reconciliation attempt ends at its deadline. If its process is killed, it ends as inconclusive
-// at the next start. Neither changes the effect (SPEC 9).
+// A reconciliation attempt ends at its deadline. If the node is killed, the attempt is recorded as
+// inconclusive at the next startup. Neither case changes the effect (SPEC 9).
 func TestReconcileAttemptsEndOnDeadlineOrRestart(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -114,7 +114,7 @@ func TestReconcileAttemptsEndOnDeadlineOrRestart(t *testing.T) {
 	r := startRig(t, s)
 	e := r.submit("r", "c")
 	wantUnknown(t, e, events.ReasonResponseLost)
-	n := 0 // attempts
+	n := 0 // number of attempts
 	for observed := false; !observed; n++ {
 		after, err := r.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID, DeadlineMS: 2000 << n})
 		if err != nil || after.State != wire.StateUnknown || len(after.Attempts) != n+1 || after.Attempts[n].Result != events.AttemptInconclusive {

@@ -21,7 +21,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The files of a backup.
+// Names of the files in a backup directory.
 const (
 	backupLog      = "log.jsonl"
 	backupPayloads = "payloads.jsonl"
@@ -49,10 +49,10 @@ type backup struct {
 	writing  sync.Mutex // guards the fields below, except for failure
 	scrubbed time.Time  // when the file stamps were last reset, to force a full check
 
-	// The positions below are valid only while the stamp of their file matches.
+	// Each position below is valid only while the corresponding file still matches its stamp.
 	logStamp, payloadStamp, requestStamp fileStamp
 
-	queueLastSeq, queueLength uint64 // the queue's last sequence and length when it was written
+	queueLastSeq, queueLength uint64 // the queue's last sequence and length at its last backup
 	payloadEnd                int64  // the offset of the next payload
 	payloadSeq                uint64 // the sequence of the last payload
 
@@ -119,7 +119,7 @@ func (b *backup) write(ctx context.Context) error {
 	return b.appendPayloads(ctx)
 }
 
-// appendLog appends the entries that are missing from an export.
+// appendLog appends to the export at path the log entries that it does not contain yet.
 func (b *backup) appendLog(ctx context.Context, path string) error {
 	file, err := archive.Append(path)
 	if err != nil {
@@ -144,8 +144,8 @@ func (b *backup) appendLog(ctx context.Context, path string) error {
 	return errors.Join(err, file.Close())
 }
 
-// appendPayloads appends the payloads that are new since the last call. They remain sealed. A
-// payload that is shredded later stays in the backup.
+// appendPayloads appends the payloads that were added since the last call, without unsealing them.
+// A payload that is shredded later stays in the backup.
 func (b *backup) appendPayloads(ctx context.Context) error {
 	file := filepath.Join(b.dir, backupPayloads)
 	if !b.payloadStamp.matches(file) || b.payloadStamp.info.Size() != b.payloadEnd {

@@ -26,7 +26,8 @@ func stampOf(path string) fileStamp {
 	return fileStamp{info}
 }
 
-// matches reports whether the file at path is still the same, and unmodified.
+// matches reports whether the file at path has been neither replaced nor modified since the stamp
+// was taken.
 func (s fileStamp) matches(path string) bool {
 	now := stampOf(path).info
 	return s.info != nil && now != nil && os.SameFile(s.info, now) && s.info.Size() == now.Size() && s.info.ModTime().Equal(now.ModTime())

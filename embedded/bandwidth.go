@@ -27,8 +27,8 @@ type bandwidth struct {
 	limiters sync.Map // maps endpoint.Caller to *rate.Limiter
 }
 
-// limit is middleware that throttles large requests. It must run after the in-flight quota, which
-// bounds the delay.
+// limit is middleware that throttles large requests. It must run after the in-flight quota check,
+// because that quota bounds the delay.
 func (b *bandwidth) limit(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		if len(r.Body) > largeRequestBytes {

@@ -58,12 +58,12 @@ type logSize struct{ used, capacity int64 }
 // measureInterval is how often the free space on the disk and in the log is measured.
 const measureInterval = time.Second
 
-// ErrStore is never returned. Earlier versions stopped with it when the store could not be written.
-// A node reopens its store automatically once there is free space.
+// ErrStore is never returned. Earlier versions exited with this error when the store could not be
+// written; a node instead reopens its store automatically once there is free space.
 var ErrStore = errors.New("the disk was full or failed; free some space and restart the node")
 
 // minFreeToReopen is the free disk space that the embedded server needs to reopen its store. If the
-// disk reserve is smaller, it applies instead.
+// configured disk reserve is smaller, the reserve is used instead.
 const minFreeToReopen = 32 << 20
 
 // measure keeps the results of [capacity.fullReason] and [capacity.logCapacity] up to date, and
@@ -203,11 +203,12 @@ func (c *capacity) logBytes(ctx context.Context) int64 {
 	return int64(status.Bytes)
 }
 
-// usageHorizons lists the durations from now at which a usage report counts the records that can be
-// garbage-collected.
+// usageHorizons lists future points in time, as offsets from now. For each, a usage report counts
+// the records that will be eligible for garbage collection by then.
 var usageHorizons = []time.Duration{0, time.Hour, 24 * time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour, 365 * 24 * time.Hour}
 
-// usage serves the ledger's resource usage, as visible to the caller's tenant.
+// usage serves a report of the ledger's resource usage, limited to the data that the caller's
+// tenant may see.
 func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	state := c.projection.State()
 	user, known := state.User(events.ActorOf(r.Tenant, r.Principal))
@@ -293,8 +294,8 @@ func (c *capacity) collectPayloads(ctx context.Context) {
 	}
 }
 
-// endOfLog returns the state at the end of the log, and ledger time. It submits a read barrier so
-// that the writer confirms that its state is current.
+// endOfLog returns the state at the end of the log and the current ledger time. It submits a read
+// barrier to confirm that the writer's state is up to date.
 func (c *capacity) endOfLog(ctx context.Context) (*aggregate.State, events.Instant, error) {
 	o, err := c.ledger.Do(ctx, events.SystemActor, aggregate.ReadBarrier{})
 	return o.State, o.At, err

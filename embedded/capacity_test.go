@@ -31,7 +31,8 @@ func TestDiskReserve(t *testing.T) {
 	wantSettled(t, again, events.OutcomeSucceeded)
 }
 
-// A repeat with a different context does not advance the effect, and returns without waiting.
+// A repeated request with a different context does not advance the effect, and returns without
+// waiting.
 func TestRepeatWithDifferentContextDoesNotAdvance(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))

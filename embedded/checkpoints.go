@@ -56,7 +56,7 @@ type checkpoints struct {
 	tree   *tree.Tree
 	signer *heads.Signer // if nil, offReason explains why
 	stream *heads.Stream
-	wanted chan struct{} // a caller is waiting for a head
+	wanted chan struct{} // signaled when a caller is waiting for a head
 
 	mu          sync.Mutex
 	offReason   string              // why no heads are signed
@@ -80,8 +80,8 @@ func (c *checkpoints) open(d *directory, replicas int) {
 	c.reloadKeys()
 }
 
-// openSigner returns a signer with the ledger's head key. The node that init created generates the
-// key at its first start.
+// openSigner returns a signer that uses the ledger's head-signing key. The node that was created by
+// `init` generates the key at its first startup.
 func openSigner(n *directory) (*heads.Signer, error) {
 	dir := n.opts.anchorDir(n.home)
 	if err := deleteStaleHead(n, dir); err != nil {
@@ -105,9 +105,9 @@ func openSigner(n *directory) (*heads.Signer, error) {
 	return heads.NewSigner(key, vfs.Default, dir)
 }
 
-// deleteStaleHead deletes the last head that was signed with the previous key, if the ledger has a
-// new key. That head may cover entries that were lost. The deletion is repeated at every start
-// until the log records the new key.
+// deleteStaleHead deletes the last head signed with the previous key if the ledger has a new key,
+// because that head may cover lost entries. The deletion is repeated at every startup until the log
+// records the new key.
 func deleteStaleHead(n *directory, dir string) error {
 	_, current, _, err := n.home.Place(n.config)
 	if err != nil || current.Confirmed == nil || current.Confirmed.HeadKey == "" {
@@ -138,8 +138,8 @@ func (c *checkpoints) run(ctx context.Context) {
 	}
 }
 
-// update grows the tree, and signs and publishes a head if one is due. It logs each distinct error
-// once, and reports whether it succeeded.
+// update grows the tree, and signs and publishes a head if one is due. It reports whether the
+// update succeeded. Each distinct error is logged once.
 func (c *checkpoints) update(ctx context.Context, wanted bool) bool {
 	if c.tree == nil || c.ledger.Distrusted() != "" {
 		return true
@@ -170,7 +170,7 @@ func (c *checkpoints) growTree(ctx context.Context) error {
 	return c.tree.Follow(ctx, c.log, head.Seq, head.SHA256)
 }
 
-// signHead signs and publishes the current end of the tree, if a head is due.
+// signHead signs and publishes a head for the current tree, if one is due.
 func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 	if key := c.ledger.State().Head().HeadKey(); key != "" && key != c.signer.Verifier().String() {
 		return fmt.Errorf("the ledger's signing key was rotated; copy %s from the node where it was rotated, and restart this node", c.home.HeadKeyFile())
@@ -198,8 +198,8 @@ func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 	return c.stream.Publish(ctx, last.Note)
 }
 
-// sign signs the current end of the tree. If the tree contradicts a signed head, it rebuilds the
-// tree once before concluding that the log is at fault.
+// sign signs a head for the current tree. If the tree contradicts an earlier signed head, sign
+// rebuilds the tree once before concluding that the log is at fault.
 func (c *checkpoints) sign(ctx context.Context) error {
 	before := c.signer.Last().Note
 	seen := func(h checkpoint.Head) error {
@@ -229,7 +229,8 @@ func (c *checkpoints) sign(ctx context.Context) error {
 	return nil
 }
 
-// signFinalHead signs the last entries of a stopping node, unless that takes too long.
+// signFinalHead signs a head that covers the latest entries during shutdown. It gives up after a
+// timeout.
 func (c *checkpoints) signFinalHead(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
 	defer cancel()
@@ -264,7 +265,7 @@ func (c *checkpoints) nextHead() <-chan struct{} {
 	return c.signed
 }
 
-// reason returns why this node cannot sign heads, or "" if it can sign while it leads.
+// reason returns why this node cannot sign heads, or "" if it is able to sign them as the leader.
 func (c *checkpoints) reason() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

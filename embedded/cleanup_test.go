@@ -34,8 +34,9 @@ reconcile:
     - {when: response.status == 200, outcome: succeeded, audit: {receipt: response.json.receipt}, cleanup: {hold: response.json.hold == "released"}}
 `
 
-// A success with unfinished cleanup is unknown until the service reports that the cleanup is done.
-// The service receives the key in its required format, and a DELETE without a body.
+// An effect that succeeded but still needs cleanup stays unknown until the service reports that the
+// cleanup is done. The service receives the key in the format that it requires, and the DELETE
+// request has no body.
 func TestSuccessRequiresCleanup(t *testing.T) {
 	t.Parallel()
 	var hold, sent, asked atomic.Value

@@ -61,7 +61,7 @@ func TestClockSteps(t *testing.T) {
 		write(wire.ClockUntrusted)
 		h.advance(time.Minute) // waiting does not restore trust
 		write(wire.ClockUntrusted)
-		h.step(-step) // correcting the clock does
+		h.step(-step) // correcting the clock restores trust
 		write("")
 		h.step(step)
 		write(wire.ClockUntrusted)
@@ -112,8 +112,8 @@ func TestFutureLastEntryBlocksWrites(t *testing.T) {
 	foldAndCheck(t, readAll(t, log))
 }
 
-// A node whose log ends in the future serves reads. It writes nothing, not even its opening entry,
-// until an operator confirms the clock.
+// A node whose last entry has a future timestamp serves reads, but writes nothing, not even its
+// opening entry, until an operator confirms the clock.
 func TestNodeWithUntrustedClock(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -154,7 +154,7 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 	if reply, err := confirm("operator"); err != nil || !reply.ClockTrusted {
 		t.Fatal(reply, err)
 	}
-	// An immediate request is still decided after the takeover.
+	// A request that is sent immediately is still decided only after the takeover.
 	after, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "later", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)

@@ -31,7 +31,7 @@ type cluster struct {
 	keyFile string
 }
 
-// A member is one server of a cluster.
+// A clusterServer is one NATS server in a cluster.
 type member struct {
 	config       string
 	client, peer int // ports
@@ -39,7 +39,7 @@ type member struct {
 	exited       chan struct{}
 }
 
-// stockServer builds the stock NATS server, once.
+// stockServer builds the stock NATS server binary on first use.
 var stockServer = sync.OnceValues(func() (string, error) {
 	if _, err := program(); err != nil {
 		return "", err
@@ -62,7 +62,8 @@ func newCluster(t testing.TB, h *home.Home) *cluster {
 	for i := range c.members {
 		c.members[i] = &member{client: porttest.Free(t), peer: porttest.Free(t)}
 	}
-	// gossip advertises this unused port, so servers connect only through the proxies
+	// Advertise an unused port through gossip, so that the servers can connect only through the
+	// proxies.
 	unusedEndpoint := porttest.Free(t)
 	for i, m := range c.members {
 		var routes []string
@@ -168,7 +169,7 @@ func (c *cluster) streamsAt(url string) jetstream.JetStream {
 	return js
 }
 
-// leader returns the server that leads the log's stream, according to the reachable servers.
+// leader returns the index of the log stream's leader, according to the reachable servers.
 func (c *cluster) leader(js jetstream.JetStream) int {
 	c.Helper()
 	found := -1

@@ -44,9 +44,9 @@ func (r *rig) awaitRecordCount(to int64) (s wire.Status) {
 	return s
 }
 
-// A full ledger automatically collects records that nothing can refer to, and then accepts new
-// effects. A collected effect is still recognized by its step for the lifetime of the log, and is
-// never sent again (SPEC 6, 14).
+// A full ledger automatically garbage-collects records that are no longer referenced, and then
+// accepts new effects. A collected effect is still recognized by its step for the lifetime of the
+// log, and is never sent again (SPEC 6, 14).
 func TestFullLedgerCollectsRecords(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

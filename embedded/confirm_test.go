@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A node that lost its anchor is confirmed while another node leads. When it later takes over, open
-// effects do not become unknown, and the head key is unchanged.
+// A node loses its anchor, and the owner confirms the loss while another node is the leader. When
+// the first node later takes over, open effects do not become unknown, and the head key is
+// unchanged.
 func TestLossConfirmedWhileAnotherNodeLeads(t *testing.T) {
 	t.Parallel()
 	x, first, second := newPair(t, newService(t))

@@ -34,19 +34,19 @@ var ErrPayload = errors.New("the NATS server's message size limit is too low")
 // Only a long user list may need [natsserver.MaxPayload].
 const minMaxPayload = 1 << 20
 
-// connections contains the node's NATS connections. The log and the replies to users use separate
-// connections, so that a reply subject chosen by a user cannot reach the log.
+// connections contains the node's NATS connections. Log traffic and replies to users go over
+// separate connections, so that a user cannot write to the log by choosing a reply subject.
 type connections struct {
 	url      string
-	settings natsconn.Settings  // of an external server, with absolute paths
+	settings natsconn.Settings  // external server settings, with absolute paths
 	server   *natsserver.Server // nil if the server is external
 	cert     *serverCert        // nil unless the embedded server uses TLS
 	ledger   *nats.Conn
-	// connects as the same user as the ledger connection, but keeps feed traffic from delaying the
-	// log
+	// feed connects as the same user as the ledger connection. It is separate so that feed traffic
+	// cannot delay the log.
 	feed    *nats.Conn
 	replies *nats.Conn
-	// dispatch opens a connection that is used to send one effect to executors.
+	// dispatch opens a dedicated connection for sending one effect to executors.
 	dispatch func(context.Context, ...nats.Option) (*nats.Conn, error)
 }
 

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A max_payload that is too small is reported by init, join and serve, not when the first large
-// entry is appended.
+// The `init`, `join` and `serve` commands report a max_payload that is too small up front, rather
+// than failing when the first large entry is appended.
 func TestServerMaxPayloadTooSmall(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -92,7 +92,7 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 	s.OnStop(c.Close)
 	if ip := net.ParseIP(at.Hostname()); ip != nil && ip.IsLoopback() {
 		name := "localhost"
-		// the server listens on all addresses, so use the certificate's name
+		// Use the certificate's host name, because the server listens on all addresses.
 		if at.Scheme == "https" {
 			name = names[len(names)-1]
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// consumers lists the users' consumers of a stream, and the foreign consumer "mine".
+// consumers lists a stream's per-user consumers, plus the unrelated consumer "mine".
 func (x *externalServer) consumers(stream string) (names []string) {
 	x.Helper()
 	s, err := x.connect().Stream(x.Context(), stream)
@@ -92,7 +92,7 @@ func TestReusedNameGetsNewConsumer(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.reload()
-	left := func() (n uint64) { // reads the auditor's next message from the stopped node
+	left := func() (n uint64) { // returns the sequence of the auditor's next message
 		r.withStore(func(js jetstream.JetStream) {
 			c, err := js.Consumer(t.Context(), wire.LogStream, "audit-main-auditor")
 			if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// searchContract has one payload member for each computation whose cost a producer controls.
+// searchContract has one payload field for each computation whose cost a producer can control.
 const searchContract = `
 name: search
 version: 1

@@ -18,7 +18,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A userStep is one action of a user. If it gets no reply, it is repeated in the next incarnation.
+// A userStep is one user action. If the action does not get a reply, it is retried in the node's
+// next incarnation.
 type userStep func(context.Context, *simNode) error
 
 // allSteps returns a scenario that covers a normal send, a lost response, reconciliation,
@@ -157,7 +158,8 @@ func (w *simulation) runScenario(all []userStep, crashPoints ...crashPoint) (cra
 	return crashCount
 }
 
-// runIncarnation runs one incarnation, starting at step *next. It returns 1 if it crashed.
+// runIncarnation runs one incarnation, starting at step *next. It returns 1 if the incarnation
+// crashed, and 0 otherwise.
 func (w *simulation) runIncarnation(until crashPoint, all []userStep, next *int) (crashCount int) {
 	w.Helper()
 	ctx, cancel := context.WithTimeout(w.Context(), waitTimeout)
@@ -182,7 +184,8 @@ func (w *simulation) runIncarnation(until crashPoint, all []userStep, next *int)
 	return boolToInt(l.hasCrashed())
 }
 
-// checkReplies checks that the replies of earlier incarnations are still true.
+// checkReplies checks that the replies sent by earlier incarnations are consistent with the current
+// state.
 func (l *simNode) checkReplies() {
 	l.Helper()
 	for id, state := range l.known {
@@ -193,9 +196,9 @@ func (l *simNode) checkReplies() {
 	}
 }
 
-// checkAccounts checks the final state once nothing is in flight. Each outcome agrees with the
-// service, each account reserves exactly its unknown effects, and the projection matches the
-// writer's state.
+// checkAccounts checks the final state once nothing is in flight. Each outcome must agree with the
+// service, each account must hold reservations for exactly its unknown effects, and the projection
+// must match the writer's state.
 func (l *simNode) checkAccounts(ctx context.Context) {
 	l.Helper()
 	s := l.ledger.State()
@@ -324,7 +327,7 @@ func TestInvariantsHoldUnderRandomCrashes(t *testing.T) {
 	}
 }
 
-// crashAtRandom runs one simulation until it has crashed the given number of times.
+// crashAtRandom runs one simulation until the node has crashed the given number of times.
 func crashAtRandom(t *testing.T, crashes int, seed uint64) (crashCount int) {
 	random := mathrand.New(mathrand.NewPCG(seed, 3))
 	w, all, next := newSimulation(t, seed), []userStep{}, 0
@@ -359,9 +362,9 @@ func crashAtRandom(t *testing.T, crashes int, seed uint64) (crashCount int) {
 	return crashCount
 }
 
-// A step succeeds in its third attempt, and the ledger is then restored to each earlier entry. The
-// producer repeats the step while the node crashes once more. Whichever attempts the ledger has
-// forgotten, the service only ever sees the key of the first.
+// A step succeeds on its third attempt, and the ledger is then restored to each earlier entry in
+// turn. The producer retries the step while the node crashes once more. No matter which attempts
+// the restore loses, the service only ever sees the first attempt's key.
 func TestRetriesAcrossARestore(t *testing.T) {
 	t.Parallel()
 	scenarioSteps, replays := []userStep{retryStep("e")}, map[bool]int{}

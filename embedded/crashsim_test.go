@@ -42,8 +42,8 @@ const (
 	seamProjection seam = "projection" //
 )
 
-// A crashPoint is the moment before or after the n-th call through a seam. File writes have no
-// point after the call, because it equals the point before the next write.
+// A crashPoint is the moment before or after the nth call through a seam. File writes only have a
+// "before" point, because crashing after one write is equivalent to crashing before the next.
 type crashPoint struct {
 	seam  seam
 	n     int64
@@ -60,7 +60,7 @@ func (d crashPoint) String() string {
 	return fmt.Sprintf("%s %s %d, %d%% of unsynced data kept", when, d.seam, d.n, d.unsynced)
 }
 
-// A simulation is the state that survives a crash: the log, the disk and the service.
+// A simulation holds the state that survives a node crash: the log, the disk and the service.
 type simulation struct {
 	testing.TB
 	log          *eventlog.Memory
@@ -70,7 +70,7 @@ type simulation struct {
 	audited      uint64
 	known        map[events.EffectID]wire.State // the states that users have seen
 	random       *mathrand.Rand
-	began        time.Time // the clocks keep running between incarnations
+	began        time.Time // shared clock origin for all incarnations
 	incarnations int
 
 	restored       bool // the log has lost entries
@@ -92,15 +92,16 @@ func newSimulation(t testing.TB, seed uint64) *simulation {
 var retryingCharge = sync.OnceValue(rehearsal.RetryingCharge)
 
 // restore replaces the log and the disk with a backup that contains only the given entries. The
-// simulated service keeps its records. If confirmed is false, the ledger does not notice the
-// restore, as after the rollback of a whole machine.
+// simulated service keeps its records. If `confirmed` is false, the ledger does not notice the
+// restore, as happens when a whole machine is rolled back.
 func (w *simulation) restore(entries []events.Stored, confirmed bool) {
 	w.Helper()
 	w.reset(entries)
 	w.restored, w.historyMissing = true, confirmed
 }
 
-// reset creates a log with the entries, and a disk with only the matching anchor.
+// reset replaces the log with the given entries, and the disk with one that contains only the
+// matching anchor.
 func (w *simulation) reset(entries []events.Stored) {
 	t := w.TB
 	t.Helper()
@@ -153,8 +154,8 @@ type simService struct {
 	keys     map[string]events.IdempotencyKey // by busy account
 	rejected map[events.IdempotencyKey]int
 	done     map[events.IdempotencyKey]bool
-	replays  int      // requests for a key that was charged already
-	rekeyed  []string // busy accounts that came with a second key
+	replays  int      // requests with an already charged key
+	rekeyed  []string // busy accounts that were sent with a second key
 }
 
 // charge handles one request and reports whether it was accepted.
@@ -207,7 +208,7 @@ type simNode struct {
 	parts      []*part
 }
 
-// A part is a running goroutine of a simNode.
+// A backgroundTask is a goroutine that a simNode has started.
 type part struct {
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -220,7 +221,7 @@ func (l *simNode) spawn(work func(context.Context)) {
 	l.parts = append(l.parts, r)
 }
 
-// newNode creates an incarnation on the state that the previous incarnation left.
+// newNode creates an incarnation that starts from the state left by the previous one.
 func (w *simulation) newNode(until crashPoint) *simNode {
 	w.Helper()
 	w.incarnations++
@@ -311,7 +312,7 @@ type shot struct {
 	send dispatcher.Send
 }
 
-// Fire charges the account. It loses the response if the account's name contains "deaf".
+// Fire charges the account. It drops the response if the account's name contains "deaf".
 func (s shot) Fire(context.Context, time.Time) aggregate.Result {
 	lost := aggregate.Result{Outcome: events.OutcomeUnknown, Reason: events.ReasonResponseLost, Evidence: events.Evidence{Source: "adapter"}}
 	if !s.crossSeam(seamSend, false) {
@@ -386,8 +387,8 @@ func (l *simNode) start(ctx context.Context) (err error) {
 	return l.startDispatcher(ctx)
 }
 
-// recordGap records that history is missing and makes open effects unknown, as a node does after
-// "ledger confirm-place".
+// recordGap records that history is missing and marks open effects as unknown, as a node does after
+// `ledger confirm-place`.
 func (l *simNode) recordGap(ctx context.Context) (err error) {
 	if head := l.ledger.State().Head(); head.Gap == nil {
 		err = l.do(ctx, events.SystemActor, aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored"},
@@ -399,7 +400,7 @@ func (l *simNode) recordGap(ctx context.Context) (err error) {
 	return err
 }
 
-// openProjection opens the projection, and resets it if it needs a rebuild.
+// openProjection opens the projection, resetting it if a rebuild is needed.
 func (l *simNode) openProjection() (*projector.Projection, error) {
 	opts := projector.Options{FS: l.files(seamProjection), Now: func() events.Instant { return rehearsal.Start }}
 	p, err := projector.Open("projection", opts)

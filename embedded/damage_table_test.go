@@ -157,8 +157,8 @@ func (r *rig) corruptAnchorSlot(n int) {
 	}
 }
 
-// testFork continues an earlier copy of the ledger separately. The original's anchor detects the
-// fork, however long the fork has grown.
+// testFork creates a fork by running an earlier copy of the ledger independently. The original's
+// anchor must detect the fork, regardless of the fork's length.
 func (sc *damageFixture) testFork(t *testing.T) {
 	r := sc.copy(t)
 	dir := filepath.Join(t.TempDir(), "fork")
@@ -184,8 +184,8 @@ func (sc *damageFixture) testFork(t *testing.T) {
 	}
 }
 
-// testOldDamage flips a bit in an old entry that startup does not check in a long log. A reader of
-// the log reports it, and so does the node's scrub.
+// testOldDamage flips a bit in an old entry of a long log, which is not checked at startup. Both a
+// log reader and the node's scrub must report the damage.
 func (sc *damageFixture) testOldDamage(t *testing.T) {
 	r := sc.copy(t)
 	r.flip(sc.middle())

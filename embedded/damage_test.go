@@ -93,14 +93,14 @@ func copyDir(t testing.TB, from, to string) {
 // seq returns the sequence number of the last entry.
 func (sc *damageFixture) seq() uint64 { return uint64(len(sc.entries)) }
 
-// middle returns an entry that neither the index nor the anchor refers to.
+// middle returns an entry that is not referenced by the index or the anchor.
 func (sc *damageFixture) middle() events.Stored { return sc.entries[len(sc.entries)-8] }
 
 func (r *rig) streamDir() string {
 	return filepath.Join(r.dir, "nats", "jetstream", "EFFECTD", "streams", wire.LogStream)
 }
 
-// remove removes files and directories below the data directory.
+// remove removes files and directories under the data directory.
 func (r *rig) remove(names ...string) {
 	r.Helper()
 	for _, name := range names {
@@ -193,8 +193,9 @@ func (sc *damageFixture) settledBefore(seq uint64) (n int) {
 	return n
 }
 
-// checkUntrusted checks that the node serves only reads and changes nothing, on two consecutive
-// starts (SPEC 16). foreign is the number of messages that the damage added.
+// checkUntrusted checks that the node serves only reads and changes nothing across two consecutive
+// startups (SPEC 16). `foreign` is the number of messages that were added to the stream to damage
+// it.
 func (sc *damageFixture) checkUntrusted(t *testing.T, r *rig, readable int, foreign uint64, wantText ...string) {
 	t.Helper()
 	for range 2 {
@@ -272,7 +273,7 @@ func (sc *damageFixture) checkUnchanged(t *testing.T, r *rig, foreign uint64) {
 			t.Fatalf("the stream grew to entry %d", last)
 		}
 		if st.CachedInfo().Created.UTC() != sc.created {
-			return // a stream of another ledger
+			return // the stream belongs to another ledger
 		}
 		for seq := uint64(1); seq <= min(last, sc.seq()); seq++ {
 			m, err := st.GetMsg(t.Context(), seq)
@@ -312,7 +313,7 @@ func (r *rig) editStreamConfig(change func(*jetstream.StreamConfig)) {
 	})
 }
 
-// checkTrusted checks that the node finds no damage, or repairs it automatically.
+// checkTrusted checks that the node either finds no damage or repairs the damage automatically.
 func (sc *damageFixture) checkTrusted(t *testing.T, r *rig) {
 	t.Helper()
 	r.start()

@@ -100,7 +100,8 @@ func TestChildTaskCannotExceedParent(t *testing.T) {
 	}
 	_, err := r.open("producer", func(q *wire.TaskOpenRequest) { longer(q); q.Budgets["usd_cents"] = 59 })
 	wantRefusal(t, err, wire.TaskExists)
-	_, err = r.chargeIn("producer", "part", "c", 5) // it opened the task, and does not hold it
+	// the producer opened the task but is not a holder
+	_, err = r.chargeIn("producer", "part", "c", 5)
 	wantRefusal(t, err, wire.UnknownTask)
 	deep := r.mustOpen("second", func(q *wire.TaskOpenRequest) { q.TaskID, q.Parent, q.Holders = "deep", "part", nil })
 	if !slices.Equal(deep.Holders, []events.Actor{"main/second"}) || deep.ExpiresAt.Time().After(shop.ExpiresAt.Time()) {
@@ -128,9 +129,9 @@ func TestChildrenShareParentBudget(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantSettled(t, e, events.OutcomeSucceeded)
-	_, err = r.chargeIn("second", "part", "2", 11) // 10 of its 60 remain
+	_, err = r.chargeIn("second", "part", "2", 11) // only 10 of the child's 60 remain
 	wantRefusal(t, err, wire.BudgetExceeded)
-	_, err = r.chargeIn("producer", "rest", "3", 51) // it has 60, but the parent has only 50 left
+	_, err = r.chargeIn("producer", "rest", "3", 51) // the child has 60, but the parent only 50
 	wantRefusal(t, err, wire.BudgetExceeded)
 	if e, err = r.chargeIn("producer", "rest", "4", 50); err != nil {
 		t.Fatal(err)
@@ -206,7 +207,7 @@ func TestChildExpiresWithParent(t *testing.T) {
 	r := newDelegationRig(t, s, noChange)
 	var held wire.Effect
 	err := error(wire.NewError(wire.Expired, ""))
-	// on a slow machine the requests may arrive after the expiry
+	// On a slow machine, the task may expire before the requests arrive.
 	for lifetime := time.Second; codeOf(err) == wire.Expired; lifetime *= 2 {
 		short, child := events.TaskID("short-"+lifetime.String()), events.TaskID("child-"+lifetime.String())
 		if _, err = r.open("producer", func(q *wire.TaskOpenRequest) {
@@ -235,8 +236,9 @@ func TestChildExpiresWithParent(t *testing.T) {
 	s.wantSends(t, 0)
 }
 
-// When a service loses its responses, new effects are refused once the unknown cost reaches the
-// task's exposure cap, in any child task. Evidence frees the exposure again.
+// When responses from a service are lost, new effects in any child task are refused once the cost
+// of unknown effects reaches the task's exposure cap. Settling those effects with evidence reduces
+// the exposure.
 func TestExposureCapRefusesNewEffects(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -271,7 +273,7 @@ func TestExposureCapRefusesNewEffects(t *testing.T) {
 
 	s.setHandler(nil)
 	_, err := r.chargeIn("second", "part", "next", 5)
-	// the service works again, but the unknown effects remain
+	// The service works again, but the earlier effects are still unknown.
 	wantRefusal(t, err, wire.ExposureExceeded)
 	if e, err := r.as("second").Get(t.Context(), wire.GetRequest{RunID: "second", CausalID: "next"}); err != nil || e.State != wire.StatePermitted {
 		t.Fatal(err, show(e))

@@ -23,8 +23,8 @@ func (r *rig) denials() []wire.Denial {
 	return page.Items
 }
 
-// An unacceptable request is denied with its error code. The denial reveals no payload value, and
-// later requests are not blocked (I4, I5).
+// An invalid queued request is denied with the appropriate error code. The denial does not reveal
+// payload values, and later requests are not blocked (I4, I5).
 func TestInvalidQueuedRequestDoesNotBlockQueue(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -97,7 +97,7 @@ func TestEndpointRefusalsAreStoredAsDenials(t *testing.T) {
 	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 6)})
 	wantRefusal(t, err, wire.BindingMismatch)
 	_, err = p.Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "other")})
-	wantRefusal(t, err, wire.EffectContextMismatch) // the log has it as refused
+	wantRefusal(t, err, wire.EffectContextMismatch) // this refusal is recorded in the log
 	_, err = p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "none", Operation: "charge",
 		Payload: events.Raw(`{}`), SealedContext: sealed("r", "d")}})
 	wantRefusal(t, err, wire.UnknownTask)

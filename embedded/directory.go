@@ -71,7 +71,8 @@ func lockDirectory(o Options, h *home.Home) (*directory, error) {
 // Name returns the node's name as the log records it.
 func (d *directory) Name() string { return d.home.Node(d.config) }
 
-// openAnchor opens the anchor and returns its mark. The anchor is nil if it cannot be read.
+// openAnchor opens the anchor and returns it with its mark. The returned anchor is nil if the file
+// cannot be read.
 func (d *directory) openAnchor() (*anchor.Anchor, anchor.Mark, error) {
 	a, err := anchor.Open(vfs.Default, d.opts.anchorDir(d.home))
 	if err != nil {
@@ -108,7 +109,8 @@ func (d *directory) announce(info nodefile.Info) error {
 	return nodefile.Write(d.home.Dir(), info)
 }
 
-// unannounce removes node.json. A reload that finishes later does not write it again.
+// unannounce removes node.json and prevents a reload that is still running from recreating the
+// file.
 func (d *directory) unannounce() error {
 	d.announceMu.Lock()
 	defer d.announceMu.Unlock()

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// Releasing a directory runs the closers in reverse order, and unlocks it last. Even if a closer
-// fails, the others run and node.json is removed.
+// Releasing a directory runs the closers in reverse order and then unlocks the directory. Even if
+// one closer fails, the others run and node.json is removed.
 func TestDirectoryRelease(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	if _, err := Init(t.Context(), InitOptions{Data: data}); err != nil {

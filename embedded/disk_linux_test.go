@@ -73,8 +73,8 @@ func fillDisk(t testing.TB, dir string) (freeSpace func()) {
 	}
 }
 
-// The disk of a busy node fills up completely. Nothing acknowledged is lost, and nothing is sent
-// twice. Once there is space, the same process or its successor continues (SPEC 18).
+// A busy node's disk fills up completely. No acknowledged effect is lost, and no effect is sent
+// twice. Once space is freed, the same process or its successor resumes work (SPEC 18).
 func TestFullDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -116,8 +116,8 @@ func TestFullDisk(t *testing.T) {
 }
 
 // The disk fills up while 100 effects are in flight, and the service then responds to most of them.
-// Every response is settled once there is space. The process and its remaining sends continue (SPEC
-// 18).
+// Every response is recorded once space is freed. The process keeps running, and so do its
+// remaining sends (SPEC 18).
 func TestResponsesSurviveFullDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

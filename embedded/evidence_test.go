@@ -56,7 +56,7 @@ func TestSuccessRequiresProviderRef(t *testing.T) {
 		t.Errorf("evidence %+v", e.Evidence)
 	}
 	r.checkBudget(5, 0, 5)
-	// proves neither presence nor absence
+	// This response does not prove whether the charge exists.
 	s.setQueryHandler(respondWith(200, `{"items":[{"id":0,"amount":5}]}`))
 	wantUnknown(t, r.reconcile(e.EffectID), events.ReasonUnclassified)
 	s.setQueryHandler(respondWith(200, `{"items":[{"id":4711,"amount":5}]}`))
@@ -66,8 +66,8 @@ func TestSuccessRequiresProviderRef(t *testing.T) {
 	wantSettled(t, e, events.OutcomeSucceeded)
 }
 
-// An effect that the service only accepted can fail later. The completion appears next to the
-// outcome in every view, and survives a restart (SPEC 9).
+// An effect that the service has only accepted can still fail later. The completion appears next to
+// the outcome in every view, and survives a restart (SPEC 9).
 func TestCompletion(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -39,7 +39,7 @@ outcomes:
 `
 
 // newExecRig returns a node with an operation that runs grantProgram. A long-running program writes
-// its PID to the file running.
+// its PID to the file at the returned `running` path.
 func newExecRig(t *testing.T) (r *rig, program, running string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -66,7 +66,7 @@ func (r *rig) grant(to string, wait string) wire.Effect {
 	return e
 }
 
-// The contract's rules for the exit code determine a program's outcome.
+// A program's outcome is determined by the contract's exit code rules.
 func TestProgramExitCodes(t *testing.T) {
 	t.Parallel()
 	r, program, _ := newExecRig(t)
@@ -93,7 +93,7 @@ func TestProgramExitCodes(t *testing.T) {
 }
 
 // By default, a successful exit means only "accepted". The program's child processes are killed
-// when it exits, and the evidence records that.
+// when the program exits, and the kill is recorded in the evidence.
 func TestProgramChildrenAreKilled(t *testing.T) {
 	t.Parallel()
 	r, _, running := newExecRig(t)
@@ -131,7 +131,8 @@ func TestStopEndsPrograms(t *testing.T) {
 	})
 }
 
-// A child process in a separate session is killed with the node, or at the node's next start.
+// A child process in a separate session is killed either together with the node or when the node
+// next starts.
 func TestKilledNodeLeavesNoProcesses(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -169,7 +170,7 @@ func TestKilledNodeEndsPrograms(t *testing.T) {
 	p.kill()
 	eventually(t, "the process has exited", func() bool {
 		stat, err := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/stat")
-		// a zombie that has not been reaped yet
+		// Accept a zombie that has not been reaped yet.
 		return err != nil || strings.Contains(string(stat), ") Z ")
 	})
 	if err := os.Remove(running); err != nil {

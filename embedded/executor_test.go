@@ -28,8 +28,8 @@ outcomes:
   - {when: response.status == 2, outcome: no_effect}
 `
 
-// newExecutorRig returns a running node with an operation that executors perform. Each pair of
-// edits replaces text in its contract.
+// newExecutorRig returns a running node with an operation that is performed by executors. The edits
+// are old/new pairs of strings to replace in the contract.
 func newExecutorRig(t *testing.T, edits ...string) *rig {
 	t.Helper()
 	r := newRig(t, newService(t))
@@ -119,7 +119,7 @@ func TestExecutorTimeoutIsUnknown(t *testing.T) {
 		late := r.ship("late")
 		close(release)
 		stop()
-		// the deadline may have passed before the request arrived
+		// The deadline may have passed before the request arrived.
 		if isUnsent(late) || len(asked) == 0 {
 			return true
 		}
@@ -256,8 +256,8 @@ func TestExecutorChecksAuthorityWithSeveralNodes(t *testing.T) {
 	}
 }
 
-// On a server whose configuration predates authority requests, everything else works and those
-// requests are denied.
+// If the server's configuration predates authority requests, those requests are denied but
+// everything else works.
 func TestServerWithoutAuthority(t *testing.T) {
 	t.Parallel()
 	r := newExecutorRig(t)

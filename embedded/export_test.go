@@ -1,4 +1,5 @@
 package embedded
 
-// OnStep makes archiving and migrations call f after each step, and stop if it returns an error.
+// OnStep registers f to be called after each archiving or migration step. If f returns an error,
+// the operation stops.
 func (o *Options) OnStep(f func(step string) error) { o.step = f }

@@ -34,8 +34,8 @@ type externalServer struct {
 	keyFile string
 }
 
-// moveToExternal starts an external server on the store of a stopped node, and points the node at
-// it.
+// moveToExternal starts an external server on a stopped node's store, and configures the node to
+// use that server.
 func (r *rig) moveToExternal(edits ...func(string) string) *externalServer {
 	r.Helper()
 	x := newExternalServer(r, r.home(), r.home().NATSDir(), edits...)
@@ -171,8 +171,9 @@ type noAnchor struct{}
 
 func (noAnchor) Mark(context.Context, uint64, events.Digest) error { return nil }
 
-// Two writers on one log can delay each other but never disagree. An effect that is admitted
-// through both is admitted, claimed and sent once, and no other effect is lost (SPEC 2, 7, 19).
+// Two writers on one log can delay each other but never disagree. An effect that is submitted
+// through both writers is admitted, claimed and sent only once, and no other effect is lost (SPEC
+// 2, 7, 19).
 func TestTwoWriters(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -301,7 +302,7 @@ func TestTwoClaims(t *testing.T) {
 	foldAndCheck(t, entries)
 }
 
-// A complete node works on an external server.
+// A node works end to end with an external server.
 func TestExternalServer(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -28,7 +28,8 @@ func newGatedLog() *gatedLog {
 	return g
 }
 
-// closeGate blocks all further appends until the test ends, so that a failing test does not hang.
+// closeGate makes further appends block. They are unblocked when the test ends, so that a failing
+// test does not hang.
 func (g *gatedLog) closeGate(t testing.TB) {
 	done := make(chan struct{})
 	t.Cleanup(func() { close(done) })
@@ -131,7 +132,8 @@ func TestAbandonedCommandIsNotDecided(t *testing.T) {
 	}
 }
 
-// A principal at its maximum of requests in flight is refused; another is not.
+// A principal that has reached its in-flight request limit is refused, while other principals are
+// served.
 func TestRequestsInFlight(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -173,8 +175,8 @@ func (r *rig) addUser(name events.Principal, role events.Role) {
 	}
 }
 
-// A principal at its limit of prepared effects is refused until one of them ends. At the limit of
-// records, all principals are refused.
+// A principal that has reached its limit on prepared effects is refused until one of those effects
+// ends. Once the ledger reaches its record limit, all principals are refused.
 func TestPreparedQuota(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
@@ -196,7 +198,7 @@ func TestPreparedQuota(t *testing.T) {
 		}
 	}
 	wantRefusal(t, prepare("more"), wire.QuotaExceeded)
-	if err := prepare("0"); err != nil { // a repeat needs no capacity
+	if err := prepare("0"); err != nil { // a repeated request does not use capacity
 		t.Fatal(err)
 	}
 	if _, err := p.Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: first.EffectID, Reason: "test"}); err != nil {
@@ -211,6 +213,6 @@ func TestPreparedQuota(t *testing.T) {
 	}
 	wantSettled(t, r.submit("r", "1"), events.OutcomeSucceeded)
 	wantRefusal(t, prepare("too many"), wire.CapacityExhausted)
-	// a prepared effect can always be settled
+	// A prepared effect can always be settled.
 	wantSettled(t, r.submit("r", "last"), events.OutcomeSucceeded)
 }

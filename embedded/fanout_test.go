@@ -13,8 +13,8 @@ import (
 )
 
 // Closing a task or changing the policy can end thousands of effects. The change applies
-// immediately, but the ends are recorded in small batches, so that no entry delays other commands
-// (SPEC 5).
+// immediately, but the refusals are recorded in small batches, so that no single entry delays other
+// commands (SPEC 5).
 func TestMassRefusalsAreBatched(t *testing.T) {
 	t.Parallel()
 	held, admitted := tiertest.Pick(180, 900, 4500), tiertest.Pick(20, 100, 500)
@@ -75,7 +75,7 @@ func TestMassRefusalsAreBatched(t *testing.T) {
 			if c.permanent {
 				asRefused()
 			}
-			// admission is refused immediately in either case
+			// Admission is refused immediately in either case.
 			for _, i := range []int{0, held / 2, held - 1} {
 				e, err := r.as("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: events.CausalID(fmt.Sprint(i))})
 				if err == nil {
@@ -117,7 +117,7 @@ func TestMassRefusalsAreBatched(t *testing.T) {
 	}
 }
 
-// inParallel calls f for 0 to n-1, with limited concurrency.
+// inParallel calls f for each index from 0 to n-1, with limited concurrency.
 func (r *rig) inParallel(n int, f func(i int) error) {
 	r.Helper()
 	var group errgroup.Group

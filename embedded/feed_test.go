@@ -18,8 +18,8 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// checkFeed waits until the feed has every event of the log, and compares them (SPEC 4). It returns
-// the feed's epoch.
+// checkFeed waits until the feed has caught up, and compares its events with the log's (SPEC 4). It
+// returns the feed's epoch.
 func (r *rig) checkFeed() string {
 	r.Helper()
 	known := awaitFeed(r, r.as("auditor"), readAll(r, r.log()))
@@ -43,8 +43,8 @@ func (r *rig) checkFeed() string {
 	return known.Epoch
 }
 
-// awaitFeed waits until the feed has caught up with the node and with entries, and returns the
-// feed's status.
+// awaitFeed waits until the feed has caught up with the node and includes the given entries, and
+// returns the feed's status.
 func awaitFeed(t testing.TB, c *client.Client, entries []events.Stored) wire.Feed {
 	t.Helper()
 	var s wire.Status
@@ -54,13 +54,13 @@ func awaitFeed(t testing.TB, c *client.Client, entries []events.Stored) wire.Fee
 	}
 	eventually(t, "the feed has every event", func() (fed bool) {
 		var err error
-		s, err = c.Status(t.Context()) // an error while another node takes over
+		s, err = c.Status(t.Context()) // fails while another node is taking over
 		return err == nil && s.Feed.Behind == 0 && s.Feed.Last >= max(n, 1)
 	})
 	return s.Feed
 }
 
-// feedMessage is a message of the feed.
+// A feedMessage is a message read from the feed stream.
 type feedMessage struct {
 	header nats.Header
 	body   []byte
@@ -96,8 +96,8 @@ func readFeed(t testing.TB, js jetstream.JetStream) (have []feedMessage) {
 	return have
 }
 
-// compareFeed compares a feed with a log that was read later, and may therefore be longer. The feed
-// must reach at least known.Last.
+// compareFeed compares a feed with the log. The log may be longer, because it was read after the
+// feed. The feed must extend at least to known.Last.
 func compareFeed(t testing.TB, entries []events.Stored, have []feedMessage, known wire.Feed) {
 	t.Helper()
 	if uint64(len(have)) < known.Last {

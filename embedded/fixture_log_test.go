@@ -37,7 +37,8 @@ func (r *rig) last() uint64 {
 	return last
 }
 
-// withStore starts a server on the store of a stopped node, and calls f with it.
+// withStore starts a server on a stopped node's store, and calls f with a JetStream client for that
+// server.
 func (r *rig) withStore(f func(js jetstream.JetStream)) {
 	r.Helper()
 	server, err := natsserver.Start(r.Context(), natsserver.Options{StoreDir: r.home().NATSDir(), Logger: logger()})
@@ -83,7 +84,7 @@ func readAll(t testing.TB, log eventlog.Log) []events.Stored {
 	return entries
 }
 
-// readTo reads a log up to and including entry last.
+// readTo reads a log up to and including the entry with sequence `last`.
 func readTo(ctx context.Context, log eventlog.Log, last uint64) (entries []events.Stored, err error) {
 	for uint64(len(entries)) < last && err == nil {
 		var more []events.Stored

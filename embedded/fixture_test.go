@@ -51,7 +51,7 @@ reconcile:
     - {when: response.status == 200, not_found: true}
 `
 
-// A rig is a data directory, and the node that is running on it, if any.
+// A rig is a test fixture that consists of a data directory and, optionally, a node running on it.
 type rig struct {
 	testing.TB
 	dir  string
@@ -62,8 +62,8 @@ type rig struct {
 	clients map[string]*client.Client
 }
 
-// newRig creates a ledger with the charge contract for s. Each pair of edits replaces text in the
-// contract.
+// newRig creates a ledger whose charge contract points at s. The edits are old/new pairs of strings
+// to replace in the contract.
 func newRig(t testing.TB, s *service, edits ...string) *rig {
 	t.Helper()
 	return newRigIn(t, filepath.Join(t.TempDir(), "data"), s, edits...)
@@ -137,7 +137,7 @@ func (r *rig) restart() {
 	r.start()
 }
 
-// as returns a cached client for a user of the tenant main.
+// as returns a cached client for a user in the "main" tenant.
 func (r *rig) as(who string) *client.Client {
 	r.Helper()
 	url := r.node.Ready().NATSURL
@@ -201,8 +201,8 @@ func eventually(t testing.TB, what string, cond func() bool) {
 	}
 }
 
-// retryIfSlow runs a time-sensitive scenario with growing timeouts. The scenario reports whether
-// the machine was too slow for a valid result. It must create all its state on each run.
+// retryIfSlow runs a time-sensitive scenario with increasing timeouts. The scenario reports whether
+// the machine was too slow for a valid result, and must recreate all of its state on each run.
 func retryIfSlow(t *testing.T, within time.Duration, scenario func(within time.Duration) (slow bool)) {
 	t.Helper()
 	for ; scenario(within); within *= 3 {

@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// alterStatement returns a statement with one member changed, or removed if value is nil.
+// alterStatement returns the statement with one field changed, or removed if value is nil.
 func alterStatement(t testing.TB, text, member string, value any) string {
 	t.Helper()
 	var m map[string]any
@@ -82,7 +82,7 @@ func TestForgedApprovals(t *testing.T) {
 	for name, at := range map[string]time.Time{"dated before the effect": victim.CreatedAt.Time().Add(-2 * time.Minute), "dated 1970": time.Unix(1, 0)} {
 		forged[name] = r.decision("approver", id, alterStatement(t, p.Statement, "issued_at", events.InstantOf(at)))
 	}
-	other := startRig(t, s) // its approver has the same name but a different key
+	other := startRig(t, s) // same approver name, different key
 	forged["signed by the approver of another ledger"] = other.decision("approver", id, p.Statement)
 	seq := r.last()
 	for name, f := range forged {
@@ -148,7 +148,7 @@ func TestApprovalInRequestHasNoEffect(t *testing.T) {
 	s.wantSends(t, 1)
 }
 
-// Approving a denied, withdrawn, revoked or expired effect returns the effect's outcome. So does
+// Approving a denied, withdrawn, revoked or expired effect returns the effect's outcome, as does
 // replaying an earlier approval.
 func TestLateApprovalReturnsOutcome(t *testing.T) {
 	t.Parallel()

@@ -28,15 +28,15 @@ func newFormat1Rig(t *testing.T) (*externalServer, *rig) {
 	return x, r
 }
 
-// Nodes of version 0.1.0 can lead again until an operator upgrades the ledger. Starts, takeovers
-// and limit changes write only entries that they can read.
+// Nodes running version 0.1.0 can still become the leader until an operator upgrades the ledger,
+// because startups, takeovers and limit changes write only entries that version 0.1.0 can read.
 func TestSeveralNodesStayInFormat1(t *testing.T) {
 	t.Parallel()
 	x, first := newFormat1Rig(t)
 	first.start()
 	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
 	first.stop()
-	first.start() // as the leader, it can set the limits
+	first.start() // as the leader, the node can set the limits
 	second := x.join(first)
 	if err := os.CopyFS(filepath.Join(second.dir, "keys"), os.DirFS(filepath.Join(first.dir, "keys"))); err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestSeveralNodesStayInFormat1(t *testing.T) {
 	x.failOver(t, first, second)
 	wantFormat1("the second leads", second)
 	first.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
-	first.start() // as a standby, it postpones the new limits
+	first.start() // as a standby, the node defers the new limits
 	wantFormat1("the first is back", first)
 	x.failOver(t, second, first)
 	wantFormat1("the first leads again", first)

@@ -22,8 +22,8 @@ const (
 	catchUpTimeout = 5 * time.Second
 )
 
-// forward sends the request of a console user to the leader. It returns once this node's projection
-// shows the result.
+// forward sends a console user's request to the leader. It blocks until this node's projection
+// reflects the result.
 func (s consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
 	n := s.node
 	user, known := s.State().User(events.ActorOf(r.Tenant, r.Principal))

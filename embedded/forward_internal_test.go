@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A standby's console reports a possible effect only if the request has left the node (SPEC 20).
+// A standby's console reports that a request may have taken effect only if the request has left the
+// node (SPEC 20).
 func TestForwardErrors(t *testing.T) {
 	leader, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, MaxPayload: 1024, NoSigs: true, NoLog: true})
 	if err != nil {
@@ -23,7 +24,7 @@ func TestForwardErrors(t *testing.T) {
 	if !leader.ReadyForConnections(time.Minute) {
 		t.Fatal("the server does not start")
 	}
-	// as a node connects
+	// Connect with the same options as a node.
 	conn, err := nats.Connect(leader.ClientURL(), nats.ReconnectBufSize(-1), nats.MaxReconnects(-1))
 	if err != nil {
 		t.Fatal(err)

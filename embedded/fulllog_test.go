@@ -65,7 +65,7 @@ func TestFullLog(t *testing.T) {
 	s.wantSends(t, len(admitted))
 	r.restart()
 	p = r.as("producer")
-	for n := 0; ; n++ { // the space reserved for them is free again
+	for n := 0; ; n++ { // the space reserved for the settled effects is free again
 		e, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 		if codeOf(err) == wire.CapacityExhausted {
 			t.Logf("%d more", n)
@@ -85,10 +85,10 @@ func TestFullLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if again := r.submit("r", "0"); !again.Repeat { // a repeat needs no space
+	if again := r.submit("r", "0"); !again.Repeat { // a repeated request does not use space
 		t.Fatal(show(again))
 	}
-	// the owner raises the limit
+	// The owner raises the limit.
 	r.write("effectd.yaml", "limits: {log_bytes: 8MiB}\ncompression: s2\n")
 	r.restart()
 	wantSettled(t, r.get(admitted[0]), events.OutcomeSucceeded)
@@ -102,8 +102,8 @@ func TestFullLog(t *testing.T) {
 	})
 }
 
-// An approval that would admit an effect needs space for the admission. Without it, nothing is
-// recorded and the effect stays pending. Admitted effects can still be settled.
+// An approval that would admit an effect requires log space for the admission. If the log is full,
+// nothing is recorded and the effect stays pending. Admitted effects can still be settled.
 func TestFullLogKeepsApprovalsPending(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -158,7 +158,7 @@ func TestFullLogKeepsApprovalsPending(t *testing.T) {
 	s.wantSends(t, len(admitted))
 }
 
-// Compression takes effect at the first start after it is configured, and also applies to a
+// Compression takes effect at the first startup after it is configured, and also applies to a
 // recovered log.
 func TestCompression(t *testing.T) {
 	tiertest.System(t)

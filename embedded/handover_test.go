@@ -25,8 +25,8 @@ func (x *externalServer) leader(t *testing.T, id events.LedgerID) events.Incarna
 	return foldAndCheck(t, readAll(t, x.log(id))).Head().Writer().Incarnation
 }
 
-// promote makes a running node the leader. It first waits for a heartbeat of the node, because the
-// other nodes route requests only to a leader that they have heard from.
+// promote makes a running node the leader. It first waits for the node's heartbeat, because the
+// other nodes route requests only to a leader that they know is alive.
 func (x *externalServer) promote(r *rig) {
 	r.Helper()
 	beats, err := x.connect().Conn().SubscribeSync(wire.NodeSubject(r.home().LedgerID(), wire.NodeBeatVerb))
@@ -55,8 +55,8 @@ func (r *rig) takeOver() {
 	}
 }
 
-// A node that already leads discards a handover request. It does not act on the request after
-// another node has taken over.
+// A node that is already the leader discards a handover request, and does not act on that request
+// after another node has taken over.
 func TestLateHandOverIsIgnored(t *testing.T) {
 	t.Parallel()
 	x, first, second := newPair(t, newService(t))
@@ -72,8 +72,8 @@ func TestLateHandOverIsIgnored(t *testing.T) {
 	}
 }
 
-// A superseded leader that takes over again before stepping down reports success only once it
-// leads.
+// If a superseded leader takes over again before it has stepped down, TakeOver returns only once
+// that node is really the leader.
 func TestSupersededLeaderCanTakeOverAgain(t *testing.T) {
 	t.Parallel()
 	for name, handed := range map[string]bool{"handed back": true, "taken back": false} {
@@ -86,7 +86,7 @@ func TestSupersededLeaderCanTakeOverAgain(t *testing.T) {
 			if handed {
 				sendHandOver(t, conn, id, former)
 			} else {
-				first.takeOver() // at once, before it has stepped down
+				first.takeOver() // immediately, before the node has stepped down
 			}
 			if x.leader(t, id) != former {
 				t.Error("the first node reported that it leads, but the second one does")

@@ -187,8 +187,8 @@ func streamDir(t *testing.T, dir, stream string) string {
 	return found[0]
 }
 
-// Any leader that has the key signs heads, and they are consistent with the heads of earlier
-// leaders.
+// Any leader that has the key signs heads, and those heads are consistent with the ones signed by
+// earlier leaders.
 func TestHeadsOfSeveralNodes(t *testing.T) {
 	t.Parallel()
 	x, first, second := newPair(t, newService(t))

@@ -23,7 +23,7 @@ const (
 	headSigningGrace = time.Minute
 )
 
-// watchHealth keeps the node's problems current until ctx is canceled.
+// watchHealth periodically re-evaluates the node's problems until ctx is canceled.
 func (n *Node) watchHealth(ctx context.Context) {
 	// conditions contains the node's role, limits and connection state. When any of these changes,
 	// earlier failures are no longer reported.
@@ -52,7 +52,8 @@ func (n *Node) watchHealth(ctx context.Context) {
 	}
 }
 
-// checkHeads raises a problem if the leader signs no heads, or does not use this node's new key.
+// checkHeads raises a problem if the leader is not signing heads, or is not using this node's new
+// key.
 func (n *Node) checkHeads() {
 	problem := monitor.Problem{Check: "heads", Warning: true}
 	switch reason := n.checkpoints.reason(); {
@@ -103,7 +104,7 @@ func appendFailure(ctx context.Context, err error) error {
 	return nil
 }
 
-// observeReply returns the function that records each reply in m.
+// observeReply returns a callback that records each reply in m.
 func observeReply(m *monitor.Monitor) func(context.Context, endpoint.Request, *wire.Error) {
 	return func(ctx context.Context, r endpoint.Request, refusal *wire.Error) {
 		if refusal != nil {
@@ -132,7 +133,8 @@ func (n *Node) handOverIfUnhealthy(ctx context.Context) {
 			continue
 		}
 		for _, standby := range n.peers.current(ctx) {
-			// Stepping down cancels ctx, which must not look like a failed hand-over.
+			// Ignore cancellation, because stepping down cancels ctx, which would look like a
+			// failed handover.
 			if standby.Ready && n.member.HandOverTo(context.WithoutCancel(ctx), standby.Incarnation) {
 				n.logger.Warn("transferred leadership to a standby, because this node's disk is full or not writable", "leader", standby.Node)
 				break

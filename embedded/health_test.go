@@ -23,7 +23,8 @@ func (r *rig) awaitTrouble(text string) {
 	eventually(r, "status reports "+text, func() bool { return strings.Contains(r.node.Standing().Troubles, text) })
 }
 
-// A limit counts as reached when it refuses effects, although its last bytes stay free.
+// A limit is reported as reached once effects are refused because of it, even though a few bytes
+// remain free.
 func TestFullLedgerIsReported(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -74,7 +75,7 @@ func TestLogThatStoresNothingIsReported(t *testing.T) {
 	if _, err := js.UpdateStream(t.Context(), broken); err != nil {
 		t.Fatal(err)
 	}
-	// Closing a task needs no capacity, so it reaches the server.
+	// Closing a task does not require capacity, so the append reaches the server.
 	closeTask := func() error {
 		_, err := r.as("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"})
 		return err
@@ -121,7 +122,8 @@ func TestUnhealthyLeaderHandsOver(t *testing.T) {
 	})
 }
 
-// A node that starts untrusted refuses commands with that reason if no other node leads.
+// If a node starts with an untrusted log and there is no other leader, the node refuses commands
+// and reports the reason for the distrust.
 func TestUntrustedNodeRefusesWithoutLeader(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -140,8 +142,8 @@ func TestUntrustedNodeRefusesWithoutLeader(t *testing.T) {
 	})
 }
 
-// Notifications work within a server's max_ack_pending, and a receiver that refuses them is
-// reported.
+// Notifications respect the server's max_ack_pending limit, and a receiver that rejects
+// notifications is reported.
 func TestFailingReceiverIsReported(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// verbHeld is the verb by which a standby asks the leader why effects are waiting.
+// verbHeld is the verb that a standby uses to ask the leader why effects are waiting.
 const verbHeld wire.NodeVerb = "held"
 
 // heldTimeout limits how long a standby delays its reply while it asks the leader why effects are
@@ -75,7 +75,8 @@ func (h *heldReasons) withReason(ctx context.Context, view *wire.Effect) *wire.E
 	return one[0]
 }
 
-// addReasons replaces each waiting effect in views by a copy, because callers can share a view.
+// addReasons adds a reason to each waiting effect in views. It replaces the effect with a copy,
+// because callers can share a view.
 func (h *heldReasons) addReasons(ctx context.Context, views []*wire.Effect) {
 	var request heldRequest
 	for _, v := range views {
@@ -149,7 +150,7 @@ func (h *heldReasons) local(request heldRequest) heldReply {
 	return reply
 }
 
-// serveStandbys replies to the requests of standbys until ctx is canceled. Only the leader runs it.
+// serveStandbys replies to queries from standbys until ctx is canceled. It runs only on the leader.
 func (h *heldReasons) serveStandbys(ctx context.Context) {
 	sub, err := h.conn.Subscribe(h.subject, func(msg *nats.Msg) {
 		var request heldRequest

@@ -14,8 +14,8 @@ import (
 )
 
 // ErrTwin is returned when another process is running under this node's name. Two such processes
-// cannot coexist. When the log records the newer incarnation, it ends the older incarnation's
-// claims, although that process may still be sending.
+// cannot coexist, because recording the newer incarnation in the log ends the older incarnation's
+// claims, even though the older process may still be sending.
 var ErrTwin = leadership.ErrTwin
 
 // An incarnation is one run of a node, from start to stop. It is recorded in the log when the node
@@ -34,8 +34,8 @@ func (inc *incarnation) Open(ctx context.Context, l *ledger.Ledger, upgrade bool
 	return inc.open(ctx, l, l.State().Head().Limits, upgrade)
 }
 
-// reopenWithLimits changes the limits in a log of format 1, which records them only when the ledger
-// is opened.
+// reopenWithLimits changes the limits by reopening the ledger, because a format 1 log records
+// limits only when the ledger is opened.
 func (inc *incarnation) reopenWithLimits(ctx context.Context, limits events.Limits) error {
 	l := inc.ledger.Writer()
 	if l == nil {

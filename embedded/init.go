@@ -33,10 +33,10 @@ var ErrReplicas = errors.New("the NATS server cannot provide the configured numb
 type InitOptions struct {
 	Data    string
 	NATSURL string // if set, the log is on this external server
-	// seed file of the ledger's NATS user; by default it is created in Data
+	// NKeyFile is the seed file of the ledger's NATS user. By default, it is created in Data.
 	NKeyFile string
-	NATS     natsconn.Settings // what else the external server requires
-	Profile  string            // limits profile: [home.ProfileService], or local by default
+	NATS     natsconn.Settings // additional settings for the external server
+	Profile  string            // limits profile: [home.ProfileService] or local (default)
 	Logger   *slog.Logger
 }
 
@@ -184,7 +184,8 @@ func bootstrap(ctx context.Context, conns *connections, h *home.Home, cfg home.C
 		Time: events.InstantOf(time.Now())})
 }
 
-// runWriter runs a writer for a stopped node. stop cancels it and waits for it to return.
+// runWriter runs a writer for a stopped node. The returned function cancels the writer and waits
+// for it to exit.
 func runWriter(ctx context.Context, l *ledger.Ledger) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})

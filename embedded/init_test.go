@@ -95,7 +95,7 @@ func TestInitOnAnExternalServer(t *testing.T) {
 	}
 }
 
-// The stream of another ledger is never touched.
+// Init never modifies another ledger's stream.
 func TestInitRefusesAnotherLedgersStream(t *testing.T) {
 	t.Parallel()
 	r, x := newUninitializedRig(t)
@@ -124,7 +124,8 @@ func TestInitRefusesAnotherLedgersStream(t *testing.T) {
 	}
 }
 
-// Init refuses a server without authentication, because it would enforce no permissions.
+// Init refuses a server without authentication, because such a server would not enforce
+// permissions.
 func TestInitRefusesUnauthenticatedServer(t *testing.T) {
 	t.Parallel()
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true})

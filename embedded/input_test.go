@@ -38,15 +38,15 @@ func withPayload(payload string) string {
 	return `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c","payload":` + payload + `}`
 }
 
-// withMembers returns a valid request with additional members.
+// withExtraFields returns a valid request with additional JSON fields.
 func withMembers(members string) string {
 	return `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c","payload":{"account":"a","amount":5},` + members + `}`
 }
 
 const validPayload = `{"account":"a","amount":5}`
 
-// Invalid input is refused with its code and field on every verb that accepts it, and leaves no
-// entry in the log (SPEC 3, 6, 21).
+// Every verb refuses invalid input with the correct error code and field name, and does not write
+// to the log (SPEC 3, 6, 21).
 func TestInvalidInputIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -50,7 +50,7 @@ func TestIntakeIsolatesUsers(t *testing.T) {
 				t.Errorf("%s on %s: %v", who, subject, err)
 			}
 		}
-		// A reply must not be stored as a request of the user in its subject.
+		// A reply must not be stored as a request from the user named in the reply subject.
 		question := "effects.api.main." + who + ".ledger.status"
 		if err := conn.PublishRequest(question, "effects.requests.main.producer", nil); err != nil {
 			t.Fatal(err)
@@ -79,8 +79,8 @@ func TestIntakeIsolatesUsers(t *testing.T) {
 	s.wantSends(t, 0)
 }
 
-// A ledger from an earlier version that has no queue is served without it, and its status reports
-// that.
+// A ledger created by an earlier version is served without a queue, and its status reports that the
+// queue is unavailable.
 func TestLedgerWithoutIntake(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -173,15 +173,16 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 	}
 }
 
-// A producer's queue that is blocked by a quota keeps its order, loses nothing, and does not block
-// other producers. A flooding producer fills only its own share (I3, I4).
+// When a producer's queue is blocked by a quota, its requests stay in order, none are lost, and
+// other producers are not blocked. A flooding producer fills only its own share of the queue (I3,
+// I4).
 func TestIntakeBackpressure(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := newRig(t, s)
 	r.write("effectd.yaml", "request_bytes: 16MiB\nlimits: {prepared_per_principal: 1}\n")
-	// the per-producer limit is never lowered automatically
+	// The per-producer limit is never lowered automatically.
 	r.withStore(func(js jetstream.JetStream) {
 		c := intake.Config{RequestBytes: 16 << 20}.RequestStream()
 		if _, err := js.UpdateStream(t.Context(), c); err != nil {

@@ -25,11 +25,12 @@ type JoinOptions struct {
 	Data     string
 	NATSURL  string // the server that stores the log
 	NKeyFile string // seed file of the ledger's NATS user
-	// CA file for the server's certificate; if empty, the system roots are used
+	// CA is the CA file that verifies the server's certificate. If empty, the system roots are
+	// used.
 	CA   string
-	NATS natsconn.Settings // what else the server requires
-	// Archive is the archive's directory on this machine. If it is empty, the node reads the
-	// directory that the log records, and archives nothing while it leads.
+	NATS natsconn.Settings // additional connection settings
+	// Archive is the archive directory on this machine. If it is empty, the node reads segments
+	// from the directory recorded in the log, and does not archive entries while it is the leader.
 	Archive string
 	Logger  *slog.Logger
 	// Progress is called periodically while the log is verified.
@@ -40,7 +41,7 @@ type JoinOptions struct {
 type JoinResult struct {
 	LedgerID string `json:"ledger_id"`
 	Data     string `json:"data"`
-	// Checked is the verified end of the log, which the anchor records.
+	// Checked is the position up to which the log was verified. It is also recorded in the anchor.
 	Checked events.Position `json:"checked"`
 }
 

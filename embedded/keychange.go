@@ -32,8 +32,8 @@ func (c *checkpoints) reloadKeys() {
 	c.signer.Renew(key)
 }
 
-// recordKeyChanges records each pending key change in the log exactly once. It skips a log of
-// format 1, which has no event for key changes.
+// recordKeyChanges records each pending key change in the log exactly once. It does nothing for a
+// format 1 log, which cannot record key changes.
 func (c *checkpoints) recordKeyChanges(ctx context.Context) error {
 	c.mu.Lock()
 	pending := c.pendingKeys

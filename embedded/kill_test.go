@@ -25,7 +25,7 @@ const (
 	producers   = 8 // concurrent requests
 	concurrency = 6 // concurrent sends
 
-	replyTimeout = 10 * time.Second // after this, the request is retried
+	replyTimeout = 10 * time.Second // time after which a request is retried
 )
 
 // A sessionSource gives producers a client for the node's current incarnation.
@@ -36,7 +36,8 @@ type sessionSource struct {
 	finished bool
 }
 
-// A session is a client of one incarnation. Its context is canceled when the node is killed.
+// A session is a client connected to one incarnation of the node. The session's context is canceled
+// when the node is killed.
 type session struct {
 	context.Context
 	client *client.Client
@@ -80,8 +81,8 @@ func (a *acknowledged) add(e *wire.Effect) {
 	a.effects[e.EffectID] = a.effects[e.EffectID] || e.Receipt != nil
 }
 
-// produce submits effects sequentially, and retries each until it gets a reply, across restarts of
-// the node.
+// produce submits effects sequentially, and retries each request across node restarts until it gets
+// a reply.
 func produce(t testing.TB, l *sessionSource, known *acknowledged, run string, random *rand.Rand) {
 	for n := 0; ; n++ {
 		request := wire.SubmitRequest{PrepareRequest: charge(run, strconv.Itoa(n), 1+random.IntN(9)), TimeoutMS: 5000}
@@ -130,8 +131,8 @@ func TestRepeatedKillsUnderLoad(t *testing.T) {
 	}
 }
 
-// A load is a ledger with producers that keep submitting across restarts, and the replies that they
-// got.
+// A load is a ledger with producers that keep submitting across restarts. It records the replies
+// that the producers receive.
 type load struct {
 	*rig
 	*sessionSource
@@ -141,8 +142,8 @@ type load struct {
 	epochs  []string // the feed's epoch at the start and at the end
 }
 
-// newLoad creates the ledger and the producers, but starts no node. settings is appended to the
-// configuration.
+// newLoad creates the ledger and the producers, but does not start a node. The given settings are
+// appended to the configuration.
 func newLoad(t testing.TB, dir string, seed uint64, settings string) *load {
 	t.Helper()
 	s := newService(t)
@@ -225,7 +226,7 @@ func (r *rig) runAndKill(l *sessionSource, random *rand.Rand) {
 	end()
 }
 
-// attach directs the producers to p until end is called.
+// attach points the producers at p until the returned function is called.
 func (l *sessionSource) attach(r *rig, p *process) (end func()) {
 	r.Helper()
 	ctx, cancel := context.WithCancel(r.Context())

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A pause holds the backlog of both nodes and the queue, across a change of leader. After the
-// resume, each effect is sent once.
+// A pause blocks the backlog on both nodes and in the queue, even across a leader change. After
+// sending is resumed, each effect is sent once.
 func TestPauseOnTwoNodes(t *testing.T) {
 	t.Parallel()
 	const backlog = 8

@@ -40,7 +40,7 @@ func TestStartAndStopLeakNoGoroutines(t *testing.T) {
 	}
 }
 
-// A refused start leaks no goroutines and changes nothing.
+// A failed startup does not leak goroutines or change any state.
 func TestRefusedStart(t *testing.T) {
 	s := newService(t)
 	r := startRig(t, s)
@@ -108,10 +108,10 @@ func TestStartPreconditions(t *testing.T) {
 		t.Fatal("started on a port that is in use")
 	}
 	taken.opts.Listen = "127.0.0.1:0"
-	taken.start() // the refused start released the lock
+	taken.start() // the failed startup released the lock
 }
 
-// Stop replies to long polls instead of waiting for them.
+// Stop replies to pending long polls instead of waiting for them to finish.
 func TestStopEndsWaits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -75,7 +75,7 @@ func limitOf(name string, used, bound int64, stops string) monitor.Limit {
 	return monitor.Limit{Name: name, Used: used, Bound: bound, Consequence: stops, Usage: fmt.Sprintf("%d of %d %s are used", used, bound, name)}
 }
 
-// maxPrepared returns the largest number of unadmitted effects that any one user has.
+// maxPrepared returns the highest per-user count of effects that have not been admitted yet.
 func maxPrepared(s *aggregate.State) (most int64) {
 	of := map[events.Actor]int64{}
 	s.EachTotal(func(t *aggregate.Total) bool {

@@ -52,13 +52,13 @@ type opOutput struct {
 	why       string
 	unknown   bool // the outcome is unknown
 	refused   bool // budget_exceeded
-	admitted  bool // for a read, the effect is admitted
+	admitted  bool // for a read, whether the effect is admitted
 	used      int  // for an account read, the number of admitted effects
 }
 
-// budgetModel is the sequential specification. An effect is admitted once and permanently, if the
-// budget allows it, at some point between the call and its reply (SPEC 7, 10, 19). The state is the
-// set of admitted effects.
+// budgetModel is the sequential specification. If the budget allows, an effect is admitted exactly
+// once, at some point between the call and its reply, and stays admitted (SPEC 7, 10, 19). The
+// model's state is the set of admitted effects.
 var budgetModel = porcupine.NondeterministicModel{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		byTask := map[int][]porcupine.Operation{}
@@ -108,7 +108,7 @@ type history struct {
 	reads []readAt
 }
 
-// readAt is a read, with the position at which it was served.
+// A positionedRead records a read and the log position at which it was served.
 type readAt struct {
 	opInput
 	opOutput
@@ -339,8 +339,9 @@ func (c *cluster) awaitHealthy(js jetstream.JetStream, operator *client.Client) 
 	})
 }
 
-// pruneHistory removes operations that fit any order and would only slow the search: calls without
-// effect, reads without a reply, and all but the first unanswered submit of each effect.
+// pruneHistory removes operations that are consistent with any order and would only slow down the
+// search: calls that had no effect, reads without a reply, and all but the first unanswered submit
+// of each effect.
 func pruneHistory(all []porcupine.Operation) (kept []porcupine.Operation) {
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
@@ -380,7 +381,7 @@ func formatUnwritten(all []porcupine.Operation, task int) string {
 	return b.String()
 }
 
-// awaitCalls waits until the counter has increased by more.
+// awaitCalls waits until the counter has increased by the given amount.
 func (h *history) awaitCalls(t testing.TB, ended *atomic.Int64, more int64) {
 	t.Helper()
 	from := ended.Load()

@@ -19,11 +19,11 @@ const migrationSource = "archive enable"
 type Migration struct {
 	LedgerID string `json:"ledger_id"`
 	Dir      string `json:"dir"` // the archive's directory
-	// Repeat reports that the stream allowed purges before this call.
+	// Repeat is true if the stream already allowed purges, so no migration was needed.
 	Repeat         bool          `json:"repeat"`
 	OldFingerprint events.Digest `json:"old_fingerprint,omitzero"` // empty if Repeat is set
 	NewFingerprint events.Digest `json:"new_fingerprint"`
-	// Former is where the previous store was kept, if an interruption prevented its removal.
+	// Former is the path of the previous store, if an interruption prevented its removal.
 	Former string `json:"former,omitzero"`
 }
 
@@ -66,8 +66,8 @@ func EnableArchive(ctx context.Context, opts Options) (m Migration, err error) {
 	return m, nil
 }
 
-// makeArchiveDir creates the directory of an archive that has no segments yet. Later, a missing
-// directory means that its disk is not mounted.
+// makeArchiveDir creates the archive directory, but only if nothing has been archived yet. Once
+// segments exist, a missing directory means that the disk is not mounted.
 func makeArchiveDir(dir string, stream eventlog.Status) error {
 	if dir == "" || stream.FirstSeq > 1 {
 		return nil
@@ -78,12 +78,12 @@ func makeArchiveDir(dir string, stream eventlog.Status) error {
 	return nil
 }
 
-// migrateStore builds a new store for the embedded server, as a recovery does (M10), and deletes
-// the old store. It returns where an old store was kept instead.
+// migrateStore builds a new store for the embedded server in the same way as a recovery (M10), and
+// deletes the old store. If an old store is kept instead, migrateStore returns its path.
 func (f *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former string, err error) {
 	n, step := f.node, f.node.dir.opts.step
 	dirs := &storeDirs{current: n.dir.home.NATSDir(), next: n.dir.home.NATSDir() + ".new"}
-	// a swap in two renames was interrupted
+	// The directory swap was interrupted between its two renames.
 	if !pathExists(dirs.current) && pathExists(filepath.Join(dirs.next, recoveryMarker)) {
 		if err := os.Rename(dirs.next, dirs.current); err != nil {
 			return "", err
@@ -99,7 +99,7 @@ func (f *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former s
 		return "", err
 	case status.Purgeable && !pathExists(filepath.Join(dirs.current, recoveryMarker)):
 		return "", nil
-	case status.Purgeable: // the other store may be the evidence of a recovery, so it is kept
+	case status.Purgeable: // keep the other store, which may be evidence from a recovery
 		err := dirs.finish()
 		return dirs.archived, err
 	}
@@ -130,8 +130,8 @@ func (f *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former s
 	return f.dirs.archived, nil
 }
 
-// checkMigrated verifies a log against the anchor, after following a migration that the log has
-// recorded. It then creates the archive's directory, and returns the stream's status.
+// checkMigrated applies any migration recorded in the log to the anchor, and verifies the log
+// against the anchor. It then creates the archive directory and returns the stream's status.
 func (n *offlineNode) checkMigrated(ctx context.Context, log eventlog.Log, mark anchor.Mark) (status eventlog.Status, err error) {
 	if mark, err = followMigration(ctx, log, n.anchor, mark); err != nil {
 		return status, err
@@ -142,7 +142,7 @@ func (n *offlineNode) checkMigrated(ctx context.Context, log eventlog.Log, mark 
 	return status, makeArchiveDir(n.dir.config.Archive.Dir, status)
 }
 
-// entriesOf returns the entries of a log up to last.
+// entriesOf returns a source that yields the entries of a log up to sequence `last`.
 func (n *offlineNode) entriesOf(log eventlog.Log, last uint64) entrySource {
 	return func(ctx context.Context, use func(events.Stored) error) error {
 		return eachEntry(ctx, log, 1, last, func(s events.Stored) (bool, error) {
@@ -152,8 +152,8 @@ func (n *offlineNode) entriesOf(log eventlog.Log, last uint64) entrySource {
 	}
 }
 
-// eachEntry calls use for the entries from first to last, which are known to exist, until it
-// returns false or an error.
+// eachEntry calls `use` for each entry from sequence `first` through `last`, all of which must
+// exist. It stops early if `use` returns false or an error.
 func eachEntry(ctx context.Context, log eventlog.Log, first, last uint64, use func(events.Stored) (more bool, err error)) error {
 	for next := first; next <= last; {
 		entries, err := log.Read(ctx, next, 0)
@@ -175,8 +175,8 @@ func eachEntry(ctx context.Context, log eventlog.Log, first, last uint64, use fu
 }
 
 // followMigration points the anchor at the log's stream if the log proves that [EnableArchive]
-// created that stream from the anchored one. It returns the anchor's mark. Other nodes therefore
-// need no command after a migration. If a is nil, nothing is written.
+// created that stream from the anchored one, and returns the anchor's mark. This lets other nodes
+// start after a migration without running a command. If `a` is nil, nothing is written.
 func followMigration(ctx context.Context, log eventlog.Log, a *anchor.Anchor, mark anchor.Mark) (anchor.Mark, error) {
 	status, err := log.Status(ctx)
 	current := status.Fingerprint(mark.LedgerID)

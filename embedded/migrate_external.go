@@ -2,7 +2,7 @@ package embedded
 
 import (
 	"context"
-	"encoding/json" // the stream's configuration is written for it
+	"encoding/json" // jetstream.StreamConfig is designed for this JSON package
 	"errors"
 	"fmt"
 	"io"
@@ -20,8 +20,8 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// fencedSubject replaces the subject of a stream that is being migrated, so that no node can append
-// to it after it was copied.
+// fencedSubject replaces the subject of a stream during migration, so that no node can append to
+// the stream after it has been copied.
 const fencedSubject = wire.LogSubject + ".migrating"
 
 // ErrMigrating is returned when [EnableArchive] was interrupted on an external server.
@@ -111,7 +111,8 @@ func (m *streamMigration) replaceWithCopy(ctx context.Context, config jetstream.
 			return fmt.Errorf("%w in another data directory; rerun the command in that directory", ErrMigrating)
 		}
 		config.Subjects = []string{wire.LogSubject}
-		// the checks below expect the log's subject
+		// Restore the stream's configuration, because the checks below expect the log's original
+		// subject.
 		if _, err := m.js.UpdateStream(ctx, config); err != nil {
 			return err
 		}
@@ -153,7 +154,8 @@ func (m *streamMigration) copy(ctx context.Context, old *eventlog.Stream) error 
 	if err != nil {
 		return err
 	}
-	// An earlier copy stays until it is replaced, because a deletion may still be in flight.
+	// Keep any earlier copy until the new one replaces it, because a request to delete the stream
+	// may still be in flight.
 	fresh := filepath.Join(filepath.Dir(m.copyFile), "archive-enable.tmp.zst")
 	defer os.Remove(fresh) //nolint:errcheck // the next attempt removes it
 	if err := os.RemoveAll(fresh); err != nil {
@@ -234,7 +236,7 @@ func (m *streamMigration) restore(ctx context.Context) error {
 	return m.step.after("anchored", m.node.resetAnchor(ctx, end))
 }
 
-// removeFiles removes the copy and then the plan, which keeps the node from starting.
+// removeFiles removes the copy and then the plan. The node cannot start while the plan file exists.
 func (m *streamMigration) removeFiles() error {
 	if err := os.RemoveAll(m.copyFile); err != nil {
 		return err
@@ -242,7 +244,7 @@ func (m *streamMigration) removeFiles() error {
 	return os.RemoveAll(m.plan)
 }
 
-// entriesIn returns the entries of an export.
+// entriesIn returns a source that yields the entries in an export file.
 func entriesIn(file string) entrySource {
 	return func(ctx context.Context, use func(events.Stored) error) error {
 		r, err := archive.Open(file)

@@ -119,7 +119,7 @@ func (n *Node) unreadyReasons() (all []string) {
 	return all
 }
 
-// view returns a snapshot of the node's health. It sends no request to a server.
+// view returns a snapshot of the node's health without contacting any server.
 func (n *Node) view() monitor.View {
 	at, clock := n.ledger.Now()
 	v := monitor.View{State: n.store.projection.State(), Now: at, Distrusted: n.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),

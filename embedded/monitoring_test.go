@@ -29,7 +29,7 @@ func (r *rig) httpGet(path string) (status int, text string) {
 	return answer.StatusCode, string(body)
 }
 
-// metric returns the value of one series, or "" if the scrape does not have it.
+// metric returns the value of one series, or "" if the series is not exported.
 func (r *rig) metric(series string) string {
 	r.Helper()
 	status, text := r.httpGet("/metrics")
@@ -103,8 +103,8 @@ func TestHealthMatchesStatus(t *testing.T) {
 	}
 }
 
-// A node below its disk reserve refuses new effects and reports that everywhere, so that a load
-// balancer routes requests to another node.
+// A node below its disk reserve refuses new effects and reports the problem through every health
+// interface, so that a load balancer routes requests to another node.
 func TestNotReadyBelowTheReserve(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -24,9 +24,9 @@ type MoveResult struct {
 	Copied   bool   `json:"copied"` // the ledger was copied to the destination
 }
 
-// Move leaves a tombstone in the directory of a stopped node, so that no node starts there again.
-// If dir is set, Move copies the ledger there. Otherwise the owner copies it, and the tombstone
-// proves that the copy has the whole history. An interrupted Move can be resumed.
+// Move leaves a tombstone in a stopped node's directory, so that no node can start there again. If
+// dir is set, Move copies the ledger to dir. Otherwise the owner copies the ledger manually, and
+// the tombstone proves that the copy has the whole history. An interrupted Move can be resumed.
 func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err error) {
 	h, err := home.Open(opts.Data, opts.Config)
 	if err != nil {
@@ -73,8 +73,8 @@ func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err 
 	if err == nil {
 		err = os.Rename(next, dir)
 	}
-	// If the copy fails, no node can start on the partial result, because it contains the tombstone
-	// and has a temporary name.
+	// No node can start from a partial copy, because the copy contains the tombstone and has a
+	// temporary name.
 	if err != nil {
 		return r, errors.Join(fmt.Errorf("move: %w", err), os.RemoveAll(next), n.dir.home.Arrived())
 	}
@@ -122,8 +122,8 @@ func (n *offlineNode) tombstone(ctx context.Context) (m home.Moved, err error) {
 	return m, err
 }
 
-// requireConfirmedPlace refuses to move a ledger whose location is not confirmed. It records the
-// location if that has not been done yet, so that a copy can be detected.
+// requireConfirmedPlace returns an error if the ledger's location is not confirmed. If no location
+// has been recorded yet, it records the current one, so that copies can be detected.
 func (n *offlineNode) requireConfirmedPlace() error {
 	recorded, current, mismatch, err := n.dir.home.Place(n.dir.config)
 	switch {

@@ -37,8 +37,8 @@ func withFilePermissions(t *testing.T, f func()) {
 	f()
 }
 
-// After a failed move, only one of the two directories can write. Here the destination's parent
-// cannot be synced.
+// After a failed move, only one of the two directories accepts writes. This test makes the move
+// fail by preventing the sync of the destination's parent directory.
 func TestFailedMoveLeavesOneWriter(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"", "place: prod\n"} {

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// The place setting replaces the machine and path checks, but does not override the tombstone of a
-// move.
+// The `place` setting replaces the machine and path checks, but does not override the tombstone
+// left by a move.
 func TestMoveWithPlaceSetting(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))

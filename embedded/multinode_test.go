@@ -23,8 +23,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// awaitLeader waits until a leader replies to probes, which begins shortly after its start. A node
-// that probes earlier would take over.
+// awaitLeader waits until the leader replies to probes, which it starts doing shortly after
+// startup. A node that probes before then would take over.
 func awaitLeader(t testing.TB, conn *nats.Conn, id events.LedgerID) {
 	t.Helper()
 	eventually(t, "a leader replies to probes", func() bool {
@@ -70,7 +70,7 @@ func newPairWithFailover(t *testing.T, s *service, timeout time.Duration, edits 
 	x = writer.moveToExternal()
 	writer.opts.FailoverTimeout = timeout
 	writer.start()
-	t.Cleanup(writer.stop) // before the server stops
+	t.Cleanup(writer.stop) // stop the node before the server
 	return x, writer, x.join(writer)
 }
 
@@ -116,8 +116,8 @@ func writerOf(entries []events.Stored) (node string) {
 	return node
 }
 
-// Several nodes serve one ledger. Each dispatches and serves up-to-date reads, one leads, and every
-// effect is sent once.
+// Several nodes serve one ledger. One node is the leader, every node dispatches effects and serves
+// up-to-date reads, and every effect is sent once.
 func TestSeveralNodes(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -153,7 +153,7 @@ func TestSeveralNodes(t *testing.T) {
 		})
 	}
 	group.Wait()
-	// One entry may admit many effects, and it is delivered to only one node.
+	// One entry may admit many effects, but each entry is delivered to only one node.
 	log := x.log(writer.home().LedgerID())
 	eventually(t, "each node has dispatched", func() bool {
 		claims := claimsOf(readAll(t, log))
@@ -171,7 +171,8 @@ func TestSeveralNodes(t *testing.T) {
 }
 
 // When the leader stops, a standby takes over within seconds, with the same rules, budgets and
-// effects. The former leader restarts as a standby, and stays one when it loads its files.
+// effects. The previous leader restarts as a standby, and remains a standby when it loads its
+// files.
 func TestTakeOverByStandby(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -192,7 +193,7 @@ func TestTakeOverByStandby(t *testing.T) {
 	if got := writerOf(readAll(t, log)); got != name {
 		t.Fatalf("%s writes, want %s", got, name)
 	}
-	// the first may have been delivered to the stopped node
+	// The first effect may have been delivered to the stopped node.
 	for _, e := range []wire.Effect{before, after} {
 		wantSettled(t, awaitOutcome(t, operator, e.EffectID), events.OutcomeSucceeded)
 	}
@@ -264,8 +265,8 @@ func TestSendsOutliveTheirWriter(t *testing.T) {
 	s.wantSends(t, len(sent))
 }
 
-// A copy of a data directory is not an additional node. It would end the claims of the running
-// original, so it is refused, and the original is unaffected.
+// A copy of a data directory cannot run as an additional node, because it would end the running
+// original's claims. The copy is refused, and the original is unaffected.
 func TestCopiedNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -273,7 +274,7 @@ func TestCopiedNodeIsRefused(t *testing.T) {
 	r.stop()
 	x := r.moveToExternal()
 	r.start()
-	t.Cleanup(r.stop) // before the server stops
+	t.Cleanup(r.stop) // stop the node before the server
 	arrived, unblock := s.holdResponses()
 	e := r.submitNoWait("r", "c")
 	receive(t, "the send arrives", arrived)
@@ -307,7 +308,7 @@ func TestLaterIncarnationInLogStopsWrites(t *testing.T) {
 	r.stop()
 	x := r.moveToExternal()
 	r.start()
-	t.Cleanup(r.stop) // before the server stops
+	t.Cleanup(r.stop) // stop the node before the server
 	twin := x.newWriter(r.home().LedgerID(), "twin")
 	head := twin.State().Head()
 	do(t, twin.Ledger, events.SystemActor, aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: newIncarnation(), Node: r.node.Name(), Program: "twin",
@@ -315,8 +316,8 @@ func TestLaterIncarnationInLogStopsWrites(t *testing.T) {
 	eventually(t, "the first node stops writing", func() bool { return r.node.Ready().Reason == embedded.ErrTwin.Error() })
 }
 
-// A node without the owner's settings leaves the streams' limits unchanged, as a standby and as the
-// leader.
+// A node without the owner's settings leaves the streams' limits unchanged, both as a standby and
+// as the leader.
 func TestJoinedNodeKeepsStreamLimits(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -324,7 +325,7 @@ func TestJoinedNodeKeepsStreamLimits(t *testing.T) {
 	x := r.moveToExternal()
 	r.write("effectd.yaml", "replicas: 1\nfeed_bytes: 2GiB\nfeed_age: 48h\ndenial_bytes: 96MiB\nrequest_bytes: 300MiB\npayload_bytes: 2GiB\n")
 	r.start()
-	t.Cleanup(r.stop) // before the server stops
+	t.Cleanup(r.stop) // stop the node before the server
 	log := x.log(r.home().LedgerID())
 	awaitFeed(t, r.as("auditor"), readAll(t, log))
 	if _, err := r.as("auditor").Usage(t.Context()); err != nil { // opens the payload stream

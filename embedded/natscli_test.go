@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// natsCommand finds the stock client.
+// natsCommand returns the path of the stock `nats` CLI.
 func natsCommand(t *testing.T) string {
 	t.Helper()
 	if path, err := exec.LookPath("nats"); err == nil {
@@ -116,7 +116,7 @@ func TestStockClient(t *testing.T) {
 		"producer": {"pub", "effects.log", "forged"}, "operator": {"stream", "purge", "EFFECTS", "--force"}, "auditor": {"stream", "rm", "EFFECTS", "--force"},
 	} {
 		out, err := r.runNATSCLI(command, who, append([]string{"--timeout", "1s"}, args...)...)
-		// a denied publish is reported only on standard error, if at all
+		// A denied publish is reported only on standard error, if at all.
 		if err == nil && who != "producer" {
 			t.Errorf("%s may %s: %s", who, strings.Join(args, " "), out)
 		}
@@ -128,8 +128,8 @@ func TestStockClient(t *testing.T) {
 	s.wantSends(t, 1)
 }
 
-// dialRaw connects as a user without the client library. Permission violations are delivered on
-// forbidden.
+// dialRaw connects as a user without the client library. Permission violations are delivered on the
+// returned channel.
 func (r *rig) dialRaw(who string) (conn *nats.Conn, forbidden chan error) {
 	r.Helper()
 	forbidden = make(chan error, 1024)

@@ -33,8 +33,8 @@ const Version = "0.3.0"
 // Program identifies the program in the log.
 const Program = "effectd/" + Version
 
-// A Node is one running node. It connects its parts, and starts and stops them in order. Each part
-// owns its state.
+// A Node is a running effectd node. It wires its components together, and starts and stops them in
+// order. Each component owns its own state.
 type Node struct {
 	self        events.Dispatcher // the node's name and incarnation
 	logger      *slog.Logger
@@ -73,8 +73,9 @@ type Node struct {
 	err         error // why the node stopped without a call to Stop; valid once done is closed
 }
 
-// Start starts a node, which runs until [Node.Stop]. An untrusted log is an error only if nothing
-// can be read from it. Otherwise the node serves reads, and [Node.Ready] reports the reason.
+// Start starts a node, which runs until [Node.Stop] is called. If the log is not trusted, Start
+// fails only if the log is completely unreadable. Otherwise the node serves reads, and [Node.Ready]
+// reports why the log is not trusted.
 func Start(ctx context.Context, opts Options) (*Node, error) {
 	d, err := openDirectory(opts.withDefaults())
 	if errors.Is(err, home.ErrNotLedger) {
@@ -95,7 +96,7 @@ func Start(ctx context.Context, opts Options) (*Node, error) {
 
 func newID() string { return ulid.MustNew(ulid.Now(), rand.Reader).String() }
 
-// run starts everything that runs until Stop.
+// run starts the node's background tasks, which run until Stop is called.
 func (n *Node) run(ctx context.Context) error {
 	ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	leading, resign := context.WithCancel(ctx)
@@ -177,7 +178,7 @@ func (n *Node) follow(ctx context.Context) {
 	}
 }
 
-// serve starts to serve requests.
+// serve starts serving requests.
 func (n *Node) serve(ctx context.Context) error {
 	n.spawn(ctx, n.queue.denials.Run)
 	var router endpoint.Shared
@@ -223,8 +224,8 @@ func (n *Node) leaderTasks() []func(context.Context) {
 	return tasks
 }
 
-// servePeers decides the commands that other nodes forward to the leader. If it fails, the other
-// nodes cannot dispatch effects.
+// servePeers decides the commands that other nodes forward to the leader. If servePeers fails,
+// those nodes cannot dispatch effects.
 func (n *Node) servePeers(ctx context.Context) {
 	if err := peer.Serve(ctx, n.connections.ledger, n.ledger.Writer(), n.logger); err != nil {
 		n.logger.Error("cannot serve requests from other nodes", "error", err)

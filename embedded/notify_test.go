@@ -49,7 +49,7 @@ func (n *notifyReceiver) refuse(yes bool) {
 	n.refuses = yes
 }
 
-// count returns the number of notifications of a kind that contain part.
+// count returns the number of notifications of the given kind that contain the given substring.
 func (n *notifyReceiver) count(on, part string) (times int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -61,8 +61,8 @@ func (n *notifyReceiver) count(on, part string) (times int) {
 	return times
 }
 
-// Each pending item is notified once, even across a receiver outage or a node restart.
-// Notifications never include the payload.
+// Each pending item triggers exactly one notification, even across a receiver outage or a node
+// restart. Notifications never include the payload.
 func TestNotify(t *testing.T) {
 	t.Parallel()
 	receiver, s := newNotifyReceiver(t), newService(t)

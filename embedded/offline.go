@@ -25,8 +25,8 @@ type offlineNode struct {
 	anchor      *anchor.Anchor // nil until it is opened, or if it cannot be read
 }
 
-// openOffline locks the directory of a stopped node. A server that is later started on its store is
-// private to this process.
+// openOffline locks a stopped node's directory. Any embedded server that is later started on the
+// directory's store is private to this process.
 func openOffline(opts Options) (*offlineNode, error) {
 	opts = opts.withDefaults()
 	opts.Listen = "127.0.0.1:0"
@@ -175,8 +175,8 @@ func Rebuild(ctx context.Context, opts Options) (err error) {
 	return errors.Join(err, p.Close())
 }
 
-// CheckSeen is like [CheckAnchor], but returns nil if the anchor is missing. It suits read-only
-// callers, for which the anchor may be stored elsewhere.
+// CheckSeen is like [CheckAnchor], but returns nil if the anchor is missing. It is intended for
+// read-only callers, since the anchor may be stored elsewhere.
 func CheckSeen(ctx context.Context, opts Options, log eventlog.Log) error {
 	h, err := home.Open(opts.Data, opts.Config)
 	if err != nil {

@@ -23,11 +23,11 @@ type Options struct {
 	Listen   string
 	NATSURL  string // if set, this external server replaces the embedded server
 	NKeyFile string // seed file of the ledger's user on the external server; default NATS.Creds
-	// NATS specifies what else the external server requires. NATS.CA overrides tls.ca.
+	// NATS contains additional settings for the external server. NATS.CA overrides tls.ca.
 	NATS natsconn.Settings
 	// Console and Metrics are HOST:PORT addresses that serve health checks and metrics. Console
-	// also serves the web console. An empty address is not served. If ConsoleAnyPort is set and the
-	// port of Console is in use, another port is chosen.
+	// also serves the web console. An empty address disables that listener. If ConsoleAnyPort is
+	// set and the Console port is in use, another port is chosen.
 	Console        string
 	ConsoleAnyPort bool
 	Metrics        string
@@ -36,7 +36,7 @@ type Options struct {
 	// in effectd.yaml.
 	API    string
 	Logger *slog.Logger
-	// Adapters replaces or adds adapters by kind.
+	// Adapters overrides or extends the built-in adapters, keyed by adapter kind.
 	Adapters map[string]dispatcher.Adapter
 	// Progress is called during a long-running job with the job's name and its progress.
 	Progress func(what string, done, total uint64)
@@ -93,9 +93,9 @@ type Ready struct {
 	Newer      bool   `json:"newer,omitzero"`
 	Standby    bool   `json:"standby,omitzero"` // another node is the leader
 	NATSURL    string `json:"nats_url"`
-	ConsoleURL string `json:"console_url"`          // empty if the node serves no console
+	ConsoleURL string `json:"console_url"`          // empty if the console is not served
 	APIURL     string `json:"api_url,omitzero"`     // base URL of the HTTP API, without /v1/
-	MetricsURL string `json:"metrics_url,omitzero"` // the same server has /readyz and /livez
+	MetricsURL string `json:"metrics_url,omitzero"` // also serves /readyz and /livez
 	LedgerID   string `json:"ledger_id"`
 	Data       string `json:"data"`
 }

@@ -29,8 +29,8 @@ func (r *rig) reconcile(id events.EffectID) wire.Effect {
 	return e
 }
 
-// A lost response leaves the effect unknown, even after a restart. Only evidence settles it, and it
-// is never sent again.
+// A lost response leaves the effect unknown, even after a restart. The effect is never sent again,
+// and only evidence can settle it.
 func TestLostResponse(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -113,8 +113,7 @@ func TestInconclusiveNotFoundNeverSettles(t *testing.T) {
 	s.wantSends(t, 1)
 }
 
-// A conclusive "not found" proves nothing within the settling window, and proves no_effect after
-// it.
+// A conclusive "not found" response proves no_effect only after the settling window has passed.
 func TestNotFoundSettlesAfterWindow(t *testing.T) {
 	t.Parallel()
 	retryIfSlow(t, 2*time.Second, func(window time.Duration) bool {
@@ -221,8 +220,8 @@ func TestInconclusiveResponses(t *testing.T) {
 	}
 }
 
-// An invalid cost from the service is charged as the maximum. A cost above the reservation is
-// charged in full (SPEC 10).
+// If the service reports an invalid cost, the maximum cost is charged. A cost above the reservation
+// is charged in full (SPEC 10).
 func TestCosts(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -352,8 +351,8 @@ func TestLateResult(t *testing.T) {
 	s.wantSends(t, 1)
 }
 
-// A graceful stop claims nothing new. Sends that outlast the shutdown budget become unknown (SPEC
-// 8).
+// During a graceful stop, no new effects are claimed. Sends that outlast the shutdown budget become
+// unknown (SPEC 8).
 func TestStopDuringSend(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -59,8 +59,9 @@ func (r *rig) awaitHeld(by wire.HeldBy, n int) {
 	})
 }
 
-// Payments to a service that allows five a second all succeed once, under their own step names.
-// If the operation declares a higher rate than the service allows, Retry-After slows it down.
+// When a service allows five payments per second, every payment succeeds exactly once, under its
+// own step name. If the operation declares a higher rate than the service allows, the node slows
+// down in response to Retry-After.
 func TestPaymentsWithinARateLimit(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -139,8 +140,8 @@ func TestPaymentsDuringAnOutage(t *testing.T) {
 	}
 }
 
-// During a rotation, each payment is sent once, with the secret that its permit bound. A payment
-// whose secret was removed too early is not sent, and its retry uses the new secret.
+// During a secret rotation, each payment is sent once, with the secret that is bound to its permit.
+// A payment whose secret was removed too early is not sent, and its retry uses the new secret.
 func TestPaymentsDuringARotation(t *testing.T) {
 	t.Parallel()
 	half := tiertest.Pick(5, 50, 50)
@@ -184,7 +185,8 @@ func TestPaymentsDuringARotation(t *testing.T) {
 	r.verify(readAll(t, r.log()))
 }
 
-// Sixty slow effects of one tenant do not delay the effect of another by more than one turn.
+// Sixty slow effects from one tenant do not delay another tenant's effect by more than one
+// scheduling turn.
 func TestSlowTenantDoesNotStarveAnother(t *testing.T) {
 	t.Parallel()
 	const slow, slots = 60, 2

@@ -13,7 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Whatever happens to the directory between two writes, the next write leaves a complete backup.
+// Whatever happens to the backup directory between two updates, the next update leaves a complete
+// backup.
 func TestBackupRepairsItsFiles(t *testing.T) {
 	t.Parallel()
 	n, _ := startLeader(t, newLedger(t))
@@ -84,7 +85,7 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 		t.Errorf("a write to another ledger's backup: %v", err)
 	}
 
-	// A restore numbers the payloads from 1 again.
+	// A restore renumbers the payloads starting from 1.
 	stream, err := n.js.Stream(t.Context(), wire.PayloadStream)
 	check(err)
 	check(n.js.DeleteStream(t.Context(), wire.PayloadStream))

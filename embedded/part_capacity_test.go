@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Below the disk reserve, new effects are refused and the limit reports it, until there is free
-// space again (SPEC 14).
+// While free space is below the disk reserve, new effects are refused and the limit is reported as
+// reached (SPEC 14).
 func TestDiskReserveLimit(t *testing.T) {
 	t.Parallel()
 	s, _ := startLeader(t, newLedger(t))
@@ -34,7 +34,7 @@ func TestDiskReserveLimit(t *testing.T) {
 	}
 }
 
-// ratioOf returns the used fraction of a limit, or -1 if there is no such limit.
+// usedFraction returns the used fraction of a limit, or -1 if there is no such limit.
 func ratioOf(c *capacity, name string) float64 {
 	for _, l := range c.limits() {
 		if l.Name == name {
@@ -92,7 +92,7 @@ func TestSpoolLimit(t *testing.T) {
 	}
 }
 
-// The feed's lag is the age of the oldest event that it lacks.
+// The feed's lag is the age of the oldest event that has not been published yet.
 func TestFeedLag(t *testing.T) {
 	var l feedLag
 	at := time.Now()

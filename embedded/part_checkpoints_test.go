@@ -11,7 +11,7 @@ import (
 )
 
 // The leader signs the end of the log on demand, and the next incarnation continues from that head.
-// A lost key is never regenerated, because heads were signed with it (SPEC 17).
+// A lost key is never regenerated, because existing heads were signed with that key (SPEC 17).
 func TestCheckpoints(t *testing.T) {
 	t.Parallel()
 	data := newLedger(t)
@@ -66,8 +66,8 @@ func TestCheckpoints(t *testing.T) {
 	}
 }
 
-// Whenever the key is rotated, the chain of successors leads from the first key to the key that
-// signed the last head. Otherwise a witness would report a contradiction.
+// No matter when the key is rotated, the chain of successors leads from the first key to the key
+// that signed the last head. Otherwise a witness would report a contradiction.
 func TestKeyChangesBetweenSteps(t *testing.T) {
 	t.Parallel()
 	s, _ := startLeader(t, newLedger(t))

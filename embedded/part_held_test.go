@@ -14,13 +14,14 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// waitingEffects is a dispatcher in which the given effects wait.
+// waitingEffects is a fake dispatcher that reports the given effects as waiting.
 type waitingEffects map[events.EffectID]wire.Held
 
 func (w waitingEffects) HeldBy(id events.EffectID) (wire.Held, bool) { h, ok := w[id]; return h, ok }
 func (w waitingEffects) Backlog() []wire.Held                        { return slices.Collect(maps.Values(w)) }
 
-// A standby reports why effects wait on the leader, and does not modify the views that it shares.
+// A standby reports why effects are waiting on the leader, without modifying the shared effect
+// views.
 func TestHeldReasonsOnAStandby(t *testing.T) {
 	t.Parallel()
 	n, _ := startLeader(t, newLedger(t))

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// fakeReplicas is a large log on three servers, of which it reports one.
+// fakeReplicas simulates a large log on three servers, but reports the replica of only one server.
 type fakeReplicas struct {
 	replica  eventlog.Replica
 	contents bool // whether the last check read the contents

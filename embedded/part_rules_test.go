@@ -91,7 +91,7 @@ func TestReloadConfigFiles(t *testing.T) {
 	policy(func(string) string { return text + "// first version\n" })
 	revised("saved elsewhere", revision+1)
 
-	// A misspelled annotation is refused only if the log does not have it yet.
+	// A misspelled annotation is refused only if it is not already in the log.
 	text += "\n@approval(\"2\") forbid (principal, action, resource) when { false };"
 	policy(func(string) string { return text })
 	if err := s.rules.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "did you mean @approvals?") {

@@ -27,7 +27,8 @@ func newLedger(t *testing.T) string {
 	return data
 }
 
-// startLeader assembles a node and takes over. The node stops when end is called or the test ends.
+// startLeader assembles a node and makes it the leader. The node stops when the returned function
+// is called or the test ends.
 func startLeader(t *testing.T, data string) (n *Node, end func()) {
 	t.Helper()
 	d, err := openDirectory(Options{Data: data, Listen: "127.0.0.1:0"}.withDefaults())

@@ -34,7 +34,8 @@ func (s consoleNode) Register(ctx context.Context, secret string, p events.Passk
 	return s.Await(ctx, n.ledger.State().Seq())
 }
 
-// wallClock returns the time against which invitations expire. It is independent of ledger time.
+// wallClock returns the current time for checking invitation expiry. It is independent of ledger
+// time.
 func wallClock() events.Instant { return events.InstantOf(time.Now()) }
 
 // usersWithForeignPasskeys returns the users whose passkeys were all registered at other origins.

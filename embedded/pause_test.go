@@ -18,8 +18,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A process that is paused during a send for longer than its claim lasts does not send again when
-// it resumes. The effect is unknown, or is settled by the buffered response (SPEC 8, 22).
+// If a process is paused during a send until its claim expires, it does not resend when it resumes.
+// The effect is unknown, or is settled by the buffered response (SPEC 8, 22).
 func TestPausedProcess(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -101,15 +101,15 @@ func submitUntilSent(t testing.TB, producer *client.Client, arrived <-chan strin
 	return e
 }
 
-// A stallProxy is a proxy to the server. Once the client has sent a trigger string, it blocks
-// either that request or the server's replies until it is released.
+// A stallProxy is a proxy in front of the server. Once the client has sent a trigger string, the
+// proxy blocks either that request or the server's replies until the test releases them.
 type stallProxy struct {
 	listener     net.Listener
 	trigger      []byte
 	stallReplies bool          // if true, block the replies instead of the request
 	reached      chan struct{} // closed when the trigger is seen
 	release      chan struct{}
-	free         func() // closes release once
+	free         func() // closes the release channel at most once
 	wg           sync.WaitGroup
 	mu           sync.Mutex
 }
@@ -201,7 +201,7 @@ func (p *process) signal(t testing.TB, what syscall.Signal) {
 func awaitState(t testing.TB, c *client.Client, id events.EffectID, want wire.State) (e wire.Effect) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("the effect is %s", want), func() bool {
-		// the request may go to the paused node
+		// Use a timeout, because the request may go to the paused node.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		var err error
@@ -211,8 +211,8 @@ func awaitState(t testing.TB, c *client.Client, id events.EffectID, want wire.St
 	return e
 }
 
-// reconcileUntilReply retries a reconciliation until it gets a reply or enough is closed. A request
-// may go to the paused node.
+// reconcileUntilReply retries a reconciliation until it gets a reply or the `enough` channel is
+// closed. Retries are needed because a request may go to the paused node.
 func reconcileUntilReply(t testing.TB, c *client.Client, id events.EffectID, enough <-chan struct{}) (e wire.Effect) {
 	t.Helper()
 	eventually(t, "a reconciliation gets a reply", func() bool {
@@ -233,9 +233,10 @@ func reconcileUntilReply(t testing.TB, c *client.Client, id events.EffectID, eno
 // notFoundIsConclusive is a contract edit that makes "not found" conclusive immediately.
 const notFoundIsConclusive = "reconcile:\n  not_found_is_conclusive: true\n"
 
-// A process is paused between its claim and the first byte. Another node marks the claim as lost.
-// The service's "not found" proves nothing while the process may resume. When it resumes, it sends
-// nothing and reports that (SPEC 8, 9, 22).
+// A process is paused after its claim but before it sends the first byte. Another node marks the
+// claim as lost. A "not found" response from the service proves nothing while the process could
+// still resume. When the process resumes, it does not send the request, and reports the effect as
+// unsent (SPEC 8, 9, 22).
 func TestPausedBeforeTheSend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -53,7 +53,7 @@ func filesContaining(t testing.TB, dir, text string) (found []string) {
 	return found
 }
 
-// mustAudit audits a log as verify does, and fails the test on any finding.
+// mustAudit audits a log like the `verify` command, and fails the test on any finding.
 func mustAudit(t testing.TB, entries []events.Stored) audit.Report {
 	t.Helper()
 	a := audit.New()
@@ -99,8 +99,8 @@ func TestProtectedPayload(t *testing.T) {
 	})
 }
 
-// A payload that differs from the submitted payload is not sent. The effect is settled as
-// no_effect, with the reason.
+// If the stored payload differs from the submitted one, the effect is not sent. It is settled as
+// no_effect, and the reason is recorded.
 func TestDamagedPayloads(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -255,7 +255,7 @@ func TestShred(t *testing.T) {
 	})
 }
 
-// A protected payload that was submitted through the queue leaves no plaintext there either.
+// A protected payload that is submitted through the queue does not leave plaintext in the queue.
 func TestProtectedPayloadFromTheQueue(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

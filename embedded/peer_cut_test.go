@@ -196,8 +196,8 @@ func TestPeerRequestsAreNotBuffered(t *testing.T) {
 	}
 }
 
-// A claim that is retried with the same nonce is granted once. The other replies show that the
-// claim is the caller's, so the caller can prove that it sent nothing.
+// A claim that is retried with the same nonce is granted only once. The replies to the retries show
+// that the caller owns the claim, so the caller can prove that it did not send the request.
 func TestRetriedClaimIsGrantedOnce(t *testing.T) {
 	t.Parallel()
 	d := newPeerServer(t)

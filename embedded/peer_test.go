@@ -29,7 +29,7 @@ import (
 // An interceptConn is a connection to the writer on which a test can modify replies.
 type interceptConn struct {
 	*nats.Conn
-	timeout time.Duration // per request; if zero, waitTimeout
+	timeout time.Duration // per request; defaults to waitTimeout
 	mu      sync.Mutex
 	// intercept modifies each reply. If it is nil, replies are unchanged.
 	intercept func(subject string, reply *nats.Msg) (*nats.Msg, error)
@@ -126,7 +126,7 @@ func newNodeAndRemote(t *testing.T, s *service) (*rig, *externalServer, *remoteD
 	x := r.moveToExternal()
 	r.opts.ShutdownBudget = waitTimeout
 	r.start()
-	t.Cleanup(r.stop) // before the server stops
+	t.Cleanup(r.stop) // stop the node before the server
 	o := x.newRemoteDispatcher(r.home().LedgerID())
 	eventually(t, "the node serves peers", func() bool {
 		_, err := o.Do(t.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
@@ -135,7 +135,7 @@ func newNodeAndRemote(t *testing.T, s *service) (*rig, *externalServer, *remoteD
 	return r, x, o
 }
 
-// claimsOf counts the claims of each node.
+// claimsOf returns the number of claims per node.
 func claimsOf(entries []events.Stored) map[string]int {
 	claims := map[string]int{}
 	for _, entry := range entries {
@@ -166,7 +166,7 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 	for i := range 64 {
 		r.submitNoWait("r", fmt.Sprint(i))
 	}
-	// The node has eight slots, so any further send is the remote dispatcher's.
+	// The node has eight slots, so any further send must come from the remote dispatcher.
 	for range 16 {
 		receive(t, "both dispatchers fill their slots", arrived)
 	}
@@ -249,8 +249,8 @@ func (p *sharedWriter) servePeers(x *externalServer) (done chan struct{}) {
 	return done
 }
 
-// A writer that distrusts the log reports that and stops serving peers. Its distrust does not
-// spread to the caller.
+// A writer that distrusts the log tells its peers so and stops serving them. The writer's distrust
+// does not spread to the caller.
 func TestDistrustedWriter(t *testing.T) {
 	t.Parallel()
 	r, x, o := newNodeAndRemote(t, newService(t))
@@ -310,7 +310,8 @@ func TestWriterComesBack(t *testing.T) {
 	eventually(t, "the spool is empty", func() bool { return o.spool.Len() == 0 })
 }
 
-// If the log contradicts the writer's reply, the dispatcher distrusts it and sends nothing.
+// If the log contradicts the writer's reply, the dispatcher distrusts the writer and does not send
+// the effect.
 func TestWriterContradictedByLogIsDistrusted(t *testing.T) {
 	t.Parallel()
 	for name, lie := range map[string]func(*wire.DecisionReply){

@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A peerServer is a writer that serves peers and dispatches nothing, so an effect stays admitted
+// A peerServer is a writer that serves peers but does not dispatch, so an effect stays admitted
 // until the test claims it.
 type peerServer struct {
 	*sharedWriter
@@ -69,7 +69,7 @@ func (d *peerServer) nodeEffect(e *aggregate.Effect) wire.NodeEffect {
 	return wire.NodeEffect{V: events.Format, LedgerID: d.id, EffectID: e.ID, IntentSHA256: e.IntentSHA256()}
 }
 
-// wireClaim returns the wire encoding of claimOf.
+// wireClaim returns the wire encoding of the claim that claimOf creates.
 func (d *peerServer) wireClaim(e *aggregate.Effect, nonce string) string {
 	c := claimOf(e, nonce)
 	return string(events.CanonicalOf(wire.ClaimRequest{NodeEffect: d.nodeEffect(e), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, DeadlineMS: c.DeadlineMS}))
@@ -178,7 +178,7 @@ func TestUsersCannotReachPeerSubjects(t *testing.T) {
 	if n, _, err := seen.Pending(); n != 0 || err != nil {
 		t.Errorf("the users' account saw %d requests of peers: %v", n, err)
 	}
-	if err := seen.Unsubscribe(); err != nil { // otherwise it would count as a responder
+	if err := seen.Unsubscribe(); err != nil { // otherwise the subscription counts as a responder
 		t.Fatal(err)
 	}
 	e := d.admit("c")

@@ -18,12 +18,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// verbHealth is the verb under which every node publishes its [nodeReport]. A node also returns its
-// report on request, on that subject with the suffix "-" and the node's incarnation.
+// verbHealth is the verb under which every node publishes its [nodeReport]. To request a specific
+// node's report, append "-" and the node's incarnation to the subject.
 const verbHealth wire.NodeVerb = "health"
 
 const (
-	// reportTimeout limits how long a silent node can delay the ledger's status.
+	// reportTimeout limits how long an unresponsive node can delay the reply to a status request.
 	reportTimeout = 500 * time.Millisecond
 	// reportLifetime is how long the last report of an unresponsive node remains valid.
 	reportLifetime = 5 * healthInterval

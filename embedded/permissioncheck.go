@@ -23,8 +23,8 @@ import (
 const (
 	// maxCheckedUsers limits the connections that [CheckPermissions] opens.
 	maxCheckedUsers = 100
-	// A message between accounts is repeated, because a subscription takes time to reach the other
-	// servers of a cluster.
+	// The cross-account probe is retried, because a subscription takes time to propagate to the
+	// other servers in a cluster.
 	crossingInterval, crossingAttempts = 250 * time.Millisecond, 20
 )
 
@@ -32,13 +32,14 @@ const (
 type PermissionReport struct {
 	Users   int      // number of users in the user list
 	Checked int      // number of users for which every check ran
-	Excess  []string // what the server allowed but must deny
-	Failed  []string // why the checks of a user could not run
+	Excess  []string // operations that the server allowed but must deny
+	Failed  []string // errors that prevented a user's checks from running
 }
 
 // CheckPermissions connects to the external servers as each user whose key is in the directory. It
 // checks that the server denies a sample of subjects, and that the user is not in the ledger's
-// account. Its messages change nothing even if they are delivered. The server logs each denial.
+// account. The probe messages have no effect even if they are delivered. The server logs each
+// denial.
 func CheckPermissions(ctx context.Context, o Options) (r PermissionReport, err error) {
 	o = o.withDefaults()
 	h, err := home.Open(o.Data, o.Config)
@@ -79,7 +80,8 @@ func CheckPermissions(ctx context.Context, o Options) (r PermissionReport, err e
 	return r, ctx.Err()
 }
 
-// checkUser returns the excess permissions of u, which are also valid if it fails.
+// checkUser returns the excess permissions of u. If it returns an error, the permissions found so
+// far are still valid.
 func checkUser(ctx context.Context, conns *connections, key string, u, other events.User) (excess []string, err error) {
 	if other.PublicKey == u.PublicKey {
 		other.Principal = events.SystemPrincipal
@@ -109,7 +111,7 @@ func checkUser(ctx context.Context, conns *connections, key string, u, other eve
 		verb, subject string
 		try           func(string) error
 	}
-	// No executor serves this tenant.
+	// Use a random tenant, so that no executor receives the message.
 	job := wire.ExecSubject(events.Tenant("doctor-"+strings.ToLower(rand.Text())), "none")
 	attempts := []attempt{
 		{"can publish to", wire.LogSubject, publish},

@@ -19,9 +19,9 @@ import (
 // location. Restart the node to enable writes.
 var ErrConfirmed = errors.New("the ledger's location was confirmed; the node must restart")
 
-// checkLocation determines whether the directory has been moved or copied. It refuses a directory
-// that the ledger has moved away from. A directory that came from elsewhere is served read-only
-// until the owner confirms its location.
+// checkLocation determines whether the directory has been moved or copied. It returns an error if
+// the ledger has moved out of this directory. A directory that was moved or copied here is served
+// read-only until the owner confirms its location.
 func (d *directory) checkLocation() error {
 	recorded, current, mismatch, err := d.home.Place(d.config)
 	if err != nil {
@@ -66,9 +66,9 @@ func (d *directory) checkPlace(head aggregate.Head, shared bool) (unconfirmed, e
 	return unconfirmed, nil
 }
 
-// detectRollback detects that an older copy was restored over the directory, in which case the log
-// ends before an entry that the directory has seen. The check does not apply to a shared log, which
-// such a restore does not change.
+// detectRollback checks whether an older copy was restored over the directory, in which case the
+// log ends before the last entry that the directory recorded as seen. The check is skipped for a
+// shared log, which is unaffected by such a restore.
 func (d *directory) detectRollback(head aggregate.Head, shared bool) error {
 	reached, err := d.home.Reached()
 	if err != nil || reached <= head.Seq || shared {
@@ -103,8 +103,8 @@ func storeMovedError(h *home.Home, m *home.Moved) error {
 	return fmt.Errorf("%s: the log of this ledger was moved to %s; specify that server with --nats and a key with --nkey", h.Dir(), m.To)
 }
 
-// unconfirmedError returns why nothing may be written or sent until the owner confirms the ledger's
-// location, or nil if no confirmation is needed.
+// unconfirmedError returns an error that explains why writes and sends are blocked until the owner
+// confirms the ledger's location. It returns nil if no confirmation is needed.
 func (d *directory) unconfirmedError(head aggregate.Head) error {
 	reason := d.mismatch
 	if gap := head.Gap; reason == "" && gap != nil && !gap.Confirmed {
@@ -175,13 +175,13 @@ func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger
 // PlaceOptions configures [ConfirmPlace].
 type PlaceOptions struct {
 	Data, Config string
-	// External is true if the log is on a NATS server that all nodes share, so that no copy of this
-	// directory can have continued with a different log.
+	// External is true if the log is on a NATS server that all nodes share. In that case, a copy of
+	// this directory cannot have a diverging log.
 	External bool
 	// Allow lists operations that accept new effects even though part of the history is missing and
 	// their service does not deduplicate requests.
 	Allow []events.OperationName
-	Show  bool // confirm nothing, only show what a confirmation would do
+	Show  bool // dry run: only report what a confirmation would do
 }
 
 // ConfirmedPlace is the result of [ConfirmPlace].

@@ -24,7 +24,8 @@ outcomes:
 
 const previewPolicy = largePolicy + `permit (principal, action == Action::"preview", resource);`
 
-// newPreviewRig returns a ledger whose charges preview a balance, which read serves.
+// newPreviewRig returns a ledger whose charges preview an account balance. The `read` handler
+// serves the balance.
 func newPreviewRig(t *testing.T, policy string, read http.HandlerFunc) (*service, *rig) {
 	t.Helper()
 	s := newService(t)

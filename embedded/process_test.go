@@ -22,7 +22,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// binDir is the directory of the built programs, or "" until a test needs one.
+// binDir is the directory that contains the built binaries. It is empty until a test needs a
+// binary.
 var binDir string
 
 func TestMain(m *testing.M) {
@@ -32,10 +33,10 @@ func TestMain(m *testing.M) {
 	cleanup()
 	if code == 0 {
 		if err := findLeaks(
-			// Pebble leaks these when it fails to open a store.
+			// Pebble leaks these goroutines when it fails to open a store.
 			goleak.IgnoreAnyFunction("github.com/cockroachdb/pebble/v2.(*ConcurrencyLimitScheduler).periodicGranter"),
 			goleak.IgnoreAnyFunction("github.com/cockroachdb/pebble/v2.(*cleanupManager).mainLoop"),
-			// A NATS server leaks these if a stream is created during its shutdown.
+			// A NATS server leaks these goroutines if a stream is created during shutdown.
 			goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*fileStore).flushStreamStateLoop"),
 			goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*msgBlock).flushLoop"),
 			goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*consumerFileStore).flushLoop"),
@@ -114,7 +115,7 @@ func (r *rig) launch(args ...string) *process {
 	return p
 }
 
-// serve starts the program and waits until it serves.
+// serve starts the program and waits until it is ready to serve requests.
 func (r *rig) serve(args ...string) *process {
 	r.Helper()
 	p := r.launch(args...)
@@ -151,7 +152,7 @@ func (p *process) terminate(t testing.TB) {
 	}
 }
 
-// as connects as a user of the tenant main.
+// as connects as a user in the "main" tenant.
 func (p *process) as(t testing.TB, r *rig, who string) *client.Client {
 	t.Helper()
 	return dial(t, p.ready.NATSURL, r.dir, who)

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// When a revocation races the claim, the first in the log wins. The effect's state and the service
-// agree on the winner (SPEC 11).
+// When a revocation races with a claim, whichever is first in the log wins. The effect's state and
+// the service's records agree on the winner (SPEC 11).
 func TestRevocationRacesClaim(t *testing.T) {
 	t.Parallel()
 	rounds := tiertest.Pick(96, 1000, 1000)

@@ -18,9 +18,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A name is reassigned while the node is stopped, and the node starts with an untrusted clock. The
-// new user inherits nothing from the former user, before the files are loaded or if they are
-// invalid. Other users are served.
+// A name is reassigned while the node is stopped, and the node then starts with an untrusted clock.
+// The new user inherits nothing from the previous user, even before the files are loaded or if the
+// files are invalid. Other users are still served.
 func TestReassignedNameInheritsNothingAtStart(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -61,7 +61,7 @@ func TestReassignedNameInheritsNothingAtStart(t *testing.T) {
 	}
 }
 
-// reassignName gives a name to a new user in the files.
+// reassignName edits the configuration files to give an existing name to a new user.
 func (r *rig) reassignName(who events.Principal) {
 	r.Helper()
 	h := r.home()
@@ -91,8 +91,8 @@ func (r *rig) advanceLedgerTime(d time.Duration) {
 	})
 }
 
-// checkInheritsNothing checks that the new producer cannot access the former producer's effects. It
-// returns false if the new producer cannot connect.
+// checkInheritsNothing checks that the new producer cannot access the previous producer's effects.
+// It returns false if the new producer cannot connect.
 func (r *rig) checkInheritsNothing(asked, held wire.Effect) bool {
 	r.Helper()
 	c, err := client.Dial(r.node.Ready().NATSURL, filepath.Join(r.dir, "keys/producer.nk"), "main", "producer")

@@ -31,8 +31,8 @@ type RecoverOptions struct {
 	// AcceptLoss allows recovery even if entries or the anchor are missing. The owner must then
 	// confirm the loss, and all open effects become unknown.
 	AcceptLoss bool
-	// Entries passes each entry of the copy to the callback, in order from the first. It may be
-	// called several times.
+	// Entries passes each entry of the copy to the callback, in order, starting with the first
+	// entry. Entries may be called more than once.
 	Entries func(ctx context.Context, use func(events.Stored) error) error
 	// Beside is an optional backup directory from which missing payloads and queued requests are
 	// restored.
@@ -136,7 +136,8 @@ type seenEntry struct {
 	sha256 events.Digest
 }
 
-// seenEntries returns the last entry of the anchor and, if it is readable, of the projection.
+// seenEntries returns the last entry recorded by the anchor and, if the projection is readable, the
+// last entry that it applied.
 func (n *offlineNode) seenEntries(mark anchor.Mark) []seenEntry {
 	seen := []seenEntry{{"the anchor", mark.Seq, mark.SHA256}}
 	if p, err := projector.Open(n.dir.home.ProjectionDir(), projector.Options{}); err == nil {
@@ -164,21 +165,23 @@ type recovery struct {
 	backupDir string // backup directory, or ""
 	// anchored is the store fingerprint that the anchor has recorded.
 	anchored       events.Digest
-	acceptLoss     bool           // entries that were seen may be missing
-	historyMissing bool           // the ledger may have done more than this log records
+	acceptLoss     bool           // allow previously seen entries to be missing
+	historyMissing bool           // the log may be missing part of the ledger's history
 	lossRecorded   bool           // another node has already recorded the loss in the log
 	time           events.Instant // time of the source's last entry
-	keepsAll       bool           // no more archived entries are purged from the new stream
-	// archivedAhead is the last archived entry if it is later than the anchor's, and otherwise 0.
+	keepsAll       bool           // stop purging archived entries from the new stream
+	// archivedAhead is the sequence of the last archived entry if the archive is ahead of the
+	// anchor, and 0 otherwise.
 	archivedAhead uint64
-	// migrated is the status of the intact stream that is being copied, or nil in a recovery.
+	// migrated is the status of the intact stream that a migration is copying. It is nil during a
+	// recovery.
 	migrated *eventlog.Status
 }
 
 // run fills the new store and records the recovery in it.
 func (f *recovery) run(ctx context.Context, source func(context.Context, func(events.Stored) error) error) (m anchor.Mark, err error) {
 	cfg := f.node.dir.config
-	if f.migrated != nil { // the limit of a stream is never lowered
+	if f.migrated != nil { // never lower a stream's size limit
 		cfg.Limits.LogBytes = max(cfg.Limits.LogBytes, home.Size(f.migrated.MaxBytes))
 	}
 	server, err := natsserver.Start(ctx, natsserver.Options{StoreDir: f.dirs.next, Unsynced: true, Logger: f.node.dir.opts.Logger})
@@ -244,7 +247,7 @@ func (f *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStream,
 
 func errorOnly[T any](_ T, err error) error { return err }
 
-// add verifies the next entry against the entries that were seen, and appends it to the new store.
+// add checks the next entry against the previously seen entries, and appends it to the new store.
 func (f *recovery) add(ctx context.Context, s events.Stored) error {
 	switch {
 	case s.LedgerID != f.node.dir.home.LedgerID():
@@ -293,7 +296,7 @@ func (f *recovery) salvage(ctx context.Context) error {
 		entries, err = log.Read(ctx, f.last+1, 0)
 		for _, s := range entries {
 			if s.Prev != f.sha256 {
-				return nil // the damaged store has a different log than the source
+				return nil // the damaged store's log diverges from the source
 			}
 			if err := f.add(ctx, s); err != nil {
 				return err
@@ -326,7 +329,8 @@ func (f *recovery) validate() error {
 			return incompleteError{distrust(f.last+1, fmt.Sprintf("%s ends at entry %d, but %s has recorded entry %d", f.from, f.last, w.source, w.seq))}
 		}
 	}
-	// The archive ends long before its log, and an anchor that is older still proves nothing.
+	// The archive always lags far behind the log, so an anchor that is even older cannot prove that
+	// the log is complete.
 	if f.last <= f.archivedAhead && !f.acceptLoss {
 		return incompleteError{distrust(f.last+1, "the archive is ahead of the anchor, so the log had entries that are "+
 			"missing from every recovery source")}

@@ -8,12 +8,13 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// An entrySource calls use for each entry of a copy of the log, in order from the first.
+// An entrySource calls `use` for each entry in a copy of the log, in order, starting with the first
+// entry.
 type entrySource = func(ctx context.Context, use func(events.Stored) error) error
 
-// continueInArchive returns a source that continues a copy with any later entries that the archive
-// has. It stops silently where the archive is unreadable or has another history, and
-// [recovery.validate] decides whether the result is complete.
+// continueInArchive returns a source that yields the entries of a copy, followed by any later
+// entries in the archive. The source stops without an error where the archive is unreadable or
+// diverges from the copy; [recovery.validate] then decides whether the result is complete.
 func (n *offlineNode) continueInArchive(source entrySource) entrySource {
 	dir := n.dir.config.Archive.Dir
 	if dir == "" || source == nil {
@@ -49,9 +50,9 @@ func (n *offlineNode) continueInArchive(source entrySource) entrySource {
 	}
 }
 
-// appendRestored appends an entry to a log that is being restored. It repeats the purges that the
-// entry records, so that the stream needs no more space than the original. From the first segment
-// that cannot be verified, all entries stay in the stream.
+// appendRestored appends an entry to a log that is being restored. It replays any purge that the
+// entry records, so that the new stream does not need more space than the original. Once a segment
+// fails verification, no further entries are purged.
 func (f *recovery) appendRestored(ctx context.Context, log *eventlog.Stream, s events.Stored) error {
 	dir := f.node.dir.config.Archive.Dir
 	if err := log.Append(ctx, s); err != nil || dir == "" || f.keepsAll {

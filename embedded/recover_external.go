@@ -17,12 +17,12 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// ErrPartlyRestored is returned when [Recover] fails after it has begun to write to an external
-// server. Running it again continues the restore.
+// ErrPartlyRestored is returned when [Recover] fails after it has begun writing to an external
+// server. Calling Recover again resumes the restore.
 var ErrPartlyRestored = errors.New("the restore to the NATS server is incomplete")
 
-// ErrAlreadyRestored is returned when an external server has more of the log than the copy, as it
-// does after a restore that has finished.
+// ErrAlreadyRestored is returned when the log on an external server is longer than the copy, as is
+// the case after a completed restore.
 var ErrAlreadyRestored = errors.New("recover: the NATS server already has this ledger's log, with newer entries than the copy")
 
 // hasAnchoredEntry reports whether the log on the server contains the entry that the anchor

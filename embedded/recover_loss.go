@@ -19,8 +19,8 @@ import (
 // errPeeked stops the iteration over a copy after its first entry.
 var errPeeked = errors.New("only the first entry was read")
 
-// restoreHome recreates a data directory that has only the keys and configuration files of a lost
-// ledger. It does nothing if the directory already has a ledger.
+// restoreHome recreates a lost ledger's data directory when only its keys and configuration files
+// remain. It does nothing if the directory already contains a ledger.
 func restoreHome(ctx context.Context, o RecoverOptions) error {
 	_, err := home.Open(o.Data, o.Config)
 	if !errors.Is(err, home.ErrNotLedger) {

@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-// ReplicaRepair is the next step for a server whose copy of the log is damaged.
+// ReplicaRepair is the hint that is shown when a server's replica of the log is damaged.
 const ReplicaRepair = `do not restart any other server; follow "Repairing a damaged replica" in docs/operations/runbook.md`
 
 const (
@@ -38,8 +38,8 @@ type replicaWatcher struct {
 	scrubInterval time.Duration
 
 	damage   map[string]string // description of the damage, by server name
-	unread   map[string]bool   // servers that the last complete read has skipped
-	scrubbed time.Time         // when the servers were last read completely
+	unread   map[string]bool   // servers that the last full read skipped
+	scrubbed time.Time         // time of the last full read
 }
 
 // watchReplicas checks the replicas until ctx is canceled.
@@ -107,15 +107,16 @@ func (w *replicaWatcher) report() {
 type ServerReport struct {
 	Limits   error // why the account's limits are too low, or nil
 	Replicas []eventlog.Replica
-	// Contents is true if every entry was read from each server, and not only counted.
+	// Contents is true if the check read every entry from each server, and false if it only
+	// compared entry counts.
 	Contents bool
 }
 
 // maxFullCheckBytes is the largest log for which [CheckServers] always reads every entry.
 const maxFullCheckBytes = 256 << 20
 
-// CheckServers checks the external servers in o.NATSURL, whether or not a node runs. It reads the
-// entries of a large log only if contents is true.
+// CheckServers checks the external servers in o.NATSURL, whether or not a node is running. It reads
+// the entries of a large log only if `contents` is true.
 func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport, err error) {
 	o = o.withDefaults()
 	h, err := home.Open(o.Data, o.Config)

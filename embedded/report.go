@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// withCurrencies adds the currencies of its units to a report, because a caller on another machine
-// cannot read effectd.yaml.
+// withCurrencies is middleware that adds each unit's currency to a report, because a caller on
+// another machine cannot read effectd.yaml.
 func withCurrencies(serve endpoint.Serve, units words.Units) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := serve(ctx, r)

@@ -20,8 +20,7 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// requests serves the requests of users. Each request passes through the middleware in
-// [requests.routes].
+// requests serves user requests. Each request passes through the middleware in [requests.routes].
 type requests struct {
 	ledger interface {
 		State() *aggregate.State
@@ -46,7 +45,7 @@ type requests struct {
 	inFlight map[endpoint.Caller]int64 // requests without a reply yet, including long polls
 }
 
-// handlers contains the handler of each verb, grouped by the middleware that it needs.
+// handlers contains the handler for each verb, grouped by the middleware that the handler requires.
 type handlers struct {
 	reads    map[wire.Verb]endpoint.Serve // served by any node, at any time
 	proofs   map[wire.Verb]endpoint.Serve // served by the leader, without a log entry
@@ -158,13 +157,13 @@ func (q *requests) markCommitUnknown(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// takeOverTimeout is how long a command waits for a pending takeover, which follows about a second
-// after the clock becomes trusted.
+// takeOverTimeout is how long a command waits for a pending takeover. The takeover starts about a
+// second after the clock becomes trusted.
 const takeOverTimeout = 10 * time.Second
 
 // requireTakeOver delays a command until the log has recorded this incarnation, because the node's
-// decisions must follow that entry. Confirming the clock is exempt, because the takeover may be
-// waiting for it.
+// decisions must come after that entry. The command that confirms the clock is exempt, because the
+// takeover may be waiting for that confirmation.
 func (q *requests) requireTakeOver(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		if r.Verb != wire.LedgerConfirm && !q.hasTakenOver() {
@@ -220,8 +219,8 @@ func (q *requests) serve(ctx context.Context, conn *nats.Conn, a handlers, share
 }
 
 // serveLocal serves a request that did not arrive over NATS, using the same middleware as a NATS
-// request. It also checks that the user's role may use the verb, because the NATS server has not
-// checked that.
+// request. It also checks that the user's role permits the verb, because the request bypassed the
+// NATS server's authorization.
 func (q *requests) serveLocal(r endpoint.Request) (any, *wire.Error) {
 	return q.serveLocalUntil(context.Background(), r)
 }
@@ -264,7 +263,8 @@ func (q *requests) serveAuthority(_ context.Context, r endpoint.Request) (any, *
 	return q.ledger.State().Authority(tenant, operation, asked, at)
 }
 
-// stop refuses new requests, cancels long polls, and returns when every request has a reply.
+// stop refuses new requests, cancels long polls, and blocks until every pending request has been
+// answered.
 func (q *requests) stop() error {
 	stopped := make(chan error, 1)
 	go func() { stopped <- q.service.Stop() }()

@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// fakeLedger is the ledger that the request middleware uses.
+// fakeLedger is a fake ledger for testing the request middleware.
 type fakeLedger struct {
 	state   *aggregate.State
 	at      events.Instant

@@ -15,15 +15,15 @@ import (
 	"github.com/effectd/effectd/projector/heads"
 )
 
-// These constants are the oldest supported version of nats-server, which is the first with batched
-// direct gets and per-message TTLs.
+// minServerMajor and minServerMinor specify the oldest supported nats-server version, which
+// introduced batched direct gets and per-message TTLs.
 const minServerMajor, minServerMinor = 2, 11
 
 // ErrServerVersion is returned when an external server is older than effectd supports.
 var ErrServerVersion = errors.New("the NATS server is too old")
 
-// checkServerVersion returns [ErrServerVersion] for an old server. It accepts a version that it
-// cannot parse.
+// checkServerVersion returns [ErrServerVersion] if the server is too old. An unparsable version is
+// accepted.
 func checkServerVersion(version string) error {
 	var major, minor int
 	n, _ := fmt.Sscanf(version, "%d.%d", &major, &minor)
@@ -38,7 +38,8 @@ func checkServerVersion(version string) error {
 var ErrAccountLimits = errors.New("the JetStream limits of the ledger's NATS account are too low")
 
 const (
-	// minAckPending is the largest max_ack_pending that one of the ledger's consumers requires.
+	// minAckPending is the largest max_ack_pending value that any of the ledger's consumers
+	// requires.
 	minAckPending = 1024
 	// minConsumers is the number of consumers that one node and the default users require.
 	minConsumers = 16
@@ -65,7 +66,7 @@ func checkAccount(ctx context.Context, js jetstream.JetStream, c home.Config) er
 	if t, ok := account.Tiers[fmt.Sprintf("R%d", c.Replicas)]; ok {
 		tier, copies = t, 1
 	} else if len(account.Tiers) > 0 {
-		return nil // creating the log fails with the server's own explanation
+		return nil // creating the log will fail with a more specific server error
 	}
 	if short := describeInsufficientLimits(tier.Limits, streamSizes(c), copies); len(short) > 0 {
 		return fmt.Errorf("%w: %s", ErrAccountLimits, strings.Join(short, "; "))
@@ -97,5 +98,5 @@ func describeInsufficientLimits(l jetstream.AccountLimits, sizes map[string]int6
 	return short
 }
 
-// AccountRemedy is the next step after [ErrAccountLimits].
+// AccountRemedy is the hint that is shown with [ErrAccountLimits].
 const AccountRemedy = "raise the limits on every server, or lower the stream sizes in effectd.yaml"

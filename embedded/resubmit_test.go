@@ -30,8 +30,8 @@ func (s *service) wantSendsOfKey(t testing.TB, key events.IdempotencyKey, want i
 	}
 }
 
-// If the contract declares it safe, the request is resent with the same key. The service executes
-// it once, and its response settles the effect.
+// If the contract declares resubmission safe, the request is resent with the same key. The service
+// executes the request only once, and the response settles the effect.
 func TestResubmitSameKey(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -67,8 +67,8 @@ func TestResubmitSameKey(t *testing.T) {
 	}
 }
 
-// A rejection of the resubmission proves nothing about the first request, unless the contract has a
-// rule for it.
+// A rejected resubmission proves nothing about the first request, unless the contract has a rule
+// for that response.
 func TestResubmitRefused(t *testing.T) {
 	t.Parallel()
 	for edit, outcome := range map[string]events.Outcome{
@@ -181,8 +181,8 @@ func TestResubmitProgram(t *testing.T) {
 	}
 }
 
-// With auto, the ledger reconciles automatically and records the system as the actor. The log
-// verifies.
+// With the `auto` setting, the ledger reconciles automatically and records the system as the actor.
+// The resulting log passes verification.
 func TestAutoReconciles(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -39,8 +39,8 @@ func (r *rig) retry(causal string) wire.Effect {
 	return e
 }
 
-// Each retry is a new effect that sends the key of the first attempt, also after a restart. A
-// request without the flag, or after a success, sends nothing.
+// Each retry is a new effect that reuses the first attempt's key, even after a restart. Nothing is
+// sent if the request lacks the retry flag or if an earlier attempt succeeded.
 func TestRetriesSendTheFirstKey(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -75,9 +75,9 @@ func TestRetriesSendTheFirstKey(t *testing.T) {
 	checkProjection(t, r)
 }
 
-// A ledger that is restored from a backup has forgotten the attempt that succeeded. If the backup
-// predates the step, the step is sent with the key that the service knows. If the backup has the
-// first attempt, the step cannot be retried.
+// A ledger is restored from a backup that does not include the successful attempt. If the backup
+// predates the step, the step is sent with the key that the service has already seen. If the backup
+// includes the first attempt, the step cannot be retried.
 func TestRetryAfterRestore(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

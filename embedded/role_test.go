@@ -76,8 +76,9 @@ func (r *rig) servedVerbs() (verbs []wire.Verb) {
 	return verbs
 }
 
-// For every served verb, a role without that verb is refused by the NATS server, and by the ledger
-// if the server allows everything. A role with the verb gets a reply (SPEC 6, 12).
+// For every served verb, the NATS server refuses roles that are not granted the verb. If the server
+// allows everything, the ledger refuses them instead. Roles that are granted the verb get a reply
+// (SPEC 6, 12).
 func TestEveryVerbOfEveryRole(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

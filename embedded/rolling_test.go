@@ -153,7 +153,8 @@ func (f *fleet) logStep(what string, args ...any) {
 	f.Logf("%s %d accepted, %v refused, %d not answered; now %s", time.Now().UTC().Format("15:04:05.000"), len(f.accepted), f.refused, len(f.unanswered), fmt.Sprintf(what, args...))
 }
 
-// outage calls do, waits for the log to recover, and records that period as an outage.
+// outage injects a fault by calling `do`, waits for the log to recover, and records that period as
+// an outage.
 func (f *fleet) outage(do func()) {
 	began := time.Now()
 	do()
@@ -184,7 +185,7 @@ func (f *fleet) awaitReplicas() {
 	})
 }
 
-// awaitClaim waits until node i has claimed an effect after entry since.
+// awaitClaim waits until node i has claimed an effect after the entry with sequence `since`.
 func (f *fleet) awaitClaim(i int, since uint64) {
 	f.Helper()
 	name := f.name(i)
@@ -290,7 +291,7 @@ func (f *fleet) round(pause, frozen time.Duration) {
 	})
 }
 
-// interrupt calls do, which kills or freezes node i, and records the downtime.
+// interrupt calls `do`, which kills or freezes node i, and records the downtime.
 func (f *fleet) interrupt(i int, do func()) {
 	d := downtime{node: f.name(i), from: time.Now()}
 	do()

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrOutdated is returned when a changed configuration file is based on an older revision than the
-// log has. The file is not loaded, because it would undo another change.
+// one in the log. The file is not loaded, because loading it would undo a later change.
 var ErrOutdated = rulesync.ErrOutdated
 
 // OperationVersion identifies one contract.
@@ -24,14 +24,14 @@ func registry(registered func(OperationVersion) events.Digest) rulesync.Registry
 	}
 }
 
-// LoadContracts compiles every operation file, and reports every error in them.
+// LoadContracts compiles all operation files and reports every error that it finds.
 func LoadContracts(h *home.Home) ([]*operation.Contract, error) {
 	return LoadKnownContracts(h, func(OperationVersion) events.Digest { return "" })
 }
 
-// LoadKnownContracts is like [LoadContracts], but accepts a registered contract even if a new one
-// would fail the current checks. registered returns the digest of a version, or "" if the version
-// is not registered.
+// LoadKnownContracts is like [LoadContracts], but accepts an already registered contract even if it
+// fails the checks that apply to new contracts. The `registered` callback returns the digest of a
+// version, or "" if the version is not registered.
 func LoadKnownContracts(h *home.Home, registered func(OperationVersion) events.Digest) ([]*operation.Contract, error) {
 	return rulesync.LoadContracts(h, registry(registered))
 }
@@ -43,8 +43,8 @@ func LoadRetired(h *home.Home, contracts []*operation.Contract, registered func(
 	return rulesync.LoadRetired(h, contracts, registry(registered))
 }
 
-// SameVersions refuses a contract whose version is already registered (see [LoadKnownContracts]),
-// or appears in another file, with a different digest.
+// SameVersions returns an error if a contract has the same version as, but a different digest from,
+// a registered contract (see [LoadKnownContracts]) or a contract in another file.
 func SameVersions(contracts []*operation.Contract, registered func(OperationVersion) events.Digest) error {
 	return rulesync.CheckVersions(contracts, registry(registered))
 }

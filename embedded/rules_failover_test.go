@@ -27,7 +27,7 @@ func newPairWithFiles(t *testing.T, s *service) (x *externalServer, first, secon
 	return x, first, second
 }
 
-// failOver stops the leader, and waits until next has taken over.
+// failOver stops the leader, and waits until the `next` node has taken over.
 func (x *externalServer) failOver(t *testing.T, gone, next *rig) {
 	t.Helper()
 	gone.stop()
@@ -37,15 +37,15 @@ func (x *externalServer) failOver(t *testing.T, gone, next *rig) {
 	awaitLeader(t, x.connect().Conn(), next.home().LedgerID())
 }
 
-// A node that takes over loads no files, because they may be outdated. Restarting a leader or a
-// standby does not undo rules that another node loaded.
+// A node that takes over does not load its files, because they may be outdated. Restarting a leader
+// or a standby does not undo rules that another node loaded.
 func TestTakingOverKeepsTheRules(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	x, first, second := newPairWithFiles(t, s)
 	second.addUser("leaves", events.RoleProducer)
 	second.write("policy.cedar", forbidCharges)
-	second.reload() // it remains a standby
+	second.reload() // the node remains a standby
 	if second.node.Writes() {
 		t.Fatal("a node took over to load its files")
 	}
@@ -98,7 +98,7 @@ func TestOutdatedFiles(t *testing.T) {
 		}
 	}
 	first.stop()
-	first.start() // a start proposes the change again, and serves anyway
+	first.start() // the node proposes the change again at startup, and serves anyway
 	eventually(t, "the log's policy applies", func() bool { return first.status().PolicyRevision == 2 })
 	if err := first.home().Rebase(func(b *home.Basis) { b.Policy.Number = 2 }); err != nil {
 		t.Fatal(err)
@@ -131,8 +131,8 @@ func TestFilesWithoutBaseRevision(t *testing.T) {
 	}
 }
 
-// Limits change only when a node proposes changed limits from its files. A takeover, or a start
-// with an older effectd.yaml, leaves them unchanged.
+// Limits change only when a node proposes new limits from its files. Neither a takeover nor a
+// startup with an older effectd.yaml changes them.
 func TestTakingOverKeepsTheLimits(t *testing.T) {
 	t.Parallel()
 	x, first, second := newPairWithFiles(t, newService(t))
@@ -141,7 +141,7 @@ func TestTakingOverKeepsTheLimits(t *testing.T) {
 		t.Fatalf("a file without limits has changed them to %d", got)
 	}
 	second.write("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
-	second.reload() // it remains a standby
+	second.reload() // the node remains a standby
 	eventually(t, "the changed limits apply", func() bool { return records(first) == 700 })
 	wantLimit := func(when string, r *rig) {
 		t.Helper()
@@ -217,8 +217,8 @@ func TestRotatedUserOnTwoNodes(t *testing.T) {
 	}
 }
 
-// A different configuration directory may be a copy of any age. A file that matches an earlier
-// revision proposes nothing, and a new file is a change.
+// A different configuration directory may be an arbitrarily old copy. A file that matches an
+// earlier revision is ignored, whereas a file with new content is loaded as a change.
 func TestOldCopyOfConfigProposesNothing(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))

@@ -101,7 +101,7 @@ func TestPolicyRevisions(t *testing.T) {
 	if last := r.last(); last != before {
 		t.Errorf("unchanged files wrote entry %d", last)
 	}
-	r.write("policy.cedar", forbidCharges+"\n\n") // as another editor saves it
+	r.write("policy.cedar", forbidCharges+"\n\n") // simulate a different editor's formatting
 	r.reload()
 	check(2)
 	r.write("policy.cedar", forbidCharges+"\n// for good")

@@ -45,7 +45,7 @@ func TestRunCancelled(t *testing.T) {
 		t.Fatal(run, err)
 	}
 	close(unblock)
-	// later events change effects, never the run
+	// Later events can change the run's effects, but never the run itself.
 	wantSettled(t, r.awaitOutcome(sent.EffectID), events.OutcomeSucceeded)
 	wantSettled(t, r.awaitOutcome(other.EffectID), events.OutcomeSucceeded)
 	if run, err := p.RunGet(t.Context(), wire.RunRequest{RunID: "r"}); err != nil || run.Outcome != events.RunOutcomeCancelled || run.Effects[wire.StateSettled] != 2 {

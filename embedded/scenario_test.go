@@ -31,7 +31,7 @@ func TestRedeliveryWhileSending(t *testing.T) {
 	r.stop()
 	x := r.moveToExternal()
 	r.start()
-	t.Cleanup(r.stop) // before the server stops
+	t.Cleanup(r.stop) // stop the node before the server
 	js := x.connect()
 	arrived, unblock := s.holdResponses()
 	var sent []events.EffectID
@@ -57,8 +57,8 @@ func TestRedeliveryWhileSending(t *testing.T) {
 	s.wantSends(t, len(sent))
 }
 
-// A consumer with a redelivery limit would silently skip entries. The node reports that, and
-// dispatches nothing.
+// A consumer with a redelivery limit would silently skip entries, so the node reports the
+// misconfiguration and does not dispatch.
 func TestRedeliveryLimit(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -116,7 +116,8 @@ func TestSweepWithStaleSnapshot(t *testing.T) {
 }
 
 // A payment's response is lost, and the service rejects the resubmission because the key was
-// already used. That proves neither failure nor success. Only a query does.
+// already used. The rejection proves neither failure nor success, so only a query can settle the
+// effect.
 func TestUsedKeyRejectionProvesNothing(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -141,7 +142,7 @@ func TestUsedKeyRejectionProvesNothing(t *testing.T) {
 }
 
 // A task expires while one of its effects is unknown. The reservation is not released, and the
-// later confirmation is charged against it.
+// effect's cost is charged against the reservation when the effect is later confirmed.
 func TestReservationOutlivesTask(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -150,7 +151,7 @@ func TestReservationOutlivesTask(t *testing.T) {
 	var e wire.Effect
 	var task wire.Task
 	err := error(wire.NewError(wire.Expired, ""))
-	// on a slow machine the requests may arrive after the expiry
+	// On a slow machine, the task may expire before the requests arrive.
 	for lifetime := 2 * time.Second; codeOf(err) == wire.Expired; lifetime *= 2 {
 		open := taskRequest(events.TaskID("short-"+lifetime.String()), 100)
 		open.ExpiresAt = time.Now().Add(lifetime).UTC().Format(time.RFC3339Nano)
@@ -160,7 +161,7 @@ func TestReservationOutlivesTask(t *testing.T) {
 		request := charge("r", lifetime.String(), 5)
 		request.TaskID = task.TaskID
 		e, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
-		if err == nil && e.State != wire.StateUnknown { // it expired before the claim
+		if err == nil && e.State != wire.StateUnknown { // the task expired before the claim
 			err = wire.NewError(wire.Expired, "")
 		}
 	}

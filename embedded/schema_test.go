@@ -21,8 +21,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// When a test ends, its rig's output is validated against effectd's schemas. That covers the first
-// replies of each client, and the first events of each type.
+// When a test ends, its rig's output is validated against effectd's schemas. Validation covers the
+// first replies to each client and the first events of each type.
 const (
 	maxTappedBytes   = 256 << 10 // bytes in each direction of a connection
 	maxCheckedEvents = 20        // events of each type
@@ -105,10 +105,10 @@ func (w *wiretap) record(into *[]byte, b []byte) {
 	*into = append(*into, b[:min(len(b), maxTappedBytes-len(*into))]...)
 }
 
-// frame is a message of the NATS protocol: subject, reply subject, headers and body.
+// A frame is a NATS protocol message.
 type frame struct{ subject, reply, header, body string }
 
-// frames parses the messages of one direction, up to the first truncated or encrypted message.
+// frames parses the traffic in one direction, stopping at the first truncated or encrypted message.
 func frames(b []byte) (all []frame) {
 	for len(b) > 0 {
 		line, rest, whole := bytes.Cut(b, []byte("\r\n"))
@@ -120,7 +120,7 @@ func frames(b []byte) (all []frame) {
 		if len(words) < 3 {
 			continue
 		}
-		f, at := frame{subject: words[1]}, 2 // at is the index of the optional reply subject
+		f, at := frame{subject: words[1]}, 2 // `at` is the index of the optional reply subject
 		headed := false
 		switch strings.ToUpper(words[0]) {
 		case "HPUB":
@@ -196,7 +196,7 @@ func (r *rig) checkLogSchema() (checked int) {
 	if err != nil {
 		return 0
 	}
-	// the test's context is already canceled
+	// Do not use the test's context, which is already canceled.
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	log, err := eventlog.Attach(ctx, js, eventlog.Config{})

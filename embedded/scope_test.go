@@ -120,7 +120,7 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 			wantSameAsMissing(t, "another tenant's operator: "+verb, func(e wire.Effect, _ events.RunID, _ events.TaskID) error { _, err := ask(o, e); return err }, e, none)
 		}
 	}
-	// a run belongs to one principal, even for identical requests
+	// A run belongs to one principal, even if another principal sends identical requests.
 	for _, causal := range []string{"held", "mine"} {
 		_, err := r.as("second").Submit(ctx, wire.SubmitRequest{PrepareRequest: charge("r", causal, 5)})
 		wantRefusal(t, err, wire.UnknownRun)

@@ -20,7 +20,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// authContract copies the whole response into the evidence and the result, and keeps it.
+// authContract copies the whole response into the evidence and the result, and also stores the
+// response.
 const authContract = `
 name: NAME
 version: 1
@@ -42,7 +43,7 @@ reconcile:
     - {when: response.status == 201, outcome: succeeded, result: response.json}
 `
 
-// The values contain characters that URL, JSON and base64 encodings change.
+// These values contain characters that are altered by URL, JSON and base64 encoding.
 const (
 	authUser     = "account-7f3a9c21"
 	authPassword = "pass/word+5e1d=never?shown"
@@ -70,9 +71,9 @@ func echoCredentials(status int) http.HandlerFunc {
 	}
 }
 
-// No password, key or token of any kind of authentication appears in a reply, a result, a kept
-// response, a trace, the node's output or its storage, although the service echoes them all. A
-// protected field appears only in the result that is decrypted for an authorized reader.
+// Passwords, keys and tokens never appear in a reply, a result, a stored response, a trace, the
+// node's output or its storage, for any kind of authentication, even though the service echoes them
+// all. A protected field appears only in the result that is decrypted for an authorized reader.
 func TestCredentialsNeverLeak(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ secrets, auth, proof string }{
@@ -137,8 +138,8 @@ func TestCredentialsNeverLeak(t *testing.T) {
 	}
 }
 
-// submitTo submits a letter with an operation of authContract. Only the protected operation gets
-// the text that must stay hidden.
+// submitTo submits a letter using one of the authContract operations. Only the protected operation
+// receives the text that must stay hidden.
 func (h *leakRig) submitTo(operation, causal string) wire.Effect {
 	h.Helper()
 	text := map[string]string{"plain": "public", "protected": secretText}[operation]

@@ -22,7 +22,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Operations for every adapter, whose services echo everything that they receive.
+// These contracts cover every adapter. Their services echo everything that they receive.
 const (
 	echoHTTPContract = `
 name: %s
@@ -90,7 +90,7 @@ const (
 	secretCard       = "4929123412341234"
 )
 
-// A leakRig is a ledger that records every reply, so that a test can search them for secrets.
+// A leakRig is a rig that records every reply, so that a test can search the replies for secrets.
 type leakRig struct {
 	*rig
 	p       *process
@@ -194,7 +194,7 @@ func TestSecretsNeverLeak(t *testing.T) {
 	h.write("secrets/HUSH_TOKEN", otherSecretToken+"\n")
 	h.submit("hush", "other-secret", wire.StateSettled, events.OutcomeSucceeded)
 
-	// The other adapters.
+	// Exercise the other adapters.
 	ctx, stop := context.WithCancel(t.Context())
 	executes := make(chan error, 1)
 	executor := h.p.as(t, h.rig, "executor")
@@ -215,7 +215,7 @@ func TestSecretsNeverLeak(t *testing.T) {
 		t.Error(err)
 	}
 
-	// Refusals, and the views that people read.
+	// Exercise refusals and the human-readable views.
 	_, err := producer.Submit(t.Context(), h.request("denied", "x"))
 	h.record(nil, err)
 	wantRefusal(t, err, wire.PolicyDenied)
@@ -271,7 +271,7 @@ func encodeRaw(r wire.SubmitRequest) []byte {
 	return bytes.Replace(events.CanonicalOf(r), []byte(`"PAYLOAD"`), payload, 1)
 }
 
-// searchAll searches everything that the node wrote or replied for the secret values.
+// searchAll searches the node's files, output and replies for the secret values.
 func (h *leakRig) searchAll() {
 	h.Helper()
 	canonical, err := events.Canonicalize(h.request("hush-exec", "done").Payload)
@@ -343,7 +343,7 @@ func (discardLogger) Infof(string, ...any)  {}
 func (discardLogger) Errorf(string, ...any) {}
 func (discardLogger) Fatalf(string, ...any) {}
 
-// encodedForms returns each value as it is, URL-encoded, and in base64 at every alignment.
+// encodedForms returns each value verbatim, URL-encoded, and base64-encoded at every alignment.
 func encodedForms(values ...string) (all []string) {
 	for _, v := range values {
 		all = append(all, v, url.QueryEscape(v))

@@ -28,7 +28,7 @@ import (
 // before the leader dispatches it instead.
 const unclaimedTimeout = 3 * time.Second
 
-// sender sends admitted effects to their services, and queries the services about them. It
+// sender sends admitted effects to their services, and queries the services for the outcomes. It
 // implements [leadership.Dispatcher].
 type sender struct {
 	ledger     *leadership.Authority
@@ -73,8 +73,8 @@ func (s *sender) Replay(ctx context.Context) error { return s.effects.Replay(ctx
 // Enable implements [leadership.Dispatcher].
 func (s *sender) Enable() { s.enableOnce.Do(func() { close(s.enabled) }) }
 
-// reconcile automatically queries services about unknown effects, for the operations that are
-// configured to do so.
+// reconcile automatically queries services for the outcomes of unknown effects, if their operations
+// enable automatic reconciliation.
 func (s *sender) reconcile(ctx context.Context) { s.reconciler.Run(ctx, time.Second/4) }
 
 // dispatchUnclaimed dispatches the effects that another node received but did not claim, because
@@ -165,8 +165,8 @@ func newServices(d *directory, conns *connections) services {
 	return out
 }
 
-// execAdapter returns the adapter that runs programs. Its owner ID is derived from the data
-// directory and the node name, because only one process at a time uses that directory.
+// execAdapter returns the adapter that runs programs. The adapter's owner ID is derived from the
+// data directory and the node name, because only one process at a time uses that directory.
 func (d *directory) execAdapter() dispatcher.Exec {
 	dir, err := filepath.Abs(d.home.Dir())
 	if err != nil {

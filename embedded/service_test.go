@@ -11,8 +11,8 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// A service is a real HTTP service that records its requests. It charges each idempotency key once,
-// regardless of how it responds.
+// A service is a test HTTP server that records its requests. It charges once per idempotency key,
+// regardless of the response that it sends.
 type service struct {
 	*httptest.Server
 	mu       sync.Mutex
@@ -120,8 +120,8 @@ func dropConnection(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
-// holdResponses makes the service withhold its responses until the second channel is closed. The
-// key of each send is delivered on arrived.
+// holdResponses makes the service withhold its responses until `unblock` is closed. The key of each
+// request is sent on the `arrived` channel.
 func (s *service) holdResponses() (arrived chan string, unblock chan struct{}) {
 	arrived, unblock = make(chan string, 4096), make(chan struct{})
 	s.setHandler(func(w http.ResponseWriter, r *http.Request) {

@@ -15,7 +15,8 @@ import (
 // evidence is the evidence that an operator supplies.
 var evidence = events.CanonicalOf(map[string]any{"who": "main/operator", "source": "the bank's statement", "reference": "2026-03/17"})
 
-// statement returns the settlement statement for an effect, modified by change if it is not nil.
+// statement returns the settlement statement for an effect. If `change` is not nil, it is applied
+// to the statement first.
 func (r *rig) statement(e wire.Effect, outcome events.Outcome, change func(*policy.Settlement)) string {
 	r.Helper()
 	s := policy.Settlement{V: events.Format, LedgerID: r.home().LedgerID(), EffectID: e.EffectID, BindingDigest: e.BindingDigest, Outcome: outcome,
@@ -26,7 +27,7 @@ func (r *rig) statement(e wire.Effect, outcome events.Outcome, change func(*poli
 	return s.Text()
 }
 
-// signedBy signs with the key of a user of the directory.
+// signedBy signs text with the given user's key from the data directory.
 func (r *rig) signedBy(who, text string) policy.Signed {
 	r.Helper()
 	seed, err := os.ReadFile(filepath.Join(r.dir, "keys", who+".nk"))
@@ -208,6 +209,7 @@ func TestCannotSettleOwnEffect(t *testing.T) {
 		t.Errorf("%d entries of refused requests", last-before)
 	}
 	wantUnknown(t, r.get(e.EffectID), events.ReasonResponseLost)
-	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded) // another operator may
+	// a different operator may reconcile it
+	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
 	s.wantSends(t, 1)
 }

@@ -181,8 +181,8 @@ func (b *spoolRig) awaitTerminal(id events.EffectID) *aggregate.Effect {
 	return b.State().Effect(id)
 }
 
-// A result that the log rejects waits in the spool, and is later appended with a mark. The send is
-// never repeated (SPEC 8).
+// A result that the log rejects waits in the spool, and is later appended and marked as spooled.
+// The send is never repeated (SPEC 8).
 func TestResultIsSpooled(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -349,7 +349,7 @@ func (r *rig) spooled() int {
 	return bytes.Count(slots, []byte(`"bytes":`)) // appears once in each record's header
 }
 
-// A complete node loses its log between a claim and its result.
+// A fully running node loses access to its log between a claim and its result.
 func TestLogOutageDuringSend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -26,9 +26,9 @@ func (n *Node) Name() string { return n.self.Node }
 // Writes reports whether this node is the leader.
 func (n *Node) Writes() bool { return n.ledger.IsLeader() }
 
-// Acknowledged returns the last entry that any node may have acknowledged to a caller. It returns 0
-// while the log is not trusted, because nothing new is acknowledged then. If the log does not
-// respond, it returns the last entry that this node knows.
+// Acknowledged returns the sequence of the last entry that any node may have acknowledged to a
+// caller. It returns 0 while the log is not trusted, because nothing new is acknowledged in that
+// state. If the log does not respond, Acknowledged returns the last sequence known to this node.
 func (n *Node) Acknowledged() uint64 {
 	ledger := n.ledger
 	if ledger.Distrusted() != "" {
@@ -76,7 +76,7 @@ func (n *Node) Standing() projector.Standing {
 	return s
 }
 
-// findingLines returns one line for each finding that include selects.
+// findingLines returns one line for each finding for which `include` returns true.
 func findingLines(v *monitor.View, include func(monitor.Finding) bool) (troubles, warnings []string) {
 	for _, f := range v.Findings() {
 		switch line := strings.ReplaceAll(f.Message, "\n", " "); {
@@ -102,7 +102,7 @@ func (n *Node) reportOf(v *monitor.View) nodeReport {
 	return r
 }
 
-// listNodes is middleware that adds the nodes to the ledger's status.
+// listNodes is middleware that adds the node list to a status reply.
 func (n *Node) listNodes(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
@@ -113,7 +113,7 @@ func (n *Node) listNodes(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// nodes returns the nodes that report their health, and the others that the log has recorded.
+// nodes returns the status of every node that reports its health or is recorded in the log.
 func (n *Node) nodes() (all []wire.NodeStatus) {
 	reports := append(n.peers.known(), n.report())
 	slices.SortFunc(reports, compareReports)

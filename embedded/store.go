@@ -33,16 +33,16 @@ type store struct {
 	home          *home.Home
 	scrubInterval time.Duration
 	logger        *slog.Logger
-	ledger        *leadership.Authority // is notified of any damage
+	ledger        *leadership.Authority // notified of any damage
 	monitor       *monitor.Monitor      // nil if metrics are off
 	problems      *monitor.Problems
 
 	log         *eventlog.Stream // nil if the stream is missing or misconfigured
 	anchor      *anchor.Anchor   // nil if it is missing
 	projection  *projector.Projection
-	segments    *archive.Segments // serves the archived entries of log
+	segments    *archive.Segments // serves the log's archived entries
 	archiveDir  string            // from the settings; may be empty
-	isPurgeable bool              // archived entries may leave the stream
+	isPurgeable bool              // archived entries may be purged from the stream
 	health      storeHealth
 	// reached is the last entry that the directory has recorded as seen. Only markEnd uses it.
 	reached uint64
@@ -50,7 +50,7 @@ type store struct {
 
 // storeHealth records whether the log responds and the anchor is writable.
 type storeHealth struct {
-	anchorError atomic.Pointer[string] // why the last write of the anchor failed, if it did
+	anchorError atomic.Pointer[string] // the error from the last anchor write, if any
 	responded   atomic.Int64           // monotonic time of the log's last response
 }
 
@@ -208,7 +208,8 @@ func checkAnchor(ctx context.Context, log eventlog.Log, mark anchor.Mark) (event
 	return status, checkMark(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256)
 }
 
-// checkMark verifies that the log contains an entry that a component has seen.
+// checkMark verifies that the log contains the entry with the given sequence and digest, which the
+// component `who` has previously seen.
 func checkMark(ctx context.Context, log eventlog.Log, last uint64, who string, seq uint64, sha events.Digest) error {
 	if seq == 0 {
 		return nil
@@ -227,8 +228,8 @@ func checkMark(ctx context.Context, log eventlog.Log, last uint64, who string, s
 }
 
 // Mark durably records an entry in the anchor. Every claim is marked before its effect is sent
-// (M4). An anchor that belongs to another log causes distrust. An unwritable anchor blocks claims
-// until it is writable again.
+// (M4). If the anchor belongs to another log, the ledger is distrusted. If the anchor is
+// unwritable, claims are blocked until it is writable again.
 func (s *store) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	err := s.anchor.Ensure(ctx, anchor.Mark{LedgerID: s.home.LedgerID(), Fingerprint: s.ledger.State().Head().Fingerprint,
 		Seq: seq, SHA256: sha, Time: events.InstantOf(time.Now())})
@@ -270,18 +271,19 @@ func (s *store) markEnd(ctx context.Context) {
 // messages.
 const streamCheckInterval = 10 * time.Second
 
-// maxStartupScrubBytes is the size, in bytes, up to which a node quickly verifies the whole log at
+// maxStartupScrubBytes is the maximum size of a log that the node verifies in full, and quickly, at
 // startup.
 const maxStartupScrubBytes = 4 << 20
 
-// watch distrusts the log if its stream silently gets a weaker configuration or loses messages.
+// watch distrusts the log if the stream's configuration is weakened or the stream silently loses
+// messages.
 func (s *store) watch(ctx context.Context) {
 	s.pollForDamage(ctx, streamCheckInterval, streamCheckInterval, s.log.Check)
 }
 
 // scrub periodically rereads the whole log. The first pass begins at startup, because a node that
-// restarts daily would otherwise never scrub. It is throttled to leave CPU time for requests. In a
-// cluster it also checks each server's copy.
+// restarts daily would otherwise never scrub. Reads are throttled to leave CPU time for requests.
+// In a cluster, scrub also checks each server's replica.
 func (s *store) scrub(ctx context.Context) {
 	var replicas sync.WaitGroup
 	defer replicas.Wait()
@@ -305,8 +307,8 @@ func (s *store) pollForDamage(ctx context.Context, first, every time.Duration, c
 	}
 }
 
-// reread reads every entry up to the given sequence number, which verifies sequence numbers, hash
-// chain and encoding. It passes the duration of each batch to the callback.
+// reread reads every entry up to sequence `end` to verify the sequence numbers, the hash chain and
+// the encoding. It passes the duration of each batch to the callback.
 func (s *store) reread(ctx context.Context, end uint64, took func(time.Duration)) error {
 	for seq := uint64(1); seq <= end && ctx.Err() == nil; {
 		if seq = max(seq, s.log.First()); seq > end { // the archive has a separate scrub

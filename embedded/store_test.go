@@ -10,7 +10,7 @@ import (
 // server (SPEC 18).
 func TestLogRecordsStoreKind(t *testing.T) {
 	t.Parallel()
-	x, first, _ := newPair(t, newService(t)) // it started on the embedded server
+	x, first, _ := newPair(t, newService(t)) // the ledger starts out on the embedded server
 	own := events.Store{Kind: events.StoreEmbedded, Replicas: 1, Sync: events.SyncAlways}
 	other := events.Store{Kind: events.StoreExternal, Replicas: 1, Sync: events.SyncServer}
 	var kept []events.Store

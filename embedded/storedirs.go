@@ -26,11 +26,12 @@ type storeDirs struct {
 	current     string // nats/, which the node uses
 	next        string
 	archived    string // where the damaged store was archived, or ""
-	interrupted bool   // the current store is from an interrupted recovery, and has no new entries
+	interrupted bool   // an interrupted recovery left the current store; it has no new entries
 }
 
-// recoveryMarker is the file that marks a store under construction. It contains the store's
-// fingerprint once that is known, and stays in effect until the anchor has the same fingerprint.
+// recoveryMarker is the name of the file that marks a store as under construction. The file
+// contains the store's fingerprint once the fingerprint is known. The marker stays in effect until
+// the anchor records the same fingerprint.
 const recoveryMarker = "recovering"
 
 // prepareStoreDirs creates the new store as a copy of the current store, omitting the log and the
@@ -68,8 +69,8 @@ func pathExists(path string) bool {
 	return err == nil
 }
 
-// copyStore copies a store, omitting the given streams. This preserves the queued requests and the
-// denials.
+// copyStore copies a store, omitting the given streams. The copy preserves the queued requests and
+// the denials.
 func copyStore(to, from string, without []string) error {
 	return filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {

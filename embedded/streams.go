@@ -20,9 +20,9 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// streamLimits returns the settings that specify the size limits of the auxiliary streams. On a
-// joined node, which does not have the ledger's settings, the result leaves the limits unchanged,
-// because applying the defaults could truncate the streams.
+// streamLimits returns the settings that specify the size limits of the auxiliary streams. A joined
+// node does not have the ledger's settings, so it returns values that leave the current limits
+// unchanged; applying the defaults could truncate the streams.
 func (d *directory) streamLimits() home.Config {
 	c := d.config
 	if !d.home.HoldsFiles() {
@@ -125,8 +125,8 @@ type feedSource interface {
 func (noLog) Last(context.Context) (uint64, error)       { return 0, eventlog.ErrUnavailable }
 func (noLog) Recent(events.Digest) (events.Stored, bool) { return events.Stored{}, false }
 
-// newFeed creates the feed. It publishes the log only as far as the projection has read it, so that
-// those entries are still cached.
+// newFeed creates the feed. The feed publishes only entries that the projection has already read,
+// so that it finds them in the cache.
 func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
 	s, config := n.store, n.dir.config
 	var log feedSource = noLog{}

@@ -7,7 +7,7 @@ import (
 )
 
 // swapDirs atomically swaps two directories. It returns [errors.ErrUnsupported] if the file system
-// cannot do that.
+// does not support atomic swaps.
 func swapDirs(a, b string) error {
 	err := unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
 	if errors.Is(err, unix.EINVAL) {

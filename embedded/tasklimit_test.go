@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Of 200 concurrent requests to a ledger with two nodes, exactly as many as a limit allows are
-// admitted.
+// When 200 concurrent requests reach a ledger with two nodes, the number of admitted effects
+// exactly matches the limit.
 func TestLimitUnderConcurrentRequests(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

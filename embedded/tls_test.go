@@ -120,7 +120,7 @@ func TestTLSRenewal(t *testing.T) {
 	}
 }
 
-// A node on an external server with TLS trusts the authority in its configuration.
+// A node that connects to an external server over TLS trusts the configured certificate authority.
 func TestExternalTLS(t *testing.T) {
 	t.Parallel()
 	s, ca := newService(t), certtest.New(t)

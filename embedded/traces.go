@@ -35,8 +35,8 @@ func (q *requests) trace(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// noteTraceparent passes an effect's trace context to the feed, because a log of format 1 does not
-// record it.
+// noteTraceparent passes an effect's trace context to the feed, because a format 1 log does not
+// store trace contexts.
 func (q *requests) noteTraceparent(r endpoint.Request, parent string) {
 	var asked struct {
 		RunID    events.RunID    `json:"run_id"`
@@ -107,7 +107,8 @@ func (d *decisionTracer) span(ctx context.Context, name string, e *aggregate.Eff
 	span.End()
 }
 
-// traceOf returns the traceparent of the request for an effect, or "" if the log does not have it.
+// traceOf returns the traceparent of the request that created an effect, or "" if none was recorded
+// in the log.
 func (n *Node) traceOf(id events.EffectID) string {
 	if e := n.ledger.State().Effect(id); e != nil {
 		return e.Prepared.Traceparent

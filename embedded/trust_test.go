@@ -119,7 +119,7 @@ func TestRemovedDirectoryStopsWrites(t *testing.T) {
 			wantRefusal(t, err, wire.LedgerUntrusted)
 			s.wantSends(t, 0)
 			r.closeClients()
-			_ = r.node.Stop(t.Context()) // it fails because of the missing files
+			_ = r.node.Stop(t.Context()) // Stop fails because of the missing files
 			r.node = nil
 		})
 	}

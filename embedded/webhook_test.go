@@ -38,7 +38,7 @@ func newWebhookRig(t *testing.T, s *service, subject string, edits ...string) *r
 	return r
 }
 
-// deliver posts a webhook that is signed with secret, and checks the status and the response.
+// deliver posts a webhook signed with the given secret, and checks the response's status and body.
 func (r *rig) deliver(secret, kind, about string, status int, want string) {
 	r.Helper()
 	body := fmt.Sprintf(`{"type":%q,"about":%q,"id":"ch_hook"}`, kind, about)
@@ -92,7 +92,7 @@ func TestWebhookSettlesUnknownEffect(t *testing.T) {
 	r.write("secrets/HOOK", "whsec_b3RoZXI=")
 	r.deliver(webhookSecret, "canceled", key, 200, "recorded")
 	r.deliver("whsec_b3RoZXI=", "canceled", key, 200, "ignored")
-	r.deliver(webhookSecret, "pending", key, 200, "ignored") // it was overtaken
+	r.deliver(webhookSecret, "pending", key, 200, "ignored") // a later webhook has already arrived
 	if e = r.get(e.EffectID); e.Outcome != events.OutcomeFailed || e.Evidence.Source != "webhook" || len(e.Contradicted) > 0 {
 		t.Fatal(show(e))
 	}
@@ -107,7 +107,7 @@ func TestWebhookSettlesUnknownEffect(t *testing.T) {
 	checkProjection(t, r)
 }
 
-// A webhook is not acknowledged while the secret of its effect's version is missing.
+// A webhook is not acknowledged while the secret for the effect's contract version is missing.
 func TestWebhookNeedsSecretOfEffectsVersion(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -144,7 +144,7 @@ func TestWebhookOvertakesResponse(t *testing.T) {
 				r.deliver(webhookSecret, "pending", about, 503, "still being sent")
 				r.deliver(webhookSecret, "canceled", about, 200, "recorded")
 				close(unblock)
-				r.restart() // the stop waits for the response, which only accepts the job
+				r.restart() // shutdown waits for the response, which only accepts the job
 				if e := r.get(id); e.Outcome != events.OutcomeFailed || len(e.Contradicted) > 0 {
 					t.Fatal(show(e))
 				}

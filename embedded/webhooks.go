@@ -17,7 +17,7 @@ func (n *Node) newWebhooks() http.Handler {
 		Secret: secretReader(n.dir.opts.Config, n.logger), Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger})
 }
 
-// currentState returns the projection's state once it has every entry that is in the log.
+// currentState waits for the projection to catch up with the log, and then returns its state.
 func (n *Node) currentState(ctx context.Context) (*aggregate.State, error) {
 	o, err := n.ledger.Do(ctx, events.SystemActor, aggregate.ReadBarrier{})
 	if err == nil {

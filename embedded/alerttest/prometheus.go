@@ -18,10 +18,10 @@ import (
 	"github.com/effectd/effectd/events/porttest"
 )
 
-// waitTimeout limits every wait.
+// waitTimeout is the maximum duration of any wait in this package.
 const waitTimeout = 3 * time.Minute
 
-// Prometheus is a server that scrapes nodes.
+// Prometheus is a running Prometheus server that scrapes the nodes under test.
 type Prometheus struct {
 	testing.TB
 	URL string

@@ -15,7 +15,7 @@ type APIResult struct {
 	Rows []APIRow `json:"rows"`
 }
 
-// An APIRow contains the figures for one number of requests in flight.
+// An APIRow contains the measurements for one concurrency level.
 type APIRow struct {
 	InFlight      int       `json:"in_flight"`
 	HTTPPerS      float64   `json:"http_per_s"` // settled effects per second

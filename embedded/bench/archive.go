@@ -20,26 +20,29 @@ import (
 // ArchiveGrowth compares a growing ledger that archives its log with one that does not.
 type ArchiveGrowth struct {
 	InFlight int     `json:"in_flight"`
-	Tenths   []Tenth `json:"tenths"` // of the ledger that archives
-	// EffectsPerS includes the time to archive every entry. Ratio divides it by UnarchivedPerS.
+	Tenths   []Tenth `json:"tenths"` // measurements of the archiving ledger
+	// EffectsPerS is the throughput, including the time to archive every entry. Ratio is
+	// EffectsPerS divided by UnarchivedPerS.
 	EffectsPerS    float64 `json:"effects_per_s"`
 	UnarchivedPerS float64 `json:"unarchived_per_s"`
 	Ratio          float64 `json:"ratio"`
 	// MaxStreamBytes is the largest size of the log's stream on disk.
 	MaxStreamBytes        int64   `json:"max_stream_bytes"`
 	ArchiveBytesPerEffect float64 `json:"archive_bytes_per_effect"`
-	// OtherBytesPerEffect is the size of the projection and the Merkle tree, which keep growing.
+	// OtherBytesPerEffect is the per-effect size of the projection and the Merkle tree. Both keep
+	// growing despite archiving.
 	OtherBytesPerEffect float64 `json:"other_bytes_per_effect"`
 	PeakResidentBytes   int64   `json:"peak_resident_bytes"`
-	// FirstStartMS and StartMS are the times from process start to ready, after a kill at the end
-	// of the first and of the last tenth.
+	// FirstStartMS and StartMS are the startup times after the node is killed. They are measured
+	// after the first and the last tenth of the effects, respectively.
 	FirstStartMS float64 `json:"first_start_ms"`
 	StartMS      float64 `json:"start_ms"`
 	VerifyMS     float64 `json:"verify_ms"`
 }
 
 const (
-	// boundedFeed keeps the feed, which the server also rereads after a kill, at one size.
+	// boundedFeed is the setting that caps the feed's size, because the server also rereads the
+	// feed after a kill.
 	boundedFeed = "feed_bytes: 64MiB\n"
 	archiving   = "archive: {dir: archive, keep: 1s}\n"
 )
@@ -160,7 +163,7 @@ func (a *archiveRun) watchStream(ctx context.Context) (stop func()) {
 	return func() { cancel(); watching.Wait(); measure() }
 }
 
-// restart kills the node, and measures its next start.
+// restart kills the node and measures how long it takes to start again.
 func (a *archiveRun) restart(ctx context.Context) error {
 	peak, err := a.with.node.Peak()
 	if err != nil {
@@ -174,7 +177,8 @@ func (a *archiveRun) restart(ctx context.Context) error {
 	return err
 }
 
-// archiveAll archives the remaining entries, so that the other ledger's turn does not pay for them.
+// archiveAll archives the remaining entries, so that background archiving does not slow down the
+// other ledger's measurement.
 func (a *archiveRun) archiveAll(ctx context.Context) error {
 	c, err := client.Dial(a.with.node.Ready.NATSURL, filepath.Join(a.with.data, "keys", string(operator)+".nk"), home.DefaultTenant, operator)
 	if err != nil {

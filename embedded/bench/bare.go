@@ -147,7 +147,8 @@ func (b *barePipeline) consume(ctx context.Context) {
 	}
 }
 
-// dispatch writes the claim, fsyncs its position, records the result and releases the reply.
+// dispatch writes the claim, fsyncs its position, records the result and unblocks the waiting
+// request.
 func (b *barePipeline) dispatch(effect events.EffectID) {
 	claim := newCommand(effect, b.shape.claimed)
 	if !b.queue.do(claim) {

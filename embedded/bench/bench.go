@@ -21,7 +21,7 @@ type pipeline interface {
 	close(ctx context.Context) error
 }
 
-// bench is the state of one benchmark run.
+// bench holds the state of one benchmark run.
 type bench struct {
 	Options
 	shape effectShape
@@ -84,7 +84,8 @@ func (b *bench) withScratchDir(f func(dir string) error) error {
 	return err
 }
 
-// captureShape settles one effect to capture its shape.
+// captureShape settles one effect on a real ledger and records its events as templates for the bare
+// pipeline.
 func (b *bench) captureShape(ctx context.Context) error {
 	b.step("sampling one effect")
 	return b.withScratchDir(func(dir string) (err error) {
@@ -97,7 +98,7 @@ func (b *bench) captureShape(ctx context.Context) error {
 	})
 }
 
-// A tally accumulates the rounds of one pipeline.
+// A tally accumulates one pipeline's measurements across rounds.
 type tally struct {
 	settled  sample
 	admitted sample
@@ -151,7 +152,8 @@ func (b *bench) realRound(ctx context.Context, n int, t *tally) error {
 	})
 }
 
-// runRealLoads measures effects until settlement, and then only until admission.
+// runRealLoads runs two loads: one that waits for each effect to settle, and one that waits only
+// for admission.
 func (b *bench) runRealLoads(ctx context.Context, r *ledgerPipeline, n int, t *tally) error {
 	served, err := b.settle(ctx, r, n, t)
 	if err != nil {
@@ -178,7 +180,8 @@ func (b *bench) bareRound(ctx context.Context, n int, t *tally) error {
 	})
 }
 
-// settle measures effects from request to settlement, and returns their number.
+// settle measures the time from request to settlement, and returns the number of effects that it
+// submitted.
 func (b *bench) settle(ctx context.Context, s pipeline, n int, t *tally) (int, error) {
 	before, err := s.usage(ctx)
 	if err != nil {

@@ -49,7 +49,7 @@ func TestRun(t *testing.T) {
 	checkShape(t, result)
 }
 
-// checkShape checks that the result has a positive number for each member in SPEC 20.
+// checkShape checks that the result has a positive number for each field listed in SPEC 20.
 func checkShape(t *testing.T, result Result) {
 	t.Helper()
 	text, err := json.Marshal(result)

@@ -76,7 +76,7 @@ func BenchmarkBare(b *testing.B) {
 	}
 }
 
-// measure settles b.N effects, inFlight at a time.
+// measure settles b.N effects at the given concurrency.
 func measure(b *testing.B, s pipeline, inFlight int) {
 	defer func() {
 		if err := s.close(context.Background()); err != nil {
@@ -130,9 +130,10 @@ func submit(b *testing.B, s pipeline, inFlight int, name string, effects int) ti
 }
 
 // BenchmarkFeed compares ledgers with and without a feed. Rounds alternate in the order A B B A,
-// and each ratio is the median over adjacent pairs, so background load affects both sides alike.
-// rate-ratio compares throughput during submission. cpu-ratio compares CPU time until the feed has
-// caught up. behind is the feed's lag in events when the last effect settled.
+// and each ratio is the median over adjacent pairs, so background load affects both sides equally.
+// The "rate-ratio" metric compares throughput during submission, "cpu-ratio" compares CPU time
+// until the feed has caught up, and "behind" is the feed's lag in events when the last effect
+// settled.
 func BenchmarkFeed(b *testing.B) { compare(b, embedded.Options{NoFeed: true}) }
 
 // BenchmarkMetrics is like BenchmarkFeed, with and without metrics.

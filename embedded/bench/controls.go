@@ -66,7 +66,7 @@ func compareControls(ctx context.Context, with, without *growthRun) (out Control
 		if err := g.open(ctx); err != nil {
 			return out, err
 		}
-		// checkControls later repeats this first effect.
+		// checkControls later submits a duplicate of this first effect.
 		if _, err := g.settleWithWorkers(ctx, 1, "first", 1); err != nil {
 			return out, err
 		}
@@ -94,8 +94,8 @@ func compareControls(ctx context.Context, with, without *growthRun) (out Control
 	return out, with.checkControls(ctx)
 }
 
-// checkControls verifies that the ledger still enforces the business key and the limit of its first
-// effect. In a large run, the records of that effect were evicted from memory long before.
+// checkControls verifies that the business key and the account limit from the ledger's first effect
+// are still enforced. In a large run, that effect's records have long been evicted from memory.
 func (g *growthRun) checkControls(ctx context.Context) error {
 	clients, err := g.dial()
 	if err != nil {
@@ -117,8 +117,8 @@ func (g *growthRun) checkControls(ctx context.Context) error {
 	return nil
 }
 
-// distinctNames returns an account and an invoice for a step. They are in random order, which is
-// the worst case for the projection.
+// distinctNames returns a unique account and invoice name for a step. Successive names sort in
+// random order, which is the worst case for the projection.
 func distinctNames(run events.RunID, step events.CausalID) (account, invoice string) {
 	digest := string(events.DigestBytes([]byte(string(run) + " " + string(step))))
 	return "acct-" + digest[:16], "INV-" + digest[16:32]

@@ -98,7 +98,7 @@ type growthRun struct {
 	data     string
 	settings string // added to effectd.yaml
 	archives bool
-	contract string // if empty, the package's contract is used
+	contract string // defaults to the package-level contract
 	limits   []events.TaskLimit
 	distinct bool // see [load]
 	service  *http.Server
@@ -146,7 +146,7 @@ func (g *growthRun) run(ctx context.Context) (out Growth, err error) {
 	return out, err
 }
 
-// measureFreshLedger measures the first effects of a new ledger.
+// measureFreshLedger measures the throughput of a new, empty ledger.
 func (g *growthRun) measureFreshLedger(ctx context.Context, sum *sample) error {
 	other := growthRun{GrowthOptions: g.GrowthOptions, data: g.data + "-fresh"}
 	err := other.open(ctx)
@@ -210,7 +210,7 @@ func (g *growthRun) dial() ([]*client.Client, error) {
 	return dialProducers(g.node.Ready.NATSURL, filepath.Join(g.data, "keys", string(producer)+".nk"))
 }
 
-// settleWithWorkers is like settle, with the given number of workers.
+// settleWithWorkers is like [growthRun.settle], but uses the given number of workers.
 func (g *growthRun) settleWithWorkers(ctx context.Context, workers int, name string, effects int) (sample, error) {
 	clients, err := g.dial()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A load is a closed-loop workload, in which each worker sends its next request after a reply.
+// A load is a closed-loop workload: each worker waits for a reply before it sends its next request.
 type load struct {
 	clients  []*client.Client
 	inFlight int

@@ -19,8 +19,8 @@ type Options struct {
 	Duration time.Duration
 	// WarmUp is the unmeasured time before each measurement (default 1 s).
 	WarmUp time.Duration
-	// Dir is the parent of the scratch directories, and so selects the disk under test (default:
-	// the system's temporary directory).
+	// Dir is the parent of the scratch directories, so it determines which disk is tested. The
+	// default is the system's temporary directory.
 	Dir string
 	// Progress is called at the start of each step.
 	Progress func(step string, done, total int)

@@ -58,7 +58,7 @@ func (q *queue) do(c *command) bool {
 	return c.entry.Seq > 0
 }
 
-// Entry size limits, which match the ledger's.
+// Size limits for one entry. They match the real ledger's limits.
 const (
 	maxEvents = 256
 	maxBytes  = 512 << 10

@@ -40,7 +40,7 @@ const (
 type ledgerPipeline struct {
 	node      *embedded.Node
 	service   *service
-	web       *webService        // if set, the real HTTP adapter sends to it
+	web       *webService        // if set, the target of the real HTTP adapter
 	api       string             // if set, the address of the HTTP API
 	limits    []events.TaskLimit // the task's limits
 	operator  *client.Client

@@ -40,7 +40,7 @@ func captureShape(ctx context.Context, r *ledgerPipeline) (effectShape, error) {
 	if len(entries) != 3 || len(entries[0]) != 3 || len(entries[1]) != 1 || len(entries[2]) != 1 {
 		return effectShape{}, fmt.Errorf("expected a settled effect to have 5 events in 3 entries, got %d entries", len(entries))
 	}
-	// Re-encoding the decoded effect yields the same members as the real reply.
+	// Re-encoding the decoded effect yields the same JSON fields as the real reply.
 	return effectShape{entries[0], entries[1], entries[2], events.CanonicalOf(effect)}, nil
 }
 

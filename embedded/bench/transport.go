@@ -21,7 +21,7 @@ type TransportResult struct {
 	Rows []TransportRow `json:"rows"`
 }
 
-// A TransportRow contains the figures for one number of requests in flight.
+// A TransportRow contains the measurements for one concurrency level.
 type TransportRow struct {
 	InFlight      int       `json:"in_flight"`
 	EffectsPerS   float64   `json:"effects_per_s"`
@@ -33,8 +33,8 @@ type TransportRow struct {
 	FullHandshakesPerEffect float64 `json:"full_handshakes_per_effect"`
 }
 
-// RunTransport measures a node that sends to a web server on loopback through the transport, and
-// compares it with plain HTTP in alternating rounds (B1).
+// RunTransport measures a node that sends to a loopback web server over the given transport, and
+// compares the result with plain HTTP in alternating rounds (B1).
 func RunTransport(ctx context.Context, o Options, t Transport) (TransportResult, error) {
 	if err := o.Validate(); err != nil {
 		return TransportResult{}, err
@@ -67,7 +67,7 @@ func RunTransport(ctx context.Context, o Options, t Transport) (TransportResult,
 	return result, nil
 }
 
-// A transportTally adds the web server's counts to a tally.
+// A transportTally extends a tally with the web server's counters.
 type transportTally struct {
 	tally
 	connections, fullHandshakes int64

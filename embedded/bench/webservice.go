@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// A webService is a web server on loopback that responds to every request at once.
+// A webService is a loopback web server that responds to every request immediately.
 type webService struct {
 	service                     // counts the requests
 	connections, fullHandshakes atomic.Int64

@@ -37,8 +37,8 @@ func New(t testing.TB) *Authority {
 	return a
 }
 
-// Issue writes server.pem and server.key to dir. The certificate is valid for name and 127.0.0.1
-// until the given time, and also as a client certificate.
+// Issue writes server.pem and server.key to dir. The certificate covers the given name and
+// 127.0.0.1, expires at the given time, and can also be used as a client certificate.
 func (a *Authority) Issue(t testing.TB, dir, name string, until time.Time) {
 	t.Helper()
 	key := newKey(t)

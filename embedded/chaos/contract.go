@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// send describes where a contract sends its requests and how to identify them.
+// A requestSpec describes where a contract sends its requests and how the gateway can identify
+// them.
 type send struct {
 	url    *url.URL
 	method string

@@ -26,7 +26,7 @@ type gateway struct {
 	dropNext bool           // drop the next response to a send
 }
 
-// Limits of one HTTP call.
+// Limits on a single HTTP call.
 const (
 	maxBody        = 16 << 20
 	serviceTimeout = time.Minute

@@ -165,7 +165,7 @@ func (w *harness) configure(s send) error {
 	return os.WriteFile(filepath.Join(h.OperationsDir(), string(w.contract.Name)+".yaml"), []byte(text), 0o600)
 }
 
-// secret reads a secret of the contract as a node would.
+// secret reads one of the contract's secrets in the same way as a node does.
 func (w *harness) secret(name string) ([]byte, error) {
 	if w.service != nil {
 		return []byte(builtInToken), nil
@@ -203,7 +203,7 @@ func (w *harness) connectUsers(ctx context.Context, s send) (err error) {
 	return err
 }
 
-// userKey returns the path of the seed of a user that init created.
+// userKey returns the seed file path for one of the initial users.
 func (w *harness) userKey(who events.Principal) string {
 	return filepath.Join(w.data, "keys", string(who)+".nk")
 }

@@ -64,6 +64,7 @@ const (
 	trialTimeout = 2 * time.Minute
 	// retryAfter is the delay before a call is retried.
 	retryAfter = 50 * time.Millisecond
-	// reachTimeout is how long to wait for the boundary to be reached after the call has returned.
+	// reachTimeout is how long a trial waits for traffic to reach the boundary after the client
+	// call has returned.
 	reachTimeout = 20 * time.Second
 )

@@ -101,7 +101,7 @@ type Report struct {
 	Entries    int64          `json:"entries"`    // audited log entries
 	Violations int64          `json:"violations"` // total over all audit rules
 	First      *audit.Finding `json:"first_violation,omitzero"`
-	Leaked     events.Amounts `json:"leaked"` // reserved budget that no unknown effect accounts for
+	Leaked     events.Amounts `json:"leaked"` // budget still reserved, excluding unknown effects
 
 	Tried []Tried `json:"tried"`
 	// NotTried lists the contract's guarantees that the run did not test.
@@ -120,9 +120,9 @@ func (w *harness) report(began time.Time) Report {
 		Service: service, BeganAt: events.InstantOf(began), Leaked: events.Amounts{}, NotTried: untestedGuarantees(w.contract)}
 }
 
-// untestedGuarantees describes the guarantees that a run cannot verify. A run tests effectd against
-// faults. It sends each key once with one payload, so it does not test the service's own
-// guarantees.
+// untestedGuarantees describes the contract's guarantees that a run cannot verify. A run tests how
+// effectd handles faults. Because each key is sent once, with a single payload, the service's own
+// guarantees are not exercised.
 func untestedGuarantees(c *operation.Contract) []string {
 	const probe = "; test it with effectd operation probe"
 	supports := c.Supports()

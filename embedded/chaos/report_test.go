@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// H5: the signed report lists the untested promises of its own contract.
+// H5: the signed report lists the contract's untested guarantees.
 func TestReportListsUntestedGuarantees(t *testing.T) {
 	seed, err := rehearsal.Key(rehearsal.Operator).Seed()
 	if err != nil {

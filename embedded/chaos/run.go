@@ -173,7 +173,7 @@ func (f *injector) retry(ctx context.Context, call func(context.Context) error) 
 var transientCodes = map[wire.Code]bool{wire.CommitUnknown: true, wire.LedgerUnavailable: true, wire.NotDispatching: true, wire.WaitTimeout: true,
 	wire.AttemptInProgress: true, wire.CapacityExhausted: true, wire.QuotaExceeded: true}
 
-// once makes one call, and injects the fault if traffic reaches the boundary during the call.
+// callOnce makes one call, and injects the fault if traffic reaches the boundary during the call.
 func (f *injector) once(ctx context.Context, call func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout+client.Patience)
 	defer cancel()

@@ -16,7 +16,7 @@ type tcpServer struct {
 }
 
 // listen serves connections on a free port until the server is closed. Each connection is closed
-// when serve returns.
+// when the `serve` callback returns.
 func listen(serve func(net.Conn)) (*tcpServer, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -44,7 +44,8 @@ func listen(serve func(net.Conn)) (*tcpServer, error) {
 
 func (x *tcpServer) address() string { return x.listener.Addr().String() }
 
-// track registers conn so that cut closes it. It returns false if the server is closed.
+// track registers conn so that [tcpServer.cut] can close it. It returns false if the server is
+// already closed.
 func (x *tcpServer) track(conn net.Conn) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()

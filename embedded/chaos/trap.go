@@ -9,7 +9,7 @@ import (
 // A Boundary is a point in the protocol at which a fault can be injected.
 type Boundary string
 
-// Boundaries of a send and of a reconciliation query.
+// Boundaries that occur during a send or a reconciliation query.
 const (
 	Connected Boundary = "service connected" // nothing has been read yet
 	Asked     Boundary = "request begun"     // headers read, body not yet read
@@ -24,8 +24,8 @@ const (
 // Offered returns the boundary just before an entry with an event of type t reaches the log.
 func Offered(t events.Type) Boundary { return Boundary(string(t) + " offered") }
 
-// Stored returns the boundary after that entry is stored, but before the node receives the
-// acknowledgement.
+// Stored returns the boundary just after an entry with an event of type t is stored, but before the
+// node receives the acknowledgement.
 func Stored(t events.Type) Boundary { return Boundary(string(t) + " stored") }
 
 // A trap blocks the first goroutine that reaches one boundary.
@@ -62,8 +62,9 @@ func (t *trap) isSetAt(b Boundary) bool {
 	return t.at == b
 }
 
-// hold blocks the first caller at the armed boundary until release, and then returns true to signal
-// that its connection must fail. For all other callers it returns false immediately.
+// hold blocks the first caller that reaches the armed boundary until the trap is released, and then
+// returns true to signal that the caller's connection must fail. For all other callers, it returns
+// false immediately.
 func (t *trap) hold(b Boundary) bool {
 	t.mu.Lock()
 	if t.at != b {

@@ -19,7 +19,7 @@ type phase int
 
 const (
 	phaseSend         phase = iota // the effect is submitted and sent
-	phaseLostResponse              // as above, but the service's response is dropped
+	phaseLostResponse              // like phaseSend, but the service's response is dropped
 	phaseReconcile                 // the operator reconciles after a dropped response
 )
 

@@ -22,7 +22,7 @@ type action struct {
 	NeedsReason bool // the action requires a reason
 	Description string
 	guarantee   string // the guarantee that the effect's contract must have, if any
-	Confirms    bool   // the user confirms the action even for a single effect
+	Confirms    bool   // ask for confirmation even for a single effect
 	request     func(events.EffectID, url.Values) any
 	appliesTo   func(*wire.Effect) bool
 }
@@ -92,7 +92,7 @@ func (v *visit) isSupported(d *action, x *wire.Effect) bool {
 	return d.guarantee == "" || v.supports(x)[d.guarantee]
 }
 
-// Limits of a bulk action.
+// Limits on a bulk action.
 const (
 	maxBulkEffects  = 500
 	bulkConcurrency = 8
@@ -105,7 +105,7 @@ type actPage struct {
 	Form        url.Values
 	Items       []*wire.Effect
 	Held        events.Amounts
-	Remaining   int // selected effects beyond maxBulkEffects
+	Remaining   int // number of selected effects in excess of maxBulkEffects
 	Unsupported int // selected effects whose contract does not allow the action
 }
 
@@ -154,8 +154,8 @@ func describeResult(d *action, x *wire.Effect) string {
 	return "Done: " + words.State(x) + "."
 }
 
-// loadSelection loads into p the effects that the form lists or, if "all" is set, the effects that
-// currently match its filter.
+// loadSelection fills p with the effects that the form lists or, if the form's "all" field is set,
+// with the effects that currently match the form's filter.
 func (v *visit) loadSelection(p *actPage) *wire.Error {
 	selected, refusal := v.selection(p.Form)
 	for _, x := range selected {
@@ -194,7 +194,8 @@ func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Er
 	if r.State == "" || wire.State(r.State).Terminal() {
 		return nil, wire.FieldError(wire.InvalidRequest, "state", "to act on all matching effects, filter by a state that is not final")
 	}
-	r.Reason = events.Reason(form.Get("seen")) // the "reason" field is the reason for the action
+	// the form's "reason" field holds the reason for the action
+	r.Reason = events.Reason(form.Get("seen"))
 	all, refusal = v.listAll(r)
 	if status := form.Get("status"); status != "" {
 		all = slices.DeleteFunc(all, func(x *wire.Effect) bool { return words.Number(statusOf(x)) != status })

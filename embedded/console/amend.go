@@ -34,7 +34,7 @@ func (p amendPage) In(unit events.Unit) string {
 // expiryLayout is the format of a datetime-local input.
 const expiryLayout = "2006-01-02T15:04"
 
-// amendForm returns the form's values for an unchanged task.
+// amendForm returns the form's initial values, which reflect the task's current settings.
 func amendForm(t *wire.Task, units words.Units) url.Values {
 	form := url.Values{"revision": {words.Number(t.Revision)}, "expires": {t.ExpiresAt.Time().Format(expiryLayout)}}
 	for u, b := range t.Budgets {
@@ -79,7 +79,7 @@ func (v *visit) amend() {
 	v.render(v.w, status, "amend", &page{Title: "Amend " + plain(t.TaskID), Here: "/tasks", visit: v, Body: body})
 }
 
-// submitAmendment sends the changes that the posted form makes to t.
+// submitAmendment submits the differences between the posted form and t as an amendment.
 func (v *visit) submitAmendment(t *wire.Task) *wire.Error {
 	// The form identifies limits by position, so it is valid only for the task revision that it was
 	// rendered from.

@@ -20,12 +20,12 @@ type approval struct {
 	Fields          []row
 	DuplicateFields []row        // the fields of Pending.Duplicate
 	Denied          *wire.Effect // an earlier denial of the same payload
-	// why the effect would not be admitted; see [visit.forecastShortfalls]
+	// Shortfall explains why the effect would not be admitted. See [visit.forecastShortfalls].
 	Shortfall string
 }
 
-// PolicyReason returns the reason why an approval is needed, without the parts about duplicates and
-// limits. Pages show those separately, with amounts in their currency.
+// PolicyReason returns the reason why approval is required, omitting any details about duplicates
+// and limits. Pages show those details separately, with amounts formatted as currency.
 func (a *approval) PolicyReason() string {
 	p := a.Pending
 	return strings.Join(slices.DeleteFunc(strings.Split(p.Reason, "; "), func(part string) bool {
@@ -39,7 +39,7 @@ type inbox struct {
 	Count  int // Count and Total cover all pages
 	Total  events.Amounts
 	Items  []*approval
-	Before int // effects on earlier pages
+	Before int // number of effects on earlier pages
 }
 
 // First returns the 1-based number of the page's first effect.
@@ -56,10 +56,10 @@ func (b inbox) Cursor() events.EffectID {
 	return b.Items[len(b.Items)-1].EffectID
 }
 
-// isApprover reports whether the page offers the user effects to sign.
+// isApprover reports whether the user can approve effects on this page.
 func (v *visit) isApprover() bool { return v.past == nil && v.may(wire.PermitPending) }
 
-// IsApprover reports whether the page offers the user effects to sign.
+// IsApprover reports whether the user can approve effects on this page.
 func (p *page) IsApprover() bool { return p.isApprover() }
 
 // inbox returns up to limit waiting effects after a cursor. For an approver, these are the effects
@@ -91,7 +91,8 @@ func (v *visit) inbox(after events.EffectID, limit int) (b inbox) {
 	return b
 }
 
-// approvals serves the inbox. A page has as many effects as one signature can cover.
+// approvals serves the approval inbox. The page size is the maximum number of effects that one
+// signature can cover.
 func (v *visit) approvals() {
 	body := v.inbox(events.EffectID(v.r.URL.Query().Get("cursor")), events.MaxBatch)
 	if v.isApprover() {
@@ -106,7 +107,7 @@ func (v *visit) approvals() {
 // maxDenials is the number of recent denials to search.
 const maxDenials = 500
 
-// describe adds the payload's rows, and the latest denial of the same payload, to each approval.
+// addDetails fills in each approval's payload rows and the latest denial of the same payload.
 func (v *visit) describe(all []*approval) {
 	if len(all) == 0 {
 		return

@@ -14,8 +14,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Under the default policy, an approver sees only exposed fields. A policy that permits observe
-// without @shows, like the default of earlier versions, reveals the whole payload.
+// Under the default policy, an approver sees only exposed fields. A policy that permits the
+// `observe` action without @shows, as the default policy of earlier versions did, reveals the whole
+// payload.
 func TestApproverSeesExposedFields(t *testing.T) {
 	t.Parallel()
 	const hidden = "not-exposed"
@@ -47,8 +48,8 @@ func TestApproverSeesExposedFields(t *testing.T) {
 	check("auditor", true)
 }
 
-// One device keeps a passkey for each of two ledgers on the same host name, and refuses to replace
-// one.
+// A device stores a separate passkey for each of two ledgers on the same host name, and refuses to
+// overwrite an existing passkey.
 func TestDeviceKeepsOnePasskeyPerLedger(t *testing.T) {
 	tiertest.System(t)
 	first, second := newFixture(t), newFixture(t)

@@ -53,7 +53,7 @@ func (w *fixture) cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// follow acts like a live page: it fetches path again on every refresh event.
+// follow simulates a live page by refetching path on every refresh event.
 func (b *browser) follow(ctx context.Context, path string, reads *atomic.Int64) {
 	_ = b.streamEvents(ctx, "/live", func() bool {
 		b.send(http.MethodGet, path, nil, "X-Live", "1")
@@ -70,7 +70,7 @@ func BenchmarkPages(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	w := newLargeFixture(b, size, 900) // close to the limit for one principal
+	w := newLargeFixture(b, size, 900) // close to the per-principal limit
 	w.checkFigures()
 	waiting, err := w.as("approver").Pending(b.Context(), wire.PendingRequest{Limit: events.MaxBatch})
 	if err != nil {

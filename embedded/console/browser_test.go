@@ -55,7 +55,7 @@ func (b *window) run(actions ...chromedp.Action[chromedp.Void]) {
 	b.Helper()
 	for _, a := range actions {
 		err := chromedp.Do(b.ctx, a)
-		// the DOM was just replaced
+		// Retry if the DOM was just replaced.
 		for err != nil && strings.Contains(err.Error(), "Could not find node") {
 			err = chromedp.Do(b.ctx, a)
 		}
@@ -80,8 +80,8 @@ func find[T any](b *window, a chromedp.Action[T]) T {
 	return v
 }
 
-// visibleTextJS evaluates to the page's text once the page is loaded and painted, because an
-// earlier click may be lost. It evaluates to "" if the page is about to be replaced.
+// visibleTextJS evaluates to the page's text, but only once the page is loaded and painted, because
+// a click before then may be lost. It evaluates to "" if the page is about to be replaced.
 const visibleTextJS = `document.readyState === "complete" && performance.getEntriesByType("paint").length &&
 	!window.left && !document.querySelector("meta[http-equiv=refresh]") ? document.body.innerText : ""`
 
@@ -89,7 +89,7 @@ const visibleTextJS = `document.readyState === "complete" && performance.getEntr
 func (b *window) waitForText(text string) string {
 	b.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
-		// fails during navigation
+		// The evaluation fails while the browser is navigating.
 		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](visibleTextJS))
 		if err == nil && seen != "" && strings.Contains(seen, text) {
 			return seen

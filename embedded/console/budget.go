@@ -66,8 +66,8 @@ func (v *visit) lowBudgets() (all []budget) {
 	return all
 }
 
-// ancestry returns a task of the user's tenant and its ancestors, whether or not the user may see
-// them.
+// ancestry returns a task in the user's tenant together with all of the task's ancestors, including
+// tasks that the user may not see.
 func (v *visit) ancestry(id events.TaskID) (chain []*aggregate.Task) {
 	for s := v.state(); id != ""; {
 		t := s.Task(v.who.Tenant, id)
@@ -85,7 +85,7 @@ func (v *visit) hasEnded(id events.TaskID) bool {
 	return slices.ContainsFunc(v.ancestry(id), func(t *aggregate.Task) bool { return t.Closed != nil || t.ExpiresAt <= now })
 }
 
-// limitPercent returns the percentage of a limit that is used, or 0 if its use is not known.
+// limitPercent returns a limit's usage as a percentage, or 0 if the usage is unknown.
 func limitPercent(l wire.LimitStatus) int64 {
 	if l.LimitUse == nil {
 		return 0
@@ -105,7 +105,7 @@ func describeWindow(l events.TaskLimit) string {
 	return text
 }
 
-// nearLimits returns the nearly reached hard limits of all open tasks, highest usage first.
+// nearLimits returns the hard limits that open tasks are close to reaching, highest usage first.
 func (v *visit) nearLimits() (all []wire.LimitStatus) {
 	s, now := v.state(), v.now()
 	s.EachOpenTask(now, func(t *aggregate.Task) bool {

@@ -24,17 +24,19 @@ type Node interface {
 	Ask(endpoint.Request) (any, *wire.Error)
 	// State returns an immutable snapshot of this node's ledger state, for all tenants and users.
 	State() *aggregate.State
-	// Fresh waits, for a few seconds at most, until State includes every acknowledged write.
+	// Fresh blocks until State includes every acknowledged write, or until a timeout of a few
+	// seconds.
 	Fresh(ctx context.Context)
 	// Now returns the ledger time.
 	Now() events.Instant
 	Health() Health
-	// Contradicted returns the tenant's contradicted effects that are not collected, newest first.
+	// Contradicted returns the tenant's contradicted effects, newest first. Effects that have been
+	// garbage-collected are omitted.
 	Contradicted(events.Tenant) ([]events.EffectID, error)
 	// Await blocks until State includes entry seq. It returns an error if that can never happen.
 	Await(ctx context.Context, seq uint64) error
 	registrar
-	// Read returns log entries starting at sequence number from.
+	// Read returns log entries, starting at the given sequence number.
 	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
 }
 

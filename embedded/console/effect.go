@@ -21,7 +21,7 @@ type effectPage struct {
 	Missing  *wire.Error           // the error from reading the history
 	Supports map[string]bool       // the contract's guarantees
 	Fields   []row                 // the part of the payload that the user may see
-	Response *wire.Response        // nil if none is kept, or the user may not read it
+	Response *wire.Response        // nil if none was stored or the user may not read it
 	Pending  *wire.Pending         // set if this user may decide the effect
 }
 
@@ -32,7 +32,7 @@ type step struct {
 	After time.Duration // time since the previous step
 	First bool
 	Type  events.Type
-	Kind  string // selects the color, like the kind of a badge
+	Kind  string // selects the color; same values as badge.Kind
 	Words string
 	By    string
 	Raw   events.Raw
@@ -52,7 +52,7 @@ func (v *visit) effect() {
 		return
 	}
 	x, refusal := v.get(id)
-	// the policy can let an approver sign an effect without observing it
+	// The policy can allow an approver to sign an effect without being able to view it.
 	if refusal != nil && pending != nil {
 		v.redirect("/approvals")
 		return
@@ -81,7 +81,7 @@ func (p effectPage) Payload() events.Raw {
 	return p.Request.Payload
 }
 
-// These are the contract guarantees that some actions require.
+// Names of the contract guarantees that some actions require.
 const (
 	supportsQuery    = "query"
 	supportsResubmit = "resubmit_same_key"
@@ -198,7 +198,8 @@ type effectActions struct {
 // Acting returns the actions that the user may apply to x.
 func (p *page) Acting(x effectPage) effectActions { return effectActions{p, x, p.Actions(x.Effect)} }
 
-// Unqueryable reports whether the effect is unknown and its contract has no query.
+// Unqueryable reports whether the effect is unknown and its contract does not define a
+// reconciliation query.
 func (a effectActions) Unqueryable() bool {
 	return isUnknown(a.Effect.Effect) && !a.Effect.Supports[supportsQuery]
 }

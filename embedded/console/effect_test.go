@@ -27,12 +27,12 @@ outcomes:
   - {when: response.status == 409, outcome: no_effect, retry: true}
 `
 
-// withParcels registers the operation parcel for the service at url.
+// withParcels registers the "parcel" operation for the service at url.
 func withParcels(url string) func(*fixture) {
 	return func(w *fixture) { w.write("operations/parcel.yaml", fmt.Sprintf(parcelContract, url)) }
 }
 
-// sendParcel submits the only parcel step, with the retry flag.
+// sendParcel submits a parcel with the retry flag, always under the same step name.
 func (w *fixture) sendParcel(wait string) wire.Effect {
 	w.Helper()
 	run, step := events.RunID("parcels"), events.CausalID("one")
@@ -45,7 +45,7 @@ func (w *fixture) sendParcel(wait string) wire.Effect {
 	return x
 }
 
-// assertPage checks that a page contains each phrase, and no phrase that is prefixed with "!".
+// assertPage checks that a page contains each phrase. A phrase prefixed with "!" must not appear.
 func (b *browser) assertPage(path string, phrases ...string) {
 	b.Helper()
 	status, text := b.get(path)
@@ -83,7 +83,8 @@ func TestShowsRetriesAndResult(t *testing.T) {
 	b.assertPage("/effects", "Attempt 2", "!Can be retried")
 }
 
-// The console shows why an admitted effect waits, and does not claim that every service responds.
+// The console shows why an admitted effect is waiting, and does not claim that every service is
+// responding.
 func TestEffectPageShowsHoldReason(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, withParcels(fmt.Sprintf("http://127.0.0.1:%d/", porttest.Free(t))))

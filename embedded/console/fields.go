@@ -16,13 +16,14 @@ import (
 type row struct {
 	Label  string // the path to the value, such as items[0].sku
 	Value  string
-	IsJSON bool   // Value is JSON, and not the content of a string
-	Amount string // the value in its currency, if the contract says that it is an amount
+	IsJSON bool // Value is JSON rather than the text of a string
+	// Amount is the value formatted as currency, if the contract declares the field as an amount.
+	Amount string
 }
 
 // maxLabelLength is the label length beyond which a nested value is shown as JSON instead of being
-// split into more rows. Every row repeats its parents' labels, so long keys would otherwise
-// multiply the page size.
+// split into more rows. Every row repeats the labels of its parents, so without this limit, long
+// keys would inflate the page size.
 const maxLabelLength = 60
 
 // rowsOf flattens a JSON document into rows, in document order.
@@ -77,8 +78,8 @@ func appendRows(rows []row, dec *jsontext.Decoder, path string) ([]row, error) {
 	return rows, err
 }
 
-// memberPath returns the path of an object's member. It quotes a key that could be mistaken for a
-// path.
+// fieldPath returns the path of a field in an object. The key is quoted if it could be mistaken for
+// a path.
 func memberPath(parent, key string) string {
 	if key == "" || bytes.ContainsAny([]byte(key), `.["`) {
 		key = strconv.Quote(key)

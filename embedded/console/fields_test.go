@@ -35,7 +35,7 @@ func TestRowsOf(t *testing.T) {
 	}
 }
 
-// An approver learns that a preview failed, or what it guarantees.
+// An approver sees either the preview's guarantees or that the preview failed.
 func TestPreview(t *testing.T) {
 	t.Parallel()
 	pages, err := parsePages(nil)

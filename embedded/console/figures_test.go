@@ -41,8 +41,8 @@ outcomes:
 
 const operationCount = 20
 
-// newLargeFixture returns a ledger with size sent effects of 20 operations in a tree of tasks, and
-// further effects that await approval.
+// newLargeFixture returns a ledger with `size` sent effects across 20 operations and a tree of
+// tasks, plus `pending` effects that await approval.
 func newLargeFixture(t testing.TB, size, pending int) *fixture {
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -137,7 +137,8 @@ func (w *fixture) events(yield func(*events.Event) bool) {
 	}
 }
 
-// loggedEffects folds the log without the ledger's code. The highest ID comes first, as in lists.
+// loggedEffects folds the log independently of the ledger's implementation. Effects are ordered by
+// descending ID, as in the console's lists.
 func (w *fixture) loggedEffects() (all []*loggedEffect) {
 	byID := map[events.EffectID]*loggedEffect{}
 	for ev := range w.events {

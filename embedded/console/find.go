@@ -28,14 +28,14 @@ func (v *visit) findEffect(text string) events.EffectID {
 	return x.EffectID
 }
 
-// Limits of a search.
+// Limits on a search.
 const (
 	searchResults = 50
 	searchPages   = 10 // each page scans 10,000 effects
 )
 
-// search is like [visit.list], but if r has a search text, it keeps reading after a page with few
-// matches, because the wanted effect is often old.
+// search is like [visit.list], but if r contains search text, it continues past pages with few
+// matches, because the effect that the user is looking for is often old.
 func (v *visit) search(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
 	var found []*wire.Effect
 	for n := 1; ; n++ {

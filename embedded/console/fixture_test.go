@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// waitTimeout limits every wait.
+// waitTimeout is how long any wait may take before the test fails.
 const waitTimeout = 3 * time.Minute
 
 const rules = `

@@ -12,7 +12,7 @@ import (
 type counter struct {
 	task    events.TaskID
 	limit   events.TaskLimit // only Unit is set for a budget
-	subject string           // the resource or principal of a limit that counts them separately
+	subject string           // the resource or principal, if the limit is counted per subject
 }
 
 // forecastShortfalls simulates approving all the effects now, in order, and sets Shortfall on each
@@ -39,7 +39,8 @@ func (v *visit) forecastShortfalls(all []*approval) {
 	}
 }
 
-// isAdmittedOnApproval reports whether one more approval makes the ledger try to admit an effect.
+// isAdmittedOnApproval reports whether one more approval would trigger an admission attempt for the
+// effect.
 func (v *visit) isAdmittedOnApproval(a *approval) bool {
 	e := v.state().Effect(a.EffectID)
 	return e != nil && e.Prepared.OnPermit == events.OnPermitAdmit && len(a.Pending.Approvals)+1 >= a.Pending.Needed

@@ -20,7 +20,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// countOfEffects is the budget unit that every effect is charged in.
+// countOfEffects is the budget unit that counts effects. Every effect is charged in this unit.
 const countOfEffects = aggregate.UnitEffects
 
 // templateFuncs are the functions available to templates.
@@ -107,8 +107,8 @@ func badgeOf(x *wire.Effect) badge {
 	return badge{"over", "", string(x.State)}
 }
 
-// contradictedBadge replaces an outcome that later evidence disagrees with, because neither is
-// proven.
+// contradictedBadge is shown instead of an outcome that later evidence contradicts, because neither
+// the outcome nor the evidence is proven correct.
 var contradictedBadge = badge{"bad", "!", "contradicted"}
 
 func outcomeBadge(x *wire.Effect) badge {
@@ -203,8 +203,8 @@ func money(units words.Units, a events.Amounts) string {
 	return strings.Join(parts, ", ")
 }
 
-// displayCost returns everything that an effect was charged, its reservation, or else its maximum
-// cost.
+// displayCost returns the cost to show for an effect: its total charges if it is settled, otherwise
+// its reservation if it has one, and otherwise its maximum cost.
 func displayCost(x *wire.Effect) events.Amounts {
 	switch {
 	case x.State == wire.StateSettled:
@@ -235,7 +235,8 @@ func approxDuration(d time.Duration) string {
 	return words.Count(int(d/time.Second), "second", "seconds")
 }
 
-// timeElement returns a time element that displays words, with the exact time as a tooltip.
+// timeElement returns an HTML <time> element that displays the given text, with the exact time as a
+// tooltip.
 func timeElement(at events.Instant, words string) template.HTML {
 	if at.IsZero() {
 		return ""
@@ -265,7 +266,7 @@ func lines(text string) string {
 	return strings.Join(all, "\n")
 }
 
-// truncate shortens s to limit runes and appends an ellipsis if it removed any.
+// truncate shortens s to at most `limit` runes, and appends an ellipsis if s was cut.
 func truncate(s string, limit int) string {
 	n := 0
 	for i := range s {

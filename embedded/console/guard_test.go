@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 )
 
-// checkResponse checks a response's status, and that its body contains each of words.
+// checkResponse checks a response's status, and that its body contains each of the given strings.
 func checkResponse(t testing.TB, what string, status, wanted int, text string, words ...string) {
 	t.Helper()
 	if status != wanted {
@@ -24,8 +24,8 @@ func checkResponse(t testing.TB, what string, status, wanted int, text string, w
 	}
 }
 
-// A link signs in once, through its button, and opening it does not consume it (C3). A session ends
-// when its user is removed (C4).
+// A sign-in link works only once. It is consumed by clicking its button, not by opening it (C3). A
+// session ends when its user is removed (C4).
 func TestSignIn(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -130,7 +130,7 @@ func TestPolicyTrialIsNotApplied(t *testing.T) {
 	token := b.token()
 	status, text := b.post("/policy", url.Values{"token": {token}, "policy": {strings.Replace(rules, "> 5000", "> 50000", 1)}})
 	checkResponse(t, "more permissive policy", status, http.StatusOK, text, "1 of 2 effects would have been decided differently", "1 from <b>request approval</b> to <b>commit</b>", "account/bob")
-	// retest the same policy after the log has grown
+	// Retest the same policy after the log has grown.
 	for _, known := range []string{"1 of 2", "2 of 3"} {
 		if known == "2 of 3" {
 			w.pay("shop", "r", "larger", "carol", 9500)
@@ -182,7 +182,7 @@ func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	w := newFixture(t)
 	waits := w.pay("shop", "r", "large", "bob", 9000)
 	b := w.signedIn("operator")
-	// make the node read the entry while it still trusts the log
+	// Make the node read the entry while it still trusts the log.
 	status, text := b.get("/effects/" + string(waits.EffectID))
 	checkResponse(t, "the effect before", status, http.StatusOK, text)
 	w.node.Distrust("distrusted by the test")

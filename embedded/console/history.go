@@ -19,9 +19,10 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// A moment is the ledger state at a past point of the log. It is folded in the background.
+// A moment is the ledger state at a past position or time. The state is computed by folding the log
+// in the background.
 type moment struct {
-	at       string // the point as it appears in URLs
+	at       string // the position or time, as it appears in URLs
 	point    replay.Point
 	trial    *replay.Trial // set when testing a candidate policy against the whole log
 	folded   atomic.Uint64 // number of entries folded so far
@@ -38,7 +39,7 @@ func (m *moment) Progress(of uint64) int64 {
 	return min(99, percent(int64(m.folded.Load()), int64(of)))
 }
 
-// At returns the point as it appears in URLs.
+// At returns the moment's position or time as it appears in URLs.
 func (m *moment) At() string { return m.at }
 
 // Time returns the ledger time of the moment.
@@ -51,8 +52,8 @@ func (m *moment) Position() events.Position { return m.then.Position() }
 const (
 	maxMoments = 2
 	momentIdle = 10 * time.Minute // an unused moment is evicted after this duration
-	// provisionalTTL is how long a moment is cached if new entries could still change it. It is
-	// long enough for a waiting client to fetch the result.
+	// provisionalTTL is how long a moment is cached if new entries could still change its state.
+	// The TTL is long enough for a waiting client to fetch the result.
 	provisionalTTL    = 10 * time.Second
 	progressPageDelay = 300 * time.Millisecond
 )
@@ -69,8 +70,8 @@ type history struct {
 	cache []*moment // least recently used first
 }
 
-// moment returns the cached moment for the given point, or creates one and initializes it with
-// initMoment. The moment may not be ready yet.
+// moment returns the cached moment for the given position or time. On a cache miss, it creates a
+// moment and initializes it with initMoment. The returned moment may not be ready yet.
 func (h *history) moment(at string, initMoment func(*moment)) *moment {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -107,7 +108,8 @@ func (h *history) fold(m *moment) {
 	h.folding.Lock()
 	defer h.folding.Unlock()
 	defer func() {
-		if m.err != nil || m.then.Time > h.node.Now() { // the log may soon reach this point
+		// new entries may still fall before the requested time
+		if m.err != nil || m.then.Time > h.node.Now() {
 			time.AfterFunc(provisionalTTL, func() { h.forget(m) })
 		}
 	}()
@@ -153,8 +155,8 @@ func (h *history) fold(m *moment) {
 	time.AfterFunc(momentIdle, func() { h.evictWhenIdle(m) })
 }
 
-// attachScratch makes fold evict terminal records to a scratch store. The store is closed when m is
-// garbage-collected.
+// attachScratch configures `fold` to evict terminal records to a scratch store. The store is closed
+// when m is garbage-collected.
 func (h *history) attachScratch(m *moment, fold *replay.Fold) {
 	scratch := home.ScratchStore()
 	fold.Relieve = scratch.Relieve
@@ -185,8 +187,8 @@ func (h *history) forget(m *moment) {
 }
 
 // loadPast loads the past state that the "at" parameter specifies, if any. It returns false if it
-// has already written a response, for example because the replay is still running or the point does
-// not exist.
+// has already written a response, for example because the replay is still running or the requested
+// position does not exist.
 func (v *visit) loadPast() bool {
 	at := v.r.URL.Query().Get("at")
 	if at == "" || v.r.Method != http.MethodGet {
@@ -231,8 +233,8 @@ func parsePoint(text string, now events.Instant) (point replay.Point, exact stri
 	return point, text, err
 }
 
-// absoluteTime converts a duration before now, or a time without a zone, to a UTC timestamp. It
-// returns other input unchanged.
+// absoluteTime converts a relative time, or a time without a zone, to a UTC timestamp. Any other
+// input is returned unchanged.
 func absoluteTime(text string, now events.Instant) string {
 	if d, err := time.ParseDuration(text); err == nil && !digits.MatchString(text) {
 		return now.Add(-d).String()
@@ -251,7 +253,8 @@ var (
 	local  = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?$`)
 )
 
-// links matches a page's internal links. User text cannot match, because its quotes are escaped.
+// internalLinkPattern matches a page's internal links. User-supplied text cannot match, because
+// quotes in such text are escaped.
 var links = regexp.MustCompile(`(<a [^>]*?href="/[^"?]*)(\?)?([^"]*")`)
 
 // pinLinks adds the "at" parameter to a page's internal links.

@@ -120,7 +120,7 @@ func TestPageIsFresh(t *testing.T) {
 	}
 }
 
-// A point beyond the end of the log can be viewed once the log has reached it.
+// A position beyond the end of the log can be viewed once the log has reached that position.
 func TestFuturePointLoadsOnceReached(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -78,7 +78,7 @@ func (w *fixture) awaitTerminal(x wire.Effect) wire.Effect {
 	return x
 }
 
-// Three effects of sibling tasks together exceed their parent's budget. The approver is warned, the
+// Three effects in sibling tasks together exceed the parent's budget. The approver is warned, the
 // result does not count the third effect as sent, and the start page lists that effect (C11).
 func TestApprovalBeyondBudget(t *testing.T) {
 	t.Parallel()
@@ -106,7 +106,7 @@ func TestApprovalBeyondBudget(t *testing.T) {
 	w.assertText(home, `id="budgets"`, "3 budgets are nearly spent") // the parent and two children
 }
 
-// An approved effect that expires without budget stays on the start page.
+// An approved effect that expires while waiting for budget stays on the start page.
 func TestExpiredApprovedEffectStaysListed(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) { w.config += "permit_ttl: 1s\n" })
@@ -124,7 +124,7 @@ func TestExpiredApprovedEffectStaysListed(t *testing.T) {
 	b := w.signedIn("operator")
 	w.assertText(b.page("/"), `id="lapsed"`, "account/alice")
 
-	// A full page of effects that expire without a decision does not hide it.
+	// The approved effect is not hidden by a full page of effects that expire without a decision.
 	for i := range 100 {
 		run, step := events.RunID("undecided"), events.CausalID(fmt.Sprint(i))
 		var err error
@@ -195,7 +195,7 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	if !strings.Contains(page, "/effects/"+string(first.EffectID)) {
 		t.Error("the page does not link to the first effect")
 	}
-	// Every member of the statement is on the page (C7).
+	// Every field of the statement is on the page (C7).
 	var statement map[string]events.Raw
 	if err := json.Unmarshal([]byte(formOf(page, `action="/approvals/sign"`).Get("statement")), &statement); err != nil || statement["lifts"] == nil {
 		t.Fatal(statement, err)
@@ -209,7 +209,7 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	if x := w.awaitTerminal(second); x.Receipt == nil {
 		t.Errorf("the approved duplicate was not admitted: %s", events.CanonicalOf(x))
 	}
-	// The contract has no query, so the incident offers none.
+	// The contract does not define a query, so the incident does not offer a query action.
 	home := w.signedIn("operator").page("/")
 	w.assertText(home, `id="incident-invoice"`, "2 unknown, JPY 30000: status 502 Bad Gateway")
 	w.assertText(home, `id="incident-invoice"`, "<i>down</i>")
@@ -254,7 +254,7 @@ func TestApproveFromNotificationInBrowser(t *testing.T) {
 	b.click(`form[data-passkey] button:enabled`)
 	b.navigate(chromedp.Evaluate[chromedp.Void](`document.querySelector("form[action='/sign-out'] button").click()`))
 
-	// Notifications start with the events after the node has opened the feed.
+	// Notifications are sent only for events that occur after the node has opened the feed.
 	var link string
 	for i := 0; link == ""; i++ {
 		w.pay("shop", "r", fmt.Sprint(i), "alice", 6000)

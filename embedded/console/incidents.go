@@ -19,7 +19,7 @@ import (
 type incident struct {
 	Operation events.OperationName
 	Failing   *monitor.Failure // set if the latest sends have all failed
-	Stalled   []wire.Held      // admitted effects that wait for the service
+	Stalled   []wire.Held      // admitted effects that are waiting for the service
 	Unknown   group
 	Causes    []*cause // largest first
 }
@@ -41,7 +41,7 @@ type cause struct {
 	Acknowledged  int
 }
 
-// StatusText returns the status, with its name if it is an HTTP error.
+// StatusText returns the status code, followed by its name if it is an HTTP error code.
 func (c *cause) StatusText() string {
 	text := strconv.FormatInt(c.Status, 10)
 	if c.Status >= 400 { // lower numbers can be exit codes
@@ -58,8 +58,9 @@ func statusOf(x *wire.Effect) int64 {
 	return x.Unknown.Evidence.Status
 }
 
-// failing returns the failing operations. The ledger counts failed sends across all tenants, so a
-// failure contains only the operation's name unless the user may see all of its effects (C1).
+// failing returns the failing operations. The ledger counts failed sends across all tenants, so
+// each failure contains only the operation's name, unless the user may see all effects of that
+// operation (C1).
 func (v *visit) failing() (all []monitor.Failure) {
 	if v.past != nil {
 		return nil
@@ -167,8 +168,9 @@ func (v *visit) response(id events.EffectID) *wire.Response {
 	return kept
 }
 
-// stalledOperations returns the operations whose admitted effects wait because of the service.
-// Waiting for a send slot or for the declared rate is normal, and needs no attention.
+// stalledOperations returns the operations whose admitted effects are blocked by the service.
+// Effects that are only waiting for a send slot or a rate limit are normal and do not need
+// attention.
 func (v *visit) stalledOperations() (all []wire.Held) {
 	admitted := false
 	v.state().Longest(wire.StateAdmitted, func(*aggregate.Effect, events.Instant) bool { admitted = true; return false })
@@ -177,7 +179,7 @@ func (v *visit) stalledOperations() (all []wire.Held) {
 	}
 	status, refusal := call[*wire.Status](v, wire.LedgerStatus, wire.EmptyRequest{})
 	if refusal != nil {
-		return nil // the node's health reports the cause
+		return nil // the cause is shown in the node's health status
 	}
 	for _, h := range status.Held {
 		if h.HeldBy == wire.HeldByUnreachable || h.HeldBy == wire.HeldByRetryAfter {

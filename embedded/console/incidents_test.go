@@ -31,7 +31,7 @@ func TestRiskyActionsNeedConfirmation(t *testing.T) {
 	w.assertText(page, "", "Resend with the same key: 1 succeeded")
 }
 
-// A bulk query skips the effects whose contract has no query, and reports that it skipped them.
+// A bulk query skips effects whose contract does not define a query, and reports them as skipped.
 func TestBulkQuerySkipsUnqueryable(t *testing.T) {
 	t.Parallel()
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
@@ -45,7 +45,8 @@ func TestBulkQuerySkipsUnqueryable(t *testing.T) {
 	w.assertText(page, "", "Left out: 1 effect")
 }
 
-// Only an operator pauses, a malformed scope pauses nothing, and every page shows a pause.
+// Only an operator can pause, a malformed scope is rejected, and an active pause is shown on every
+// page.
 func TestPauseAndResume(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)

@@ -24,13 +24,13 @@ const (
 	linkPath      = "/sign-in/links"
 )
 
-// A signInStatement is signed by a user to sign in. No other effectd statement has the same
-// members.
+// A signInStatement is the statement that a user signs in order to sign in. No other effectd
+// statement has the same set of fields.
 type signInStatement struct {
 	V       int    `json:"v"`
 	Purpose string `json:"purpose"`
-	// Console is the console's host and port. It is signed so that another console cannot relay the
-	// statement.
+	// Console is the console's host and port. It is covered by the signature so that another
+	// console cannot relay the statement.
 	Console   string       `json:"console"`
 	Challenge string       `json:"challenge"`
 	User      events.Actor `json:"user"`
@@ -38,7 +38,7 @@ type signInStatement struct {
 
 const signInPurpose = "sign in to the console"
 
-// link is the response to a signed signInStatement.
+// linkResponse is the response to a signed signInStatement.
 type link struct {
 	Path string `json:"path"`
 }

@@ -24,14 +24,15 @@ type followers struct {
 }
 
 const (
-	minRefreshInterval = time.Second // between two refreshes of a page
-	// maxRefreshInterval makes even an idle page refresh, which updates relative times and keeps
-	// proxies from timing out.
+	minRefreshInterval = time.Second // minimum time between two refreshes of a page
+	// maxRefreshInterval is the interval at which even an idle page refreshes. The refresh updates
+	// relative times and keeps proxies from timing out.
 	maxRefreshInterval = 45 * time.Second
 	cpuShare           = 0.02                 // fraction of one CPU for a few pages
 	manyPages          = 200                  // with this many pages, the CPU share is halved
 	defaultRenderCost  = 5 * time.Millisecond // render time assumed before the first measurement
-	// static/live.js shows a warning after several missed heartbeats
+	// heartbeatInterval is the time between heartbeats. static/live.js shows a warning after
+	// several missed heartbeats.
 	heartbeatInterval = 5 * time.Second
 	pollInterval      = 200 * time.Millisecond
 )
@@ -109,18 +110,18 @@ func (v *visit) live() {
 		if !wait.For(ctx, v.followers.refreshInterval()-time.Since(last)) || v.visit(v.w, v.r) == nil {
 			return
 		}
-		// Take the mark before notifying the page, so that the refreshed page is at least as new as
-		// the mark.
+		// Capture the version before notifying the page, so that the refreshed page is at least as
+		// new as that version.
 		current = markOf(v.node.State(), id)
 		send("data: %d\n\n", current.seq)
 	}
 }
 
-// A mark is a lower bound on the ledger state that a page reflects.
+// A pageVersion is a lower bound on the ledger state that a page reflects.
 type mark struct {
 	seq uint64
-	// effectSize is the total size of the effect's events, which grows with each event. It is 0 if
-	// the effect does not exist.
+	// effectSize is the total size of the effect's events, so it grows with each new event. It is 0
+	// if the effect does not exist.
 	effectSize int64
 }
 

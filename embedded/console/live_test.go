@@ -32,7 +32,7 @@ func TestLivePageRefreshes(t *testing.T) {
 	}
 }
 
-// streamEvents opens a page's event stream and calls read for each event, until read returns false.
+// streamEvents opens a page's event stream and calls `read` for each event until it returns false.
 func (b *browser) streamEvents(ctx context.Context, stream string, read func() bool) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, b.url+stream, nil)
 	if err != nil {
@@ -74,7 +74,7 @@ func TestLivePageCatchesUpOnConnect(t *testing.T) {
 		t.Fatal(x.State, err)
 	}
 	for path, stream := range streams {
-		// below the idle refresh at 45 s
+		// Time out before the idle refresh at 45 s.
 		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
 		if err := b.streamEvents(ctx, stream, func() bool { return false }); err != nil {
 			t.Errorf("%s was not notified: %v", path, err)

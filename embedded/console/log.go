@@ -41,7 +41,7 @@ func logForbiddenError() *wire.Error {
 		"effectd console --as auditor")
 }
 
-// log serves a page of stored entries that ends at the "until" parameter.
+// log serves one page of log entries, ending at the sequence number in the "until" parameter.
 func (v *visit) log() {
 	if !v.readsLog() {
 		v.refuse(logForbiddenError())

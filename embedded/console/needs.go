@@ -22,9 +22,9 @@ type needsPage struct {
 	Waiting      inbox
 	Unadmitted   group          // permitted effects whose admission was refused
 	Lapsed       []*wire.Effect // the latest approved effects that expired unsent
-	Budgets      []budget       // the first maxShown of LowBudgets
+	Budgets      []budget       // the first maxShown low budgets
 	LowBudgets   int
-	Limits       []wire.LimitStatus // the first maxShown of NearLimits
+	Limits       []wire.LimitStatus // the first maxShown nearly reached limits
 	NearLimits   int
 }
 
@@ -38,7 +38,8 @@ func (p *needsPage) Calm() bool {
 // being sent.
 const lapsedDisplayPeriod = 24 * time.Hour
 
-// The search for such effects reads at most lapsedPages pages of lapsedPage expired effects.
+// The search for lapsed approvals reads at most lapsedPages pages, each with up to lapsedPage
+// expired effects.
 const (
 	lapsedPage  = 100
 	lapsedPages = 10
@@ -53,16 +54,16 @@ func (v *visit) lapsedApprovals() []*wire.Effect {
 	return all[:min(len(all), maxShown)]
 }
 
-// lapsedIn is like [visit.lapsedApprovals] for one state. Effects that expired without a decision
-// can be far more numerous, so the search continues until a page has no effect that expired within
-// lapsedDisplayPeriod.
+// lapsedIn is like [visit.lapsedApprovals], but for a single state. Effects that expired without a
+// decision can far outnumber lapsed approvals, so the search continues until it reaches a page on
+// which no effect expired within lapsedDisplayPeriod.
 func (v *visit) lapsedIn(state wire.State) (all []*wire.Effect) {
 	r := wire.ListRequest{State: string(state), Limit: lapsedPage}
 	r.Reason = events.ReasonExpired
 	for range lapsedPages {
 		list, refusal := v.list(r)
 		if refusal != nil {
-			break // the role cannot list effects, or the node's health reports the cause
+			break // the role cannot list effects, or the health status shows the cause
 		}
 		recent := slices.DeleteFunc(list.Items, func(x *wire.Effect) bool { return v.now().Sub(x.ExpiresAt) >= lapsedDisplayPeriod })
 		for _, x := range recent {
@@ -100,7 +101,7 @@ func (v *visit) contradicted() (g group, err error) {
 // needs serves the "Needs you" page.
 func (v *visit) needs() {
 	body := &needsPage{Pauses: v.pauses(), Waiting: v.inbox("", maxShown)}
-	if v.past == nil { // a past state has no health, and no index of expired effects
+	if v.past == nil { // past states lack health data and the index of expired effects
 		body.Health, body.Lapsed = v.health(), v.lapsedApprovals()
 	}
 	body.Contradicted, body.Unread = v.contradicted()

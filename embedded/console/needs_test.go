@@ -71,7 +71,7 @@ func TestApprovedEffectThatExpiredAfterAdmission(t *testing.T) {
 	w.assertText(w.signedIn("operator").page("/"), `id="lapsed"`, "parcel")
 }
 
-// Only a user who may see all effects of an operation sees the figures of its failure.
+// Only a user who may see all of an operation's effects sees the details of its failed sends.
 func TestFailureOfHiddenEffects(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) { w.policy += hideFromApprovers })

@@ -20,8 +20,8 @@ type noEffectPage struct {
 // RawStatement returns the statement to be signed, for display.
 func (p noEffectPage) RawStatement() events.Raw { return events.Raw(p.Statement) }
 
-// settleNoEffect shows the statement for a no_effect settlement. If the form includes a signature,
-// it settles the effect instead.
+// settleNoEffect shows the statement for a no_effect settlement. If the form already includes a
+// signature, settleNoEffect settles the effect instead.
 func (v *visit) settleNoEffect() {
 	id, form := events.EffectID(v.r.PathValue("id")), v.r.PostForm
 	r := wire.SettleRequest{EffectID: id, Outcome: events.OutcomeNoEffect, Evidence: parseEvidence(form), Statement: form.Get("statement")}

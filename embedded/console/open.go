@@ -27,7 +27,7 @@ func (v *visit) eachOpen(in wire.State, f func(*wire.Effect)) {
 // maxShown is the number of items that a summary lists.
 const maxShown = 5
 
-// A group totals any number of effects, and keeps the first few.
+// A group accumulates totals over any number of effects, but keeps only the first few for display.
 type group struct {
 	Items []*wire.Effect
 	Count int
@@ -45,7 +45,8 @@ func (g *group) add(x *wire.Effect) {
 // Unlisted returns the number of effects that are counted but not in Items.
 func (g *group) Unlisted() int { return g.Count - len(g.Items) }
 
-// addAmounts adds more to sum, which may be nil, and returns it. The sums saturate.
+// addAmounts adds `more` to `sum`, which may be nil, and returns the result. Additions saturate
+// instead of overflowing.
 func addAmounts(sum, more events.Amounts) events.Amounts {
 	if sum == nil {
 		sum = events.Amounts{}

@@ -88,13 +88,15 @@ type part struct {
 	Count       int64
 }
 
-// These constants are the number of an operation's latest effects whose outcomes a page shows.
+// These constants limit how many of an operation's latest effects are included in a page's outcome
+// statistics.
 const (
 	recentInList = 25
 	recentOnPage = 500
 )
 
-// operationRows returns a row for the latest version of each contract, without Recent.
+// operationRows returns a row for the latest version of each contract. The rows' Recent fields are
+// left unset.
 func (v *visit) operationRows() []*operationRow {
 	s := v.state()
 	var all []*operationRow
@@ -132,7 +134,7 @@ func (v *visit) operations() {
 	v.show("operations", page{Title: "Operations", Here: "/operations", Live: true, Body: body})
 }
 
-// tallyRecent sets Recent in each row.
+// tallyRecent fills in the Recent field of each row.
 func (v *visit) tallyRecent(rows []*operationRow) *wire.Error {
 	if v.past != nil { // a past state has no indexes, so scan it only once
 		byName := map[events.OperationName]*tally{}

@@ -37,7 +37,8 @@ func (s *Console) isHTTPS(r *http.Request) bool {
 	return strings.HasPrefix(s.origin(r), "https://")
 }
 
-// hostOf returns the host name of an origin, which is the RP ID of its passkeys.
+// hostOf returns an origin's host name, which is also the WebAuthn relying party ID for passkeys on
+// that origin.
 func hostOf(origin string) string {
 	at, err := url.Parse(origin)
 	if err != nil {

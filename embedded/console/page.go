@@ -71,7 +71,7 @@ func (s *Console) render(w http.ResponseWriter, status int, name string, p *page
 	}
 	body := text.Bytes()
 	if then := p.Then(); then != nil {
-		// A record could not be read, so the page could be incomplete without showing it.
+		// A record could not be read, so the page might silently be incomplete.
 		if err := then.then.State.Unread(); err != nil {
 			p.history.forget(then)
 			p.past = nil
@@ -151,14 +151,14 @@ func (p *page) At() string {
 	return ""
 }
 
-// Present returns the URL of the same page in the present.
+// Present returns the URL of this page for the current state instead of a past one.
 func (p *page) Present() string {
 	q := p.r.URL.Query()
 	q.Del("at")
 	return samePage(p.r, q.Encode())
 }
 
-// A field is a query parameter.
+// A queryParam is the name and value of a query parameter.
 type field struct{ Name, Value string }
 
 // Params returns the page's query parameters, except "at" and "cursor".
@@ -189,7 +189,7 @@ func (p *page) Name() string {
 	return string(events.ActorOf(p.user.Tenant, p.user.Principal))
 }
 
-// Others returns the other users who are signed in with this browser.
+// Others returns the other users who are signed in from this browser.
 func (p *page) Others() (all []events.Actor) {
 	for _, sibling := range p.sessions.siblings(p.session) {
 		all = append(all, sibling.name())

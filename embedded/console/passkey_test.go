@@ -141,7 +141,8 @@ func TestPasskeyApproves(t *testing.T) {
 		t.Fatalf("%s %v", events.CanonicalOf(all), err)
 	}
 
-	// The passkey survives a reload of the user list. Removing it ends its session.
+	// The passkey survives a reload of the user list. Removing the passkey ends the session that it
+	// opened.
 	if err := w.node.Reload(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +156,7 @@ func TestPasskeyApproves(t *testing.T) {
 	if err = errors.Join(err, w.node.Reload(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	// wait for the node to apply the entry
+	// Wait for the node to apply the entry.
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		if status, _ := b.get("/approvals"); status == http.StatusUnauthorized {
 			break

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// Invited identifies the user whom an invitation link allows to register a passkey.
+// Invited identifies the user who may register a passkey through an invitation link.
 type Invited struct {
 	User events.Actor
 	Role events.Role
@@ -44,7 +44,8 @@ type invitation struct {
 	// Handle is the text whose hash is the WebAuthn user handle. A device stores only one passkey
 	// per host name and user handle, so Handle must differ between ledgers, users and origins.
 	Handle string
-	// Existing lists the user's passkeys for this origin, which a device must not replace.
+	// Existing lists the user's passkeys for this origin. The device must not overwrite any of
+	// them.
 	Existing []string
 }
 
@@ -151,7 +152,7 @@ func (v *visit) passkeys() []string {
 	return passkeysForOrigin(v.origin(v.r), v.node.State().Passkeys(v.user))
 }
 
-// passkeysForOrigin returns the ids of the passkeys that were registered on an origin.
+// passkeysForOrigin returns the IDs of the passkeys that were registered for an origin.
 func passkeysForOrigin(origin string, all []events.Passkey) (ids []string) {
 	for _, k := range all {
 		if k.Origin == origin {
@@ -174,7 +175,7 @@ func (p *page) Elsewhere() string {
 	return ""
 }
 
-// Invite returns the command with which the owner invites the user to register a passkey.
+// Invite returns the command that the owner runs to invite the user to register a passkey.
 func (p *page) Invite() string {
 	if p.user.Tenant == "main" {
 		return "effectd user invite " + string(p.user.Principal)

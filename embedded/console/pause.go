@@ -16,7 +16,7 @@ type pausePage struct {
 	Waiting group             // admitted effects in the scope
 }
 
-// scopeParam returns the form of a scope in URLs and forms, such as "operation:charge".
+// scopeParam encodes a scope for use in URLs and forms, for example as "operation:charge".
 func scopeParam(s wire.PauseScope) string {
 	kind, name := s.Selector()
 	return kind + ":" + name
@@ -110,7 +110,8 @@ func (v *visit) covers(s wire.PauseScope, x *wire.Effect) bool {
 	return (s.Operation == "" || s.Operation == x.Operation) && (s.Principal == "" || s.Principal == x.Principal)
 }
 
-// pauseChoices returns the scopes to choose from. A task is paused from its own page.
+// pauseChoices returns the scopes that the user can choose from. Tasks are not included, because a
+// task is paused from its own page.
 func (v *visit) pauseChoices() []wire.PauseScope {
 	all := []wire.PauseScope{{}}
 	for _, name := range v.operationNames() {

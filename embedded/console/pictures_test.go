@@ -32,9 +32,10 @@ var pictures = []picture{
 	{"console-phone.png", "approver > /approvals > a.what", 390, true, false},
 }
 
-// docs/guides/console.md includes the screenshots. To regenerate them, put effectd on the PATH and
-// set EFFECTD_PICTURES=../../docs/images. To capture other pages, light and dark at two widths, set
-// it to another directory and list their routes in EFFECTD_PAGES, one on each line.
+// TestPictures generates the screenshots in docs/guides/console.md. To regenerate them, put effectd
+// on the PATH and set EFFECTD_PICTURES=../../docs/images. To capture other pages in light and dark
+// mode at two widths, set EFFECTD_PICTURES to another directory and list the routes in
+// EFFECTD_PAGES, one per line.
 func TestPictures(t *testing.T) {
 	if dir := os.Getenv("EFFECTD_PICTURES"); dir != "" {
 		takePictures(t, dir)
@@ -95,7 +96,8 @@ func takePictures(t *testing.T, dir string) {
 	}
 }
 
-// startDemo runs effectd demo --console, and returns a fixture that can only sign in and invite.
+// startDemo runs `effectd demo --console`, and returns a fixture that supports only signing in and
+// inviting users.
 func startDemo(t *testing.T) *fixture {
 	demo := exec.Command("effectd", "demo", "--console", "--json")
 	demo.Stderr = os.Stderr

@@ -29,10 +29,10 @@ type decisionChange struct {
 // maxChangesShown limits the effects that the page lists individually.
 const maxChangesShown = 200
 
-// More returns the number of changed effects that are not listed.
+// More returns the number of effects whose decision would change but that are not listed.
 func (p policyPage) More() int { return max(0, len(p.Found.Otherwise)-maxChangesShown) }
 
-// Shown returns the changed effects that are listed.
+// Shown returns the listed effects whose decision would change.
 func (p policyPage) Shown() []wire.Otherwise {
 	return p.Found.Otherwise[:min(maxChangesShown, len(p.Found.Otherwise))]
 }
@@ -56,8 +56,8 @@ func (v *visit) policy() {
 	v.show("policy", page{Title: "Policy", Here: "/policy", Body: body})
 }
 
-// runTrial evaluates the logged effects against the policy in p. It returns false if the request is
-// canceled.
+// runTrial re-evaluates the logged effects against the candidate policy in p. It returns false if
+// the request is canceled.
 func (v *visit) runTrial(p *policyPage) bool {
 	var known []policy.Operation
 	for _, o := range v.node.State().Operations() {
@@ -109,8 +109,8 @@ func (v *visit) runTrial(p *policyPage) bool {
 	return true
 }
 
-// isStale reports whether a trial's result has been shown and the log has grown since. Every result
-// is shown at least once, because on a busy ledger the log always grows during the replay.
+// isStale reports whether a policy test's result has been shown and the log has grown since. Every
+// result is shown at least once, because on a busy ledger the log always grows during the replay.
 func (m *moment) isStale(seq uint64) bool {
 	return m.shown.Load() && m.found.Position.Seq < seq
 }

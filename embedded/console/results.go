@@ -19,8 +19,8 @@ type actionResult struct {
 	Verdict verdict
 }
 
-// Explanation returns the result of the last query if the effect is still unknown. Otherwise it
-// returns the verdict's text.
+// Explanation returns the result of the last reconciliation query if the effect is still unknown.
+// Otherwise it returns the verdict's text.
 func (r actionResult) Explanation() string {
 	if n := len(r.Attempts); n > 0 && r.State == wire.StateUnknown {
 		return words.Attempt(&r.Attempts[n-1], string(r.Attempts[n-1].Result))
@@ -63,8 +63,8 @@ func verdictOf(verb wire.Verb, x *wire.Effect, refusal *wire.Error) verdict {
 	return verdict{b.Word, b.Kind != "bad"}
 }
 
-// notSentPrefix is the prefix of the verdict for an approved effect that was not sent. The cause is
-// appended to it.
+// notSentPrefix begins the verdict for an approved effect that was not sent. The cause follows the
+// prefix.
 const notSentPrefix = "not sent: "
 
 func approvalVerdict(x *wire.Effect) verdict {

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A contradicted effect shows everything that its task was charged, and no page presents its first
-// outcome as proven.
+// A contradicted effect shows the full amount charged to its task, and no page presents the
+// effect's first outcome as proven.
 func TestContradictedEffect(t *testing.T) {
 	t.Parallel()
 	x := &wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect,

@@ -11,7 +11,7 @@ import (
 // form passes the page's path in a form field. A link from `effectd console` opens in another tab,
 // so the path is also stored in a cookie.
 
-// returnTTL is how long the cookie remembers the page.
+// returnTTL is the lifetime of the cookie that stores the return path.
 const returnTTL = 10 * time.Minute
 
 func (s *Console) returnCookie(r *http.Request) string { return s.cookieName(r) + "-next" }
@@ -45,8 +45,9 @@ func (s *Console) takeReturnPath(w http.ResponseWriter, r *http.Request) string 
 	return localPath(next)
 }
 
-// samePage returns the URL of the requested page with another query. The decoded path can start
-// with two slashes, which a browser would read as the name of another site.
+// samePage returns the URL of the requested page with a different query string. It guards against a
+// decoded path that starts with two slashes, which a browser would interpret as a link to another
+// site.
 func samePage(r *http.Request, query string) string {
 	return localPath((&url.URL{Path: r.URL.Path, RawQuery: query}).String())
 }

@@ -21,8 +21,8 @@ const (
 	maxSessionEntries = 10_000
 )
 
-// A session is one user signed in with one browser. A browser can have several sessions, of which
-// one is active.
+// A session represents one user signed in from one browser. A browser can have several sessions,
+// but only one is active at a time.
 type session struct {
 	secret  string // cookie value
 	browser string
@@ -131,7 +131,8 @@ func (s *sessions) peekOffer(link string) (offer, bool) {
 	return o, known && !s.now().After(o.until)
 }
 
-// begin consumes a link and starts a session. The browser keeps its sessions for other users.
+// begin consumes a sign-in link and starts a session. The browser's sessions for other users are
+// preserved.
 func (s *sessions) begin(link, cookie string) (secret string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -71,8 +71,8 @@ func (v *visit) sign() {
 	v.show("sign", page{Title: body.Verb(), Here: "/approvals", Body: body})
 }
 
-// statement returns the statement to sign, with a fresh nonce. For several effects it is a batch
-// statement that lists the digests of their statements.
+// statement returns the statement to sign, with a fresh nonce. For several effects, it returns a
+// batch statement that lists the digests of the individual statements.
 func (v *visit) statement(p *signPage) (string, error) {
 	nonce := newNonce()
 	if len(p.Stated) == 1 {
@@ -177,7 +177,7 @@ func (p signPage) Total() (sum events.Amounts) {
 	return sum
 }
 
-// Uncovered returns the effects that would be approved but not admitted.
+// Uncovered returns the effects that would fail admission even if they were approved.
 func (p signPage) Uncovered() *group {
 	g := &group{}
 	for _, a := range p.Items {
@@ -208,7 +208,7 @@ func (p signPage) IsUniform() bool {
 	})
 }
 
-// Opposite returns the URL of the opposite decision about the same effects.
+// Opposite returns the URL of the page that makes the opposite decision on the same effects.
 func (p signPage) Opposite() string {
 	q := url.Values{"do": {"deny"}}
 	if p.Deny {

@@ -91,8 +91,9 @@ func (s *Console) signedOut(w http.ResponseWriter, status int, why string) {
 	s.render(w, status, "signedout", &page{Title: "Sign in", Body: signedOutPage{Error: why}})
 }
 
-// isCrossSiteNavigation reports whether r followed a link from another site. The browser omits the
-// SameSite cookie from such a request, but sends it if the console reloads the page.
+// isCrossSiteNavigation reports whether r resulted from following a link on another site. The
+// browser omits the SameSite cookie from such a request, but sends the cookie once the console
+// reloads the page.
 func isCrossSiteNavigation(r *http.Request) bool {
 	return r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Site") == "cross-site" && r.Header.Get("Sec-Fetch-Mode") == "navigate"
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A dateRange is a range of whole days in UTC. It includes both ends.
+// A dateRange is an inclusive range of whole days in UTC.
 type dateRange struct{ from, to time.Time }
 
 func (r dateRange) From() string { return r.from.Format(time.DateOnly) }
@@ -26,7 +26,7 @@ type preset struct {
 	dateRange
 }
 
-// presetsAt returns the presets for a time. The first is the default.
+// presetsAt returns the preset date ranges relative to now. The first preset is the default.
 func presetsAt(now time.Time) []preset {
 	today := now.Truncate(24 * time.Hour)
 	month, year := today.AddDate(0, 0, 1-today.Day()), today.AddDate(0, 0, 1-today.YearDay())
@@ -67,7 +67,7 @@ func parseRange(q url.Values, r dateRange) (dateRange, *wire.Error) {
 	return r, nil
 }
 
-// spendPage shows the spending of a range of days.
+// spendPage shows spending over a date range.
 type spendPage struct {
 	dateRange
 	Presets []preset
@@ -99,8 +99,8 @@ func (v *visit) spendQuery() *spendPage {
 	return p
 }
 
-// canReport reports whether the user may view the spending report. If not, it also renders the
-// refusal.
+// canReport reports whether the user may view the spending report. If not, it renders an error
+// page.
 func (v *visit) canReport() bool {
 	switch {
 	case !v.may(wire.LedgerReport):
@@ -237,7 +237,7 @@ func taskTree(rows []wire.ReportRow) (tree []taskSpending) {
 	return tree
 }
 
-// exportSpending serves the page's selection as CSV, grouped by the parameter "by".
+// exportSpending serves the selected spending data as CSV, grouped according to the "by" parameter.
 func (v *visit) exportSpending() {
 	if !v.canReport() {
 		return

@@ -74,7 +74,7 @@ func newSpendingFixture(t *testing.T) (_ *fixture, january int64) {
 		do(open)
 	}
 	for i := range 3 * 41 {
-		// the first and the last second of each day, and noon
+		// Spend in the first second, at noon, and in the last second of each day.
 		w.At = rehearsal.Start.Add(time.Duration(i/3)*24*time.Hour + []time.Duration{time.Second, 12 * time.Hour, 24*time.Hour - time.Second}[i%3])
 		task, cents := tasks[1+(i+i/3)%3][0], int64(5000+i*i*7919%90_000)
 		submit := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: task, Operation: []events.OperationName{"charge", "wire"}[i%4/3],
@@ -170,8 +170,8 @@ func TestSpendPage(t *testing.T) {
 	}
 }
 
-// Finance exports last month's spending for a task. If EFFECTD_SPEND_PICTURES names a directory, it
-// saves screenshots there, including the one in docs/guides/reports.md.
+// A finance user exports last month's spending for a task. If EFFECTD_SPEND_PICTURES specifies a
+// directory, the test saves screenshots there, including the one in docs/guides/reports.md.
 func TestExportSpendingInBrowser(t *testing.T) {
 	tiertest.System(t)
 	w, january := newSpendingFixture(t)
@@ -194,7 +194,7 @@ func TestExportSpendingInBrowser(t *testing.T) {
 	b.click(`//a[.="Zürich"]`)
 	b.run(chromedp.Click("#download"))
 	for deadline := time.Now().Add(waitTimeout); ; wait.For(t.Context(), 20*time.Millisecond) {
-		// the browser renames the file when it is complete
+		// The browser renames the file when the download is complete.
 		files, _ := filepath.Glob(filepath.Join(downloads, "spend_Z*rich_2026-01-01_2026-01-31_by_day_operation.csv"))
 		if len(files) == 0 && time.Now().Before(deadline) {
 			continue

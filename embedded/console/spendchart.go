@@ -7,7 +7,7 @@ import (
 )
 
 // A spendChart is a column chart of spending over time. Positions and sizes are percentages of the
-// plot, so that the labels keep their size on every screen.
+// plot area, so that the chart can scale to any screen without scaling its labels.
 type spendChart struct {
 	Ticks   []chartTick // ticks of the vertical axis, highest first
 	Columns []spendColumn
@@ -18,7 +18,7 @@ type chartTick struct {
 	Y     float64
 }
 
-// A spendColumn is one day or month.
+// A spendColumn is the chart column for one day or month.
 type spendColumn struct {
 	wire.Spending
 	Date  string
@@ -35,7 +35,7 @@ const (
 	maxTickSteps    = 5
 )
 
-// Step returns the period that one column of the range's chart covers.
+// Step returns the period that each chart column covers for this range.
 func (r dateRange) Step() wire.Dimension {
 	if r.to.Before(r.from.AddDate(0, 0, maxDailyColumns)) {
 		return wire.ByDay

@@ -16,8 +16,8 @@ import (
 
 var filledInputPattern = regexp.MustCompile(`<input [^>]*?name="([^"]+)" value="([^"]*)"`)
 
-// amendForm returns a task's amendment form as a browser would submit it, after the changes. These
-// are alternating names and values.
+// amendForm returns a task's amendment form with the given changes applied, as a browser would
+// submit it. The changes are alternating names and values.
 func (b *browser) amendForm(task string, changes ...string) url.Values {
 	form := url.Values{}
 	_, page, _ := strings.Cut(b.page("/task/amend?id="+url.QueryEscape(task)), "<main")
@@ -62,7 +62,7 @@ func TestAmendTask(t *testing.T) {
 	for want, form := range map[string]url.Values{
 		"amended after you opened": stale,
 		"not a valid amount":       b.amendForm("shop", "budget.usd_cents", "1,000"),
-		// less than is spent
+		// The new budget is less than the amount already spent.
 		"budgets.usd_cents":   b.amendForm("shop", "budget.usd_cents", "8.99"),
 		"must be hour, day":   b.amendForm("shop", "new.max", "1", "new.unit", "notes", "new.window", "fortnight"),
 		"at least one holder": b.amendForm("shop", "holders", " "),
@@ -149,7 +149,7 @@ func TestTaskIncludesDescendants(t *testing.T) {
 	}
 }
 
-// A past state shows the budgets, pauses and counts of its time, and offers no actions.
+// A past state shows the budgets, pauses and counts as of that time, and does not offer actions.
 func TestPastTaskAndOperations(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
@@ -165,7 +165,7 @@ func TestPastTaskAndOperations(t *testing.T) {
 	b.assertPage("/task?id=shop", "account/bob", "Sending is paused", "!Amend…")
 }
 
-// A producer gets neither an operator's actions nor counts that include others' effects.
+// A producer sees neither operator actions nor counts that include other users' effects.
 func TestProducerSeesNoOperatorData(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)

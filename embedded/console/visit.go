@@ -24,7 +24,7 @@ type visit struct {
 	who     endpoint.Caller
 	user    events.User
 	began   time.Time
-	seq     uint64  // last entry when the request began; the page includes it
+	seq     uint64  // last entry when the request began, always reflected in the page
 	past    *moment // past state to show, or nil for the present
 
 	health    func() Health                       // computed at most once

@@ -91,7 +91,7 @@ func TestPagesAreAccessible(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
 	b := chromium(w)
-	// if it is missing, the test skips at the end
+	// If axe is missing, the test is skipped at the end.
 	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js")
 	w.payUnknown("r", "long", strings.Repeat("A long name without a gap", 40), 10)
 	w.open("small", 100)

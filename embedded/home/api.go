@@ -8,8 +8,8 @@ import (
 
 // APIConfig configures the HTTP API.
 type APIConfig struct {
-	// URL is the public URL of the API. Without a certificate, it declares that a proxy terminates
-	// TLS in front of the node (default: the node's listen address).
+	// URL is the API's public URL (default: the node's listen address). Setting it on a node
+	// without a certificate declares that a proxy terminates TLS in front of the node.
 	URL string `yaml:"url"`
 }
 

@@ -10,10 +10,11 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// ArchiveConfig configures the archive, to which old entries move from the log's stream.
+// ArchiveConfig configures the archive, which stores old entries that are moved out of the log's
+// stream.
 type ArchiveConfig struct {
-	// Dir is the directory of the segments. Every node must be able to read it (default: no
-	// archive).
+	// Dir is the directory that stores the segments. Every node must be able to read it. If Dir is
+	// empty, archiving is disabled.
 	Dir string `yaml:"dir"`
 	// Keep is how long entries stay in the stream (default 30 days).
 	Keep Retention `yaml:"keep"`
@@ -41,7 +42,7 @@ const (
 	maxRetention = 100 * 365 * day
 )
 
-// ParseRetention parses a whole number of days, or a duration, of at most a hundred years.
+// ParseRetention parses a Go duration or a whole number of days. The maximum is 100 years.
 func ParseRetention(text string) (time.Duration, error) {
 	d, err := time.ParseDuration(text)
 	if digits, isDays := strings.CutSuffix(text, "d"); isDays {
@@ -66,6 +67,6 @@ func (r *Retention) UnmarshalYAML(node ast.Node) error {
 	return nil
 }
 
-// MigrationFile returns the path of the file that exists while effectd archive enable replaces the
-// stream on an external server.
+// MigrationFile returns the path of the file that exists while `effectd archive enable` is
+// replacing the stream on an external server.
 func (h *Home) MigrationFile() string { return filepath.Join(h.dir, "archive-enable.json") }

@@ -28,11 +28,11 @@ type Basis struct {
 	Users  Revision `json:"users"`
 	Limits Revision `json:"limits,omitzero"` // the limits in effectd.yaml
 	// Rotated maps each new public key to the key that it replaced, so that the log records a
-	// rotation and not a new user. An entry is removed once the log has the rotation.
+	// rotation rather than a new user. A mapping is removed once the rotation is in the log.
 	Rotated map[string]string `json:"rotated,omitempty"`
 	// LostPasskeys lists the passkeys that have yet to be removed from the log.
 	LostPasskeys []LostPasskey `json:"lost_passkeys,omitempty"`
-	// Tokens lists the changes of bearer tokens that have yet to be recorded in the log.
+	// Tokens lists the bearer token changes that have not been recorded in the log yet.
 	Tokens []wire.TokenChange `json:"tokens,omitempty"`
 	// Inherited contains the digests of files that were written for an earlier version of effectd
 	// and contain ambiguous values. It is nil until [Home.Inherit] has checked the directory.
@@ -44,7 +44,7 @@ type Basis struct {
 // is not a proposed change and must not be loaded.
 type Revision struct {
 	Number int64         `json:"revision"`
-	SHA256 events.Digest `json:"sha256,omitzero"` // digest of the file's content at that time
+	SHA256 events.Digest `json:"sha256,omitzero"` // digest of the file's content when it was loaded
 }
 
 // Basis reads basis.json. It returns an empty basis if the file does not exist.
@@ -66,7 +66,7 @@ func (h *Home) Basis() (Basis, error) {
 	return b, nil
 }
 
-// Rebase applies change to the stored basis while holding the keys lock.
+// Rebase calls `change` to update the stored basis while holding the keys lock.
 func (h *Home) Rebase(change func(*Basis)) error {
 	unlock, err := h.lockKeys()
 	if err != nil {

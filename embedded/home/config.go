@@ -15,7 +15,8 @@ import (
 
 // Config is the content of effectd.yaml. [Config.WithDefaults] replaces zero values with defaults.
 type Config struct {
-	// Format is the file's format version (default 1). In a newer format, unknown keys are ignored.
+	// Format is the file's format version (default 1). Unknown keys are ignored if the file
+	// declares a newer format than this version supports.
 	Format int `yaml:"format"`
 	// Node is this node's name in the log (default: the host name).
 	Node string `yaml:"node"`
@@ -45,7 +46,7 @@ type Config struct {
 	PayloadBytes Size `yaml:"payload_bytes"`
 	// PayloadKeep is how long a protected payload is kept after its effect ends (default 720 h).
 	PayloadKeep Duration `yaml:"payload_keep"`
-	// ResponseBytes limits the size of all kept responses (default 256 MiB).
+	// ResponseBytes limits the total size of stored responses (default 256 MiB).
 	ResponseBytes Size `yaml:"response_bytes"`
 	// ResponseKeep is how long a service's response is kept (default 168 h).
 	ResponseKeep Duration `yaml:"response_keep"`
@@ -54,7 +55,8 @@ type Config struct {
 	// CheckpointEvery is the interval at which a new head is signed if the log has grown (default
 	// 10 s).
 	CheckpointEvery Duration `yaml:"checkpoint_every"`
-	// Place is a name that identifies the directory's location, instead of its machine and path.
+	// Place is a name for the directory's location. If set, it is used instead of the machine ID
+	// and path to detect a moved directory.
 	Place string `yaml:"place"`
 	// Console configures the web console.
 	Console ConsoleConfig `yaml:"console"`
@@ -69,12 +71,12 @@ type Config struct {
 	// Replicas is the minimum number of log replicas on an external NATS server (default 3). The
 	// embedded server keeps one copy.
 	Replicas int `yaml:"replicas"`
-	// FailoverTimeout is how long the leader of several nodes may be silent before a standby takes
-	// over (default 2 s). The other timeouts between nodes grow in proportion.
+	// FailoverTimeout is how long the leader may be silent before a standby takes over (default 2
+	// s). The other inter-node timeouts scale with this value.
 	FailoverTimeout Duration `yaml:"failover_timeout"`
-	// Backup is a directory in which the node keeps a copy of the log, protected payloads and
-	// queued requests (default: none). It should be on another machine's disk. BackupEvery is the
-	// interval between updates (default 1 min).
+	// Backup is the directory in which the node keeps a copy of the log, protected payloads and
+	// queued requests (default: none). The directory should be on another machine's disk.
+	// BackupEvery is the interval between backup updates (default 1 min).
 	Backup      string   `yaml:"backup"`
 	BackupEvery Duration `yaml:"backup_every"`
 	// Archive configures the archive of old entries.
@@ -227,7 +229,7 @@ const (
 	ProfileService = "service" // limited only by log size and disk space
 )
 
-// DefaultFailoverTimeout is the default, and the minimum, of [Config.FailoverTimeout].
+// DefaultFailoverTimeout is both the default and the minimum value of [Config.FailoverTimeout].
 const DefaultFailoverTimeout = 2 * time.Second
 
 // CompressionS2 makes the NATS server compress full log blocks with S2.

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// FileFormat is the newest format of the owner's files that this version can read. A file declares
+// FileFormat is the newest configuration file format that this version can read. A file declares
 // its format with the `format` key, which defaults to 1.
 const FileFormat = 1
 

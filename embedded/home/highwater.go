@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// highWaterPrefix starts the name of an empty marker file that records the log's high-water mark.
-// The marker survives when an older backup is copied over the directory, because the backup's
+// highWaterPrefix is the name prefix of the empty marker file that records the log's high-water
+// mark. The marker survives when an older backup is copied over the directory, because the backup's
 // marker has a different name.
 const highWaterPrefix = "reached-"
 

@@ -126,7 +126,8 @@ func (h *Home) NoteElsewhere() error {
 	return h.writeIdentity(h.identityFile())
 }
 
-// HoldsFiles reports whether this directory has the owner's files: users, operations and policy.
+// HoldsFiles reports whether this directory contains the owner's configuration files: users,
+// operations and policy.
 func (h *Home) HoldsFiles() bool { return !h.identity.Joined || exists(h.UsersFile()) }
 
 // HoldsLaw is the former name of [Home.HoldsFiles].

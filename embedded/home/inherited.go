@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Earlier versions accepted ambiguous values in the YAML files of a data directory. Such a file
-// must not prevent a start after an upgrade, so it keeps its meaning until it is edited.
+// Earlier versions accepted ambiguous values in a data directory's YAML files. Such a file must not
+// prevent startup after an upgrade, so it is interpreted as before until it is edited.
 
 // isInherited reports whether text is the unedited content of a file from an earlier version.
 func (h *Home) isInherited(text []byte) bool {

@@ -112,8 +112,8 @@ func contents(t *testing.T, dir string) map[string]string {
 	return out
 }
 
-// H1, H2: after an interruption at any step, the directory is not a ledger and init resumes. It
-// becomes a ledger with the second-to-last step.
+// H1, H2: after an interruption at any step, the directory is not yet a ledger and init can resume.
+// The directory becomes a ledger in the second-to-last step.
 func TestInitResumesAfterEveryStep(t *testing.T) {
 	total := 1
 	for cut := 0; cut <= total; cut++ {

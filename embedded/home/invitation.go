@@ -17,8 +17,8 @@ import (
 // InvitationLife is how long an invitation is valid.
 const InvitationLife = time.Hour
 
-// An Invitation lets a user register one passkey. Creating one requires write access to the data
-// directory, as does every other way of giving a user a key.
+// An Invitation lets a user register one passkey. Like every other way of giving a user a key,
+// creating an invitation requires write access to the data directory.
 type Invitation struct {
 	User      events.Actor   `json:"user"`
 	PublicKey string         `json:"public_key"` // the user's current key

@@ -18,9 +18,9 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// This file rotates the ledger's own keys. If a change record is needed later, it is written before
-// the key is replaced. A crash in between leaves a record of a key that was never installed, and
-// KeyChanges drops that record.
+// This file implements rotation of the ledger's own keys. When a rotation needs a change record,
+// the record is written before the key is replaced. A crash between the two steps leaves a record
+// for a key that was never installed, which KeyChanges ignores.
 
 // changesFile returns the path of the ordered list of key changes. The file contains no seeds.
 func (h *Home) changesFile() string { return filepath.Join(h.KeysDir(), "changes.json") }
@@ -167,7 +167,7 @@ const fingerprintPrefix = "# fingerprints "
 // [Home.FinishLedgerKey] is called.
 func (h *Home) NextLedgerKeyFile(file string) string { return file + nextSuffix }
 
-// RotateLedgerKey creates the next ledger key alongside the current key in file.
+// RotateLedgerKey creates the next ledger key alongside the given key file.
 func (h *Home) RotateLedgerKey(file string) error {
 	unlock, err := h.lockKeys()
 	if err != nil {

@@ -65,8 +65,9 @@ func (h *Home) keyFiles(t events.Tenant, p events.Principal) []string {
 	return []string{own, ofTenant, own + nextSuffix, ofTenant + nextSuffix}
 }
 
-// LedgerKeyFile returns the path of the key with which effectd connects to an external NATS server.
-// It creates the key on first use in keys/, or in the data directory if keys/ is read-only.
+// LedgerKeyFile returns the path of the key that effectd uses to connect to an external NATS
+// server. On first use, the key is created in keys/, or in the data directory if keys/ is
+// read-only.
 func (h *Home) LedgerKeyFile() (string, error) {
 	file := filepath.Join(h.KeysDir(), string(events.SystemPrincipal)+keySuffix)
 	unlock, err := h.lockKeys()
@@ -117,8 +118,8 @@ func writeSeed(file string, seed []byte) error {
 // this key.
 func (h *Home) PayloadKeyFile() string { return filepath.Join(h.KeysDir(), "payload.xk") }
 
-// PayloadKey reads the payload key's seed from its file, or else from a [Credential]. The caller
-// must wipe it.
+// PayloadKey reads the payload key's seed from the key file, falling back to a [Credential]. The
+// caller must wipe the seed.
 func (h *Home) PayloadKey() ([]byte, error) {
 	text, err := ReadText(h.PayloadKeyFile())
 	if err == nil {

@@ -9,7 +9,7 @@ import (
 // If keys/ is not writable, the ledger key is created in the data directory.
 func TestLedgerKeyWithReadOnlyKeysDir(t *testing.T) {
 	h := newHome(t.TempDir(), "")
-	// makes the write fail, even for root
+	// Create a directory at the temporary path, so that the write fails even for root.
 	if err := os.MkdirAll(filepath.Join(h.KeysDir(), "ledger.nk.tmp", "x"), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -41,8 +41,8 @@ func (l *Lock) Release() error {
 	return errors.Join(unix.Flock(int(l.file.Fd()), unix.LOCK_UN), l.file.Close())
 }
 
-// Unlocked returns nil if no process holds the directory's lock. It tests the lock and not the PID,
-// because a killed process may linger as a zombie and PIDs are reused.
+// Unlocked returns nil if no process holds the directory's lock. It tests the lock rather than the
+// PID, because a killed process may linger as a zombie and PIDs are reused.
 func Unlocked(dir string) error {
 	f, err := tryLock(dir, unix.LOCK_SH)
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// Moved is the content of moved.json, the tombstone in a directory that a ledger has left. A copy
-// of the directory includes the tombstone, and has the full history if its log ends at the
-// tombstone's entry.
+// Moved is the content of moved.json, the tombstone that is left behind when a ledger moves out of
+// a directory. A copy of the directory includes the tombstone. The copy has the full history if its
+// log ends at the entry that the tombstone records.
 type Moved struct {
 	V        int             `json:"v"`
 	LedgerID events.LedgerID `json:"ledger_id"`

@@ -29,7 +29,8 @@ type Place struct {
 	// path.
 	Born int64 `json:"born,omitzero"`
 	// Anchor is the creation time of the anchor file. Restoring a backup over the directory may
-	// skip the unchanged place.json, but not the anchor, which changes with the log.
+	// skip place.json if that file is unchanged, but always replaces the anchor, which changes as
+	// the log grows.
 	Anchor int64 `json:"anchor,omitzero"`
 
 	// Lost is the time of the last entry before a gap in the history. It is set until the owner
@@ -99,7 +100,8 @@ func (h *Home) currentPlace(c Config) (Place, error) {
 	return Place{V: events.Format, NodeID: h.identity.NodeID, Name: c.Place, Host: host, Machine: machineDigest(), Path: path}, err
 }
 
-// difference describes the evidence that the directory has moved from p, or returns "".
+// difference describes how the current location differs from p, or returns "" if there is no sign
+// that the directory has moved.
 func (p Place) difference(is Place) string {
 	switch {
 	case p.Lost != 0:
@@ -158,7 +160,8 @@ func sameFile(a, b string) bool {
 }
 
 // Settle records the directory's current location, with an optional confirmation to be written to
-// the log. The caller must hold the lock, unless the node that holds it is waiting for this call.
+// the log. The caller must hold the directory lock, unless the lock is held by a node that is
+// waiting for this confirmation.
 func (h *Home) Settle(c Config, confirmed *Confirmation) error {
 	is, err := h.currentPlace(c)
 	if err != nil {
@@ -219,7 +222,8 @@ func machineDigest() events.Digest {
 	return ""
 }
 
-// Anchored records the creation time of a recreated anchor, so that it is not mistaken for a copy.
+// Anchored records the creation time of a recreated anchor, so that the directory is not mistaken
+// for a copy.
 func (h *Home) Anchored(c Config) error {
 	was, _, _, err := h.Place(c)
 	if err != nil {

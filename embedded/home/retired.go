@@ -17,7 +17,7 @@ const retiredHeader = `# Operation versions that no longer accept new effects. e
 # Maintained by effectd operation retire.
 `
 
-// Retired identifies a contract version that accepts no new effects.
+// Retired identifies a contract version that no longer accepts new effects.
 type Retired struct {
 	Operation events.OperationName `yaml:"operation" json:"operation"`
 	Version   int64                `yaml:"version" json:"version"`

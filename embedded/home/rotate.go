@@ -15,8 +15,8 @@ import (
 // nextSuffix marks a key file that has not yet replaced the current key.
 const nextSuffix = ".next"
 
-// A Rotation is a user's key change in progress. The user list has the new key, and both seeds
-// exist. Call [Rotation.Finish] or [Rotation.Undo] to complete it.
+// A Rotation is an in-progress change of a user's key. The user list already has the new key, and
+// both seeds exist. The caller must call [Rotation.Finish] or [Rotation.Undo].
 type Rotation struct {
 	User    events.User // the user with the new key
 	KeyFile string      // final path of the new seed; empty if the caller supplied the key

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// scratchPrefix starts the name of every directory that [NewScratch] creates.
+// scratchPrefix is the name prefix of every directory that [NewScratch] creates.
 const scratchPrefix = "effectd-copy-"
 
 // A Scratch is a temporary directory private to this process. If the process is killed, the next
@@ -38,8 +38,8 @@ func NewScratch() (*Scratch, error) {
 	return s, nil
 }
 
-// ScratchStore returns a store, backed by a [Scratch], to which a fold of the whole log can evict
-// records.
+// ScratchStore returns a temporary store, backed by a [Scratch], that holds the records evicted
+// while the whole log is folded.
 func ScratchStore() *projector.Scratch {
 	return projector.NewScratch(func() (projector.Directory, error) { return NewScratch() })
 }
@@ -47,8 +47,8 @@ func ScratchStore() *projector.Scratch {
 // Dir returns the directory that the process may write to.
 func (s *Scratch) Dir() string { return filepath.Join(s.dir, "store") }
 
-// Remove deletes the directory and its contents. The lock file goes last, because it identifies the
-// directory as a scratch directory.
+// Remove deletes the directory and its contents. The lock file is deleted last, because that file
+// identifies the directory as a scratch directory.
 func (s *Scratch) Remove() error {
 	return errors.Join(os.RemoveAll(s.Dir()), os.RemoveAll(s.dir), s.lock.Release())
 }

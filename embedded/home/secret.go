@@ -59,8 +59,8 @@ func parseSecret(saved []byte) (string, error) {
 	return secret, nil
 }
 
-// trimPasted removes the invisible characters that copying from a web page or a chat adds around a
-// secret, such as U+00A0 and U+200B. ASCII-only padding is kept, because a password may contain
+// trimPasted removes invisible characters, such as U+00A0 and U+200B, that can surround a secret
+// copied from a web page or chat. ASCII-only padding is kept, because a password may contain
 // spaces.
 func trimPasted(secret string) string {
 	if !utf8.ValidString(secret) {
@@ -111,9 +111,9 @@ func Secret(dir, name string) (string, error) {
 // minTokenLength is long enough to make a token impractical to guess.
 const minTokenLength = 16
 
-// Token reads the token with which an effectd service authenticates its clients. If the file does
-// not exist, Token generates a token and writes it. If only that write fails, it returns both the
-// usable token and the error.
+// Token reads the token that an effectd service uses to authenticate its clients. If the file does
+// not exist, Token generates a token and writes it to the file. If that write fails, Token returns
+// both the usable token and the error.
 func Token(file string) (string, error) {
 	token, err := ReadSecret(file)
 	if errors.Is(err, os.ErrNotExist) {

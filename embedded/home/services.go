@@ -45,8 +45,8 @@ func (h *Home) ServerLayout(keyFile string) (l natsserver.Layout, err error) {
 	return natsserver.Layout{Users: users, Services: public, NextServices: next, Certificate: c.TLS.Cert, Key: c.TLS.Key}, nil
 }
 
-// KeyFiles returns the absolute path of each user's key file. For a user whose seed is elsewhere,
-// it returns a path that no key file uses.
+// KeyFiles returns the absolute path of each user's key file. A user whose seed is stored elsewhere
+// gets an unused path.
 func (h *Home) KeyFiles(users []events.User) (map[events.Actor]string, error) {
 	files := map[events.Actor]string{}
 	for _, u := range users {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// ServiceSettings returns an effectd.yaml for the service profile. It lets the log use half of the
-// free disk space. If the free space is given as 0, the log size keeps its default.
+// ServiceSettings returns an effectd.yaml for the service profile, which lets the log use half of
+// the free disk space. If `free` is 0, the default log size is used.
 func ServiceSettings(free int64) string {
 	limits := "limits:\n  profile: service\n"
 	if size := min(free/2, 1*tib) / gib; size > 1 {

@@ -56,8 +56,8 @@ func (c *Certificate) PEM() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Leaf.Raw}))
 }
 
-// Trust returns a client configuration that uses the PEM certificates as roots and verifies the
-// server as name. If name is empty, the host of the URL is used.
+// Trust returns a TLS client configuration that uses the PEM certificates as roots and expects the
+// given server name. If the name is empty, the URL's host is expected.
 func Trust(certificates []byte, name string) (*tls.Config, error) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(certificates) {
@@ -66,7 +66,8 @@ func Trust(certificates []byte, name string) (*tls.Config, error) {
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool, ServerName: name}, nil
 }
 
-// TrustFile is like [Trust] for the certificates in a file, and verifies the host of the URL.
+// TrustFile is like [Trust], but reads the certificates from a file and always expects the URL's
+// host as the server name.
 func TrustFile(file string) (*tls.Config, error) {
 	text, err := ReadText(file)
 	if err != nil {

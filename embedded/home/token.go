@@ -22,7 +22,8 @@ func (h *Home) RevokeToken(user events.Actor, id string) error {
 	return h.QueueToken(wire.TokenChange{Token: events.Token{ID: id, User: user}, Remove: true})
 }
 
-// QueueToken queues a change. A revocation cancels a queued addition of the same token.
+// QueueToken queues a token change for the node to record. A revocation cancels a queued addition
+// of the same token.
 func (h *Home) QueueToken(c wire.TokenChange) error {
 	return h.Rebase(func(b *Basis) {
 		same := func(o wire.TokenChange) bool { return o.Token.ID == c.Token.ID && o.Token.User == c.Token.User }
@@ -32,7 +33,7 @@ func (h *Home) QueueToken(c wire.TokenChange) error {
 	})
 }
 
-// DequeueToken removes a change from the queue, and reports whether it was queued.
+// DequeueToken removes a token change from the queue, and reports whether the change was present.
 func (h *Home) DequeueToken(c wire.TokenChange) (queued bool, err error) {
 	err = h.Rebase(func(b *Basis) {
 		if queued = slices.Contains(b.Tokens, c); queued {

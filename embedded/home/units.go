@@ -17,8 +17,8 @@ type UnitsConfig map[string]UnitConfig
 type UnitConfig struct {
 	// Currency is the currency's code, such as JPY.
 	Currency string `yaml:"currency"`
-	// Exponent is the number of decimal places in a stored amount, such as 2 for cents. If it is
-	// nil, the declaration has no effect, because it is then unclear whether the unit is the whole
+	// Exponent is the number of decimal places in a stored amount, such as 2 for cents. If Exponent
+	// is nil, the unit's configuration is ignored, because the unit could be either the whole
 	// currency or a fraction of it.
 	Exponent *int `yaml:"exponent"`
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/natsconn"
 )
 
-// Errors from changing the user list.
+// Errors that are returned when the user list is changed.
 var (
 	// ErrUnknownUser is returned when the user does not exist.
 	ErrUnknownUser = errors.New("unknown user")
@@ -112,8 +112,8 @@ func (h *Home) Users() ([]events.User, error) {
 	return users, nil
 }
 
-// FitsLog returns [ErrTableTooLong] if users does not fit in a log entry. [Home.Users] still reads
-// such a list, so that users can be removed from it.
+// FitsLog returns [ErrTableTooLong] if the user list does not fit in a log entry. [Home.Users] can
+// still read an oversized list, so that the owner can remove users from it.
 func (h *Home) FitsLog(users []events.User) error {
 	if size := len(events.CanonicalOf(users)); size > MaxTable {
 		return fmt.Errorf("%s: %w: %d users need %d bytes in the log, but the limit is %d; remove some users from the file, "+
@@ -127,9 +127,9 @@ func compareUsers(a, b events.User) int {
 	return cmp.Or(strings.Compare(string(a.Tenant), string(b.Tenant)), strings.Compare(string(a.Principal), string(b.Principal)))
 }
 
-// AddUser adds a user. Unless n has a public key, it generates a key and returns the path of the
-// seed. The seed is written first, so a crash never leaves a user without a key. It can leave an
-// orphaned seed, which the next AddUser overwrites (H6).
+// AddUser adds a user. Unless n specifies a public key, AddUser generates a key and returns the
+// path of the seed. The seed is written first, so a crash never leaves a user without a key. A
+// crash can leave an orphaned seed, which the next AddUser overwrites (H6).
 func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 	if n.Tenant == "" {
 		n.Tenant = DefaultTenant
@@ -171,8 +171,9 @@ func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 	return u, keyFile, h.writeUsers(after)
 }
 
-// RemoveUser removes a user and then deletes its seed, which by then grants no access. It returns
-// [ErrLastOperator] for the last operator of the ledger, or of a tenant that has other users.
+// RemoveUser removes a user and then deletes the user's seed, which no longer grants access. It
+// returns [ErrLastOperator] if the user is the last operator of the ledger, or of a tenant that has
+// other users.
 func (h *Home) RemoveUser(t events.Tenant, p events.Principal) error {
 	gone, err := h.TakeOut(t, p)
 	if err != nil {
@@ -267,8 +268,8 @@ func (h *Home) DeleteKey(removed events.User) error {
 	return nil
 }
 
-// hasOperator reports whether users includes an operator, and whether tenant t has one if it has
-// any users.
+// hasOperator reports whether the list contains at least one operator, and tenant t either has an
+// operator or has no users.
 func hasOperator(users []events.User, t events.Tenant) bool {
 	inTenant := slices.DeleteFunc(slices.Clone(users), func(u events.User) bool { return u.Tenant != t })
 	operates := func(u events.User) bool { return u.Role == events.RoleOperator }

@@ -142,7 +142,7 @@ func TestInvalidUsersAreRejected(t *testing.T) {
 	}
 }
 
-// Concurrent additions lose no user.
+// No user is lost when users are added concurrently.
 func TestUsersAreSerialized(t *testing.T) {
 	h := initHome(t)
 	var all sync.WaitGroup

@@ -57,8 +57,8 @@ func parseYAML(file string, text []byte, into any, refuseAmbiguous bool) error {
 	return withYAMLPosition(file, text, err)
 }
 
-// withYAMLPosition adds the file, and if possible the line and column, to an error of the YAML
-// library.
+// withYAMLPosition annotates an error from the YAML library with the file name and, if available,
+// the line and column.
 func withYAMLPosition(file string, text []byte, err error) error {
 	var at yaml.Error
 	if errors.As(err, &at) && at.GetToken() != nil && at.GetToken().Position != nil {
@@ -101,7 +101,7 @@ func (n *Names) UnmarshalYAML(node ast.Node) error {
 	return nil
 }
 
-// Size is a number of bytes, plain or in KiB, MiB, GiB or TiB.
+// Size is a number of bytes, with an optional KiB, MiB, GiB or TiB suffix.
 type Size int64
 
 var sizeUnits = []struct {

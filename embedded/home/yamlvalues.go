@@ -33,7 +33,7 @@ func checkValues(text []byte, t reflect.Type) error {
 	return nil
 }
 
-// checkValue checks the value of key.
+// checkValue checks that n, the value of the given key, is valid for type t.
 func checkValue(n ast.Node, t reflect.Type, key string) error {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()

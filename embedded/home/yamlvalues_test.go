@@ -59,7 +59,7 @@ func TestInheritedFilesKeepMeaningUntilEdited(t *testing.T) {
 	if _, err := h.LoadConfig(); err == nil {
 		t.Fatal("a new ledger accepts the file")
 	}
-	// as an earlier version left it
+	// Simulate a directory left by an earlier version.
 	if err := h.Rebase(func(b *Basis) { b.Inherited = nil }); err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,8 @@ func (a Accounts) names() (ledger, users string) {
 
 var (
 	validAccount = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,127}$`)
-	// configKeywords are not read as names in a server's configuration.
+	// configKeywords lists the words that a server's configuration parser treats as keywords rather
+	// than names.
 	configKeywords = []string{"true", "false", "on", "off", "yes", "no", "include"}
 )
 
@@ -44,15 +45,15 @@ func (a Accounts) Validate() error {
 	return natsconn.Settings{Domain: a.Domain}.Validate()
 }
 
-// inDomain returns the form of a JetStream API subject that specifies the domain. It returns false
-// for other subjects, and if there is no domain.
+// inDomain returns the domain-qualified form of a JetStream API subject. It returns false for other
+// subjects, or if no domain is configured.
 func (a Accounts) inDomain(subject string) (string, bool) {
 	call, ok := strings.CutPrefix(subject, jetStreamAPI)
 	return "$JS." + a.Domain + ".API." + call, ok && a.Domain != ""
 }
 
-// withDomain adds the domain's form of each JetStream API subject to p. Both forms are needed,
-// because a server may map one to the other before it checks permissions.
+// withDomain adds the domain-qualified form of each JetStream API subject to p. Both forms are
+// needed, because a server may map one to the other before it checks permissions.
 func (a Accounts) withDomain(p Permissions) Permissions {
 	for _, subject := range p.Publish {
 		if other, ok := a.inDomain(subject); ok {
@@ -62,7 +63,8 @@ func (a Accounts) withDomain(p Permissions) Permissions {
 	return p
 }
 
-// exports returns the result of [exports] with the domain's form of each JetStream API subject.
+// exports returns the result of [exports], plus the domain-qualified form of each JetStream API
+// subject.
 func (l Layout) exports() []serviceExport {
 	all := exports()
 	for _, e := range all {
@@ -74,7 +76,7 @@ func (l Layout) exports() []serviceExport {
 	return all
 }
 
-// A member is one key that a server must accept.
+// A member is a user or service key that a server must accept, together with its permissions.
 type member struct {
 	account     string
 	name        string
@@ -125,7 +127,8 @@ func (l Layout) members() (all []member, err error) {
 	return all, nil
 }
 
-// requirements returns a comment with the settings that an existing server needs.
+// requirements returns a configuration comment that lists the settings that an existing server must
+// have.
 func (l Layout) requirements() string {
 	domain := ""
 	if l.Accounts.Domain != "" {
@@ -134,8 +137,8 @@ func (l Layout) requirements() string {
 	return fmt.Sprintf("# Every server needs these settings, or higher limits:\n#   jetstream { sync_interval: always%s }\n#   max_payload: %d\n", domain, MaxPayload)
 }
 
-// AccountsConfig returns only the two accounts of [Config], for the accounts block of an existing
-// configuration.
+// AccountsConfig returns only the two account definitions from [Config], for insertion into the
+// accounts block of an existing configuration.
 func AccountsConfig(l Layout) (string, error) {
 	members, err := l.members()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 // authenticator checks every connection against a key table that is replaced atomically (N1, N7).
-// It exists because the server's own reload of users races with traffic.
+// It is needed because the server's built-in user reload races with traffic.
 type authenticator struct {
 	table      atomic.Pointer[table]
 	loaded     chan struct{} // closed once the user list has been loaded
@@ -35,8 +35,8 @@ func newAuthenticator(usersLater bool) *authenticator {
 	return a
 }
 
-// find returns the identity for a key, or nil. If the user list has not been loaded yet, it waits
-// until the load or until the handshake has timed out.
+// find returns the identity for a key, or nil. If the user list has not been loaded yet, find
+// blocks until the list is loaded or the handshake times out.
 func (a *authenticator) find(key string) *identity {
 	if id := (*a.table.Load())[key]; id != nil {
 		return id
@@ -48,7 +48,7 @@ func (a *authenticator) find(key string) *identity {
 	return (*a.table.Load())[key]
 }
 
-// A table maps public keys to identities. It is immutable once published.
+// A keyTable maps public keys to identities. It is immutable once published.
 type table map[string]*identity // keyed by public key
 
 type identity struct {

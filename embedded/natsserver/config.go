@@ -15,12 +15,12 @@ const (
 	UsersAccount  = "EFFECTD_USERS"
 )
 
-// MaxPayload is the maximum message size in bytes. It fits a 512 KiB entry, and a reply that
-// includes the entry's effects.
+// MaxPayload is the maximum message size in bytes. It is large enough for a 512 KiB entry, and for
+// a reply that includes the entry's effects.
 const MaxPayload = 2 << 20
 
-// connectionTypes excludes leaf node connections, on which a server checks neither queue groups nor
-// the reply subjects between accounts.
+// connectionTypes lists the allowed connection types. Leaf node connections are excluded, because
+// on those a server does not check queue groups or cross-account reply subjects.
 const connectionTypes = "STANDARD,WEBSOCKET"
 
 // Layout is the input from which [Config] generates an external server's configuration.
@@ -73,7 +73,7 @@ type serviceExport struct {
 // permissions restrict them further.
 func exports() []serviceExport {
 	out := []serviceExport{
-		// a reply may wait until the effect is terminal
+		// A reply may be delayed until the effect is terminal.
 		{subject: "effects.api.>", threshold: "24h"},
 		{subject: wire.AuthorityPattern},    // executors check their authority
 		{subject: wire.RequestPrefix + ">"}, // the intake stream stores these requests

@@ -167,7 +167,8 @@ func TestConfigRefusals(t *testing.T) {
 	}
 }
 
-// An empty permission list denies everything, although the server treats it as allow-all.
+// An empty permission list denies everything, even though the server's default for an empty list is
+// allow-all.
 func TestEmptyPermissionsDenyAll(t *testing.T) {
 	p := PermissionsOf(events.User{Tenant: "main", Principal: "p", Role: "root"})
 	if len(p.Publish)+len(p.Subscribe) != 0 {

@@ -39,9 +39,10 @@ func Dial(ctx context.Context, url string, svc Service, key nkeys.KeyPair, log *
 	return dial(ctx, url, svc, key, log, opts)
 }
 
-// Credentials returns an option for [Dial] that presents the key's JWT from a credentials file. It
-// fails if the file has none. The file is read again for each connection attempt. If it then lacks
-// the JWT, as during a rotation of the ledger's key, the previous JWT is used.
+// Credentials returns a [Dial] option that presents the key's JWT from a credentials file. It fails
+// if the file does not contain a JWT for the key. The file is reread on each connection attempt. If
+// the JWT is missing at that point, as it can be during a ledger key rotation, the previous JWT is
+// used.
 func Credentials(file string, key nkeys.KeyPair) (nats.Option, error) {
 	public, err := key.PublicKey()
 	if err != nil {

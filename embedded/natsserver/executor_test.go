@@ -87,7 +87,7 @@ func TestMicroMonitoring(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = svc.Stop() })
-	// wait until the subscriptions are registered
+	// Wait until the subscriptions are registered.
 	if err := conn.FlushTimeout(waitTimeout); err != nil {
 		t.Fatal(err)
 	}

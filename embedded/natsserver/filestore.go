@@ -17,8 +17,8 @@ const cacheExpire = 500 * time.Millisecond
 
 var errNoSettings = errors.New("cannot access the file store settings in this version of the NATS server")
 
-// BoundCaches shortens the block cache expiry of all existing streams. It runs on every start. Call
-// it again after creating a stream.
+// BoundCaches shortens the block cache expiry of all existing streams. It runs automatically at
+// startup, and must be called again after a stream is created.
 func (s *Server) BoundCaches() {
 	running := s.nats.Load()
 	if running == nil {

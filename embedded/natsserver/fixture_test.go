@@ -75,7 +75,7 @@ func startServer(t testing.TB, people ...testUser) *Server {
 	return s
 }
 
-// A userConn is a user's connection. Its refused channel receives permission violations.
+// A userConn is a user's connection. Permission violations are delivered on its `refused` channel.
 type userConn struct {
 	*nats.Conn
 	refused chan error

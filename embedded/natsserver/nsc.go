@@ -18,16 +18,17 @@ var nscFunctions string
 // defaultControlLine is the server's default max_control_line, which limits the size of a JWT.
 const defaultControlLine = 4096
 
-// KeyFiles specifies where the script from [NSCScript] finds seeds. It writes each credentials file
-// next to the seed's file.
+// KeyFiles specifies where the script from [NSCScript] finds seeds. The script writes each
+// credentials file next to the corresponding seed file.
 type KeyFiles struct {
 	Ledger string
 	Users  map[events.Actor]string // the files need not exist
 }
 
 // NSCScript returns a POSIX shell script of nsc commands for a server in operator mode. The script
-// creates the same accounts, users and permissions as [Config], and revokes the users of an earlier
-// run that l no longer has. It contains no secret, and passes only public keys to nsc.
+// creates the same accounts, users and permissions as [Config], and revokes users that an earlier
+// run created but that are no longer in the layout. The script does not contain secrets, and passes
+// only public keys to nsc.
 func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 	members, err := l.members()
 	if err != nil {
@@ -112,12 +113,12 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 	return b.String(), nil
 }
 
-// nscName returns the member's name in nsc. It changes with the member's key or grant, so that the
-// script revokes the JWTs that were issued before. It does not change with the verbs of a role, so
-// an upgrade of effectd revokes nothing.
+// nscName returns the member's name in nsc. The name changes whenever the member's key or grant
+// changes, so that the script revokes previously issued JWTs. The name does not depend on a role's
+// verbs, so upgrading effectd does not revoke any JWTs.
 func (m member) nscName() string { return nscName(m.name, m.publicKey+" "+m.grant) }
 
-// nscName returns a name that ends in a digest of identity. It needs no quotes in a shell.
+// nscName appends a digest of `identity` to a name. The result does not need shell quoting.
 func nscName(name, identity string) string {
 	digest := sha256.Sum256([]byte(identity))
 	return fmt.Sprintf("effectd.%s.%x", name, digest[:8])
@@ -131,5 +132,5 @@ func connectSize(p Permissions) int {
 	return (len(subjects)+escapes+otherClaims)*4/3 + otherFields
 }
 
-// shellQuote returns s as one word in which a POSIX shell expands nothing.
+// shellQuote quotes s so that a POSIX shell treats it as a single literal word.
 func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

@@ -15,8 +15,9 @@ import (
 
 var everyVerb = wire.Verbs()
 
-// roleMatrix is written out, not computed: P producer, O operator, A approver,
-// U auditor, E executor.
+// roleMatrix lists the roles that may call each verb: P (producer), O (operator), A (approver), U
+// (auditor) and E (executor). It is written by hand, so that it is independent of the
+// implementation.
 var roleMatrix = map[wire.Verb]string{
 	wire.TaskOpen: "PO", wire.TaskAmend: "PO", wire.TaskCloseVerb: "PO", wire.TaskGet: "POU", wire.TaskList: "POU",
 	wire.EffectPrepare: "P", wire.EffectAdmit: "P", wire.EffectSubmit: "P", wire.EffectWithdraw: "P",

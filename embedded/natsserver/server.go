@@ -48,7 +48,8 @@ const (
 	defaultMaxMemory = 64 << 20
 	defaultReadyIn   = 30 * time.Second
 
-	// authTimeoutSeconds is the authentication timeout. It allows for clients on busy machines.
+	// authTimeoutSeconds is the authentication timeout. It is long enough for clients on busy
+	// machines.
 	authTimeoutSeconds = 10
 )
 

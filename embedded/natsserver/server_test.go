@@ -27,7 +27,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// N1: no connection without the signature of a known nkey.
+// N1: every connection must be signed with a known nkey.
 func TestConnectionsNeedAKnownKey(t *testing.T) {
 	known, stranger := newTestUser(t, "main", "p", events.RoleProducer), newTestUser(t, "main", "p", events.RoleProducer)
 	s := startServer(t, known)

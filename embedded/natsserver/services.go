@@ -15,13 +15,13 @@ import (
 // permissions and inbox.
 type Service string
 
-// Services of a node.
+// The services that a node connects as.
 const (
 	// Ledger writes the log and reads streams. It cannot subscribe to users' subjects.
 	Ledger Service = "ledger"
 	// Answer serves user requests. It can publish only replies.
 	Answer Service = "answer"
-	// Dispatch sends requests to executors. It is the only service that they can reply to.
+	// Dispatch sends requests to executors. It is the only service that executors can reply to.
 	Dispatch Service = "dispatch"
 )
 

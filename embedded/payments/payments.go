@@ -24,7 +24,8 @@ type charge struct {
 	key     string
 }
 
-// Service charges once per idempotency key. It is safe for concurrent use.
+// Service is a fake payment service that charges once per idempotency key. It is safe for
+// concurrent use.
 type Service struct {
 	URL    string // POST creates a charge, and GET with ?key= looks it up
 	token  string
@@ -39,7 +40,7 @@ type Service struct {
 	held    chan struct{}  // set by HoldNext for the next charge
 }
 
-// Open starts the service on a free loopback port. Charge requests must present token.
+// Open starts the service on a free loopback port. Charge requests must present the given token.
 func Open(token string) (*Service, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -18,19 +18,19 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// TransferTimeout limits the time in which a client must send a body, or receive a response.
+// TransferTimeout is how long a client may take to send a request body or to receive a response.
 const TransferTimeout = 10 * time.Second
 
 // A Node serves the requests of authenticated users.
 type Node interface {
 	// Authenticate returns a refusal unless the token with this digest is valid.
 	Authenticate(ctx context.Context, token events.Digest) *wire.Error
-	// Serve serves a request as the user of the token, and fills in the caller. ctx is canceled
-	// when the client disconnects.
+	// Serve serves a request on behalf of the token's owner, and sets the request's caller. The
+	// context is canceled when the client disconnects.
 	Serve(ctx context.Context, token events.Digest, r endpoint.Request) (any, *wire.Error)
 }
 
-// Handler returns the handler for the paths below [wire.HTTPPrefix].
+// Handler returns the handler for the paths under [wire.HTTPPrefix].
 func Handler(node Node) http.Handler {
 	verbs := wire.Verbs()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -68,11 +68,11 @@ func bearerDigest(h http.Header) (events.Digest, *wire.Error) {
 		return "", wire.NewError(wire.Unauthenticated, "send one header of the form Authorization: Bearer TOKEN; the ledger's owner "+
 			"creates a token with effectd user token NAME")
 	}
-	// a token file may start with a byte-order mark
+	// Strip any byte-order mark, because a token file may start with one.
 	return events.DigestBytes(events.WithoutMark([]byte(token))), nil
 }
 
-// traceHeaders returns the only headers that reach the node (A2).
+// traceHeaders returns the trace headers, which are the only headers passed on to the node (A2).
 func traceHeaders(h http.Header) map[string][]string {
 	parent := h["Traceparent"]
 	if parent == nil {
@@ -108,11 +108,12 @@ func tooLargeError(limit int64) *wire.Error {
 }
 
 // drainTimeout is how long the server keeps reading and discarding the body of a refused request.
-// Closing a connection that has unread data resets it, and the client could lose the response.
+// Closing a connection with unread data causes a TCP reset, which could make the client lose the
+// response.
 const drainTimeout = time.Second
 
-// RefuseUnread refuses a request whose body was not read completely. It responds at once, and then
-// closes the connection instead of waiting for the rest.
+// RefuseUnread refuses a request whose body was not read completely. It responds immediately, and
+// then closes the connection instead of waiting for the rest of the body.
 func RefuseUnread(w http.ResponseWriter, r *http.Request, refusal *wire.Error) {
 	if r.ContentLength == 0 {
 		Respond(w, nil, refusal)
@@ -148,8 +149,8 @@ func Respond(w http.ResponseWriter, reply any, refusal *wire.Error) {
 	_, _ = w.Write(body) // a client that misses the response retries the request
 }
 
-// Encode returns the JSON of a reply or a refusal, and the refusal that the JSON contains, if any.
-// A reply of type [events.Raw] is already encoded.
+// Encode returns the JSON encoding of a reply or a refusal. If the result encodes a refusal, Encode
+// also returns that refusal. A reply of type [events.Raw] is treated as already encoded.
 func Encode(reply any, refusal *wire.Error) ([]byte, *wire.Error) {
 	if refusal == nil {
 		body, err := endpoint.EncodeReply(make([]byte, 0, 2<<10), reply)

@@ -69,14 +69,15 @@ func (a *Authority) Writer() *ledger.Ledger { return a.writer.Load() }
 // HasWriter reports whether this node is the leader, or is starting as the leader.
 func (a *Authority) HasWriter() bool { return a.Writer() != nil }
 
-// HasTakenOver reports whether this node has opened the ledger and may decide commands of users.
+// HasTakenOver reports whether this node has opened the ledger and may decide user commands.
 func (a *Authority) HasTakenOver() bool { return a.takenOver.Load() }
 
 // IsLeader reports whether this node believes that it is the leader. Another node may already have
 // taken over.
 func (a *Authority) IsLeader() bool { return a.HasWriter() && a.HasTakenOver() }
 
-// Do submits a command to the leader. A standby forwards only commands of [events.SystemActor].
+// Do submits a command to the leader. A standby forwards only commands issued by
+// [events.SystemActor].
 func (a *Authority) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	if w := a.Writer(); w != nil {
 		began := time.Now()
@@ -92,12 +93,12 @@ func (a *Authority) Do(ctx context.Context, who events.Actor, c aggregate.Comman
 	return a.remote.Load().Do(ctx, who, c)
 }
 
-// DoSystem submits a command of [events.SystemActor], and returns a refusal as an error.
+// DoSystem submits a command as [events.SystemActor], and returns any refusal as an error.
 func (a *Authority) DoSystem(ctx context.Context, c aggregate.Command) error {
 	return AsError(a.Do(ctx, events.SystemActor, c))
 }
 
-// AsError returns err, or else the refusal in o, if there is one.
+// AsError returns err if it is not nil, and otherwise the refusal in o, if any.
 func AsError(o ledger.Outcome, err error) error {
 	if err == nil && o.Refusal != nil {
 		return o.Refusal
@@ -105,7 +106,7 @@ func AsError(o ledger.Outcome, err error) error {
 	return err
 }
 
-// State returns the latest state that this node knows. The caller must not modify it.
+// State returns the latest state known to this node. The caller must not modify the result.
 func (a *Authority) State() *aggregate.State {
 	if w := a.Writer(); w != nil {
 		return w.State()
@@ -130,8 +131,8 @@ func (a *Authority) Folded(entry events.Digest) *aggregate.State {
 	return nil
 }
 
-// Now returns ledger time, and whether the clock is trusted. A standby records no times, so it
-// always trusts its clock.
+// Now returns the ledger time and reports whether the clock is trusted. A standby never writes
+// timestamps, so it always trusts its clock.
 func (a *Authority) Now() (at events.Instant, trusted bool) {
 	if w := a.Writer(); w != nil {
 		return w.Now()
@@ -142,9 +143,9 @@ func (a *Authority) Now() (at events.Instant, trusted bool) {
 	return standbyTime(a.origin, a.read(), a.State().Head().Time), true
 }
 
-// standbyTime returns ledger time on a standby, which is never before the last entry. It uses the
-// earlier of the wall clock and the monotonic clock, so that a clock step cannot make the standby
-// report an expiry before the leader records it.
+// standbyTime returns the ledger time on a standby, which is never earlier than the last entry's
+// timestamp. It uses the earlier of the wall clock and the monotonic clock, so that a clock step
+// cannot make the standby report an expiry before the leader has recorded that expiry.
 func standbyTime(origin events.Instant, r ledger.Reading, last events.Instant) events.Instant {
 	return max(min(r.Wall, origin.Add(r.Mono)), last)
 }
@@ -162,7 +163,7 @@ func (a *Authority) ConfirmClock() {
 	}
 }
 
-// Full returns the reason why the local writer accepts no new effect, or "" if there is none.
+// Full returns the reason why the local writer is refusing new effects, or "" if it accepts them.
 func (a *Authority) Full() string {
 	if w := a.Writer(); w != nil {
 		return w.Full()

@@ -62,7 +62,7 @@ func TestStandbyTime(t *testing.T) {
 	}
 }
 
-// The refusal of a request tells the caller whether another node may have committed it.
+// A refusal's code tells the caller whether another node may have committed the request.
 func TestRefusalCodes(t *testing.T) {
 	a := NewAuthority(readClocks, nil)
 	a.writer.Store(idleWriter())

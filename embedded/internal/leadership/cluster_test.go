@@ -26,8 +26,8 @@ const maxReplyTime = 5 * time.Second
 // baseLedger is the history that every cluster starts from.
 var baseLedger = sync.OnceValue(rehearsal.New)
 
-// A cluster is a set of processes and one client in fake time. It fails the test if a former leader
-// writes, if an acknowledged command is lost, or if a healthy leader is deposed.
+// A cluster simulates a set of processes and one client in fake time. It fails the test if a
+// superseded leader writes, an acknowledged command is lost, or a healthy leader is deposed.
 type cluster struct {
 	t       *testing.T
 	rng     *rand.Rand // only the test's goroutine uses it
@@ -46,7 +46,7 @@ type cluster struct {
 	leader    events.Incarnation // according to the log
 	takeOvers int
 	lastEntry uint64
-	replaceBy map[events.Incarnation]time.Time // until when a takeover from a leader is justified
+	replaceBy map[events.Incarnation]time.Time // deadline for a justified takeover from each leader
 	// invited is the process that an operator has told to take over.
 	invited    events.Incarnation
 	sent       int
@@ -111,7 +111,7 @@ func (c *cluster) checkEntry(entry events.Stored) error {
 	return nil
 }
 
-// allowTakeOver declares that p may be replaced for the next d.
+// allowTakeOver declares that a takeover from p is justified during the next duration d.
 func (c *cluster) allowTakeOver(p *process, d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -147,7 +147,8 @@ func (c *cluster) start(node string) *process {
 	return p
 }
 
-// startAll starts the nodes in order, and waits until they know each other. The first one leads.
+// startAll starts the nodes in order, and waits until they have discovered each other. The first
+// node is the leader.
 func (c *cluster) startAll(nodes ...string) (all []*process) {
 	for _, node := range nodes {
 		all = append(all, c.start(node))
@@ -231,7 +232,7 @@ func (c *cluster) request(isCommand bool) (code wire.Code, answered bool) {
 	return wire.Code(reply.Data), true
 }
 
-// expectation is what a client may expect of its requests.
+// An expectation specifies which results are acceptable for a client's requests.
 type expectation int
 
 const (
@@ -263,7 +264,8 @@ func (c *cluster) withTraffic(want expectation, f func()) {
 	f()
 }
 
-// checkSettled checks that exactly one process leads and commits commands, and returns it.
+// checkSettled checks that exactly one process is the leader and commits commands, and returns that
+// process.
 func (c *cluster) checkSettled() (leader *process) {
 	c.t.Helper()
 	for _, p := range c.nodes {

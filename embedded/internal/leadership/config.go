@@ -141,12 +141,12 @@ type systemClock struct{}
 func (systemClock) Now() time.Time                                  { return time.Now() }
 func (systemClock) Sleep(ctx context.Context, d time.Duration) bool { return wait.For(ctx, d) }
 
-// Timers are the intervals and timeouts between nodes. Zero values select the defaults. The default
-// of each timeout grows in proportion to LeaderTimeout.
+// Timers contains the inter-node intervals and timeouts. Zero values select the defaults. Each
+// timeout's default scales with LeaderTimeout.
 type Timers struct {
-	// LeaderTimeout is how long a node may be silent before it is considered gone (default 2 s).
-	// Each standby waits for a random 75% to 100% of this time, so that they do not all take over
-	// at once.
+	// LeaderTimeout is how long a node may be silent before it is considered failed (default 2 s).
+	// Each standby waits a random 75% to 100% of this time, so that the standbys do not all take
+	// over at once.
 	LeaderTimeout time.Duration
 	// ProbeTimeout is how long a probe waits for a busy leader (1 s).
 	ProbeTimeout time.Duration
@@ -159,8 +159,8 @@ type Timers struct {
 	AnswerTimeout time.Duration
 	// ProbeInterval is how often a standby probes the leader (300 ms).
 	ProbeInterval time.Duration
-	// PollInterval is how often a node checks the log and the roster (100 ms). It sends a
-	// heartbeat at every second check.
+	// PollInterval is how often a node polls the log and the roster (100 ms). The node sends a
+	// heartbeat on every second poll.
 	PollInterval time.Duration
 }
 
@@ -182,7 +182,7 @@ func (t Timers) withDefaults() Timers {
 	return t
 }
 
-// scale converts a timeout that suits the default LeaderTimeout to the configured one.
+// scale scales a timeout by the ratio of the configured LeaderTimeout to the default.
 func (t Timers) scale(d time.Duration) time.Duration {
 	return time.Duration(float64(d) * float64(t.LeaderTimeout) / float64(defaultLeaderTimeout))
 }

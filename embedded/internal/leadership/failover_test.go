@@ -29,8 +29,8 @@ func eachSchedule(t *testing.T, schedules int, test func(c *cluster, nodes []str
 	}
 }
 
-// L1 to L5: while one fault at a time occurs, every request has a reply within 5 seconds, and a
-// planned change of leader fails no request. The cluster checks the other invariants.
+// L1 to L5: as long as faults occur one at a time, every request gets a reply within 5 seconds, and
+// no request fails because of a planned leader change. The cluster checks the other invariants.
 func TestFailoverSchedules(t *testing.T) {
 	eachSchedule(t, tiertest.Pick(40, 100, 3000), func(c *cluster, nodes []string) {
 		for range 6 {
@@ -61,7 +61,7 @@ func TestFailoverSchedules(t *testing.T) {
 	})
 }
 
-// L1: when faults overlap, requests may go unanswered. Still no former leader writes, no
+// L1: when faults overlap, requests may go unanswered. Even so, no superseded leader writes, no
 // acknowledged command is lost, and one leader remains once the faults have ended.
 func TestOverlappingFaults(t *testing.T) {
 	eachSchedule(t, tiertest.Pick(20, 50, 1500), func(c *cluster, nodes []string) {
@@ -92,7 +92,7 @@ func TestOverlappingFaults(t *testing.T) {
 func TestFormerLeaderDoesNotWrite(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		nodes := c.startAll("a", "b")
-		// after the failover, and before the command times out
+		// The outage ends after the failover, but before the command times out.
 		const outage = 3800 * time.Millisecond
 		c.partition(nodes[0], outage)
 		if code := nodes[0].openTask("stale"); code == "" {
@@ -123,7 +123,8 @@ func TestStartingNodeFindsNewLeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, 1, func(c *cluster) {
 				late, start := c.newProcess("c")
-				late.link.latency = time.Microsecond // it probes before the append is acknowledged
+				// the node probes before the append is acknowledged
+				late.link.latency = time.Microsecond
 				started := make(chan struct{})
 				c.onTakeOver = func() {
 					if c.leader[0] == 'b' || name == "at a start" && c.takeOvers == 1 {
@@ -181,7 +182,7 @@ func TestHandOverWithThirdNode(t *testing.T) {
 	})
 }
 
-// A leader does not wait for a successor that has stopped a moment before.
+// A leader does not wait for a successor that has just stopped.
 func TestHandOverDoesNotWaitForStoppedNode(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		nodes := c.startAll("a", "b")
@@ -195,7 +196,7 @@ func TestHandOverDoesNotWaitForStoppedNode(t *testing.T) {
 }
 
 // A leader that stops just after a standby has started is replaced without waiting for the timeout,
-// even if it has not received a heartbeat of that standby.
+// even if the leader has not received a heartbeat from that standby.
 func TestStopAfterStandbyStarts(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		c.timers = Timers{LeaderTimeout: time.Minute}
@@ -209,7 +210,7 @@ func TestStopAfterStandbyStarts(t *testing.T) {
 	})
 }
 
-// L3: a standby that was cut off does not depose the leader when it reconnects, whenever that is.
+// L3: a partitioned standby does not depose the leader when it reconnects, regardless of timing.
 func TestPartitionedStandbyDoesNotDeposeLeader(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		standby := c.startAll("a", "b")[1]

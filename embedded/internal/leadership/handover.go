@@ -23,15 +23,16 @@ func (m *Member) HandOver(ctx context.Context) {
 	}
 }
 
-// HandOverTo asks the given standby to take over, if it is available, and reports whether it did.
-// This node keeps running, and steps down when it reads the standby's ledger-opened event.
+// HandOverTo asks the given standby to take over, if that standby is available, and reports whether
+// the takeover succeeded. This node keeps running, and steps down when it reads the standby's
+// ledger-opened event.
 func (m *Member) HandOverTo(ctx context.Context, standby events.Incarnation) bool {
 	return slices.Contains(m.roster.Successors(), standby) && m.handOverTo(ctx, standby)
 }
 
-// handOverTo asks a standby to take over, and reports whether it did. While waiting, this node
-// leaves new commands for the standby to serve. If the takeover fails, this node serves those
-// commands itself.
+// handOverTo asks a standby to take over, and reports whether the takeover succeeded. While
+// waiting, this node leaves new commands for the standby to serve. If the takeover fails, this node
+// serves those commands itself.
 func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 	select {
 	case m.handingOver <- struct{}{}:
@@ -47,7 +48,7 @@ func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 	waitUntil(ctx, m.cfg.Timers.DrainTimeout, func() bool { return writer.Asking() == 0 })
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.HandOverTimeout)
 	defer cancel()
-	go func() { // Stop waiting if the standby leaves, because it may be shutting down too.
+	go func() { // Stop waiting if the standby leaves, as it may be shutting down too.
 		waitUntil(ctx, m.cfg.Timers.HandOverTimeout, func() bool { return m.roster.HasLeft(to) })
 		cancel()
 	}()
@@ -78,7 +79,7 @@ func (m *Member) onHandOver(ctx context.Context, msg *nats.Msg) {
 	}()
 }
 
-// requestHandOver asks the leader to hand over to this node, and reports whether it agreed.
+// requestHandOver asks the leader to hand over to this node, and reports whether the leader agreed.
 func (m *Member) requestHandOver(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.ProbeTimeout)
 	defer cancel()
@@ -87,7 +88,7 @@ func (m *Member) requestHandOver(ctx context.Context) bool {
 	return err == nil
 }
 
-// onCede hands over to the standby that has requested it, if this node leads.
+// onCede handles a standby's handover request. It does nothing unless this node is the leader.
 func (m *Member) onCede(ctx context.Context, msg *nats.Msg) {
 	request, refusal := wire.Decode[wire.HandOver](msg.Data)
 	if refusal != nil || !m.ledger.IsLeader() || !hasInbox(msg) {

@@ -17,11 +17,11 @@ import (
 )
 
 // leaveGrace is how long a stopping node waits for its in-flight requests. It does not scale with
-// the other timeouts, because a long poll would always use all of it.
+// the other timeouts, because any long poll would delay shutdown by the full grace period.
 const leaveGrace = time.Second
 
-// Listen subscribes to the messages of the other nodes, for as long as the connection is open. Call
-// it only if the log is shared, and then run [Member.Heartbeats].
+// Listen subscribes to messages from the other nodes for as long as the connection is open. Call
+// Listen only if the log is shared, and then run [Member.Heartbeats].
 func (m *Member) Listen(ctx context.Context) error {
 	for verb, handle := range map[wire.NodeVerb]func(*nats.Msg){
 		wire.NodeBeatVerb: m.onHeartbeat,
@@ -34,7 +34,7 @@ func (m *Member) Listen(ctx context.Context) error {
 	}
 	if !m.ledger.HasWriter() && m.isTrusted() {
 		m.updateRoster()
-		// Find the leader now, so that even the first commands are assigned to it.
+		// Find the leader now, so that even the first commands are assigned to the right node.
 		m.findLeader(ctx)
 	}
 	m.checkVacancy(ctx)
@@ -53,7 +53,7 @@ func (m *Member) Heartbeats(ctx context.Context) {
 	for i := 0; ctx.Err() == nil; i++ {
 		m.updateRoster()
 		if i%2 == 0 {
-			// If the send fails, the next heartbeat repeats its content.
+			// If the send fails, the next heartbeat includes the same information.
 			_ = m.roster.SendHeartbeat(m.sendHeartbeat)
 		}
 		m.cfg.Clock.Sleep(ctx, m.cfg.Timers.PollInterval)
@@ -78,8 +78,8 @@ func (m *Member) isVacant(ctx context.Context) bool {
 	return errors.Is(err, nats.ErrNoResponders)
 }
 
-// Join makes this node handle its share of the requests. Call it once the node has subscribed to
-// them.
+// Join makes this node start handling its share of the requests. Call Join after the node has
+// subscribed to requests.
 func (m *Member) Join() {
 	m.roster.Join()
 	m.joined.Store(true)
@@ -89,8 +89,8 @@ func (m *Member) Join() {
 	}
 }
 
-// Leave stops accepting new requests, which the other nodes then handle, and briefly waits for the
-// requests in flight.
+// Leave stops accepting new requests, which the other nodes then handle, and waits briefly for
+// in-flight requests to finish.
 func (m *Member) Leave() {
 	if !m.isShared() {
 		return
@@ -134,14 +134,14 @@ func (m *Member) onHeartbeat(msg *nats.Msg) {
 		return
 	}
 	if self := m.cfg.Self; beat.Node == self.Node && beat.Incarnation != self.Incarnation && !m.recorded.Load() {
-		// Of two processes with the same name, the one that started first keeps running.
+		// If two processes have the same name, the one that started first keeps running.
 		m.twin.Store(true)
 	}
 	m.roster.RecordHeartbeat(beat)
 }
 
-// afterStall is called when the roster notices that the process has stalled. It tells the roster
-// when all requests that arrived during the stall have been read.
+// afterStall is called when the roster detects that this process has stalled. Once all requests
+// that arrived during the stall have been read, afterStall notifies the roster.
 func (m *Member) afterStall() {
 	m.cfg.Logger.Warn("this process stalled; refusing the commands that arrived during the stall, because another node may " +
 		"now be the leader")
@@ -151,8 +151,8 @@ func (m *Member) afterStall() {
 	m.roster.Awake()
 }
 
-// Router returns the router that chooses which requests this node replies to. Any node may serve a
-// verb for which isRead is true. Only the leader serves the others.
+// Router returns the router that selects the requests to which this node replies. Any node may
+// serve a verb for which isRead returns true. All other verbs are served only by the leader.
 func (m *Member) Router(isRead func(wire.Verb) bool) endpoint.Shared { return router{m, isRead} }
 
 type router struct {
@@ -178,8 +178,8 @@ func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
 
 func (r router) Answered(reply string) { r.member.roster.Answered(roster.IDOf(reply)) }
 
-// refusalForDuty returns the reply to a request that this node must not serve, or nil if it may
-// serve it.
+// refusalForDuty returns the refusal to send for a request with the given duty, or nil if this node
+// may serve the request.
 func refusalForDuty(d roster.Duty, a *Authority) *wire.Error {
 	switch d {
 	case roster.Serve:

@@ -40,8 +40,8 @@ func (m *Member) lead(ctx context.Context, tasks []func(context.Context)) {
 // distrusted.
 func (m *Member) waitUntilSuperseded(ctx context.Context) {
 	self := m.cfg.Self
-	// opened tracks this incarnation's latest ledger-opened event. It can change, because a format
-	// upgrade appends another such event.
+	// `opened` tracks this incarnation's latest ledger-opened event. The value can change, because
+	// a format upgrade appends another such event.
 	var opened aggregate.Life
 	for m.isTrusted() && m.cfg.Clock.Sleep(ctx, m.cfg.Timers.PollInterval) {
 		if !m.isShared() {
@@ -54,8 +54,8 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 		switch namesake, leader := head.Nodes[self.Node], head.Writer(); {
 		case leader.Incarnation == self.Incarnation:
 		case namesake.Incarnation != self.Incarnation && namesake.Follows(opened):
-			// Another process with this node's name has taken over. It started too early to detect
-			// this process.
+			// Another process with this node's name has taken over. That process started too early
+			// to detect this one.
 			m.ledger.Distrust(ErrTwin.Error())
 		case leader.Follows(opened):
 			m.cfg.Logger.Info("another node has taken over; this node is now a standby", "leader", leader.Incarnation)
@@ -64,7 +64,7 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 	}
 }
 
-// stepDown makes this node a standby. Its sends and its requests in flight continue.
+// stepDown makes this node a standby. In-flight sends and requests continue.
 func (m *Member) stepDown() {
 	m.roster.SetLeader(m.leader().Incarnation)
 	m.noteLeaderHeard()

@@ -14,8 +14,8 @@ import (
 )
 
 // ErrTwin is returned when another process is running under this node's name. Two such processes
-// cannot coexist. When the log records the newer incarnation, it ends the older incarnation's
-// claims, although that process may still be sending.
+// cannot coexist, because recording the newer incarnation in the log ends the older incarnation's
+// claims, even though the older process may still be sending.
 var ErrTwin = errors.New("another process is running as this node from a copy of its data directory; to create a directory " +
 	"for an additional node, use effectd join")
 
@@ -31,18 +31,19 @@ type Member struct {
 	firstLog      *fencedLog     // the log of the writer that New created
 	newestLeader  aggregate.Life // the latest leader seen during a takeover attempt
 
-	takeOvers   chan *wire.HandOver // requests to take over; nil if no leader is handing over
-	handingOver chan struct{}       // a semaphore with one slot
+	// takeover requests; the value is nil unless a leader is handing over
+	takeOvers   chan *wire.HandOver
+	handingOver chan struct{} // a semaphore with one slot
 
 	joined      atomic.Bool // the node serves requests and sends heartbeats
 	vacant      atomic.Bool // this node is distrusted, and its last probe found no leader
 	recorded    atomic.Bool // the log has recorded this incarnation
-	twin        atomic.Bool // another process runs as this node
+	twin        atomic.Bool // another process is running under this node's name
 	leaderHeard atomic.Pointer[time.Time]
 }
 
-// New probes for a leader, and chooses the node's first role. It starts nothing. If distrust is not
-// nil, the node never writes.
+// New probes for a leader and chooses the node's initial role, but does not start the node. If
+// `distrust` is not nil, the node never writes.
 func New(ctx context.Context, cfg Config, authority *Authority, distrust error) *Member {
 	cfg = cfg.withDefaults()
 	m := &Member{cfg: cfg, ledger: authority, takeOvers: make(chan *wire.HandOver), handingOver: make(chan struct{}, 1)}
@@ -61,9 +62,9 @@ func New(ctx context.Context, cfg Config, authority *Authority, distrust error) 
 	return m
 }
 
-// Start starts the writer and takes over, or starts to follow the leader. If the clock is not
-// trusted, it leaves the takeover to [Member.Run]. The caller must call [Member.Stop], even if
-// Start fails.
+// Start either starts the writer and takes over, or starts following the leader. If the clock is
+// not trusted, the takeover is deferred to [Member.Run]. The caller must call [Member.Stop], even
+// if Start fails.
 func (m *Member) Start(ctx context.Context) error {
 	writer := m.ledger.Writer()
 	if writer == nil {
@@ -103,8 +104,8 @@ func (m *Member) Stop() {
 	m.stopDeciding()
 }
 
-// IsLeaderless reports whether this node does not lead, and has had no reply from a leader for
-// longer than a failover takes.
+// IsLeaderless reports whether this node is not the leader, and has not received a reply from any
+// leader for longer than a failover should take.
 func (m *Member) IsLeaderless() bool {
 	if m.ledger.HasWriter() {
 		return !m.ledger.HasTakenOver()
@@ -120,7 +121,8 @@ func (m *Member) noteLeaderHeard() {
 func (m *Member) isShared() bool  { return m.cfg.Peers != nil }
 func (m *Member) isTrusted() bool { return m.ledger.Distrusted() == "" }
 
-// leader returns the incarnation that opened the ledger last, as far as this node has read.
+// leader returns the incarnation that most recently opened the ledger, according to the entries
+// that this node has read.
 func (m *Member) leader() aggregate.Life {
 	return laterLeader(m.ledger.State().Head().Writer(), m.cfg.Projection.State().Head().Writer())
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// network is a NATS server in memory: a message bus and a log. It runs in a synctest bubble.
+// network is an in-memory stand-in for a NATS server, with a message bus and a log. It runs in a
+// synctest bubble.
 type network struct {
 	log *eventlog.Memory
 
@@ -29,7 +30,8 @@ type network struct {
 	requests      int
 }
 
-// update changes the faults, and wakes every goroutine that one of them blocks.
+// update applies a change to the active faults, and wakes every goroutine that is blocked by a
+// fault.
 func (n *network) update(change func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -38,7 +40,7 @@ func (n *network) update(change func()) {
 	n.changed = make(chan struct{})
 }
 
-// await blocks until ready, which is called with the lock held, returns true.
+// await blocks until the `ready` callback returns true. The callback is called with the lock held.
 func (n *network) await(ctx context.Context, ready func() bool) error {
 	for {
 		n.mu.Lock()
@@ -61,10 +63,10 @@ func (n *network) await(ctx context.Context, ready func() bool) error {
 // expire in the meantime, as they would in a process that receives SIGSTOP.
 type link struct {
 	net     *network
-	latency time.Duration // one way
+	latency time.Duration // one-way latency
 
-	// These are guarded by net.mu. The server does not notice a pause or a partition, so the
-	// subscriptions of such a process remain.
+	// These fields are guarded by net.mu. The server does not notice a pause or a partition, so the
+	// affected process's subscriptions remain active.
 	paused, partitioned, closed bool
 }
 

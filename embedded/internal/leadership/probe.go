@@ -12,13 +12,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxMissedProbes is how many probes in a row must fail before the leader is considered gone. One
-// is not enough, because a standby that stalls misses the reply of a healthy leader.
+// maxMissedProbes is the number of consecutive failed probes after which the leader is considered
+// failed. A single probe is not enough, because a stalled standby can miss a healthy leader's
+// reply.
 const maxMissedProbes = 3
 
-// A header in the reply to a probe reports whether the leader is serving requests yet. This
-// information cannot go in the body, because earlier versions reject unknown members. Those
-// versions send no such header.
+// A header in the probe reply indicates whether the leader is serving requests yet. This
+// information cannot go in the body, because earlier versions reject unknown fields. Those versions
+// do not send the header.
 const (
 	phaseHeader   = "Effectd-Phase"
 	phaseStarting = "starting"
@@ -30,7 +31,7 @@ const (
 	probeBody = "{}"
 )
 
-// probeReply is the reply of a leader to a probe.
+// probeReply is the leader's reply to a probe.
 type probeReply struct {
 	leader wire.AliveReply
 	phase  string
@@ -60,8 +61,8 @@ func probe(ctx context.Context, peers Peers, id events.LedgerID, timers Timers, 
 	return probeReply{}, false
 }
 
-// HasLeader reports whether another process leads the ledger. It returns [ErrTwin] if that process
-// runs under the same node name. It does not need the log.
+// HasLeader reports whether another process is the ledger's leader. It returns [ErrTwin] if that
+// process runs under the same node name. HasLeader does not require access to the log.
 func HasLeader(ctx context.Context, peers Peers, self Identity, timers Timers) (bool, error) {
 	reply, found := probe(ctx, peers, self.LedgerID, timers.withDefaults(), maxMissedProbes)
 	if found && reply.isTwinOf(self) {
@@ -84,7 +85,7 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
 	}
 	m.noteLeaderHeard()
 	switch reply.phase {
-	case phaseStarting: // the leader is not receiving requests yet, so none may be assigned to it
+	case phaseStarting: // not receiving requests yet, so do not assign any to this leader
 	case phaseServing:
 		m.roster.RecordHeartbeat(wire.NodeBeat{Incarnation: reply.leader.Incarnation})
 	default:
@@ -93,8 +94,8 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
 	return true
 }
 
-// answerProbes starts to reply to probes (L2). The subscription is not in a queue group, because a
-// frozen former leader stays in the group and would swallow its share of the probes.
+// answerProbes starts replying to probes (L2). The subscription does not use a queue group, because
+// a frozen previous leader would stay in the group and swallow its share of the probes.
 func (m *Member) answerProbes() error {
 	if !m.isShared() || m.stopAnswering != nil {
 		return nil

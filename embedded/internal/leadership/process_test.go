@@ -19,12 +19,12 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// requestSubject is the subject on which every process receives the requests of clients. The body
-// is the id of a task to open, or empty for a read. The reply is an error code, or empty.
+// requestSubject is the subject on which every process receives client requests. The body is the ID
+// of a task to open, or is empty for a read. The reply is an error code, or is empty on success.
 const requestSubject = "requests"
 
-// A process is one incarnation of a node. Its member, roster and writer are real. It starts and
-// stops them in the order that package embedded does.
+// A process is one incarnation of a node. It uses a real member, roster and writer, and starts and
+// stops them in the same order as package embedded.
 type process struct {
 	self       Identity
 	link       *link
@@ -58,7 +58,7 @@ func (p *process) start(base *aggregate.State, readClock func() ledger.Reading, 
 	if err := p.member.Start(ctx); err != nil {
 		return err
 	}
-	p.running.Go(func() { _ = p.projection.Run(ctx) }) // it fails when the link is closed
+	p.running.Go(func() { _ = p.projection.Run(ctx) }) // Run fails when the link is closed
 	if err := p.member.Listen(ctx); err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func (p *process) Replay(context.Context) error          { return nil }
 func (p *process) Recover(context.Context) bool          { return true }
 func (p *process) Enable()                               {}
 
-// projection is a fold of the log in memory.
+// projection is an in-memory fold of the log.
 type projection struct{ *peer.Remote }
 
 func (projection) Snapshot() aggregate.Snapshot { return nil }

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// waitForTakeOver follows the leader until it is silent (L3), or until this node is asked to take
-// over. It returns false if ctx is canceled or the log is distrusted first.
+// waitForTakeOver follows the leader until the leader falls silent (L3) or this node is asked to
+// take over. It returns false if ctx is canceled or the log is distrusted first.
 func (m *Member) waitForTakeOver(ctx context.Context) (takeOver, bool) {
 	var entering sync.WaitGroup
 	defer entering.Wait()
@@ -71,9 +71,9 @@ func (m *Member) enterStandby(ctx context.Context) {
 	}
 }
 
-// recordStandby asks the leader to record this incarnation, and reports whether the log has it. Log
-// format 1 has no event for a standby, so in that format the node dispatches anyway and is recorded
-// after the upgrade.
+// recordStandby asks the leader to record this incarnation, and reports whether the incarnation is
+// in the log. Log format 1 cannot record a standby, so with that format the node dispatches anyway
+// and is recorded after the upgrade.
 func (m *Member) recordStandby(ctx context.Context) bool {
 	if m.recorded.Load() {
 		return true

@@ -51,8 +51,8 @@ func (l *fencedLog) Append(ctx context.Context, entry events.Stored) error {
 	return l.Log.Append(ctx, entry)
 }
 
-// open catches a running writer up with the log and records this node as the leader. If `replaces`
-// is set and that node is no longer the leader, it returns errOvertaken.
+// open brings a running writer up to date with the log and records this node as the leader. It
+// returns errOvertaken if `replaces` is set and that node is no longer the leader.
 func (m *Member) open(ctx context.Context, log *fencedLog, replaces *aggregate.Life, upgrade bool) error {
 	log.replaces.Store(replaces)
 	defer log.replaces.Store(nil)
@@ -79,8 +79,8 @@ func (m *Member) open(ctx context.Context, log *fencedLog, replaces *aggregate.L
 	return err
 }
 
-// openFirst opens the ledger with the writer that New created. It reports false, without an error,
-// if the log or the clock is not trusted.
+// openFirst opens the ledger with the writer that New created. It returns false and a nil error if
+// the log or the clock is not trusted.
 func (m *Member) openFirst(ctx context.Context, replaces *aggregate.Life) (opened bool, err error) {
 	// With several nodes an operator chooses when to upgrade, because nodes that still run an
 	// earlier version cannot read the new format.
@@ -137,8 +137,8 @@ func (m *Member) completeTakeOver(ctx context.Context) bool {
 	return true
 }
 
-// becomeLeader promotes this standby. If that fails, the node remains a standby. It loads no
-// configuration files, because they may be older than the rules in the log.
+// becomeLeader promotes this standby. If the promotion fails, the node remains a standby. The
+// configuration files are not loaded, because they may be older than the rules in the log.
 func (m *Member) becomeLeader(ctx context.Context, t takeOver) {
 	log := m.newWriter(m.ledger.State().Branch())
 	stopWriter := spawn(log.writer.Run)
@@ -174,8 +174,8 @@ func (m *Member) TakeOver(ctx context.Context) error {
 	return m.forceTakeOver(ctx, nil)
 }
 
-// forceTakeOver asks [Member.Run] to take over, and waits until this node leads. The request does
-// not outlive the call, because it could otherwise depose a later leader.
+// forceTakeOver asks [Member.Run] to take over, and waits until this node is the leader. The
+// request is withdrawn when the call returns, because a stale request could depose a later leader.
 func (m *Member) forceTakeOver(ctx context.Context, handOver *wire.HandOver) error {
 	// This node may have been superseded without knowing it yet.
 	if m.ledger.IsLeader() && m.isTrusted() {
@@ -193,7 +193,7 @@ func (m *Member) forceTakeOver(ctx context.Context, handOver *wire.HandOver) err
 		}
 		select {
 		case m.takeOvers <- handOver:
-			// Wait for the takeover, and retry if it has not happened by then.
+			// Wait for the takeover, and retry after one probe interval.
 			m.waitUntilLeader(ctx, m.cfg.Timers.ProbeInterval)
 		case <-time.After(m.cfg.Timers.PollInterval / 5):
 		}
@@ -201,7 +201,8 @@ func (m *Member) forceTakeOver(ctx context.Context, handOver *wire.HandOver) err
 	return nil
 }
 
-// waitUntilLeader reports whether this node leads within timeout.
+// waitUntilLeader blocks until this node is the leader or the timeout expires, and reports whether
+// this node is the leader.
 func (m *Member) waitUntilLeader(ctx context.Context, timeout time.Duration) bool {
 	waitUntil(ctx, timeout, func() bool { return m.ledger.IsLeader() || !m.isTrusted() })
 	return m.ledger.IsLeader()

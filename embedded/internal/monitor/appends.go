@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Appends derives a problem from the outcomes of the writer's appends (O4). A log can respond to
-// every status request and still store nothing. The zero value is ready for use, and is safe for
-// concurrent use.
+// Appends detects problems from the outcomes of the writer's appends (O4), because a log can
+// respond to every status request and still fail to store entries. The zero value is ready for use.
+// Appends is safe for concurrent use.
 type Appends struct {
 	mu      sync.Mutex
 	pending time.Time // when the append in flight began; zero if there is none
@@ -31,7 +31,7 @@ func (a *Appends) End(seq uint64, err error) {
 	a.pending, a.failed, a.seq, a.cause = time.Time{}, time.Now(), seq, err
 }
 
-// Forget drops the last failure, because the server may have been repaired.
+// Forget clears the last failure. Call it when the server may have been repaired.
 func (a *Appends) Forget() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

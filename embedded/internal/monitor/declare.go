@@ -18,8 +18,8 @@ var (
 		events.ReasonRevoked, events.ReasonTaskClosed, events.ReasonRunCancelled, events.ReasonOperationRetired, events.ReasonCredentialChanged}
 )
 
-// initCounters creates the counters of every operation at zero. Prometheus computes no rate for the
-// first sample of a series, so it would miss the first event of a series that started at 1.
+// initCounters initializes every operation's counters to zero. Prometheus cannot compute a rate
+// from the first sample of a series, so it would miss the first event if a series started at 1.
 func (m *Monitor) initCounters(s *aggregate.State) {
 	for code := range wire.Codes() {
 		m.refused.WithLabelValues(string(code))

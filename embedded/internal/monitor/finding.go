@@ -15,8 +15,8 @@ type Finding struct {
 	Message   string // the problem and its remedy
 	Warning   bool   // nothing has stopped yet
 	Unready   bool   // the problem makes this node unready
-	Dedicated bool   // ledger.status reports it in a dedicated member
-	Local     bool   // only this node can observe it
+	Dedicated bool   // ledger.status has a dedicated field for the problem
+	Local     bool   // only this node can observe the problem
 	Listed    bool   // concerns effects or operations that the console already lists
 }
 
@@ -66,12 +66,12 @@ func (v *View) Ready() bool {
 	return true
 }
 
-// ExplainsAppends reports whether a finding already gives a reason why appends fail.
+// ExplainsAppends reports whether an existing finding explains why appends are failing.
 func (v *View) ExplainsAppends() bool {
 	return v.Distrusted != "" || v.LogSilent > maxLogSilence || v.Held != ""
 }
 
-// ExplainsRefusals reports whether a finding already gives a reason why requests are refused.
+// ExplainsRefusals reports whether an existing finding explains why requests are being refused.
 func (v *View) ExplainsRefusals() bool {
 	return v.ExplainsAppends() || !v.ClockTrusted || v.Leaderless ||
 		slices.ContainsFunc(v.Limits, func(l Limit) bool { return l.Ratio() >= 1 }) ||
@@ -134,8 +134,8 @@ func (v *View) limitFindings() (all []Finding) {
 	return all
 }
 
-// remedy returns advice on raising a limit. A change to a ledger limit takes effect when it is
-// applied, whereas other limits require a restart.
+// remedy returns advice on raising a limit. Ledger limits take effect as soon as they are applied,
+// whereas other limits require a restart.
 func (l Limit) remedy() string {
 	switch l.Name {
 	case "effect_records", "live_bytes", "prepared_per_principal":

@@ -21,8 +21,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// O3: each finding fires exactly its own alert on the metrics of the same view. Just below the
-// threshold there is no finding, and no alert fires.
+// O3: for each finding, the metrics of the same view fire the corresponding alert and no other.
+// Just below the threshold, there is no finding and no alert fires.
 func TestEachFindingFiresItsAlert(t *testing.T) {
 	tiertest.System(t)
 	promtool, err := exec.LookPath("promtool")
@@ -36,7 +36,8 @@ func TestEachFindingFiresItsAlert(t *testing.T) {
 	dir := t.TempDir()
 	var cases strings.Builder
 	cases.WriteString("rule_files: [rules.yaml]\nevaluation_interval: 1m\ntests:\n")
-	// a node cannot report that it is down, and budgets belong to tasks
+	// These alerts have no finding, because a node cannot report that it is down, and budgets
+	// belong to tasks.
 	tried := map[string]bool{"EffectdDown": true, "EffectdBudgetNearlySpent": true}
 	for _, c := range conditions() {
 		tried[c.alert] = true
@@ -108,7 +109,7 @@ func TestEachFindingFiresItsAlert(t *testing.T) {
 type condition struct {
 	alert     string
 	setupLog  func(w *monitoredLedger, wrong bool)
-	age       time.Duration // time until it becomes a finding
+	age       time.Duration // time until the problem becomes a finding
 	setupView func(v *monitor.View, wrong bool)
 }
 

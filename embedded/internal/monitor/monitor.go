@@ -14,7 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A Monitor collects a node's metrics since startup. It is safe for concurrent use.
+// A Monitor collects a node's metrics, starting from zero at startup. It is safe for concurrent
+// use.
 type Monitor struct {
 	Problems
 	Appends  Appends

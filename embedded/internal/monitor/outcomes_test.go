@@ -13,7 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// wantProblem checks that there is one problem that contains text, or none if text is empty.
+// checkProblem checks that exactly one problem is reported and contains text. If text is empty, it
+// checks that there are no problems.
 func wantProblem(t *testing.T, got []monitor.Problem, text string) {
 	t.Helper()
 	if text == "" && len(got) > 0 || text != "" && (len(got) != 1 || !strings.Contains(got[0].Message, text)) {

@@ -26,9 +26,9 @@ const (
 	maxOperations = 32
 )
 
-// Refusals derives problems from the replies to real requests, whatever caused them (O4). It
-// ignores refusals that the caller must fix. The zero value is ready for use, and is safe for
-// concurrent use.
+// Refusals detects problems from the replies to real requests, regardless of the underlying cause
+// (O4). It ignores refusals that are caused by caller errors. The zero value is ready for use.
+// Refusals is safe for concurrent use.
 type Refusals struct {
 	mu        sync.Mutex
 	unserved  map[wire.Verb]streak
@@ -36,7 +36,7 @@ type Refusals struct {
 	explained time.Time                       // until this time, another finding reports the cause
 }
 
-// streak is a series of refusals with no success between them.
+// A streak is a series of consecutive refusals with no success in between.
 type streak struct {
 	count int
 	last  time.Time
@@ -81,8 +81,8 @@ func (r *Refusals) Full(operation events.OperationName, refusal *wire.Error) {
 	}
 }
 
-// Accepted records that there was capacity for a new effect. Do not call it for a repeated request,
-// which needs no capacity.
+// Accepted records that there was capacity for a new effect. Do not call Accepted for a retried
+// request, because a retry does not consume capacity.
 func (r *Refusals) Accepted(operation events.OperationName) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -124,7 +124,8 @@ func (r *Refusals) Problems() (all []Problem) {
 	return all
 }
 
-// firstStreak returns the current streak with the lowest key that has at least the given length.
+// firstStreak returns the current streak with the lowest key, considering only streaks of at least
+// the given length.
 func firstStreak[K ~string](streaks map[K]streak, length int) (K, streak, bool) {
 	for _, key := range slices.Sorted(maps.Keys(streaks)) {
 		if s := streaks[key]; s.isCurrent() && s.count >= length {

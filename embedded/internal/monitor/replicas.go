@@ -12,7 +12,7 @@ import (
 const (
 	// maxReplicaSilence is how long a server may be silent. Servers send a heartbeat every second.
 	maxReplicaSilence = 10 * time.Second
-	// maxReplicaLag is how long a server may take to store an entry that the stream's leader has.
+	// maxReplicaLag is how long a follower may take to replicate an entry from the stream's leader.
 	maxReplicaLag = 15 * time.Second
 )
 
@@ -44,7 +44,8 @@ func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 		if server.Current {
 			continue
 		}
-		// Under load a healthy follower is always slightly behind, but it reaches every entry soon.
+		// Under load, a healthy follower always lags slightly, but soon catches up to any given
+		// entry.
 		b, known := r.behind[server.Name]
 		if !known || server.Lag > 0 && last >= b.seq+server.Lag {
 			b = backlog{last, time.Now()}

@@ -18,8 +18,8 @@ type taskLimit struct {
 	ratio float64
 }
 
-// taskLimits returns the limits of the open root tasks with the highest usage. It omits limits per
-// resource or principal, which would need a series for each.
+// taskLimits returns the most heavily used limits of open root tasks. It omits per-resource and
+// per-principal limits, which would require one series per subject.
 func (v *View) taskLimits() (all []taskLimit) {
 	state := v.State.Reading()
 	state.EachOpenTask(v.Now, func(t *aggregate.Task) bool {

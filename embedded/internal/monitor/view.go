@@ -16,7 +16,7 @@ import (
 type View struct {
 	State        *aggregate.State
 	Now          events.Instant
-	Distrusted   string // why the log is not trusted; empty if it is
+	Distrusted   string // why the log is not trusted; empty if it is trusted
 	ClockTrusted bool
 	Leads        bool
 	Leaderless   bool // this node knows of no leader
@@ -43,7 +43,8 @@ type Limit struct {
 	PerNode     bool   // the limit is per node, so another node may have capacity
 }
 
-// Ratio returns the used fraction of the limit. At 1, the limit is reached.
+// Ratio returns the fraction of the limit that is used. A value of 1 means that the limit is
+// reached.
 func (l Limit) Ratio() float64 {
 	if l.Bound <= 0 {
 		return 0
@@ -146,7 +147,7 @@ func (s viewCollector) Collect(out chan<- prometheus.Metric) {
 	for _, f := range Failing(v.State, v.Now) {
 		gauge(descFailing, float64(f.Sends), string(f.Operation))
 	}
-	pauses := map[[3]string]float64{} // by labels, which never identify a user
+	pauses := map[[3]string]float64{} // keyed by label values, which never identify a user
 	for _, p := range v.State.AllPauses() {
 		scope, _ := p.Selector()
 		pauses[[3]string{string(p.Tenant), scope, string(p.Operation)}]++

@@ -37,12 +37,12 @@ type delivery interface {
 // pendingDelivery is a delivery that has not been acknowledged.
 type pendingDelivery struct {
 	delivery
-	attempt uint64 // 1 at its first delivery
+	attempt uint64 // delivery count, starting at 1
 }
 
 // burst contains the recent notifications of one kind.
 type burst struct {
-	singles     []time.Time // when the last separate messages were posted
+	singles     []time.Time // when the recent individual messages were posted
 	waiting     []pendingDelivery
 	first, last time.Time // when the first and the last waiting delivery arrived
 }
@@ -57,7 +57,7 @@ func (b *burst) isDue() bool {
 
 // outbox posts the notifications about effects, and acknowledges their deliveries afterwards (N1).
 type outbox struct {
-	// about returns the notice for a delivery, or how long to wait before retrying. It returns
+	// noticeFor returns the notice for a delivery, or how long to wait before retrying. It returns
 	// neither if the effect no longer needs attention.
 	about  func(delivery) (*Notice, time.Duration)
 	post   func(context.Context, *Notice) error
@@ -125,7 +125,7 @@ func (o *outbox) flush(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// release returns the waiting deliveries to the feed.
+// release returns the pending deliveries to the feed for redelivery.
 func (o *outbox) release() {
 	for _, b := range o.bursts {
 		// If this fails, the deliveries are redelivered after ackWait anyway.
@@ -151,7 +151,7 @@ func ackOrRedeliver(result error, all ...pendingDelivery) error {
 	return errors.Join(errs...)
 }
 
-// summarize returns one notice that covers several of the same kind.
+// summarize combines several notices of the same kind into one.
 func (o *outbox) summarize(notices []*Notice) *Notice {
 	if len(notices) == 1 {
 		return notices[0]

@@ -26,7 +26,7 @@ const (
 	notifyFailing = "failing"
 )
 
-// notifiedAt records when each condition was last notified.
+// notifiedAt maps each condition to the time of its last notification.
 type notifiedAt map[string]time.Time
 
 func readNotifiedAt(file string) (notifiedAt, error) {
@@ -80,7 +80,7 @@ func (n *Notifier) Conditions(ctx context.Context) {
 // isNearlySpent reports whether at most a tenth of a budget is left.
 func isNearlySpent(used, budget int64) bool { return budget-used <= budget/10 }
 
-// currentConditions returns a notice for each ongoing condition, under a stable key.
+// currentConditions returns a notice for each ongoing condition, keyed by a stable identifier.
 func (n *Notifier) currentConditions() map[string]*Notice {
 	all := map[string]*Notice{}
 	if why := n.Distrusted(); why != "" && slices.Contains(n.On, home.NotifyDistrust) {

@@ -22,8 +22,8 @@ type Notice struct {
 	At        events.Instant       `json:"at"`
 }
 
-// maxTextBytes limits a notice's text. ntfy turns more than 4,096 bytes into an attachment, and
-// Slack splits a message of more than 4,000 characters.
+// maxTextBytes limits the size of a notice's text, because ntfy turns a message of more than 4,096
+// bytes into an attachment, and Slack splits one of more than 4,000 characters.
 const maxTextBytes = 3000
 
 // slackEscaper escapes Slack's three markup characters. Unescaped, "<!channel>" would notify

@@ -29,7 +29,7 @@ type Config struct {
 	JetStream  jetstream.JetStream
 	State      func() *aggregate.State // this node's current state
 	Now        func() events.Instant
-	Distrusted func() string // why the ledger is not trusted; empty if it is
+	Distrusted func() string // why the ledger is not trusted, or "" if it is trusted
 	Leads      func() bool
 	Link       func(path string) string // returns a console URL, or "" without a console
 	Problems   *monitor.Problems
@@ -69,7 +69,8 @@ const (
 	minBackoff   = time.Second      // initial backoff after a failure
 	pollInterval = 5 * time.Second  // between checks of the conditions
 	fetchWait    = time.Second      // longest wait for events before bursts are checked
-	// maxAckPending bounds the effects that wait for min_age or for the receiver.
+	// maxAckPending limits how many effects can be waiting for min_age to elapse or for the
+	// receiver to accept a post.
 	maxAckPending = 1 << 16
 	// feedGrace is how long the feed may be unavailable before a problem is reported. Short outages
 	// are normal in a new ledger and during a failover.
@@ -95,7 +96,7 @@ func (n *Notifier) Effects(ctx context.Context) {
 		n.Problems.Clear(checkFeed)
 	}()
 	out := &outbox{about: n.noticeForDelivery, post: n.post, link: n.Link, bursts: map[string]*burst{}}
-	// The feed may not exist yet, and the events until it does must not be skipped.
+	// Record the starting point now, so that no events are skipped if the feed does not exist yet.
 	n.firstEvent = n.State().Head().Events + 1
 	for ctx.Err() == nil {
 		if err := n.follow(ctx, subjects, out); err != nil && ctx.Err() == nil {
@@ -107,13 +108,13 @@ func (n *Notifier) Effects(ctx context.Context) {
 	}
 }
 
-// openConsumer creates or updates the consumer, within the max_ack_pending that the server allows.
-// A new consumer skips the events from before this node became the leader.
+// openConsumer creates or updates the consumer, keeping max_ack_pending within the server's limit.
+// A new consumer skips events from before this node became the leader.
 func (n *Notifier) openConsumer(ctx context.Context, subjects []string) (jetstream.Consumer, error) {
 	cfg := jetstream.ConsumerConfig{Durable: consumerName, FilterSubjects: subjects, DeliverPolicy: jetstream.DeliverNewPolicy,
 		AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1}
 	switch existing, err := n.JetStream.Consumer(ctx, wire.FeedStream, consumerName); {
-	case err == nil: // the start of a consumer cannot be changed
+	case err == nil: // a consumer's start position cannot be changed
 		cfg.DeliverPolicy, cfg.OptStartSeq = existing.CachedInfo().Config.DeliverPolicy, existing.CachedInfo().Config.OptStartSeq
 	case !errors.Is(err, jetstream.ErrConsumerNotFound):
 		return nil, err
@@ -137,7 +138,7 @@ func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) e
 	if err != nil {
 		return err
 	}
-	n.firstEvent = 0 // a rebuilt feed must not repeat the notifications since then
+	n.firstEvent = 0 // do not repeat notifications if the feed is rebuilt
 	for ctx.Err() == nil {
 		if pause := n.to.backoff(); pause > 0 {
 			out.release()
@@ -154,7 +155,8 @@ func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) e
 		late := time.Now().Add(ackWait / 2)
 		for m := range batch.Messages() {
 			if failed != nil || ctx.Err() != nil || time.Now().After(late) {
-				_ = m.NakWithDelay(minBackoff) // without a delay, this same fetch receives it again
+				// without a delay, the current fetch would receive the message again
+				_ = m.NakWithDelay(minBackoff)
 				continue
 			}
 			p := pendingDelivery{m, 1}
@@ -171,7 +173,7 @@ func (n *Notifier) follow(ctx context.Context, subjects []string, out *outbox) e
 	return nil
 }
 
-// post delivers a notice, and reports a receiver that keeps failing.
+// post delivers a notice, and raises a problem if the receiver keeps failing.
 func (n *Notifier) post(ctx context.Context, notice *Notice) error {
 	err := n.to.post(ctx, notice)
 	if err != nil && !errors.Is(err, errBackoff) {

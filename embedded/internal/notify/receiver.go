@@ -48,7 +48,7 @@ func (r *receiver) backoff() time.Duration {
 	return max(0, time.Until(r.notBefore))
 }
 
-// failure returns why the receiver accepts no messages, or nil if it does.
+// failure returns the reason why posts to the receiver are failing, or nil if they are not.
 func (r *receiver) failure() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,7 +58,7 @@ func (r *receiver) failure() error {
 	return r.cause
 }
 
-// forget drops the failures, but keeps the backoff.
+// forget resets the failure count but keeps the backoff.
 func (r *receiver) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -19,8 +19,8 @@ func runAssignments(all []assignment) {
 	}
 }
 
-// Tick reassigns the requests whose node is gone or has missed them. Call it several times a
-// second.
+// Tick reassigns each request whose assigned node has failed or did not receive it. Call Tick
+// several times per second.
 func (r *Roster) Tick() {
 	r.mu.Lock()
 	r.detectStall()
@@ -154,8 +154,8 @@ func (r *Roster) Alive(i events.Incarnation) {
 	}
 }
 
-// SendHeartbeat calls send with the next heartbeat. If send fails, the following heartbeat repeats
-// the content.
+// SendHeartbeat calls `send` with the next heartbeat. If the send fails, the heartbeat's content is
+// carried over to the following one.
 func (r *Roster) SendHeartbeat(send func(wire.NodeBeat) error) error {
 	r.mu.Lock()
 	beat := r.nextBeat
@@ -175,7 +175,7 @@ func (r *Roster) SendHeartbeat(send func(wire.NodeBeat) error) error {
 	return err
 }
 
-// Join makes this node take its share of the requests, and starts its heartbeats.
+// Join makes this node start taking its share of the requests and sending heartbeats.
 func (r *Roster) Join() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -262,8 +262,8 @@ func (r *Roster) CancelCede() {
 	runAssignments(mine)
 }
 
-// TakeOver makes this node the leader after a hand-over. It serves the commands that the former
-// leader has not taken.
+// TakeOver makes this node the leader after a handover. This node then serves the commands that the
+// previous leader did not take.
 func (r *Roster) TakeOver(from events.Incarnation, taken []ID) {
 	r.mu.Lock()
 	r.leader, r.successor, r.heir = r.self, "", ""
@@ -273,7 +273,8 @@ func (r *Roster) TakeOver(from events.Incarnation, taken []ID) {
 	runAssignments(mine)
 }
 
-// inherit claims the commands that another node has not taken.
+// takeOverCommands claims the commands that were assigned to another node, but that the other node
+// has not taken.
 func (r *Roster) inherit(from events.Incarnation) []assignment {
 	var mine []assignment
 	for _, q := range r.kept {

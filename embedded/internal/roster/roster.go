@@ -19,8 +19,8 @@ const (
 	Unknown             // report an unknown outcome, because the leader has not replied
 )
 
-// An ID identifies a request on all nodes for a few minutes. It has 53 bits, so that it fits in a
-// JSON number.
+// An ID identifies a request across all nodes, and is unique for a few minutes. It is limited to 53
+// bits so that it fits in a JSON number.
 type ID = int64
 
 // IDOf returns the id of the request with the given reply subject.
@@ -39,17 +39,17 @@ type Request struct {
 	Act     func(Duty)
 }
 
-// maxBufferedRequests limits the number of requests that are buffered in case the node they are
-// assigned to fails.
+// maxBufferedRequests limits how many requests are buffered in case their assigned node fails.
 const maxBufferedRequests = 1 << 14
 
-// timers are the timeouts of a roster. All are derived from the `silence` timeout.
+// timers contains a roster's timeouts, all of which are derived from the `silence` timeout.
 type timers struct {
 	silence time.Duration // a node without a heartbeat for this long is gone
-	// a live node that has not reported a request within this time has missed it
+	// missed is how long a live node may take to report a request before it is assumed to have
+	// missed that request.
 	missed   time.Duration
 	stall    time.Duration // other nodes may notice a stall of this length
-	keep     time.Duration // how long a request is kept for another node
+	keep     time.Duration // how long a request assigned to another node is buffered
 	remember time.Duration // how long to remember that another node took a request
 }
 
@@ -84,16 +84,17 @@ type Roster struct {
 // node holds the roster's information about another node.
 type node struct {
 	lastSeen     time.Time
-	noHeartbeats bool // it sends no heartbeats, as in version 0.1.0
+	noHeartbeats bool // the node does not send heartbeats, as in version 0.1.0
 }
 
-// request is a request that is assigned to another node.
+// A bufferedRequest is a request that is assigned to another node, and is kept in case that node
+// fails.
 type request struct {
 	Request
 	duty       Duty
 	assignee   events.Incarnation
-	assignedAt time.Time // when the request was assigned to that node
-	taken      bool      // that node has reported that it will reply
+	assignedAt time.Time // when the request was assigned to its current assignee
+	taken      bool      // the assignee has reported that it will reply
 }
 
 // New returns the roster of a node that has not joined yet. A node is considered gone after it has
@@ -104,7 +105,8 @@ func New(self events.Incarnation, silence time.Duration, now func() time.Time, w
 		takenByOthers: map[ID]time.Time{}, own: map[ID]struct{}{}, nextBeat: wire.NodeBeat{Incarnation: self}}
 }
 
-// Receive assigns a request to a node. If that is this node, now or later, it calls q.Act.
+// Receive assigns a request to a node. If the request is assigned to this node, now or after a
+// reassignment, q.Act is called.
 func (r *Roster) Receive(q Request) {
 	r.mu.Lock()
 	r.detectStall()

@@ -113,8 +113,8 @@ func TestExactlyOneNodeReplies(t *testing.T) {
 	}
 }
 
-// Q3: another node replies to the requests of a stalled leader. The leader refuses commands from
-// the stall when it resumes (Q4).
+// Q3: another node replies to requests that were assigned to a stalled leader. When the leader
+// resumes, it refuses the commands that arrived during the stall (Q4).
 func TestOtherNodeRepliesForStalledLeader(t *testing.T) {
 	w := newCluster(t, "a", "b")
 	w.stalled["a"] = true

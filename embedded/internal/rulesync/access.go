@@ -28,7 +28,7 @@ func (s *Syncer) authorize(ctx context.Context) error {
 	return nil
 }
 
-// authorizeLogged calls [Syncer.authorize] with the lock held.
+// authorizeLogged acquires the lock and calls [Syncer.authorize].
 func (s *Syncer) authorizeLogged(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -36,8 +36,8 @@ func (s *Syncer) authorizeLogged(ctx context.Context) error {
 }
 
 // AuthorizeUnchanged authorizes only the users that are identical in the files and in the log. Call
-// it before the files are loaded. Until then, a new user who reuses a name would act as the name's
-// previous owner.
+// it before the files are loaded, because until then a new user who reuses a name would act as the
+// name's previous owner.
 func (s *Syncer) AuthorizeUnchanged() error {
 	if s.isShared() {
 		return nil

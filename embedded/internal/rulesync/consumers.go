@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/projector/heads"
 )
 
-// ownerMetadata is the metadata key for the identity of a consumer's user. A later user with the
-// same name gets a new consumer, and does not resume at the former user's position.
+// ownerMetadata is the metadata key that stores the identity of a consumer's user. A later user
+// with the same name gets a new consumer, instead of resuming at the previous user's position.
 const ownerMetadata = "effectd-user"
 
 // syncConsumers creates the durable consumers through which users read streams, and deletes those
@@ -60,7 +60,7 @@ func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 	return setConsumers(ctx, js, wire.DenialStream, natsserver.DenialConsumers, denials)
 }
 
-// deleteFormerUserConsumer deletes a consumer if it belongs to a former user with the same name.
+// deleteFormerUserConsumer deletes a consumer if it belongs to a previous user with the same name.
 func deleteFormerUserConsumer(ctx context.Context, js jetstream.JetStream, stream string, want jetstream.ConsumerConfig) error {
 	known, err := js.Consumer(ctx, stream, want.Durable)
 	if err == nil {
@@ -75,7 +75,7 @@ func deleteFormerUserConsumer(ctx context.Context, js jetstream.JetStream, strea
 	return nil
 }
 
-// A server allows 1,000 consumers on a stream that sets no limit, and nodes need some of them.
+// By default, a server allows 1,000 consumers per stream, and the nodes use some of those.
 const (
 	manyConsumers = 500
 	maxConsumers  = 100_000 // more than a user list can contain

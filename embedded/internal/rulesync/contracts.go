@@ -17,8 +17,8 @@ import (
 // A Registry returns the digest of a registered operation version, or "" if it is not registered.
 type Registry func(name events.OperationName, version int64) events.Digest
 
-// LoadContracts compiles every operation file, and reports every error in them. A registered
-// contract is accepted even if a new one would fail the current checks.
+// LoadContracts compiles all operation files and reports every error that it finds. An already
+// registered contract is accepted even if it fails the checks that apply to new contracts.
 func LoadContracts(h *home.Home, registered Registry) ([]*operation.Contract, error) {
 	files, _, err := h.OperationFiles()
 	if err != nil {
@@ -38,8 +38,8 @@ func LoadContracts(h *home.Home, registered Registry) ([]*operation.Contract, er
 }
 
 // loadContract compiles an operation file as a new contract or, failing that, as an already
-// registered contract. It tolerates line endings that an editor has changed since the registration,
-// which matter because a YAML value can contain them.
+// registered contract. It tolerates line endings that an editor has changed since registration.
+// Line endings matter because they can be part of a YAML value.
 func loadContract(file string, registered Registry) (*operation.Contract, error) {
 	text, err := home.ReadText(file)
 	if err != nil {
@@ -78,8 +78,8 @@ func LoadRetired(h *home.Home, contracts []*operation.Contract, registered Regis
 	return all, errors.Join(errs...)
 }
 
-// CheckVersions refuses a contract whose version is already registered, or appears in another file,
-// with a different digest.
+// CheckVersions returns an error if a contract has the same version as, but a different digest
+// from, a registered contract or a contract in another file.
 func CheckVersions(contracts []*operation.Contract, registered Registry) error {
 	type version struct {
 		name   events.OperationName

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// proposal is the content of the configuration files.
+// A proposal holds the parsed configuration files, which take effect only when loaded into the log.
 type proposal struct {
 	users     []events.User
 	contracts []*operation.Contract
@@ -21,7 +21,7 @@ type proposal struct {
 	hasLimits bool // effectd.yaml sets at least one limit
 }
 
-// readFiles parses and validates all files, and reports every error in them.
+// readFiles parses and validates all configuration files, and reports every error that it finds.
 func (s *Syncer) readFiles() (p proposal, err error) {
 	var errs []error
 	add := func(err error) {
@@ -65,8 +65,8 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 	return p, errors.Join(errs...)
 }
 
-// checkContracts logs the warnings about contracts, and validates their certificates and keys. For
-// a registered version an invalid secret is only a warning, so that it cannot prevent a start.
+// checkContracts logs any contract warnings, and validates the contracts' certificates and keys.
+// For a registered version, an invalid secret is only a warning, so that it cannot prevent startup.
 func (s *Syncer) checkContracts(contracts []*operation.Contract) error {
 	var errs []error
 	for _, c := range contracts {
@@ -83,8 +83,8 @@ func (s *Syncer) checkContracts(contracts []*operation.Contract) error {
 	return errors.Join(errs...)
 }
 
-// checkAnnotations refuses a changed policy that has a misspelled annotation. For an unchanged
-// policy that is only a warning, so that a policy in the log cannot prevent a start.
+// checkAnnotations rejects a changed policy that has a misspelled annotation. If the policy is
+// unchanged, it only logs a warning, so that a policy already in the log cannot prevent startup.
 func (s *Syncer) checkAnnotations(text []byte, file source) error {
 	p, err := policy.Parse(text, nil)
 	if err != nil {
@@ -119,8 +119,8 @@ func (s *Syncer) registered(name events.OperationName, version int64) events.Dig
 	return ""
 }
 
-// policyOperations returns the operations that a policy may refer to: contracts and the registered
-// operations.
+// policyOperations returns the operations that a policy may refer to: those in the given contracts
+// and those already registered.
 func (s *Syncer) policyOperations(contracts []*operation.Contract) []policy.Operation {
 	for _, o := range s.cfg.Ledger.State().Operations() {
 		contracts = append(contracts, o.Contract)

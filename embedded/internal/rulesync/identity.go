@@ -61,8 +61,7 @@ func reassignedNames(s *aggregate.State, table []events.User) (names []events.Ac
 	return names
 }
 
-// descendsFrom reports whether a key equals a former key, or replaced it through any number of
-// rotations.
+// descendsFrom reports whether `key` equals `former`, or replaced it through a chain of rotations.
 func descendsFrom(rotated map[string]string, key, former string) bool {
 	for range len(rotated) + 1 {
 		if key == former {

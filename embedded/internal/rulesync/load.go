@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// load validates all files (S1), and then brings them into the log (S2). The caller must hold s.mu.
+// load validates all files (S1), and then loads them into the log (S2). The caller must hold s.mu.
 func (s *Syncer) load(ctx context.Context) error {
 	s.result.AlsoChanged = nil
 	if !s.cfg.Ledger.HasWriter() { // a standby may lag behind the leader's rules
@@ -84,7 +84,8 @@ func (s *Syncer) load(ctx context.Context) error {
 	return s.authorize(ctx)
 }
 
-// loadLimits applies the limits in effectd.yaml. In a log of format 1, only the leader can do that.
+// loadLimits applies the limits in effectd.yaml. With a format 1 log, only the leader can change
+// limits.
 func (s *Syncer) loadLimits(ctx context.Context, limits events.Limits, file source) error {
 	switch {
 	case s.cfg.Ledger.State().Format() >= 2:
@@ -143,8 +144,8 @@ func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract) 
 	return all.Wait()
 }
 
-// saveBases records in basis.json which revision each file now matches. After a crash before this
-// step, each file either equals the log or counts as outdated.
+// saveBases records in basis.json which revision each file now matches. If the node crashes before
+// this step, each file either matches the log or is treated as outdated.
 func (s *Syncer) saveBases(files sources) error {
 	state := s.cfg.Ledger.State()
 	_, _, revision := state.Policy()

@@ -10,15 +10,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Invitee returns the user of an invitation. It reports false if the name now belongs to another
-// user.
+// Invitee returns the invited user. It returns false if the name now belongs to another user.
 func (s *Syncer) Invitee(i home.Invitation) (events.User, bool) {
 	state := s.cfg.Ledger.State()
 	u, known := state.User(i.User)
 	return u, known && state.Whose()[i.PublicKey] == u.Identity()
 }
 
-// AddPasskey registers a passkey for the user of an invitation.
+// AddPasskey registers a passkey for the invited user.
 func (s *Syncer) AddPasskey(ctx context.Context, i home.Invitation, p events.Passkey) error {
 	u, known := s.Invitee(i)
 	if !known {

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ErrOutdated is returned when a changed file is based on an older revision than the log has.
-// Loading it would undo another change (S3).
+// ErrOutdated is returned when a changed file is based on an older revision than the one in the
+// log. Loading the file would undo a later change (S3).
 var ErrOutdated = errors.New("the file is based on an outdated revision")
 
 // A source pairs a configuration file with its counterpart in the log.
@@ -35,8 +35,8 @@ type sources struct{ users, policy, limits source }
 // isChanged reports whether the file proposes a change.
 func (s source) isChanged() bool { return s.digest != s.logged && !s.isBehind() }
 
-// isBehind reports whether the file is unchanged since it was loaded, while the log has a newer
-// revision. Such a file proposes nothing.
+// isBehind reports whether the log has a newer revision than the file, and the file has not changed
+// since it was loaded. Such a file does not propose any change.
 func (s source) isBehind() bool {
 	return s.digest != s.logged && s.digest == s.base.SHA256 && s.base.Number < s.revision
 }
@@ -77,7 +77,7 @@ func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err er
 		}, fetch: fetch}
 	files.limits = source{file: s.cfg.Home.ConfigFile(), digest: events.DigestOf(p.limits), logged: events.DigestOf(head.Limits), revision: max(head.LimitsRevision, 1), base: basis.Limits,
 		lines: func() (logged, file []string) { return limitLines(head.Limits), limitLines(p.limits) }, fetch: "copy the log's limits into the file"}
-	// A log of format 1 has no revision numbers for limits, so compare digests.
+	// Compare digests, because a format 1 log does not have revision numbers for limits.
 	if files.limits.base.SHA256 == files.limits.logged {
 		files.limits.base.Number = files.limits.revision
 	}
@@ -95,7 +95,8 @@ func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err er
 	return files, nil
 }
 
-// policyDigest returns the digest of a policy, ignoring changes that an editor makes when saving.
+// policyDigest returns a policy's digest, ignoring the incidental changes that editors make when
+// they save a file.
 func policyDigest(policy string) events.Digest {
 	return events.DigestBytes(events.SavedAnew([]byte(policy)))
 }

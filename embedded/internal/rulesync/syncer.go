@@ -35,8 +35,8 @@ type Config struct {
 	Secret func(name string) (string, bool)
 	// ReloadTLS reloads the node's certificate.
 	ReloadTLS func() error
-	// ReopenWithLimits opens the ledger again with new limits, which is the only way to change them
-	// in a log of format 1. It is called only on the leader.
+	// ReopenWithLimits reopens the ledger with new limits, which is the only way to change limits
+	// in a format 1 log. It is called only on the leader.
 	ReopenWithLimits func(context.Context, events.Limits) error
 	// GrowLog raises the size limit of the log's stream.
 	GrowLog func(ctx context.Context, bytes int64)
@@ -48,7 +48,7 @@ type Config struct {
 // Ledger submits commands to the leader, which may be this node.
 type Ledger interface {
 	State() *aggregate.State
-	// DoSystem returns a refusal as an error.
+	// DoSystem submits a system command, and returns any refusal as an error.
 	DoSystem(context.Context, aggregate.Command) error
 	Now() (at events.Instant, trusted bool)
 	Distrusted() string
@@ -104,7 +104,8 @@ func (s *Syncer) Reload(ctx context.Context) error {
 	return errors.Join(err, s.cfg.Announce(s.result))
 }
 
-// checkWritable returns an error if nothing can be loaded, whatever the files contain.
+// checkWritable returns an error if the ledger cannot accept any changes, regardless of the files'
+// content.
 func (s *Syncer) checkWritable() error {
 	if reason := s.cfg.Ledger.Distrusted(); reason != "" {
 		return wire.NewError(wire.LedgerUntrusted, reason)
@@ -213,7 +214,8 @@ func (s *Syncer) submit(ctx context.Context, c aggregate.Command) error {
 	}
 }
 
-// isUndecided reports whether a command found no leader, or has an unknown outcome.
+// isUndecided reports whether err means that no leader was available or that the command's outcome
+// is unknown.
 func isUndecided(err error) bool {
 	var e *wire.Error
 	return errors.As(err, &e) && (e.Code == wire.LedgerUnavailable || e.Code == wire.CommitUnknown)

@@ -12,8 +12,8 @@ import (
 // maxTokenResults is the number of recent results that node.json reports.
 const maxTokenResults = 256
 
-// revokeTokens removes the tokens that the owner has revoked. It does not depend on the other files
-// being valid. A revocation stays queued until the log has it. The caller must hold s.mu.
+// revokeTokens removes the tokens that the owner has revoked, even if the other files are invalid.
+// A revocation stays queued until it is recorded in the log. The caller must hold s.mu.
 func (s *Syncer) revokeTokens(ctx context.Context) error {
 	return s.forEachTokenChange(true, func(c wire.TokenChange) error {
 		if !s.cfg.Ledger.HasWriter() { // a standby may not have seen the token yet
@@ -42,7 +42,7 @@ func (s *Syncer) addTokens(ctx context.Context) error {
 			return err
 		}
 		var refusal *wire.Error
-		// a leader of an earlier version would not understand the command
+		// A leader running an earlier version would not understand the command.
 		if s.cfg.Ledger.State().Format() < 3 {
 			refusal = aggregate.TokensUnsupported()
 		} else if err := s.submit(ctx, aggregate.AddToken{Token: c.Token, UserID: c.UserID}); err != nil && !errors.As(err, &refusal) {
@@ -64,7 +64,8 @@ func (s *Syncer) forEachTokenChange(remove bool, apply func(wire.TokenChange) er
 	return err
 }
 
-// noteTokenResult logs the result of a change, and records it for the command that is waiting.
+// noteTokenResult logs the result of a token change, and records the result for the CLI command
+// that is waiting for it.
 func (s *Syncer) noteTokenResult(c wire.TokenChange, refusal *wire.Error) {
 	log := s.cfg.Logger.With("user", c.Token.User, "id", c.Token.ID)
 	switch {

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Health registers /livez and /readyz. The node is ready if problems returns an empty list.
+// Health registers the /livez and /readyz handlers. The node is ready if the `problems` callback
+// returns an empty list.
 func (s *Server) Health(problems func() []string) {
 	s.Handle("GET /livez", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { writeLines(w, http.StatusOK, "ok") }))
 	s.Handle("GET /readyz", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -63,8 +63,8 @@ func Start(c Config) (*Server, error) {
 		l, scheme = tls.NewListener(l, c.TLS), "https"
 	}
 	s.url = scheme + "://" + localAddress(host, l.Addr().(*net.TCPAddr))
-	// ReadTimeout covers bodies that no handler reads. It does not limit the duration of a
-	// response.
+	// ReadTimeout also applies to request bodies that no handler reads. It does not limit the
+	// duration of a response.
 	s.http = &http.Server{Handler: s.mux, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog: slog.NewLogLogger(c.Logger.Handler(), slog.LevelDebug)}
 	go func() { defer close(s.ended); _ = s.http.Serve(l) }()
@@ -85,10 +85,11 @@ func (s *Server) URL() string { return s.url }
 // Handle registers h for an [http.ServeMux] pattern.
 func (s *Server) Handle(pattern string, h http.Handler) { s.mux.Handle(pattern, h) }
 
-// Trusted reports whether a request may see details. It must be local or have the bearer token.
+// Trusted reports whether a request may see detailed information. Only local requests and requests
+// with the bearer token are trusted.
 func (s *Server) Trusted(r *http.Request) bool {
 	given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	// a copy of the token file may have a byte-order mark
+	// Strip any byte-order mark, because a copy of the token file may start with one.
 	shown := events.WithoutMark([]byte(given))
 	return ok && subtle.ConstantTimeCompare(shown, []byte(s.token)) == 1 || !ok && isLocal(r)
 }

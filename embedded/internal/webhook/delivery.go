@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// sendGrace is how long a webhook that arrives before the response to its send waits for that
-	// response. Waiting is worthwhile, because most services redeliver a webhook only after several
+	// sendGrace is how long a webhook waits if it arrives before the response to the corresponding
+	// send. Waiting is worthwhile, because most services redeliver a webhook only after several
 	// minutes.
 	sendGrace    = time.Second
 	pollInterval = 20 * time.Millisecond
@@ -27,7 +27,8 @@ const (
 type delivery struct {
 	name     events.OperationName
 	verified []*operation.Contract // the contract versions whose secret verifies the signature
-	// keyless lists the digests of the versions for which this node has no valid secret.
+	// keyless lists the digests of the contract versions for which this node does not have a valid
+	// secret.
 	keyless []events.Digest
 	request *operation.WebhookRequest
 	digest  events.Digest // digest of the body
@@ -92,7 +93,8 @@ func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effe
 	return e, c, err
 }
 
-// sendsAwaitingReference lists the running sends whose response could contain the reference of d.
+// sendsAwaitingReference lists the in-flight sends whose response could contain the provider
+// reference that d refers to.
 func (d *delivery) sendsAwaitingReference(s *aggregate.State) (running []events.EffectID) {
 	if !slices.ContainsFunc(d.verified, func(c *operation.Contract) bool { return c.Webhook.ByReference && c.Webhook.Subject(d.request) != "" }) {
 		return nil
@@ -148,8 +150,8 @@ func (h *Handler) find(s *aggregate.State, d *delivery) (*aggregate.Effect, *ope
 	return nil, nil, unverifiable
 }
 
-// candidateEffects returns the effects whose provider reference or idempotency key equals subject.
-// A key is compared in the format in which it was sent to the service.
+// candidateEffects returns the effects whose provider reference or idempotency key equals
+// `subject`. Keys are compared in the format that was sent to the service.
 func (h *Handler) candidateEffects(s *aggregate.State, c *operation.Contract, subject string) ([]*aggregate.Effect, error) {
 	if subject == "" {
 		return nil, nil

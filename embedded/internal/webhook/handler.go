@@ -16,14 +16,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Prefix is the path below which a node receives webhooks.
+// Prefix is the URL path prefix under which a node receives webhooks.
 const Prefix = "/hooks/"
 
 const (
 	maxBody = 1 << 20
 	// maxInFlight bounds the memory that unauthenticated requests can occupy.
 	maxInFlight = 256
-	// processTimeout is the time after which the service is told to deliver a webhook again.
+	// processTimeout limits the time spent processing a webhook. On timeout, the service is asked
+	// to redeliver the webhook.
 	processTimeout = 8 * time.Second
 )
 
@@ -64,7 +65,7 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-// A Handler serves the paths below [Prefix].
+// A Handler serves the webhook paths under [Prefix].
 type Handler struct {
 	cfg   Config
 	slots chan struct{}

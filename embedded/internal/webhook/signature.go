@@ -25,9 +25,9 @@ var (
 	errTimestamp = errors.New("the signed timestamp differs from this node's clock by more than 5 minutes")
 )
 
-// verify returns nil if one of the keys has signed the request.
+// verify returns nil if the request was signed with one of the keys.
 func verify(s operation.WebhookSignature, keys [][]byte, h http.Header, body []byte, now time.Time) error {
-	var timestamp, signed string // signed precedes the body in the signed message
+	var timestamp, signed string // `signed` is the prefix of the signed message, before the body
 	var signatures []string
 	decode := hex.DecodeString
 	switch s.Scheme {
