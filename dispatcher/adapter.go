@@ -20,8 +20,8 @@ type Send struct {
 	Context        events.Context
 	Payload        operation.Payload
 	Contract       *operation.Contract
-	// Claim is the secret nonce of the claim. An executor can use it to check that the claim is
-	// still valid. It is empty for a resubmission.
+	// Claim is the claim's secret nonce, which an executor can use to check that the claim is still
+	// valid. Claim is empty for a resubmission.
 	Claim string
 	// Secret returns the value of a declared secret at send time.
 	Secret func(name string) (string, bool)
@@ -45,7 +45,8 @@ type Adapter interface {
 // ErrShutdown is the cancellation cause when a shutdown interrupts a send.
 var ErrShutdown = errors.New("dispatcher: shutdown")
 
-// firstID returns the ID of the step's first attempt, which the service sees in every attempt.
+// firstID returns the effect ID of the step's first attempt. Every attempt sends this same ID to
+// the service.
 func (s Send) firstID() events.EffectID {
 	if r := s.Binding.Retry; r != nil {
 		return r.FirstEffectID

@@ -17,7 +17,8 @@ func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
 	return held, ok && d.isWaiting(id)
 }
 
-// Backlog counts the admitted effects that wait in this process, by operation and reason.
+// Backlog counts the admitted effects that are waiting in this process, grouped by operation and
+// reason.
 func (d *Dispatcher) Backlog() []wire.Held {
 	var groups []wire.Held
 	for _, id := range d.scheduler.ids() {
@@ -37,8 +38,8 @@ func (d *Dispatcher) Backlog() []wire.Held {
 	return groups
 }
 
-// isWaiting reports whether a queued effect is still waiting to be sent. Expired, revoked and
-// paused effects are not, although they stay in the queue until their turn.
+// isWaiting reports whether a queued effect is still waiting to be sent. It returns false for
+// expired, revoked and paused effects, which stay in the queue until they reach the front.
 func (d *Dispatcher) isWaiting(id events.EffectID) bool {
 	state := d.ledger.State()
 	return isClaimable(state, state.Effect(id))

@@ -23,7 +23,7 @@ type nextAction int
 const (
 	actionDone    nextAction = iota // no more work
 	actionRetry                     // retry after [Config.Retry]
-	actionRequeue                   // requeue until its operation's pacing allows it
+	actionRequeue                   // requeue the effect until pacing allows it
 	// remove the effect from the scheduler until the pause is lifted
 	actionPause
 )
@@ -90,9 +90,9 @@ type renderedSend struct {
 	Shot
 	contract   *operation.Contract
 	payload    operation.Payload
-	credential events.Digest           // fingerprint of the secrets that are sent
-	nonce      string                  // nonce of the claim
-	secrets    operation.Held          // the values that are sent
+	credential events.Digest           // fingerprint of the secrets to send
+	nonce      string                  // the claim's nonce
+	secrets    operation.Held          // the secret values to send
 	seal       func(events.Raw) string // seals a protected result; may be nil
 }
 
@@ -135,7 +135,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	if !isBound && !d.cfg.Last() {
 		return ready, errors.New("a secret on this node differs from the value that the permit was issued for")
 	}
-	// the ledger ends the effect if a claim has a different fingerprint than its permit
+	// the ledger terminates the effect if the claim's fingerprint differs from the permit's
 	if !isBound || ready.credential == "" {
 		ready.credential = d.credential(s, o.Contract, ready.secrets)
 	}
@@ -145,8 +145,8 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	return ready, err
 }
 
-// credential returns the fingerprint of the secrets for the claim. Log format 1 uses the unkeyed
-// digest, because its readers support no other.
+// credential returns the secrets' fingerprint to record in the claim. For log format 1 it returns
+// an unkeyed digest, the only kind that readers of that format support.
 func (d *Dispatcher) credential(s *aggregate.State, c *operation.Contract, held operation.Held) events.Digest {
 	if s.Format() < 2 {
 		return c.Credential(held.Value)
@@ -187,7 +187,7 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t task, e *aggregate.Effe
 		return d.resolveOwnClaim(won.State.Effect(e.ID))
 	}
 	head := won.State.Head()
-	// Ignore cancellation, which would be indistinguishable from a failed anchor write.
+	// Ignore cancellation, because the resulting error would look like a failed anchor write.
 	if err := d.anchor.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
 		d.cfg.Logger.Error("cannot write the anchor; the effect was not sent", "effect_id", e.ID, "error", err)
 		d.report(e, nonce, notSentResult(d.cfg.Now(), "the anchor could not be written, so nothing was sent"), slot)
@@ -236,8 +236,8 @@ func (l renderedSend) scrubInput() operation.Input {
 	return operation.Input{Payload: l.payload, Secret: l.secrets.Value}
 }
 
-// sanitizeResult returns the result as the spool and the log may store it: scrubbed and, for a
-// protected payload, sealed (D9).
+// sanitizeResult makes a result safe to store in the spool and the log. It scrubs secrets and, if
+// the payload is protected, seals the result (D9).
 func (l renderedSend) sanitizeResult(r aggregate.Result) aggregate.Result {
 	return r.Kept(l.contract, l.payload, append(l.secrets.Values(), l.nonce)).Sealed(l.contract, l.seal)
 }
@@ -254,9 +254,9 @@ func (d *Dispatcher) keepResponse(e *aggregate.Effect, ready renderedSend, x Exc
 	}, truncated)
 }
 
-// resolveOwnClaim resolves a claim whose append was not acknowledged. This process sends only after
-// an acknowledgement, so if the logged claim has one of its nonces, the effect is known not to have
-// been sent.
+// resolveOwnClaim resolves a claim whose append was not acknowledged. This process sends an effect
+// only after its claim is acknowledged, so if the claim in the log carries one of this process's
+// nonces, the effect was never sent.
 func (d *Dispatcher) resolveOwnClaim(e *aggregate.Effect) nextAction {
 	if e == nil || e.Claim == nil {
 		return actionDone

@@ -25,7 +25,7 @@ import (
 	"github.com/effectd/effectd/events/workers"
 )
 
-// Config configures a [Dispatcher]. Optional fields have defaults for their zero values.
+// Config configures a [Dispatcher]. Optional fields that are left zero use their defaults.
 type Config struct {
 	Self     events.Dispatcher // this node and its incarnation
 	Now      func() time.Time
@@ -40,8 +40,9 @@ type Config struct {
 	// Payload loads an effect's payload. [sealed.ErrAway] is a temporary error, so the dispatcher
 	// retries. If Payload is nil, the payload in the log is used.
 	Payload func(context.Context, *aggregate.Effect) (operation.Payload, error)
-	// ResultSealer returns the function that seals the result of a protected effect. Its errors are
-	// handled like errors from Payload. If nil, such results are dropped.
+	// ResultSealer returns the function that seals a protected effect's result. Errors are handled
+	// as they are for Payload. If ResultSealer is nil, the results of protected effects are
+	// dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
 	// KeepResponse is called for each response that the contract retains, before the result is
 	// reported. `outcome` is empty if the outcome is unknown, and `size` is the length of the body.
@@ -55,13 +56,14 @@ type Config struct {
 	// Held returns the reason why no effect may be claimed now, such as a full disk, or "" if there
 	// is none. Admitted effects wait in the meantime. If Held is nil, claims are never blocked.
 	Held func() string
-	// ShutdownBudget is how long sends in flight may continue after a stop. The default is 30 s.
+	// ShutdownBudget is how long in-flight sends may continue after shutdown begins. The default is
+	// 30 s.
 	ShutdownBudget time.Duration
 	// Retry is the delay before retrying a command that the ledger could not accept. The default is
 	// 1 s.
 	Retry time.Duration
-	// SpoolAfter is how long a result may wait for the log before it is also written to the spool.
-	// The default is 250 ms.
+	// SpoolAfter is how long to wait for a result to be appended to the log before also writing the
+	// result to the spool. The default is 250 ms.
 	SpoolAfter time.Duration
 	Logger     *slog.Logger
 	// Tracer creates spans for claims and sends. If nil, tracing is disabled.
@@ -95,7 +97,7 @@ type ledgerClient interface {
 	Distrust(reason string)
 }
 
-// anchorWriter fsyncs the claim's position outside the stream (SPEC 16).
+// An anchorWriter durably records a claim's log position outside the stream (SPEC 16).
 type anchorWriter interface {
 	Mark(ctx context.Context, seq uint64, sha events.Digest) error
 }
@@ -115,7 +117,7 @@ type Dispatcher struct {
 	workers   workers.Workers
 	active    atomic.Bool
 	intake    context.Context // canceled when no more effects may be claimed
-	sendCtx   context.Context // context of the sends; it outlives intake by the shutdown budget
+	sendCtx   context.Context // context for sends; outlives intake by the shutdown budget
 }
 
 // New returns a dispatcher. Call [Dispatcher.Run] to start it.
@@ -155,7 +157,7 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 func (d *Dispatcher) addAdmitted() { d.LookAfter(math.MaxInt64) }
 
 // LookAfter queues the effects that were admitted before the given time and are still unclaimed.
-// Such effects would otherwise never be sent if the process that received their entries has exited.
+// Otherwise, an effect would never be sent if the process that received its log entry has exited.
 func (d *Dispatcher) LookAfter(before events.Instant) {
 	if !d.active.Load() {
 		return
@@ -169,8 +171,8 @@ func (d *Dispatcher) LookAfter(before events.Instant) {
 	})
 }
 
-// follow queues the admitted effects of delivered entries. It acknowledges an entry once its
-// effects are queued.
+// follow queues the effects that are admitted in each delivered log entry, and then acknowledges
+// the entry.
 func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries) error {
 	for {
 		entry, err := deliveries.Next(ctx)
@@ -198,9 +200,9 @@ func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries)
 	}
 }
 
-// awaitEntry waits until the ledger's state includes a delivered entry. The ledger applies its own
-// entry only after the ack, which may arrive shortly after the delivery. It applies another node's
-// entry when it catches up.
+// awaitEntry blocks until the ledger's state includes a delivered entry. The ledger applies an
+// entry that this node wrote only after the ack, which may arrive shortly after the delivery.
+// Entries from other nodes are applied when the ledger catches up with the log.
 func (d *Dispatcher) awaitEntry(ctx context.Context, seq uint64) error {
 	for {
 		changed := d.stateChanged()
@@ -256,7 +258,7 @@ func taskOf(s *aggregate.State, e *aggregate.Effect) task {
 	return t
 }
 
-// startDispatch dispatches an effect that has received a slot.
+// startDispatch starts dispatching an effect that has been assigned a slot.
 func (d *Dispatcher) startDispatch(t task) {
 	d.sends.Add(1)
 	d.workers.Go(func() {

@@ -48,7 +48,7 @@ type fingerprint struct {
 	keepAlive time.Duration
 }
 
-// get returns the endpoint for a call. It fails if a secret is missing or unusable.
+// get returns the endpoint for a call. It returns an error if a secret is missing or invalid.
 func (c *endpointCache) get(call operation.Call, roots *x509.CertPool) (*endpoint, error) {
 	t := cmp.Or(call.Transport, &operation.Transport{})
 	hash := sha256.New()
@@ -123,8 +123,8 @@ func newEndpoint(serviceURL string, t *operation.Transport, secrets operation.He
 	return e, nil
 }
 
-// withCA returns a certificate pool with the given CA certificates added. A nil pool stands for the
-// system's roots.
+// withCA returns a certificate pool with the given CA certificates added. If roots is nil, the
+// system roots are used as the base.
 func withCA(roots *x509.CertPool, ca []byte) *x509.CertPool {
 	if roots == nil {
 		// if the system's roots are unavailable, only the given CA is trusted
@@ -149,8 +149,8 @@ func (e *endpoint) identity(i operation.Identity) string {
 	return value
 }
 
-// authorize adds credentials to a call. It also returns the derived credential, so that it can be
-// scrubbed from the response. The token is empty unless OAuth is used.
+// authorize adds credentials to a call. It also returns the derived credential, which the caller
+// must scrub from the response. The `token` argument is empty unless OAuth is used.
 func (e *endpoint) authorize(ctx context.Context, call httpcall.Call, token string, now time.Time) (authorized httpcall.Call, derived string, err error) {
 	switch a := e.auth; {
 	case a == nil:
@@ -169,7 +169,7 @@ func (e *endpoint) authorize(ctx context.Context, call httpcall.Call, token stri
 	}
 }
 
-// derivedSecrets returns the derived credentials that the response to a request could echo.
+// derivedSecrets returns the derived credentials that a response could echo.
 func (e *endpoint) derivedSecrets(derived string) []string {
 	switch {
 	case e.tokens != nil:

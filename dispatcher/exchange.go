@@ -12,9 +12,9 @@ import (
 
 // An Exchange is one request to a service, executor or program, and its outcome.
 type Exchange struct {
-	// Answer is the complete response. It is nil if none arrived.
+	// Answer is the complete response, or nil if no complete response arrived.
 	Answer *operation.Response
-	// Partial is the beginning of an incomplete response. It proves nothing.
+	// Partial is the beginning of an incomplete response. It does not prove any outcome.
 	Partial *operation.Response
 	// Result contains the evidence. If Answer is nil, it also contains the proven outcome, if any.
 	Result aggregate.Result
@@ -46,8 +46,8 @@ type exchangeShot struct {
 	// nothing. close releases the resources that prepare acquired. Both may be nil.
 	prepare func(ctx context.Context, deadline time.Time) error
 	close   func()
-	// unsendable returns the error, if prepare found one, that makes the effect end without being
-	// claimed. The function may be nil.
+	// unsendable returns the error from `prepare` if that error means that the effect must be
+	// settled without a claim. This field may be nil.
 	unsendable func() error
 }
 

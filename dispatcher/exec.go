@@ -14,13 +14,13 @@ import (
 // payload on standard input, and classifies the exit code and output with the contract's rules.
 type Exec struct {
 	Now func() time.Time
-	// Owner identifies the node that runs the programs. It consists of letters and digits, and only
-	// one process may use it at a time.
+	// Owner identifies the node that runs the programs. It must contain only letters and digits,
+	// and two processes must not use the same Owner at the same time.
 	Owner string
 }
 
-// EndLeft kills the programs that an earlier process with the same owner left running, if the
-// system still tracks them.
+// EndLeft kills any programs left running by an earlier process with the same owner, provided that
+// the operating system still tracks them.
 func (x Exec) EndLeft() { execcall.EndLeft(x.Owner) }
 
 // Render implements [Adapter].

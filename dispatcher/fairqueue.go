@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A fairQueue serves tenants round-robin, the principals of a tenant round-robin, and the effects
-// of a principal in arrival order.
+// A fairQueue serves tenants in round-robin order. Within a tenant it serves principals in
+// round-robin order, and each principal's effects in arrival order.
 type fairQueue struct {
 	tenants roundRobin[events.Tenant, roundRobin[events.Principal, []*entry]]
 }
@@ -41,7 +41,7 @@ type roundRobin[K comparable, V any] struct {
 	values map[K]*V
 }
 
-// at returns the value of key. A new key gets the zero value and goes to the back.
+// at returns a pointer to the value for key. A new key is added at the back with the zero value.
 func (r *roundRobin[K, V]) at(key K) *V {
 	if r.values[key] == nil {
 		if r.values == nil {

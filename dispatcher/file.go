@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// File is the adapter that writes one file atomically (see package filewrite). The contract needs
-// no outcome rules, because the system calls determine the outcome: a durable write is succeeded,
-// and a failed precondition is no_effect.
+// File is the adapter that writes one file atomically (see package filewrite). The contract does
+// not require outcome rules, because the system calls determine the outcome: `succeeded` after a
+// durable write, and `no_effect` after a failed precondition.
 type File struct{ Now func() time.Time }
 
 // Render implements [Adapter].

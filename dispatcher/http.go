@@ -21,7 +21,8 @@ import (
 // an OAuth token and opens a new connection with a full handshake.
 type HTTP struct {
 	Now func() time.Time
-	// RootCAs verify a service whose contract has no tls.ca. If nil, the system's roots apply.
+	// RootCAs is used to verify a service whose contract does not set `tls.ca`. If nil, the system
+	// roots are used.
 	RootCAs *x509.CertPool
 
 	endpoints *endpointCache
@@ -44,9 +45,9 @@ func (h HTTP) Render(s Send) (Shot, error) {
 	return exchangeShot{send: s, roundTrip: r.send, prepare: r.prepare, close: r.close}, nil
 }
 
-// Ask sends one request that needs no claim, such as a query or a preview. It returns an error if
-// no complete response arrives. The error is an [aggregate.NotSent] if the request is known not to
-// have been sent.
+// Ask sends one request that does not require a claim, such as a query or a preview. It returns an
+// error if no complete response arrives. The error is an [aggregate.NotSent] if the request is
+// known not to have been sent.
 func (h HTTP) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
 	r, err := h.request(call)
 	if err != nil {
@@ -100,8 +101,9 @@ func (r *httpRequest) prepare(ctx context.Context, deadline time.Time) error {
 
 func (r *httpRequest) close() { r.conn.Close() }
 
-// do authorizes the request and sends it. It also returns the derived credentials that the response
-// could echo. A 401 evicts the cached token, and is otherwise treated like any other response.
+// do authorizes and sends the request. It also returns the derived credentials that the response
+// could echo. A 401 response evicts the cached token, but is otherwise treated like any other
+// response.
 func (r *httpRequest) do(ctx context.Context, opts httpcall.Options) (a httpcall.Answer, tokens []string) {
 	defer r.close()
 	if !r.prepared {
@@ -140,8 +142,8 @@ func (r *httpRequest) send(ctx context.Context, deadline time.Time) Exchange {
 	return x
 }
 
-// withTraceParent adds the context's trace to the call, unless the contract sets traceparent. A
-// tracestate in the contract replaces the context's.
+// withTraceParent adds trace headers from ctx to the call, unless the contract sets `traceparent`.
+// If the contract sets `tracestate`, that value overrides the one from ctx.
 func withTraceParent(ctx context.Context, call httpcall.Call) httpcall.Call {
 	isDeclared := func(name string) bool {
 		return slices.ContainsFunc(call.Header, func(h [2]string) bool { return strings.EqualFold(h[0], name) })

@@ -21,8 +21,8 @@ type MCP struct {
 	pool *mcpcall.Pool
 }
 
-// NewMCP returns an MCP adapter. It uses the given HTTP adapter as its clock and to connect to
-// servers that have a URL.
+// NewMCP returns an MCP adapter. The given HTTP adapter provides the clock and the connections to
+// servers that are configured with a URL.
 func NewMCP(http HTTP) MCP {
 	return MCP{http: http, pool: &mcpcall.Pool{Now: http.Now, Shutdown: ErrShutdown}}
 }
@@ -113,7 +113,7 @@ func (c *toolCall) post(ctx context.Context, r httpRequest, call httpcall.Call, 
 	return a
 }
 
-// maxFailure limits the description of a failure, which may quote a server's standard error.
+// maxFailure is the maximum length of a failure message, which may quote a server's standard error.
 const maxFailure = 1 << 10
 
 // prepare opens a session, and compares the server's tool with the contract.
@@ -161,7 +161,7 @@ func (c *toolCall) send(ctx context.Context, deadline time.Time) Exchange {
 	}
 	a := c.session.Call(ctx, c.tool, c.arguments, deadline)
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(c.adapter.http.Now()), Status: int64(a.Status), Detail: a.Detail}
-	// anyone who reads the stored response could otherwise use the session
+	// remove the session ID, or anyone who reads the stored response could use the session
 	delete(a.Headers, "mcp-session-id")
 	switch a.Sent {
 	case mcpcall.NotSent:

@@ -14,10 +14,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A nonceSource generates the secret nonces of claims, which are 256 bits in hexadecimal. Each
-// claim attempt has a different nonce, so that a claim in the log can be distinguished from an
-// earlier, abandoned attempt, which must never be sent (D3). Nonces are derived from a counter, so
-// only one integer is stored per effect while its claim is unresolved.
+// A nonceSource generates secret 256-bit claim nonces, encoded in hexadecimal. Each claim attempt
+// gets a different nonce, so a claim in the log can be distinguished from an earlier, abandoned
+// attempt, which must never lead to a send (D3). Nonces are derived from a counter, so only one
+// integer is stored for each effect with an unresolved claim.
 type nonceSource struct {
 	mu       sync.Mutex
 	mac      hash.Hash // keyed with a per-process secret

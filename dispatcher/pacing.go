@@ -39,8 +39,8 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 }
 
 // prepare performs the I/O that precedes the claim, and waits for the effect's turn. It reports
-// whether the effect may be claimed now. A failure prevents the claim only if the contract waits
-// for an unreachable service. Otherwise the effect is claimed and reported as not sent.
+// whether the effect may be claimed now. An I/O failure prevents the claim only if the contract
+// sets `on_unreachable: wait`. Otherwise the effect is claimed and reported as not sent.
 func (d *Dispatcher) prepare(t task, ready renderedSend) bool {
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.prepare != nil {
 		err := shot.prepare(d.intake, d.cfg.Now().Add(ready.contract.Timeout))
@@ -66,15 +66,16 @@ func (d *Dispatcher) markUnreachable(t task, ready renderedSend, cause string) {
 	}
 }
 
-// awaitSendTurn delays a send to keep within the rate when several claims were acknowledged
-// together. It waits for at most half of the time that is left until the deadline.
+// awaitSendTurn delays a send to stay within the rate limit when several claims are acknowledged at
+// once. It waits at most half the time remaining until the deadline.
 func (d *Dispatcher) awaitSendTurn(ctx context.Context, t task, deadline time.Time) {
 	if delay := d.scheduler.reserve(t, stageSend); delay > 0 {
 		wait.For(ctx, min(delay, deadline.Sub(d.cfg.Now())/2))
 	}
 }
 
-// slowDown delays the later sends of a paced operation according to the result of a send.
+// slowDown delays subsequent sends of a paced operation if the result of this send calls for a
+// backoff.
 func (d *Dispatcher) slowDown(t task, ready renderedSend, x Exchange) {
 	if response := cmp.Or(x.Answer, x.Partial); t.paced && response != nil {
 		d.scheduler.delaySends(t, response.RetryAfter(d.cfg.Now()))

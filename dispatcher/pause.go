@@ -9,7 +9,7 @@ import (
 // A paused effect is removed from the scheduler, so it uses no resources while it waits (D10). When
 // the pause is lifted, the node that receives that log entry queues all admitted effects again.
 
-// enqueue queues an effect if it is admitted and no pause covers it.
+// enqueue queues an effect if it is admitted and not paused.
 func (d *Dispatcher) enqueue(s *aggregate.State, e *aggregate.Effect) {
 	if isClaimable(s, e) {
 		d.scheduler.add(taskOf(s, e))
@@ -20,9 +20,9 @@ func isClaimable(s *aggregate.State, e *aggregate.Effect) bool {
 	return e != nil && e.State == wire.StateAdmitted && s.PauseOf(e) == nil
 }
 
-// enqueueIfResumed requeues an effect that was just removed from the scheduler because of a pause,
-// if the pause has already been lifted. A resume that arrived while the effect still held its slot
-// could not requeue the effect.
+// enqueueIfResumed requeues a paused effect that was just removed from the scheduler, if the pause
+// has since been lifted. This check is needed because a resume cannot requeue an effect that still
+// holds its slot.
 func (d *Dispatcher) enqueueIfResumed(id events.EffectID) {
 	state := d.ledger.State()
 	d.enqueue(state, state.Effect(id))

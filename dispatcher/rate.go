@@ -6,18 +6,18 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 )
 
-// rateMargin is added to each period of a rate. Without this margin, a service that enforces the
-// same rate would reject a request whenever network delay made an earlier request arrive late.
+// rateMargin is added to each rate limit period. Without this margin, a service that enforces the
+// same limit would reject a request whenever network delay made an earlier request arrive late.
 const rateMargin = 40 * time.Millisecond
 
-// sendInterval returns the time between two sends, or zero if there is no rate.
+// sendInterval returns the minimum time between sends, or zero if there is no rate limit.
 func sendInterval(r operation.Rate) time.Duration {
 	r.Per += rateMargin
 	return r.Interval()
 }
 
-// A stage is a point in the dispatch of an effect at which the rate is enforced. Pacing only the
-// start would let effects bunch up behind a slow connection or a slow claim.
+// A stage is a point during dispatch at which the rate limit is enforced. Enforcing the limit only
+// at the start would let effects bunch up behind a slow connection or a slow claim.
 type stage int
 
 const (
@@ -27,14 +27,14 @@ const (
 	stages
 )
 
-// rateSlack is how far the stages before the send may run ahead of the rate. This slack prevents
-// timer and claim latency from lowering the achieved rate.
+// rateSlack is how far the stages before the send may run ahead of the rate limit. The slack
+// prevents timer and claim latency from reducing throughput.
 const rateSlack = 50 * time.Millisecond
 
 // A rateLimiter stores the time at which each stage was last reserved. It allows no bursts.
 type rateLimiter struct {
 	last     [stages]time.Time
-	interval [stages]time.Duration // the send interval of the effect that passed each stage last
+	interval [stages]time.Duration // send interval of the last effect to pass each stage
 }
 
 // next returns the earliest time at which another effect may pass a stage.

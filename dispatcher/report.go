@@ -15,16 +15,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// report stores a result durably in the log. If the ledger does not accept it, report uses the
-// spool slot that was reserved before the claim (D5). It ignores cancellation.
+// report stores a result durably in the log. If the ledger does not accept the result, report
+// writes it to the spool slot that was reserved before the claim (D5). Reporting cannot be
+// canceled.
 func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Result, slot recordWriter) {
 	r = r.In(d.ledger.State().Format())
 	report := aggregate.Report{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Nonce: nonce, Result: r}
 	var record spool.Record
 	var spooled, stale bool // stale means that the spool may have a complete or partial copy
 	copied := make(chan struct{})
-	// The ledger retries an append for many seconds, and a crash in that time would lose the
-	// result.
+	// Spool the result if the append is slow. The ledger may retry an append for many seconds, and
+	// a crash during that time would lose the result.
 	slow := time.AfterFunc(d.cfg.SpoolAfter, func() {
 		defer close(copied)
 		var err error
@@ -105,11 +106,11 @@ func (d *Dispatcher) unspool(id events.EffectID) {
 // A recordWriter stores a result. It is either a reserved spool slot or the spool itself.
 type recordWriter interface{ Put(spool.Record) error }
 
-// errUnknownClaim is returned when the ledger has no claim for a result, which means that the log
-// has lost the claim. The result is still evidence, so it stays in the spool.
+// errUnknownClaim is returned when the ledger has no claim for a result, which means that the claim
+// was lost from the log. The result is still evidence, so it stays in the spool.
 var errUnknownClaim = errors.New("the ledger has no such claim")
 
-// record appends a report.
+// record appends a result report to the log.
 func (d *Dispatcher) record(ctx context.Context, r aggregate.Report) error {
 	o, err := d.ledger.Do(ctx, events.SystemActor, r)
 	if err != nil {
@@ -126,9 +127,10 @@ func (d *Dispatcher) record(ctx context.Context, r aggregate.Report) error {
 	return o.Refusal // a temporary refusal, such as an untrusted clock; a retry may succeed
 }
 
-// Replay reports the results that an earlier incarnation of the node left in the spool. It fails if
-// the ledger does not accept one, and the caller must then not treat any open claim as lost. A
-// record that is unreadable, or whose claim is not in the log, is skipped and stays in the spool.
+// Replay reports the results that an earlier incarnation of the node left in the spool. It returns
+// an error if the ledger does not accept a result, in which case the caller must not treat any open
+// claim as lost. A record that is unreadable, or whose claim is not in the log, is skipped and
+// stays in the spool.
 func (d *Dispatcher) Replay(ctx context.Context) error {
 	records, damaged, err := d.spool.All()
 	if err != nil {

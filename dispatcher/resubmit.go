@@ -27,8 +27,9 @@ func Again(ctx context.Context, a Adapter, e *aggregate.Effect, p operation.Payl
 	return exchanger.roundTrip(ctx, deadline).response()
 }
 
-// response returns the complete response. If none arrived, it returns the partial response, if any,
-// and an error. The error is an [aggregate.NotSent] if the request is known not to have been sent.
+// response returns the complete response. If no complete response arrived, it returns an error
+// along with any partial response. The error is an [aggregate.NotSent] if the request is known not
+// to have been sent.
 func (x Exchange) response() (operation.Response, error) {
 	if x.Answer == nil && x.Result.Outcome == events.OutcomeNoEffect {
 		return operation.Response{}, aggregate.NotSent(x.Result.Evidence.Detail)

@@ -18,8 +18,8 @@ const (
 // the queue of its operation, where it occupies neither a slot nor a goroutine.
 type scheduler struct {
 	now func() time.Time
-	// start is called for an effect that has received a slot, and must not block. It is called with
-	// the lock held, so that no effect starts after [scheduler.stop].
+	// start is called for each effect that is assigned a slot, and must not block. It is called
+	// with the lock held, so that no effect starts after [scheduler.stop].
 	start func(task)
 
 	mu       sync.Mutex
@@ -37,7 +37,7 @@ type task struct {
 	principal events.Principal
 	route     route
 	slots     int
-	paced     bool          // the version sets rate or "on_unreachable: wait"
+	paced     bool          // the version sets `rate` or `on_unreachable: wait`
 	interval  time.Duration // minimum time between sends; zero if there is no rate limit
 }
 
@@ -48,7 +48,7 @@ type route struct {
 	credential events.Digest
 }
 
-// An entry is a task and its progress.
+// An entry tracks a task's progress through the scheduler.
 type entry struct {
 	task
 	queue   *operationQueue
@@ -59,7 +59,7 @@ type entry struct {
 	stage   stage         // the first rate-limiting stage that the effect has not passed
 }
 
-// An operationQueue contains the slots and the pacing state of one operation, across its versions.
+// An operationQueue holds the slots and pacing state that all versions of one operation share.
 type operationQueue struct {
 	lanes      []*lane // in round-robin order
 	running    int
@@ -68,8 +68,9 @@ type operationQueue struct {
 	timer      *time.Timer // calls fill when a delay expires
 }
 
-// interval returns the time between the sends of rate-limited effects. It comes from the newest
-// rate-limited version that has an effect in the queue, so that a corrected rate applies at once.
+// interval returns the minimum time between sends of rate-limited effects. The value comes from the
+// newest rate-limited version that has an effect in the queue, so a corrected rate limit applies
+// immediately.
 func (l *operationQueue) interval() (interval time.Duration) {
 	var newest int64
 	for _, n := range l.lanes {
@@ -80,8 +81,8 @@ func (l *operationQueue) interval() (interval time.Duration) {
 	return interval
 }
 
-// A lane contains the effects of one route. While the route is unreachable, one effect at a time
-// probes it, and the other lanes are not affected.
+// A lane queues the effects of one route. While the route is unreachable, only one effect at a time
+// is started as a probe. Other lanes are not affected.
 type lane struct {
 	route    route
 	interval time.Duration // send interval of the route's version
@@ -171,20 +172,20 @@ func (w *scheduler) markReachable(t task) {
 	})
 }
 
-// delaySends blocks the paced effects of a running effect's operation for at least delay.
+// delaySends blocks all paced effects of the running task's operation for at least the given delay.
 func (w *scheduler) delaySends(t task, delay time.Duration) {
 	w.update(t, func(e *entry) { e.queue.retryAfter = laterOf(e.queue.retryAfter, w.now().Add(delay)) })
 }
 
-// isDelayed reports whether [scheduler.delaySends] blocks a running effect.
+// isDelayed reports whether a running effect is blocked by [scheduler.delaySends].
 func (w *scheduler) isDelayed(t task) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.now().Before(w.known[t.id].queue.retryAfter)
 }
 
-// reserve takes a running effect's turn at a stage of the rate, and returns how long to wait for
-// it.
+// reserve reserves a running effect's turn at a rate-limiting stage, and returns how long the
+// effect must wait.
 func (w *scheduler) reserve(t task, s stage) (wait time.Duration) {
 	if t.interval > 0 {
 		w.update(t, func(e *entry) { wait, e.stage = e.queue.rate.reserve(s, w.now(), e.spacing), s+1 })
@@ -192,7 +193,7 @@ func (w *scheduler) reserve(t task, s stage) (wait time.Duration) {
 	return wait
 }
 
-// update changes the entry of a running effect, and then fills the free slots of its queue.
+// update modifies a running effect's entry, and then fills any free slots in the effect's queue.
 func (w *scheduler) update(t task, change func(*entry)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

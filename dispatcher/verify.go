@@ -37,8 +37,8 @@ func verify(s *aggregate.State, e *aggregate.Effect) error {
 	return nil
 }
 
-// verifyPayload checks a protected payload against the values in the log, on which policy,
-// approvers and budgets relied.
+// verifyPayload checks that a protected payload matches the values recorded in the log, because
+// policy, approval and budget decisions were based on those values.
 func verifyPayload(p *events.Prepared, c *operation.Contract, payload operation.Payload) error {
 	if p.PayloadRef == "" {
 		return nil // the whole payload is in the log

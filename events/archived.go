@@ -1,10 +1,10 @@
 package events
 
-// Archived records that the entries First to Last are stored in a verified segment of the archive,
-// so that they may leave the stream. Since log format 3.
+// Archived records that entries First through Last are stored in a verified archive segment, so
+// they may be purged from the stream. Added in log format 3.
 type Archived struct {
-	// Dir is the archive's directory on the node that wrote the segment. Readers use it unless they
-	// are configured with another path.
+	// Dir is the archive directory on the node that wrote the segment. Readers use this path unless
+	// they are configured with a different one.
 	Dir        string `json:"dir"`
 	First      uint64 `json:"first"`
 	Last       uint64 `json:"last"`

@@ -7,9 +7,10 @@ import (
 	"strconv"
 )
 
-// findBoundsViolation returns the first violation of the nesting limit, or the first number that a
-// double cannot represent precisely enough to hash. It returns "" if there is none. It does not
-// check syntax, so its result for malformed input is meaningless; the parser rejects such input.
+// findBoundsViolation describes the first value that exceeds the nesting limit, or the first number
+// that a double cannot represent precisely enough to hash. It returns "" if there is no violation.
+// It does not check syntax, so the result is meaningless for malformed input, which the parser
+// rejects anyway.
 func findBoundsViolation(raw []byte, depth int) (problem string, offset int) {
 	for i, level := 0, 0; i < len(raw); {
 		switch c := raw[i]; {

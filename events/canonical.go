@@ -22,8 +22,8 @@ const MaxDepth = 64
 // ErrInvalidJSON matches every error returned by [Canonicalize].
 var ErrInvalidJSON = errors.New("invalid JSON")
 
-// InvalidJSON describes why and where input was rejected. It may include member names from the
-// input, but never values.
+// InvalidJSON describes why and where input was rejected. The error may include member names from
+// the input, but never values.
 type InvalidJSON struct {
 	What string           // such as "duplicate name"
 	At   jsontext.Pointer // RFC 6901 pointer; empty at the top level or if unknown
@@ -46,8 +46,8 @@ func (e *InvalidJSON) Error() string {
 // Is reports whether target is [ErrInvalidJSON].
 func (e *InvalidJSON) Is(target error) bool { return target == ErrInvalidJSON }
 
-// canonicalOptions makes the encoder write RFC 8785: sorted members, shortest
-// strings, numbers as ECMAScript writes doubles.
+// canonicalOptions makes the encoder follow RFC 8785: members are sorted, strings use minimal
+// escaping, and numbers use ECMAScript formatting.
 var canonicalOptions = json.JoinOptions(
 	jsontext.ReorderRawObjects(true), jsontext.CanonicalizeRawInts(true), jsontext.CanonicalizeRawFloats(true))
 
@@ -106,8 +106,8 @@ func syntaxError(raw []byte, err error) error {
 }
 
 // canonicalValueOptions contains the options for marshaling a Go value in canonical form. Invalid
-// UTF-8, such as a service's broken header stored as evidence, becomes U+FFFD so that it cannot
-// block the writer.
+// UTF-8, such as a service's malformed header stored as evidence, is replaced with U+FFFD so that
+// encoding does not fail and block the log writer.
 var canonicalValueOptions = json.JoinOptions(exactIntOptions, json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 
 // exactIntOptions is like canonicalOptions, but does not round integers that a double cannot
@@ -142,8 +142,8 @@ func appendWithJSONLibrary(dst []byte, v any) ([]byte, error) {
 var bufferPool = sync.Pool{New: func() any { return new([]byte) }}
 
 // CanonicalOf returns the canonical form of a trusted value. It panics if the value cannot be
-// encoded as JSON, which indicates a bug. Integers in events must be within ±(2^53−1). Their sums
-// may exceed that range, and are written exactly.
+// encoded as JSON, which indicates a bug. Integers in events must be within ±(2^53−1). Sums of such
+// integers may exceed that range, and are written without rounding.
 func CanonicalOf(v any) (form Raw) {
 	UseCanonical(v, func(b []byte) { form = bytes.Clone(b) })
 	return form

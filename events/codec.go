@@ -11,16 +11,17 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// ErrCorrupt is wrapped by decoding errors for bytes that neither this nor an earlier version wrote
-// as an entry. Callers must never skip such an entry.
+// ErrCorrupt is wrapped by decoding errors for bytes that are not a valid entry in this or any
+// earlier version. Callers must never skip a corrupt entry.
 var ErrCorrupt = errors.New("corrupt entry")
 
-// ErrNewer is wrapped by errors for an entry format, event type or event version that only a newer
-// version of effectd knows. The entry is not damaged, but this version must neither skip it nor
+// ErrNewer is wrapped by errors for an entry format, event type or event version that requires a
+// newer version of effectd. The entry is not damaged, but this version must not skip the entry or
 // append after it.
 var ErrNewer = errors.New("written by a newer version of effectd")
 
-// ErrUnknownVersion accompanies [ErrCorrupt] for a version that no release of effectd can write.
+// ErrUnknownVersion is wrapped together with [ErrCorrupt] for a version number that no release of
+// effectd can write.
 var ErrUnknownVersion = errors.New("unknown version")
 
 // Stored is an entry together with its encoding.
@@ -85,10 +86,10 @@ type storedEvent struct {
 // re-encoding would not reproduce the input.
 var strictOptions = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
 
-// Open decodes a stored entry. It retains body, so the caller must not modify it. Open accepts only
-// the exact output of [Seal]. The error wraps [ErrNewer] for an unknown version or event type, and
-// [ErrCorrupt] otherwise, for example for an unknown member or a non-canonical encoding. Errors
-// never include payload values.
+// Open decodes a stored entry. The result retains body, so the caller must not modify the slice.
+// Open accepts only the exact output of [Seal]. The error wraps [ErrNewer] for an unknown version
+// or event type, and [ErrCorrupt] otherwise, for example for an unknown member or a non-canonical
+// encoding. Errors never include payload values.
 func Open(body []byte) (Stored, error) { return OpenHashed(body, DigestBytes(body)) }
 
 // OpenHashed is like [Open], but takes the precomputed digest of body.

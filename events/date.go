@@ -7,8 +7,8 @@ import (
 
 var datePattern = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
 
-// ParseTime parses a time in a request, a flag or a configuration file. It accepts the same times
-// as [ParseInstant], and a date such as 2026-12-01, which means the start of that day in UTC.
+// ParseTime parses a time from a request, flag or configuration file. It accepts the same formats
+// as [ParseInstant], plus dates such as 2026-12-01, which are interpreted as midnight UTC.
 func ParseTime(s string) (Instant, error) {
 	if !datePattern.MatchString(s) {
 		return ParseInstant(s)

@@ -11,9 +11,9 @@ import (
 )
 
 // Decoding log records costs as much as encoding them, so every type with a specialized encoder
-// also has a specialized decoder. It works in one pass and accepts only the canonical form that the
-// encoder writes. Any other input falls back to the JSON library, which decodes it or reports the
-// error. A test checks that the two agree.
+// also has a specialized decoder. The decoder works in one pass and accepts only the canonical form
+// that the encoder writes. Any other input is passed to the JSON library, which decodes it or
+// reports an error. A test checks that the specialized decoders agree with the library.
 
 // A decoder decodes the canonical form of one type into the zero value at p, and reports whether it
 // succeeded.
@@ -124,7 +124,8 @@ func (r *reader) intern(b []byte) string {
 	return *known
 }
 
-// quickHash hashes the middle and the end of b. The high bits are the best distributed.
+// quickHash hashes the middle and the end of b. The high bits of the result have the best
+// distribution.
 func quickHash(b []byte) uint64 {
 	const odd = 0x9E3779B97F4A7C15
 	var x uint64
@@ -138,7 +139,7 @@ func quickHash(b []byte) uint64 {
 }
 
 // integer reads an integer that is small enough for every JSON implementation to represent exactly.
-// Any further digits or fraction stay in the input, which makes the caller fail.
+// Any extra digits or fractional part are left unread, which causes the caller to fail.
 func (r *reader) integer() (n int64, ok bool) {
 	digits, negative := cut(r.rest, '-')
 	length := 0

@@ -7,8 +7,8 @@ import (
 	"unsafe"
 )
 
-// openFast decodes an entry in the exact form that [SealEncoded] writes. If it fails, the caller
-// falls back to [openGeneric]. sum is the digest of body.
+// openFast decodes an entry in the exact form that [SealEncoded] writes. If decoding fails, the
+// caller falls back to [openGeneric]. The `sum` argument is the digest of the body.
 func openFast(body []byte, sum Digest) (Stored, bool) {
 	r := readerPool.Get().(*reader)
 	defer readerPool.Put(r)
@@ -46,7 +46,7 @@ func (r *reader) entry(s *Stored) bool {
 		r.skip('}') && len(r.rest) == 0
 }
 
-// format reads the format of an entry.
+// format reads an entry's format version.
 func (r *reader) format(to *int) bool {
 	n, ok := r.integer()
 	*to = int(n)
@@ -61,8 +61,8 @@ func readText[T ~string](r *reader, to *T) bool {
 
 var eventDecoder = sync.OnceValue(func() decoder { return makeDecoder(reflect.TypeFor[Event](), layout{event: true}) })
 
-// event decodes an event. The data precedes the type in the encoding, so it is decoded again if the
-// type was guessed wrongly.
+// event decodes an event. In the encoding, the data comes before the type, so the data is decoded
+// with a guessed type first, and decoded again if the guess was wrong.
 func (r *reader) event(e *Event) bool {
 	if !eventDecoder()(r, unsafe.Pointer(e)) || e.V != Format {
 		return false
@@ -83,8 +83,8 @@ func (r *reader) event(e *Event) bool {
 	return ok
 }
 
-// commonPrefixes lists the prefixes with which the encoded data of the five most common event types
-// begins. It is set in init to avoid an initialization cycle with dataDecoders.
+// commonPrefixes lists the encoded data prefixes of the five most common event types. It is set in
+// init to avoid an initialization cycle with dataDecoders.
 var commonPrefixes []prefixGuess
 
 type prefixGuess struct {
@@ -99,8 +99,8 @@ func init() {
 	}
 }
 
-// decodeData guesses the event type from the prefix of the data, which saves a pass to find its
-// end. It always keeps the raw bytes in case the guess is wrong.
+// decodeData guesses the event type from the data's prefix, which avoids a separate pass to find
+// the end of the data. It always keeps the raw bytes in case the guess is wrong.
 func decodeData(r *reader, p unsafe.Pointer) bool {
 	all := r.rest
 	for _, g := range commonPrefixes {

@@ -1,9 +1,10 @@
 package events
 
-// This file defines the events of an effect up to its permit. Later events are in outcome.go.
+// This file defines an effect's events up to and including the permit. Later events are in
+// outcome.go.
 
 // Context records the origin of a request. The identity comes from the user list in the log, and
-// the provenance from the request. It never contains credentials.
+// the provenance comes from the request. A Context never contains credentials.
 type Context struct {
 	Auth        Auth      `json:"auth"`
 	CausalID    CausalID  `json:"causal_id"`
@@ -33,8 +34,8 @@ type Adapter struct {
 	Kind  string `json:"kind"`
 }
 
-// Binding is the immutable description of a requested effect. Its digest covers neither itself,
-// transport request ids nor secrets.
+// Binding is the immutable description of a requested effect. The binding's digest excludes
+// transport request IDs, secrets and the digest itself.
 type Binding struct {
 	Adapter          Adapter        `json:"adapter"`
 	BusinessKey      string         `json:"business_key,omitzero"` // normalized; log format 3
@@ -69,15 +70,15 @@ type Retry struct {
 	Previous      EffectID `json:"previous"`
 }
 
-// MaxStepAttempts is the largest number of attempts of one step, including the first.
+// MaxStepAttempts is the maximum number of attempts per step, including the first.
 const MaxStepAttempts = 10
 
-// References maps a payload member that names an effect to the values that expressions can read
-// from that effect. The values are fixed when the referring effect is prepared.
+// References maps each payload field that refers to another effect to the values that expressions
+// can read from that effect. The values are captured when the referring effect is prepared.
 type References map[string]Reference
 
-// Reference contains the values of one referenced effect. A value is absent if the effect has none
-// or the contract does not read it.
+// Reference contains the values of one referenced effect. A value is omitted if the effect does not
+// have it or the contract does not use it.
 type Reference struct {
 	EffectID    EffectID `json:"effect_id"`
 	ProviderRef string   `json:"provider_ref,omitzero"`
@@ -107,20 +108,21 @@ type Prepared struct {
 	// Previewed describes how the preview was obtained, or why it failed.
 	Previewed     *Previewed `json:"previewed,omitzero"`
 	RequestSHA256 Digest     `json:"request_sha256"`
-	// Require lists the guarantees that the request and its tasks require of the contract. Since
-	// log format 2.
+	// Require lists the guarantees that the contract must provide for this request and its tasks.
+	// Added in log format 2.
 	Require []Guarantee `json:"require,omitempty"`
 	// Traceparent identifies the request's span in W3C Trace Context format. Since log format 2.
 	Traceparent string `json:"traceparent,omitzero"`
-	// Tracestate is the W3C tracestate that came with Traceparent; log format 3.
+	// Tracestate is the W3C tracestate that accompanied Traceparent. Added in log format 3.
 	Tracestate string `json:"tracestate,omitzero"`
 }
 
-// Previewed describes how far a preview can be trusted. A preview is not part of the binding, and
-// proves only what the service reported at that time.
+// Previewed describes how reliable a preview is. A preview is not part of the binding, and proves
+// only what the service reported at the time.
 type Previewed struct {
 	At Instant `json:"at"`
-	// CheckedAgain is the contract's description of what the service checks again at send time.
+	// CheckedAgain is the contract's description of the checks that the service repeats at send
+	// time.
 	CheckedAgain string `json:"checked_again,omitzero"`
 	Failed       string `json:"failed,omitzero"` // why there is no preview
 	// Guarantees is the contract's description of what the preview guarantees.
@@ -137,8 +139,8 @@ type PolicyError struct {
 
 // Authorization is a snapshot of the decision that authorized a permit.
 type Authorization struct {
-	// Approvals lists the statement digests of the effect's [Approved] events that were still valid
-	// when Approver's signature completed the required number. Since log format 3.
+	// Approvals lists the statement digests of the effect's earlier [Approved] events that were
+	// still valid when Approver gave the final required approval. Added in log format 3.
 	Approvals    []Digest      `json:"approvals,omitempty"`
 	Approver     Actor         `json:"approver,omitzero"`
 	CedarRequest Raw           `json:"cedar_request"`
@@ -204,12 +206,12 @@ const (
 	ReasonContextMismatch   Reason = "effect_context_mismatch"
 )
 
-// ReasonContradicted ends an unclaimed attempt because an earlier attempt of its step was
-// contradicted. Since log format 3.
+// ReasonContradicted means that an unclaimed attempt was terminated because the outcome of an
+// earlier attempt of the same step was contradicted. Added in log format 3.
 const ReasonContradicted Reason = "contradicted"
 
-// ReasonDuplicate ends an unclaimed effect because another effect holds its business key. Since log
-// format 3.
+// ReasonDuplicate means that an unclaimed effect was terminated because another effect holds the
+// same business key. Added in log format 3.
 const ReasonDuplicate Reason = "duplicate_effect"
 
 // ReasonRunFinished is reported only to executors. It means that the effect's run has finished.
@@ -238,7 +240,7 @@ const (
 	ReasonUnclassified   Reason = "unclassified_response"
 	ReasonShutdown       Reason = "shutdown"
 	// ReasonHistoryMissing means that another copy of the ledger may have sent the effect, or that
-	// this copy has lost its records of it.
+	// this copy has lost the effect's records.
 	ReasonHistoryMissing Reason = "history_missing"
 )
 
@@ -247,14 +249,14 @@ type Refused struct {
 	Batch  string `json:"batch,omitzero"` // as in [Permit]
 	By     Actor  `json:"by,omitzero"`    // the user who denied, revoked or withdrew the effect
 	Detail string `json:"detail,omitzero"`
-	// Errors lists the policies that could not be evaluated, if Reason is policy_denied. It is a
-	// pointer so that the type stays comparable.
+	// Errors lists the policies that could not be evaluated, if Reason is policy_denied. The field
+	// is a pointer so that Refused remains comparable.
 	Errors *[]PolicyError `json:"errors,omitzero"`
 	// PublicKey, Signature and Statement prove a signed denial.
 	PublicKey string `json:"public_key,omitzero"`
 	Reason    Reason `json:"reason"`
-	// Refusal names the policies that forbid the effect, if Reason is policy_denied and there are
-	// any. Since log format 3.
+	// Refusal lists any policies that forbid the effect, if Reason is policy_denied. Added in log
+	// format 3.
 	Refusal   *Refusal  `json:"refusal,omitzero"`
 	Signature string    `json:"signature,omitzero"`
 	Statement string    `json:"statement,omitzero"`

@@ -38,8 +38,8 @@ func (l layout) enter(t reflect.Type) (layout, bool) {
 	return l, known
 }
 
-// addressOf returns a pointer to the value in v. An interface stores a pointer to any value larger
-// than a word; smaller values are copied.
+// addressOf returns a pointer to the value in v. It reuses the interface's own pointer for values
+// larger than a word, and copies smaller values.
 func addressOf(v any, t reflect.Type) unsafe.Pointer {
 	if t.Size() > unsafe.Sizeof(uintptr(0)) {
 		return (*[2]unsafe.Pointer)(unsafe.Pointer(&v))[1]

@@ -7,7 +7,7 @@ import (
 	"unsafe"
 )
 
-// A member is a field of a struct, including promoted fields.
+// A member describes a struct field, possibly promoted, that is encoded as a JSON object member.
 type member struct {
 	prefix string // the quoted name and colon
 	offset uintptr
@@ -50,7 +50,7 @@ func structEncoder(t reflect.Type, within layout) encoder {
 	}
 }
 
-// orderedMembers returns the members of a struct in encoding order. It returns false if one of them
+// orderedMembers returns a struct's members in encoding order. It returns false if any member
 // requires the JSON library.
 func orderedMembers(t reflect.Type, within layout) ([]member, bool) {
 	members, ok := membersOf(t, 0, within)
@@ -67,7 +67,7 @@ func orderedMembers(t reflect.Type, within layout) ([]member, bool) {
 }
 
 // membersOf returns the members of a struct that is embedded at the given offset. It returns false
-// if one of them requires the JSON library.
+// if any member requires the JSON library.
 func membersOf(t reflect.Type, at uintptr, within layout) (all []member, ok bool) {
 	for i := range t.NumField() {
 		f := t.Field(i)

@@ -1,16 +1,16 @@
 package events
 
-// Format is the version of events, and the default version of hashed bodies. Readers reject other
-// versions.
+// Format is the event format version, and the default version for hashed bodies. Readers reject
+// other versions.
 const Format = 1
 
-// NewestLogFormat is the newest entry format that this version reads and writes. A format
-// determines the members and events that an entry may contain, and the rules by which it was
-// decided. A ledger keeps writing the format of its log (see [LedgerOpened]), so that older and
+// NewestLogFormat is the newest entry format that this version reads and writes. The format
+// determines which members and events an entry may contain, and which decision rules apply to the
+// entry. A ledger keeps writing its log's existing format (see [LedgerOpened]), so that older and
 // newer nodes can run together.
 const NewestLogFormat = 3
 
-// LogFormat is the newest log format of version 0.2.0.
+// LogFormat is the newest log format that version 0.2.0 supports.
 //
 // Deprecated: use [NewestLogFormat].
 const LogFormat = 2
@@ -96,8 +96,8 @@ func (e *Event) Effects() []EffectID {
 	return []EffectID{e.EffectID}
 }
 
-// Entry is one message of the log: the events decided together, appended
-// atomically at sequence Seq.
+// An Entry is one message in the log. It contains events that were decided together and appended
+// atomically at sequence number Seq.
 type Entry struct {
 	Events   []Event     `json:"events"`
 	LedgerID LedgerID    `json:"ledger_id"`

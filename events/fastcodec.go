@@ -16,7 +16,7 @@ type Codec[T any] struct {
 	decode decoder
 }
 
-// NewCodec returns the codec of a type whose [Raw] members are in canonical form.
+// NewCodec returns a codec for T. Any [Raw] fields in T must hold canonical JSON.
 func NewCodec[T any]() Codec[T] {
 	t, declared := reflect.TypeFor[T](), layout{declared: true}
 	return Codec[T]{makeEncoder(t, declared), makeDecoder(t, declared)}
@@ -55,7 +55,8 @@ func ReadCanonical[T any](text []byte, v *T) error {
 	return json.Unmarshal(text, v, json.RejectUnknownMembers(true))
 }
 
-// readWhole reports whether decode consumes all of text. If it does not, v is reset to zero.
+// readWhole runs the decoder and reports whether it consumed the entire input. If not, v is reset
+// to its zero value.
 func readWhole[T any](decode decoder, text []byte, v *T) bool {
 	if decode == nil {
 		return false

@@ -6,10 +6,10 @@ import (
 	"strconv"
 )
 
-// MaxGroups is the largest number of groups of one user.
+// MaxGroups is the maximum number of groups that a user can belong to.
 const MaxGroups = 32
 
-// CheckGroups returns an error unless groups is a valid list of one user's groups.
+// CheckGroups validates a user's list of groups.
 func CheckGroups(groups []string) error {
 	if len(groups) > MaxGroups {
 		return errors.New("a user can be in at most " + strconv.Itoa(MaxGroups) + " groups")

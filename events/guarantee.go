@@ -5,8 +5,8 @@ type Guarantee string
 
 // The guarantees.
 const (
-	// GuaranteeAudit means that the log records the details that the contract requires for a
-	// success.
+	// GuaranteeAudit means that the log records every detail that the contract requires a
+	// successful effect to report.
 	GuaranteeAudit Guarantee = "audit"
 	// GuaranteeCleanup means that a completed success implies that the required cleanup has
 	// finished.

@@ -1,6 +1,7 @@
 package events
 
-// Named identifier types. All are opaque strings; knowing one grants nothing.
+// Named identifier types. All are opaque strings, and knowing an identifier does not grant any
+// access.
 type (
 	// LedgerID is the ULID of a ledger, fixed at creation.
 	LedgerID string
@@ -8,17 +9,17 @@ type (
 	EventID string
 	// EffectID is the ULID of one intended external action, issued by the ledger.
 	EffectID string
-	// TaskID identifies a task in a task tree. The user who opens the task chooses it.
+	// TaskID identifies a task in a task tree. The ID is chosen by the user who opens the task.
 	TaskID string
-	// RunID groups the effects of one invocation; chosen by the producer.
+	// RunID identifies the group of effects from one invocation. The ID is chosen by the producer.
 	RunID string
-	// CausalID identifies one step of a run. The producer chooses it.
+	// CausalID identifies one step of a run. The ID is chosen by the producer.
 	CausalID string
 	// PermitID is the ULID of a permit.
 	PermitID string
-	// ReservationID is the ULID of the budget held by one admission.
+	// ReservationID is the ULID of one admission's budget reservation.
 	ReservationID string
-	// ReceiptID is "rc_" and the digest of the rest of the receipt.
+	// ReceiptID is "rc_" followed by the digest of the receipt's other fields.
 	ReceiptID string
 	// AttemptID is the ULID of one reconciliation attempt.
 	AttemptID string
@@ -31,9 +32,9 @@ type (
 	OperationName string
 	// Unit is the unit in which a budget is counted, such as "usd_cents".
 	Unit string
-	// Digest is a SHA-256 in 64 lower-case hexadecimal characters.
+	// Digest is a SHA-256 hash, encoded as 64 lower-case hexadecimal characters.
 	Digest string
-	// IdempotencyKey is "ek_" and a digest derived from the effect.
+	// IdempotencyKey is "ek_" followed by a digest derived from the effect.
 	IdempotencyKey string
 	// Incarnation is the ULID of one run of a node's process, from start to exit.
 	Incarnation string
@@ -44,7 +45,7 @@ type (
 // ZeroDigest is the value of [Entry.Prev] in the first entry.
 const ZeroDigest Digest = "0000000000000000000000000000000000000000000000000000000000000000"
 
-// Names reserved for the ledger. Users cannot have them.
+// Names that are reserved for the ledger and cannot be assigned to users.
 const (
 	SystemTenant    Tenant    = "_"
 	SystemPrincipal Principal = "ledger"
@@ -54,8 +55,8 @@ const (
 // MaxID is the maximum length of an identifier in a request, in bytes.
 const MaxID = 256
 
-// MaxAmount is the largest amount of a unit: the largest integer that every
-// JSON reader represents exactly, 2^53−1.
+// MaxAmount is the maximum amount of any unit. It equals 2^53−1, the largest integer that every
+// JSON parser represents exactly.
 const MaxAmount int64 = 1<<53 - 1
 
 // Amounts maps a unit to an integer in [0, MaxAmount].

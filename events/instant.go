@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// Instant is a point in ledger time: nanoseconds since the Unix epoch, UTC. The
-// zero Instant means "none". It is written as RFC 3339 with up to nanoseconds.
+// Instant is a point in ledger time, in nanoseconds since the Unix epoch. The zero Instant means
+// "not set". An Instant is encoded as RFC 3339 in UTC, with up to nanosecond precision.
 type Instant int64
 
-// InstantOf converts a wall-clock time.
+// InstantOf converts a wall-clock time to an Instant.
 func InstantOf(t time.Time) Instant { return Instant(t.UnixNano()) }
 
-// Time converts to a time.Time in UTC.
+// Time returns i as a time.Time in UTC.
 func (i Instant) Time() time.Time { return time.Unix(0, int64(i)).UTC() }
 
-// Add returns the instant d later.
+// Add returns the instant i+d.
 func (i Instant) Add(d time.Duration) Instant { return i + Instant(d) }
 
 // Sub returns the duration from j to i.
@@ -28,7 +28,7 @@ func (i Instant) IsZero() bool { return i == 0 }
 
 func (i Instant) String() string { return string(i.append(make([]byte, 0, 32))) }
 
-// AppendText writes RFC 3339 in UTC.
+// AppendText appends i in RFC 3339 format, in UTC.
 func (i Instant) AppendText(dst []byte) ([]byte, error) { return i.append(dst), nil }
 
 // append formats i as [time.RFC3339Nano], three times faster than package time. It relies on every
@@ -61,10 +61,10 @@ func (i Instant) append(dst []byte) []byte {
 	return append(append(dst, text[:end]...), 'Z')
 }
 
-// MarshalText writes RFC 3339 in UTC.
+// MarshalText formats i as RFC 3339, in UTC.
 func (i Instant) MarshalText() ([]byte, error) { return i.AppendText(make([]byte, 0, 32)) }
 
-// UnmarshalText accepts exactly what MarshalText writes.
+// UnmarshalText accepts only the exact output of MarshalText.
 func (i *Instant) UnmarshalText(b []byte) error {
 	t, err := time.Parse(time.RFC3339Nano, string(b))
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 // blank Braille pattern, script-specific fillers and blanks, and the null notehead.
 var blankRunes = []rune{0x2800, 0x13441, 0x13442, 0x16fe4, 0x1d159}
 
-// IsInvisible reports whether r is a control, format, ignorable or blank character. Spaces do not
-// count.
+// IsInvisible reports whether r is a control, format, ignorable or blank character. It returns
+// false for spaces.
 func IsInvisible(r rune) bool {
 	if r < 0x7f {
 		return r < ' '

@@ -2,9 +2,9 @@ package events
 
 import "slices"
 
-// Lifts names the controls that an approval overrides for one effect. It is part of the signed
-// statement, so an approval never lifts a control that the approver was not shown. Since log
-// format 3.
+// Lifts lists the controls that an approval overrides for one effect. The list is part of the
+// signed statement, so an approval never overrides a control that the approver was not shown. Added
+// in log format 3.
 type Lifts struct {
 	// DuplicateOf is an earlier effect with the same business key. The approved effect may be
 	// admitted even though it duplicates that effect.
@@ -13,7 +13,7 @@ type Lifts struct {
 	Limits []LiftedLimit `json:"limits,omitempty"`
 }
 
-// A LiftedLimit is a soft limit of one task, as the approver saw it.
+// A LiftedLimit is a task's soft limit, as it was shown to the approver.
 type LiftedLimit struct {
 	TaskLimit
 	TaskID TaskID `json:"task_id"`

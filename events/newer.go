@@ -7,7 +7,8 @@ import (
 )
 
 // Newer returns an error that wraps [ErrNewer] if the "v" member of a JSON object is greater than
-// the known version, and nil otherwise. Call it after a decoding failure, before reporting damage.
+// the known version, and nil otherwise. Call it after a decoding failure, before reporting the data
+// as corrupt.
 func Newer(body []byte, known int) error {
 	var o struct {
 		V int `json:"v"`

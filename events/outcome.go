@@ -1,6 +1,6 @@
 package events
 
-// This file defines the events of an effect from its admission to its outcome.
+// This file defines an effect's events from admission to outcome.
 
 // A ReservationLine is the amount of one unit that an admission reserves in one task.
 type ReservationLine struct {
@@ -9,14 +9,15 @@ type ReservationLine struct {
 	Unit   Unit   `json:"unit"`
 }
 
-// Reservation is the budget held by one admission in the task and every
-// ancestor; lines are sorted by task id, then unit.
+// Reservation is the budget that one admission holds in the effect's task and all ancestor tasks.
+// Lines are sorted by task ID, then by unit.
 type Reservation struct {
 	Lines         []ReservationLine `json:"lines"`
 	ReservationID ReservationID     `json:"reservation_id"`
 }
 
-// Intent is fixed at admission. Every later event of the effect carries its digest.
+// Intent is the description of an effect that is fixed at admission. All later events for the
+// effect include the intent's digest.
 type Intent struct {
 	AuthorizationSHA256 Digest         `json:"authorization_sha256"`
 	BindingDigest       Digest         `json:"binding_digest"`
@@ -36,7 +37,7 @@ type Admitted struct {
 	ReservationID ReservationID     `json:"reservation_id"`
 }
 
-// Receipt proves an admission. Its id is "rc_" and the digest of the rest.
+// A Receipt is proof of an admission. Its ID is "rc_" followed by the digest of the other fields.
 type Receipt struct {
 	CausalID         CausalID  `json:"causal_id"`
 	CommittedAt      Instant   `json:"committed_at"`
@@ -56,7 +57,8 @@ type Dispatcher struct {
 	Node        string      `json:"node"`
 }
 
-// Dispatched records the claim. It is appended before the send.
+// Dispatched records that a dispatcher claimed the effect. The event is appended before the effect
+// is sent.
 type Dispatched struct {
 	CredentialSHA256 Digest     `json:"credential_sha256,omitzero"`
 	DeadlineMS       int64      `json:"deadline_ms"`
@@ -66,7 +68,7 @@ type Dispatched struct {
 	Receipt          Receipt    `json:"receipt"`
 }
 
-// Outcome is the proven result of an effect. The zero Outcome proves nothing.
+// Outcome is the proven result of an effect. The zero value means that no outcome is proven.
 type Outcome string
 
 // The outcomes.
@@ -78,7 +80,7 @@ const (
 	OutcomeNoEffect  Outcome = "no_effect"
 )
 
-// Means specifies whether a success is an accepted or a completed job.
+// Means specifies whether success means that the job was accepted or that it was completed.
 type Means string
 
 // Values of [Means].
@@ -87,20 +89,22 @@ const (
 	MeansCompleted Means = "completed" // the service finished the job
 )
 
-// Evidence is the proof of an outcome, with its source. Named is limited to 8 KiB, and the whole
-// encoding to 10 KiB. Secrets are scrubbed before it is built.
+// Evidence is the proof of an outcome, with its source. The Named field is limited to 8 KiB, and
+// the whole encoding to 10 KiB. Secrets are scrubbed before the evidence is built.
 type Evidence struct {
-	At        Instant  `json:"at,omitzero"`
-	Cleanup   *Cleanup `json:"cleanup,omitzero"`   // for the exec adapter; since log format 2
-	Detail    string   `json:"detail,omitzero"`    // human-readable description
-	Named     Raw      `json:"named,omitzero"`     // the values that the matched rule refers to
-	Reference string   `json:"reference,omitzero"` // operator: document, ticket, statement
+	At      Instant  `json:"at,omitzero"`
+	Cleanup *Cleanup `json:"cleanup,omitzero"` // for the exec adapter; since log format 2
+	Detail  string   `json:"detail,omitzero"`  // human-readable description
+	Named   Raw      `json:"named,omitzero"`   // the values that the matched rule refers to
+	// document, ticket or statement cited by an operator
+	Reference string `json:"reference,omitzero"`
 	// Result is the value of the matched rule's result expression. It is limited to [MaxResult]
 	// bytes, which do not count toward the size limit of the other fields. It was added in log
 	// format 3.
 	Result Raw `json:"result,omitzero"`
 	// ResultSealed replaces Result if the payload is protected. It is the encrypted result in
-	// base64, at most [MaxSealedResult] bytes. Shredding the payload destroys its key.
+	// base64, at most [MaxSealedResult] bytes. Shredding the payload also destroys the result's
+	// key.
 	ResultSealed string `json:"result_sealed,omitzero"`
 	// Rule identifies the contract rule that matched, such as "outcomes[0]".
 	Rule   string `json:"rule,omitzero"`
@@ -122,7 +126,7 @@ type Cleanup struct {
 	By string `json:"by"` // the containment mechanism: "cgroup" or "subreaper"
 	// Killed is the number of processes that were still running when the program exited.
 	Killed int  `json:"killed,omitzero"`
-	Over   bool `json:"over"` // all processes have provably exited
+	Over   bool `json:"over"` // all processes are known to have exited
 }
 
 // Settled records the proven outcome of an effect.
@@ -130,8 +134,8 @@ type Settled struct {
 	AttemptID AttemptID `json:"attempt_id,omitzero"`
 	// AuditIncomplete is set if the result was spooled while the ledger was unavailable.
 	AuditIncomplete bool `json:"audit_incomplete,omitzero"`
-	// cost per unit; for no_effect it is zero, except that a read may be charged in the "effects"
-	// unit
+	// Cost is the cost per unit. It is zero for no_effect, except that a read may be charged in the
+	// "effects" unit.
 	Cost        Amounts  `json:"cost"`
 	CostInvalid bool     `json:"cost_invalid,omitzero"`
 	Evidence    Evidence `json:"evidence"`
@@ -142,8 +146,8 @@ type Settled struct {
 	ProviderRef string   `json:"provider_ref,omitzero"`
 	PublicKey   string   `json:"public_key,omitzero"`
 	Reason      Reason   `json:"reason"`
-	// Retry records that the rule which proved no_effect allows another attempt. RetryAfterMS is
-	// the delay that the service requested. Both since log format 3.
+	// Retry is set if the rule that proved no_effect allows another attempt. RetryAfterMS is the
+	// delay that the service requested. Both fields were added in log format 3.
 	Retry        bool      `json:"retry,omitzero"`
 	RetryAfterMS int64     `json:"retry_after_ms,omitzero"`
 	Signature    string    `json:"signature,omitzero"`
@@ -156,8 +160,8 @@ type Unknown struct {
 	AuditIncomplete bool      `json:"audit_incomplete,omitzero"`
 	Evidence        *Evidence `json:"evidence,omitzero"`
 	Reason          Reason    `json:"reason"`
-	// Reservation is the budget that this event reserves. It is set only for an effect whose
-	// admission is not in this log.
+	// Reservation is the budget that this event reserves. It is set only if the effect's admission
+	// is missing from this log.
 	Reservation *Reservation `json:"reservation,omitzero"`
 	// SendEnded is set if the incarnation that claimed the effect has recorded the end of its send,
 	// or is proven to have exited. In that case no request from this claim can still reach the
@@ -165,10 +169,10 @@ type Unknown struct {
 	SendEnded bool `json:"send_ended,omitzero"`
 }
 
-// Method is the way in which a reconciliation attempt determines the outcome.
+// Method specifies how a reconciliation attempt determines the outcome.
 type Method string
 
-// The methods of reconciliation.
+// The reconciliation methods.
 const (
 	MethodQuery           Method = "query"
 	MethodResubmitSameKey Method = "resubmit_same_key"
@@ -199,18 +203,19 @@ type ReconcileEnded struct {
 	Evidence  *Evidence     `json:"evidence,omitzero"`
 	Result    AttemptResult `json:"result"`
 	// Unanswered is set if the service did not process the query, for example because of a wrong
-	// secret, overload or a connection failure. Such an attempt does not count. Since log format 2.
+	// secret, overload or a connection failure. Such an attempt does not count toward the attempt
+	// limit. Added in log format 2.
 	Unanswered bool `json:"unanswered,omitzero"`
 }
 
-// Acknowledged records that an operator accepted the risk of an unknown effect. The state and the
-// reservation are unchanged.
+// Acknowledged records that an operator accepted the risk of an unknown effect. The effect's state
+// and reservation are unchanged.
 type Acknowledged struct {
 	By     Actor  `json:"by"`
 	Reason string `json:"reason"`
 }
 
-// Contradicted records later evidence that disagrees with a settled outcome. The state is
+// Contradicted records later evidence that conflicts with a settled outcome. The effect's state is
 // unchanged.
 type Contradicted struct {
 	Cost     Amounts  `json:"cost,omitempty"` // additional cost, charged as overrun
@@ -220,10 +225,10 @@ type Contradicted struct {
 
 // AdmissionRefused records that a permitted effect was not admitted because of a budget, exposure
 // or capacity limit. The effect stays permitted. A refusal is recorded only if its reason differs
-// from the previous one.
+// from that of the previous refusal.
 type AdmissionRefused struct {
 	Code    string `json:"code"`           // as in the reply, such as "budget_exceeded"
-	Field   string `json:"field,omitzero"` // the unit that is insufficient
+	Field   string `json:"field,omitzero"` // the unit with insufficient budget
 	Message string `json:"message"`
 }
 
@@ -241,14 +246,14 @@ type Completed struct {
 	Signature   string    `json:"signature,omitzero"`
 	Statement   string    `json:"statement,omitzero"`
 	WebAuthn    *WebAuthn `json:"webauthn,omitzero"` // alternative to Signature
-	// ZeroCost is set if a job with a business key failed and its final cost is zero, which
-	// releases the key. The amount that was charged when the job was accepted is not refunded. It
-	// was added in log format 3.
+	// ZeroCost is set if a job with a business key failed with a final cost of zero, which releases
+	// the key. The amount that was charged when the job was accepted is not refunded. The field was
+	// added in log format 3.
 	ZeroCost bool `json:"zero_cost,omitzero"`
 }
 
 // Spooled records a send result that was delayed in the spool and arrived too late to change the
-// effect's state. It marks the effect's audit record as incomplete.
+// effect's state. The event marks the effect's audit record as incomplete.
 type Spooled struct {
 	Evidence Evidence `json:"evidence"`
 	Outcome  Outcome  `json:"outcome,omitzero"` // the outcome that the result proved, if any

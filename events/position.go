@@ -25,13 +25,13 @@ func (p Position) Less(q Position) bool {
 	return p.Seq < q.Seq || p.Seq == q.Seq && p.Index < q.Index
 }
 
-// IsZero reports whether p is before every event.
+// IsZero reports whether p is the zero Position, which precedes every event.
 func (p Position) IsZero() bool { return p == Position{} }
 
-// MarshalText writes "seq.index".
+// MarshalText formats p as "seq.index".
 func (p Position) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
-// UnmarshalText reads "seq.index".
+// UnmarshalText parses a position in the form "seq.index".
 func (p *Position) UnmarshalText(b []byte) error {
 	q, err := ParsePosition(string(b))
 	if err == nil {
@@ -40,7 +40,7 @@ func (p *Position) UnmarshalText(b []byte) error {
 	return err
 }
 
-// ParsePosition reads "seq.index", or "seq" for the first event of an entry.
+// ParsePosition parses "seq.index", or "seq" for the first event of an entry.
 func ParsePosition(s string) (Position, error) {
 	seq, index, dotted := strings.Cut(s, ".")
 	if !dotted {

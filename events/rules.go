@@ -5,10 +5,10 @@ import "github.com/go-json-experiment/json/jsontext"
 // This file defines the events that create the ledger and change its rules.
 
 // LedgerOpened records that the ledger was created or that a node became the leader. If Standby is
-// set, a node started while another node leads. Either way, the node's earlier incarnations have
-// ended.
+// set, the event instead records that a node started while another node was the leader. In every
+// case, the node's earlier incarnations have ended.
 type LedgerOpened struct {
-	// Format is the log format from this entry on. The value 0 means format 1.
+	// Format is the log format used from this entry onward. Zero means format 1.
 	Format   int      `json:"format,omitzero"`
 	LedgerID LedgerID `json:"ledger_id"`
 	Limits   Limits   `json:"limits"`
@@ -46,8 +46,8 @@ const (
 	SyncServer Sync = "server" // depends on the servers' configuration, which clients cannot query
 )
 
-// Limits are the finite bounds of a ledger (SPEC 14). The zero value of a field
-// is replaced by the profile's default before it is logged.
+// Limits are a ledger's resource limits (SPEC 14). Zero fields are replaced with the profile's
+// defaults before the limits are written to the log.
 type Limits struct {
 	EffectRecords int64 `json:"effect_records"` // retained effect records
 	// LiveBytes limits the total encoded size of the records in the state.
@@ -63,11 +63,11 @@ type Limits struct {
 	RequestsInFlight int64 `json:"requests_in_flight"` // concurrent requests per principal
 }
 
-// LimitsChanged records the ledger's complete new limits. Since log format 2. In format 1, the
-// latest [LedgerOpened] sets the limits.
+// LimitsChanged records the ledger's complete new set of limits. It was added in log format 2. In
+// format 1, the latest [LedgerOpened] event sets the limits.
 type LimitsChanged struct {
 	Limits   Limits `json:"limits"`
-	Revision int64  `json:"revision"` // the limits at creation are revision 1
+	Revision int64  `json:"revision"` // the initial limits are revision 1
 }
 
 // LedgerRecovered records that an operator restored a damaged store or, if Confirmed is set,
@@ -84,26 +84,27 @@ type LedgerRecovered struct {
 	Since          Instant  `json:"since,omitzero"` // time of the last entry before the gap
 }
 
-// PlaceConfirmed is the owner's confirmation that a ledger continues at a location.
+// PlaceConfirmed is the owner's confirmation that the ledger may continue to run at a given
+// location.
 type PlaceConfirmed struct {
 	// Allowed lists the operations that accept new effects even though their service might repeat
 	// an effect from the missing history.
 	Allowed []OperationName `json:"allowed,omitempty"`
-	// HeadKey is the public key that signs heads from now on. It is replaced because the previous
-	// key may have signed the missing history.
+	// HeadKey is the public key that verifies heads from this point on. The key is rotated because
+	// the previous key may have signed the missing history.
 	HeadKey string `json:"head_key,omitzero"`
 	Node    string `json:"node"`
 	Place   string `json:"place"`
 }
 
 // KeyChanged records the rotation of one of the ledger's keys. Data signed or sealed with the
-// former key stays valid. Since log format 2.
+// previous key remains valid. Added in log format 2.
 type KeyChanged struct {
 	Former    string    `json:"former"` // the previous public key
 	Key       LedgerKey `json:"key"`
 	PublicKey string    `json:"public_key"`
-	// Statement is set only for [KeyOfHeads]. It is signed by the former key, and designates the
-	// new key as its successor.
+	// Statement is set only for [KeyOfHeads]. It is signed by the previous key, and designates the
+	// new key as the successor.
 	Statement string `json:"statement,omitzero"`
 }
 
@@ -117,7 +118,8 @@ const (
 	KeyOfLedger   LedgerKey = "ledger"   // authenticates effectd to NATS servers
 )
 
-// OperationRegistered records a new contract version. The envelope's operation is its name.
+// OperationRegistered records a new contract version. The operation's name is in the event
+// envelope.
 type OperationRegistered struct {
 	Contract string `json:"contract"` // the YAML text, as loaded
 	Digest   Digest `json:"digest"`
@@ -152,14 +154,15 @@ const (
 type User struct {
 	// ID is the user's original public key, if the key has been rotated. Since log format 2.
 	ID string `json:"user_id,omitzero"`
-	// ExpiresAt is the time at which the user and its key expire, or zero for never. Since log
-	// format 2.
+	// ExpiresAt is when the user and the user's key expire. Zero means never. Added in log format
+	// 2.
 	ExpiresAt Instant `json:"expires_at,omitzero"`
-	// FormerKey is valid in addition to PublicKey until FormerUntil, during a key rotation. Since
-	// log format 2.
+	// FormerKey is the previous key during a key rotation. It remains valid, along with PublicKey,
+	// until FormerUntil. Added in log format 2.
 	FormerKey   string  `json:"former_key,omitzero"`
 	FormerUntil Instant `json:"former_until,omitzero"`
-	// Groups are the groups that a policy's @approvers can require. Since log format 3.
+	// Groups lists the user's groups, which a policy's @approvers annotation can require. Added in
+	// log format 3.
 	Groups []string `json:"groups,omitempty"`
 	// Log specifies whether an auditor may read the log and the feed. The default is true.
 	Log *bool `json:"log,omitzero"`
@@ -174,8 +177,8 @@ type User struct {
 // Expired reports whether the user has expired at the given time.
 func (u User) Expired(at Instant) bool { return u.ExpiresAt != 0 && at >= u.ExpiresAt }
 
-// KeyNamed returns the key with which to verify a signature that specifies the given public key.
-// That is the user's former key if it matches and is still valid, and the current key otherwise.
+// KeyNamed returns the key to use for verifying a signature that specifies the given public key. It
+// returns FormerKey if that key matches and is still valid, and the current key otherwise.
 func (u User) KeyNamed(name string, at Instant) string {
 	if u.FormerKey != "" && name == u.FormerKey && at < u.FormerUntil {
 		return name
@@ -183,8 +186,8 @@ func (u User) KeyNamed(name string, at Instant) string {
 	return u.PublicKey
 }
 
-// Identity returns the user's original public key. It survives key rotation, and distinguishes the
-// user from a later user with the same name.
+// Identity returns the user's original public key. This value does not change when the key is
+// rotated, and distinguishes the user from a later user with the same name.
 func (u User) Identity() string {
 	if u.ID != "" {
 		return u.ID
@@ -201,7 +204,7 @@ type AccessChanged struct {
 	Users    []User `json:"users"`
 }
 
-// TaskOpened records a new task. The envelope's task_id is its id.
+// TaskOpened records a new task. The task's ID is in the event envelope.
 type TaskOpened struct {
 	Budgets   Amounts `json:"budgets"`
 	ExpiresAt Instant `json:"expires_at"`
@@ -219,13 +222,14 @@ type TaskOpened struct {
 	Zone   *Zone       `json:"zone,omitzero"`
 }
 
-// TaskClosed ends the authority of the task and its descendants.
+// TaskClosed records that a task was closed, which revokes the authority of the task and its
+// descendants.
 type TaskClosed struct {
 	Reason string `json:"reason,omitzero"`
 }
 
-// RunCancelled records that the run admits no further effects. Its outcome is always
-// [RunOutcomeCancelled], which the earliest logs omit.
+// RunCancelled records that a run was canceled and admits no further effects. The outcome is always
+// [RunOutcomeCancelled], although the oldest logs omit that field.
 type RunCancelled struct {
 	Outcome   RunOutcome `json:"outcome,omitzero"`
 	Principal Principal  `json:"principal"`

@@ -67,7 +67,7 @@ const (
 	WindowMonth Window = "month"
 )
 
-// The bounds on the length of a rolling window, and the number of its buckets.
+// The minimum and maximum length of a rolling window, and the number of buckets per window.
 const (
 	MinRollingWindow = time.Second
 	MaxRollingWindow = 90 * 24 * time.Hour
@@ -107,11 +107,12 @@ func (w Window) Rolling() (length time.Duration, ok bool) {
 	return length, true
 }
 
-// A Zone is a time zone with its UTC offsets for the lifetime of a task. The offsets determine
-// every calendar boundary, so readers of the log need no time-zone database. A nil Zone is UTC.
+// A Zone is a time zone, with the UTC offsets that apply during a task's lifetime. The offsets
+// determine every calendar boundary, so log readers do not need a time zone database. A nil Zone is
+// UTC.
 type Zone struct {
 	Name string `json:"name"`
-	// Offsets are in ascending order of time. The first also applies to earlier times.
+	// Offsets are sorted by start time. The first offset also applies to all earlier times.
 	Offsets []ZoneOffset `json:"offsets"`
 }
 

@@ -37,8 +37,9 @@ func plainLen(b []byte) int {
 	return len(b) - 8 + bits.TrailingZeros64(specialMask(b[len(b)-8:]))/8
 }
 
-// specialMask tests the first eight bytes of b. The lowest set bit of the result marks the first
-// special byte, which either has its high bit set or makes one of the subtractions borrow.
+// specialMask scans the first eight bytes of b for bytes that `plainLen` stops at. The lowest set
+// bit of the result marks the first such byte, which either has its high bit set or causes a borrow
+// in one of the subtractions.
 func specialMask(b []byte) uint64 {
 	const each = 0x0101010101010101
 	x := binary.LittleEndian.Uint64(b)

@@ -25,8 +25,8 @@ var byteOrderMark = []byte("\ufeff")
 // WithoutMark returns text without a leading byte-order mark.
 func WithoutMark(text []byte) []byte { return bytes.TrimPrefix(text, byteOrderMark) }
 
-// PlainText returns the contents of a hand-edited file without a byte-order mark. It returns
-// [ErrUTF16] for UTF-16, and a [*NotUTF8Error] for any other encoding except UTF-8.
+// PlainText returns the contents of a hand-edited file with any byte-order mark removed. It returns
+// [ErrUTF16] for UTF-16, and a [*NotUTF8Error] for any other invalid UTF-8.
 func PlainText(saved []byte) ([]byte, error) {
 	if isUTF16(saved) {
 		return nil, ErrUTF16
@@ -63,8 +63,8 @@ func firstInvalidLine(text []byte) int {
 // UnixLines converts CRLF line endings to LF.
 func UnixLines(text []byte) []byte { return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) }
 
-// SavedAnew normalizes the differences that editors introduce. In the result, every line ends with
-// LF, and there are no trailing blank lines.
+// SavedAnew normalizes the differences that editors introduce when saving a file. In the result,
+// every line ends with LF, and there are no trailing blank lines.
 func SavedAnew(text []byte) []byte {
 	text = bytes.TrimRight(UnixLines(text), " \t\n")
 	if len(text) == 0 {
@@ -73,8 +73,8 @@ func SavedAnew(text []byte) []byte {
 	return append(bytes.Clone(text), '\n')
 }
 
-// lookalikes maps characters that word processors, chat tools and web pages substitute to the
-// syntax characters that they resemble.
+// lookalikes maps typographic characters to the syntax characters that they resemble. Word
+// processors, chat tools and web pages often make these substitutions.
 var lookalikes = map[rune]string{
 	'“': `"`, '”': `"`, '„': `"`, '«': `"`, '»': `"`, '＂': `"`, '‘': "'", '’': "'", '‚': "'", '′': "'", '–': "-", '—': "--", '‑': "-", '−': "-",
 	'：': ":", '，': ",", '\u00a0': plainSpace, '\u202f': plainSpace, '\u3000': plainSpace, '\u200b': invisible, '\ufeff': invisible,

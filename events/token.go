@@ -1,6 +1,6 @@
 package events
 
-// A Token describes a bearer token for the HTTP API, without revealing it.
+// A Token describes a bearer token for the HTTP API. It does not contain the secret token value.
 type Token struct {
 	ExpiresAt Instant `json:"expires_at,omitzero"` // zero means never
 	ID        string  `json:"id"`                  // see [TokenID]
@@ -11,11 +11,11 @@ type Token struct {
 // Expired reports whether the token has expired at the given time.
 func (t Token) Expired(at Instant) bool { return t.ExpiresAt != 0 && at >= t.ExpiresAt }
 
-// TokenID returns the id of the token with the given digest: its first 16 characters.
+// TokenID returns a token's ID, which is the first 16 characters of the token's digest.
 func TokenID(sha256 Digest) string { return string(sha256[:min(len(sha256), 16)]) }
 
-// TokenAdded records that a token authenticates its user. It also removes that user's expired
-// tokens. Since log format 3.
+// TokenAdded records a new token for a user. Applying the event also removes that user's expired
+// tokens. Added in log format 3.
 type TokenAdded struct {
 	Token Token `json:"token"`
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A runningAttempt is one reconciliation attempt in progress, with the values that it needs.
+// A runningAttempt holds the state of a reconciliation attempt in progress.
 type runningAttempt struct {
 	effect   *aggregate.Effect
 	contract *operation.Contract
@@ -51,7 +51,7 @@ func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggreg
 	return result.Kept(c, q.input.Payload, q.secrets.Values()).Sealed(c, q.seal), notFound, unanswered
 }
 
-// load opens the payload, and collects the other values that expressions can read.
+// load loads the payload and collects the other values that expressions can read.
 func (r *Reconciler) load(ctx context.Context, q *runningAttempt) error {
 	e, b := q.effect, &q.effect.Prepared.Binding
 	payload, err := r.cfg.Payload(ctx, e)
@@ -85,7 +85,7 @@ func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Fi
 	return found, err
 }
 
-// resubmit sends the same request under the same key (R4).
+// resubmit resends the original request with the same idempotency key (R4).
 func (r *Reconciler) resubmit(ctx context.Context, q *runningAttempt) (found operation.Finding, err error) {
 	e, c := q.effect, q.contract
 	if r.credential(e, c, q.secrets.Value) != e.Claim.CredentialSHA256 {
@@ -104,7 +104,7 @@ func (r *Reconciler) resubmit(ctx context.Context, q *runningAttempt) (found ope
 	return found, err
 }
 
-// resultFromVerdict converts the verdict on a complete response into the result of the attempt.
+// resultFromVerdict converts the rules' verdict for a complete response into the attempt's result.
 func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Finding, evidence events.Evidence, isQuery bool) (result aggregate.Result, notFound, unanswered bool) {
 	response, verdict := found.Response, found.Verdict
 	evidence.Status, evidence.SHA256 = response.Status, events.DigestBytes(response.Body)

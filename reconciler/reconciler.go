@@ -27,8 +27,8 @@ type Config struct {
 	Asker         serviceClient
 	// Payload returns an effect's payload. If nil, only payloads in the log are available.
 	Payload func(context.Context, *aggregate.Effect) (operation.Payload, error)
-	// ResultSealer returns the function that seals the result of a protected effect. If nil, such
-	// results are dropped.
+	// ResultSealer returns the function that seals a protected effect's result. If nil, the results
+	// of protected effects are dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
 	// KeepResponse is called for the response to a resubmission if the contract retains it, before
 	// the attempt ends. `outcome` is empty if the outcome is unknown, and `size` is the length of
@@ -36,16 +36,16 @@ type Config struct {
 	// block, so it should call `scrub`, which is slow for a large body, in the background. If
 	// KeepResponse is nil, no response is stored.
 	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
-	// Tracer creates the spans of attempts. If nil, there are no spans.
+	// Tracer creates spans for attempts. If nil, tracing is disabled.
 	Tracer trace.Tracer
 }
 
-// serviceClient sends requests to a service. An error means that no complete response arrived. The
-// response is then the part that was read, if any.
+// serviceClient sends requests to a service. If no complete response arrives, its methods return an
+// error along with any partial response.
 type serviceClient interface {
 	// Ask sends a read-only request.
 	Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error)
-	// Again resends the effect's request under the same key.
+	// Again resends the effect's request with the same idempotency key.
 	Again(ctx context.Context, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error)
 }
 
@@ -56,7 +56,7 @@ type decider interface {
 	Now() (events.Instant, bool)
 }
 
-// marker fsyncs a position outside the stream (SPEC 16).
+// A marker durably records a log position outside the stream (SPEC 16).
 type marker interface {
 	Mark(ctx context.Context, seq uint64, sha events.Digest) error
 }
@@ -97,9 +97,9 @@ func (r *Reconciler) Credential(id events.EffectID) events.Digest {
 	return ""
 }
 
-// secrets returns the secret values that the effect was sent with or, if it was never claimed, the
-// values that its permit recorded. During a rotation these may be the previous values. If those
-// values are no longer available, it returns the current values.
+// secrets returns the secret values that the effect was sent with. For an effect that was never
+// claimed, it returns the values that the permit was issued for. During a rotation these may be the
+// previous values. If the original values are no longer available, it returns the current values.
 func (r *Reconciler) secrets(e *aggregate.Effect, c *operation.Contract) operation.Held {
 	var bound events.Digest
 	if e.Claim != nil {
@@ -111,8 +111,8 @@ func (r *Reconciler) secrets(e *aggregate.Effect, c *operation.Contract) operati
 	return held
 }
 
-// credential returns the fingerprint in the same form as the claim's. Claims in log format 1 use an
-// unkeyed fingerprint.
+// credential returns the secrets' fingerprint in the form that the effect's claim used. Claims in
+// log format 1 use an unkeyed fingerprint.
 func (r *Reconciler) credential(e *aggregate.Effect, c *operation.Contract, secret func(string) (string, bool)) events.Digest {
 	if first := c.Credential(secret); first == e.Claim.CredentialSHA256 {
 		return first
@@ -133,7 +133,8 @@ func (r *Reconciler) sameAccount(e *aggregate.Effect, c *operation.Contract, hel
 	}
 }
 
-// contract returns the contract of an effect's binding, or nil if it is not in the log.
+// contract returns the contract that an effect is bound to, or nil if the contract is not in the
+// log.
 func (r *Reconciler) contract(e *aggregate.Effect) *operation.Contract {
 	b := &e.Prepared.Binding
 	if o := r.ledger.State().Operation(b.Operation, b.OperationVersion); o != nil && o.Contract.Digest == b.OperationDigest {
@@ -142,7 +143,8 @@ func (r *Reconciler) contract(e *aggregate.Effect) *operation.Contract {
 	return nil
 }
 
-// Attempt runs an attempt whose start is in the log, and returns the resulting view of the effect.
+// Attempt runs an attempt that has already been recorded as started in the log, and returns the
+// updated effect.
 func (r *Reconciler) Attempt(ctx context.Context, id events.EffectID, attempt events.AttemptID) (*wire.Effect, error) {
 	e := r.ledger.State().Effect(id)
 	end := aggregate.EndAttempt{EffectID: id, AttemptID: attempt}
@@ -172,7 +174,7 @@ func (r *Reconciler) Attempt(ctx context.Context, id events.EffectID, attempt ev
 }
 
 // addEvidence adds an inconclusive attempt's evidence to the reply, in case the ledger's state does
-// not keep it.
+// not retain the evidence.
 func addEvidence(v *wire.Effect, end *aggregate.EndAttempt) {
 	for i := range v.Attempts {
 		if a := &v.Attempts[i]; a.AttemptID == end.AttemptID && a.Result == events.AttemptInconclusive && a.Evidence == nil {

@@ -7,9 +7,8 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 )
 
-// isUnanswered reports whether a response that matched no rule failed to answer the query. That is
-// the case for any status other than 2xx, and for a body that is not JSON although the rules read
-// JSON.
+// isUnanswered reports whether a response that matched no rule failed to answer the query. It
+// returns true for any non-2xx status, and for a non-JSON body if the rules expect JSON.
 func isUnanswered(status int64, v operation.Verdict) bool {
 	return status < 200 || status > 299 || v.Garbled
 }

@@ -25,7 +25,7 @@ func (c Call) Validate() error {
 	return nil
 }
 
-// Sent records whether the program provably ran. The zero value proves nothing.
+// Sent records whether the program is known to have run. The zero value means that this is unknown.
 type Sent = sent.Sent
 
 // Values of [Sent].
@@ -43,12 +43,13 @@ type Answer struct {
 	Stderr []byte        // the last MaxStderr bytes; only if Answered
 	Reason events.Reason // not_sent, or the reason for Lost; empty if Answered
 	Detail string        // description of the error
-	// Partial is the beginning of an output that exceeded its limit. It proves nothing.
+	// Partial is the beginning of output that exceeded the size limit. It does not prove any
+	// outcome.
 	Partial []byte
 
-	// These fields are set if the program started. Held is the mechanism that contained its
-	// processes, such as [HeldByCgroup]. Over is true if all of them have provably exited. Killed
-	// is the number of processes that outlived the program and were killed.
+	// These fields are set if the program started. Held is the mechanism that contained the
+	// program's processes, such as [HeldByCgroup]. Over is true if all the processes are known to
+	// have exited. Killed is the number of processes that outlived the program and were killed.
 	Held   string
 	Over   bool
 	Killed int
@@ -59,13 +60,13 @@ type Options struct {
 	// Deadline is when the program is killed. It must be derived from Now, so that it has a
 	// monotonic clock reading. The zero Deadline has already expired.
 	Deadline time.Time
-	// Now returns the current time. It is called immediately before the start.
+	// Now returns the current time. It is called immediately before the program is started.
 	Now func() time.Time
-	// Shutdown is the cancellation cause (context.Cause) for which a lost call is reported as
-	// unknown(shutdown).
+	// Shutdown is the error that signals a shutdown. If the context is canceled with this cause, a
+	// lost call is reported as unknown(shutdown).
 	Shutdown error
-	// Owner is part of the name of each run's cgroup, so that [EndLeft] can find it. It consists of
-	// letters and digits.
+	// Owner is included in each run's cgroup name, so that [EndLeft] can find the cgroup. Owner
+	// must contain only letters and digits.
 	Owner string
 	// MaxStdout limits stdout, in bytes. Zero means 1 MiB.
 	MaxStdout int

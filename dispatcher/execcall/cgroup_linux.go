@@ -15,18 +15,18 @@ import (
 
 var errNoCgroup = errors.New("this process is not in a cgroup v2 that allows it to create child groups")
 
-// A cgroup is the control group of one run, nested in this process's group. A process cannot leave
-// it unless it has write access to another group.
+// A cgroup is the control group for one run, nested in this process's group. A process cannot leave
+// the cgroup without write access to another group.
 type cgroup struct {
 	path string
 	cmd  *exec.Cmd
 }
 
-// cgroupPrefix returns the common prefix of the names of an owner's cgroups.
+// cgroupPrefix returns the name prefix shared by all of an owner's cgroups.
 func cgroupPrefix(owner string) string { return "effectd-" + owner + "-" }
 
-// EndLeft kills the programs that an earlier process with the same owner left running when that
-// process was killed. The caller must ensure that the earlier process has exited.
+// EndLeft kills any programs left running by a killed process with the same owner. The caller must
+// ensure that the earlier process has exited.
 func EndLeft(owner string) {
 	parent, err := ownCgroup()
 	if err != nil {
@@ -96,7 +96,7 @@ func cgroupOf(groups, mounts string) (string, error) {
 
 func (g *cgroup) file(name string) string { return filepath.Join(g.path, name) }
 
-// start starts cmd directly inside the group, so that it never runs outside.
+// start starts cmd directly inside the cgroup, so that the command never runs outside it.
 func (g *cgroup) start(cmd *exec.Cmd) error {
 	dir, err := os.Open(g.path)
 	if err != nil {
@@ -131,8 +131,8 @@ func (g *cgroup) countProcesses() (n int) {
 	return n
 }
 
-// waitEmpty waits until the group and its descendants contain no process, and reports whether they
-// emptied in time.
+// waitEmpty waits until the cgroup and its descendants contain no processes. It returns false on
+// timeout.
 func (g *cgroup) waitEmpty() bool {
 	f, err := os.Open(g.file("cgroup.events"))
 	if err != nil {

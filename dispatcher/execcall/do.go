@@ -20,8 +20,8 @@ var (
 	errProcessSurvived = errors.New("a process that the program left running could not be killed")
 )
 
-// Do runs the program once and returns the proven result (X1 to X9). It returns soon after the
-// deadline or the cancellation of ctx, at the latest.
+// Do runs the program once and returns the proven result (X1 to X9). At the latest, it returns
+// shortly after the deadline passes or ctx is canceled.
 func Do(ctx context.Context, call Call, opts Options) Answer { return do(ctx, call, opts, start) }
 
 // A starter starts a program inside a cgroup or under a supervisor process.
@@ -58,7 +58,7 @@ func do(ctx context.Context, call Call, opts Options, start starter) Answer {
 	return answerFor(ctx, run.wait(), io, opts)
 }
 
-// answerFor returns the result that a finished run proves.
+// answerFor converts the result of a finished run to an [Answer].
 func answerFor(ctx context.Context, e runResult, io pipes, opts Options) (a Answer) {
 	defer func() { a.Held, a.Over = e.containedBy, e.allExited }()
 	switch {

@@ -25,11 +25,11 @@ func supervisorCommand(args ...string) *exec.Cmd {
 const (
 	programFD = 3 + iota
 	reportFD  // the supervisor writes a status line at each state change
-	controlFD // a byte starts the program, and EOF kills all processes
+	controlFD // writing a byte starts the program; EOF kills all processes
 )
 
-// A supervisorStatus is a status line from the supervisor process. One is written when the
-// supervisor is ready, when the program has started or failed to start, and when the run ends.
+// A supervisorStatus is a status line from the supervisor process. The supervisor writes a line
+// when it is ready, when the program has started or failed to start, and when the run ends.
 type supervisorStatus struct {
 	errno     syscall.Errno // why the program was not started
 	status    syscall.WaitStatus
@@ -50,7 +50,7 @@ func readSupervisorStatus(f *os.File) (r supervisorStatus, err error) {
 	return r, err
 }
 
-// A supervisedRun is a run that a supervisor process contains.
+// A supervisedRun is a run that is managed by a supervisor process.
 type supervisedRun struct {
 	cmd     *exec.Cmd
 	reports *os.File

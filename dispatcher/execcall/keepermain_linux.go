@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// init runs the supervisor if this process was started as one, so any binary that imports this
-// package can supervise its own programs.
+// init runs the supervisor if this process was started in supervisor mode, so any binary that
+// imports this package can supervise its own programs.
 func init() {
 	if len(os.Args) > 1 && os.Args[0] == supervisorName {
 		os.Exit(supervisorMain(os.Args[1] == "check", os.Args[2:]))
@@ -36,7 +36,7 @@ func supervisorMain(check bool, argv []string) int {
 	signal.Notify(family.changed, syscall.SIGCHLD)
 	supervisorStatus{}.write(reports)
 	if _, err := control.Read(make([]byte, 1)); err != nil {
-		return 0 // the start was canceled
+		return 0 // canceled before the program was started
 	}
 	child, err := os.StartProcess("/proc/self/fd/"+strconv.Itoa(programFD), argv, &os.ProcAttr{Dir: "/", Env: os.Environ(),
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr, os.NewFile(programFD, "program")},

@@ -64,8 +64,8 @@ func withoutPath(err error) error {
 	return err
 }
 
-// Check returns an error if the call could not currently be started. A nil error means that no
-// problem was found.
+// Check returns an error if the call's program could not be started right now. A nil error means
+// only that no problem was found.
 func Check(call Call) error {
 	if err := call.Validate(); err != nil {
 		return err

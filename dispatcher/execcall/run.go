@@ -17,18 +17,19 @@ const (
 type run interface {
 	// kill kills all processes of the run. It is idempotent and safe for concurrent use.
 	kill()
-	// wait waits until the program has exited and its output has been read. It kills any remaining
+	// wait blocks until the program has exited and its output has been read. It kills any remaining
 	// processes.
 	wait() runResult
 }
 
 // A runSpec describes a program to start.
 type runSpec struct {
-	program    program
-	call       Call
-	io         pipes
-	owner      string
-	finalCheck func() error // called immediately before the start; an error cancels the start
+	program program
+	call    Call
+	io      pipes
+	owner   string
+	// called just before the program starts; an error prevents it from starting
+	finalCheck func() error
 }
 
 // A runResult describes how a run ended.
@@ -38,13 +39,13 @@ type runResult struct {
 	lostErr     error              // why the program's result is unknown; status is then invalid
 	containedBy string             // the mechanism that contained the run
 	killed      int                // number of processes that outlived the program
-	allExited   bool               // all processes have provably exited
+	allExited   bool               // all processes are known to have exited
 }
 
 // killTimeout is how long to wait for killed processes to exit.
 const killTimeout = 2 * time.Second
 
-// pipes contains a program's standard input and output.
+// pipes holds a program's standard input and output streams.
 type pipes struct {
 	stdin  []byte
 	stdout *headBuffer

@@ -29,7 +29,7 @@ func start(o runSpec) (run, error) {
 	return startSupervised(o)
 }
 
-// command returns a command that executes the hashed file through the child's descriptor 3.
+// command returns a command that executes the verified file through file descriptor 3 in the child.
 func (o runSpec) command() *exec.Cmd {
 	cmd := &exec.Cmd{Path: "/proc/self/fd/3", Args: o.call.Argv, Env: o.call.Env, Dir: "/", ExtraFiles: []*os.File{o.program.File},
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}}
@@ -43,7 +43,8 @@ func waitExited(pid int) {
 	}
 }
 
-// Holder returns the mechanism that contains the runs of this process, such as [HeldByCgroup].
+// Holder returns the mechanism that this process uses to contain the programs it runs, such as
+// [HeldByCgroup].
 func Holder() (string, error) {
 	if g, err := newCgroup(""); err == nil {
 		defer g.remove()

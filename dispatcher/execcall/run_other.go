@@ -9,8 +9,8 @@ var errUnsupportedOS = errors.New("running programs is supported only on Linux")
 // start always fails, because this system cannot execute an open file independently of its path.
 func start(runSpec) (run, error) { return nil, errUnsupportedOS }
 
-// EndLeft does nothing on this system, which runs no programs.
+// EndLeft does nothing, because running programs is not supported on this platform.
 func EndLeft(string) {}
 
-// Holder always fails on this system, which runs no programs.
+// Holder always returns an error, because running programs is not supported on this platform.
 func Holder() (string, error) { return "", errUnsupportedOS }

@@ -57,7 +57,8 @@ func Do(ctx context.Context, w Write, opts Options) Answer {
 	return do(ctx, w, opts, (*target).sync)
 }
 
-// do takes the directory's fsync as a parameter, so that tests can make it fail.
+// do implements [Do]. The function that fsyncs the directory is a parameter so that tests can
+// inject failures.
 func do(ctx context.Context, w Write, opts Options, sync func(*target) error) Answer {
 	if err := w.Validate(); err != nil {
 		return answerFor(newNotWrittenError(FaultInvalid, err.Error()), "")

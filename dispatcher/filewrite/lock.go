@@ -60,9 +60,9 @@ func (p *target) lockAcrossMachines(ctx context.Context) (*os.File, error) {
 	}
 }
 
-// isCurrentLockFile reports whether file is still the lock file. It reopens the directory first,
-// because an NFS client revalidates its cache on open and may otherwise show files that another
-// machine has replaced.
+// isCurrentLockFile reports whether the open file is still the directory's lock file. It reopens
+// the directory first, because an NFS client revalidates its cache on open and may otherwise show
+// files that another machine has replaced.
 func (p *target) isCurrentLockFile(file *os.File) (bool, error) {
 	dir, err := p.parent.Open(".")
 	if err != nil {
@@ -101,7 +101,7 @@ func acquire(ctx context.Context, try func() error) error {
 	}
 }
 
-// classifyLockError converts the error of a failed lock attempt.
+// classifyLockError converts the error from a failed lock attempt to a notWrittenError.
 func classifyLockError(err error) error {
 	var errno unix.Errno
 	if !errors.As(err, &errno) {

@@ -30,9 +30,9 @@ var networkFileSystems = map[uint32]bool{
 	0x786f4256: true, // VirtualBox shared folders
 }
 
-// isOnNetworkFS reports whether other machines can write to a directory. For such a directory, it
-// returns an error if the mount options hide the other machines' locks or changes from this
-// machine.
+// isOnNetworkFS reports whether a directory is on a file system that other machines can write to.
+// It returns an error if that file system is mounted with options that hide other machines' locks
+// or changes.
 func isOnNetworkFS(dir *os.File) (bool, error) {
 	var system unix.Statfs_t
 	if err := unix.Fstatfs(int(dir.Fd()), &system); err != nil {

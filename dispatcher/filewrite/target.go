@@ -45,8 +45,8 @@ func open(w Write) (*target, error) {
 	return &target{parent: parent, dir: dir, name: filepath.Base(w.Path), network: isOnNetworkFS}, nil
 }
 
-// classifyOpenError distinguishes a path that escapes the root from other errors. os.Root does not
-// export its escape error, but it is the only one that is not an errno.
+// classifyOpenError distinguishes a path that escapes the root from other errors. Package os does
+// not export the escape error, but that error is the only one from os.Root that is not an errno.
 func classifyOpenError(op string, err error) error {
 	var errno unix.Errno
 	if e := withoutPath(err); !errors.As(e, &errno) {
@@ -157,7 +157,7 @@ func (p *target) fill(file *os.File, w Write) error {
 	return err
 }
 
-// unstage removes the temporary file if it still exists. If that fails, the file becomes a leftover
+// unstage removes the temporary file if it still exists. If removal fails, the file is left behind
 // (W7).
 func (p *target) unstage() {
 	if p.temp != "" {

@@ -25,7 +25,8 @@ type Write struct {
 	Mode fs.FileMode
 }
 
-// Proof records whether the file was provably written. The zero value proves nothing.
+// Proof records whether the file is known to have been written. The zero value means that this is
+// unknown.
 type Proof int
 
 // Values of [Proof].

@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// certificateError describes a handshake that the server aborted because of the client certificate.
+// certificateError returns the error for a handshake that the server aborted because of the client
+// certificate.
 func certificateError(c *Client) error {
 	if c.Certificate == nil {
 		return errors.New("TLS handshake: the server requires a client certificate; set tls.cert and tls.key")

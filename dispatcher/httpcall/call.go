@@ -18,7 +18,8 @@ type Call struct {
 	Body   []byte      // not retained after the call
 }
 
-// Sent records whether the request was provably sent. The zero value proves nothing.
+// Sent records whether the request is known to have been sent. The zero value means that this is
+// unknown.
 type Sent = sent.Sent
 
 // Values of [Sent].
@@ -31,15 +32,16 @@ const (
 // An Answer is the result of a call.
 type Answer struct {
 	Sent Sent
-	// Status is the final status code. If Sent is Lost, it is the status of the incomplete
-	// response, or 0, and proves nothing.
+	// Status is the final status code. If Sent is Lost, Status is the incomplete response's status
+	// code or 0, and does not prove any outcome.
 	Status int
 	// keyed by lower-case name, with repeated fields joined by ", "; only if Answered
 	Headers map[string]string
 	Body    []byte        // not decompressed; only if Answered
 	Reason  events.Reason // not_sent, or the reason for Lost; empty if Answered
 	Detail  string        // description of the error
-	// Partial is the beginning of a lost response whose headers arrived. It proves nothing.
+	// Partial is the beginning of an incomplete response, if its headers arrived. It does not prove
+	// any outcome.
 	Partial *Partial
 }
 
@@ -56,12 +58,13 @@ type Options struct {
 	Deadline time.Time
 	// Now returns the current time. It is called immediately before the first byte is written.
 	Now func() time.Time
-	// RootCAs verify the service unless the client has its own. If nil, the system's roots apply.
+	// RootCAs is used to verify the service unless [Client.RootCAs] is set. If nil, the system
+	// roots are used.
 	RootCAs *x509.CertPool
 	// Client opens the connection. If nil, the call connects directly and shares nothing.
 	Client *Client
-	// Shutdown is the cancellation cause (context.Cause) for which a lost call is reported as
-	// unknown(shutdown).
+	// Shutdown is the error that signals a shutdown. If the context is canceled with this cause, a
+	// lost call is reported as unknown(shutdown).
 	Shutdown error
 	// MaxHead limits the total size of all response headers, in bytes. Zero means 64 KiB.
 	MaxHead int64

@@ -15,7 +15,7 @@ import (
 // zero Client connects directly and resumes sessions. It is safe for concurrent use, and its fields
 // must not change after the first call.
 type Client struct {
-	// RootCAs verify the service. If nil, [Options.RootCAs] apply.
+	// RootCAs is used to verify the service. If nil, [Options.RootCAs] is used.
 	RootCAs *x509.CertPool
 	// Certificate is presented if the service requests a client certificate.
 	Certificate *tls.Certificate
@@ -31,11 +31,11 @@ type Client struct {
 	origins map[origin]*originState
 }
 
-// maxIdleConns bounds the idle connections to one origin. It equals the largest concurrency of an
-// operation.
+// maxIdleConns is the maximum number of idle connections per origin. It equals the maximum
+// concurrency that an operation can have.
 const maxIdleConns = 1024
 
-// originState is the part of a Client that belongs to one origin.
+// originState holds a Client's state for one origin.
 type originState struct {
 	sessions tls.ClientSessionCache
 	// certificateAccepted is set while the service is known to accept the client's certificate.
@@ -59,7 +59,7 @@ func (c *Client) stateOf(o origin) *originState {
 	return state
 }
 
-// takeIdle returns an idle connection that can carry a request, or nil.
+// takeIdle removes and returns a usable idle connection, or nil if there is none.
 func (s *originState) takeIdle(opts Options) *connection {
 	for {
 		s.mu.Lock()

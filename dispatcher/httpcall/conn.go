@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A Conn is a connection that was opened ahead of its call. It is not safe for concurrent use.
+// A Conn is a connection that was opened in advance for a call. It is not safe for concurrent use.
 type Conn struct {
 	to     origin
 	client *Client
@@ -58,7 +58,8 @@ func (c *Conn) Close() {
 	}
 }
 
-// take returns the open connection if it can still carry a request to the origin, or nil.
+// take returns the open connection if it is still usable for a request to the origin, and nil
+// otherwise.
 func (c *Conn) take(to origin, opts Options) *connection {
 	if c == nil || c.conn == nil || c.to != to || !c.conn.isUsable(opts) {
 		return nil
@@ -68,7 +69,7 @@ func (c *Conn) take(to origin, opts Options) *connection {
 	return conn
 }
 
-// connect returns an idle connection of the client, or a new one.
+// connect returns one of the client's idle connections, or opens a new connection.
 func connect(ctx context.Context, to origin, opts Options) (*connection, error) {
 	if conn := opts.Client.stateOf(to).takeIdle(opts); conn != nil {
 		return conn, nil

@@ -35,7 +35,7 @@ func (c *countingConn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// A connection carries one request at a time.
+// A connection is an HTTP/1.1 connection that carries one request at a time.
 type connection struct {
 	tcp           *countingConn
 	stream        net.Conn // the TCP connection, or a TLS connection on top of it
@@ -50,8 +50,9 @@ type connection struct {
 	expiry    *time.Timer // closes the connection while it is idle
 }
 
-// isUsable reports whether a connection that has been waiting can carry a request: it is within
-// its keep-alive time, the peer has not closed it, and no byte is pending. It sets the deadline.
+// isUsable reports whether an idle connection can carry a request: the keep-alive time has not
+// expired, the peer has not closed the connection, and there is no unread data. As a side effect,
+// it sets the connection's deadline.
 func (c *connection) isUsable(opts Options) bool {
 	if !c.idleUntil.IsZero() && !opts.Now().Before(c.idleUntil) {
 		return false
@@ -66,8 +67,8 @@ func (c *connection) isUsable(opts Options) bool {
 	return n == 0 && errors.Is(err, os.ErrDeadlineExceeded) && c.stream.SetDeadline(opts.Deadline) == nil
 }
 
-// send writes the request, once. The check of the deadline is the last step before the first
-// byte (H2).
+// send writes the request once. It checks the deadline immediately before writing the first byte
+// (H2).
 func (c *connection) send(ctx context.Context, wire []byte, opts Options) error {
 	c.writtenBefore = c.tcp.written.Load()
 	if ctx.Err() != nil {
@@ -80,8 +81,8 @@ func (c *connection) send(ctx context.Context, wire []byte, opts Options) error 
 	return err
 }
 
-// hasStartedWriting reports whether the kernel accepted any byte since send started. Call it after
-// send has returned.
+// hasStartedWriting reports whether the kernel accepted any bytes of the request. Call it only
+// after `send` has returned.
 func (c *connection) hasStartedWriting() bool { return c.tcp.written.Load() > c.writtenBefore }
 
 func (c *connection) interrupt()      { _ = c.tcp.SetDeadline(pastDeadline) }

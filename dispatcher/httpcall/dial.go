@@ -43,7 +43,7 @@ func dial(ctx context.Context, to origin, opts Options) (*connection, error) {
 	return c, nil
 }
 
-// tunnel requests a tunnel to the origin from the proxy at the other end of the connection.
+// tunnel asks the connected proxy to open a tunnel to the origin.
 func (c *connection) tunnel(ctx context.Context, to origin, opts Options) error {
 	defer context.AfterFunc(ctx, c.interrupt)()
 	request := "CONNECT " + to.address + " HTTP/1.1\r\nHost: " + to.address + "\r\nUser-Agent: effectd\r\n"

@@ -13,7 +13,8 @@ import (
 // deadline, or soon after ctx is canceled.
 func Do(ctx context.Context, call Call, opts Options) Answer { return send(ctx, nil, call, opts) }
 
-// send uses the pre-opened connection if there is one and it is still usable.
+// send implements [Do] and [Conn.Do]. It uses the pre-opened connection if one is given and is
+// still usable.
 func send(ctx context.Context, ahead *Conn, call Call, opts Options) Answer {
 	if err := opts.Validate(); err != nil {
 		return notSent(err)
@@ -115,7 +116,7 @@ func lostAnswer(ctx context.Context, status int, err, writeErr error, opts Optio
 	return a
 }
 
-// interruptReason returns the reason why this side interrupted an exchange.
+// interruptReason returns the reason why the client interrupted an exchange.
 func interruptReason(ctx context.Context, opts Options) (events.Reason, string) {
 	switch cause := context.Cause(ctx); {
 	case opts.Shutdown != nil && errors.Is(cause, opts.Shutdown):

@@ -112,7 +112,7 @@ func headerOf(fields [][2]string) (http.Header, error) {
 	return header, nil
 }
 
-// readOnce hides the type of its reader, so that net/http cannot rewind it.
+// readOnce hides the underlying reader's type, so that net/http cannot rewind the body.
 type readOnce struct{ r *bytes.Reader }
 
 func (b readOnce) Read(p []byte) (int, error) { return b.r.Read(p) }

@@ -58,8 +58,9 @@ func (b *limitedReader) Read(p []byte) (int, error) {
 // readers pools buffered readers, because a buffer is larger than most responses.
 var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
 
-// receive reads one complete final response, and reports whether the service closes the connection
-// after it. If it fails after the headers, the result has the status and the partial response.
+// receive reads one complete final response, and reports whether the service will close the
+// connection afterwards. If reading fails after the headers, the returned Answer contains the
+// status and the partial response.
 func receive(conn io.Reader, method string, opts Options) (answer Answer, closes bool, err error) {
 	in := &limitedReader{r: conn, left: opts.MaxHead}
 	buffer := readers.Get().(*bufio.Reader)

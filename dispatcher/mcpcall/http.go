@@ -38,7 +38,7 @@ func (s *Session) post(ctx context.Context, r request, body []byte, header [][2]
 	return a
 }
 
-// answerOf finds the response to a request in a complete HTTP response.
+// answerOf extracts the JSON-RPC response with the given ID from a complete HTTP response.
 func answerOf(got httpcall.Answer, id int64) Answer {
 	switch {
 	case got.Status < 200 || got.Status > 299:

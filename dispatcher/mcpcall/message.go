@@ -25,11 +25,12 @@ const (
 // An Answer is the result of a call.
 type Answer struct {
 	Sent sent.Sent
-	// Status is 0 for a result, and 1 for a result with isError. If Sent is Lost, it is the status
-	// of an HTTP error, or 1 for a JSON-RPC error, and proves nothing.
+	// Status is 0 for a successful tool result, and 1 for a result with `isError` set. If Sent is
+	// Lost, Status is the HTTP error status, or 1 for a JSON-RPC error, and does not prove any
+	// outcome.
 	Status int
-	// Body is the tool's result. If Sent is Lost, it is the complete message that arrived instead,
-	// or nil.
+	// Body is the tool's result. If Sent is Lost, Body is the complete message that arrived instead
+	// of a result, or nil.
 	Body    []byte
 	Headers map[string]string // HTTP response headers, keyed by lower-case name
 	Reason  events.Reason     // why the call is Lost
@@ -66,7 +67,7 @@ type message struct {
 // they truncate a string.
 func decode(raw []byte, v any) error { return json.Unmarshal(raw, v, jsontext.AllowInvalidUTF8(true)) }
 
-// parseMessage returns nil if raw is not a message.
+// parseMessage parses a JSON-RPC message. It returns nil if raw is not a valid message.
 func parseMessage(raw []byte) *message {
 	m := &message{raw: raw}
 	if decode(raw, m) != nil {

@@ -12,7 +12,7 @@ import (
 
 // A Server specifies how to reach an MCP server: either by Command or by Post.
 type Server struct {
-	// ID identifies the server's settings, and Credential the values of its secrets (P6).
+	// ID identifies the server's settings. Credential identifies the server's secret values (P6).
 	ID, Credential string
 	// Operation and Version identify the contract that uses the server (P6).
 	Operation string
@@ -22,8 +22,8 @@ type Server struct {
 	Dir     string   // if empty, the root directory
 	Env     []string // NAME=value pairs, which may replace the default PATH and LANG
 
-	// Post sends one request to the server's URL, at most once. It adds the address and the
-	// credentials to call, and the client to opts.
+	// Post sends one request to the server's URL, at most once. It fills in the address and
+	// credentials in `call`, and the client in `opts`.
 	Post func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer
 }
 
@@ -31,7 +31,8 @@ type Server struct {
 // use. Its fields must not change after the first call.
 type Pool struct {
 	Now func() time.Time
-	// Shutdown is the cancellation cause for which a lost call is reported as unknown(shutdown).
+	// Shutdown is the error that signals a shutdown. If the context is canceled with this cause, a
+	// lost call is reported as unknown(shutdown).
 	Shutdown error
 
 	mu        sync.Mutex
@@ -47,7 +48,7 @@ type serverUse struct {
 	id      string
 }
 
-// A link is the state that the sessions with one server share.
+// A link is the state shared by all sessions with one server.
 type link struct {
 	credential string
 	lastID     atomic.Int64

@@ -98,8 +98,8 @@ func (p *process) run(started chan<- error) {
 
 func (p *process) killGroup() { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) }
 
-// supervise writes queued notices until the pool stops the server or the server's output ends. It
-// then terminates the server.
+// supervise writes queued notifications until the pool stops the server or the server's output is
+// closed. It then terminates the server.
 func (p *process) supervise(stopping context.Context) {
 	for stopping.Err() == nil {
 		select {
@@ -117,8 +117,8 @@ func (p *process) supervise(stopping context.Context) {
 	}
 }
 
-// read delivers responses until the server's output ends. It skips lines that are not messages,
-// because some servers log to standard output.
+// read delivers responses to waiting callers until the server's output is closed. It skips lines
+// that are not JSON-RPC messages, because some servers log to standard output.
 func (p *process) read() {
 	defer p.stdout.Close()
 	lines := bufio.NewScanner(p.stdout)
@@ -141,7 +141,8 @@ func (p *process) read() {
 	p.stop()
 }
 
-// notify queues a message, or drops it if the server does not read its input.
+// notify queues a message for the server. The message is dropped if the server is not reading its
+// input.
 func (p *process) notify(format string, id any) {
 	select {
 	case p.notices <- fmt.Appendf(nil, format, id):

@@ -21,7 +21,7 @@ const statelessVersion = "2026-07-28"
 // newest first.
 var initializeVersions = []string{"2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"}
 
-// maxToolPages limits the pages of tools/list.
+// maxToolPages is the maximum number of pages to read from tools/list.
 const maxToolPages = 1000
 
 // A Tool is a server's description of one of its tools. Its text is untrusted.
@@ -41,7 +41,7 @@ func (t Tool) SchemaSHA256() events.Digest {
 	return events.DigestBytes(schema)
 }
 
-// A Session is one caller's use of a server. It is not safe for concurrent use.
+// A Session is one caller's handle to a server. It is not safe for concurrent use.
 type Session struct {
 	Tools []Tool // the server's tools at the time the session was opened
 
@@ -91,7 +91,7 @@ func (s *Session) send(ctx context.Context, r request, header [][2]string, deadl
 	return s.link.process.exchange(ctx, r.ID, body, deadline)
 }
 
-// query sends a request that changes nothing, and decodes its result.
+// query sends a read-only request and decodes the result.
 func (s *Session) query(ctx context.Context, method string, params object, result any, deadline time.Time) (Answer, error) {
 	a := s.send(ctx, request{ID: s.link.lastID.Add(1), Method: method, Params: params}, nil, deadline)
 	if a.Sent != Answered {

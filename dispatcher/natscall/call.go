@@ -20,7 +20,8 @@ type Call struct {
 	Body     []byte
 }
 
-// Sent records whether the request was provably delivered. The zero value proves nothing.
+// Sent records whether the request is known to have been delivered. The zero value means that this
+// is unknown.
 type Sent = sent.Sent
 
 // Values of [Sent].
@@ -51,8 +52,8 @@ type Options struct {
 	Deadline time.Time
 	// Now returns the current time. It is called immediately before the publish.
 	Now func() time.Time
-	// Shutdown is the cancellation cause (context.Cause) for which a lost call is reported as
-	// unknown(shutdown).
+	// Shutdown is the error that signals a shutdown. If the context is canceled with this cause, a
+	// lost call is reported as unknown(shutdown).
 	Shutdown error
 	// MaxBody limits the reply, in bytes. Zero means 1 MiB.
 	MaxBody int

@@ -144,7 +144,7 @@ func invalidReply(why string) Answer {
 	return Answer{Sent: Lost, Reason: events.ReasonAdapterError, Detail: why}
 }
 
-// lostAnswer returns the result for a request that may have been published and has no reply.
+// lostAnswer returns the result for a request that may have been published but received no reply.
 func lostAnswer(ctx context.Context, err error, foreign int, opts Options) Answer {
 	a := Answer{Sent: Lost, Reason: events.ReasonResponseLost, Detail: err.Error()}
 	switch cause := context.Cause(ctx); {

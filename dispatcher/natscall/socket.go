@@ -21,7 +21,8 @@ type socket struct {
 	aborted bool
 }
 
-// install is a nats.Option that routes the client's in-process or network connection through l.
+// install is a nats.Option that routes the client's in-process or network connection through the
+// socket.
 func (l *socket) install(o *nats.Options) error {
 	if o.InProcessServer != nil {
 		l.server, o.InProcessServer = o.InProcessServer, l

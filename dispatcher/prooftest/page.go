@@ -19,7 +19,7 @@ const (
 	Succeeded = "succeeded"
 )
 
-// Unknown returns the outcome text of a row in which nothing is proven.
+// Unknown returns the text that a table row uses for an unknown outcome with the given reason.
 func Unknown(why events.Reason) string { return "unknown, " + string(why) }
 
 var row = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([^|]+) \| ([^|]+) \|$`)

@@ -5,9 +5,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// disableCopyOnWrite disables copy-on-write for an empty file, because the file could otherwise not
-// be overwritten on a full disk. File systems without copy-on-write reject the flag, which is
-// ignored.
+// disableCopyOnWrite disables copy-on-write for an empty file, so that the file can later be
+// overwritten even if the disk is full. File systems without copy-on-write reject the flag, and
+// that error is ignored.
 func disableCopyOnWrite(f vfs.File) {
 	const noCopyOnWrite = 0x00800000 // FS_NOCOW_FL of linux/fs.h
 	if f.Fd() == vfs.InvalidFd {

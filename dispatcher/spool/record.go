@@ -17,7 +17,7 @@ type Record struct {
 	EffectID     events.EffectID `json:"effect_id"`
 	IntentSHA256 events.Digest   `json:"intent_sha256"`
 	Claim        events.Position `json:"claim"` // position of the dispatched event
-	Nonce        string          `json:"nonce"` // nonce of the claim; the log has only its digest
+	Nonce        string          `json:"nonce"` // the claim's nonce; the log stores only its digest
 	Result       events.Raw      `json:"result"`
 	// Checksum is the digest of the other fields. Put sets both Checksum and V.
 	Checksum events.Digest `json:"checksum,omitzero"`
@@ -87,7 +87,7 @@ func checkNewer(body []byte) error {
 
 func nameOf(id events.EffectID) string { return string(id) + resultSuffix }
 
-// idOf returns the effect ID in a record's file name.
+// idOf extracts the effect ID from a record's file name.
 func idOf(name string) (events.EffectID, bool) {
 	id, ok := strings.CutSuffix(name, resultSuffix)
 	return events.EffectID(id), ok && isValidID(events.EffectID(id))

@@ -34,8 +34,8 @@ func (s *Spool) Reserve() (*Slot, error) {
 	return &Slot{spool: s, index: index}, nil
 }
 
-// Release frees the slot unless it contains a record, in which case [Spool.Remove] frees it. Only
-// the first call has an effect.
+// Release frees the slot unless it contains a record. A slot with a record is freed by
+// [Spool.Remove] instead. Calling Release again does nothing.
 func (l *Slot) Release() {
 	l.spool.space.Lock()
 	defer l.spool.space.Unlock()
@@ -117,7 +117,7 @@ func (s *Spool) grow() error {
 	return nil
 }
 
-// reclaim frees the space of a removed record.
+// reclaim frees the space that a removed record occupied.
 func (s *Spool) reclaim(h indexEntry) {
 	s.space.Lock()
 	defer s.space.Unlock()

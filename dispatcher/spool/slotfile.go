@@ -18,8 +18,8 @@ const (
 	FileName = "slots"
 	// slotSize is the size of a slot on disk, in bytes.
 	slotSize = 32 << 10
-	// headerSize is the largest sector or page size that storage writes as a unit, so a torn write
-	// of a header cannot damage its record or another slot.
+	// headerSize is the largest sector or page size that storage devices write as a unit, so a torn
+	// header write cannot damage the slot's record or another slot.
 	headerSize = 4 << 10
 	// MaxRecord is the maximum size of an encoded record, in bytes.
 	MaxRecord = slotSize - headerSize
@@ -77,7 +77,7 @@ func openSlotFile(fs vfs.FS, path string) (r *slotFile, headers []*slotHeader, e
 	if info.Size() == 0 {
 		disableCopyOnWrite(file)
 	}
-	// A crash during grow leaves slots without headers. The blocks of such a slot are known to be
+	// A crash during `grow` can leave slots without headers. Such a slot's blocks are known to be
 	// allocated if a later slot has a header.
 	headerless := append(make([]byte, headerSize), paddingByte)
 	block := make([]byte, len(headerless))
@@ -111,11 +111,11 @@ func openSlotFile(fs vfs.FS, path string) (r *slotFile, headers []*slotHeader, e
 	return r, headers, file.Sync()
 }
 
-// paddingByte pads unused record space. It is not zero, because a copy or a file system might turn
-// zeros into holes.
+// paddingByte fills unused record space. It is nonzero because a copy tool or file system might
+// turn runs of zeros into sparse holes.
 const paddingByte = ' '
 
-// grow allocates n more slots. It makes their blocks durable before it writes their headers.
+// grow allocates n more slots. It syncs the new blocks to disk before writing the slot headers.
 func (r *slotFile) grow(n int) error {
 	record := bytes.Repeat([]byte{paddingByte}, slotSize)
 	clear(record[:headerSize])

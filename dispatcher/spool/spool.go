@@ -53,12 +53,12 @@ type indexEntry struct {
 // separateFile is the slot index of a record that is not stored in a slot.
 const separateFile = -1
 
-// Damaged describes a file or slot that does not contain a valid record. It stays in place until an
-// operator removes it.
+// Damaged describes a file or slot that does not contain a valid record. The damaged data is left
+// in place until an operator removes it.
 type Damaged struct {
 	Name   string
 	Reason string
-	// Newer is true if the record is intact but needs a later version of effectd.
+	// Newer is true if the record is intact but can be read only by a newer version of effectd.
 	Newer bool
 }
 
@@ -220,7 +220,7 @@ func (s *Spool) Len() int {
 	return len(s.index)
 }
 
-// Bytes returns how much of the size limit the stored records use.
+// Bytes returns the number of bytes that the stored records count toward the size limit.
 func (s *Spool) Bytes() (n int64) {
 	s.files.Lock()
 	defer s.files.Unlock()

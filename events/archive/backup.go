@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// File names in a backup. NATS servers before 2.15 wrote their raw store files instead.
+// Names of the files in a backup. NATS servers before version 2.15 wrote raw store files instead.
 const (
 	backupFile       = "stream.arc.s2"
 	legacyBackupFile = "stream.tar.s2"
@@ -25,8 +25,8 @@ const (
 // OpenBackup opens a backup of the log created by "nats backup stream".
 func OpenBackup(dir string) (*Reader, error) { return OpenBackupWith(dir, NewSegments("")) }
 
-// OpenBackupWith is like [OpenBackup], but specifies the archive that has the entries that had left
-// the stream before the backup.
+// OpenBackupWith is like [OpenBackup], but takes the archive that contains the entries that were
+// purged from the stream before the backup was created.
 func OpenBackupWith(dir string, archived *Segments) (*Reader, error) {
 	first, newest, err := findPrefix(dir)
 	if err != nil {
@@ -46,8 +46,9 @@ func OpenBackupWith(dir string, archived *Segments) (*Reader, error) {
 	return r, nil
 }
 
-// findPrefix returns the first entry in a backup, and the archived event that covers all earlier
-// entries. Without such an event it returns entry 1, so that reading reports them as missing.
+// findPrefix returns the sequence number of the first entry in a backup, and the `archived` event
+// that covers all earlier entries. If there is no such event, it returns 1, so that the reader
+// reports the earlier entries as missing.
 func findPrefix(dir string) (first uint64, newest events.Archived, err error) {
 	r, b, err := openBackup(dir, 0)
 	if err != nil {
@@ -66,7 +67,8 @@ func findPrefix(dir string) (first uint64, newest events.Archived, err error) {
 	return max(b.state.FirstSeq, 1), newest, nil
 }
 
-// openBackup opens a backup that must begin at entry first. If first is 0, it may begin anywhere.
+// openBackup opens a backup that must begin at the given sequence number. If that number is 0, the
+// backup may begin at any entry.
 func openBackup(dir string, first uint64) (*Reader, *backup, error) {
 	if _, err := os.Stat(filepath.Join(dir, legacyBackupFile)); err == nil {
 		return nil, nil, fmt.Errorf("%w: %s was created by a NATS server older than 2.15; restore the backup to a server and "+
@@ -100,7 +102,8 @@ type backup struct {
 }
 
 // next returns the body of the next message. The server silently omits messages that it cannot
-// read, so next checks against the last sequence recorded at the start of the backup.
+// read, so this method detects gaps by comparing against the last sequence number, which is
+// recorded at the start of the backup.
 func (b *backup) next() ([]byte, error) {
 	for {
 		h, err := b.in.Next()

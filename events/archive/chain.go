@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// FindBreak returns the number of the first line of an uncompressed export that does not contain
-// the digest of the line before it, or 0 if there is none. It ignores an incomplete last line. It
-// decodes nothing, so it finds damage much faster than a [Reader], but does not validate entries.
+// FindBreak returns the number of the first line in an uncompressed export that does not contain
+// the previous line's digest, or 0 if the chain is intact. An incomplete last line is ignored.
+// FindBreak does not decode or validate entries, so it finds damage much faster than a [Reader].
 func FindBreak(ctx context.Context, name string) (line uint64, err error) {
 	f, err := os.Open(name)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"io"
 	"path/filepath"
 
-	// Used only for writing, because its reader recovers less data from a truncated file.
+	// This package is used only for writing, because its reader recovers less data from a truncated
+	// file than the standard library's.
 	fastgzip "github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 )
@@ -35,7 +36,8 @@ func compressionForName(file string) compression {
 
 const magicSize = 4
 
-// Magic numbers at the start of a member. gzipMagic includes the only compression method, deflate.
+// Magic numbers at the start of a compressed member. gzipMagic includes the byte for deflate, which
+// is gzip's only compression method.
 var (
 	gzipMagic = []byte{0x1f, 0x8b, 0x08}
 	zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
@@ -53,7 +55,7 @@ func detectCompression(in *bufio.Reader) compression {
 	return plain
 }
 
-// compress compresses text into a single member.
+// compress compresses text into a single gzip member or zstd frame.
 func compress(text []byte, f compression) (_ []byte, err error) {
 	var out bytes.Buffer
 	var z io.WriteCloser

@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxLineBytes exceeds the size of any entry. A file with a longer line is not an export.
+// maxLineBytes is the maximum line length, which is larger than any entry. A file with a longer
+// line is not an export.
 const maxLineBytes = 16 << 20
 
 // errTornLine is returned if the last line has no newline and is not a complete entry.
@@ -77,7 +78,8 @@ func (l *lineReader) next() ([]byte, error) {
 	}
 }
 
-// checkEncoding returns an error if the first bytes of a copy show that it was re-encoded.
+// checkEncoding returns an error if the first bytes of an export show that its text encoding was
+// changed.
 func checkEncoding(begin []byte) error {
 	if _, err := events.PlainText(begin[:min(len(begin), 4)]); errors.Is(err, events.ErrUTF16) {
 		return errUTF16

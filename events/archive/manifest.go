@@ -22,18 +22,19 @@ type Manifest struct {
 	First      uint64          `json:"first"`
 	Last       uint64          `json:"last"`
 	LastSHA256 events.Digest   `json:"last_sha256"` // digest of entry Last
-	// PreviousFirst and PreviousSHA256 identify the manifest before this one. They are zero in the
-	// first manifest.
+	// PreviousFirst and PreviousSHA256 identify the previous manifest. Both are zero in the first
+	// manifest.
 	PreviousFirst  uint64        `json:"previous_first,omitzero"`
 	PreviousSHA256 events.Digest `json:"previous_sha256,omitzero"`
 	Frames         []Frame       `json:"frames"`
-	// Successors contains the statements that lead from the ledger's first key to the signing key.
+	// Successors contains the key rotation statements that link the ledger's first key to the
+	// signing key.
 	Successors []string `json:"successors,omitempty"`
-	// Signature signs the digest of the manifest without this member.
+	// Signature is the signature over the manifest's digest, computed without this field.
 	Signature string `json:"signature,omitzero"`
 
-	sha256 events.Digest // digest of the manifest's file
-	size   int64         // size of that file
+	sha256 events.Digest // digest of the manifest file
+	size   int64         // size of the manifest file
 }
 
 // A Frame is one zstd frame of a segment. It contains whole entries, and can be verified and read
@@ -47,12 +48,12 @@ type Frame struct {
 const (
 	manifestSuffix = ".manifest.json"
 	segmentSuffix  = ".jsonl.zst"
-	// manifestKind is the kind of document that a manifest's signature is for.
+	// manifestKind is the document kind used when signing a manifest.
 	manifestKind     = "archive manifest"
 	maxManifestBytes = 4 << 20
 )
 
-// namePrefix returns the prefix of all files of the segment that begins at an entry.
+// namePrefix returns the file name prefix for the segment that begins at the given sequence number.
 func namePrefix(first uint64) string { return fmt.Sprintf("%012d", first) }
 
 func manifestPath(dir string, first uint64) string {
@@ -78,12 +79,12 @@ func (m *Manifest) Event(dir string) events.Archived {
 	return events.Archived{Dir: dir, First: m.First, Last: m.Last, LastSHA256: m.LastSHA256, ManifestSHA256: m.sha256}
 }
 
-// Follows reports whether the manifest continues an archive whose newest segment is given.
+// Follows reports whether the manifest's segment directly follows the given segment.
 func (m *Manifest) Follows(newest events.Archived) bool {
 	return m.First == newest.Last+1 && m.PreviousFirst == newest.First && m.PreviousSHA256 == newest.ManifestSHA256
 }
 
-// IsSignedBy reports whether one of keys, or a successor of one, has signed the manifest.
+// IsSignedBy reports whether the manifest was signed by one of the given keys or their successors.
 func (m *Manifest) IsSignedBy(keys ...checkpoint.Verifier) bool {
 	unsigned := *m
 	unsigned.Signature = ""
@@ -98,8 +99,9 @@ func (m *Manifest) IsSignedBy(keys ...checkpoint.Verifier) bool {
 	return false
 }
 
-// ReadManifest reads the manifest of the segment that begins at first. It does not prove that the
-// manifest is authentic. The error matches [os.ErrNotExist] if the file is missing.
+// ReadManifest reads the manifest of the segment that begins at the given sequence number. It does
+// not verify that the manifest is authentic. The error matches [os.ErrNotExist] if the file is
+// missing.
 func ReadManifest(dir string, first uint64) (*Manifest, error) {
 	path := manifestPath(dir, first)
 	f, _, err := openRegular(path, "manifest")
@@ -144,8 +146,8 @@ func readPinned(dir string, first uint64, sha events.Digest) (*Manifest, error) 
 	return m, err
 }
 
-// Newest returns the manifest with the highest sequence in a directory, or nil if there is none.
-// It does not prove that the manifest is authentic.
+// Newest returns the manifest with the highest sequence number in a directory, or nil if there is
+// none. It does not verify that the manifest is authentic.
 func Newest(dir string) (*Manifest, error) {
 	first, err := highestFirst(dir, manifestSuffix)
 	if err != nil || first == 0 {
@@ -154,7 +156,8 @@ func Newest(dir string) (*Manifest, error) {
 	return ReadManifest(dir, first)
 }
 
-// highestFirst returns the highest first entry among the files with a suffix, or 0.
+// highestFirst returns the highest starting sequence number among the files with the given suffix,
+// or 0 if there are none.
 func highestFirst(dir, suffix string) (highest uint64, err error) {
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
@@ -168,9 +171,10 @@ func highestFirst(dir, suffix string) (highest uint64, err error) {
 	return highest, err
 }
 
-// openRegular opens a regular file, and returns its size. what describes the file in errors.
+// openRegular opens a regular file and also returns its size. The `what` argument describes the
+// file in error messages.
 func openRegular(path, what string) (*os.File, int64, error) {
-	info, err := os.Stat(path) // first, because opening a pipe would block
+	info, err := os.Stat(path) // stat before opening, because opening a pipe would block
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil, 0, missingError{what + " " + path}

@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// A Message is a stored message of an auxiliary stream.
+// A Message is a message stored in an auxiliary stream.
 type Message struct {
 	Seq     uint64              `json:"seq"`
 	Time    events.Instant      `json:"time"`
@@ -26,7 +26,7 @@ type Message struct {
 var ErrDamaged = errors.New("the line is damaged")
 
 // ReadMessages passes each message in a file to the callback, in order, and returns the offset
-// after the last complete one. It ignores a truncated last line, and treats a missing file as
+// after the last complete message. It ignores a truncated last line, and treats a missing file as
 // empty.
 func ReadMessages(name string, use func(Message) error) (end int64, err error) {
 	f, err := os.Open(name)

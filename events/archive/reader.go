@@ -67,13 +67,13 @@ func openFile(name string) (*Reader, error) {
 	return &Reader{file: f, read: &countingReader{r: f}, size: info.Size()}, nil
 }
 
-// unreadable converts a read error into a Distrust, so that it is not mistaken for the end of the
-// log.
+// unreadable converts a read error into an [eventlog.Distrust], so that the error is not mistaken
+// for the end of the log.
 func (r *Reader) unreadable(err error) error {
 	return &eventlog.Distrust{Seq: r.nextSeq(), Reason: "cannot be read: " + err.Error()}
 }
 
-// nextSeq returns the best estimate of the next entry's sequence.
+// nextSeq returns the best estimate of the next entry's sequence number.
 func (r *Reader) nextSeq() uint64 {
 	if r.last.Seq > 0 {
 		return r.last.Seq + 1
@@ -91,8 +91,9 @@ func (r *Reader) Body() ([]byte, error) {
 	return body, err
 }
 
-// Entry returns the next entry, or io.EOF at the end. Like the log, it returns a *eventlog.Distrust
-// for an entry that does not follow the previous one. The first entry may have any sequence.
+// Entry returns the next entry, or io.EOF at the end. Like a reader of the live log, it returns a
+// *eventlog.Distrust for an entry that does not follow the previous entry. The first entry may have
+// any sequence number.
 func (r *Reader) Entry() (events.Stored, error) {
 	body, err := r.Body()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// errNotExport prevents writing to an unrelated file.
+// errNotExport is returned to avoid overwriting an unrelated file.
 var errNotExport = errors.New("the file already exists and is not an export")
 
 // findResumePoint determines where to resume an existing export. It reads only the start and the
@@ -37,7 +37,7 @@ func (w *Writer) findResumePoint() error {
 	return w.resumePlain(info.Size())
 }
 
-// checkHeader rejects a file that does not start like an export, even a truncated one.
+// checkHeader returns an error unless the file starts like an export, which may be truncated.
 func (w *Writer) checkHeader(size int64) error {
 	in := bufio.NewReader(io.NewSectionReader(w.file, 0, size))
 	if w.compression != plain && size < magicSize {
@@ -131,8 +131,8 @@ func tailOf(r io.Reader) (t tail) {
 	return t
 }
 
-// A readMember reads the compressed member at the given offset. It returns the tail of the member's
-// contents, its end offset, and whether it is complete.
+// A readMember is a function that reads the compressed member at the given offset. It returns the
+// tail of the member's contents, the member's end offset, and whether the member is complete.
 type readMember func(at, size int64) (t tail, end int64, whole bool)
 
 // resumeCompressed finds the resume point by reading from the last complete member with an entry.
@@ -154,9 +154,10 @@ func (w *Writer) resumeCompressed(size int64, magic []byte, read readMember) err
 	return err
 }
 
-// lastMember returns the offset of the last complete member that has an entry, or 0 if there is
-// none. Compressed data may contain the magic number by chance, but then no valid checksum and
-// entry follow. An entry cannot embed a member, because JSON never contains either magic number.
+// lastMember returns the offset of the last complete member that contains an entry, or 0 if there
+// is none. Compressed data may contain the magic number by chance, but such a match is not followed
+// by a valid checksum and entry. An entry cannot embed a member, because JSON never contains either
+// magic number.
 func (w *Writer) lastMember(size int64, magic []byte, read readMember) (int64, error) {
 	for before := size; ; {
 		at, err := lastIndex(w.file, before, magic)
@@ -213,8 +214,8 @@ func (w *Writer) zstdMember(at, size int64) (t tail, end int64, whole bool) {
 	return t, end, whole && t.err == nil
 }
 
-// frameEnd returns the end offset of a zstd frame (RFC 8878, 3.1.1). It returns size and false if
-// the frame is truncated.
+// frameEnd returns the end offset of a zstd frame (RFC 8878, 3.1.1). If the frame is truncated, it
+// returns the file size and false.
 func frameEnd(r io.ReaderAt, at, size int64) (int64, bool) {
 	head := make([]byte, zstd.HeaderMaxSize)
 	n, _ := r.ReadAt(head, at)

@@ -19,10 +19,11 @@ import (
 )
 
 const (
-	// frameBytes is the uncompressed size at which a frame ends. Reading one entry decompresses
-	// its whole frame.
+	// frameBytes is the target uncompressed size of a frame. Reading a single entry requires
+	// decompressing the whole frame.
 	frameBytes = 1 << 20
-	// maxFrameBytes limits a frame, which ends with an entry of any size.
+	// maxFrameBytes is the maximum uncompressed size of a frame, whose last entry may extend past
+	// the target size.
 	maxFrameBytes = frameBytes + maxLineBytes
 	// SegmentBytes is the uncompressed size at which a segment is full.
 	SegmentBytes = 32 << 20
@@ -40,7 +41,7 @@ var (
 	})
 )
 
-// A Header contains the members of an entry other than its events.
+// A Header contains all of an entry's fields except the events.
 type Header struct {
 	LedgerID events.LedgerID `json:"ledger_id"`
 	Prev     events.Digest   `json:"prev"`
@@ -58,8 +59,8 @@ func HeaderOf(body []byte) (h Header) {
 	return h
 }
 
-// A SegmentWriter writes one segment. Readers ignore it until [SegmentWriter.Publish] has created
-// its manifest. It is not safe for concurrent use.
+// A SegmentWriter writes one segment. Readers ignore the segment until [SegmentWriter.Publish] has
+// created the manifest. A SegmentWriter is not safe for concurrent use.
 type SegmentWriter struct {
 	dir      string
 	file     *os.File
@@ -69,15 +70,17 @@ type SegmentWriter struct {
 	bytes    int    // uncompressed size of all entries
 }
 
-// NewSegment begins the segment after newest, which is zero for an empty archive. It never creates
-// the directory, because a missing directory may be an unmounted disk. The caller must call Close.
+// NewSegment starts the segment that follows `newest`, which is the zero value for an empty
+// archive. It never creates the directory, because a missing directory may indicate an unmounted
+// disk. The caller must call Close.
 func NewSegment(dir string, ledger events.LedgerID, newest events.Archived) (*SegmentWriter, error) {
 	w := &SegmentWriter{dir: dir, manifest: Manifest{V: events.Format, LedgerID: ledger, First: newest.Last + 1, Last: newest.Last,
 		LastSHA256: newest.LastSHA256, PreviousFirst: newest.First, PreviousSHA256: newest.ManifestSHA256}}
 	if newest.Last == 0 {
 		w.manifest.LastSHA256 = events.ZeroDigest
 	}
-	// A crash may have left files that fill the disk. A concurrent writer fails if it loses them.
+	// Remove temporary files left by a crash, which could fill the disk. If a file belongs to a
+	// concurrent writer, that writer fails.
 	if err := removeUnpublished(dir, w.manifest.First, func(name string) bool { return strings.HasSuffix(name, temporarySuffix) }); err != nil {
 		return nil, err
 	}
@@ -93,12 +96,12 @@ const temporarySuffix = ".tmp"
 func createTemporary(dir string, first uint64) (*os.File, error) {
 	f, err := os.CreateTemp(dir, namePrefix(first)+"-*"+temporarySuffix)
 	if err == nil {
-		_ = f.Chmod(0o640) // some network file systems have no modes
+		_ = f.Chmod(0o640) // some network file systems do not support file modes
 	}
 	return f, err
 }
 
-// removeUnpublished removes the matching files that attempts to write a segment have left.
+// removeUnpublished removes the matching files left behind by earlier attempts to write a segment.
 func removeUnpublished(dir string, first uint64, match func(name string) bool) error {
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
@@ -111,7 +114,8 @@ func removeUnpublished(dir string, first uint64, match func(name string) bool) e
 	return err
 }
 
-// Add appends the stored bytes of the next entry. It fails unless they continue the hash chain.
+// Add appends the stored bytes of the next entry. It returns an error if the entry does not
+// continue the hash chain.
 func (w *SegmentWriter) Add(body []byte) error {
 	m := &w.manifest
 	if h := HeaderOf(body); h.Seq != m.Last+1 || h.Prev != m.LastSHA256 || h.LedgerID != m.LedgerID || bytes.IndexByte(body, '\n') >= 0 {
@@ -135,7 +139,7 @@ func (w *SegmentWriter) endFrame() error {
 	return err
 }
 
-// Last returns the sequence and the digest of the last entry that was added.
+// Last returns the sequence number and digest of the last entry added.
 func (w *SegmentWriter) Last() (uint64, events.Digest) { return w.manifest.Last, w.manifest.LastSHA256 }
 
 // IsFull reports whether the segment has reached [SegmentBytes].
@@ -158,8 +162,8 @@ func (w *SegmentWriter) Store(ctx context.Context) error {
 	return VerifySegment(ctx, w.dir, &w.manifest)
 }
 
-// Publish signs the manifest of a stored segment, creates it, and reads it back. It fails
-// if another writer has published a manifest for the same first entry (S1).
+// Publish signs and writes the manifest for a stored segment, and then reads the manifest back. It
+// returns an error if another writer has published a manifest for the same first entry (S1).
 func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (_ *Manifest, err error) {
 	m := w.manifest
 	m.Successors = successors
@@ -182,8 +186,8 @@ func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (_ *Ma
 	return readPinned(w.dir, m.First, events.DigestBytes(text))
 }
 
-// createFrom gives a file a second name, unless that name exists. On a file system without hard
-// links, the check and the rename are separate steps.
+// createFrom links a file to a new name, and fails if that name already exists. On a file system
+// without hard links it checks the name and then renames the file, which is not atomic.
 func createFrom(file, name string) error {
 	err := os.Link(file, name)
 	if err == nil || errors.Is(err, os.ErrExist) {
@@ -197,12 +201,13 @@ func createFrom(file, name string) error {
 
 // Close removes the temporary file of a segment that was not stored.
 func (w *SegmentWriter) Close() {
-	_ = w.file.Close()           // Store has checked the result, if it matters
-	_ = os.Remove(w.file.Name()) // the next attempt removes it
+	_ = w.file.Close()           // if the segment was stored, Store has already checked for errors
+	_ = os.Remove(w.file.Name()) // on failure, the next attempt removes the file
 }
 
-// RemoveAttempts removes the files of other attempts to write a segment. Call it only after the log
-// has recorded the segment, because only the log proves which attempt counts.
+// RemoveAttempts removes the files left by other attempts to write a segment. Call it only after
+// the segment is recorded in the log, because only the log determines which attempt is
+// authoritative.
 func RemoveAttempts(dir string, m *Manifest) error {
 	own := m.File()
 	return removeUnpublished(dir, m.First, func(name string) bool {
@@ -210,7 +215,7 @@ func RemoveAttempts(dir string, m *Manifest) error {
 	})
 }
 
-// segment is the open file of a manifest.
+// A segment is an open segment file and its manifest.
 type segment struct {
 	*os.File
 	manifest *Manifest
@@ -225,7 +230,7 @@ func openSegment(dir string, m *Manifest) (segment, error) {
 	return segment{f, m}, err
 }
 
-// frame returns the entries in frame i, after verifying its digest (S3).
+// frame verifies the digest of frame i (S3) and returns the frame's entries.
 func (s segment) frame(i int) (bodies [][]byte, err error) {
 	offset, first := int64(0), s.manifest.First
 	for _, f := range s.manifest.Frames[:i] {

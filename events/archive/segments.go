@@ -24,9 +24,9 @@ type Segments struct {
 	// pins contains the digests of the manifests that are known to be authentic, sorted by their
 	// first entry.
 	pins []pin
-	// failed contains some entries whose reads have failed, for [Segments.Recheck].
+	// failed holds the sequence numbers of some failed reads, which [Segments.Recheck] retries.
 	failed []uint64
-	// recent is the frame that was read last, because most reads are sequential.
+	// recent caches the most recently read frame, because most reads are sequential.
 	recent struct {
 		first  uint64
 		bodies [][]byte
@@ -38,11 +38,12 @@ type pin struct {
 	sha256 events.Digest
 }
 
-// NewSegments returns a reader for the archive of one log. If dir is empty, it reads the directory
-// that the log records.
+// NewSegments returns a reader for one log's archive. If dir is empty, the reader uses the
+// directory recorded in the log.
 func NewSegments(dir string) *Segments { return &Segments{dir: dir} }
 
-// Dir returns the directory of an archive whose newest segment is given.
+// Dir returns the archive directory: the configured path if there is one, and otherwise the path
+// recorded for the newest segment.
 func (s *Segments) Dir(newest events.Archived) string { return cmp.Or(s.dir, newest.Dir) }
 
 // Bodies implements [eventlog.Archive].
@@ -58,8 +59,8 @@ func (s *Segments) Bodies(newest events.Archived, from uint64, limit int) ([][]b
 
 const maxFailed = 64
 
-// Recheck repeats the reads that have failed, and returns the first error. It returns nil once they
-// all succeed.
+// Recheck retries the reads that have failed, and returns the first error. It returns nil once all
+// of the reads succeed.
 func (s *Segments) Recheck(newest events.Archived) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,13 +94,14 @@ func (s *Segments) read(newest events.Archived, from uint64, limit int) ([][]byt
 	found := r.bodies[from-r.first:]
 	found = slices.Clone(found[:min(len(found), limit)])
 	for i := range found {
-		found[i] = bytes.Clone(found[i]) // an entry that is retained must not retain its frame
+		// copy, so that a retained entry does not keep the whole frame in memory
+		found[i] = bytes.Clone(found[i])
 	}
 	return found, nil
 }
 
-// find returns the authentic manifest of the segment that contains an entry. It follows the chain
-// back from the nearest later manifest whose digest is known (S3).
+// find returns the verified manifest of the segment that contains the given entry. It follows the
+// chain back from the nearest later manifest whose digest is known (S3).
 func (s *Segments) find(newest events.Archived, seq uint64) (*Manifest, error) {
 	if seq == 0 || seq > newest.Last {
 		return nil, fmt.Errorf("entry %d is not archived", seq)
@@ -134,8 +136,8 @@ func (s *Segments) pin(first uint64, sha events.Digest) {
 	}
 }
 
-// Walk calls visit with the authentic manifest of each segment that has an entry at or after from,
-// newest first. It stops at the first error.
+// Walk calls the callback with the verified manifest of each segment that contains entries at or
+// after the given sequence number, newest first. It stops at the first error.
 func Walk(dir string, newest events.Archived, from uint64, visit func(*Manifest) error) error {
 	for next, last := (pin{newest.First, newest.ManifestSHA256}), newest.Last; last >= max(from, 1); {
 		m, err := readPinned(dir, next.first, next.sha256)
@@ -153,13 +155,14 @@ func Walk(dir string, newest events.Archived, from uint64, visit func(*Manifest)
 	return nil
 }
 
-// Verify reads and verifies each segment that has an entry at or after from.
+// Verify reads and verifies each segment that contains entries at or after the given sequence
+// number.
 func Verify(ctx context.Context, dir string, newest events.Archived, from uint64) error {
 	return Walk(dir, newest, from, func(m *Manifest) error { return VerifySegment(ctx, dir, m) })
 }
 
-// Measure returns the number of segments and their size, including the manifests. It verifies the
-// manifests and the size of each segment, but reads no segment.
+// Measure returns the number of segments and their total size, including the manifests. It verifies
+// the manifests and each segment's size, but does not read the segments.
 func Measure(dir string, newest events.Archived) (segments, size int64, err error) {
 	var damage error
 	err = Walk(dir, newest, 1, func(m *Manifest) error {
@@ -174,9 +177,9 @@ func Measure(dir string, newest events.Archived) (segments, size int64, err erro
 	return segments, size, cmp.Or(err, damage)
 }
 
-// OpenSegments opens a whole archive without its log. One of keys, or a successor, must have signed
-// the newest manifest, which commits to all others. Only the log can prove that the archive has no
-// later segments.
+// OpenSegments opens a whole archive without its log. The newest manifest, which commits to all the
+// others, must be signed by one of the given keys or their successors. Without the log, there is no
+// way to detect that later segments are missing.
 func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	m, err := Newest(dir)
 	if err != nil {
@@ -204,7 +207,7 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	return r, nil
 }
 
-// sequence returns a function that yields the entries from 1 to last, and then io.EOF.
+// sequence returns a function that yields entries 1 through `last`, followed by io.EOF.
 func (s *Segments) sequence(newest events.Archived, last uint64) func() ([]byte, error) {
 	seq := uint64(1)
 	return func() ([]byte, error) {

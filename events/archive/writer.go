@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// memberBytes is the uncompressed size of a member. Members that are lost in a crash are rewritten
-// by the next export.
+// memberBytes is the uncompressed size of each gzip member or zstd frame. Members that are lost in
+// a crash are rewritten by the next export.
 const memberBytes = 8 << 20
 
 // maxCompressors limits the number of members compressed concurrently.
@@ -40,7 +40,8 @@ type Writer struct {
 	out         *bufio.Writer // nil until the first entry
 	text        []byte        // lines of the next member
 	compressing []chan member // unwritten members, oldest first
-	// the first member error; nothing may be written after a missing member
+	// the first error from a member; later members must not be written, or the file would have a
+	// gap
 	failed error
 }
 
@@ -65,8 +66,8 @@ func Append(name string) (*Writer, error) {
 	return w, nil
 }
 
-// Last returns the last complete entry in the file. Only a log that contains this entry may be
-// appended. Its Seq is 0 for a new file.
+// Last returns the last complete entry in the file, or an entry with Seq 0 for a new file. The
+// caller may append only from a log that contains this entry.
 func (w *Writer) Last() events.Stored { return w.last }
 
 // Next returns the sequence of the first entry to write, which is 1 for a new file.
@@ -124,8 +125,8 @@ func (w *Writer) endMember() {
 	}()
 }
 
-// writeMembers writes the oldest members until at most the given number remain. Each is durable
-// before the next is written, so a power loss can damage only the last one (R5).
+// writeMembers writes the oldest members until at most the given number remain. Each member is
+// synced before the next is written, so a power loss can damage only the last member (R5).
 func (w *Writer) writeMembers(left int) {
 	for ; len(w.compressing) > left; w.compressing = w.compressing[1:] {
 		m := <-w.compressing[0]

@@ -23,7 +23,7 @@ func Write(path string, content []byte, mode os.FileMode) error {
 // fails, the old file is unchanged. The callback must not close the file.
 func Replace(path string, mode os.FileMode, fill func(*os.File) error) error {
 	temporary := path + ".tmp"
-	// A file left by a crash may have a wider mode, so it is not reused.
+	// Do not reuse a temporary file left by a crash, because its permissions may be too broad.
 	if err := os.Remove(temporary); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

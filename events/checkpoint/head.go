@@ -14,7 +14,8 @@ import (
 // ErrInvalid is wrapped by every error for a head, proof or document that fails verification.
 var ErrInvalid = errors.New("not proven")
 
-// MaxSize is the maximum number of events in a log, the same limit as for all integers.
+// MaxSize is the maximum number of events in a log. It equals the limit that applies to all
+// integers.
 const MaxSize = events.MaxAmount
 
 // A Head identifies the end of a log. Its root commits to every event up to that point.
@@ -71,7 +72,8 @@ func ParseText(text string) (Head, error) {
 	return h, nil
 }
 
-// Contains verifies a proof that body is the event at the 0-based index leaf in the head's log.
+// Contains verifies a proof that the head's log contains the given event body at the 0-based index
+// `leaf`.
 func (h Head) Contains(leaf int64, body []byte, proof tlog.RecordProof) error {
 	if leaf < 0 || leaf >= h.Size {
 		return fmt.Errorf("%w: the head does not cover leaf %d", ErrInvalid, leaf)
@@ -82,7 +84,7 @@ func (h Head) Contains(leaf int64, body []byte, proof tlog.RecordProof) error {
 	return nil
 }
 
-// Continues verifies a proof that the log of an earlier head is a prefix of the log of h.
+// Continues verifies a proof that an earlier head's log is a prefix of h's log.
 func (h Head) Continues(earlier Head, proof tlog.TreeProof) error {
 	switch {
 	case h.LedgerID != earlier.LedgerID:

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Key signs heads and documents of one ledger.
+// A Key signs one ledger's heads and documents.
 type Key struct {
 	signer   note.Signer
 	Verifier Verifier
@@ -66,7 +66,7 @@ func ParseKey(text string) (*Key, error) {
 	return &Key{signer, v}, nil
 }
 
-// ParseVerifier reads a public key, as `effectd keys` prints it.
+// ParseVerifier parses a public key in the format that `effectd keys` prints.
 func ParseVerifier(text string) (Verifier, error) {
 	text = strings.TrimSpace(text)
 	known, err := note.NewVerifier(text)
@@ -80,7 +80,7 @@ func ParseVerifier(text string) (Verifier, error) {
 	return Verifier{text, known, events.LedgerID(id)}, nil
 }
 
-// Sign signs a head of the key's own ledger.
+// Sign signs a head, which must belong to the key's ledger.
 func (k *Key) Sign(h Head) (string, error) {
 	if h.LedgerID != k.Verifier.Ledger {
 		return "", fmt.Errorf("sign head: the key belongs to another ledger")
@@ -122,8 +122,8 @@ func (v Verifier) open(signed string) (string, error) {
 	return n.Text, nil
 }
 
-// documentText returns the signed text for a document. It is never a valid head, because its first
-// line is not the origin of any ledger and a digest is not a size (T2).
+// documentText returns the text to sign for a document. The text can never be parsed as a head,
+// because its first line is not a ledger origin and its digest is not a valid tree size (T2).
 func documentText(id events.LedgerID, what string, digest events.Digest) string {
 	return Origin(id) + " " + what + "\n" + string(digest) + "\n"
 }
@@ -133,7 +133,7 @@ func (k *Key) SignDocument(what string, digest events.Digest) (string, error) {
 	return k.sign(documentText(k.Verifier.Ledger, what, digest))
 }
 
-// CheckDocument checks a signature of [Key.SignDocument].
+// CheckDocument verifies a signature created by [Key.SignDocument].
 func (v Verifier) CheckDocument(signed, what string, digest events.Digest) error {
 	text, err := v.open(signed)
 	if err == nil && text != documentText(v.Ledger, what, digest) {
@@ -142,8 +142,9 @@ func (v Verifier) CheckDocument(signed, what string, digest events.Digest) error
 	return err
 }
 
-// successorText returns the signed text that declares a key the successor of the signing key. It is
-// neither a valid head nor a document, because a public key is not a digest (T2).
+// successorText returns the text to sign in order to designate the given key as the signing key's
+// successor. The text cannot be parsed as a head or a document, because a public key is not a
+// digest (T2).
 func successorText(next Verifier) string {
 	return Origin(next.Ledger) + " successor\n" + next.String() + "\n"
 }
@@ -171,7 +172,7 @@ func (v Verifier) Successor(statement string) (Verifier, error) {
 	return next, nil
 }
 
-// Follow returns v followed by its chain of successors, as far as the statements prove it.
+// Follow returns v and its chain of successors, up to the last key that the statements prove.
 func (v Verifier) Follow(statements []string) []Verifier {
 	keys := []Verifier{v}
 	for _, s := range statements {

@@ -21,8 +21,8 @@ type Witness struct {
 // owner, not from the ledger.
 func NewWitness(key Verifier) Witness { return Witness{key: key} }
 
-// ResumeWitness restores a witness from a stored reply. The key is the one that the witness began
-// with, or a successor that it accepted later. ResumeWitness fails unless the stored head was
+// ResumeWitness restores a witness from a stored reply. The key must be the witness's initial key
+// or a successor that the witness later accepted. ResumeWitness fails unless the stored head was
 // signed by that key, or by a successor listed in the reply.
 func ResumeWitness(key Verifier, stored wire.Consistency) (Witness, error) {
 	keys := key.Follow(stored.Successors)
@@ -41,24 +41,24 @@ func (w Witness) Request() wire.ConsistencyRequest {
 	return wire.ConsistencyRequest{Size: w.accepted.Size}
 }
 
-// A Verdict is the result of comparing a head with the last accepted one.
+// A Verdict is the result of comparing a head with the last accepted head.
 type Verdict string
 
 // The verdicts of a witness.
 const (
 	VerdictFirst        Verdict = "first"        // no head was accepted before
 	VerdictSame         Verdict = "same"         // the log has not grown
-	VerdictContinues    Verdict = "continues"    // the log has grown, and contains the earlier one
+	VerdictContinues    Verdict = "continues"    // the log has grown and extends the earlier log
 	VerdictContradicted Verdict = "contradicted" // the signature or the proof is invalid
 )
 
-// A Decision is a witness's judgment of one reply.
+// A Decision is the result of checking one reply.
 type Decision struct {
 	Verdict    Verdict
 	Head       Head    // the head in the reply, if its signature is valid
 	Err        error   // why the verdict is [VerdictContradicted]
-	KeyChanged bool    // an accepted successor signs now
-	MustStore  bool    // Next differs from the witness that decided
+	KeyChanged bool    // the head was signed by a newly accepted successor key
+	MustStore  bool    // Next differs from the current witness, so the reply must be stored
 	Next       Witness // the witness for the next round; unchanged after a contradiction
 }
 
@@ -85,7 +85,8 @@ func (w Witness) Check(reply wire.Consistency) Decision {
 	return d
 }
 
-// parseProof parses the hashes of a proof. An invalid hash becomes zero, which fails the proof.
+// parseProof parses the hashes of a proof. An invalid hash is replaced with zero, so the proof
+// fails verification.
 func parseProof(texts []string) tlog.TreeProof {
 	proof := make(tlog.TreeProof, len(texts))
 	for i, text := range texts {

@@ -6,13 +6,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ArchiveRun moves old entries from the stream to the archive. The ledger stops after a few
-// seconds, so call it again while the reply has More set.
+// ArchiveRun moves old entries from the stream to the archive. Each call works for only a few
+// seconds, so repeat the call while the reply has More set.
 func (c *Client) ArchiveRun(ctx context.Context, r wire.ArchiveRunRequest) (wire.Archive, error) {
 	return Call[wire.ArchiveRunRequest, wire.Archive](ctx, c, wire.ArchiveRun, r)
 }
 
-// ArchiveStatus describes the archive.
+// ArchiveStatus returns the status of the archive.
 func (c *Client) ArchiveStatus(ctx context.Context) (wire.Archive, error) {
 	return Call[wire.EmptyRequest, wire.Archive](ctx, c, wire.ArchiveStatus, wire.EmptyRequest{})
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Patience is the timeout of a call whose context has no deadline. Any wait that the request itself
-// specifies is added to it.
+// Patience is the timeout for a call whose context has no deadline. If the request specifies a wait
+// time, the timeout is extended by that amount.
 const Patience = 30 * time.Second
 
 // Errors returned when a call gets no reply from the ledger.
@@ -29,8 +29,8 @@ var (
 	// ErrNoAnswer is returned when the request was sent but no reply arrived. The ledger may have
 	// processed the request.
 	ErrNoAnswer = fmt.Errorf("%w: no answer", ErrUnreachable)
-	// ErrDenied is returned when the NATS server rejects the principal's key or denies it
-	// permission, or when the HTTP API rejects the token.
+	// ErrDenied is returned when the NATS server rejects the principal's key or denies permission
+	// for the request, or when the HTTP API rejects the token.
 	ErrDenied = errors.New("denied by the NATS server")
 )
 
@@ -62,17 +62,20 @@ type call struct {
 	cancel     context.CancelCauseFunc
 }
 
-// errConnectionLost is the cause with which a disconnect cancels a resendable call.
+// errConnectionLost is the cancellation cause for a resendable call that is interrupted by a
+// disconnect.
 var errConnectionLost = errors.New("connection lost before the reply arrived")
 
-// Dial connects to NATS as principal p of tenant t. url is one server URL or a comma-separated
-// list. seedFile contains the principal's nkey seed; if it is empty, Dial connects without a key.
+// Dial connects to NATS as principal p of tenant t. The URL may be a comma-separated list of
+// servers. seedFile contains the principal's nkey seed. If seedFile is empty, Dial connects without
+// a key.
 func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nats.Option) (*Client, error) {
 	return DialCreds(url, "", seedFile, t, p, opts...)
 }
 
-// DialCreds is like [Dial], and presents the JWT in credsFile to a server in operator mode. If
-// seedFile is empty, the seed is read from credsFile too. If credsFile is empty, it equals Dial.
+// DialCreds is like [Dial], but also presents the JWT in credsFile to a server in operator mode. If
+// seedFile is empty, the seed is read from credsFile too. If credsFile is empty, DialCreds is
+// equivalent to Dial.
 func DialCreds(url, credsFile, seedFile string, t events.Tenant, p events.Principal, opts ...nats.Option) (*Client, error) {
 	c := &Client{tenant: t, principal: p, calls: map[*call]struct{}{}, inFlight: make(chan struct{}, maxInFlight)}
 	all := []nats.Option{nats.Name("effectd client " + string(events.ActorOf(t, p))), nats.CustomInboxPrefix(wire.Inbox(t, p)), nats.ReconnectBufSize(-1)}
@@ -243,7 +246,7 @@ func (c *Client) exchange(ctx context.Context, open *call, body []byte) (*nats.M
 	return m, classify(err)
 }
 
-// timeoutFor returns the default timeout for req: the wait that it specifies plus [Patience].
+// timeoutFor returns the default timeout for req, which is the request's wait time plus [Patience].
 func timeoutFor(req any) time.Duration {
 	var ms int64
 	switch r := req.(type) {

@@ -50,7 +50,7 @@ func readNodeInfo(dir string) (nodefile.Info, error) {
 }
 
 // findKeyFile returns the key file that matches the user's public key in users.yaml. A node that
-// joined a cluster has no users.yaml, so there the file is chosen by name only.
+// joined a cluster has no users.yaml, in which case the file is chosen by name only.
 func findKeyFile(dir string, tenant events.Tenant, name events.Principal) (string, error) {
 	public, err := lookupPublicKey(dir, tenant, name)
 	if err != nil {

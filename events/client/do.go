@@ -50,7 +50,7 @@ func (c *Client) Step(ctx context.Context, run, step string) (Result, error) {
 	return q.do(ctx)
 }
 
-// Wait waits until a submitted step is terminal or unknown, or until ctx is done. Unlike
+// Wait blocks until a submitted step is terminal or unknown, or until ctx is done. Unlike
 // [Client.Do], it keeps waiting while the step needs approval.
 func (c *Client) Wait(ctx context.Context, run, step string) (Result, error) {
 	q := stepCall{client: c, verb: wire.EffectGet, run: run, step: step, awaitApproval: true, body: func(timeoutMS int64) any {

@@ -75,11 +75,11 @@ func (c *Client) execute(ctx context.Context, o events.OperationName, do func(co
 	return nil
 }
 
-// Authority checks whether a running effect is still authorized. Its task or run may have been
-// closed since the send, or the ledger may have stopped waiting. The check is cheap and undoes
-// nothing, so call it before each irreversible step. With an external NATS server, [ErrDenied]
-// means that the server's configuration predates this request. Regenerate it with `effectd
-// nats-config`.
+// Authority checks whether a running effect is still authorized. The effect's task or run may have
+// been closed since the send, or the ledger may have stopped waiting. The check is cheap and does
+// not undo anything, so call it before each irreversible step. With an external NATS server,
+// [ErrDenied] means that the server's configuration is too old to permit this request. Regenerate
+// the configuration with `effectd nats-config`.
 func (c *Client) Authority(ctx context.Context, r wire.ExecRequest) (wire.Authority, error) {
 	a, err := callOn[wire.AuthorityRequest, wire.Authority](ctx, c, string(wire.ExecutorAuthority), wire.AuthoritySubject(r.Context.Tenant, r.Binding.Operation),
 		wire.AuthorityRequest{EffectID: r.EffectID, Claim: r.Claim})

@@ -12,9 +12,9 @@ import (
 )
 
 // FollowNode returns an option that reads node.json in a data directory before each connection
-// attempt, so that the client finds a node that has restarted on another port. If trust is true,
-// the client also trusts the certificate that the file specifies at that time. With this option the
-// URL may be empty, for a node that has not started yet.
+// attempt, so that the client finds a node that has restarted on another port. If `trust` is true,
+// the client also trusts the certificate that node.json currently specifies. With this option, the
+// URL may be empty if the node has not started yet.
 func FollowNode(dir string, trust bool) nats.Option {
 	return func(o *nats.Options) error {
 		dialer := &nodeDialer{dir: dir, firstURL: strings.Join(o.Servers, ","), Dialer: net.Dialer{Timeout: o.Timeout}, hasCert: o.TLSCertCB != nil}
@@ -27,16 +27,16 @@ func FollowNode(dir string, trust bool) nats.Option {
 	}
 }
 
-// A nodeDialer dials the node that currently runs on a data directory.
+// A nodeDialer dials the node that is currently using a data directory.
 type nodeDialer struct {
 	net.Dialer
 	dir      string
 	firstURL string
 	attempts int
 	hasCert  bool // an earlier option supplies the client certificate
-	// tls is nil if the caller supplied a TLS configuration. Dial may modify it safely, because
-	// nats.go holds the connection's lock while dialing and clones the configuration for the
-	// handshake.
+	// tls is nil if the caller supplied a TLS configuration. Dial can safely modify this
+	// configuration, because nats.go holds the connection's lock while dialing and uses a clone for
+	// the handshake.
 	tls *tls.Config
 }
 

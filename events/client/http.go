@@ -24,14 +24,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ErrNeedsNATS is returned by a client of the HTTP API for the request queue and for executors.
+// ErrNeedsNATS is returned when an HTTP API client is used for the request queue or as an executor.
 var ErrNeedsNATS = errors.New("not available over the HTTP API; connect with a NATS URL and a key")
 
 const (
 	connectTimeout = 5 * time.Second
-	// idleTimeout is how long an idle connection is kept. It is shorter than the idle timeouts of a
-	// node and of common proxies. If the server closed a connection just as a request was sent,
-	// that request's outcome would be unknown.
+	// idleTimeout is how long an idle connection is kept. It is shorter than the idle timeouts of
+	// effectd and common proxies, because a request's outcome would be unknown if the server closed
+	// the connection just as the request was sent.
 	idleTimeout = 30 * time.Second
 )
 
@@ -41,7 +41,7 @@ const (
 // Idempotency-Key header. This transport never sets that header, follows no redirect, and uses only
 // HTTP/1.1, so each request reaches a server at most once (C2).
 type httpTransport struct {
-	base      string // the URL up to the verb
+	base      string // the URL prefix that precedes the verb
 	subjects  string // the prefix of the user's subjects
 	token     string
 	tokenFile string
@@ -50,7 +50,7 @@ type httpTransport struct {
 	cancel    context.CancelFunc
 }
 
-// openHTTP returns a client of the HTTP API. It does not connect yet.
+// openHTTP returns an HTTP API client. It does not open a connection.
 func openHTTP(cfg Config) (*Client, error) {
 	at, err := url.Parse(cfg.APIURL)
 	switch {
@@ -109,7 +109,7 @@ func (t *httpTransport) currentToken() string {
 	return token
 }
 
-// RequestMsgWithContext sends the request that m describes. Its errors are already classified, so
+// RequestMsgWithContext sends m as an HTTP request. The returned errors are already classified, so
 // they indicate whether the request may have been processed.
 func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
 	verb, isVerb := strings.CutPrefix(m.Subject, t.subjects)
@@ -124,7 +124,7 @@ func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.closed, cancel)()
-	var connected atomic.Bool // no byte of the request is written before it has a connection
+	var connected atomic.Bool // the request is not written until a connection is established
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, t.base+verb, bytes.NewReader(m.Data))
 	if err != nil {
@@ -150,8 +150,9 @@ func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) 
 	return parseResponse(request.URL, response, body.Bytes())
 }
 
-// parseResponse converts the ledger's response to a NATS reply. Any other response, such as the
-// error page of a proxy, proves nothing, because the proxy may have forwarded the request.
+// parseResponse converts the ledger's response to a NATS reply. A response from another source,
+// such as a proxy's error page, leaves the outcome unknown, because the proxy may have forwarded
+// the request.
 func parseResponse(to *url.URL, r *http.Response, body []byte) (*nats.Msg, error) {
 	isJSON := strings.HasPrefix(r.Header.Get("Content-Type"), "application/json")
 	// A body without a Content-Length that is not valid JSON may be truncated.
@@ -162,9 +163,9 @@ func parseResponse(to *url.URL, r *http.Response, body []byte) (*nats.Msg, error
 	var reply wire.ErrorReply
 	if json.Unmarshal(body, &reply) == nil && reply.Error != nil {
 		code := reply.Error.Code
-		// Recognize a refusal by its known code and status, or else by the error header. The header
-		// alone is not enough, because a proxy may remove it, but it is the only way to recognize
-		// codes from later versions.
+		// Recognize a refusal by its known code and status, or else by the error header. A proxy
+		// may strip that header, so it cannot be the only check, but it is the only way to
+		// recognize codes from newer versions.
 		if wire.Codes()[code] == r.StatusCode || code != "" && string(code) == r.Header.Get(wire.HTTPHeaderError) {
 			if code == wire.Unauthenticated {
 				return nil, tokenRejectedError{reply.Error}

@@ -44,8 +44,8 @@ func ReadKey(file string) (nkeys.KeyPair, error) {
 }
 
 // nkeyOption returns an option that authenticates with the key in a file. The file is read for each
-// connection attempt, so no seed stays in memory and a rotated key is picked up. conn must point to
-// the connection once that exists.
+// connection attempt, so no seed stays in memory and a rotated key is picked up. The caller must
+// store the connection in conn after connecting.
 func nkeyOption(file string, conn *atomic.Pointer[nats.Conn]) (nats.Option, error) {
 	public, err := publicKeyOf(file)
 	if err != nil {

@@ -22,11 +22,11 @@ import (
 type Config struct {
 	URL     string // NATS server URL, or a comma-separated list
 	KeyFile string // path of the user's nkey seed, as written by effectd init or effectd user add
-	// CredsFile is the path of the user's credentials file, for a server in operator mode. If it
-	// contains the seed, KeyFile is not needed.
+	// CredsFile is the path of the user's credentials file, for a server in operator mode. If the
+	// file contains the seed, KeyFile is not needed.
 	CredsFile string
-	// User is TENANT/NAME, or NAME for the tenant main. It defaults to the base name of KeyFile or
-	// CredsFile.
+	// User is TENANT/NAME, or just NAME for the "main" tenant. It defaults to the base name of
+	// KeyFile or CredsFile.
 	User string
 
 	// Data is the data directory of a node running on this machine. It provides the defaults for
@@ -36,15 +36,15 @@ type Config struct {
 	// TLS configures verification of the server's certificate. If it is nil and the server requires
 	// TLS, the system roots are used.
 	TLS *tls.Config
-	// TLSCA, TLSCert and TLSKey are paths of PEM files with the roots that verify the server, a
-	// client certificate and its key. They take precedence over TLS. Like KeyFile and CredsFile,
-	// they are read again at each reconnect to NATS.
+	// TLSCA, TLSCert and TLSKey are the paths of PEM files that contain the root CAs, the client
+	// certificate and the client key. They take precedence over TLS. Like KeyFile and CredsFile,
+	// the files are reread on each reconnect to NATS.
 	TLSCA, TLSCert, TLSKey string
 	// Options are additional options for the NATS connection.
 	Options []nats.Option
 
-	// APIURL is the api_url of a node. If it is set, the client uses the HTTP API instead of NATS,
-	// and acts as the user of its token.
+	// APIURL is a node's `api_url`. If it is set, the client uses the HTTP API instead of NATS, and
+	// acts as the user who owns the token.
 	APIURL string
 	// Token is a bearer token created by `effectd user token`. Alternatively, TokenFile is the path
 	// of a file that contains the token. The file is read for each request, so you can replace the
@@ -100,7 +100,8 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// dialContext calls dial but returns early if ctx is done. It closes a client that connects late.
+// dialContext calls dial but returns early if ctx is done. If dial succeeds after that, the client
+// is closed.
 func dialContext(ctx context.Context, dial func() (*Client, error)) (*Client, error) {
 	type dialled struct {
 		client *Client

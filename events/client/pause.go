@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Pause stops new requests, claims and resubmissions in a scope of the operator's tenant. Once it
-// returns without an error, the ledger grants no claim in that scope. Sends that were claimed
-// before still finish.
+// Pause stops new requests, claims and resubmissions for a scope within the operator's tenant.
+// After Pause returns successfully, the ledger grants no more claims in that scope. Sends that were
+// already claimed still finish.
 func (c *Client) Pause(ctx context.Context, r wire.PauseRequest) (wire.PauseReply, error) {
 	return Call[wire.PauseRequest, wire.PauseReply](ctx, c, wire.LedgerPause, r)
 }

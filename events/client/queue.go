@@ -15,9 +15,10 @@ import (
 // effect.
 var ErrNoIntake = fmt.Errorf("%w: the ledger has no request queue", ErrUnreachable)
 
-// Queue publishes a request to the intake queue and returns once it is stored. The ledger decides
-// it later; look up the effect, or its denial, by run and causal id. The request's wait is ignored.
-// After [ErrNoAnswer], queue the same request again, which cannot create a second effect.
+// Queue publishes a request to the intake queue and returns once the request is stored. The ledger
+// processes it later, so look up the effect or denial by run ID and causal ID. The request's wait
+// time is ignored. After [ErrNoAnswer], queue the same request again. Doing so cannot create a
+// second effect.
 func (c *Client) Queue(ctx context.Context, r wire.SubmitRequest) (wire.Queued, error) {
 	body, err := json.Marshal(r)
 	if err != nil {

@@ -6,15 +6,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// preLookupCodes lists the refusals that the ledger may issue before it looks up the step. They
-// prove nothing about earlier requests for that step.
+// preLookupCodes lists the refusals that the ledger may issue before looking up the step. These
+// refusals give no information about earlier requests for that step.
 var preLookupCodes = map[wire.Code]bool{
 	wire.QuotaExceeded: true, wire.CapacityExhausted: true, wire.Forbidden: true, wire.LedgerUntrusted: true, wire.ClockUntrusted: true, wire.NotDispatching: true,
 	wire.UnknownVerb: true, wire.MethodNotAllowed: true,
 }
 
-// nextSteps gives the advice for each refusal that created no effect. It never suggests a new step
-// while the original step may have taken effect.
+// nextSteps maps each refusal that created no effect to advice for the caller. The advice never
+// suggests a new step if the original step may have taken effect.
 var nextSteps = map[wire.Code]string{
 	wire.InvalidRequest:       "correct the request and retry the same step",
 	wire.InvalidPayload:       "correct the payload and retry the same step",
@@ -71,7 +71,8 @@ var nextSteps = map[wire.Code]string{
 // step.
 var stepConsumedCodes = map[wire.Code]bool{wire.BindingMismatch: true, wire.UnknownRun: true, wire.RunCancelled: true, wire.RunFinished: true}
 
-// refusedResult converts a refusal by the ledger into a result that includes the next step.
+// refusedResult converts the ledger's refusal into a result that includes advice on what to do
+// next.
 func refusedResult(e *wire.Error) Refused {
 	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: nextSteps[e.Code], Again: !stepConsumedCodes[e.Code], Effect: e.Effect}
 	r.Limit, r.RetryAfter = e.Limit, time.Duration(e.RetryAfterMS)*time.Millisecond

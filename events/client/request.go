@@ -15,12 +15,13 @@ import (
 )
 
 // ErrInvalid is returned when a request is invalid and was not sent. If the error wraps a
-// [*wire.Error], that error identifies the field.
+// [*wire.Error], the wrapped error identifies the invalid field.
 var ErrInvalid = errors.New("invalid request, nothing was sent")
 
-// A Request describes one effect. Run and Step identify it: all requests with the same run and step
-// refer to the same effect, whichever process sends them. Derive them from the work, such as the
-// month and the invoice number, never from random values, and keep them until the outcome is known.
+// A Request describes one effect, which is identified by Run and Step. All requests with the same
+// run and step refer to the same effect, whichever process sends them. Derive both values from the
+// work itself, such as the month and the invoice number, and never from random data. Keep the
+// values until the outcome is known.
 type Request struct {
 	Task      string // the task whose budget pays for the effect
 	Run       string // the invocation, such as "salaries-2026-03"
@@ -45,10 +46,11 @@ type Request struct {
 
 	// Retry starts another attempt whenever the ledger reports the step as retryable, for example
 	// after a rate limit. [Client.Do] waits between attempts, at least as long as the service
-	// requested, and returns the last result if the context leaves no time for another one.
+	// requested, and returns the last result if there is no time for another attempt before the
+	// context's deadline.
 	Retry bool
-	// MaxAttempts limits the attempts that one call with Retry waits for. If it is 0, only the
-	// context and the ledger's limit of ten attempts for a step apply.
+	// MaxAttempts limits the number of attempts per call when Retry is set. If it is 0, the call is
+	// limited only by the context and by the ledger's maximum of ten attempts per step.
 	MaxAttempts int
 
 	// The origin of the request, recorded in the log. Retries must use the same values.

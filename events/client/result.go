@@ -32,27 +32,27 @@ type (
 	// nil until the job's own outcome is known.
 	Settled struct{ wire.Effect }
 
-	// Waiting means that the effect needs human approval and has not been sent. It is sent
-	// automatically once approved; call [Client.Wait], or repeat the [Client.Do], to get the
-	// outcome. Submitting it under another step would create a second effect.
+	// Waiting means that the effect needs human approval and has not been sent. The effect is sent
+	// automatically once approved. To get the outcome, call [Client.Wait], or call [Client.Do]
+	// again. Submitting the same payload under another step would create a second effect.
 	Waiting struct {
 		wire.Effect
 		Who   string    // human-readable description of the possible approvers
 		Until time.Time // when the effect expires if it is not approved
 	}
 
-	// Unknown means that the effect may have happened, but there is no proof either way. Its budget
-	// stays reserved, and nothing is resent until an operator resolves it. Never redo it under
-	// another step or by other means, because it could happen twice. The Unknown field gives the
-	// reason and the time.
+	// Unknown means that the effect may have happened, but there is no proof either way. The
+	// effect's budget stays reserved, and nothing is resent until an operator resolves the outcome.
+	// Never repeat the action under another step or by other means, because it could then happen
+	// twice. The Unknown field gives the reason and the time.
 	Unknown struct{ wire.Effect }
 
-	// Underway means that the context was done while the effect was still in progress. Call
-	// [Client.Wait], or repeat the [Client.Do], to keep waiting. Neither duplicates the effect.
+	// Underway means that the context was done while the effect was still in progress. To keep
+	// waiting, call [Client.Wait], or call [Client.Do] again. Neither call duplicates the effect.
 	Underway struct{ wire.Effect }
 
 	// Refused means that the ledger rejected the request, so this call had no effect. If an earlier
-	// request for the same step may have taken effect, Next mentions it.
+	// request for the same step may have taken effect, Next includes a warning.
 	Refused struct {
 		// Code is the error code, such as "budget_exceeded". It is empty if the ledger no longer
 		// stores the reason.

@@ -16,7 +16,7 @@ const (
 )
 
 // withRetries calls submit until the result is not retryable, maxAttempts is reached (0 means no
-// limit), or ctx leaves no time for another attempt (C4).
+// limit), or the deadline of ctx is too close for another attempt (C4).
 func withRetries(ctx context.Context, maxAttempts int, submit func() (Result, error)) (Result, error) {
 	var previous *wire.Effect
 	for attempt, backoff := 1, firstRetryDelay; ; attempt, backoff = attempt+1, min(2*backoff, maxRetryDelay) {

@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Errors with which a job reports a definite outcome. Any other error leaves the effect unknown,
-// regardless of the contract's rules.
+// Errors that a job handler returns to report a definite outcome. Any other error leaves the effect
+// unknown, regardless of the contract's rules.
 var (
 	// ErrNothingDone reports that the job had no effect and never will. The contract sees status 2.
 	ErrNothingDone = errors.New("nothing was done")
@@ -23,7 +23,7 @@ var (
 	ErrDeclined = errors.New("the service declined")
 )
 
-// Values of response.status that a contract's rules see for a job of [Client.Serve].
+// Values of `response.status` that a contract's rules see for a job handled by [Client.Serve].
 const (
 	StatusDone        = 0
 	StatusDeclined    = 1
@@ -32,8 +32,8 @@ const (
 
 // A Job is one effect for an executor to perform once.
 type Job struct {
-	// Key is the effect's idempotency key. A service that sees a key twice must return the earlier
-	// outcome instead of acting again.
+	// Key is the effect's idempotency key. A service that receives the same key twice must return
+	// the earlier outcome instead of acting again.
 	Key string
 	// Request is the ledger's full request, with the effect's id, payload, context and binding.
 	Request wire.ExecRequest
@@ -70,8 +70,8 @@ func (c *Client) Serve(ctx context.Context, operation string, do func(context.Co
 	})
 }
 
-// jobReply is a [wire.ExecReply] with an optional status. A reply without a status proves nothing
-// under any contract.
+// jobReply is a [wire.ExecReply] with an optional status. A reply without a status leaves the
+// outcome unknown, regardless of the contract.
 type jobReply struct {
 	EffectID events.EffectID `json:"effect_id"`
 	Status   *int            `json:"status,omitzero"`

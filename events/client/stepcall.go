@@ -14,13 +14,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Timeouts, limits and backoff for the requests of a stepCall.
+// Timeouts, limits and backoff for a stepCall's requests.
 const (
-	// firstWait is the wait of the first request. It is short so that the caller quickly learns
-	// whether an approval is needed.
+	// firstWait is the server-side wait time for the first request. It is short so that the caller
+	// quickly learns whether an approval is needed.
 	firstWait = 2 * time.Second
 	maxWait   = 20 * time.Second
-	// shortest wait worth polling for once the step's state is known
+	// minWait is the shortest wait that justifies another poll once the step's state is known.
 	minWait = 50 * time.Millisecond
 	// replyGrace is the time allowed for a reply beyond the requested wait. A failover between
 	// nodes takes at most 5 s.
@@ -28,9 +28,9 @@ const (
 	// deadlineMargin is reserved before the caller's deadline so that the ledger's reply arrives in
 	// time.
 	deadlineMargin = 500 * time.Millisecond
-	// minResendTime is the least time that must remain before the deadline for a request to be
-	// resent. It is capped at a quarter of the caller's timeout. A request that is sent later would
-	// probably time out, which would turn a known "nothing happened" into an unknown outcome.
+	// minResendTime is the minimum time that must remain before the deadline for a request to be
+	// resent. It is capped at a quarter of the caller's timeout. A request sent any later would
+	// probably time out, turning a known "nothing happened" into an unknown outcome.
 	minResendTime = 250 * time.Millisecond
 
 	// maxInFlight limits the concurrent requests of a client, because the ledger refuses a user
@@ -54,7 +54,7 @@ type stepCall struct {
 	body          func(timeoutMS int64) any // builds the request; only the timeout varies
 	once          bool                      // return the first reply, whatever the effect's state
 	awaitApproval bool                      // keep waiting while the effect needs approval
-	retry         bool                      // the request can create an attempt
+	retry         bool                      // the request may start a new attempt
 
 	// attempt, if set, is the request to poll with instead of resending the original request.
 	attempt        *wire.GetRequest
@@ -75,7 +75,7 @@ func (q *stepCall) do(ctx context.Context) (Result, error) {
 			return result, err
 		}
 		if q.lastErr == nil && q.known == nil && q.attempt != nil {
-			continue // read the later attempt without a pause
+			continue // fetch the newer attempt immediately
 		}
 		if q.lastErr == nil { // the ledger replied that the effect is still in progress
 			wait, pause = min(2*wait, maxWait), minBackoff
@@ -127,7 +127,7 @@ func (q *stepCall) request(ctx context.Context, wait time.Duration) (*wire.Effec
 	return &e, err
 }
 
-// next returns the request to send, in which the ledger waits for at most timeoutMS.
+// next returns the next request to send, with a server-side wait of at most timeoutMS.
 func (q *stepCall) next(timeoutMS int64) (wire.Verb, any) {
 	if q.attempt == nil {
 		return q.verb, q.body(timeoutMS)
@@ -182,7 +182,8 @@ func (q *stepCall) handleEffect(e *wire.Effect) Result {
 	if q.retry {
 		q.attempt = &wire.GetRequest{EffectID: e.EffectID, MinPosition: e.Position.String()}
 	}
-	if q.known != nil && q.known.EffectID == e.EffectID { // polling does not make the call a repeat
+	// do not report the call as a repeat just because it polled
+	if q.known != nil && q.known.EffectID == e.EffectID {
 		e.Repeat = q.known.Repeat
 	}
 	q.known = e
@@ -202,8 +203,8 @@ func (q *stepCall) handleEffect(e *wire.Effect) Result {
 	}
 }
 
-// handleRefusal returns the result for a refusal. It returns nil if the code calls for a retry, or
-// if the refusal proves nothing about an earlier request that may have been processed.
+// handleRefusal returns the result for a refusal. It returns nil if the error code calls for a
+// retry, or if an earlier request may have been processed and the refusal does not rule that out.
 func (q *stepCall) handleRefusal(e *wire.Error) Result {
 	if e.Code == wire.WaitTimeout {
 		if e.Effect != nil {
@@ -251,7 +252,7 @@ func (q *stepCall) failure(err error) error {
 	return fmt.Errorf("%s: this call had no effect; retry with the same run and step: %w", q.label(), wrapAs(ErrUnreachable, err))
 }
 
-// wrapAs wraps err in class unless it already matches class.
+// wrapAs wraps err in the sentinel error `class`, unless err already matches it.
 func wrapAs(class, err error) error {
 	if errors.Is(err, class) {
 		return err

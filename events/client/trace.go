@@ -11,8 +11,8 @@ import (
 // traceKey is the context key for a traceparent.
 type traceKey struct{}
 
-// WithTrace returns a context whose requests carry the given W3C Trace Context traceparent. The
-// resulting events carry it in the feed.
+// WithTrace returns a context that attaches the given W3C Trace Context traceparent to requests.
+// The traceparent also appears on the resulting events in the feed.
 func WithTrace(ctx context.Context, traceparent string) context.Context {
 	return context.WithValue(ctx, traceKey{}, traceparent)
 }

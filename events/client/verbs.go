@@ -13,8 +13,8 @@ func (c *Client) TaskOpen(ctx context.Context, r wire.TaskOpenRequest) (wire.Tas
 	return Call[wire.TaskOpenRequest, wire.Task](ctx, c, wire.TaskOpen, r)
 }
 
-// TaskAmend changes the terms of an open task. Set the request's Revision to that of the task on
-// which the change is based. If it is zero, TaskAmend reads the task and sends its current
+// TaskAmend changes the terms of an open task. Set the request's Revision to the task revision that
+// the change is based on. If Revision is zero, TaskAmend reads the task and sends the current
 // revision, so that a delayed request cannot undo a later amendment.
 func (c *Client) TaskAmend(ctx context.Context, r wire.TaskAmendRequest) (wire.Task, error) {
 	if r.Revision == 0 {
@@ -67,7 +67,7 @@ func (c *Client) Get(ctx context.Context, r wire.GetRequest) (wire.Effect, error
 	return Call[wire.GetRequest, wire.Effect](ctx, c, wire.EffectGet, r)
 }
 
-// Response reads the service's response to an effect, if it was kept.
+// Response returns the stored service response for an effect, if one was retained.
 func (c *Client) Response(ctx context.Context, r wire.ResponseRequest) (wire.Response, error) {
 	return Call[wire.ResponseRequest, wire.Response](ctx, c, wire.EffectResponse, r)
 }
@@ -92,7 +92,8 @@ func (c *Client) Approve(ctx context.Context, r wire.ApprovalRequest) (wire.Effe
 	return Call[wire.ApprovalRequest, wire.Effect](ctx, c, wire.PermitApprove, r)
 }
 
-// ApproveAll approves several effects with one passkey signature. Each is decided separately.
+// ApproveAll approves several effects with one passkey signature. Each effect is decided
+// separately.
 func (c *Client) ApproveAll(ctx context.Context, r wire.ApprovalRequest) (wire.Decisions, error) {
 	return Call[wire.ApprovalRequest, wire.Decisions](ctx, c, wire.PermitApprove, r)
 }
@@ -138,7 +139,7 @@ func (c *Client) Shred(ctx context.Context, r wire.EffectReasonRequest) (wire.Ef
 	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.PayloadShred, r)
 }
 
-// RunCancel stops further admissions of a run.
+// RunCancel cancels a run, so that no more of its effects are admitted.
 func (c *Client) RunCancel(ctx context.Context, r wire.RunRequest) (wire.Run, error) {
 	return Call[wire.RunRequest, wire.Run](ctx, c, wire.RunCancel, r)
 }
@@ -153,7 +154,7 @@ func (c *Client) RunGet(ctx context.Context, r wire.RunRequest) (wire.Run, error
 	return Call[wire.RunRequest, wire.Run](ctx, c, wire.RunGet, r)
 }
 
-// Operations lists the registered contracts. It reads every page.
+// Operations lists all registered contracts, fetching every page.
 func (c *Client) Operations(ctx context.Context) (wire.List[wire.Operation], error) {
 	var all wire.List[wire.Operation]
 	for {

@@ -49,8 +49,8 @@ type appendOp struct {
 }
 
 // maxContradictions returns the number of consecutive contradictions to tolerate. With one replica,
-// a second contradiction proves damage. In a cluster, they can occur for several seconds during a
-// leader election.
+// a second contradiction proves that the log is damaged. In a cluster, contradictions can continue
+// for several seconds during a leader election.
 func (a *appendOp) maxContradictions() int {
 	if a.s.initial.Replicas <= 1 {
 		return 1
@@ -58,8 +58,8 @@ func (a *appendOp) maxContradictions() int {
 	return 120 // each retry waits up to 250 ms
 }
 
-// resolvePending clears an earlier unresolved append. If that is not yet possible, it returns an
-// error, and the new entry must not be published (L4).
+// resolvePending resolves an earlier append whose outcome is unknown. If the outcome cannot be
+// determined yet, it returns an error, and the new entry must not be published (L4).
 func (a *appendOp) resolvePending(ctx context.Context) error {
 	p := a.s.pending
 	switch {
@@ -194,8 +194,8 @@ func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error)
 	return false, true, nil
 }
 
-// countContradiction counts an inconsistency, which either damage or a leader election can explain.
-// It reports damage once the tolerance is exceeded.
+// countContradiction counts an inconsistency that could be caused by either damage or a leader
+// election. It reports damage once there have been too many.
 func (a *appendOp) countContradiction(seq uint64, reason string) (bool, error) {
 	if a.contradictions++; a.contradictions <= a.maxContradictions() {
 		return false, nil
@@ -214,8 +214,8 @@ const (
 	slotPrevDiffers                  // the previous entry has a different digest
 )
 
-// checkSlot reads the sequence of e and its predecessor. Any replica can prove that e is stored,
-// but only the stream leader can prove any other state.
+// checkSlot reads the log at e's sequence number and the preceding one. Any replica can prove that
+// e is stored, but only the stream leader can prove any other state.
 func (s *Stream) checkSlot(ctx context.Context, e events.Stored) (slotState, error) {
 	first := max(e.Seq, 2) - 1
 	msgs, err := s.fetch(ctx, first, int(e.Seq-first)+1)

@@ -19,10 +19,11 @@ import (
 // does not match [ErrUntrusted], because the stream is intact and the file can be restored.
 var ErrArchive = errors.New("cannot read the archive")
 
-// An Archive serves the entries that have left the stream.
+// An Archive serves the entries that have been purged from the stream.
 type Archive interface {
-	// Bodies returns the stored bytes of one to limit consecutive entries starting at from, which
-	// is at most newest.Last. It must verify them against newest.
+	// Bodies returns the stored bytes of between 1 and `limit` consecutive entries, starting at
+	// sequence number `from`, which is at most newest.Last. The implementation must verify the
+	// entries against the `newest` event.
 	Bodies(newest events.Archived, from uint64, limit int) ([][]byte, error)
 }
 
@@ -41,7 +42,7 @@ func isPurgeable(c jetstream.StreamConfig) bool {
 	return !c.DenyPurge && c.Metadata[purgeableKey] != ""
 }
 
-// Purgeable returns the configuration of a stream like c for a ledger that archives its entries.
+// Purgeable returns a copy of c that allows archived entries to be purged from the stream.
 func Purgeable(c jetstream.StreamConfig, ledger events.LedgerID) jetstream.StreamConfig {
 	metadata := map[string]string{purgeableKey: "1"}
 	for key, value := range c.Metadata {
@@ -54,13 +55,13 @@ func Purgeable(c jetstream.StreamConfig, ledger events.LedgerID) jetstream.Strea
 	return c
 }
 
-// A prefix is the part of the log that is known to have left the stream.
+// A prefix is the initial part of the log that is known to have been purged from the stream.
 type prefix struct {
 	first  uint64          // the stream's first sequence
-	newest events.Archived // covers every entry before first
+	newest events.Archived // covers all entries before `first`
 }
 
-// prefixCache tracks the prefix, which only grows.
+// prefixCache tracks the purged prefix, which only grows.
 type prefixCache struct {
 	known    atomic.Pointer[prefix] // nil while the stream is not known to have been purged
 	scanning sync.Mutex
@@ -73,13 +74,15 @@ func (c *prefixCache) load() prefix {
 	return prefix{first: 1}
 }
 
-// First returns the first entry that is not known to have left the stream. It sends no request.
+// First returns the sequence number of the first entry that is not known to have been purged. It
+// does not contact the server.
 func (s *Stream) First() uint64 { return s.prefix.load().first }
 
-// mayLosePrefix reports whether archived entries may have left this stream.
+// mayLosePrefix reports whether archived entries may have been purged from this stream.
 func (s *Stream) mayLosePrefix() bool { return s.initial.Purgeable || s.cfg.Copy != "" }
 
-// notePrefix verifies that an archived event covers all entries before the stream's first (L7).
+// notePrefix verifies that an `archived` event covers all entries before the stream's first
+// sequence number (L7).
 func (s *Stream) notePrefix(ctx context.Context, state jetstream.StreamState) (prefix, error) {
 	s.prefix.scanning.Lock()
 	defer s.prefix.scanning.Unlock()
@@ -95,7 +98,8 @@ func (s *Stream) notePrefix(ctx context.Context, state jetstream.StreamState) (p
 		if state.FirstSeq <= p.newest.Last+1 {
 			break
 		}
-		// A concurrent purge may have removed the event. A later event then covers it.
+		// A concurrent purge may have removed the event, in which case a later event covers the
+		// prefix.
 		info, err := s.info(ctx)
 		if err != nil {
 			return p, err
@@ -111,7 +115,7 @@ func (s *Stream) notePrefix(ctx context.Context, state jetstream.StreamState) (p
 	return p, nil
 }
 
-// currentPrefix asks the stream leader for the prefix.
+// currentPrefix queries the stream leader for the purged prefix.
 func (s *Stream) currentPrefix(ctx context.Context) (prefix, error) {
 	info, err := s.info(ctx)
 	if err != nil {
@@ -120,12 +124,12 @@ func (s *Stream) currentPrefix(ctx context.Context) (prefix, error) {
 	return s.notePrefix(ctx, info.State)
 }
 
-// maxScanWindow is the most entries by which findArchived steps back. It begins with a few, because
-// the event is usually near the end.
+// maxScanWindow is the maximum number of entries that findArchived scans in one backward step. The
+// window starts small, because the event is usually near the end of the stream.
 const maxScanWindow = 256
 
-// findArchived returns the newest archived event in the stream, or zero if there is none. That
-// event never leaves the stream, because it follows the entries that it covers.
+// findArchived returns the newest `archived` event in the stream, or the zero value if there is
+// none. That event is never purged, because it comes after the entries that it covers.
 func (s *Stream) findArchived(ctx context.Context, state jetstream.StreamState) (newest events.Archived, err error) {
 	for end, window := state.LastSeq, uint64(4); end >= max(state.FirstSeq, 1) && newest.Last == 0; window = min(2*window, maxScanWindow) {
 		begin := max(state.FirstSeq, max(end, window)-window+1)
@@ -139,15 +143,15 @@ func (s *Stream) findArchived(ctx context.Context, state jetstream.StreamState) 
 					newest = found
 				}
 			}
-			next += uint64(max(len(msgs), 1)) // reads report a missing entry
+			next += uint64(max(len(msgs), 1)) // skip a missing entry here; reads will report it
 		}
 		end = begin - 1
 	}
 	return newest, nil
 }
 
-// ArchivedIn returns the last archived event in the stored bytes of an entry. It decodes only an
-// entry that may have one.
+// ArchivedIn returns the last `archived` event in an entry's stored bytes. It skips decoding if the
+// entry cannot contain such an event.
 func ArchivedIn(body []byte) (found events.Archived, ok bool) {
 	if !bytes.Contains(body, []byte(`"type":"`+events.TypeArchived+`"`)) {
 		return found, false
@@ -161,8 +165,8 @@ func ArchivedIn(body []byte) (found events.Archived, ok bool) {
 	return found, ok
 }
 
-// consecutive returns up to limit consecutive messages starting at from. It returns none only if
-// the stream leader does not have that message.
+// consecutive returns up to `limit` consecutive messages, starting at the given sequence number.
+// The result is empty only if the stream leader does not have the first message.
 func (s *Stream) consecutive(ctx context.Context, from uint64, limit int) ([]message, error) {
 	msgs, err := s.fetch(ctx, from, limit)
 	if err != nil && !errors.Is(err, errGetTimeout) {
@@ -182,8 +186,8 @@ func (s *Stream) consecutive(ctx context.Context, from uint64, limit int) ([]mes
 	return []message{m}, nil
 }
 
-// Bodies returns the stored bytes of at least one consecutive entry in the stream, starting at
-// from. It does not decode them, so the caller must verify their chain.
+// Bodies returns the stored bytes of one or more consecutive entries in the stream, starting at the
+// given sequence number. It does not decode the entries, so the caller must verify the hash chain.
 func (s *Stream) Bodies(ctx context.Context, from uint64) (bodies [][]byte, err error) {
 	msgs, err := s.consecutive(ctx, from, fetchMessages)
 	if err == nil && len(msgs) == 0 { // the leader's replica may be damaged
@@ -200,11 +204,11 @@ func (s *Stream) Bodies(ctx context.Context, from uint64) (bodies [][]byte, err 
 	return bodies, nil
 }
 
-// errPurged is returned by a read whose first entry may have left the stream.
+// errPurged is returned when the first entry of a read may have been purged from the stream.
 var errPurged = errors.New("the entry may have been archived")
 
-// readAnywhere reads from the archive or from the stream. If a purge overtakes the read, it reads
-// again.
+// readAnywhere reads from either the archive or the stream. It retries if a concurrent purge
+// removes the requested entries.
 func (s *Stream) readAnywhere(ctx context.Context, from uint64, limit int, everything bool) ([]events.Stored, error) {
 	for p, isCurrent := s.prefix.load(), false; ; isCurrent = true {
 		var out []events.Stored
@@ -255,12 +259,13 @@ func (s *Stream) readFirst(ctx context.Context, p prefix, limit int, everything 
 	}
 	out, _, err := s.opener.openAfter(p.first, prev, msgs, everything)
 	if len(out) > 0 {
-		return out, nil // the next read reports any later problem
+		return out, nil // the next read will report any error in later entries
 	}
 	return nil, err
 }
 
-// firstFromReplicas returns the stream's first message from any server that has it, or nothing.
+// firstFromReplicas returns the stream's first message from any replica that has it, or nil if no
+// replica does.
 func (s *Stream) firstFromReplicas(ctx context.Context, first uint64) (found []message) {
 	info, err := s.info(ctx)
 	if err != nil || s.cfg.Poll > 0 || s.cfg.Copy != "" || s.initial.Replicas <= 1 || info.State.FirstSeq != first {
@@ -276,7 +281,7 @@ func (s *Stream) firstFromReplicas(ctx context.Context, first uint64) (found []m
 	return found
 }
 
-// readArchived reads entries that have left the stream.
+// readArchived reads entries that have been purged from the stream.
 func (s *Stream) readArchived(p prefix, from uint64, limit int, everything bool) ([]events.Stored, error) {
 	if s.cfg.Archive == nil {
 		return nil, ArchiveError(fmt.Errorf("entry %d is archived in %s, and this reader has no archive", from, p.newest.Dir))
@@ -296,8 +301,9 @@ func (s *Stream) readArchived(p prefix, from uint64, limit int, everything bool)
 	return nil, err
 }
 
-// checkArchivedSlot is like [Stream.checkSlot] for an entry whose predecessor is not in the stream.
-// A writer that was paused may find that its sequence was taken and archived long ago.
+// checkArchivedSlot is like [Stream.checkSlot], but for an entry whose predecessor is not in the
+// stream. A writer that was paused may find that another entry was stored at its sequence number
+// and archived long ago.
 func (s *Stream) checkArchivedSlot(ctx context.Context, e events.Stored) (slotState, error) {
 	p, err := s.currentPrefix(ctx)
 	switch {
@@ -313,7 +319,7 @@ func (s *Stream) checkArchivedSlot(ctx context.Context, e events.Stored) (slotSt
 	return slotTaken, err
 }
 
-// validate is like check, but accepts a missing prefix that the log records as archived (L7).
+// validate is like `check`, but accepts a missing prefix that the log records as archived (L7).
 func (s *Stream) validate(ctx context.Context, info *jetstream.StreamInfo) error {
 	first := info.State.FirstSeq
 	if first <= 1 || !s.mayLosePrefix() {
@@ -324,15 +330,15 @@ func (s *Stream) validate(ctx context.Context, info *jetstream.StreamInfo) error
 	}
 	whole := *info
 	whole.State.FirstSeq, whole.State.Msgs = 1, info.State.Msgs+first-1
-	// a server that is killed during a purge may report these
+	// a server that is killed during a purge may report the purged messages as lost
 	if lost := info.State.Lost; lost != nil {
 		whole.State.Lost = &jetstream.LostStreamData{Msgs: slices.DeleteFunc(slices.Clone(lost.Msgs), func(seq uint64) bool { return seq < first })}
 	}
 	return check(&whole, s.cfg)
 }
 
-// Archived returns the newest archived event in the stream, or zero if there is none. If there is
-// none, it has read the whole stream.
+// Archived returns the newest `archived` event in the stream. If there is no such event, it scans
+// the whole stream and returns the zero value.
 func (s *Stream) Archived(ctx context.Context) (events.Archived, error) {
 	info, err := s.info(ctx)
 	if err != nil {
@@ -341,11 +347,12 @@ func (s *Stream) Archived(ctx context.Context) (events.Archived, error) {
 	return s.findArchived(ctx, info.State)
 }
 
-// purgeTimeout limits the wait for a purge, which deletes and rewrites files.
+// purgeTimeout is the timeout for a purge, which has to delete and rewrite files.
 const purgeTimeout = 20 * time.Second
 
-// Purge removes the entries up to and including last from the stream. It fails unless the stream
-// contains an archived event that covers them (L7). The caller must have verified their segments.
+// Purge removes all entries up to and including the given sequence number from the stream. It fails
+// unless the stream contains an `archived` event that covers those entries (L7). The caller must
+// have verified the archive segments first.
 func (s *Stream) Purge(ctx context.Context, last uint64) error {
 	if err := s.Check(ctx); err != nil {
 		return err
@@ -361,7 +368,7 @@ func (s *Stream) Purge(ctx context.Context, last uint64) error {
 		return fmt.Errorf("purge the log up to entry %d: the log records entries as archived only up to %d", last, newest.Last)
 	}
 	s.prefix.scanning.Lock()
-	if p := s.prefix.load(); newest.Last > p.newest.Last { // spares the next read a scan
+	if p := s.prefix.load(); newest.Last > p.newest.Last { // saves a scan on the next read
 		s.prefix.known.Store(&prefix{p.first, newest})
 	}
 	s.prefix.scanning.Unlock()

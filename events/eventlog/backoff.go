@@ -12,7 +12,8 @@ const (
 	maxPause   = 250 * time.Millisecond
 )
 
-// backoff waits before retry n, counted from 1. It returns false if ctx is canceled first.
+// backoff sleeps before the nth retry, starting at n = 1. It returns false if ctx is canceled
+// first.
 func backoff(ctx context.Context, n int) bool {
 	d := maxPause
 	if n < 6 {

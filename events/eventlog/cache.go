@@ -10,8 +10,8 @@ import (
 const (
 	cacheEntries = 256
 	cacheBytes   = 6 << 20 // total size of the bodies; decoded entries use several times as much
-	// bulkMessages is the number of messages above which a read counts as a bulk read of history.
-	// Its entries are not cached, because no other reader is likely to need them soon.
+	// bulkMessages is the number of messages above which a read counts as a bulk read. Entries from
+	// a bulk read are not cached, because no other reader is likely to need them soon.
 	bulkMessages = 16
 	// bulkBytes is the total size above which a read of several messages counts as a bulk read.
 	bulkBytes = 512 << 10

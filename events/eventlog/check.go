@@ -10,7 +10,7 @@ import (
 )
 
 // check validates the stream's configuration and state, and returns a *Distrust that lists every
-// violation. It cannot tell whether the server calls fsync.
+// violation. It cannot detect whether the server calls fsync.
 func check(info *jetstream.StreamInfo, want Config) error {
 	problems := reportedDamage(statusOf(info))
 	if want.Copy == "" {
@@ -22,8 +22,8 @@ func check(info *jetstream.StreamInfo, want Config) error {
 	return &Distrust{Reason: "stream " + want.stream() + ": " + strings.Join(problems, "; ")}
 }
 
-// configProblems lists the settings that could lose, remove, rewrite or forge entries, or block
-// readers.
+// configProblems lists the settings that could block readers, or allow entries to be lost, removed,
+// rewritten or forged.
 func configProblems(c jetstream.StreamConfig, want Config) []string {
 	var found []string
 	for _, rule := range []struct {

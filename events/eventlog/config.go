@@ -12,10 +12,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Config specifies how a log is created and what is required of it. Zero values select defaults.
+// Config specifies how to create a log and the requirements that an existing log must meet. Zero
+// values select defaults.
 type Config struct {
-	// LedgerID is the ledger that all entries must belong to. If it is empty, the first entry read
-	// determines it.
+	// LedgerID is the ledger that all entries must belong to. If empty, the ID is taken from the
+	// first entry that is read.
 	LedgerID events.LedgerID
 	// Replicas is the minimum number of replicas (default 1).
 	Replicas int
@@ -23,20 +24,21 @@ type Config struct {
 	MaxBytes int64
 	// Compression is the block compression of a stream created by Create (default none).
 	Compression jetstream.StoreCompression
-	// AckWait is the timeout of one request to the server (default 2 s).
+	// AckWait is the timeout for each request to the server (default 2 s).
 	AckWait time.Duration
-	// Poll, if set, makes Tail poll by direct get at this interval. It is for readers that may not
-	// create consumers.
+	// Poll, if set, makes Tail poll with direct gets at this interval. Use it for readers that are
+	// not permitted to create consumers.
 	Poll time.Duration
-	// Alone declares that this is the only writer. Tail then delivers each entry as soon as it is
-	// acknowledged, without reading it back.
+	// Alone declares that this Stream is the only writer. Tail then delivers each entry as soon as
+	// the append is acknowledged, without reading the entry back.
 	Alone bool
-	// Copy is the name of a copy of the log, such as a mirror, to read instead. A copy is
+	// Copy is the name of a stream, such as a mirror, to read instead of the log. A copy is
 	// read-only, and its configuration is not checked.
 	Copy string
-	// Purgeable makes Create create a stream that archived entries may leave.
+	// Purgeable tells Create to allow archived entries to be purged from the new stream.
 	Purgeable bool
-	// Archive serves the entries that have left the stream. If it is nil, reading one fails.
+	// Archive serves the entries that have been purged from the stream. If nil, reading a purged
+	// entry fails.
 	Archive Archive
 }
 

@@ -10,20 +10,20 @@ import (
 )
 
 var (
-	// ErrConflict is returned when another entry is provably stored at the sequence. The caller
-	// should catch up and decide again.
+	// ErrConflict is returned when a different entry is known to be stored at the sequence number.
+	// The caller should catch up with the log and re-evaluate the command.
 	ErrConflict = errors.New("another entry already exists at this sequence")
 	// ErrFull is returned when the log or its disk is full. The entry was not stored.
 	ErrFull = errors.New("log is full")
-	// ErrUnavailable is returned when an append was provably not stored, or a read got no reply.
-	// The caller should retry with backoff.
+	// ErrUnavailable is returned when an entry is known not to have been stored, or a read got no
+	// reply. The caller should retry with backoff.
 	ErrUnavailable = errors.New("log is unavailable")
 	// ErrTooLarge is returned, together with [ErrUnavailable], when the entry exceeds the server's
 	// maximum payload. The entry was not stored.
 	ErrTooLarge = errors.New("the entry exceeds the NATS server's max_payload")
-	// ErrAppendUnknown is returned when this append, or an earlier one, may or may not have been
-	// stored. The caller must append the same entry again, or read the log, until the sequence is
-	// resolved. The error matches no other sentinel.
+	// ErrAppendUnknown is returned when it is unknown whether this append, or an earlier one, was
+	// stored. The caller must append the same entry again, or read the log, until the outcome is
+	// known. The error does not match any other sentinel.
 	ErrAppendUnknown = errors.New("outcome of the append is unknown")
 	// ErrUntrusted matches every [Distrust].
 	ErrUntrusted = errors.New("log is not trustworthy")
@@ -33,8 +33,8 @@ var (
 	ErrClosed = errors.New("log is closed")
 )
 
-// A Distrust reports why and where the log is unsafe to use for decisions. Callers must stop, and
-// never skip the entry. Seq is 0 if the problem is not specific to an entry.
+// A Distrust is an error that reports why and where the log is unsafe to use for decisions. Callers
+// must stop, and must never skip the entry. Seq is 0 if the problem is not specific to an entry.
 type Distrust struct {
 	Reason string
 	Seq    uint64
@@ -66,8 +66,8 @@ func Unread(seq uint64, err error) *Distrust {
 	return &Distrust{Reason: err.Error(), Seq: seq, Newer: errors.Is(err, events.ErrNewer)}
 }
 
-// Refusal returns the error for requests while the log is distrusted for the given reason. A log
-// written by a newer version is reported as unavailable instead of untrusted.
+// Refusal returns the error with which to refuse requests while the log is distrusted for the given
+// reason. A log written by a newer version is reported as unavailable instead of untrusted.
 func Refusal(reason string) *wire.Error {
 	if SaysNewer(reason) {
 		return wire.NewError(wire.LedgerUnavailable, reason)

@@ -47,8 +47,8 @@ type Log interface {
 // Deliveries delivers each entry at least once, in no particular order, until it is acknowledged.
 // Next must not be called concurrently.
 type Deliveries interface {
-	// Next waits for an entry, and survives a lost connection. Its error is ctx's error, ErrClosed
-	// or a *Distrust.
+	// Next blocks until an entry is available, even across reconnects. It returns ctx's error,
+	// ErrClosed or a *Distrust on failure.
 	Next(ctx context.Context) (Delivery, error)
 	// Stop stops prefetching. Unacknowledged entries are redelivered later.
 	Stop()
@@ -57,7 +57,7 @@ type Deliveries interface {
 // A Delivery is one delivery of an entry.
 type Delivery struct {
 	events.Stored
-	Times uint64 // deliveries of this entry so far, this one included
+	Times uint64 // delivery count, including this delivery
 
 	ack func() error
 }
@@ -70,16 +70,17 @@ type Status struct {
 	Stream   string
 	Created  time.Time
 	Replicas int
-	FirstSeq uint64 // 0 or 1 in a log without entries
+	FirstSeq uint64 // 0 or 1 in an empty log
 	LastSeq  uint64
 	Messages uint64
 	Bytes    uint64
 	MaxBytes int64
-	Deleted  int // sequences without a message between first and last
+	Deleted  int // number of missing messages between the first and last
 	Lost     int // messages that the store reports as lost
-	// Quorum is set if a majority of the stream's servers are online, so that it accepts entries.
+	// Quorum is set if a majority of the stream's servers are online, so the stream can accept
+	// entries.
 	Quorum bool
-	// Purgeable is set if archived entries may leave the stream.
+	// Purgeable is set if archived entries may be purged from the stream.
 	Purgeable bool
 }
 

@@ -14,11 +14,11 @@ import (
 
 // Memory is an in-memory log for tests.
 type Memory struct {
-	// Before, if set, is called before an entry is stored. If it fails, Append returns its error
-	// and stores nothing. It may append a competing entry.
+	// Before, if set, is called before an entry is stored. If the hook fails, Append returns the
+	// hook's error and stores nothing. The hook may append a competing entry.
 	Before func(events.Stored) error
-	// After, if set, is called after an entry is stored. Append returns its error, which simulates
-	// a lost acknowledgement.
+	// After, if set, is called after an entry is stored. Append returns the hook's error, to
+	// simulate a lost acknowledgement.
 	After func(events.Stored) error
 
 	opener  *opener
@@ -32,7 +32,7 @@ type Memory struct {
 
 var _ Log = (*Memory)(nil)
 
-// NewMemory returns an empty log. If ledger is empty, the first entry determines it.
+// NewMemory returns an empty log. If the ledger ID is empty, it is taken from the first entry.
 func NewMemory(ledger events.LedgerID, created time.Time) *Memory {
 	m := &Memory{opener: newOpener(ledger), created: created.UTC(), durable: make(map[string]*memoryConsumer)}
 	m.grown = sync.NewCond(&m.mu)
@@ -83,7 +83,7 @@ func (m *Memory) store(e events.Stored) error {
 	return nil
 }
 
-// Put appends arbitrary bytes, as a foreign writer could.
+// Put appends arbitrary bytes, to simulate a write by another program.
 func (m *Memory) Put(body []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -91,7 +91,7 @@ func (m *Memory) Put(body []byte) {
 	m.grown.Broadcast()
 }
 
-// Damage replaces the bytes of an entry; nil removes it.
+// Damage replaces an entry's bytes. A nil body removes the entry.
 func (m *Memory) Damage(seq uint64, body []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -190,7 +190,7 @@ func (m *Memory) Tail(ctx context.Context, from uint64, prev events.Digest, fn f
 	}
 }
 
-// await waits until the log reaches seq.
+// await blocks until the log reaches the given sequence number.
 func (m *Memory) await(ctx context.Context, seq uint64) error {
 	defer context.AfterFunc(ctx, m.wake)()
 	m.mu.Lock()

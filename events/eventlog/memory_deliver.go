@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// memoryConsumer is the state of a durable consumer. next is the first undelivered sequence, and
-// waiting contains the unacknowledged ones.
+// memoryConsumer is the state of a durable consumer: the first undelivered sequence number, and the
+// entries that have been delivered but not acknowledged.
 type memoryConsumer struct {
 	next    uint64
 	waiting map[uint64]uint64 // delivery count by sequence

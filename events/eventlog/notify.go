@@ -9,17 +9,18 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// appendNotifier passes locally appended entries to the Tail calls of the same process.
+// An appendNotifier forwards locally appended entries to Tail calls in the same process.
 type appendNotifier struct {
 	mu          sync.Mutex
 	subscribers map[chan events.Stored]struct{}
 }
 
-// missedEntries is a marker for entries that a slow subscriber missed and must read from the log.
+// missedEntries is a sentinel value that tells a slow subscriber to read the entries it missed from
+// the log.
 var missedEntries = events.Stored{Entry: events.Entry{Seq: math.MaxUint64}}
 
-// subscribe returns a channel of the entries appended from now on. If the subscriber falls behind,
-// it receives missedEntries instead.
+// subscribe returns a channel that receives subsequently appended entries. A subscriber that falls
+// behind receives missedEntries instead.
 func (a *appendNotifier) subscribe() (entries chan events.Stored, leave func()) {
 	entries = make(chan events.Stored, 16)
 	a.mu.Lock()

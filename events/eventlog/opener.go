@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// message is one stored message as a server returned it.
+// A message is a raw stream message, as returned by the server.
 type message struct {
 	seq  uint64
 	body []byte
@@ -63,9 +63,9 @@ func (o *opener) matchesLedger(ledger events.LedgerID) bool {
 }
 
 // openChain decodes consecutive messages and verifies their hash chain. The messages start with the
-// predecessor of the requested sequence, if it has one. The `gap` result is the first missing
-// sequence, or 0, and the caller determines its cause. The entries before a gap or an error are
-// valid. If `parallel` is true, bulk reads are decoded on all CPUs.
+// predecessor of the requested entry, if there is one. The `gap` result is the first missing
+// sequence number, or 0. The caller must determine the cause of a gap. Entries returned before a
+// gap or an error are valid. If `parallel` is true, bulk reads are decoded on all CPUs.
 func (o *opener) openChain(from uint64, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
 	prev := events.ZeroDigest
 	if from > 1 {
@@ -77,8 +77,8 @@ func (o *opener) openChain(from uint64, msgs []message, parallel bool) (out []ev
 	return o.openAfter(from, prev, msgs, parallel)
 }
 
-// openAfter is like [opener.openChain], but msgs starts at from. prev is the digest of the entry
-// before it, or empty to skip that check.
+// openAfter is like [opener.openChain], but the messages start at the requested entry. `prev` is
+// the preceding entry's digest, or empty to skip that check.
 func (o *opener) openAfter(from uint64, prev events.Digest, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
 	next := from
 	open := func(i int) (events.Stored, error) { return o.open(msgs[i]) }
@@ -104,8 +104,8 @@ func (o *opener) openAfter(from uint64, prev events.Digest, msgs []message, para
 	return out, 0, nil
 }
 
-// isBulkRead reports whether msgs is too large to cache. Caching it would evict the newest entries,
-// which lagging readers would then have to read again.
+// isBulkRead reports whether a batch of messages is too large to cache. Caching the batch would
+// evict the newest entries, which lagging readers would then have to read again.
 func isBulkRead(msgs []message) bool {
 	size := 0
 	for _, m := range msgs {

@@ -18,12 +18,12 @@ import (
 type publishResult int
 
 const (
-	publishUnknown publishResult = iota // the attempt proves nothing
+	publishUnknown publishResult = iota // the attempt's outcome is unknown
 	publishStored                       // the entry is durable at its sequence
 	// publishRejected means that the attempt stored nothing, and that an immediate retry would fail
 	// too.
 	publishRejected
-	publishNotSent // this attempt reached no stream
+	publishNotSent // the attempt did not reach a stream
 	// publishWrongSequence means that this attempt stored nothing, but that an earlier attempt may
 	// have stored the entry.
 	publishWrongSequence
@@ -47,8 +47,8 @@ func (s *Stream) publish(ctx context.Context, e events.Stored) (publishResult, e
 	return parseAck(reply.Data, e.Seq)
 }
 
-// ackInbox receives publish acknowledgements. One subscription serves all appends, because only one
-// is in flight at a time.
+// ackInbox receives publish acknowledgements. A single subscription is enough, because only one
+// append is in flight at a time.
 type ackInbox struct {
 	inbox   string
 	lastID  uint64

@@ -46,22 +46,23 @@ func (s *Stream) readOnce(ctx context.Context, from uint64, limit int, everythin
 	}
 	out, _, err := s.opener.openChain(from, msgs, everything)
 	if len(out) > 0 {
-		return out, nil // the next read reports any later problem
+		return out, nil // the next read will report any error in later entries
 	}
 	if err != nil || from == 1 || len(msgs) == 0 || msgs[0].seq != first {
 		return s.readAtLeader(ctx, from, nil)
 	}
-	// Any further messages follow a gap in the replica that replied.
+	// The replica that replied has a gap, and any further messages come after that gap.
 	return s.readAtLeader(ctx, from, msgs[:1])
 }
 
-// replicaReadInterval specifies how often a failing read falls back to the other replicas: once per
-// this many reads from the stream leader.
+// replicaReadInterval is the number of failed reads from the stream leader between attempts to read
+// from the other replicas.
 const replicaReadInterval = 8
 
 // readAtLeader queries the stream leader after a direct get returned nothing usable. It returns the
-// requested entry, or nothing at the end of the log. The caller passes the preceding message if the
-// direct get returned it. An entry that is provably missing yields a *Distrust.
+// requested entry, or no entries at the end of the log. The caller passes the preceding message if
+// the direct get returned that message. If the entry is known to be missing, the error is a
+// *Distrust.
 func (s *Stream) readAtLeader(ctx context.Context, from uint64, before []message) ([]events.Stored, error) {
 	for n := 1; ; n++ {
 		msgs, ends, err := s.fetchFromLeader(ctx, from, before)
@@ -115,7 +116,7 @@ func (s *Stream) fetchFromLeader(ctx context.Context, from uint64, before []mess
 }
 
 // getFromLeader reads the message at seq from the stream leader. It uses a next-by-subject request,
-// because only that is limited to committed messages.
+// which is the only kind that is restricted to committed messages.
 func (s *Stream) getFromLeader(ctx context.Context, seq uint64) (m message, there bool, err error) {
 	within, cancel := context.WithTimeout(ctx, s.cfg.AckWait)
 	defer cancel()
@@ -135,7 +136,7 @@ func (s *Stream) getFromLeader(ctx context.Context, seq uint64) (m message, ther
 }
 
 // Seen reads an entry that is known to have been in the log. It returns a *Distrust if the entry is
-// provably missing.
+// confirmed to be missing.
 func Seen(ctx context.Context, log interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 }, seq uint64) (events.Stored, error) {

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxPlacementTries is the number of consumers per replica that visitReplicas creates before it
-	// gives up on getting a consumer placed on each server.
+	// maxPlacementTries is the maximum number of consumers that visitReplicas creates per replica
+	// while trying to get a consumer placed on every server.
 	maxPlacementTries = 20
 	// replicaBatchSize is the number of messages in one pull from a replica.
 	replicaBatchSize = 32
@@ -32,18 +32,18 @@ type Replica struct {
 
 // ReplicaCheck configures [Stream.CheckReplicas].
 type ReplicaCheck struct {
-	// Contents makes the check read every entry from every server. Otherwise a server's entries are
-	// read only if it reports fewer entries than the leader, which misses damage that the server
-	// itself has not noticed.
+	// Contents makes the check read every entry from every server. By default, a server's entries
+	// are read only if that server reports fewer entries than the leader, so damage that the server
+	// has not noticed goes undetected.
 	Contents bool
 	// Pace, if not nil, is called after each batch, and may sleep.
 	Pace func()
 }
 
-// CheckReplicas checks that each server stores the whole log, as an unbroken chain. NATS does not
+// CheckReplicas checks that each server stores the whole log as an unbroken chain. NATS does not
 // compare replicas itself, and reports a server with damaged files as current. CheckReplicas
-// returns the servers sorted by name, or nothing if the log has only one. It needs the permission
-// to create consumers.
+// returns the results sorted by server name, or no results if the log has a single replica. The
+// client must have permission to create consumers.
 func (s *Stream) CheckReplicas(ctx context.Context, c ReplicaCheck) ([]Replica, error) {
 	info, err := s.info(ctx)
 	if err != nil || info.Config.Replicas <= 1 || info.Cluster == nil {
@@ -121,8 +121,8 @@ func (s *Stream) visitReplicas(ctx context.Context, servers []string, from uint6
 	return nil
 }
 
-// errInTransit is returned when a consumer has sent a message that did not arrive. It proves
-// nothing about the server's files.
+// errInTransit is returned when a consumer has sent a message that did not arrive. This error does
+// not indicate damage to the server's files.
 var errInTransit = errors.New("a message was lost in transit")
 
 // pull returns up to n messages from a consumer. The caller passes the number of messages that the
@@ -147,7 +147,7 @@ func (s *Stream) pull(ctx context.Context, consumer jetstream.Consumer, delivere
 }
 
 // findDamage reads one server's entries up to the given sequence number, and describes the first
-// damaged one.
+// damaged entry.
 func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstream.Consumer, first, end uint64, pace func()) (damage string, err error) {
 	last, prev := first-1, events.ZeroDigest
 	if first > 1 {
@@ -205,8 +205,9 @@ func (s *Stream) explainStall(ctx context.Context, server string, consumer jetst
 	return fmt.Sprintf("cannot read entry %d", last+1), nil
 }
 
-// readFromReplicas returns entries starting at the requested sequence, from any server that has
-// them intact. It returns nothing if no server does, or if this client may not create consumers.
+// readFromReplicas returns entries starting at the requested sequence number, from any server that
+// has an intact copy. It returns nil if there is no such server, or if this client is not permitted
+// to create consumers.
 func (s *Stream) readFromReplicas(ctx context.Context, from uint64) (entries []events.Stored) {
 	if s.cfg.Poll > 0 || s.cfg.Copy != "" {
 		return nil

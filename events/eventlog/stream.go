@@ -15,15 +15,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Stream is the JetStream implementation of [Log]. It starts no background goroutines, and needs no
-// cleanup other than closing the connection.
+// Stream is the JetStream implementation of [Log]. It does not start background goroutines, and the
+// only cleanup required is closing the connection.
 type Stream struct {
 	js      jetstream.JetStream
 	nc      *nats.Conn
 	stream  jetstream.Stream
 	api     string // JetStream API subject prefix, including the final dot
 	cfg     Config
-	initial Status // status at the time of attaching
+	initial Status // status when the stream was attached
 	opener  *opener
 	prefix  prefixCache
 
@@ -66,8 +66,8 @@ func Create(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, e
 	return Attach(ctx, js, cfg)
 }
 
-// MadeFor returns the ledger that the stream was created for, or "" if the stream does not record
-// it.
+// MadeFor returns the ID of the ledger that the stream was created for, or "" if the stream's
+// metadata does not record one.
 func MadeFor(ctx context.Context, js jetstream.JetStream) (events.LedgerID, error) {
 	stream, err := js.Stream(ctx, wire.LogStream)
 	if err != nil {
@@ -76,8 +76,8 @@ func MadeFor(ctx context.Context, js jetstream.JetStream) (events.LedgerID, erro
 	return events.LedgerID(stream.CachedInfo().Config.Metadata[ledgerIDKey]), nil
 }
 
-// Attach opens an existing stream. It returns a *Distrust if the stream is missing, is configured
-// more weakly than required, or reports damage.
+// Attach opens an existing stream. It returns a *Distrust if the stream is missing, does not meet
+// the configuration requirements, or reports damage.
 func Attach(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -136,8 +136,8 @@ func (s *Stream) Check(ctx context.Context) error {
 	return s.validate(ctx, info)
 }
 
-// maxReadAttempts limits the attempts of a read-only request that times out. A stalled machine can
-// miss a reply from a healthy server.
+// maxReadAttempts is the maximum number of attempts for a read-only request that times out. A
+// stalled machine can miss a reply from a healthy server.
 const maxReadAttempts = 3
 
 func (s *Stream) info(ctx context.Context) (*jetstream.StreamInfo, error) {
@@ -149,8 +149,8 @@ func (s *Stream) info(ctx context.Context) (*jetstream.StreamInfo, error) {
 	return stream.CachedInfo(), nil
 }
 
-// findStream looks up the stream. In a cluster it retries on "not found", because a starting server
-// needs some time to learn its streams.
+// findStream looks up the stream. In a cluster it retries on "not found", because a server takes
+// some time to discover its streams at startup.
 func findStream(ctx context.Context, js jetstream.JetStream, cfg Config) (stream jetstream.Stream, err error) {
 	for n := 1; ; n++ {
 		for range maxReadAttempts {

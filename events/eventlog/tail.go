@@ -57,8 +57,8 @@ func (s *Stream) Tail(ctx context.Context, from uint64, prev events.Digest, fn f
 // exists.
 var errSkipped = errors.New("the consumer skipped a sequence")
 
-// A tailer is the state of one Tail call. next is the next sequence to deliver, and prev is the
-// digest of the entry before it, or empty if unknown.
+// A tailer holds the state of one Tail call: the next sequence number to deliver, and the preceding
+// entry's digest, which is empty if unknown.
 type tailer struct {
 	s    *Stream
 	next uint64
@@ -87,7 +87,8 @@ func (t *tailer) catchUp(ctx context.Context) error {
 		case errors.As(err, &d):
 			return &fatalError{d}
 		case errors.Is(err, ErrArchive) && t.s.cfg.Poll > 0:
-			// a node waits for the archive, but a command must not
+			// stop here; a node can retry until the archive is readable, but a CLI command must not
+			// hang
 			return &fatalError{err}
 		case err != nil || len(entries) == 0:
 			return err
@@ -109,8 +110,8 @@ func (t *tailer) deliver(e events.Stored) error {
 	return nil
 }
 
-// wait waits for new entries and may deliver them. It returns when the caller needs to catch up,
-// with a nil error if nothing failed.
+// wait waits for new entries, and may deliver some itself. It returns when the caller needs to
+// catch up by reading the log. The error is nil unless something failed.
 func (t *tailer) wait(ctx context.Context) error {
 	switch {
 	case t.s.cfg.Poll > 0:
@@ -204,8 +205,8 @@ func (s *Stream) onDisconnect(stop func()) (cancel func()) {
 	}
 }
 
-// deleteConsumer deletes a transient consumer. If that fails, the server deletes it after the idle
-// timeout.
+// deleteConsumer deletes a transient consumer. If the request fails, the server deletes the
+// consumer after the idle timeout.
 func (s *Stream) deleteConsumer(c jetstream.Consumer) {
 	if !s.nc.IsConnected() {
 		return

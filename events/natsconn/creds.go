@@ -11,16 +11,17 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// ErrNoJWT is returned when a credentials file does not exist, or has no JWT for a key.
+// ErrNoJWT is returned when a credentials file does not exist or does not contain a JWT for the
+// key.
 var ErrNoJWT = errors.New("no user JWT")
 
-// CredsFile returns the path of the credentials file that belongs next to a key file.
+// CredsFile returns the path of the credentials file that accompanies a key file.
 func CredsFile(keyFile string) string {
 	return strings.TrimSuffix(strings.TrimSuffix(keyFile, ".next"), ".nk") + ".creds"
 }
 
-// ReadJWT returns the JWT that a credentials file has for a public key. A node's file has one JWT
-// for each of its keys. ReadJWT does not verify the JWT, because the server does.
+// ReadJWT returns the JWT for a public key from a credentials file. A node's file contains one JWT
+// for each of the node's keys. ReadJWT leaves verifying the JWT to the server.
 func ReadJWT(file, publicKey string) (string, error) {
 	text, err := readText(file)
 	if errors.Is(err, os.ErrNotExist) {

@@ -28,9 +28,9 @@ import (
 // Settings specify what a server requires in addition to an nkey. Every field is optional.
 type Settings struct {
 	Creds  string // credentials file, for a server in operator mode
-	CA     string // PEM file with the roots that verify the server
+	CA     string // PEM file with the root CAs for verifying the server
 	Cert   string // PEM file with the client certificate and its chain
-	Key    string // PEM file with the key of Cert
+	Key    string // PEM file with the private key for Cert
 	Domain string // JetStream domain of the ledger's streams
 }
 
@@ -65,7 +65,7 @@ func JetStream(nc *nats.Conn, domain string) (jetstream.JetStream, error) {
 }
 
 // TLSOption returns an option that applies CA, Cert and Key on top of earlier options, and requires
-// TLS if any of them is set. The option fails if a file is unusable.
+// TLS if any of the three is set. The option returns an error if a file cannot be loaded.
 func (s Settings) TLSOption() nats.Option {
 	return func(o *nats.Options) (err error) {
 		if s.CA == "" && s.Cert == "" && s.Key == "" {
@@ -85,8 +85,8 @@ func (s Settings) TLSOption() nats.Option {
 	}
 }
 
-// TLS returns a copy of base, which may be nil, with CA, Cert and Key applied. The result reads the
-// client certificate for each handshake, but its roots are fixed.
+// TLS returns a copy of base, which may be nil, with CA, Cert and Key applied. The client
+// certificate is reloaded for each handshake, but the root CAs are loaded only once.
 func (s Settings) TLS(base *tls.Config) (c *tls.Config, err error) {
 	if err := s.Validate(); err != nil {
 		return nil, err

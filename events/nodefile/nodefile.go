@@ -30,7 +30,7 @@ type Info struct {
 	PID      int    `json:"pid"`
 	LedgerID string `json:"ledger_id"`
 	Config   string `json:"config"`               // configuration directory
-	Data     string `json:"data"`                 // data directory, to detect a copy
+	Data     string `json:"data"`                 // data directory, used to detect copies
 	Waits    bool   `json:"waits,omitzero"`       // the node is waiting for confirm-place
 	Standby  bool   `json:"standby,omitzero"`     // the node was a standby when it wrote the file
 	External bool   `json:"external,omitzero"`    // the node uses an external NATS server
@@ -43,7 +43,8 @@ type Info struct {
 	// Tokens lists the bearer tokens of all users.
 	Tokens []events.Token `json:"tokens,omitempty"`
 	APIURL string         `json:"api_url,omitzero"` // base URL of the HTTP API
-	// These are the node's settings for an external server, if it has them. The files are paths.
+	// The following fields are the node's settings for an external server, if any. Files are given
+	// as paths.
 	Creds      string `json:"nats_creds,omitzero"` // if set, users need a credentials file too
 	ClientCert string `json:"tls_client_cert,omitzero"`
 	ClientKey  string `json:"tls_client_key,omitzero"`
@@ -56,9 +57,9 @@ func (i Info) Settings() natsconn.Settings {
 	return natsconn.Settings{Creds: i.Creds, CA: i.TLSCA, Cert: i.ClientCert, Key: i.ClientKey, Domain: i.JSDomain}
 }
 
-// Reload is the result of the last time that the node loaded its configuration files.
+// Reload is the result of the node's most recent configuration load.
 type Reload struct {
-	Reloads        int64         `json:"reloads"`          // number of reloads since the start
+	Reloads        int64         `json:"reloads"`          // number of reloads since startup
 	Refused        string        `json:"refused,omitzero"` // why the files were refused
 	Later          []string      `json:"later,omitempty"`  // changed settings that need a restart
 	UsersSHA256    events.Digest `json:"users_sha256"`     // digest of the users that were read
@@ -70,7 +71,7 @@ type Reload struct {
 
 	// AlsoChanged lists "limits" and "users" if the reload changed them in the log.
 	AlsoChanged []string `json:"also_changed,omitempty"`
-	// TokenResults lists the most recent changes of tokens, oldest first.
+	// TokenResults lists the results of the most recent token changes, oldest first.
 	TokenResults []TokenResult `json:"token_results,omitempty"`
 }
 
@@ -78,8 +79,8 @@ type Reload struct {
 type TokenResult struct {
 	ID      string      `json:"id"`
 	Remove  bool        `json:"remove,omitzero"`
-	Reload  int64       `json:"reload"`           // number of reloads that had finished before
-	Refusal *wire.Error `json:"refusal,omitzero"` // nil if the log has the change
+	Reload  int64       `json:"reload"`           // number of reloads completed before this change
+	Refusal *wire.Error `json:"refusal,omitzero"` // nil if the change was recorded in the log
 }
 
 // A CopyError is returned for a file that was copied along with its data directory.
@@ -89,12 +90,13 @@ type CopyError struct {
 
 func (e *CopyError) Error() string { return "the directory is a copy of " + e.Original }
 
-// Is reports that a copy matches [os.ErrNotExist], because no node has announced itself there.
+// Is makes a CopyError match [os.ErrNotExist], because no node has written node.json in the copied
+// directory.
 func (e *CopyError) Is(target error) bool { return target == os.ErrNotExist }
 
-// Read reads node.json in dir. The error matches [os.ErrNotExist] if no node has announced itself
-// there. A node that was killed leaves its file, so success does not prove that the node is
-// running.
+// Read reads node.json in dir. The error matches [os.ErrNotExist] if no node has written the file
+// in that directory. The file remains after a node is killed, so a successful read does not prove
+// that the node is running.
 func Read(dir string) (Info, error) {
 	text, err := os.ReadFile(filepath.Join(dir, Name))
 	if err != nil {
@@ -123,8 +125,8 @@ func Write(dir string, info Info) error {
 	return atomicfile.Write(filepath.Join(dir, Name), append(text, '\n'), 0o600)
 }
 
-// TLS returns the configuration that verifies the node's NATS server and presents the node's client
-// certificate. It returns nil if the file specifies no certificate.
+// TLS returns the TLS configuration for verifying the node's NATS server and presenting the node's
+// client certificate. It returns nil if node.json does not specify a certificate.
 func (i Info) TLS() (*tls.Config, error) {
 	c, err := i.trust()
 	if err == nil && i.ClientCert != "" {

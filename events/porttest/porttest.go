@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// Free reserves a port on 127.0.0.1 until the test ends. The kernel assigns it to no other socket,
-// but servers can bind it explicitly any number of times. While no server listens, connections are
-// refused.
+// Free reserves a port on 127.0.0.1 until the test ends. The kernel does not assign the port to any
+// other socket, but servers can bind it explicitly any number of times. Connections are refused
+// while no server is listening.
 func Free(t testing.TB) int {
 	t.Helper()
 	port, err := reserve(t)

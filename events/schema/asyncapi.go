@@ -8,8 +8,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// AsyncAPI returns the AsyncAPI 3.0 document in canonical form. It describes every subject that
-// effectd receives or sends on, using the schemas of [All]. version is the program version.
+// AsyncAPI returns the AsyncAPI 3.0 document for the given program version, in canonical form. The
+// document describes every subject that effectd publishes or subscribes to, using the schemas from
+// [All].
 func AsyncAPI(version string) events.Raw {
 	d := document{channels: object{}, operations: object{}, messages: object{}, schemas: object{}}
 	for name, s := range objects() {
@@ -92,7 +93,7 @@ func parametersOf(address string) object {
 	return out
 }
 
-// addOperation adds an operation on a channel. action is "receive" or "send".
+// addOperation adds an operation on a channel. The action is "receive" or "send".
 func (d *document) addOperation(name, action, summary string, reply object) {
 	o := object{"action": action, "channel": ref("channels", name), "summary": summary}
 	if reply != nil {

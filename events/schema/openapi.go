@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// OpenAPI returns the OpenAPI 3.1 document of the HTTP API in canonical form, using the schemas of
-// [All]. version is the program version.
+// OpenAPI returns the HTTP API's OpenAPI 3.1 document for the given program version, in canonical
+// form. The document uses the schemas from [All].
 func OpenAPI(version string) events.Raw {
 	all, schemas, paths := objects(), object{}, object{}
 	content := func(names ...string) object {

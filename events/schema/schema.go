@@ -49,8 +49,8 @@ var requestTypes = map[wire.Verb]reflect.Type{
 	wire.ProofConsistency:  reflect.TypeFor[wire.ConsistencyRequest](),
 }
 
-// requiredByVerb lists the members that are optional in a shared request type but required by a
-// verb.
+// requiredByVerb lists, for each verb, the required fields that are optional in the shared request
+// type.
 var requiredByVerb = map[wire.Verb][]string{
 	wire.EffectPrepare: {"causal_id", "run_id"},
 	wire.EffectSubmit:  {"causal_id", "run_id"},

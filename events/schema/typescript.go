@@ -42,7 +42,7 @@ func TypeScript() string {
 	return out.String()
 }
 
-// declarations collects the declaration of each named type once.
+// declarations collects one TypeScript declaration for each named type.
 type declarations struct {
 	texts map[string]string
 	of    map[string]reflect.Type

@@ -42,8 +42,8 @@ func Soak(t testing.TB) {
 	}
 }
 
-// Pick returns the value for the current tier. Use it to run a sample of a large test in the
-// earlier tiers.
+// Pick returns the value for the current tier. Use it to run a smaller version of a large test in
+// the earlier tiers.
 func Pick[T any](byDefault, system, soak T) T {
 	return [...]T{byDefault, system, soak}[current]
 }
@@ -64,8 +64,8 @@ func Seed(t testing.TB) uint64 {
 }
 
 // Rapid sets the number of checks that pgregory.net/rapid runs for each property in the package,
-// and fixes its seed except in the soak tier. Call it from init or TestMain, before flags are
-// parsed, so that -rapid.checks and -rapid.seed still override it.
+// and uses a fixed seed except in the soak tier. Call Rapid from init or TestMain, before flags are
+// parsed, so that -rapid.checks and -rapid.seed still take precedence.
 func Rapid(checks int) {
 	for name, value := range map[string]int{"rapid.checks": checks, "rapid.seed": Pick(1, 1, 0)} {
 		if err := flag.Set(name, strconv.Itoa(value)); err != nil {

@@ -2,8 +2,8 @@ package tiertest
 
 import "syscall"
 
-// memoryDir returns a directory in memory that can hold ledgers and test programs, or "" if there
-// is none. Containers often mount /dev/shm with 64 MiB and noexec.
+// memoryDir returns a memory-backed directory that is suitable for ledgers and test programs, or ""
+// if there is none. Containers often mount /dev/shm with only 64 MiB and noexec.
 func memoryDir() string {
 	const dir, minFree = "/dev/shm", 3 << 30
 	var fs syscall.Statfs_t

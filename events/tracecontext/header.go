@@ -28,7 +28,7 @@ func Value(header map[string][]string, name string) string {
 	return strings.Join(slices.Compact(values), ",")
 }
 
-// Extract returns ctx with the trace context in the headers of a NATS message, if they have one.
+// Extract returns ctx with the trace context, if any, from a NATS message's headers.
 func Extract(ctx context.Context, header map[string][]string) context.Context {
 	if len(header) == 0 {
 		return ctx
@@ -36,8 +36,8 @@ func Extract(ctx context.Context, header map[string][]string) context.Context {
 	return WithState(ctx, Value(header, Header), Value(header, StateHeader))
 }
 
-// WithState is like [With], but also adds a tracestate. It ignores an invalid tracestate. If the
-// tracestate is too long, it drops members from the end.
+// WithState is like [With], but also adds a tracestate. An invalid tracestate is ignored, and one
+// that is too long is shortened by dropping list members from the end.
 func WithState(ctx context.Context, parent, state string) context.Context {
 	if len(state) > maxStateBytes {
 		state = state[:max(0, strings.LastIndexByte(state[:maxStateBytes+1], ','))]
@@ -54,7 +54,8 @@ func StateOf(ctx context.Context) string {
 	return trace.SpanContextFromContext(ctx).TraceState().String()
 }
 
-// Headers returns the headers that carry the trace context of ctx, or nil if it has none.
+// Headers returns the headers that propagate the trace context in ctx, or nil if there is no trace
+// context.
 func Headers(ctx context.Context) map[string][]string {
 	parent := Of(ctx)
 	if parent == "" {

@@ -1,4 +1,4 @@
-// Package wait sleeps and polls until a context is canceled.
+// Package wait provides cancelable sleeping and polling.
 package wait
 
 import (
@@ -17,8 +17,8 @@ func For(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// Until polls a condition at the given interval until it is true, the timeout has passed or ctx is
-// canceled. It reports whether the condition became true.
+// Until polls a condition at the given interval until the condition is true, the timeout expires or
+// ctx is canceled. It reports whether the condition became true.
 func Until(ctx context.Context, timeout, interval time.Duration, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

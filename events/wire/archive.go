@@ -2,21 +2,21 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// The verbs of the archive (SPEC 16).
+// The archive verbs (SPEC 16).
 const (
-	// ArchiveRun moves old entries from the stream to the archive. It needs log format 3.
+	// ArchiveRun moves old entries from the stream to the archive. It requires log format 3.
 	ArchiveRun Verb = "archive.run"
-	// ArchiveStatus describes the archive.
+	// ArchiveStatus returns the status of the archive.
 	ArchiveStatus Verb = "archive.status"
 )
 
-// ArchiveRunRequest archives entries now.
+// ArchiveRunRequest asks the ledger to archive entries immediately.
 type ArchiveRunRequest struct {
-	// KeepMS is the age below which entries stay in the stream (default: archive.keep).
+	// KeepMS is the minimum age of the entries to archive. It defaults to the archive.keep setting.
 	KeepMS *int64 `json:"keep_ms,omitzero"`
 }
 
-// MaxKeepMS is the largest [ArchiveRunRequest.KeepMS], a hundred years.
+// MaxKeepMS is the maximum value of [ArchiveRunRequest.KeepMS], which is 100 years.
 const MaxKeepMS = 100 * 365 * 24 * 3600 * 1000
 
 func (r *ArchiveRunRequest) check() *Error {
@@ -26,9 +26,9 @@ func (r *ArchiveRunRequest) check() *Error {
 	return nil
 }
 
-// Archive is the reply of archive.status and archive.run.
+// Archive is the reply to archive.status and archive.run.
 type Archive struct {
-	// Enabled reports that the node has an archive setting, and that the stream allows purges.
+	// Enabled is set if archiving is configured on the node and the stream allows purges.
 	Enabled bool   `json:"enabled"`
 	Dir     string `json:"dir,omitzero"`
 	KeepMS  int64  `json:"keep_ms"`
@@ -43,7 +43,7 @@ type Archive struct {
 	StreamBytes int64  `json:"stream_bytes"`
 	// Removed is the number of entries that this run removed from the stream.
 	Removed uint64 `json:"removed,omitzero"`
-	// More reports that the run stopped at its time limit, and should be requested again.
+	// More is set if the run stopped at its time limit, so the caller should repeat the request.
 	More     bool            `json:"more,omitzero"`
 	Position events.Position `json:"position"`
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// MaxMS is the maximum duration in a request, in milliseconds. It is the limit of time.Duration.
+// MaxMS is the maximum duration in a request, in milliseconds. It is the largest value that fits in
+// a time.Duration.
 const MaxMS = int64(math.MaxInt64 / time.Millisecond)
 
-// CheckID requires an identifier of 1 to [events.MaxID] bytes.
+// CheckID checks that an identifier is 1 to [events.MaxID] bytes long.
 func CheckID[S ~string](field string, id S) *Error {
 	if id == "" {
 		return FieldError(InvalidRequest, field, "is required")
@@ -32,7 +33,7 @@ func CheckOptionalID[S ~string](field string, id S) *Error {
 	return nil
 }
 
-// CheckToken requires a valid subject token (see [events.ValidToken]).
+// CheckToken checks that a value is a valid subject token (see [events.ValidToken]).
 func CheckToken[S ~string](field string, token S) *Error {
 	switch {
 	case token == "":
@@ -51,7 +52,7 @@ func CheckOptionalToken[S ~string](field string, token S) *Error {
 	return CheckToken(field, token)
 }
 
-// CheckActor requires the form "<tenant>/<principal>".
+// CheckActor checks that an actor has the form "<tenant>/<principal>".
 func CheckActor(field string, a events.Actor) *Error {
 	t, p, ok := strings.Cut(string(a), "/")
 	if !ok || !events.ValidToken(t) || !events.ValidToken(p) {
@@ -60,7 +61,7 @@ func CheckActor(field string, a events.Actor) *Error {
 	return nil
 }
 
-// CheckAmounts requires valid unit names and integers from 0 to 2^53−1.
+// CheckAmounts checks that all unit names are valid and all amounts are between 0 and 2^53−1.
 func CheckAmounts(field string, amounts events.Amounts) *Error {
 	for unit, n := range amounts {
 		if refusal := CheckToken(field, unit); refusal != nil {
@@ -73,7 +74,7 @@ func CheckAmounts(field string, amounts events.Amounts) *Error {
 	return nil
 }
 
-// CheckAmount requires an integer from 0 to 2^53−1.
+// CheckAmount checks that n is between 0 and 2^53−1.
 func CheckAmount(field string, n int64) *Error {
 	if n < 0 || n > events.MaxAmount {
 		return FieldError(InvalidRequest, field, "must be an integer from 0 to 2^53−1")
@@ -81,7 +82,8 @@ func CheckAmount(field string, n int64) *Error {
 	return nil
 }
 
-// CheckMS requires a valid duration in milliseconds. 0 means absent.
+// CheckMS checks that a value is a valid duration in milliseconds. Zero means that the field is
+// absent.
 func CheckMS(field string, ms int64) *Error {
 	if ms < 0 || ms > MaxMS {
 		return FieldError(InvalidRequest, field, fmt.Sprintf("must be between 0 and %d milliseconds", MaxMS))
@@ -89,7 +91,7 @@ func CheckMS(field string, ms int64) *Error {
 	return nil
 }
 
-// CheckTime requires an RFC 3339 time or a date.
+// CheckTime checks that a string is an RFC 3339 time or a date.
 func CheckTime(field, text string) *Error {
 	if text == "" {
 		return FieldError(InvalidRequest, field, "is required")
@@ -108,7 +110,7 @@ func CheckOptionalTime(field, text string) *Error {
 	return CheckTime(field, text)
 }
 
-// CheckPosition requires a log position or an empty string.
+// CheckPosition checks that a string is a log position or empty.
 func CheckPosition(field, text string) *Error {
 	if text == "" {
 		return nil
@@ -119,7 +121,7 @@ func CheckPosition(field, text string) *Error {
 	return nil
 }
 
-// CheckOneOf requires a value to be one of the allowed values.
+// CheckOneOf checks that a value is one of the allowed values.
 func CheckOneOf[S ~string](field string, word S, words ...S) *Error {
 	list := make([]string, len(words))
 	for i, w := range words {

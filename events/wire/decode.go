@@ -12,9 +12,9 @@ import (
 )
 
 // Decode strictly decodes and validates a request body. JSON that SPEC 3 rejects yields
-// invalid_payload. An unknown member, a wrong type or a malformed field yields invalid_request with
-// the field's name. An empty body means {}, and null means absent. Raw members of the result are in
-// canonical form.
+// invalid_payload. An unknown field, a wrong type or a malformed value yields invalid_request with
+// the field's name. An empty body is treated as {}, and a null field as absent. Raw JSON fields in
+// the result are in canonical form.
 func Decode[T any](raw []byte) (T, *Error) {
 	var req T
 	if len(bytes.TrimSpace(raw)) == 0 {
@@ -103,8 +103,8 @@ func fieldOf(p jsontext.Pointer) string {
 	return path.String()
 }
 
-// rejectExplicitZero rejects members that are sent with their Go zero value, because they would be
-// hashed as if they were absent.
+// rejectExplicitZero rejects fields that are explicitly set to their Go zero value, because such
+// fields would be hashed as if they were absent.
 func rejectExplicitZero(body []byte) *Error {
 	for _, m := range [...]struct{ text, field string }{{`"expires_at":""`, "expires_at"}, {`"expires_in_ms":0`, "expires_in_ms"}, {`"version":0`, "version"},
 		{`"revision":0`, "revision"}} {
@@ -115,8 +115,8 @@ func rejectExplicitZero(body []byte) *Error {
 	return nil
 }
 
-// hasMember reports whether the canonical object body has exactly this member
-// at its top level.
+// hasMember reports whether a canonical JSON object contains exactly the given member at the top
+// level.
 func hasMember(body []byte, member string) bool {
 	dec := jsontext.NewDecoder(bytes.NewReader(body))
 	_, _ = dec.ReadToken()

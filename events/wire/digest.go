@@ -2,10 +2,10 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// Digest returns request_sha256 (SPEC 3), which defines when two requests are the same. The payload
-// and precondition must be in canonical form, as [Decode] leaves them. Absent members are hashed as
-// null. An empty member differs from an absent one, so Decode rejects an empty expires_at and
-// version 0.
+// Digest returns request_sha256 (SPEC 3), which determines whether two requests are the same. The
+// payload and precondition must be in canonical form, as they are after [Decode]. Absent fields are
+// hashed as null. An empty field is not the same as an absent field, so Decode rejects an empty
+// `expires_at` and a `version` of 0.
 func (r *PrepareRequest) Digest() events.Digest { return r.DigestWith(events.DigestBytes(r.Payload)) }
 
 // DigestWith is like [PrepareRequest.Digest], but uses the given salted payload digest.

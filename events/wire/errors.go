@@ -106,8 +106,8 @@ func Codes() map[Code]int {
 	return out
 }
 
-// An Error is a refusal by the ledger. Its message may mention field names, but never secrets or
-// payload values.
+// An Error describes why the ledger refused a request. The message may mention field names, but
+// never secrets or payload values.
 type Error struct {
 	Code    Code    `json:"code"`
 	Message string  `json:"message"`
@@ -131,7 +131,7 @@ func NewError(code Code, message string) *Error { return &Error{Code: code, Mess
 
 // Errorf is equivalent to [NewError].
 //
-// Deprecated: use [NewError]. This function formats nothing.
+// Deprecated: use [NewError]. Despite its name, Errorf does not format the message.
 func Errorf(code Code, message string) *Error { return NewError(code, message) }
 
 // FieldError returns an error for one field of the request.
@@ -139,13 +139,13 @@ func FieldError(code Code, field, message string) *Error {
 	return &Error{Code: code, Field: field, Message: message}
 }
 
-// An effect, task or run that the caller may not see gets the same error as one that does not
-// exist.
+// If the caller is not allowed to see an effect, task or run, the error is the same as if the
+// object did not exist.
 
 // NoSuchEffect returns the error for a missing effect.
 func NoSuchEffect() *Error { return FieldError(UnknownEffect, "effect_id", "no such effect") }
 
-// NoSuchTask returns the error for a missing task that field refers to.
+// NoSuchTask returns the error for a missing task, attributed to the given request field.
 func NoSuchTask(field string) *Error { return FieldError(UnknownTask, field, "no such task") }
 
 // NoSuchRun returns the error for a missing run.

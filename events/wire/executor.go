@@ -7,8 +7,8 @@ type ExecRequest struct {
 	V              int                   `json:"v"`
 	EffectID       events.EffectID       `json:"effect_id"` // must be echoed in the reply
 	IdempotencyKey events.IdempotencyKey `json:"idempotency_key"`
-	// Deadline is the time at which the ledger stops waiting for the reply. Work must not start
-	// after it.
+	// Deadline is when the ledger stops waiting for the reply. The executor must not start work
+	// after this time.
 	Deadline events.Instant `json:"deadline"`
 	Payload  events.Raw     `json:"payload"`
 	Context  events.Context `json:"context"`
@@ -19,7 +19,7 @@ type ExecRequest struct {
 }
 
 // An AuthorityRequest checks whether the effect that an executor is performing is still authorized.
-// With a wrong claim secret, the ledger replies that there is no such effect.
+// If the claim secret is wrong, the ledger replies that there is no such effect.
 type AuthorityRequest struct {
 	EffectID events.EffectID `json:"effect_id"`
 	Claim    string          `json:"claim"`
@@ -29,19 +29,20 @@ func (r *AuthorityRequest) check() *Error {
 	return firstError(CheckID("effect_id", r.EffectID), CheckID("claim", r.Claim))
 }
 
-// Authority reports whether a sent effect is still authorized as of Position. It undoes nothing;
-// the executor decides whether to continue.
+// Authority reports whether a sent effect is still authorized as of Position. The reply is only
+// advisory, and the executor decides whether to continue.
 type Authority struct {
 	EffectID events.EffectID `json:"effect_id"`
 	// Stands is true if the claim, the task and the run are open, and nothing else has revoked the
 	// effect's authority.
 	Stands bool          `json:"stands"`
 	Reason events.Reason `json:"reason,omitzero"` // why Stands is false
-	// Claim is true while the ledger is still waiting for the result, which it does until Deadline.
+	// Claim is true if the ledger is still waiting for the result. The ledger waits until Deadline.
 	Claim bool `json:"claim"`
 	Task  bool `json:"task"` // the task and all its ancestors are open
 	Run   bool `json:"run"`  // the run is neither canceled nor finished
-	// Deadline is the claim's deadline. If the request has an earlier deadline, that one applies.
+	// Deadline is the claim's deadline. If the [ExecRequest] has an earlier deadline, the earlier
+	// deadline applies.
 	Deadline events.Instant  `json:"deadline"`
 	Position events.Position `json:"position"`
 }

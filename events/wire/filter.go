@@ -2,7 +2,8 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// EffectFilter contains the unindexed filters of an effect list. Empty members match everything.
+// EffectFilter contains the effect list filters that are not backed by an index. Empty fields match
+// everything.
 type EffectFilter struct {
 	RunID    events.RunID   `json:"run_id,omitzero"`
 	Resource string         `json:"resource,omitzero"`

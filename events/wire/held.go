@@ -6,20 +6,20 @@ import "github.com/effectd/effectd/events"
 // in the log. The dispatcher determines the other reasons at run time.
 type HeldBy string
 
-// The reasons for which an admitted effect waits.
+// The reasons why an admitted effect may be waiting.
 const (
 	HeldByRate        HeldBy = "rate"        // the operation's rate limit
 	HeldByRetryAfter  HeldBy = "retry_after" // the service's Retry-After header
 	HeldByUnreachable HeldBy = "unreachable" // connecting fails, with "on_unreachable: wait"
-	HeldByConcurrency HeldBy = "concurrency" // all send slots of the operation are in use
-	HeldByPause       HeldBy = "paused"      // a pause covers the effect
+	HeldByConcurrency HeldBy = "concurrency" // all of the operation's send slots are in use
+	HeldByPause       HeldBy = "paused"      // the effect is paused
 )
 
-// Held summarizes the admitted effects of one operation that wait for the same reason.
+// Held summarizes one operation's admitted effects that are waiting for the same reason.
 type Held struct {
 	Operation events.OperationName `json:"operation"`
 	HeldBy    HeldBy               `json:"held_by"`
 	Effects   int64                `json:"effects"`
-	Until     events.Instant       `json:"until,omitzero"`  // the next try, if it is known
+	Until     events.Instant       `json:"until,omitzero"`  // time of the next try, if known
 	Detail    string               `json:"detail,omitzero"` // such as the connection error
 }

@@ -8,10 +8,10 @@ import (
 
 // Constants of the HTTP API (SPEC 20).
 const (
-	// HTTPPrefix is followed by the verb in the path of a request.
+	// HTTPPrefix is the URL path prefix that precedes the verb.
 	HTTPPrefix = "/v1/"
-	// HTTPHeaderError contains the code of a refusal. It distinguishes a refusal by the ledger from
-	// an error page of a proxy.
+	// HTTPHeaderError is the response header that carries a refusal's error code. It lets clients
+	// distinguish a ledger refusal from a proxy's error page.
 	HTTPHeaderError = "Effectd-Error"
 	// MaxHTTPBody is the maximum size of a request or a reply, in bytes. It equals the maximum size
 	// of a NATS message.
@@ -20,13 +20,15 @@ const (
 
 const tokenPrefix = "effectd."
 
-// BearerToken returns a token of the form effectd.TENANT.NAME.SECRET. The names tell a client which
-// user it acts as. A node ignores them, and looks up the digest of the whole token.
+// BearerToken returns a token of the form effectd.TENANT.NAME.SECRET. TENANT and NAME tell the
+// client which user the token belongs to. A node ignores both, and looks up the digest of the whole
+// token.
 func BearerToken(t events.Tenant, p events.Principal, secret string) string {
 	return tokenPrefix + string(t) + "." + string(p) + "." + secret
 }
 
-// UserOfToken returns the user in a [BearerToken]. It reports false if token has another form.
+// UserOfToken returns the user that a [BearerToken] belongs to. It returns false if the token is
+// malformed.
 func UserOfToken(token string) (events.Tenant, events.Principal, bool) {
 	rest, ok := strings.CutPrefix(token, tokenPrefix)
 	parts := strings.Split(rest, ".")
@@ -36,9 +38,9 @@ func UserOfToken(token string) (events.Tenant, events.Principal, bool) {
 	return events.Tenant(parts[0]), events.Principal(parts[1]), true
 }
 
-// A TokenChange adds or revokes a bearer token. To revoke one, only its ID and User are needed.
+// A TokenChange adds or revokes a bearer token. Revoking requires only the token's ID and User.
 type TokenChange struct {
 	Token  events.Token `json:"token"`
-	UserID string       `json:"user_id,omitzero"` // the identity of the user who gets the token
+	UserID string       `json:"user_id,omitzero"` // identity of the token's owner
 	Remove bool         `json:"remove,omitzero"`
 }

@@ -48,8 +48,8 @@ const (
 // NodeAsk forwards a request from a user of a standby's console to the leader.
 const NodeAsk NodeVerb = "ask"
 
-// An AskRequest is a forwarded console request. UserID is the user's identity at the time that the
-// standby authenticated the user.
+// An AskRequest is a console request that a standby forwards to the leader. UserID is the user's
+// identity as of when the standby authenticated the user.
 type AskRequest struct {
 	V         int              `json:"v"`
 	LedgerID  events.LedgerID  `json:"ledger_id"`
@@ -67,20 +67,21 @@ func (r *AskRequest) check() *Error {
 	return firstError(CheckID("ledger_id", r.LedgerID), CheckID("tenant", r.Tenant), CheckID("principal", r.Principal), CheckID("user_id", r.UserID), CheckID("verb", r.Verb))
 }
 
-// An AskReply contains the reply or refusal for the user, and the log sequence at that time.
+// An AskReply contains the reply or refusal for the user, and the log sequence number at the time
+// of the reply.
 type AskReply struct {
 	Seq     uint64     `json:"seq"`
 	Reply   events.Raw `json:"reply,omitzero"`
 	Refusal *Error     `json:"refusal,omitzero"`
 }
 
-// A NodeBeat is a heartbeat, which each node publishes several times a second. It identifies
-// requests by 53 bits of the digest of their reply subjects.
+// A NodeBeat is a heartbeat, which each node publishes several times a second. In a heartbeat, each
+// request is identified by a 53-bit hash of its reply subject.
 type NodeBeat struct {
 	Node        string             `json:"node"`
 	Incarnation events.Incarnation `json:"incarnation"`
-	// Leaving is set if the node accepts no new requests, but still replies to those it has
-	// accepted.
+	// Leaving is set if the node has stopped accepting requests, but is still replying to the
+	// requests that it already accepted.
 	Leaving  bool    `json:"leaving,omitzero"`
 	Taken    []int64 `json:"taken,omitempty"`    // requests accepted since the last heartbeat
 	Answered []int64 `json:"answered,omitempty"` // requests answered since the last heartbeat
@@ -90,8 +91,8 @@ func (r *NodeBeat) check() *Error {
 	return firstError(CheckID("node", r.Node), CheckID("incarnation", r.Incarnation))
 }
 
-// HandOver is a handover request from the node From to the node To. Taken lists the requests that
-// the leader has accepted and will reply to itself.
+// HandOver is a request to transfer leadership from node From to node To. Taken lists the requests
+// that the current leader has accepted and will still reply to.
 type HandOver struct {
 	From  events.Incarnation `json:"from"`
 	To    events.Incarnation `json:"to,omitzero"`
@@ -129,7 +130,7 @@ type (
 		Result          SendResult `json:"result"`
 		AuditIncomplete bool       `json:"audit_incomplete,omitzero"`
 	}
-	// SendResult is the result of a send. An empty outcome means that nothing is proven.
+	// SendResult is the result of a send. An empty outcome means that no outcome was proven.
 	SendResult struct {
 		Outcome      events.Outcome  `json:"outcome"`
 		Means        events.Means    `json:"means,omitzero"`
@@ -141,7 +142,8 @@ type (
 		Retry        bool            `json:"retry,omitzero"`          // log format 3
 		RetryAfterMS int64           `json:"retry_after_ms,omitzero"` // log format 3
 	}
-	// An EnterRequest announces a new incarnation of a node, which ends its earlier incarnations.
+	// An EnterRequest announces a new incarnation of a node, which supersedes the node's earlier
+	// incarnations.
 	EnterRequest struct {
 		V          int               `json:"v"`
 		LedgerID   events.LedgerID   `json:"ledger_id"`
@@ -205,8 +207,8 @@ func (r *ProposeRequest) check() *Error {
 	return CheckID("ledger_id", r.LedgerID)
 }
 
-// A DecisionReply reports the leader's decision. The log up to entry Seq, whose digest is SHA256,
-// contains the decision. Refusal is set if the rules refused the request.
+// A DecisionReply reports the leader's decision. The decision is in the log at or before entry Seq,
+// whose digest is SHA256. Refusal is set if the rules refused the request.
 type DecisionReply struct {
 	Claimed  bool            `json:"claimed"`
 	Repeat   bool            `json:"repeat"`
@@ -262,7 +264,7 @@ func (r *AbandonRequest) check() *Error { return r.NodeEffect.check() }
 
 func (r *DecisionReply) check() *Error { return checkDigest("sha256", r.SHA256) }
 
-// checkDigest requires a SHA-256 in lower-case hexadecimal.
+// checkDigest checks that d is a SHA-256 digest in lower-case hexadecimal.
 func checkDigest(field string, d events.Digest) *Error {
 	if !events.ValidDigest(string(d)) {
 		return FieldError(InvalidRequest, field, "must be 64 lower-case hexadecimal characters")

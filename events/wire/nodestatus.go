@@ -3,8 +3,8 @@ package wire
 // NodeStatus describes one node of a ledger on an external server.
 type NodeStatus struct {
 	Node string `json:"node"`
-	// Reporting is false if the node is stopped or unreachable, or if it runs a version before
-	// 0.3.0. The other members are then absent.
+	// Reporting is false if the node is stopped, is unreachable, or runs a version older than
+	// 0.3.0. In that case, the other fields are absent.
 	Reporting bool   `json:"reporting"`
 	Program   string `json:"program,omitzero"`
 	Leader    bool   `json:"leader,omitzero"`

@@ -6,14 +6,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The verbs with which an operator stops and restarts sending. They need log format 3.
+// The verbs that an operator uses to pause and resume sending. They require log format 3.
 const (
 	LedgerPause  Verb = "ledger.pause"
 	LedgerResume Verb = "ledger.resume"
 )
 
-// A PauseScope selects effects of one tenant. At most one field is set, and the zero value selects
-// all of them.
+// A PauseScope selects effects within one tenant. At most one field may be set. The zero value
+// selects all of the tenant's effects.
 type PauseScope struct {
 	Operation events.OperationName `json:"operation,omitzero"`
 	TaskID    events.TaskID        `json:"task_id,omitzero"` // includes the task's descendants
@@ -60,21 +60,22 @@ func (r *PauseRequest) check() *Error {
 	return firstError(CheckOptionalToken("operation", r.Operation), CheckOptionalID("task_id", r.TaskID), principal)
 }
 
-// A Pause describes one pause that is in force.
+// A Pause describes an active pause.
 type Pause struct {
 	Tenant events.Tenant `json:"tenant"`
 	PauseScope
 	Reason string         `json:"reason"`
 	By     events.Actor   `json:"by"`
 	Since  events.Instant `json:"since"`
-	// AfterUnknown is set if the ledger paused the operation after that many consecutive unknown
-	// outcomes.
+	// AfterUnknown is the number of consecutive unknown outcomes that caused the ledger to pause
+	// the operation, if the pause was automatic.
 	AfterUnknown int64 `json:"after_unknown,omitzero"`
 }
 
-// PauseReply is the reply of ledger.pause and ledger.resume.
+// PauseReply is the reply to ledger.pause and ledger.resume.
 type PauseReply struct {
-	// Pauses lists all pauses of the caller's tenant after the request, oldest first.
+	// Pauses lists the pauses that are active in the caller's tenant after the request, oldest
+	// first.
 	Pauses   []Pause         `json:"pauses"`
 	Position events.Position `json:"position"`
 	// Repeat reports that the scope was already paused or, for a resume, was not paused.

@@ -6,8 +6,8 @@ import "github.com/effectd/effectd/events"
 // in base64, as in a signed head.
 
 type (
-	// An InclusionRequest requests a proof for all events of an effect or, with Receipt, only for
-	// its admission.
+	// An InclusionRequest requests a proof for all of an effect's events, or only for the admission
+	// if Receipt is set.
 	InclusionRequest struct {
 		EffectID events.EffectID `json:"effect_id"`
 		Receipt  bool            `json:"receipt,omitzero"`
@@ -27,20 +27,20 @@ func (r *InclusionRequest) check() *Error {
 
 func (r *ConsistencyRequest) check() *Error { return CheckAmount("size", r.Size) }
 
-// An Inclusion proves that events of one effect are in the log. The Merkle tree proves the events
-// and their order. Signature proves their log positions; it covers the digest of all other members,
-// and is made with the key that signed the head.
+// An Inclusion proves that an effect's events are in the log. The Merkle tree proves the events and
+// their order, and Signature proves their log positions. The signature covers the digest of all
+// other fields, and is created with the key that signed the head.
 type Inclusion struct {
 	V        int             `json:"v"`
 	LedgerID events.LedgerID `json:"ledger_id"`
 	EffectID events.EffectID `json:"effect_id"`
 	Key      string          `json:"key"`  // name and hash of the public key
 	Head     string          `json:"head"` // signed note
-	// Successors is the chain of statements from the ledger's former keys to this key. Each is
-	// signed by the previous key.
+	// Successors is the chain of key rotation statements that leads from the ledger's earlier keys
+	// to Key. Each statement is signed by the preceding key.
 	Successors []string `json:"successors,omitempty"`
-	// Complete is true if the proof covers all of the effect's events up to the head, and not only
-	// its admission.
+	// Complete is true if the proof covers all of the effect's events up to the head, rather than
+	// only the admission.
 	Complete  bool            `json:"complete,omitzero"`
 	Receipt   *events.Receipt `json:"receipt,omitzero"`
 	Events    []Included      `json:"events"`

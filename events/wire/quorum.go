@@ -8,13 +8,13 @@ import (
 // A Quorum is the number of approvals that one policy requires for an effect.
 type Quorum struct {
 	Policy string `json:"policy"`         // the policy's @id
-	Group  string `json:"group,omitzero"` // absent if every approver counts
+	Group  string `json:"group,omitzero"` // absent if any approver is eligible
 	Needed int    `json:"needed"`
-	Signed int    `json:"signed"` // the approvals that count so far
+	Signed int    `json:"signed"` // number of eligible approvals so far
 }
 
-// NotEligible returns the error for an approver who is in none of the groups of an effect's
-// quorums.
+// NotEligible returns the error for an approver who does not belong to any group that the effect's
+// quorums require.
 func NotEligible(quorums []Quorum) *Error {
 	var groups []string
 	for _, q := range quorums {

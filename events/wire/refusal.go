@@ -31,8 +31,8 @@ func RefusalError(r events.Reason) *Error {
 	return NewError(IllegalTransition, "the effect ended before it was admitted")
 }
 
-// RefusalError returns the error for e, which must have been refused. Its message includes the
-// policy's reason, or the effect that e duplicates, if e has one.
+// RefusalError returns the error for e, which must be a refused effect. The message includes the
+// policy's reason or the effect that e duplicates, if available.
 func (e *Effect) RefusalError() *Error {
 	err := RefusalError(e.Reason)
 	err.Effect = e

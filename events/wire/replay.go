@@ -76,7 +76,7 @@ type Difference struct {
 // A Verdict is a policy's decision when an effect is prepared.
 type Verdict struct {
 	Decision    string   `json:"decision"`    // commit, request_approval or deny
-	Determining []string `json:"determining"` // ids of the policies; empty when nothing permits
+	Determining []string `json:"determining"` // policy IDs; empty if no policy permits the effect
 	// Quorums lists the approvals that a request_approval decision needs. It is empty if a single
 	// approval from any approver is enough.
 	Quorums []Quorum `json:"quorums,omitempty"`
@@ -91,8 +91,8 @@ type Retrial struct {
 	PolicySHA256 events.Digest   `json:"policy_sha256"` // digest of the alternative policy
 	Judged       int64           `json:"judged"`
 	Otherwise    []Otherwise     `json:"otherwise"` // in the order of the log
-	// Errors lists each distinct evaluation error once per policy. For the affected effects, a
-	// failed `permit` was ignored and a failed `forbid` applied.
+	// Errors lists each distinct evaluation error once per policy. A `permit` policy that failed to
+	// evaluate was ignored, and a `forbid` policy that failed was treated as a match.
 	Errors []events.PolicyError `json:"errors,omitzero"`
 }
 

@@ -82,7 +82,7 @@ type Effect struct {
 	ProviderRef string           `json:"provider_ref,omitzero"`
 	// Result is the value of the matched rule's result expression.
 	Result events.Raw `json:"result,omitzero"`
-	// Retryable is set if submitting the step with `retry` would create another attempt.
+	// Retryable is set if resubmitting the step with `retry` would create another attempt.
 	Retryable bool `json:"retryable,omitzero"`
 	// RetryAfterMS is the delay that the service requested before a retry.
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
@@ -121,12 +121,12 @@ type Permit struct {
 	Kind      string          `json:"kind,omitzero"`
 	Approver  events.Actor    `json:"approver,omitzero"`
 	ExpiresAt events.Instant  `json:"expires_at,omitzero"`
-	// Approvers lists up to 16 users who may approve a pending effect. It is nil if none are
-	// listed, and a pointer so that Permit stays comparable.
+	// Approvers lists up to 16 users who may approve a pending effect, or is nil if no users are
+	// listed. The field is a pointer so that Permit remains comparable.
 	Approvers *[]events.Actor `json:"approvers,omitzero"`
 	// Approvals lists the users who have signed an approval, oldest first. While the permit is
-	// pending, it omits approvals that have lost their validity. It is nil for a permit that policy
-	// issued, and before log format 3.
+	// pending, approvals that are no longer valid are omitted. The field is nil for a permit issued
+	// by policy, and in log formats before 3.
 	Approvals *[]events.Actor `json:"approvals,omitzero"`
 	// Needed is the total number of approvals required, including those in Approvals. If several
 	// groups must approve, Needed decreases when a user who belongs to more than one of those
@@ -136,27 +136,28 @@ type Permit struct {
 	Quorums *[]Quorum `json:"quorums,omitzero"`
 }
 
-// Unknown describes why and since when an effect's outcome is unknown.
+// Unknown describes why an effect's outcome is unknown, and when it became unknown.
 type Unknown struct {
 	Reason   events.Reason    `json:"reason"`
 	Since    events.Instant   `json:"since"`
 	Evidence *events.Evidence `json:"evidence,omitzero"`
 }
 
-// An Attempt is one reconciliation attempt. Result is empty while it runs. Evidence contains the
-// observations of an inconclusive attempt.
+// An Attempt is one reconciliation attempt. Result is empty while the attempt is running. Evidence
+// contains the observations from an inconclusive attempt.
 type Attempt struct {
 	AttemptID events.AttemptID     `json:"attempt_id"`
 	Method    events.Method        `json:"method"`
 	Result    events.AttemptResult `json:"result,omitzero"`
 	Deadline  events.Instant       `json:"deadline"`
 	Evidence  *events.Evidence     `json:"evidence,omitzero"`
-	// Unanswered is set if the service did not process the query. Such an attempt does not count.
+	// Unanswered is set if the service did not process the query. Such an attempt does not count
+	// toward the attempt limit.
 	Unanswered bool `json:"unanswered,omitzero"`
 }
 
-// Completion is the final result of a job that the service had accepted. Cost is the amount in
-// addition to the charge at acceptance.
+// Completion is the final result of a job that the service had accepted. Cost is any additional
+// amount beyond what was charged when the job was accepted.
 type Completion struct {
 	Outcome     events.Outcome  `json:"outcome"`
 	Reason      events.Reason   `json:"reason"`
@@ -174,16 +175,17 @@ type Acknowledged struct {
 	At     events.Instant `json:"at"`
 }
 
-// AdmitError describes why and since when a permitted effect could not be admitted.
+// AdmitError describes why a permitted effect could not be admitted, and when admission first
+// failed for that reason.
 type AdmitError struct {
 	At      events.Instant `json:"at,omitzero"`
 	Code    Code           `json:"code"`
 	Message string         `json:"message"`
 }
 
-// Budget is a task's balance in one unit. Unknown is the part of Reserved that unknown effects
-// hold. Available is max − reserved − spent, capped by the available budget of the task's
-// ancestors.
+// Budget is a task's balance in one unit. Unknown is the part of Reserved that is held by effects
+// with unknown outcomes. Available is max − reserved − spent, capped by the available budget of the
+// task's ancestors.
 type Budget struct {
 	Max       int64 `json:"max"`
 	Reserved  int64 `json:"reserved"`
@@ -248,8 +250,8 @@ type List[T any] struct {
 	Position events.Position `json:"position"`
 }
 
-// Decided is the result for one effect of a batch. Error is set if the decision was refused. Effect
-// is nil if the caller can see no effect with that id.
+// Decided is the result for one effect in a batch. Error is set if the decision was refused. Effect
+// is nil if no effect with that ID is visible to the caller.
 type Decided struct {
 	*Effect
 	Error *Error `json:"error,omitzero"`
@@ -289,23 +291,23 @@ type Operation struct {
 	Supports map[string]bool `json:"supports"`
 	// Unique is the contract's declaration of a business key.
 	Unique *Unique `json:"unique,omitzero"`
-	// ReadOnly is the owner's statement that the operation changes nothing.
+	// ReadOnly is set if the owner has declared that the operation has no side effects.
 	ReadOnly bool `json:"read_only,omitzero"`
 	// ReturnResponse is set if the producer of an effect may read the service's response.
 	ReturnResponse bool `json:"return_response,omitzero"`
 	// Refused is set if policy denies this operation to the calling producer, whatever the payload.
 	Refused bool `json:"refused,omitzero"`
-	// Until is the time after which the operation accepts no new effects unless the owner allows
-	// it. It is set if part of the ledger's history is missing, because the service could then
-	// repeat an effect from the missing part.
+	// Until is the time after which the operation stops accepting new effects, unless the owner
+	// explicitly allows them. The field is set if part of the ledger's history is missing, because
+	// the service could then repeat an effect from the missing part.
 	Until events.Instant `json:"until,omitzero"`
 }
 
 // Unique describes an operation's business key, which identifies duplicate requests.
 type Unique struct {
 	Key string `json:"key"` // the template of the business key
-	// WithinMS is how long a successful effect holds the key. If it is absent, the key is never
-	// released.
+	// WithinMS is how long a successful effect holds the key. If WithinMS is absent, the key is
+	// never released.
 	WithinMS  int64  `json:"within_ms,omitzero"`
 	Duplicate string `json:"duplicate"` // "refuse" or "approval"
 }
@@ -343,8 +345,8 @@ type Pending struct {
 	Approvals []events.Actor `json:"approvals,omitempty"`
 	Needed    int            `json:"needed,omitzero"`
 	Quorums   []Quorum       `json:"quorums,omitempty"`
-	// Signed reports that the caller has approved, and that the effect waits for other approvers.
-	// Such an effect is returned only when it is requested by id.
+	// Signed is set if the caller has already approved and the effect is waiting for other
+	// approvers. Such an effect is returned only when requested by ID.
 	Signed bool `json:"signed,omitzero"`
 }
 
@@ -354,12 +356,12 @@ type Duplicate struct {
 	Principal events.Principal `json:"principal"`
 	State     State            `json:"state,omitzero"` // absent if Collected is set
 	Collected bool             `json:"collected,omitzero"`
-	// Unsettled is set if this effect or another holder of the key has no final outcome yet, so it
-	// may still take effect.
+	// Unsettled is set if this effect, or another effect with the same key, has no final outcome
+	// yet and so may still happen.
 	Unsettled bool `json:"unsettled"`
-	Others    int  `json:"others,omitzero"` // number of further effects that hold the key
-	// Approvable is false if the contract refuses duplicates. In that case, approving the pending
-	// effect ends it without sending it.
+	Others    int  `json:"others,omitzero"` // number of other effects that hold the key
+	// Approvable is false if the contract refuses duplicates. In that case, an approval terminates
+	// the pending effect instead of sending it.
 	Approvable bool `json:"approvable"`
 	// Effect and Exposed are absent if the effect was collected or the approver may not observe it.
 	Effect  *Effect    `json:"effect,omitzero"`
@@ -385,14 +387,14 @@ type BudgetChange struct {
 	After  int64 `json:"after"`
 }
 
-// PendingList is the reply of permit.pending.
+// PendingList is the reply to permit.pending.
 type PendingList struct {
 	Pending  []Pending       `json:"pending"`
 	Cursor   string          `json:"cursor,omitzero"`
 	Position events.Position `json:"position"`
 }
 
-// Status is the reply of ledger.status.
+// Status is the reply to ledger.status.
 type Status struct {
 	LedgerID events.LedgerID `json:"ledger_id"`
 	Stream   string          `json:"stream"`
@@ -422,12 +424,12 @@ type Status struct {
 	Feed           Feed            `json:"feed"`
 	// Nodes lists the nodes of a ledger on an external server, sorted by name.
 	Nodes []NodeStatus `json:"nodes,omitempty"`
-	// Pauses lists the pauses in force in the caller's tenant, oldest first.
+	// Pauses lists the active pauses in the caller's tenant, oldest first.
 	Pauses []Pause `json:"pauses,omitempty"`
-	// Held lists the operations whose admitted effects wait, with the reasons.
+	// Held lists the operations that have admitted effects waiting to be sent, with the reasons.
 	Held []Held `json:"held,omitempty"`
-	// Troubles lists what is currently failing although the ledger is trusted, each with its cause,
-	// such as a full disk. The ledger recovers automatically once the cause is gone.
+	// Troubles lists current failures that do not affect the log's integrity, each with its cause,
+	// such as a full disk. The ledger recovers automatically once the cause is fixed.
 	Troubles []string `json:"troubles,omitzero"`
 	// Warnings lists problems that need attention before they cause a failure, such as an expiring
 	// certificate.
@@ -454,11 +456,11 @@ type UsageReply struct {
 	// for new effects.
 	LogKept int64 `json:"log_kept"`
 	LogFree int64 `json:"log_free"`
-	// Items lists the usage of the caller's tenant, largest first. An item without a principal and
-	// an operation sums up all other tenants.
+	// Items lists the usage in the caller's tenant, largest first. The item with no principal or
+	// operation is the total for all other tenants.
 	Items []Holding `json:"items"`
-	// Collectable lists the cumulative number of records that can be collected by each time. It
-	// excludes non-terminal effects.
+	// Collectable lists, for a series of times, the cumulative number of records that can be
+	// garbage-collected by then. Non-terminal effects are excluded.
 	Collectable []Collectable   `json:"collectable"`
 	Payloads    Payloads        `json:"payloads"`
 	Position    events.Position `json:"position"`

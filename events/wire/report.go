@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// LedgerReport totals the spending of the caller's tenant.
+// LedgerReport returns spending totals for the caller's tenant.
 const LedgerReport Verb = "ledger.report"
 
 // A Dimension is an attribute by which a report groups effects.
@@ -56,14 +56,14 @@ func (r *ReportRequest) check() *Error {
 // saturate at [events.MaxAmount].
 type Spending struct {
 	Unit events.Unit `json:"unit"`
-	// Count is the number of effects that hold a reservation or were charged in the unit.
+	// Count is the number of effects that hold a reservation or were charged in this unit.
 	Count   int64 `json:"count"`
 	Spent   int64 `json:"spent"`
 	Held    int64 `json:"held"`    // reserved by unsettled effects
-	Unknown int64 `json:"unknown"` // the part of Held that unknown effects reserve
+	Unknown int64 `json:"unknown"` // the part of Held reserved by unknown effects
 }
 
-// Add adds the figures of other to s.
+// Add adds the amounts in `other` to s.
 func (s *Spending) Add(other Spending) {
 	s.Count = min(s.Count+other.Count, events.MaxAmount)
 	s.Spent = min(s.Spent+other.Spent, events.MaxAmount)
@@ -71,11 +71,12 @@ func (s *Spending) Add(other Spending) {
 	s.Unknown = min(s.Unknown+other.Unknown, events.MaxAmount)
 }
 
-// A ReportRow totals one group in one unit. Only the requested dimensions are set.
+// A ReportRow contains the totals for one group and one unit. Only the requested dimensions are
+// set.
 type ReportRow struct {
 	Day   string `json:"day,omitzero"`   // such as 2026-01-31
 	Month string `json:"month,omitzero"` // such as 2026-01
-	// A task's row includes its descendants, which also have their own rows.
+	// A task's row includes the task's descendants, which also have their own rows.
 	TaskID    events.TaskID        `json:"task_id,omitzero"`
 	Parent    events.TaskID        `json:"parent,omitzero"` // absent for the report's topmost tasks
 	Operation events.OperationName `json:"operation,omitzero"`
@@ -106,13 +107,13 @@ type Currency struct {
 	Exponent int    `json:"exponent"`
 }
 
-// Report is the reply of ledger.report.
+// Report is the reply to ledger.report.
 type Report struct {
 	// Items is ordered by the requested dimensions, and then by unit.
 	Items []ReportRow `json:"items"`
-	// Totals covers all pages, and counts each effect once. It is ordered by unit.
+	// Totals contains the totals across all pages, ordered by unit. Each effect is counted once.
 	Totals []Spending `json:"totals"`
-	// Units has the currency of each unit for which the node knows one.
+	// Units maps each unit to its currency, if the node knows the currency.
 	Units map[events.Unit]Currency `json:"units,omitempty"`
 	// Restricted lists the operations for which the policy may hide effects from the caller. Hidden
 	// effects are not counted.
@@ -121,8 +122,8 @@ type Report struct {
 	Position   events.Position        `json:"position"`
 }
 
-// ReadWholeReport requests every page of a report with readPage, and joins their rows. The other
-// members are those of the last page. On a busy ledger, later pages reflect a later position.
+// ReadWholeReport calls readPage for every page of a report and concatenates the rows. The other
+// fields come from the last page. On a busy ledger, later pages reflect a later log position.
 func ReadWholeReport(r ReportRequest, readPage func(ReportRequest) (Report, error)) (Report, error) {
 	var rows []ReportRow
 	for {

@@ -17,7 +17,7 @@ const (
 	EffectList    Verb = "effect.list"
 	// EffectHistory returns the events of one effect.
 	EffectHistory Verb = "effect.history"
-	// EffectResponse returns the service's response to an effect, if it was kept.
+	// EffectResponse returns the stored service response for an effect, if one was retained.
 	EffectResponse Verb = "effect.response"
 	// LedgerConfirm lets an operator confirm the current wall clock.
 	LedgerConfirm     Verb = "ledger.confirm-clock"
@@ -42,7 +42,7 @@ const (
 	PayloadShred Verb = "payload.shred"
 	// ProofInclusion proves that the events of an effect are in the log.
 	ProofInclusion Verb = "proof.inclusion"
-	// ProofConsistency proves that the log only grew since an earlier head.
+	// ProofConsistency proves that the log has only been appended to since an earlier head.
 	ProofConsistency Verb = "proof.consistency"
 	// LedgerUsage returns the retained records, their owners and their retention times.
 	LedgerUsage Verb = "ledger.usage"
@@ -66,8 +66,8 @@ func Verbs() []Verb {
 	}
 }
 
-// Request bodies. Times are RFC 3339 strings. In a request that is hashed, an absent member differs
-// from a present one.
+// Request bodies. Times are RFC 3339 strings. In a request that is hashed, omitting a field changes
+// the digest.
 type (
 	// TaskOpenRequest opens a root task (operator) or a child (producer).
 	TaskOpenRequest struct {
@@ -77,17 +77,17 @@ type (
 		Exposure  events.Amounts `json:"exposure,omitempty"`
 		Holders   []events.Actor `json:"holders,omitempty"`
 		ExpiresAt string         `json:"expires_at,omitzero"`
-		// ExpiresInMS is an alternative to ExpiresAt. It gives the task's lifetime from when it is
-		// opened, so the request can be retried unchanged.
+		// ExpiresInMS is an alternative to ExpiresAt. The lifetime is measured from when the task
+		// is opened, so the request can be retried unchanged.
 		ExpiresInMS int64 `json:"expires_in_ms,omitzero"`
 		// Require lists the guarantees required of every contract used in the task or its
 		// descendants.
 		Require []events.Guarantee `json:"require,omitempty"`
 		Limits  []events.TaskLimit `json:"limits,omitempty"`
-		// Timezone is the IANA name of the zone of the calendar windows. It defaults to UTC.
+		// Timezone is the IANA time zone for calendar windows. It defaults to UTC.
 		Timezone string `json:"timezone,omitzero"`
 	}
-	// TaskCloseRequest closes a task and ends its descendants' authority.
+	// TaskCloseRequest closes a task and revokes the authority of its descendants.
 	TaskCloseRequest struct {
 		TaskID events.TaskID `json:"task_id"`
 		Reason string        `json:"reason,omitzero"`
@@ -142,8 +142,8 @@ type (
 		PrepareRequest
 		Wait      string `json:"wait,omitzero"`
 		TimeoutMS int64  `json:"timeout_ms,omitzero"`
-		// Retry creates the step's next attempt if its latest attempt is retryable. It is not part
-		// of the request digest.
+		// Retry creates the step's next attempt if the latest attempt is retryable. This field is
+		// not part of the request digest.
 		Retry bool `json:"retry,omitzero"`
 	}
 	// AdmitRequest admits a prepared effect.
@@ -211,12 +211,12 @@ type (
 		PublicKey string           `json:"public_key,omitzero"`
 		WebAuthn  *events.WebAuthn `json:"webauthn,omitzero"`
 		// Effects replaces EffectID in a batch. Statement then lists the digest of each effect's
-		// statement, and must be signed with a passkey. It is a pointer so that the type stays
-		// comparable.
+		// statement, and must be signed with a passkey. Effects is a pointer so that
+		// ApprovalRequest remains comparable.
 		Effects *[]Stated `json:"effects,omitzero"`
 		Reason  string    `json:"reason,omitzero"` // explanation for a denial; not signed
 	}
-	// Stated is one effect of a batch, with its statement.
+	// Stated is one effect in a batch, with its statement.
 	Stated struct {
 		EffectID  events.EffectID `json:"effect_id"`
 		Statement string          `json:"statement"`
@@ -249,12 +249,12 @@ type (
 		Limit  int64  `json:"limit,omitzero"`
 		Cursor string `json:"cursor,omitzero"`
 	}
-	// OperationListRequest reads operations, ordered by name and version. Without a limit, a page
-	// has as many as fit into one message.
+	// OperationListRequest lists operations, ordered by name and version. If no limit is set, a
+	// page contains as many operations as fit in one message.
 	OperationListRequest struct {
 		Limit  int64  `json:"limit,omitzero"`
 		Cursor string `json:"cursor,omitzero"`
 	}
-	// EmptyRequest has no members.
+	// EmptyRequest is a request with no fields.
 	EmptyRequest struct{}
 )

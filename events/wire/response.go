@@ -2,7 +2,8 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
-// ResponseRequest reads the kept response of an effect, which it identifies like a [GetRequest].
+// ResponseRequest reads an effect's stored response. The effect is identified in the same way as in
+// a [GetRequest].
 type ResponseRequest struct {
 	EffectID       events.EffectID `json:"effect_id,omitzero"`
 	RunID          events.RunID    `json:"run_id,omitzero"`
@@ -29,7 +30,7 @@ type Response struct {
 	Status   int64             `json:"status"`
 	Headers  map[string]string `json:"headers"`
 	Body     string            `json:"body"`
-	// Encoding is "base64" if the body is not valid UTF-8 and Body contains its encoding.
+	// Encoding is "base64" if Body is base64-encoded because the original body is not valid UTF-8.
 	Encoding  string `json:"encoding,omitzero"`
 	Truncated bool   `json:"truncated"`
 }

@@ -51,7 +51,7 @@ func RequestsSubject(t events.Tenant, p events.Principal) string {
 func DeniedSubject(t events.Tenant, c Code) string { return DeniedPrefix + string(t) + "." + string(c) }
 
 // PayloadSubject returns the subject of the sealed payload with the given salted digest. The log
-// uses it as the payload's reference.
+// refers to the payload by this subject.
 func PayloadSubject(t events.Tenant, sha events.Digest) string {
 	return PayloadPrefix + string(t) + "." + string(sha)
 }
@@ -66,7 +66,8 @@ func FeedSubject(e *events.Event) string {
 
 const none = "_"
 
-// ExecQueue is the queue group of all executors, so each request is delivered to only one of them.
+// ExecQueue is the queue group that all executors join, so that each request is delivered to only
+// one executor.
 const ExecQueue = "executors"
 
 // ExecSubject returns the subject on which the executors of an operation receive requests.

@@ -11,21 +11,22 @@ import (
 // TaskAmend changes the terms of an open task.
 const TaskAmend Verb = "task.amend"
 
-// TaskAmendRequest changes a task. Values are absolute, and an absent member changes nothing.
+// TaskAmendRequest changes a task. Values are absolute rather than deltas, and omitted fields are
+// left unchanged.
 type TaskAmendRequest struct {
 	TaskID events.TaskID `json:"task_id"`
 	// Budgets and Exposure set the listed units. Other units keep their values.
 	Budgets  events.Amounts `json:"budgets,omitempty"`
 	Exposure events.Amounts `json:"exposure,omitempty"`
-	// Limits replaces all limits of the task, so an empty list removes them. A limit keeps its
-	// count if only its maximum changes.
+	// Limits replaces all of the task's limits, so an empty list removes them. A limit's usage
+	// counter is preserved if only the maximum changes.
 	Limits *[]events.TaskLimit `json:"limits,omitzero"`
 	// Holders replaces all holders.
 	Holders   []events.Actor `json:"holders,omitempty"`
 	ExpiresAt string         `json:"expires_at,omitzero"`
 	Timezone  string         `json:"timezone,omitzero"`
-	// Revision is the revision that the request is based on. If the task has been amended since,
-	// a request that would change it is refused.
+	// Revision is the task revision that the request is based on. If the task has been amended
+	// since that revision, a request that would change the task is refused.
 	Revision int64 `json:"revision,omitzero"`
 }
 
@@ -33,11 +34,12 @@ type TaskAmendRequest struct {
 type LimitStatus struct {
 	events.TaskLimit
 	TaskID events.TaskID `json:"task_id"`
-	// Use is nil for a limit per resource or principal, unless the request selects one.
+	// LimitUse is nil for a per-resource or per-principal limit, unless the request selects a
+	// resource or principal.
 	*LimitUse
 }
 
-// LimitUse is the amount that counts against a limit at one time.
+// LimitUse is the amount that counts against a limit at a given time.
 type LimitUse struct {
 	Used int64 `json:"used"`
 	// Held is the part of Used that is reserved by unsettled effects. It counts against the limit
@@ -71,8 +73,8 @@ func checkHolders(holders []events.Actor) *Error {
 	return nil
 }
 
-// CheckLimits requires at most [events.MaxTaskLimits] valid limits, no two of which differ only in
-// their maximum.
+// CheckLimits checks that there are at most [events.MaxTaskLimits] limits, that each is valid, and
+// that no two differ only in their maximum.
 func CheckLimits(limits []events.TaskLimit) *Error {
 	if len(limits) > events.MaxTaskLimits {
 		return FieldError(InvalidRequest, "limits", fmt.Sprintf("a task can have at most %d limits", events.MaxTaskLimits))

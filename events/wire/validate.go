@@ -46,8 +46,8 @@ func (r *TaskListRequest) check() *Error {
 		CheckPosition("min_position", r.MinPosition))
 }
 
-// check validates the context. It rejects empty fields, because they would be sealed like absent
-// ones.
+// check validates the context. It rejects empty fields, because an empty field would be sealed as
+// if it were absent.
 func (c *SealedContext) check() *Error {
 	if c.RunID == nil {
 		return FieldError(InvalidRequest, "run_id", "is required")
@@ -99,8 +99,8 @@ func checkExpiry(at string, inMS int64, needed bool) *Error {
 	return nil
 }
 
-// checkRequired validates a list of guarantees, then sorts and deduplicates it so that its order
-// does not affect the request digest.
+// checkRequired validates a list of guarantees, and then sorts and deduplicates the list so that
+// the order does not affect the request digest.
 func checkRequired(of *[]events.Guarantee) *Error {
 	if *of != nil && len(*of) == 0 {
 		return FieldError(InvalidRequest, "require", "must not be empty if present")
@@ -167,8 +167,8 @@ func (r *PendingRequest) check() *Error {
 	return firstError(CheckOptionalID("effect_id", r.EffectID), CheckAmount("limit", r.Limit), CheckPosition("min_position", r.MinPosition))
 }
 
-// check does not validate the statement, signature and key. The ledger reports those as
-// approval_invalid.
+// check does not validate the statement, signature or key. The ledger reports errors in those
+// fields as approval_invalid.
 func (r *ApprovalRequest) check() *Error {
 	if refusal := checkSingleSignature(r.WebAuthn, r.Signature, r.PublicKey); refusal != nil {
 		return refusal

@@ -2,8 +2,8 @@ package wire
 
 import "time"
 
-// DefaultWait is the wait of a request without timeout_ms. It is shorter than the 5 s timeout of
-// standard NATS clients, so that they get a reply.
+// DefaultWait is how long a request waits if it does not set timeout_ms. The value is shorter than
+// the 5 s timeout of standard NATS clients, so that those clients get a reply.
 const DefaultWait = 4 * time.Second
 
 // MaxWait is the maximum time that a request waits.

@@ -36,7 +36,7 @@ type OAuth struct {
 	KeyID                     string
 }
 
-// defaultLifetime applies to a token whose lifetime the endpoint does not report.
+// defaultLifetime is the token lifetime to assume if the endpoint does not report one.
 const defaultLifetime = 5 * time.Minute
 
 // fetch requests a token and returns it with its lifetime.

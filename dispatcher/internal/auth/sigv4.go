@@ -70,8 +70,8 @@ func (s SigV4) Sign(ctx context.Context, call httpcall.Call, now time.Time) (sig
 	return signed, signature, nil
 }
 
-// escapeS3Path escapes everything but unreserved characters and slashes, once. S3 verifies the
-// signature against this form of the decoded path.
+// escapeS3Path percent-encodes every byte except unreserved characters and slashes, without double
+// encoding. S3 verifies the signature against this encoding of the decoded path.
 func escapeS3Path(path string) string {
 	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(path))
 }

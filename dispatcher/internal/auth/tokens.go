@@ -35,8 +35,8 @@ func NewTokenSource(grant OAuth, client *httpcall.Client) *TokenSource {
 	return &TokenSource{grant: grant, client: client, fetching: make(chan struct{}, 1)}
 }
 
-// Token returns the cached token, or fetches one by opts.Deadline. Concurrent callers share the
-// token that the first of them fetches.
+// Token returns the cached token, or fetches a new token before opts.Deadline. Concurrent callers
+// share a single fetched token.
 func (s *TokenSource) Token(ctx context.Context, opts httpcall.Options) (string, error) {
 	if token, ok := s.cached(opts.Now()); ok {
 		return token, nil

@@ -1,10 +1,11 @@
 // Package sent defines the delivery status that all transports report for a send.
 package sent
 
-// Sent records whether a request was provably sent. The zero value proves nothing.
+// Sent records whether a request is known to have been sent. The zero value means that this is
+// unknown.
 type Sent int
 
-// Values of [Sent]. Each adapter documents the evidence that it requires for them.
+// Values of [Sent]. Each adapter documents the evidence that it requires for each value.
 const (
 	Lost     Sent = iota // the request may have been sent, and no complete response arrived
 	NotSent              // no receiver got any part of the request

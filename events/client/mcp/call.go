@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// toolArgs contains the arguments of an operation's tool. No others are accepted (T3).
+// toolArgs contains the arguments of an operation's tool. Any other argument is rejected (T3).
 type toolArgs struct {
 	Step    events.CausalID `json:"step"`
 	Payload events.Raw      `json:"payload"`
@@ -36,7 +36,8 @@ func (a *toolArgs) parse(arguments []byte) (argErr *wire.Error) {
 	return argErr
 }
 
-// call handles a tool call. It submits the effect and reports its state by the reply deadline.
+// call handles a tool call. It submits the effect and reports the effect's state before the reply
+// deadline.
 func (s *Server) call(ctx context.Context, r *sdk.CallToolRequest, o catalogEntry) (*sdk.CallToolResult, error) {
 	ctx, done := s.beginCall(ctx, r, "submitting "+string(o.Name))
 	defer done()

@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A catalogEntry is a registered operation, with any guarantees that [Strict] requires and the
+// A catalogEntry is a registered operation, plus any guarantees required by [Strict] that the
 // operation does not provide.
 type catalogEntry struct {
 	wire.Operation
@@ -28,8 +28,8 @@ const (
 	toolStatus = "effect_status"
 )
 
-// toolName returns the unique tool name for an operation. It is the operation's name, with a prefix
-// if that would collide with a read-only tool.
+// toolName returns the unique tool name for an operation. The tool name is the operation's name,
+// with a prefix added if needed to avoid colliding with a read-only tool.
 func toolName(o events.OperationName) string {
 	const prefix = "operation_"
 	inner := string(o)
@@ -42,8 +42,9 @@ func toolName(o events.OperationName) string {
 	return string(o)
 }
 
-// buildCatalog maps each tool name to the latest version of its operation that is not retired. It
-// includes operations whose versions are all retired, so that steps that used them can be repeated.
+// buildCatalog maps each tool name to the latest unretired version of the operation. Operations
+// whose versions are all retired are included too, so that earlier steps for those operations can
+// be repeated.
 func buildCatalog(all []wire.Operation) map[string]catalogEntry {
 	out := map[string]catalogEntry{}
 	for _, o := range all {
@@ -98,8 +99,8 @@ func (s *Server) refresh(ctx context.Context) error {
 	return nil
 }
 
-// findUnlisted looks up an operation that is not in the tool list, so that the caller can be told
-// why it is unavailable. If it returns an error, the operation may or may not exist.
+// findUnlisted looks up an operation that is not in the tool list, in order to explain why the
+// operation is unavailable. After an error, it is unknown whether the operation exists.
 func (s *Server) findUnlisted(ctx context.Context, name string) (o catalogEntry, found bool, err error) {
 	if name == toolBudget || name == toolStatus {
 		return o, false, nil
@@ -183,7 +184,7 @@ func (s *Server) withBudgets(ctx context.Context, r *sdk.ListToolsResult) *sdk.L
 		}
 		s.mu.Lock()
 		units := s.operations[t.Name].Units
-		if len(units) == 0 { // every call spends one of this unit
+		if len(units) == 0 { // every call consumes one of these units
 			units = []events.Unit{"effects"}
 		}
 		s.mu.Unlock()

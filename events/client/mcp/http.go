@@ -20,14 +20,14 @@ const Path = "/mcp"
 // firstStatelessVersion is the first protocol revision without sessions.
 const firstStatelessVersion = "2026-07-28"
 
-// sessionTimeout is the idle time after which a session is dropped. Its client then starts a new
-// session.
+// sessionTimeout is how long a session may be idle before it is dropped. The client then starts a
+// new session.
 const sessionTimeout = 24 * time.Hour
 
 // HTTP returns a handler that serves the tools over streamable HTTP at [Path], for all protocol
-// revisions. The Host header, and the Origin header if present, must match one of hosts, so that a
-// remote web page cannot reach the server through a local browser. If token is not empty, requests
-// must present it as a bearer token.
+// revisions. The Host header, and the Origin header if present, must match one of the given hosts,
+// so that a remote web page cannot reach the server through a local browser. If a token is given,
+// requests must present it as a bearer token.
 func (s *Server) HTTP(token string, hosts ...string) http.Handler {
 	serve := func(*http.Request) *sdk.Server { return s.mcp }
 	// Disable the SDK's check of the Host header, because the handler below performs its own.
@@ -62,7 +62,7 @@ func isAllowedHost(host string, hosts []string) bool {
 	return slices.Contains(hosts, strings.ToLower(strings.Trim(host, "[]")))
 }
 
-// isAllowedOrigin reports whether every Origin header, if there is any, refers to a host in hosts.
+// isAllowedOrigin reports whether all Origin headers, if any, refer to allowed hosts.
 func isAllowedOrigin(origins, hosts []string) bool {
 	return !slices.ContainsFunc(origins, func(origin string) bool {
 		page, err := url.Parse(origin)

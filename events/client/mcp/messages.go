@@ -8,9 +8,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// These constants contain advice for models. A model whose request is refused tends to look for
-// another way to reach its goal, so every message about an effect that may have happened forbids
-// that. A new step is suggested only if nothing happened.
+// These constants contain advice for models. When a request is refused, a model tends to look for
+// another way to reach its goal, so every message about an effect that may have happened tells the
+// model not to try another way. A new step is suggested only if nothing happened.
 
 const (
 	continuePlan = "Continue with the next step of your plan."
@@ -109,7 +109,8 @@ func describeIdentity(x *wire.Effect) (text string) {
 	return text
 }
 
-// adviceAfterMismatch is the next step after a call whose step is bound to the earlier effect x.
+// adviceAfterMismatch returns the advice for a call whose step is already bound to the earlier
+// effect x.
 func adviceAfterMismatch(x *wire.Effect) string {
 	const other = " If you meant a different action, give it a different step name."
 	switch {
@@ -126,7 +127,7 @@ func adviceAfterMismatch(x *wire.Effect) string {
 	return "If you meant the same action as the earlier call, do not do it again in any way: it could happen twice." + other
 }
 
-// retryAdvice is the next step after an attempt that may be retried.
+// retryAdvice returns the advice for an attempt that may be retried.
 func retryAdvice(afterMS int64) string {
 	wait := ""
 	if afterMS > 0 {
@@ -183,7 +184,7 @@ func adviceAfterRefusal(why events.Reason) string {
 	return newStep
 }
 
-// adviceForCode returns the next step after a refusal that left no effect in progress.
+// adviceForCode returns the advice for a refusal that left no effect in progress.
 func adviceForCode(c wire.Code) string {
 	switch c {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:

@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// These constants limit the work of [portableSchema]. A subschema that exceeds a limit is replaced
-// by one that accepts any value. The ledger still validates the payload against the operation's
-// original schema.
+// These constants bound the work done by [portableSchema]. A subschema that exceeds a limit is
+// replaced by a schema that accepts any value. The ledger still validates the payload against the
+// operation's original schema.
 const (
 	maxExpansions = 3    // nested expansions of the same reference
 	maxSubschemas = 2000 // total number of subschemas
 )
 
-// portableSchema returns a copy of a JSON Schema that model APIs accept inside a tool's schema. It
-// has no references and no boolean subschemas, every object has properties, and every array has
-// items. It accepts every value that the original accepts.
+// portableSchema returns a copy of a JSON Schema that model APIs accept inside a tool's schema. The
+// copy has no references or boolean subschemas, and every object has `properties` and every array
+// has `items`. The copy accepts every value that the original accepts.
 func portableSchema(root any) any {
 	return (&inliner{root: root, open: map[string]int{}}).schema(root)
 }
@@ -53,7 +53,8 @@ func (n *inliner) schema(v any) object {
 	if _, ok := s["$dynamicRef"]; ok {
 		n.truncated++
 	}
-	// Drop the keywords that would reject members that only a truncated subschema allowed.
+	// A truncated subschema no longer declares its fields, so drop the keywords that would reject
+	// those fields.
 	if n.truncated > before {
 		delete(out, "unevaluatedProperties")
 		delete(out, "unevaluatedItems")
@@ -140,7 +141,8 @@ func (n *inliner) resolve(ref string) (any, bool) {
 	return v, true
 }
 
-// merge returns a schema that requires both a schema and the target of its reference.
+// merge combines a schema with the target of its $ref. A value must satisfy both to match the
+// result.
 func merge(s, target object) object {
 	for keyword := range s {
 		if !slices.Contains([]string{"title", "description", "default", "examples"}, keyword) {

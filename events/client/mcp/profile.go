@@ -13,18 +13,18 @@ type Profile string
 
 // Supported profiles.
 const (
-	// Strict serves only operations whose contracts can resolve every unknown outcome. They must
-	// have a finite cost, outcome rules, an idempotency key that the service enforces, and a query.
-	// It also serves read_only operations.
+	// Strict serves only read_only operations and operations whose contracts can resolve every
+	// unknown outcome. Such a contract must have a finite cost, outcome rules, an idempotency key
+	// that the service enforces, and a query.
 	Strict Profile = "strict"
 	// Ordinary serves all operations, and lists the missing guarantees in each tool's description.
 	Ordinary Profile = "ordinary"
 )
 
-// missingGuarantees describes the requirements of [Strict] that o does not meet, each with the
-// contract field that provides it.
+// missingGuarantees lists the requirements of [Strict] that o does not meet, each with the contract
+// field that would satisfy the requirement.
 func missingGuarantees(o *wire.Operation) (out []string) {
-	if o.ReadOnly { // a read needs no reconciliation
+	if o.ReadOnly { // reads do not require reconciliation
 		return nil
 	}
 	for _, p := range []struct {

@@ -8,12 +8,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// readPrefix starts the generated step name of a read.
+// readPrefix is the prefix of the step names that are generated for reads.
 const readPrefix = "read-"
 
 // read handles a call to a read_only operation by submitting a new effect with a generated step
-// name. The request pins the operation's version, so that a generated step can never reach a later
-// version that has side effects (T9).
+// name. The request pins the operation's version, so a generated step name is never used with a
+// later version that has side effects (T9).
 func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Result {
 	a, argErr := wire.Decode[struct {
 		Payload      events.Raw `json:"payload"`

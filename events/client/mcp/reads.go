@@ -76,7 +76,8 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 	return result.toolResult()
 }
 
-// readFailure returns the tool result for a failed read, which proves nothing about any effect.
+// readFailure returns the tool result for a failed read. The failure gives no information about any
+// effect's outcome.
 func readFailure(err error) (*sdk.CallToolResult, error) {
 	var refusal *wire.Error
 	if errors.As(err, &refusal) {
@@ -116,7 +117,7 @@ func (s *Server) budget(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 	return newToolResult(b, words, false)
 }
 
-// limitText describes a limit and its use.
+// limitText describes a limit and its current usage.
 func limitText(l wire.LimitStatus) string {
 	text := fmt.Sprintf("Limit: %d %s per %s", l.Max, l.Unit, l.Window)
 	if l.Per != "" {

@@ -39,8 +39,8 @@ func (s *Server) report(ctx context.Context, step events.CausalID, answer client
 	return r
 }
 
-// contractOf returns the version of the operation that an effect is bound to, or the zero value if
-// it cannot be read.
+// contractOf returns the operation version that an effect is bound to, or the zero value if the
+// operation cannot be read.
 func (s *Server) contractOf(ctx context.Context, x *wire.Effect) wire.Operation {
 	lookUp := func() (wire.Operation, bool) {
 		s.mu.Lock()
@@ -94,8 +94,8 @@ func (s *Server) addResponse(ctx context.Context, r *Result, adapter string) {
 	r.Response = strings.Join(texts, "\n")
 }
 
-// toolContent returns the content of another server's tool result. It returns nil if body has none,
-// or has a block that a tool result cannot contain.
+// toolContent extracts the content blocks from an upstream server's tool result. It returns nil if
+// there are no blocks, or if any block is not allowed in a tool result.
 func toolContent(body string) []sdk.Content {
 	var result sdk.CallToolResult
 	if json.Unmarshal([]byte(body), &result, jsontext.AllowInvalidUTF8(true)) != nil {

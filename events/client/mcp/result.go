@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Result is the structured result of a tool call. It describes the state of an effect to a model,
-// and is accompanied by the same information as text.
+// Result is the structured result of a tool call, which describes an effect's state to a model. The
+// same information is also sent as text.
 type Result struct {
 	// State is omitted if there is no effect, or if the effect's state could not be read.
 	State      wire.State      `json:"state,omitzero"`
@@ -32,9 +32,10 @@ type Result struct {
 	Message    string          `json:"message,omitzero"`
 	Next       string          `json:"next"` // advice on the next step
 
-	Resource string   `json:"resource,omitzero"`
-	Earlier  *Result  `json:"earlier,omitzero"` // with binding_mismatch: the step's earlier call
-	Steps    []Result `json:"steps,omitzero"`   // from effect_status without arguments
+	Resource string  `json:"resource,omitzero"`
+	Earlier  *Result `json:"earlier,omitzero"` // the step's earlier call, on binding_mismatch
+	// set when effect_status is called without arguments
+	Steps []Result `json:"steps,omitzero"`
 
 	Result       events.Raw  `json:"result,omitzero"` // from the service's response
 	Retryable    bool        `json:"retryable,omitzero"`
@@ -48,12 +49,13 @@ type Result struct {
 	// Response is the text of the service's stored response, for clients that show only structured
 	// content.
 	Response     string        `json:"response,omitzero"`
-	responseNote string        // introduces content, or explains why there is none
+	responseNote string        // text that precedes `content` or explains its absence
 	content      []sdk.Content // the service's stored response
 	reason       string        // why the effect ended, in parentheses; may be empty
 
 	summary string // human-readable description of the state
-	failed  bool   // report a tool error: nothing happened, and nothing will without another call
+	// report a tool error, because nothing happened and nothing will until another call
+	failed bool
 }
 
 // A Decision describes the approval that an effect is waiting for.
@@ -110,8 +112,8 @@ func describe(x *wire.Effect) Result {
 	return r
 }
 
-// stepOf returns the name under which the agent submitted the step of an attempt. The ledger names
-// attempt n "STEP#n".
+// stepOf returns the step name that the agent submitted for an attempt, without the "#n" suffix
+// that the ledger appends for attempt n.
 func stepOf(x *wire.Effect) events.CausalID {
 	if x.RetryNumber == 0 {
 		return x.CausalID
@@ -144,8 +146,8 @@ func unreachableResult(step events.CausalID) Result {
 }
 
 // mismatchResult reports a call whose step is already bound to another request. The earlier effect
-// is nil if it could not be read. It never appears at the top level, where a model would mistake
-// its outcome for the outcome of this call (T7).
+// is nil if it could not be read. That effect never appears at the top level of the result, where a
+// model would mistake it for the outcome of this call (T7).
 func mismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
 	r.summary = "This call was NOT done, and nothing was sent for it. The step " + strconv.Quote(string(step)) +

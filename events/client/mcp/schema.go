@@ -22,7 +22,7 @@ const preconditionDescription = "The state of the resource when you last read it
 // object is a decoded JSON object in a schema.
 type object = map[string]any
 
-// inputSchema returns the schema of the arguments of an operation's tool.
+// inputSchema returns the input schema for an operation's tool.
 func inputSchema(o *wire.Operation) object {
 	var payload any
 	if err := json.Unmarshal(o.Input, &payload); err != nil {

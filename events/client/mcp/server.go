@@ -44,7 +44,7 @@ type Server struct {
 
 	refreshSeq atomic.Uint64 // number of refreshes started
 	mu         sync.Mutex
-	appliedSeq uint64                  // number of the refresh that produced operations
+	appliedSeq uint64                  // sequence number of the refresh that set `operations`
 	operations map[string]catalogEntry // the ledger's operations by tool name
 	listed     map[string]catalogEntry // the operations that are currently in the tool list
 
@@ -73,8 +73,8 @@ func New(c Config) (*Server, error) {
 	s.mcp = sdk.NewServer(&sdk.Implementation{Name: "effectd", Title: "effectd", Version: c.Version}, &sdk.ServerOptions{
 		Instructions: instructions, Logger: protocol,
 		Capabilities: &sdk.ServerCapabilities{Tools: &sdk.ToolCapabilities{ListChanged: true}},
-		// Mark the results as private, because the tools depend on the principal and their
-		// descriptions include its budget.
+		// Mark the results as private, because the tool list depends on the principal and the tool
+		// descriptions include the principal's budget.
 		SetCacheable: func(_ context.Context, _ sdk.Request, c *sdk.Cacheable) { c.CacheScope = "private" },
 	})
 	s.addReadOnlyTools()
@@ -139,7 +139,7 @@ func (s *Server) Follow(ctx context.Context) {
 	}
 }
 
-// syncTools is middleware that refreshes the tool list before it is served, and handles calls to
+// syncTools is middleware that refreshes the tool list before serving it, and handles calls to
 // unlisted tools.
 func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 	return func(ctx context.Context, method string, r sdk.Request) (sdk.Result, error) {

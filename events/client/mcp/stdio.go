@@ -13,15 +13,15 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-// Stdio returns a transport for newline-delimited JSON-RPC on a pair of streams, neither of which
-// it closes. It replies to a malformed line with an error and continues, whereas the SDK's own
-// transport would end the session.
+// Stdio returns a transport for newline-delimited JSON-RPC over the given streams. The transport
+// does not close the streams. It replies to a malformed line with an error and continues, whereas
+// the SDK's own transport would end the session.
 func Stdio(in io.Reader, out io.Writer) sdk.Transport {
 	w := &lockedWriter{w: out}
 	return &sdk.IOTransport{Reader: io.NopCloser(&lineFilter{in: bufio.NewReader(in), out: w}), Writer: w, MaxLineLength: -1}
 }
 
-// lockedWriter keeps the filter's replies and the SDK's from interleaving.
+// lockedWriter serializes writes, so that replies from the filter and the SDK do not interleave.
 type lockedWriter struct {
 	mu sync.Mutex
 	w  io.Writer
@@ -40,7 +40,7 @@ type lineFilter struct {
 	in      *bufio.Reader
 	out     io.Writer
 	pending []byte
-	batches bool // the client initialized a protocol version that has batches
+	batches bool // the client's protocol version supports batches
 }
 
 func (f *lineFilter) Read(p []byte) (int, error) {
@@ -71,8 +71,8 @@ func (f *lineFilter) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// readLine returns the next line without surrounding white space. It discards a line that is too
-// long without buffering it.
+// readLine returns the next line without surrounding white space. An overlong line is discarded
+// without being buffered.
 func (f *lineFilter) readLine() (line []byte, tooLong bool, err error) {
 	for {
 		part, err := f.in.ReadSlice('\n')

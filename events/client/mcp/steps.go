@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// maxListedEffects is the number of effects that effect_status reports in its list.
+	// maxListedEffects is the maximum number of effects that effect_status lists.
 	maxListedEffects = 50
-	// maxListPages limits the number of pages that effect_status reads while it skips read_only
-	// effects to find steps.
+	// maxListPages is the maximum number of pages that effect_status reads while skipping read_only
+	// effects.
 	maxListPages = 100
 )
 
-// listSteps lists the latest steps of the run, each by its latest attempt.
+// listSteps lists the run's most recent steps, showing the latest attempt of each.
 func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 	effects, more, err := s.latestSteps(ctx)
 	if err != nil {
@@ -76,14 +76,14 @@ func (s *Server) latestSteps(ctx context.Context) (effects []wire.Effect, more b
 	return effects, cursor != "", nil
 }
 
-// listEffects returns a page of the principal's effects, newest first, in one run or, if run is
-// empty, in all.
+// listEffects returns a page of the principal's effects in the given run, newest first. If `run` is
+// empty, it lists effects from all runs.
 func (s *Server) listEffects(ctx context.Context, run events.RunID, cursor string) (wire.List[wire.Effect], error) {
 	return s.cfg.Client.List(ctx, wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: run}, Limit: maxListedEffects, Cursor: cursor})
 }
 
 // warnOfNewRun logs a warning if the server starts a new default run for a principal who has used
-// another run. A step that was finished in that run would be done again in the new one.
+// another run. A step that finished in the earlier run would be performed again in the new run.
 func (s *Server) warnOfNewRun(ctx context.Context) error {
 	own, err := s.listEffects(ctx, s.cfg.Run, "")
 	if err != nil || len(own.Items) > 0 {

@@ -13,8 +13,9 @@ import (
 // retryInterval is the minimum time between checks of a stream that did not respond.
 const retryInterval = time.Second
 
-// Availability tracks whether a stream is usable. A stream that does not respond, for example while
-// a cluster starts, is checked again. A stream that responds with a problem stays unusable.
+// Availability tracks whether a stream is usable. A stream that does not respond, for example
+// during cluster startup, is checked again later. A stream that responds but fails the check stays
+// unusable.
 type Availability struct {
 	probe func() error
 

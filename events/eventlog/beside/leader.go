@@ -68,8 +68,8 @@ const (
 	Interval = time.Second
 )
 
-// Find is like [AtLeader], for a message that is expected to exist. On a replicated stream it
-// retries until the absence is proven.
+// Find is like [AtLeader], but for a message that is expected to exist. On a replicated stream, it
+// retries until the message is found or confirmed to be absent.
 func Find(ctx context.Context, js jetstream.JetStream, stream string, replicas int, r Request) (*jetstream.RawStreamMsg, error) {
 	for n := 1; ; n++ {
 		m, err := AtLeader(ctx, js, stream, r)

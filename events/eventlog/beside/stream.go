@@ -20,11 +20,12 @@ const apiWait = 5 * time.Second
 // manages them.
 const AsItIs = -1
 
-// ErrAway is returned when the stream does not respond. It proves nothing about the stream.
+// ErrAway is returned when the stream does not respond. It does not imply that the stream is
+// missing or damaged.
 var ErrAway = errors.New("is not responding")
 
 // Open looks up a stream and validates its configuration. It updates the stream's limits to match
-// want, unless want.MaxBytes is [AsItIs].
+// the desired configuration, unless want.MaxBytes is [AsItIs].
 func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConfig, log *slog.Logger) (jetstream.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, apiWait)
 	defer cancel()
@@ -57,8 +58,8 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 	return stream, nil
 }
 
-// configProblems lists the settings that could make a stream lose messages silently or accept them
-// from elsewhere.
+// configProblems lists the settings that could make a stream lose messages silently or accept
+// messages from other sources.
 func configProblems(c, want jetstream.StreamConfig) (found []string) {
 	for _, rule := range []struct {
 		broken  bool

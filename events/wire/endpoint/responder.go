@@ -14,8 +14,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A responder sends the single reply to a request. It avoids micro's Respond, because micro reads
-// that method's state as soon as the handler returns, which would race.
+// A responder sends the single reply to a request. It does not use micro's Respond method, because
+// micro reads the state that Respond writes as soon as the handler returns, which would be a data
+// race.
 type responder struct {
 	service *Service
 	name    string // endpoint name
@@ -26,11 +27,12 @@ var marshalOptions = json.JoinOptions(json.Deterministic(true), jsontext.AllowIn
 
 var effectCodec = sync.OnceValue(events.NewCodec[wire.Effect])
 
-// replyBufferPool pools reply buffers, which are reusable once the connection has copied them.
+// replyBufferPool pools reply buffers. A buffer can be reused once the connection has copied its
+// contents.
 var replyBufferPool = sync.Pool{New: func() any { return new([2 << 10]byte) }}
 
-// EncodeReply marshals a reply. Effects, the most common replies, are encoded into buffer if they
-// fit.
+// EncodeReply marshals a reply. An effect, which is the most common reply, is encoded into the
+// given buffer if it fits.
 func EncodeReply(buffer []byte, reply any) ([]byte, error) {
 	if e, is := reply.(*wire.Effect); is && e != nil {
 		return effectCodec().Append(buffer[:0], e)
@@ -47,7 +49,7 @@ func EncodeRefusal(refusal *wire.Error) []byte {
 	return body
 }
 
-// ReplyTooLarge returns the refusal that replaces a reply that does not fit in a message.
+// ReplyTooLarge returns the refusal to send when a reply does not fit in a message.
 func ReplyTooLarge() *wire.Error {
 	return wire.NewError(wire.RecordTooLarge, "the reply exceeds the maximum message size; request fewer items")
 }

@@ -53,7 +53,7 @@ func Decoded[C ~struct {
 	}
 }
 
-// Service is the micro service of one connection.
+// A Service is the NATS micro service that serves the API on one connection.
 type Service struct {
 	ctx    context.Context
 	conn   *nats.Conn
@@ -72,7 +72,7 @@ type Service struct {
 	stopped bool
 }
 
-// Shared decides which of several services replies to a request that all of them receive.
+// Shared decides which service replies when several services receive the same request.
 type Shared interface {
 	// Hear arranges for the callback to be called at most once, now or later, if this service
 	// should reply. The callback receives a refusal to send, or nil to serve the request. Hear does
@@ -82,8 +82,8 @@ type Shared interface {
 	Answered(reply string)
 }
 
-// New registers the service on a connection that it does not own. version is a
-// semantic version. Nothing is served before [Service.Add].
+// New registers the service on a connection, which the caller continues to own. The version must be
+// a semantic version. No requests are served until [Service.Add] is called.
 func New(ctx context.Context, conn *nats.Conn, version string, log *slog.Logger) (*Service, error) {
 	s := &Service{ctx: ctx, conn: conn, log: log, limit: MaxInFlight}
 	var err error
@@ -118,8 +118,9 @@ func (s *Service) Add(verb wire.Verb, serve Serve) error {
 	return nil
 }
 
-// Listen registers a read-only handler for subjects outside the API. It is not a micro endpoint, so
-// a server whose configuration denies these subjects does not affect the other verbs.
+// Listen registers a read-only handler for subjects outside the API. The handler is not a micro
+// endpoint, so the other verbs keep working even if the server's configuration denies these
+// subjects.
 func (s *Service) Listen(name wire.Verb, subjects string, serve Serve) error {
 	s.errors.Store(string(name), new(atomic.Int64))
 	sub, err := s.conn.Subscribe(subjects, func(m *nats.Msg) {
@@ -132,8 +133,8 @@ func (s *Service) Listen(name wire.Verb, subjects string, serve Serve) error {
 	return nil
 }
 
-// accept starts handling a request. It must not block, because all requests for a verb pass through
-// it sequentially.
+// accept starts handling a request. It must not block, because it is called sequentially for all
+// requests with the same verb.
 func (s *Service) accept(name string, serve Serve, reply string, r Request) {
 	// Reply only to inboxes (N2).
 	if !strings.HasPrefix(reply, wire.InboxPrefix) && !strings.HasPrefix(reply, wire.CrossAccountPrefix) {
@@ -174,7 +175,8 @@ func (s *Service) Ask(serve Serve, r Request) (any, *wire.Error) {
 	return s.call(serve, r)
 }
 
-// call runs serve. It reports a panic as an internal failure, not as a problem with the request.
+// call runs the handler. A panic is reported as an internal failure, not as a problem with the
+// request.
 func (s *Service) call(serve Serve, r Request) (reply any, refusal *wire.Error) {
 	defer func() {
 		if p := recover(); p != nil {
