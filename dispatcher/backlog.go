@@ -45,24 +45,24 @@ func (d *Dispatcher) isWaiting(id events.EffectID) bool {
 	return isClaimable(state, state.Effect(id))
 }
 
-func (w *scheduler) ids() []events.EffectID {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	ids := make([]events.EffectID, 0, len(w.known))
-	for id := range w.known {
+func (sch *scheduler) ids() []events.EffectID {
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	ids := make([]events.EffectID, 0, len(sch.known))
+	for id := range sch.known {
 		ids = append(ids, id)
 	}
 	return ids
 }
 
-func (w *scheduler) heldBy(id events.EffectID) (wire.Held, bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	e := w.known[id]
+func (sch *scheduler) heldBy(id events.EffectID) (wire.Held, bool) {
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	e := sch.known[id]
 	if e == nil {
 		return wire.Held{}, false
 	}
-	held, now := wire.Held{Operation: e.operation, Effects: 1}, w.now()
+	held, now := wire.Held{Operation: e.operation, Effects: 1}, sch.now()
 	var until time.Time
 	switch {
 	case e.paced && now.Before(e.queue.retryAfter):

@@ -29,7 +29,7 @@ const (
 )
 
 // dispatch verifies, claims, sends and reports one admitted effect.
-func (d *Dispatcher) dispatch(ctx context.Context, t task) nextAction {
+func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 	state := d.ledger.State()
 	e := state.Effect(t.id)
 	if e == nil || e.Admission == nil || e.State.Terminal() {
@@ -137,7 +137,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	}
 	// the ledger terminates the effect if the claim's fingerprint differs from the permit's
 	if !isBound || ready.credential == "" {
-		ready.credential = d.credential(s, o.Contract, ready.secrets)
+		ready.credential = d.credentialFingerprint(s, o.Contract, ready.secrets)
 	}
 	send := sendOf(e, ready.payload, o.Contract, ready.secrets.Value)
 	send.Claim, ready.nonce = nonce, nonce
@@ -145,9 +145,9 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	return ready, err
 }
 
-// credential returns the secrets' fingerprint to record in the claim. For log format 1 it returns
-// an unkeyed digest, the only kind that readers of that format support.
-func (d *Dispatcher) credential(s *aggregate.State, c *operation.Contract, held operation.Held) events.Digest {
+// credentialFingerprint returns the secrets' fingerprint to record in the claim. For log format 1
+// it returns an unkeyed digest, the only kind that readers of that format support.
+func (d *Dispatcher) credentialFingerprint(s *aggregate.State, c *operation.Contract, held operation.Held) events.Digest {
 	if s.Format() < 2 {
 		return c.Credential(held.Value)
 	}
@@ -169,7 +169,7 @@ func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, cause err
 }
 
 // claimAndSend claims the exclusive right to send the effect, and sends it if the claim succeeds.
-func (d *Dispatcher) claimAndSend(ctx context.Context, t task, e *aggregate.Effect, ready renderedSend, slot recordWriter) nextAction {
+func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggregate.Effect, ready renderedSend, slot recordWriter) nextAction {
 	c, nonce := ready.contract, ready.nonce
 	began := d.cfg.Now()
 	deadline := began.Add(c.Timeout) // D3: measured from before the claim
@@ -232,14 +232,14 @@ func (d *Dispatcher) send(ctx context.Context, e *aggregate.Effect, ready render
 }
 
 // scrubInput returns the values that a response or an error must not reveal.
-func (l renderedSend) scrubInput() operation.Input {
-	return operation.Input{Payload: l.payload, Secret: l.secrets.Value}
+func (rs renderedSend) scrubInput() operation.Input {
+	return operation.Input{Payload: rs.payload, Secret: rs.secrets.Value}
 }
 
 // sanitizeResult makes a result safe to store in the spool and the log. It scrubs secrets and, if
 // the payload is protected, seals the result (D9).
-func (l renderedSend) sanitizeResult(r aggregate.Result) aggregate.Result {
-	return r.Kept(l.contract, l.payload, append(l.secrets.Values(), l.nonce)).Sealed(l.contract, l.seal)
+func (rs renderedSend) sanitizeResult(r aggregate.Result) aggregate.Result {
+	return r.Kept(rs.contract, rs.payload, append(rs.secrets.Values(), rs.nonce)).Sealed(rs.contract, rs.seal)
 }
 
 func (d *Dispatcher) keepResponse(e *aggregate.Effect, ready renderedSend, x Exchange) {

@@ -53,7 +53,8 @@ func TestAnchorFailurePreventsSend(t *testing.T) {
 	b.wantTrace()
 }
 
-// A stop does not cancel the anchor write, because that would look like a write failure.
+// Stopping the dispatcher does not cancel the anchor write, because cancellation would look like a
+// write failure.
 func TestStopDoesNotCancelAnchorWrite(t *testing.T) {
 	b := newHarness(t)
 	b.anchor = func(ctx context.Context, _ uint64, _ events.Digest) error {
@@ -69,7 +70,8 @@ func TestStopDoesNotCancelAnchorWrite(t *testing.T) {
 	}
 }
 
-// The deadline starts before the claim, however long the claim and the anchor write take (D3).
+// The send timeout is measured from before the claim, however long the claim and the anchor write
+// take (D3).
 func TestDeadlineStartsBeforeClaim(t *testing.T) {
 	b := newHarness(t)
 	start := b.time()
@@ -103,7 +105,7 @@ func TestUnsendableEffectIsNotClaimed(t *testing.T) {
 	}{
 		"adapter build differs": {rewrite(func(b *events.Binding) { b.Adapter.Build = "http/0" }), "http/0"},
 		"no such adapter":       {func(b *harness) { b.cfg.Adapters = nil }, "no adapter of kind http"},
-		"rendering fails":       {func(b *harness) { b.cfg.Adapters = map[string]Adapter{"http": unrenderable{}} }, "unrenderable"},
+		"rendering fails":       {func(b *harness) { b.cfg.Adapters = map[string]Adapter{"http": unrenderableAdapter{}} }, "unrenderable"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newHarness(t)
@@ -128,9 +130,9 @@ func TestUnsendableEffectIsNotClaimed(t *testing.T) {
 	}
 }
 
-type unrenderable struct{}
+type unrenderableAdapter struct{}
 
-func (unrenderable) Render(Send) (Shot, error) { return nil, errors.New("unrenderable") }
+func (unrenderableAdapter) Render(Send) (Shot, error) { return nil, errors.New("unrenderable") }
 
 // An admission that does not match the prepared effect makes the log untrusted, and nothing is
 // sent.
@@ -180,7 +182,7 @@ outcomes:
   - {when: response.status == 200, outcome: succeeded}
 `
 
-// The claim contains the secret's fingerprint, and no record contains its value.
+// The claim contains the secret's fingerprint, and no record contains the secret itself.
 func TestClaimHasOnlySecretFingerprint(t *testing.T) {
 	b := newHarness(t, contractWithSecret, strings.Replace(contractWithSecret, "name: secretive", "name: open", 1))
 	b.do(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource);`})
@@ -296,7 +298,8 @@ func TestAnotherNodeWinsClaim(t *testing.T) {
 	b.wantTrace()
 }
 
-// D1: a claim that is in the log allows no send until it is acknowledged.
+// D1: an effect is not sent until its claim is acknowledged, even if the claim is already in the
+// log.
 func TestNoSendBeforeClaimIsAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newHarness(t)
@@ -320,10 +323,10 @@ func TestNoSendBeforeClaimIsAcknowledged(t *testing.T) {
 	})
 }
 
-// lostClaimReply is a ledger that commits claims, and reports that their outcome is unknown.
-type lostClaimReply struct{ *ledger.Ledger }
+// claimReplyLosingLedger is a ledger that commits each claim but reports the outcome as unknown.
+type claimReplyLosingLedger struct{ *ledger.Ledger }
 
-func (l lostClaimReply) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+func (l claimReplyLosingLedger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	o, err := l.Ledger.Do(ctx, who, c)
 	if _, ok := c.(aggregate.ClaimEffect); ok {
 		return ledger.Outcome{}, errors.New("commit unknown")
@@ -331,14 +334,15 @@ func (l lostClaimReply) Do(ctx context.Context, who events.Actor, c aggregate.Co
 	return o, err
 }
 
-// D1: a claim whose acknowledgment is lost is never sent, whether or not its operation is paced.
+// D1: if a claim's acknowledgment is lost, the effect is never sent, whether or not the operation
+// is paced.
 func TestLostAcknowledgmentSendsNothing(t *testing.T) {
 	for _, settings := range []string{"", "rate: 5/s"} {
 		runPaced(t, settings, func(t *testing.T, p *pacedHarness) {
-			p.client = lostClaimReply{p.ledger}
+			p.client = claimReplyLosingLedger{p.ledger}
 			p.startDispatcher()
 			got := p.awaitSettled(p.submitNotes("n", 1)[0])
-			if requests, _ := p.after(time.Minute); len(requests) > 0 || got.Reason != events.ReasonNotSent {
+			if requests, _ := p.requestsAfter(time.Minute); len(requests) > 0 || got.Reason != events.ReasonNotSent {
 				t.Errorf("%d requests, settled %+v", len(requests), got)
 			}
 		})

@@ -244,9 +244,9 @@ func (d *Dispatcher) awaitStateChange(ctx context.Context, changed <-chan struct
 }
 
 // taskOf returns the task for an admitted effect.
-func taskOf(s *aggregate.State, e *aggregate.Effect) task {
+func taskOf(s *aggregate.State, e *aggregate.Effect) dispatchTask {
 	b, who := &e.Prepared.Binding, &e.Prepared.Context
-	t := task{id: e.ID, operation: b.Operation, tenant: who.Tenant, principal: who.Principal, slots: 1}
+	t := dispatchTask{id: e.ID, operation: b.Operation, tenant: who.Tenant, principal: who.Principal, slots: 1}
 	t.route.version = b.OperationVersion
 	if e.Permit != nil {
 		t.route.credential = e.Permit.CredentialSHA256
@@ -259,7 +259,7 @@ func taskOf(s *aggregate.State, e *aggregate.Effect) task {
 }
 
 // startDispatch starts dispatching an effect that has been assigned a slot.
-func (d *Dispatcher) startDispatch(t task) {
+func (d *Dispatcher) startDispatch(t dispatchTask) {
 	d.sends.Add(1)
 	d.workers.Go(func() {
 		defer d.sends.Done()

@@ -19,34 +19,34 @@ import (
 // logMessages is a slog.Handler that sends each message to a channel.
 type logMessages chan string
 
-func (w logMessages) logger() *slog.Logger { return slog.New(w) }
+func (m logMessages) logger() *slog.Logger { return slog.New(m) }
 
-func (w logMessages) Enabled(context.Context, slog.Level) bool { return true }
-func (w logMessages) WithAttrs([]slog.Attr) slog.Handler       { return w }
-func (w logMessages) WithGroup(string) slog.Handler            { return w }
-func (w logMessages) Handle(_ context.Context, r slog.Record) error {
+func (m logMessages) Enabled(context.Context, slog.Level) bool { return true }
+func (m logMessages) WithAttrs([]slog.Attr) slog.Handler       { return m }
+func (m logMessages) WithGroup(string) slog.Handler            { return m }
+func (m logMessages) Handle(_ context.Context, r slog.Record) error {
 	select {
-	case w <- r.Message:
+	case m <- r.Message:
 	default: // drop the message if the channel is full
 	}
 	return nil
 }
 
 // appendEntry appends an entry to the log, as another node would.
-func (b *harness) appendEntry(e events.Stored) {
-	b.Helper()
-	if err := b.log.Append(b.Context(), e); err != nil {
-		b.Fatal(err)
+func (h *harness) appendEntry(e events.Stored) {
+	h.Helper()
+	if err := h.log.Append(h.Context(), e); err != nil {
+		h.Fatal(err)
 	}
 }
 
-// catchUp makes the ledger read the entries of other writers.
-func (b *harness) catchUp() { b.do(events.SystemActor, aggregate.ReadBarrier{}) }
+// catchUp makes the ledger read the entries that other writers appended.
+func (h *harness) catchUp() { h.do(events.SystemActor, aggregate.ReadBarrier{}) }
 
-// rewritePrepared changes the prepared event in the world's last entry, as a forger or another
-// version of effectd might, and recomputes its digest.
-func (b *harness) rewritePrepared(f func(*events.Prepared)) {
-	w := b.world
+// rewritePrepared modifies the `prepared` event in the test world's last entry, as a forger or
+// another version of effectd might, and recomputes the digest.
+func (h *harness) rewritePrepared(f func(*events.Prepared)) {
+	w := h.world
 	last := &w.Entries[len(w.Entries)-1]
 	entry := last.Entry
 	p := entry.Events[0].Data.(events.Prepared)
@@ -61,7 +61,7 @@ func (b *harness) rewritePrepared(f func(*events.Prepared)) {
 }
 
 // A stalled send blocks neither its own operation nor other operations (D6).
-func TestStalledSendBlocksNoOtherSend(t *testing.T) {
+func TestStalledSendDoesNotBlockOthers(t *testing.T) {
 	b := newHarness(t)
 	arrived := make(chan struct{}, 2)
 	closed, release := b.gate()
@@ -105,8 +105,8 @@ func TestContractLimitsConcurrentSends(t *testing.T) {
 	b.ledger.State().EachEffect(func(e *aggregate.Effect) bool { b.awaitSettled(e.ID); return true })
 }
 
-// After a stop, nothing is claimed and sends in flight may finish (D7). The next dispatcher claims
-// the remaining admitted effects.
+// After the dispatcher is stopped, no effect is claimed, but in-flight sends may finish (D7). The
+// next dispatcher claims the remaining admitted effects.
 func TestStopClaimsNothing(t *testing.T) {
 	single := strings.Replace(rehearsal.Charge(2).Text, "timeout: 2s", "timeout: 2s\nconcurrency: 1", 1)
 	b := newHarness(t, single)
@@ -140,13 +140,13 @@ func TestStopClaimsNothing(t *testing.T) {
 	b.awaitSettled(second)
 }
 
-func (w *scheduler) isStopped() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.stopped
+func (sch *scheduler) isStopped() bool {
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	return sch.stopped
 }
 
-// An effect that is waiting for a retry is not claimed after a stop (D7).
+// An effect that is waiting for a retry is not claimed after the dispatcher is stopped (D7).
 func TestStopCancelsRetries(t *testing.T) {
 	b := newHarness(t)
 	fill := b.fillSpool()
@@ -172,9 +172,9 @@ func TestStopCancelsRetries(t *testing.T) {
 }
 
 // fillSpool reserves all slots of the spool.
-func (b *harness) fillSpool() (slots []*spool.Slot) {
+func (h *harness) fillSpool() (slots []*spool.Slot) {
 	for {
-		slot, err := b.spool.Reserve()
+		slot, err := h.spool.Reserve()
 		if err != nil {
 			return slots
 		}
@@ -213,18 +213,18 @@ type barrierSpy struct {
 	called chan struct{}
 }
 
-func (a barrierSpy) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+func (s barrierSpy) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	if _, ok := c.(aggregate.ReadBarrier); ok {
 		select {
-		case a.called <- struct{}{}:
+		case s.called <- struct{}{}:
 		default: // already signaled
 		}
 	}
-	return a.Ledger.Do(ctx, who, c)
+	return s.Ledger.Do(ctx, who, c)
 }
 
-// An entry that is delivered before the ledger has its ack is not acknowledged until the ledger has
-// applied it and its effects are queued.
+// If an entry is delivered before the ledger receives the append ack, the delivery is not
+// acknowledged until the ledger has applied the entry and the entry's effects are queued.
 func TestEarlyDeliveryWaitsForLedger(t *testing.T) {
 	b := newHarness(t)
 	closed, release := b.gate()
@@ -239,7 +239,7 @@ func TestEarlyDeliveryWaitsForLedger(t *testing.T) {
 	submitted := make(chan events.EffectID, 1)
 	go func() { submitted <- b.submit("charge", "1") }()
 	receive(t, "the dispatcher waits for the ledger", b.client.(barrierSpy).called)
-	if seq := b.redelivered(); seq != b.ledger.State().Seq()+1 {
+	if seq := b.firstRedeliveredSeq(); seq != b.ledger.State().Seq()+1 {
 		t.Fatalf("entry %d is redelivered, but the ledger is at %d", seq, b.ledger.State().Seq())
 	}
 	release()
@@ -250,19 +250,20 @@ func TestEarlyDeliveryWaitsForLedger(t *testing.T) {
 	}
 }
 
-// redelivered reopens the dispatch consumer and returns the sequence number of its first entry.
-func (b *harness) redelivered() uint64 {
-	b.Helper()
-	d, err := b.log.Deliveries(b.Context(), "dispatch", 1)
+// firstRedeliveredSeq reopens the dispatch consumer and returns the sequence number of its first
+// entry.
+func (h *harness) firstRedeliveredSeq() uint64 {
+	h.Helper()
+	d, err := h.log.Deliveries(h.Context(), "dispatch", 1)
 	if err != nil {
-		b.Fatal(err)
+		h.Fatal(err)
 	}
 	defer d.Stop()
-	ctx, cancel := context.WithTimeout(b.Context(), testTimeout)
+	ctx, cancel := context.WithTimeout(h.Context(), testTimeout)
 	defer cancel()
 	entry, err := d.Next(ctx)
 	if err != nil {
-		b.Fatal("no entry was delivered: ", err)
+		h.Fatal("no entry was delivered: ", err)
 	}
 	return entry.Seq
 }
@@ -281,7 +282,7 @@ func TestDeliveriesAreAcknowledged(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.submit("charge", "new")
-	if seq := b.redelivered(); seq != last+1 {
+	if seq := b.firstRedeliveredSeq(); seq != last+1 {
 		t.Fatalf("entry %d is redelivered", seq)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// D9: a program receives its secrets, and neither its result nor its truncated stderr reveals them.
-func TestSecretsInEnvironment(t *testing.T) {
+// D9: a program receives its secrets, but they do not leak through the result or truncated stderr.
+func TestProgramSecretsDoNotLeak(t *testing.T) {
 	script := fmt.Sprintf("#!/bin/sh\nprintf '%%s has %%d bytes' \"$KEY\" ${#KEY}\nprintf '%%s%%%ds' \"$KEY\" . >&2\n", execcall.MaxStderr-6)
 	program := filepath.Join(t.TempDir(), "program")
 	if err := os.WriteFile(program, []byte(script), 0o700); err != nil {

@@ -10,20 +10,20 @@ import (
 // A fairQueue serves tenants in round-robin order. Within a tenant it serves principals in
 // round-robin order, and each principal's effects in arrival order.
 type fairQueue struct {
-	tenants roundRobin[events.Tenant, roundRobin[events.Principal, []*entry]]
+	tenants roundRobin[events.Tenant, roundRobin[events.Principal, []*taskEntry]]
 }
 
 func (q *fairQueue) isEmpty() bool { return len(q.tenants.turns) == 0 }
 
 // push adds an entry. A requeued entry regains its original position among its principal's entries.
-func (q *fairQueue) push(e *entry) {
+func (q *fairQueue) push(e *taskEntry) {
 	entries := q.tenants.at(e.tenant).at(e.principal)
-	i, _ := slices.BinarySearchFunc(*entries, e, func(a, b *entry) int { return cmp.Compare(a.arrival, b.arrival) })
+	i, _ := slices.BinarySearchFunc(*entries, e, func(a, b *taskEntry) int { return cmp.Compare(a.arrival, b.arrival) })
 	*entries = slices.Insert(*entries, i, e)
 }
 
 // peek returns the next entry. The queue must not be empty.
-func (q *fairQueue) peek() *entry { return (*q.tenants.first().first())[0] }
+func (q *fairQueue) peek() *taskEntry { return (*q.tenants.first().first())[0] }
 
 // pop removes the next entry. The queue must not be empty.
 func (q *fairQueue) pop() {

@@ -35,14 +35,14 @@ type harness struct {
 	spool     *spool.Spool
 	cfg       Config
 
-	client ledgerClient // the ledger as the dispatcher sees it; tests may wrap it
+	client ledgerClient // the dispatcher's ledger client, which tests may wrap
 	gates  []func()     // functions that open the test's gates
 	anchor func(context.Context, uint64, events.Digest) error
 	fire   func(context.Context, Send, time.Time) aggregate.Result
 
 	mu    sync.Mutex
 	now   time.Time
-	epoch time.Time // if set, the clock also advances with the time since then
+	epoch time.Time // if set, real time elapsed since epoch is added to the clock
 	trace []string
 }
 
@@ -75,134 +75,134 @@ func newHarness(t testing.TB, contracts ...string) *harness {
 }
 
 // startLedger runs a ledger on the log until the test ends.
-func (b *harness) startLedger(incarnation events.Incarnation) *ledger.Ledger {
+func (h *harness) startLedger(incarnation events.Incarnation) *ledger.Ledger {
 	read := func() ledger.Reading {
-		now := b.time()
+		now := h.time()
 		return ledger.Reading{Wall: events.InstantOf(now), Mono: now.Sub(rehearsal.Start.Time())}
 	}
-	l := ledger.New(ledger.Config{Writer: incarnation, Read: read, Entropy: rand.Reader, Shared: true}, b.log, b.world.State.Branch())
+	l := ledger.New(ledger.Config{Writer: incarnation, Read: read, Entropy: rand.Reader, Shared: true}, h.log, h.world.State.Branch())
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- l.Run(ctx) }()
-	b.onCleanup(func() { cancel(); <-done })
+	h.onCleanup(func() { cancel(); <-done })
 	return l
 }
 
 // startDispatcher runs the dispatcher until stop is called or the test ends.
-func (b *harness) startDispatcher() (d *Dispatcher, stop func() error) {
-	b.Helper()
-	deliveries, err := b.log.Deliveries(b.Context(), "dispatch", 1)
+func (h *harness) startDispatcher() (d *Dispatcher, stop func() error) {
+	h.Helper()
+	deliveries, err := h.log.Deliveries(h.Context(), "dispatch", 1)
 	if err != nil {
-		b.Fatal(err)
+		h.Fatal(err)
 	}
-	d = New(b.cfg, b.client, b, b.spool)
+	d = New(h.cfg, h.client, h, h.spool)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- d.Run(ctx, &trackedDeliveries{Deliveries: deliveries, processed: &b.processed}) }()
-	stop = sync.OnceValue(func() error { cancel(); return receive(b, "the dispatcher stops", done) })
-	b.onCleanup(func() { _ = stop() })
+	go func() { done <- d.Run(ctx, &trackedDeliveries{Deliveries: deliveries, processed: &h.processed}) }()
+	stop = sync.OnceValue(func() error { cancel(); return receive(h, "the dispatcher stops", done) })
+	h.onCleanup(func() { _ = stop() })
 	return d, stop
 }
 
-// trackedDeliveries records the last processed entry. An entry is processed once the next is
-// requested.
+// trackedDeliveries records the last processed entry. An entry counts as processed once the next
+// entry is requested.
 type trackedDeliveries struct {
 	eventlog.Deliveries
 	last      uint64
 	processed *atomic.Uint64
 }
 
-func (n *trackedDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
-	n.processed.Store(n.last)
-	d, err := n.Deliveries.Next(ctx)
-	n.last = d.Seq
+func (td *trackedDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
+	td.processed.Store(td.last)
+	d, err := td.Deliveries.Next(ctx)
+	td.last = d.Seq
 	return d, err
 }
 
 // Mark implements anchorWriter.
-func (b *harness) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
-	return b.anchor(ctx, seq, sha)
+func (h *harness) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
+	return h.anchor(ctx, seq, sha)
 }
 
 // Render implements [Adapter].
-func (b *harness) Render(s Send) (Shot, error) { return shot{b, s}, nil }
+func (h *harness) Render(s Send) (Shot, error) { return fakeShot{h, s}, nil }
 
-type shot struct {
+type fakeShot struct {
 	b    *harness
 	send Send
 }
 
-func (s shot) Fire(ctx context.Context, deadline time.Time) aggregate.Result {
+func (s fakeShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result {
 	s.b.record("fired " + string(s.send.Binding.Operation))
 	return s.b.fire(ctx, s.send, deadline)
 }
 
-func (b *harness) time() time.Time {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !b.epoch.IsZero() {
-		return b.now.Add(time.Since(b.epoch))
+func (h *harness) time() time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.epoch.IsZero() {
+		return h.now.Add(time.Since(h.epoch))
 	}
-	return b.now
+	return h.now
 }
 
 // advance moves the clock forward.
-func (b *harness) advance(d time.Duration) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.now = b.now.Add(d)
+func (h *harness) advance(d time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.now = h.now.Add(d)
 }
 
-// gate returns a channel and a function that closes it. Cleanup closes the channel before it stops
-// anything, so that a failed test leaves no goroutine blocked.
-func (b *harness) gate() (closed <-chan struct{}, release func()) {
+// gate returns a channel and a function that closes it. Test cleanup closes the channel before
+// stopping anything, so that a failed test does not leave goroutines blocked.
+func (h *harness) gate() (closed <-chan struct{}, release func()) {
 	c := make(chan struct{})
 	release = sync.OnceFunc(func() { close(c) })
-	b.gates = append(b.gates, release)
+	h.gates = append(h.gates, release)
 	return c, release
 }
 
-// onCleanup calls stop when the test ends, after it has opened all gates.
-func (b *harness) onCleanup(stop func()) {
-	b.Cleanup(func() {
-		for _, release := range b.gates {
+// onCleanup registers a function to call when the test ends, after all gates have been opened.
+func (h *harness) onCleanup(stop func()) {
+	h.Cleanup(func() {
+		for _, release := range h.gates {
 			release()
 		}
 		stop()
 	})
 }
 
-func (b *harness) record(step string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.trace = append(b.trace, step)
+func (h *harness) record(step string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.trace = append(h.trace, step)
 }
 
 // wantTrace checks the recorded steps and their order.
-func (b *harness) wantTrace(want ...string) {
-	b.Helper()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !slices.Equal(b.trace, want) {
-		b.Fatalf("trace is %q, want %q", b.trace, want)
+func (h *harness) wantTrace(want ...string) {
+	h.Helper()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !slices.Equal(h.trace, want) {
+		h.Fatalf("trace is %q, want %q", h.trace, want)
 	}
 }
 
-// submit submits an effect, which is admitted.
-func (b *harness) submit(operation events.OperationName, causal events.CausalID) events.EffectID {
-	b.Helper()
-	return b.do(rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, operation, `{"account":"a","amount":100}`, "run", causal)).EffectID
+// submit submits an effect and expects it to be admitted.
+func (h *harness) submit(operation events.OperationName, causal events.CausalID) events.EffectID {
+	h.Helper()
+	return h.do(rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, operation, `{"account":"a","amount":100}`, "run", causal)).EffectID
 }
 
-func (b *harness) do(who events.Actor, c aggregate.Command) ledger.Outcome {
-	b.Helper()
-	o, err := b.ledger.Do(b.Context(), who, c)
+func (h *harness) do(who events.Actor, c aggregate.Command) ledger.Outcome {
+	h.Helper()
+	o, err := h.ledger.Do(h.Context(), who, c)
 	if k := o.Decision.Credential; k != nil { // add the credential, as the request handler does
-		c = rehearsal.WithCredential(c, aggregate.Credential{By: k.Digest, SHA256: k.Fingerprint(b.cfg.CredentialKey, b.cfg.Secret)})
-		o, err = b.ledger.Do(b.Context(), who, c)
+		c = rehearsal.WithCredential(c, aggregate.Credential{By: k.Digest, SHA256: k.Fingerprint(h.cfg.CredentialKey, h.cfg.Secret)})
+		o, err = h.ledger.Do(h.Context(), who, c)
 	}
 	if err = errors.Join(err, asError(o)); err != nil {
-		b.Fatal(err)
+		h.Fatal(err)
 	}
 	return o
 }
@@ -215,16 +215,16 @@ func asError(o ledger.Outcome) error {
 }
 
 // awaitSettled waits until an effect is terminal.
-func (b *harness) awaitSettled(id events.EffectID) *events.Settled {
-	b.Helper()
-	b.eventually("the effect is settled", func() bool { return b.effect(id).State.Terminal() })
-	return b.effect(id).Settled
+func (h *harness) awaitSettled(id events.EffectID) *events.Settled {
+	h.Helper()
+	h.eventually("the effect is settled", func() bool { return h.effect(id).State.Terminal() })
+	return h.effect(id).Settled
 }
 
-func (b *harness) effect(id events.EffectID) *aggregate.Effect { return b.ledger.State().Effect(id) }
+func (h *harness) effect(id events.EffectID) *aggregate.Effect { return h.ledger.State().Effect(id) }
 
-func (b *harness) eventually(description string, condition func() bool) {
-	b.Helper()
+func (h *harness) eventually(description string, condition func() bool) {
+	h.Helper()
 	tick, timeout := time.NewTicker(time.Millisecond), time.NewTimer(testTimeout)
 	defer tick.Stop()
 	defer timeout.Stop()
@@ -232,7 +232,7 @@ func (b *harness) eventually(description string, condition func() bool) {
 		select {
 		case <-tick.C:
 		case <-timeout.C:
-			b.Fatalf("timed out after %s waiting until %s", testTimeout, description)
+			h.Fatalf("timed out after %s waiting until %s", testTimeout, description)
 		}
 	}
 }

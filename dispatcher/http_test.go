@@ -27,8 +27,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// httpNote returns a version of the operation "note" whose rules record the response as the result.
-func httpNote(url, secrets, adapter, settings string) string {
+// httpNoteContract returns a contract for the "note" operation whose rules record the response as
+// the result.
+func httpNoteContract(url, secrets, adapter, settings string) string {
 	return fmt.Sprintf(`name: note
 version: 2
 input: {type: object, properties: {account: {type: string}}}
@@ -107,8 +108,8 @@ func serveHTTP(t *testing.T, handle http.HandlerFunc) *httptest.Server {
 	return s
 }
 
-// D9: a token is fetched before the claim, cached, dropped by a 401 without a second send, and
-// scrubbed wherever the service echoes it.
+// D9: an OAuth token is fetched before the claim, cached, and scrubbed wherever the service echoes
+// it. A 401 evicts the token but does not cause a second send.
 func TestOAuth(t *testing.T) {
 	t.Parallel()
 	var h *httpHarness
@@ -126,7 +127,7 @@ func TestOAuth(t *testing.T) {
 		}
 		_, _ = io.WriteString(w, bearer+" "+base64.StdEncoding.EncodeToString([]byte("minted-1")))
 	})
-	h = newHTTPHarness(t, httpNote(s.URL, "CLIENT_SECRET", `auth: {kind: oauth2, token_url: "`+s.URL+`/token", client_id: billing, client_secret: CLIENT_SECRET}`, ""),
+	h = newHTTPHarness(t, httpNoteContract(s.URL, "CLIENT_SECRET", `auth: {kind: oauth2, token_url: "`+s.URL+`/token", client_id: billing, client_secret: CLIENT_SECRET}`, ""),
 		map[string]string{"CLIENT_SECRET": "hush-hush"})
 	h.log.After = func(e events.Stored) error {
 		if e.Events[0].Type == events.TypeDispatched {
@@ -154,7 +155,7 @@ func TestTokenFailureIsNotSent(t *testing.T) {
 		}
 		http.Error(w, r.Header.Get("Authorization"), http.StatusInternalServerError)
 	})
-	text := httpNote(s.URL, "KEY", `auth: {kind: oauth2, token_url: "`+s.URL+`/token", client_id: billing, client_secret: KEY}`, "")
+	text := httpNoteContract(s.URL, "KEY", `auth: {kind: oauth2, token_url: "`+s.URL+`/token", client_id: billing, client_secret: KEY}`, "")
 	h := newHTTPHarness(t, text, map[string]string{"KEY": "hush-hush"})
 	h.startDispatcher()
 	if got := h.wantOutcome("1", events.OutcomeNoEffect); got.Reason != events.ReasonNotSent || !strings.Contains(got.Evidence.Detail, "token endpoint responded with status 500") {
@@ -168,7 +169,8 @@ func TestTokenFailureIsNotSent(t *testing.T) {
 	}
 }
 
-// D9: during a rotation each effect is sent with the value that its permit bound.
+// D9: during a secret rotation, each effect is sent with the secret value that its permit was
+// issued for.
 func TestRotation(t *testing.T) {
 	t.Parallel()
 	var h *httpHarness
@@ -177,7 +179,7 @@ func TestRotation(t *testing.T) {
 		h.record(user + " " + password)
 		_, _ = io.WriteString(w, r.Header.Get("Authorization"))
 	})
-	h = newHTTPHarness(t, httpNote(s.URL, "KEY", "auth: {kind: basic, user: me, password: KEY}", "concurrency: 1"), map[string]string{"KEY": "oldest"})
+	h = newHTTPHarness(t, httpNoteContract(s.URL, "KEY", "auth: {kind: basic, user: me, password: KEY}", "concurrency: 1"), map[string]string{"KEY": "oldest"})
 	lost := h.submit("note", "1")
 	h.secrets.Store("KEY", "previous")
 	h.submit("note", "2")
@@ -194,7 +196,8 @@ func TestRotation(t *testing.T) {
 	h.wantTrace("me previous", "me current")
 }
 
-// Mutual TLS with a private CA. Sessions and connections are shared only between equal secrets.
+// Mutual TLS works with a private CA. Sessions and connections are shared only between requests
+// that use the same secrets.
 func TestMutualTLS(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -220,7 +223,7 @@ func TestMutualTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		cert := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
-		h := newHTTPHarness(t, httpNote(s.URL, "CA, CERT, KEY", "tls: {ca: CA, cert: CERT, key: KEY}"+tc.adapter, tc.settings),
+		h := newHTTPHarness(t, httpNoteContract(s.URL, "CA, CERT, KEY", "tls: {ca: CA, cert: CERT, key: KEY}"+tc.adapter, tc.settings),
 			map[string]string{"CA": cert, "CERT": cert, "KEY": string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))})
 		h.startDispatcher()
 		h.wantOutcome("1", events.OutcomeSucceeded)
@@ -241,7 +244,7 @@ func TestMutualTLS(t *testing.T) {
 func TestOversizedResponseIsTruncatedAndStored(t *testing.T) {
 	t.Parallel()
 	s := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 2<<20)) })
-	h := newHTTPHarness(t, httpNote(s.URL, "", "", "return_response: true"), nil)
+	h := newHTTPHarness(t, httpNoteContract(s.URL, "", "", "return_response: true"), nil)
 	h.startDispatcher()
 	h.submit("note", "1")
 	if kept := receive(t, "the kept response", h.kept); !kept.truncated || kept.outcome != "" || kept.Status != 200 || len(kept.Body) < 1<<20 {
@@ -249,30 +252,30 @@ func TestOversizedResponseIsTruncatedAndStored(t *testing.T) {
 	}
 }
 
-// refusingReports is a ledger that is unavailable for reports.
-type refusingReports struct{ *ledger.Ledger }
+// reportRejectingLedger is a ledger that rejects result reports as unavailable.
+type reportRejectingLedger struct{ *ledger.Ledger }
 
-func (l refusingReports) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+func (l reportRejectingLedger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	if _, ok := c.(aggregate.Report); ok {
 		return ledger.Outcome{}, errors.New("unavailable")
 	}
 	return l.Ledger.Do(ctx, who, c)
 }
 
-// A reportSpy stores the result that was reported last.
+// A reportSpy records the most recently reported result.
 type reportSpy struct {
 	*ledger.Ledger
 	result *aggregate.Result
 }
 
-func (l reportSpy) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+func (s reportSpy) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	if r, ok := c.(aggregate.Report); ok {
-		*l.result = r.Result
+		*s.result = r.Result
 	}
-	return l.Ledger.Do(ctx, who, c)
+	return s.Ledger.Do(ctx, who, c)
 }
 
-// D5: retry, Retry-After and the result survive the spool and a restart.
+// D5: the retry flag, the Retry-After delay and the result survive spooling and a restart.
 func TestResultSurvivesSpool(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("x", events.MaxResult-2)
@@ -281,8 +284,8 @@ func TestResultSurvivesSpool(t *testing.T) {
 		w.WriteHeader(http.StatusTooManyRequests)
 		_, _ = io.WriteString(w, text)
 	})
-	h := newHTTPHarness(t, httpNote(s.URL, "", "", ""), nil)
-	h.client = refusingReports{h.ledger}
+	h := newHTTPHarness(t, httpNoteContract(s.URL, "", "", ""), nil)
+	h.client = reportRejectingLedger{h.ledger}
 	_, stop := h.startDispatcher()
 	id := h.submit("note", "1")
 	h.eventually("the result is spooled", func() bool { return h.spool.Len() == 1 })
@@ -296,11 +299,11 @@ func TestResultSurvivesSpool(t *testing.T) {
 	}
 }
 
-// D5: a result that does not fit into the spool is dropped, and the outcome is not.
+// D5: if a result value is too large for the spool, the value is dropped but the outcome is kept.
 func TestOversizedResultKeepsOutcome(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t)
-	b.client = refusingReports{b.ledger}
+	b.client = reportRejectingLedger{b.ledger}
 	b.fire = func(context.Context, Send, time.Time) aggregate.Result {
 		r := successResult()
 		r.Evidence.Result = events.CanonicalOf(strings.Repeat("x", 64<<10))
@@ -321,7 +324,7 @@ func TestOversizedResultKeepsOutcome(t *testing.T) {
 func TestRetrySendsFirstEffectID(t *testing.T) {
 	var h *httpHarness
 	s := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) { h.record(r.Header.Get("X-Effect")) })
-	c := rehearsal.Contract(httpNote(s.URL, "", `headers: {X-Effect: "${effect_id}"}`, ""))
+	c := rehearsal.Contract(httpNoteContract(s.URL, "", `headers: {X-Effect: "${effect_id}"}`, ""))
 	h = &httpHarness{harness: &harness{TB: t}}
 	payload, _ := operation.ParsePayload([]byte(`{}`))
 	send := Send{EffectID: "SECOND", Contract: c, Payload: payload, Binding: events.Binding{Retry: &events.Retry{FirstEffectID: "FIRST"}}}
@@ -343,7 +346,7 @@ func TestMaskedCall(t *testing.T) {
 			"SignedHeaders=content-length;content-type;host;idempotency-key;x-amz-content-sha256;x-amz-date, Signature=[signature]",
 	} {
 		payload, _ := operation.ParsePayload([]byte(`{}`))
-		call, err := rehearsal.Contract(httpNote("http://127.0.0.1:1", "KEY", "auth: "+auth, "")).HTTPSend(operation.Input{Payload: payload, Secret: MaskedSecret})
+		call, err := rehearsal.Contract(httpNoteContract("http://127.0.0.1:1", "KEY", "auth: "+auth, "")).HTTPSend(operation.Input{Payload: payload, Secret: MaskedSecret})
 		if err == nil {
 			call, err = MaskedCall(call, time.Unix(0, 0))
 		}
@@ -353,7 +356,8 @@ func TestMaskedCall(t *testing.T) {
 	}
 }
 
-// D9: the result of a protected effect is sealed before it is reported, or else dropped.
+// D9: a protected effect's result is sealed before it is reported, and dropped if it cannot be
+// sealed.
 func TestProtectedResultIsSealed(t *testing.T) {
 	r := successResult()
 	r.Evidence.Result = events.Raw(`"private"`)
@@ -367,7 +371,7 @@ func TestProtectedResultIsSealed(t *testing.T) {
 	}
 }
 
-// A send reads the reference values of the binding, wherever the payload is stored.
+// A send uses the binding's reference values, regardless of where the payload is stored.
 func TestReferencesAreSent(t *testing.T) {
 	t.Parallel()
 	var h *httpHarness
@@ -376,7 +380,7 @@ func TestReferencesAreSent(t *testing.T) {
 		h.record(r.URL.Path + " " + string(body))
 		_, _ = io.WriteString(w, "ch_7")
 	})
-	note := strings.Replace(httpNote(s.URL, "", "", ""), "outcome: succeeded,", "outcome: succeeded, provider_ref: response.text,", 1)
+	note := strings.Replace(httpNoteContract(s.URL, "", "", ""), "outcome: succeeded,", "outcome: succeeded, provider_ref: response.text,", 1)
 	h = newHTTPHarness(t, note, nil)
 	h.do(events.SystemActor, aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
 	h.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: refund
@@ -399,8 +403,8 @@ outcomes: [{when: response.status == 200, outcome: succeeded}]
 	h.wantTrace(`/notes {"account":"a","amount":100}`, `/ch_7/refunds "ch_7"`)
 }
 
-// Creating a sealer reads the protected payload again, so it happens only for a contract with a
-// result.
+// Creating a sealer rereads the protected payload, so a sealer is created only if the contract
+// defines a result.
 func TestSealerIsCreatedOnlyForResults(t *testing.T) {
 	for text, want := range map[string]bool{"outcome: succeeded": false, "outcome: succeeded, result: response.text": true} {
 		b := newHarness(t, strings.Replace(rehearsal.Letter().Text, "outcome: succeeded", text, 1))

@@ -113,8 +113,9 @@ func (c *toolCall) post(ctx context.Context, r httpRequest, call httpcall.Call, 
 	return a
 }
 
-// maxFailure is the maximum length of a failure message, which may quote a server's standard error.
-const maxFailure = 1 << 10
+// maxFailureLen is the maximum length of a failure message, which may quote a server's standard
+// error.
+const maxFailureLen = 1 << 10
 
 // prepare opens a session, and compares the server's tool with the contract.
 func (c *toolCall) prepare(ctx context.Context, deadline time.Time) {
@@ -124,7 +125,7 @@ func (c *toolCall) prepare(ctx context.Context, deadline time.Time) {
 		return
 	}
 	text := c.contract.Scrubber(c.input, c.tokens...).Text("cannot reach the MCP server: " + err.Error())
-	c.failure = errors.New(strings.ToValidUTF8(text[:min(len(text), maxFailure)], ""))
+	c.failure = errors.New(strings.ToValidUTF8(text[:min(len(text), maxFailureLen)], ""))
 }
 
 // findTool returns the tool that the contract specifies. It fails if the tool is missing or its

@@ -41,7 +41,7 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 // prepare performs the I/O that precedes the claim, and waits for the effect's turn. It reports
 // whether the effect may be claimed now. An I/O failure prevents the claim only if the contract
 // sets `on_unreachable: wait`. Otherwise the effect is claimed and reported as not sent.
-func (d *Dispatcher) prepare(t task, ready renderedSend) bool {
+func (d *Dispatcher) prepare(t dispatchTask, ready renderedSend) bool {
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.prepare != nil {
 		err := shot.prepare(d.intake, d.cfg.Now().Add(ready.contract.Timeout))
 		if err != nil && ready.contract.WaitsIfUnreachable {
@@ -59,7 +59,7 @@ func (d *Dispatcher) prepare(t task, ready renderedSend) bool {
 	return d.intake.Err() == nil && !d.scheduler.isDelayed(t) && d.cfg.Last()
 }
 
-func (d *Dispatcher) markUnreachable(t task, ready renderedSend, cause string) {
+func (d *Dispatcher) markUnreachable(t dispatchTask, ready renderedSend, cause string) {
 	cause = ready.contract.Scrubber(ready.scrubInput()).Text(cause)
 	if d.scheduler.markUnreachable(t, cause) && d.intake.Err() == nil {
 		d.cfg.Logger.Warn("service is unreachable; its effects stay admitted", "operation", t.operation, "error", cause)
@@ -68,7 +68,7 @@ func (d *Dispatcher) markUnreachable(t task, ready renderedSend, cause string) {
 
 // awaitSendTurn delays a send to stay within the rate limit when several claims are acknowledged at
 // once. It waits at most half the time remaining until the deadline.
-func (d *Dispatcher) awaitSendTurn(ctx context.Context, t task, deadline time.Time) {
+func (d *Dispatcher) awaitSendTurn(ctx context.Context, t dispatchTask, deadline time.Time) {
 	if delay := d.scheduler.reserve(t, stageSend); delay > 0 {
 		wait.For(ctx, min(delay, deadline.Sub(d.cfg.Now())/2))
 	}
@@ -76,7 +76,7 @@ func (d *Dispatcher) awaitSendTurn(ctx context.Context, t task, deadline time.Ti
 
 // slowDown delays subsequent sends of a paced operation if the result of this send calls for a
 // backoff.
-func (d *Dispatcher) slowDown(t task, ready renderedSend, x Exchange) {
+func (d *Dispatcher) slowDown(t dispatchTask, ready renderedSend, x Exchange) {
 	if response := cmp.Or(x.Answer, x.Partial); t.paced && response != nil {
 		d.scheduler.delaySends(t, response.RetryAfter(d.cfg.Now()))
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// pacedNote returns a version of the operation "note" with additional settings.
-func pacedNote(version int, settings string) string {
+// pacedNoteContract returns a contract for the "note" operation with additional settings.
+func pacedNoteContract(version int, settings string) string {
 	return fmt.Sprintf(`name: note
 version: %d
 input: {type: object, properties: {account: {type: string}}}
@@ -41,13 +41,13 @@ type pacedHarness struct {
 	respond func(n int) operation.Response // n counts from 0
 
 	lock     sync.Mutex
-	requests []time.Duration // since the start of the test
+	requests []time.Duration // request times, relative to the start of the test
 	connects int
 }
 
 func runPaced(t *testing.T, settings string, test func(*testing.T, *pacedHarness)) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &pacedHarness{harness: newHarness(t, pacedNote(2, settings)),
+		p := &pacedHarness{harness: newHarness(t, pacedNoteContract(2, settings)),
 			connect: func(Send) error { return nil },
 			respond: func(int) operation.Response { return operation.Response{Status: 200} }}
 		p.mu.Lock()
@@ -81,8 +81,8 @@ func (p *pacedHarness) Render(s Send) (Shot, error) {
 		}}, nil
 }
 
-// startDispatcher returns once the dispatcher follows the log, so that effects are queued in log
-// order.
+// startDispatcher starts the dispatcher and waits until it is following the log, so that effects
+// are queued in log order.
 func (p *pacedHarness) startDispatcher() (*Dispatcher, func() error) {
 	defer synctest.Wait()
 	return p.harness.startDispatcher()
@@ -95,7 +95,7 @@ func (p *pacedHarness) submitNotes(prefix string, n int) (ids []events.EffectID)
 	return ids
 }
 
-func (p *pacedHarness) after(d time.Duration) (requests []time.Duration, connects int) {
+func (p *pacedHarness) requestsAfter(d time.Duration) (requests []time.Duration, connects int) {
 	time.Sleep(d)
 	synctest.Wait()
 	p.lock.Lock()
@@ -133,22 +133,23 @@ func wantHeld(t *testing.T, d *Dispatcher, reason wire.HeldBy, effects int64) wi
 	return backlog[0]
 }
 
-// D8: the rate is reached and never exceeded, and waiting effects delay no other operation.
+// D8: sends reach the rate limit but never exceed it, and waiting effects do not delay other
+// operations.
 func TestRateIsReachedButNotExceeded(t *testing.T) {
 	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 		d, _ := p.startDispatcher()
 		ids := p.submitNotes("n", 100)
 		const interval = 208 * time.Millisecond // (1 s + rateMargin) / 5
-		p.after(5 * interval)
+		p.requestsAfter(5 * interval)
 		wantHeld(t, d, wire.HeldByRate, 94)
 		if held, ok := d.HeldBy(ids[99]); !ok || held.Until == 0 || p.effect(ids[99]).State != wire.StateAdmitted {
 			t.Errorf("the last effect is %s, held %+v", p.effect(ids[99]).State, held)
 		}
-		requests, _ := p.after(94 * interval)
+		requests, _ := p.requestsAfter(94 * interval)
 		wantSpacing(t, requests, 100, interval)
 		p.wantSucceeded(ids)
 		other := p.submit("charge", "other")
-		p.after(0)
+		p.requestsAfter(0)
 		p.wantSucceeded([]events.EffectID{other})
 	})
 }
@@ -167,7 +168,7 @@ func TestRateHoldsAfterStall(t *testing.T) {
 			}
 			p.startDispatcher()
 			p.submitNotes("n", 30)
-			requests, _ := p.after(16 * time.Second)
+			requests, _ := p.requestsAfter(16 * time.Second)
 			wantSpacing(t, requests, 30, time.Second/5)
 		})
 	}
@@ -178,9 +179,9 @@ func TestExpiredEffectsDoNotCountAgainstRate(t *testing.T) {
 	runPaced(t, "rate: 1/m\nexpires: 45s", func(t *testing.T, p *pacedHarness) {
 		p.startDispatcher()
 		p.submitNotes("old", 10)
-		p.after(50 * time.Second)
+		p.requestsAfter(50 * time.Second)
 		late := p.submitNotes("new", 1)
-		if requests, _ := p.after(11 * time.Second); !slices.Equal(requests, []time.Duration{0, time.Minute + rateMargin}) {
+		if requests, _ := p.requestsAfter(11 * time.Second); !slices.Equal(requests, []time.Duration{0, time.Minute + rateMargin}) {
 			t.Errorf("requests at %v", requests)
 		}
 		p.wantSucceeded(late)
@@ -206,7 +207,7 @@ func TestRetryAfter(t *testing.T) {
 			}
 			d, _ := p.startDispatcher()
 			ids := p.submitNotes("n", 3)
-			if p.after(time.Second); tc.delay > 0 {
+			if p.requestsAfter(time.Second); tc.delay > 0 {
 				if held := wantHeld(t, d, wire.HeldByRetryAfter, 2); held.Until != events.InstantOf(p.time().Add(tc.delay-time.Second)) {
 					t.Errorf("%q: held until %s", tc.header, held.Until)
 				}
@@ -214,7 +215,7 @@ func TestRetryAfter(t *testing.T) {
 			if tc.delay > time.Minute {
 				return // the permits expire first
 			}
-			if requests, _ := p.after(time.Minute); len(requests) != 3 || requests[1] != tc.delay {
+			if requests, _ := p.requestsAfter(time.Minute); len(requests) != 3 || requests[1] != tc.delay {
 				t.Errorf("%q: requests at %v", tc.settings, requests)
 			}
 			p.wantSucceeded(ids[1:])
@@ -222,7 +223,8 @@ func TestRetryAfter(t *testing.T) {
 	}
 }
 
-// During an outage, effects stay admitted and one at a time probes the service, with backoff.
+// During an outage, effects stay admitted, and one effect at a time probes the service with
+// backoff.
 func TestWaitForUnreachableService(t *testing.T) {
 	runPaced(t, "on_unreachable: wait", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(Send) error {
@@ -233,14 +235,14 @@ func TestWaitForUnreachableService(t *testing.T) {
 		}
 		d, _ := p.startDispatcher()
 		ids := p.submitNotes("n", 40)
-		_, connects := p.after(59 * time.Second)
+		_, connects := p.requestsAfter(59 * time.Second)
 		if held := wantHeld(t, d, wire.HeldByUnreachable, 40); held.Detail != "connect: refused" || connects > 16+16 {
 			t.Errorf("%+v after %d connections", held, connects)
 		}
 		if claimed := slices.IndexFunc(ids, func(id events.EffectID) bool { return p.effect(id).Claim != nil }); claimed >= 0 {
 			t.Fatalf("effect %d is claimed", claimed)
 		}
-		requests, _ := p.after(time.Second + maxBackoff)
+		requests, _ := p.requestsAfter(time.Second + maxBackoff)
 		wantSpacing(t, requests, 40, 0)
 		p.wantSucceeded(ids)
 		if backlog := d.Backlog(); backlog != nil {
@@ -254,9 +256,9 @@ func TestEffectExpiresWhileUnreachable(t *testing.T) {
 		p.connect = func(Send) error { return errors.New("connect: refused") }
 		d, _ := p.startDispatcher()
 		ids := p.submitNotes("n", 3)
-		p.after(time.Minute)
+		p.requestsAfter(time.Minute)
 		p.do(events.SystemActor, aggregate.Sweep{Limit: 10})
-		p.after(maxBackoff)
+		p.requestsAfter(maxBackoff)
 		for _, id := range ids {
 			if s := p.effect(id).Settled; s == nil || s.Outcome != events.OutcomeNoEffect || s.Reason != events.ReasonExpired {
 				t.Errorf("effect %s is %s: %+v", id, p.effect(id).State, s)
@@ -268,7 +270,7 @@ func TestEffectExpiresWhileUnreachable(t *testing.T) {
 	})
 }
 
-func TestFailForUnreachableService(t *testing.T) {
+func TestUnreachableServiceFailsEffect(t *testing.T) {
 	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(Send) error { return errors.New("fetch the OAuth token: refused") }
 		p.startDispatcher()
@@ -278,8 +280,8 @@ func TestFailForUnreachableService(t *testing.T) {
 	})
 }
 
-// A version with a wrong address delays neither the corrected version nor a stop.
-func TestUnreachableVersionBlocksNoOther(t *testing.T) {
+// A version with a wrong address does not delay the corrected version or shutdown.
+func TestUnreachableVersionDoesNotBlockOthers(t *testing.T) {
 	runPaced(t, "on_unreachable: wait\nconcurrency: 1", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(s Send) error {
 			if s.Contract.Version == 2 {
@@ -289,10 +291,10 @@ func TestUnreachableVersionBlocksNoOther(t *testing.T) {
 		}
 		_, stop := p.startDispatcher()
 		stuck := p.submitNotes("old", 5)
-		p.after(10 * time.Second)
-		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "on_unreachable: wait\nconcurrency: 1"))})
+		p.requestsAfter(10 * time.Second)
+		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNoteContract(3, "on_unreachable: wait\nconcurrency: 1"))})
 		ids := p.submitNotes("new", 5)
-		p.after(0)
+		p.requestsAfter(0)
 		p.wantSucceeded(ids)
 		began := time.Now()
 		if err := stop(); err != nil || time.Since(began) > 0 || p.effect(stuck[0]).State != wire.StateAdmitted {
@@ -309,7 +311,8 @@ func (noDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
 	return eventlog.Delivery{}, ctx.Err()
 }
 
-// D8: a standby sends no paced effect, and the leader adopts the effects delivered to the standby.
+// D8: a standby does not send paced effects. The leader picks up those that were delivered to the
+// standby.
 func TestOnlyLeaderSendsPacedEffects(t *testing.T) {
 	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 		var leads atomic.Bool
@@ -320,57 +323,58 @@ func TestOnlyLeaderSendsPacedEffects(t *testing.T) {
 		go func() { _ = leader.Run(t.Context(), noDeliveries{}) }()
 		synctest.Wait()
 		ids := p.submitNotes("n", 10)
-		if requests, _ := p.after(time.Second); len(requests) > 0 {
+		if requests, _ := p.requestsAfter(time.Second); len(requests) > 0 {
 			t.Fatalf("a standby sent at %v", requests)
 		}
 		leads.Store(true)
-		requests, _ := p.after(2 * time.Second)
+		requests, _ := p.requestsAfter(2 * time.Second)
 		wantSpacing(t, requests, 10, time.Second/5)
 		p.wantSucceeded(ids)
 	})
 }
 
-// D6: the effect of a second principal does not wait for the backlog of the first.
+// D6: one principal's effect does not wait behind another principal's backlog.
 func TestSlotsAreFair(t *testing.T) {
 	runPaced(t, "concurrency: 2", func(t *testing.T, p *pacedHarness) {
 		p.respond = func(int) operation.Response { time.Sleep(time.Second); return operation.Response{Status: 200} }
 		d, _ := p.startDispatcher()
 		p.submitNotes("n", 60)
 		last := p.do(rehearsal.Other.Actor(), rehearsal.Submit(rehearsal.Other, "note", `{"account":"a"}`, "other", "1")).EffectID
-		p.after(0)
+		p.requestsAfter(0)
 		wantHeld(t, d, wire.HeldByConcurrency, 59)
-		p.after(2 * time.Second)
+		p.requestsAfter(2 * time.Second)
 		p.wantSucceeded([]events.EffectID{last})
 	})
 }
 
-// The newest version's rate applies at once, and only while that version has effects to send.
+// The newest version's rate limit applies immediately, but only while that version has effects to
+// send.
 func TestNewVersionChangesRate(t *testing.T) {
 	runPaced(t, "rate: 2/h", func(t *testing.T, p *pacedHarness) {
 		d, _ := p.startDispatcher()
 		p.submitNotes("old", 20)
-		p.after(time.Second)
-		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "rate: 5/s"))})
+		p.requestsAfter(time.Second)
+		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNoteContract(3, "rate: 5/s"))})
 		ids := p.submitNotes("new", 5)
-		requests, _ := p.after(10 * time.Second)
+		requests, _ := p.requestsAfter(10 * time.Second)
 		p.wantSucceeded(ids)
 		wantSpacing(t, requests, 11, time.Second/5) // the two versions took turns
 		wantHeld(t, d, wire.HeldByRate, 14)
 	})
 }
 
-// A high rate is reached although every claim takes several intervals.
+// A high rate limit is reached even though each claim takes several send intervals.
 func TestHighRateIsReached(t *testing.T) {
 	runPaced(t, "rate: 1000/s", func(t *testing.T, p *pacedHarness) {
 		p.anchor = func(context.Context, uint64, events.Digest) error { time.Sleep(5 * time.Millisecond); return nil }
 		p.startDispatcher()
 		p.submitNotes("n", 100)
-		requests, _ := p.after(110 * time.Millisecond)
+		requests, _ := p.requestsAfter(110 * time.Millisecond)
 		wantSpacing(t, requests, 100, time.Millisecond)
 	})
 }
 
-func TestOvertakenEffectBlocksNoOther(t *testing.T) {
+func TestOvertakenEffectDoesNotBlockOthers(t *testing.T) {
 	runPaced(t, "rate: 2/h", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(s Send) error {
 			if s.Contract.Version == 2 {
@@ -380,12 +384,12 @@ func TestOvertakenEffectBlocksNoOther(t *testing.T) {
 		}
 		p.startDispatcher()
 		ids := p.submitNotes("old", 1)
-		p.after(0)
-		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNote(3, "rate: 5/s"))})
+		p.requestsAfter(0)
+		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNoteContract(3, "rate: 5/s"))})
 		ids = append(ids, p.submitNotes("new", 1)...)
-		p.after(2 * time.Second)
+		p.requestsAfter(2 * time.Second)
 		ids = append(ids, p.submitNotes("later", 1)...)
-		p.after(time.Second)
+		p.requestsAfter(time.Second)
 		p.wantSucceeded(ids)
 	})
 }

@@ -32,7 +32,7 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 		record, err = d.putResult(slot, e, nonce, r)
 		spooled, stale = err == nil, !errors.Is(err, spool.ErrExists)
 	})
-	err := d.record(context.Background(), report)
+	err := d.appendReport(context.Background(), report)
 	if !slow.Stop() {
 		<-copied
 	}
@@ -55,7 +55,7 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 		if never || !wait.For(d.sendCtx, d.cfg.Retry) {
 			return // without a report, the effect becomes unknown
 		}
-		if !refused && d.record(context.Background(), report) == nil {
+		if !refused && d.appendReport(context.Background(), report) == nil {
 			if !errors.Is(err, spool.ErrExists) {
 				d.unspool(e.ID)
 			}
@@ -110,8 +110,8 @@ type recordWriter interface{ Put(spool.Record) error }
 // was lost from the log. The result is still evidence, so it stays in the spool.
 var errUnknownClaim = errors.New("the ledger has no such claim")
 
-// record appends a result report to the log.
-func (d *Dispatcher) record(ctx context.Context, r aggregate.Report) error {
+// appendReport appends a result report to the log.
+func (d *Dispatcher) appendReport(ctx context.Context, r aggregate.Report) error {
 	o, err := d.ledger.Do(ctx, events.SystemActor, r)
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (d *Dispatcher) replay(ctx context.Context, r spool.Record) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	if err := d.record(ctx, aggregate.Report{EffectID: r.EffectID, IntentSHA256: r.IntentSHA256, Nonce: r.Nonce, Result: result, AuditIncomplete: true}); err != nil {
+	if err := d.appendReport(ctx, aggregate.Report{EffectID: r.EffectID, IntentSHA256: r.IntentSHA256, Nonce: r.Nonce, Result: result, AuditIncomplete: true}); err != nil {
 		return err
 	}
 	return d.spool.Remove(r.EffectID)

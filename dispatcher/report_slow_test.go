@@ -11,25 +11,25 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// stalledReports is a ledger that blocks each report until resume is closed.
-type stalledReports struct {
+// reportStallingLedger is a ledger that blocks each report until `resume` is closed.
+type reportStallingLedger struct {
 	*ledger.Ledger
 	resume <-chan struct{}
 }
 
-func (s stalledReports) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+func (s reportStallingLedger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	if _, ok := c.(aggregate.Report); ok {
 		<-s.resume
 	}
 	return s.Ledger.Do(ctx, who, c)
 }
 
-// A result is on disk while the ledger is still trying to append it, and leaves the spool once the
-// append succeeds (D5).
+// A result is spooled while the ledger is still trying to append it, and is removed from the spool
+// once the append succeeds (D5).
 func TestSlowResultIsSpooled(t *testing.T) {
 	b := newHarness(t)
 	resumed, resume := b.gate()
-	b.client, b.cfg.SpoolAfter = stalledReports{b.ledger, resumed}, time.Millisecond
+	b.client, b.cfg.SpoolAfter = reportStallingLedger{b.ledger, resumed}, time.Millisecond
 	b.startDispatcher()
 	id := b.submit("charge", "1")
 	b.eventually("the result is spooled", func() bool { return b.spool.Len() == 1 })

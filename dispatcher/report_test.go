@@ -14,12 +14,12 @@ import (
 // wrongNonceLedger replaces the nonce of each report, as if the log had a different claim.
 type wrongNonceLedger struct{ *ledger.Ledger }
 
-func (m wrongNonceLedger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+func (l wrongNonceLedger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	if r, ok := c.(aggregate.Report); ok {
 		r.Nonce = "another"
 		c = r
 	}
-	return m.Ledger.Do(ctx, who, c)
+	return l.Ledger.Do(ctx, who, c)
 }
 
 // A result whose claim is not in the log does not settle the effect, but stays in the spool for an

@@ -20,17 +20,17 @@ type scheduler struct {
 	now func() time.Time
 	// start is called for each effect that is assigned a slot, and must not block. It is called
 	// with the lock held, so that no effect starts after [scheduler.stop].
-	start func(task)
+	start func(dispatchTask)
 
 	mu       sync.Mutex
-	known    map[events.EffectID]*entry // waiting or running
+	known    map[events.EffectID]*taskEntry // waiting or running
 	queues   map[events.OperationName]*operationQueue
 	arrivals uint64
 	stopped  bool // no more slots are assigned
 }
 
-// A task is one effect to dispatch, with the settings of its operation version.
-type task struct {
+// A dispatchTask is one effect to dispatch, with the settings of its operation version.
+type dispatchTask struct {
 	id        events.EffectID
 	operation events.OperationName
 	tenant    events.Tenant
@@ -48,9 +48,9 @@ type route struct {
 	credential events.Digest
 }
 
-// An entry tracks a task's progress through the scheduler.
-type entry struct {
-	task
+// A taskEntry tracks a task's progress through the scheduler.
+type taskEntry struct {
+	dispatchTask
 	queue   *operationQueue
 	lane    *lane
 	arrival uint64
@@ -71,9 +71,9 @@ type operationQueue struct {
 // interval returns the minimum time between sends of rate-limited effects. The value comes from the
 // newest rate-limited version that has an effect in the queue, so a corrected rate limit applies
 // immediately.
-func (l *operationQueue) interval() (interval time.Duration) {
+func (q *operationQueue) interval() (interval time.Duration) {
 	var newest int64
-	for _, n := range l.lanes {
+	for _, n := range q.lanes {
 		if n.interval > 0 && n.route.version >= newest {
 			newest, interval = n.route.version, n.interval
 		}
@@ -93,38 +93,38 @@ type lane struct {
 	cause    string        // why the route is unreachable
 }
 
-func newScheduler(now func() time.Time, start func(task)) *scheduler {
-	return &scheduler{now: now, start: start, known: map[events.EffectID]*entry{}, queues: map[events.OperationName]*operationQueue{}}
+func newScheduler(now func() time.Time, start func(dispatchTask)) *scheduler {
+	return &scheduler{now: now, start: start, known: map[events.EffectID]*taskEntry{}, queues: map[events.OperationName]*operationQueue{}}
 }
 
 // add queues an effect unless it is already waiting or running.
-func (w *scheduler) add(t task) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.known[t.id] != nil {
+func (sch *scheduler) add(t dispatchTask) {
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	if sch.known[t.id] != nil {
 		return
 	}
-	l := w.queues[t.operation]
+	l := sch.queues[t.operation]
 	if l == nil {
 		l = &operationQueue{}
-		w.queues[t.operation] = l
+		sch.queues[t.operation] = l
 	}
 	i := slices.IndexFunc(l.lanes, func(n *lane) bool { return n.route == t.route })
 	if i < 0 {
 		i, l.lanes = len(l.lanes), append(l.lanes, &lane{route: t.route, interval: t.interval})
 	}
-	w.arrivals++
-	e := &entry{task: t, queue: l, lane: l.lanes[i], arrival: w.arrivals}
-	w.known[t.id] = e
+	sch.arrivals++
+	e := &taskEntry{dispatchTask: t, queue: l, lane: l.lanes[i], arrival: sch.arrivals}
+	sch.known[t.id] = e
 	e.lane.waiting.push(e)
-	w.fill(l)
+	sch.fill(l)
 }
 
 // done frees the slot of an effect that needs no more work from this process.
-func (w *scheduler) done(t task) {
-	w.update(t, func(e *entry) {
+func (sch *scheduler) done(t dispatchTask) {
+	sch.update(t, func(e *taskEntry) {
 		e.release()
-		delete(w.known, t.id)
+		delete(sch.known, t.id)
 		if e.lane.running == 0 && e.lane.waiting.isEmpty() {
 			e.queue.lanes = slices.DeleteFunc(e.queue.lanes, func(n *lane) bool { return n == e.lane })
 		}
@@ -132,15 +132,15 @@ func (w *scheduler) done(t task) {
 }
 
 // requeue frees the slot of an effect that was not sent, and blocks its lane for at least delay.
-func (w *scheduler) requeue(t task, delay time.Duration) {
-	w.update(t, func(e *entry) {
+func (sch *scheduler) requeue(t dispatchTask, delay time.Duration) {
+	sch.update(t, func(e *taskEntry) {
 		e.release()
-		e.lane.until = laterOf(e.lane.until, w.now().Add(delay))
+		e.lane.until = laterOf(e.lane.until, sch.now().Add(delay))
 		e.lane.waiting.push(e)
 	})
 }
 
-func (e *entry) release() {
+func (e *taskEntry) release() {
 	if e.stage < stages {
 		e.queue.rate.refund(e.stage, e.spacing)
 	}
@@ -151,9 +151,9 @@ func (e *entry) release() {
 
 // markUnreachable starts or extends the backoff of a running effect's lane. It reports whether the
 // lane was reachable until now.
-func (w *scheduler) markUnreachable(t task, cause string) (first bool) {
-	w.update(t, func(e *entry) {
-		n, now := e.lane, w.now()
+func (sch *scheduler) markUnreachable(t dispatchTask, cause string) (first bool) {
+	sch.update(t, func(e *taskEntry) {
+		n, now := e.lane, sch.now()
 		n.cause, first = cause, n.backoff == 0
 		if first || !now.Before(n.until) { // concurrent failures count once
 			n.backoff = min(max(2*n.backoff, minBackoff), maxBackoff)
@@ -164,8 +164,8 @@ func (w *scheduler) markUnreachable(t task, cause string) (first bool) {
 }
 
 // markReachable ends the backoff of a running effect's lane.
-func (w *scheduler) markReachable(t task) {
-	w.update(t, func(e *entry) {
+func (sch *scheduler) markReachable(t dispatchTask) {
+	sch.update(t, func(e *taskEntry) {
 		if n := e.lane; n.backoff > 0 {
 			n.until, n.backoff, n.cause = time.Time{}, 0, ""
 		}
@@ -173,39 +173,39 @@ func (w *scheduler) markReachable(t task) {
 }
 
 // delaySends blocks all paced effects of the running task's operation for at least the given delay.
-func (w *scheduler) delaySends(t task, delay time.Duration) {
-	w.update(t, func(e *entry) { e.queue.retryAfter = laterOf(e.queue.retryAfter, w.now().Add(delay)) })
+func (sch *scheduler) delaySends(t dispatchTask, delay time.Duration) {
+	sch.update(t, func(e *taskEntry) { e.queue.retryAfter = laterOf(e.queue.retryAfter, sch.now().Add(delay)) })
 }
 
 // isDelayed reports whether a running effect is blocked by [scheduler.delaySends].
-func (w *scheduler) isDelayed(t task) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.now().Before(w.known[t.id].queue.retryAfter)
+func (sch *scheduler) isDelayed(t dispatchTask) bool {
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	return sch.now().Before(sch.known[t.id].queue.retryAfter)
 }
 
 // reserve reserves a running effect's turn at a rate-limiting stage, and returns how long the
 // effect must wait.
-func (w *scheduler) reserve(t task, s stage) (wait time.Duration) {
+func (sch *scheduler) reserve(t dispatchTask, s stage) (wait time.Duration) {
 	if t.interval > 0 {
-		w.update(t, func(e *entry) { wait, e.stage = e.queue.rate.reserve(s, w.now(), e.spacing), s+1 })
+		sch.update(t, func(e *taskEntry) { wait, e.stage = e.queue.rate.reserve(s, sch.now(), e.spacing), s+1 })
 	}
 	return wait
 }
 
 // update modifies a running effect's entry, and then fills any free slots in the effect's queue.
-func (w *scheduler) update(t task, change func(*entry)) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	e := w.known[t.id]
+func (sch *scheduler) update(t dispatchTask, change func(*taskEntry)) {
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	e := sch.known[t.id]
 	change(e)
-	w.fill(e.queue)
+	sch.fill(e.queue)
 }
 
 // fill assigns free slots to waiting effects. The caller holds the lock.
-func (w *scheduler) fill(l *operationQueue) {
-	for !w.stopped {
-		e := w.next(l)
+func (sch *scheduler) fill(l *operationQueue) {
+	for !sch.stopped {
+		e := sch.next(l)
 		if e == nil || l.running >= e.slots {
 			return
 		}
@@ -213,18 +213,18 @@ func (w *scheduler) fill(l *operationQueue) {
 		l.lanes = append(slices.DeleteFunc(l.lanes, func(n *lane) bool { return n == e.lane }), e.lane)
 		if e.interval > 0 {
 			e.spacing, e.stage = l.interval(), stageClaim
-			l.rate.reserve(stageStart, w.now(), e.spacing)
+			l.rate.reserve(stageStart, sch.now(), e.spacing)
 		}
 		e.running = true
 		l.running++
 		e.lane.running++
-		w.start(e.task)
+		sch.start(e.dispatchTask)
 	}
 }
 
 // next returns the next effect to start, skipping lanes that must wait. If all lanes must wait, it
 // returns nil and sets the timer for the earliest wake-up.
-func (w *scheduler) next(l *operationQueue) *entry {
+func (sch *scheduler) next(l *operationQueue) *taskEntry {
 	var now, wake time.Time
 	for _, n := range l.lanes {
 		if n.waiting.isEmpty() || n.backoff > 0 && n.running > 0 {
@@ -235,7 +235,7 @@ func (w *scheduler) next(l *operationQueue) *entry {
 			return e
 		}
 		if now.IsZero() {
-			now = w.now()
+			now = sch.now()
 		}
 		at := laterOf(n.until, l.retryAfter)
 		if e.interval > 0 {
@@ -249,29 +249,29 @@ func (w *scheduler) next(l *operationQueue) *entry {
 		}
 	}
 	if !wake.IsZero() {
-		w.wakeAfter(l, wake.Sub(now))
+		sch.wakeAfter(l, wake.Sub(now))
 	}
 	return nil
 }
 
-func (w *scheduler) wakeAfter(l *operationQueue, d time.Duration) {
+func (sch *scheduler) wakeAfter(l *operationQueue, d time.Duration) {
 	if l.timer != nil {
 		l.timer.Reset(d)
 		return
 	}
 	l.timer = time.AfterFunc(d, func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.fill(l)
+		sch.mu.Lock()
+		defer sch.mu.Unlock()
+		sch.fill(l)
 	})
 }
 
 // stop permanently stops assigning slots.
-func (w *scheduler) stop() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.stopped = true
-	for _, l := range w.queues {
+func (sch *scheduler) stop() {
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	sch.stopped = true
+	for _, l := range sch.queues {
 		if l.timer != nil {
 			l.timer.Stop()
 		}

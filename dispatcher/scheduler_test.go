@@ -11,15 +11,15 @@ import (
 // newTestScheduler returns a scheduler that only records the effects that it starts.
 func newTestScheduler() (w *scheduler, started *[]events.EffectID) {
 	started = new([]events.EffectID)
-	return newScheduler(time.Now, func(t task) { *started = append(*started, t.id) }), started
+	return newScheduler(time.Now, func(t dispatchTask) { *started = append(*started, t.id) }), started
 }
 
 // Each operation has separate slots, a free slot goes to the oldest waiting effect, and adding an
 // effect twice queues it once (D6, D2).
 func TestSlotsArePerOperationAndFIFO(t *testing.T) {
 	w, started := newTestScheduler()
-	slow := func(id events.EffectID) task { return task{id: id, operation: "slow", slots: 2} }
-	quick := task{id: "quick", operation: "quick", slots: 1}
+	slow := func(id events.EffectID) dispatchTask { return dispatchTask{id: id, operation: "slow", slots: 2} }
+	quick := dispatchTask{id: "quick", operation: "quick", slots: 1}
 	for _, id := range []events.EffectID{"1", "2", "3", "4", "1", "3"} {
 		w.add(slow(id))
 	}
@@ -45,12 +45,12 @@ func TestSlotsArePerOperationAndFIFO(t *testing.T) {
 // A stopped scheduler starts nothing, even if effects arrive or finish (D7).
 func TestStoppedSchedulerStartsNothing(t *testing.T) {
 	w, started := newTestScheduler()
-	first := task{id: "1", operation: "o", slots: 1}
+	first := dispatchTask{id: "1", operation: "o", slots: 1}
 	w.add(first)
-	w.add(task{id: "2", operation: "o", slots: 1})
+	w.add(dispatchTask{id: "2", operation: "o", slots: 1})
 	w.stop()
 	w.done(first)
-	w.add(task{id: "3", operation: "other", slots: 1})
+	w.add(dispatchTask{id: "3", operation: "other", slots: 1})
 	if len(*started) != 1 {
 		t.Fatalf("started %v after the stop", *started)
 	}
@@ -60,13 +60,13 @@ func TestStoppedSchedulerStartsNothing(t *testing.T) {
 func TestTenantsAreScheduledRoundRobin(t *testing.T) {
 	w, started := newTestScheduler()
 	add := func(id events.EffectID) {
-		w.add(task{id: id, operation: "o", slots: 1, tenant: events.Tenant(id[:1]), principal: events.Principal(id[1:2])})
+		w.add(dispatchTask{id: id, operation: "o", slots: 1, tenant: events.Tenant(id[:1]), principal: events.Principal(id[1:2])})
 	}
 	for _, id := range []events.EffectID{"Ax0", "Ax1", "Ax2", "Ay1", "Az1", "Bx1", "Bx2"} {
 		add(id)
 	}
 	for i := range 7 {
-		w.done(task{id: (*started)[i]})
+		w.done(dispatchTask{id: (*started)[i]})
 	}
 	if want := []events.EffectID{"Ax0", "Ax1", "Bx1", "Ay1", "Bx2", "Az1", "Ax2"}; !slices.Equal(*started, want) {
 		t.Errorf("started %v, want %v", *started, want)

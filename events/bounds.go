@@ -15,7 +15,7 @@ func findBoundsViolation(raw []byte, depth int) (problem string, offset int) {
 	for i, level := 0, 0; i < len(raw); {
 		switch c := raw[i]; {
 		case c == '"':
-			i += stringLen(raw[i:])
+			i += jsonStringLen(raw[i:])
 		case c == '{' || c == '[':
 			if level++; level > depth {
 				return "nested more than " + strconv.Itoa(depth) + " levels deep", i
@@ -25,7 +25,7 @@ func findBoundsViolation(raw []byte, depth int) (problem string, offset int) {
 			level--
 			i++
 		case c == '-' || c >= '0' && c <= '9':
-			n, exponent := numberLen(raw[i:])
+			n, exponent := jsonNumberLen(raw[i:])
 			// A number with at most 15 characters and no exponent is always within bounds.
 			if n > 15 || exponent {
 				if problem := numberError(string(raw[i : i+n])); problem != "" {
@@ -40,8 +40,8 @@ func findBoundsViolation(raw []byte, depth int) (problem string, offset int) {
 	return "", 0
 }
 
-// stringLen returns the length of the JSON string at the start of b, including the quotes.
-func stringLen(b []byte) int {
+// jsonStringLen returns the length of the JSON string at the start of b, including the quotes.
+func jsonStringLen(b []byte) int {
 	for i := 1; ; {
 		n := bytes.IndexByte(b[i:], '"')
 		if n < 0 {
@@ -58,13 +58,13 @@ func stringLen(b []byte) int {
 	}
 }
 
-// valueLen returns the length of the JSON value at the start of b. The result is meaningless for
-// malformed input.
-func valueLen(b []byte) int {
+// jsonValueLen returns the length of the JSON value at the start of b. The result is meaningless
+// for malformed input.
+func jsonValueLen(b []byte) int {
 	for i, level := 0, 0; i < len(b); {
 		switch b[i] {
 		case '"':
-			i += stringLen(b[i:])
+			i += jsonStringLen(b[i:])
 			continue
 		case '{', '[':
 			level++
@@ -83,8 +83,8 @@ func valueLen(b []byte) int {
 	return len(b)
 }
 
-// numberLen returns the length of the JSON number at the start of b.
-func numberLen(b []byte) (n int, exponent bool) {
+// jsonNumberLen returns the length of the JSON number at the start of b.
+func jsonNumberLen(b []byte) (n int, exponent bool) {
 	for n < len(b) {
 		switch c := b[n]; {
 		case c == 'e' || c == 'E':

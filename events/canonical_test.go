@@ -22,7 +22,7 @@ func TestCanonicalize(t *testing.T) {
 		{`9007199254740991`, `9007199254740991`}, {`-9007199254740991`, `-9007199254740991`}, {`9007199254740991.0`, `9007199254740991`},
 		{`90071992547409.91e2`, `9007199254740991`},
 		{`"9007199254740993"`, `"9007199254740993"`}, {`"\\\"1e400"`, `"\\\"1e400"`}, {`"[[["`, `"[[["`},
-		{nested(MaxDepth), nested(MaxDepth)},
+		{nestedArrays(MaxDepth), nestedArrays(MaxDepth)},
 	} {
 		got, err := Canonicalize([]byte(c.in))
 		if err != nil || string(got) != c.want {
@@ -31,10 +31,10 @@ func TestCanonicalize(t *testing.T) {
 	}
 }
 
-func nested(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
+func nestedArrays(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
 
 // SPEC 3: invalid input is rejected, and the error gives its location.
-func TestCanonicalizeRefuses(t *testing.T) {
+func TestCanonicalizeRejectsInvalidInput(t *testing.T) {
 	for _, c := range []struct{ in, what, at string }{
 		{`{"a":{"b":1,"b":2}}`, "duplicate name", "/a/b"},
 		{`{"a":1,"\u0061":2}`, "duplicate name", "/a"},
@@ -53,7 +53,7 @@ func TestCanonicalizeRefuses(t *testing.T) {
 		{`1e300`, "integer beyond", ""},
 		{`9007199254740992.5`, "integer beyond", ""},
 		{`0.1e18`, "integer beyond", ""},
-		{nested(MaxDepth + 1), "nested more than 64 levels deep", ""},
+		{nestedArrays(MaxDepth + 1), "nested more than 64 levels deep", ""},
 		{strings.Repeat(`{"a":`, MaxDepth+1) + "1" + strings.Repeat("}", MaxDepth+1), "nested more than 64 levels deep", ""},
 		{``, "truncated", ""}, {` `, "truncated", ""}, {`{`, "truncated", ""}, {`[1,]`, "malformed", ""}, {`1 2`, "malformed", ""},
 		{`{"a":1}x`, "malformed", ""}, {`NaN`, "malformed", ""}, {`01`, "malformed", ""}, {`+1`, "malformed", ""}, {`1.`, "malformed", ""},
@@ -145,7 +145,7 @@ func hex4(r rune) string {
 	return strings.Repeat("0", 4-len(s)) + s
 }
 
-// Invalid UTF-8 in a trusted value must not block the writer.
+// Invalid UTF-8 in a trusted value must not make encoding fail, which would block the log writer.
 func TestCanonicalOfReplacesInvalidUTF8(t *testing.T) {
 	if got := CanonicalOf(Evidence{Source: "a\xffb"}); string(got) != `{"source":"a`+"\ufffd"+`b"}` {
 		t.Errorf("%s", got)
@@ -161,7 +161,7 @@ func TestIsPlainJSON(t *testing.T) {
 		}
 	}
 	for _, text := range []string{``, ` 1`, `1 `, `1,`, `-`, `-0`, `00`, `01`, `1.0`, `1e3`, `1E3`, `9007199254740993`, `"\u0061"`, `"ä"`, "\"\n\"", `"`, `{`, `{"a"}`, `{"a":1,}`,
-		`{"b":1,"a":2}`, `{"a":1,"a":2}`, `{a:1}`, `[1,]`, `[,1]`, `[1`, `nul`, `nullx`, `truefalse`, `{"a":1}{`, nested(MaxDepth + 1)} {
+		`{"b":1,"a":2}`, `{"a":1,"a":2}`, `{a:1}`, `[1,]`, `[,1]`, `[1`, `nul`, `nullx`, `truefalse`, `{"a":1}{`, nestedArrays(MaxDepth + 1)} {
 		if isPlainJSON([]byte(text)) {
 			t.Errorf("%s should not be plain", text)
 		}
@@ -197,7 +197,7 @@ func FuzzPlain(f *testing.F) {
 
 func FuzzCanonicalize(f *testing.F) {
 	f.Add([]byte(`{"b":[1e3,-0,"\ud83d\ude00"],"a":9007199254740991}`))
-	f.Add([]byte(nested(MaxDepth + 1)))
+	f.Add([]byte(nestedArrays(MaxDepth + 1)))
 	f.Add([]byte("\"\xff\\ud800\""))
 	f.Add([]byte(samplePayload))
 	f.Fuzz(func(t *testing.T, raw []byte) {

@@ -131,7 +131,7 @@ func TestGolden(t *testing.T) {
 }
 
 // E2: unknown content and non-canonical encodings are errors.
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRejectsInvalidEntries(t *testing.T) {
 	event := string(CanonicalOf(sampleEvent(TaskClosed{Reason: "x"})))
 	good := string(sealRaw(event))
 	if _, err := Open([]byte(good)); err != nil {
@@ -235,7 +235,7 @@ func fill(t *rapid.T, v reflect.Value) {
 	}
 	switch v.Interface().(type) {
 	case Instant:
-		v.SetInt(rapid.Int64Range(0, int64(at("2200-12-31T23:59:59.999999999Z"))).Draw(t, "instant"))
+		v.SetInt(rapid.Int64Range(0, int64(mustParseInstant("2200-12-31T23:59:59.999999999Z"))).Draw(t, "instant"))
 		return
 	case Position:
 		v.Set(reflect.ValueOf(Position{Seq: rapid.Uint64Range(0, uint64(MaxAmount)).Draw(t, "seq"), Index: rapid.IntRange(0, 255).Draw(t, "index")}))
@@ -308,7 +308,7 @@ func TestPositionAndInstantText(t *testing.T) {
 			t.Errorf("%q is %v", bad, i)
 		}
 	}
-	if i := at("2026-01-01T02:00:00.5+02:00"); i.String() != "2026-01-01T00:00:00.5Z" {
+	if i := mustParseInstant("2026-01-01T02:00:00.5+02:00"); i.String() != "2026-01-01T00:00:00.5Z" {
 		t.Error(i)
 	}
 }

@@ -2,8 +2,8 @@ package events
 
 import "testing"
 
-// Types that were comparable in version 0.1.0 must stay comparable, or code written against it
-// would not compile.
+// Types that were comparable in version 0.1.0 must stay comparable, or code written for that
+// version would not compile.
 func TestDataStaysComparable(t *testing.T) {
 	checkComparable[Acknowledged](t)
 	checkComparable[Context](t)

@@ -89,13 +89,13 @@ func makeDecoder(t reflect.Type, within layout) decoder {
 
 // skip consumes c if it is the next byte, and reports whether it did.
 func (r *reader) skip(c byte) (ok bool) {
-	r.rest, ok = cut(r.rest, c)
+	r.rest, ok = cutByte(r.rest, c)
 	return ok
 }
 
 // text reads a JSON string. The result is valid until the next call.
 func (r *reader) text() (text []byte, ok bool) {
-	text, rest, ok := plainString(r.rest)
+	text, rest, ok := cutPlainString(r.rest)
 	if ok {
 		r.rest = rest
 		return text, true
@@ -103,7 +103,7 @@ func (r *reader) text() (text []byte, ok bool) {
 	if len(r.rest) == 0 || r.rest[0] != '"' {
 		return nil, false
 	}
-	quoted := r.rest[:stringLen(r.rest)]
+	quoted := r.rest[:jsonStringLen(r.rest)]
 	text, err := jsontext.AppendUnquote(nil, quoted)
 	if err != nil || !bytes.Equal(appendText(nil, string(text)), quoted) {
 		return nil, false
@@ -141,7 +141,7 @@ func quickHash(b []byte) uint64 {
 // integer reads an integer that is small enough for every JSON implementation to represent exactly.
 // Any extra digits or fractional part are left unread, which causes the caller to fail.
 func (r *reader) integer() (n int64, ok bool) {
-	digits, negative := cut(r.rest, '-')
+	digits, negative := cutByte(r.rest, '-')
 	length := 0
 	for length < len(digits) && length < 16 && digits[length] >= '0' && digits[length] <= '9' {
 		n = 10*n + int64(digits[length]-'0')
@@ -219,10 +219,10 @@ func decodePosition(r *reader, p unsafe.Pointer) bool {
 }
 
 func decodeRaw(r *reader, p unsafe.Pointer) bool {
-	rest, ok := plainValue(r.rest, MaxDepth)
+	rest, ok := skipPlainValue(r.rest, MaxDepth)
 	raw := r.rest[:len(r.rest)-len(rest)]
 	if !ok {
-		raw = r.rest[:valueLen(r.rest)]
+		raw = r.rest[:jsonValueLen(r.rest)]
 		form, err := Canonicalize(raw)
 		if err != nil || !bytes.Equal(form, raw) {
 			return false

@@ -112,7 +112,7 @@ func decodeData(r *reader, p unsafe.Pointer) bool {
 			return true
 		}
 	}
-	n := valueLen(all)
+	n := jsonValueLen(all)
 	r.data, r.rest = all[:n], all[n:]
 	return true
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// decodersAgree checks that the JSON library decodes body like the fast decoder. It reports whether
-// the fast decoder accepted body.
+// decodersAgree checks that the JSON library and the fast decoder produce the same result. It
+// reports whether the fast decoder accepted the input.
 func decodersAgree(t rapid.TB, body []byte) (taken bool) {
 	t.Helper()
 	own, taken := openFast(body, DigestBytes(body))
@@ -90,7 +90,7 @@ func TestDecodersAgreeOnDamagedEntries(t *testing.T) {
 		to := min(len(body), from+random.IntN(4))
 		if random.IntN(2) == 0 { // replace a whole value
 			from += strings.IndexAny(body[from:], ":}") + 1
-			to = from + valueLen([]byte(body[from:]))
+			to = from + jsonValueLen([]byte(body[from:]))
 		}
 		decodersAgree(t, []byte(body[:from]+pieces[random.IntN(len(pieces))]+body[to:]))
 	}

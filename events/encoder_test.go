@@ -99,7 +99,7 @@ func TestEncoderHandlesAllFieldKinds(t *testing.T) {
 	}
 }
 
-// Dynamically typed values are encoded like the library encodes them.
+// Dynamically typed values are encoded in the same way as by the JSON library.
 func TestEncoderHandlesDynamicValues(t *testing.T) {
 	v := map[string]any{"\ufb33": 1.5, "😀": Raw(`{"b":1,"a":2}`), "nothing": nil, "no list": []any(nil), "int": 7, "largest": MaxAmount,
 		"list": []any{int64(-1), true, "\x01\xff", map[string]any{"b": "", "a": 1e21}, map[string]any(nil), Inner{}}}

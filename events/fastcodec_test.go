@@ -15,7 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// checkDecoding compares a decoder with the library, on text and on a copy with one byte changed.
+// checkDecoding compares a decoder with the JSON library, both on the input and on a copy with one
+// byte changed.
 func checkDecoding[T any](t *rapid.T, text []byte, read func([]byte, *T) error, options ...json.Options) {
 	damaged := slices.Clone(text)
 	damaged[rapid.IntRange(0, len(text)-1).Draw(t, "at")] = rapid.SampledFrom([]byte(`x0 "{}[],:-\`)).Draw(t, "byte")

@@ -80,13 +80,13 @@ func (i *Instant) UnmarshalText(b []byte) error {
 	return nil
 }
 
-var rfc3339 = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$`)
+var rfc3339Pattern = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$`)
 
 // ParseInstant parses a time from a request. It accepts any RFC 3339 time after the epoch, with at
 // most nanosecond precision.
 func ParseInstant(s string) (Instant, error) {
 	t, err := time.Parse(time.RFC3339Nano, s)
-	if err != nil || !rfc3339.MatchString(s) { // time.Parse is more lenient than RFC 3339
+	if err != nil || !rfc3339Pattern.MatchString(s) { // time.Parse is more lenient than RFC 3339
 		return 0, fmt.Errorf("must be an RFC 3339 time with at most nanosecond precision")
 	}
 	if y := t.UTC().Year(); y < 1970 || y > 2200 || t.Equal(time.Unix(0, 0)) {

@@ -6,24 +6,24 @@ import "bytes"
 // space, only ASCII strings without escapes, and only integers of at most 15 digits. A false result
 // is inconclusive. The check costs a tenth of reformatting, and most values pass it.
 func isPlainJSON(b []byte) bool {
-	rest, ok := plainValue(b, MaxDepth)
+	rest, ok := skipPlainValue(b, MaxDepth)
 	return ok && len(rest) == 0
 }
 
-func plainValue(b []byte, depth int) (rest []byte, ok bool) {
+func skipPlainValue(b []byte, depth int) (rest []byte, ok bool) {
 	if len(b) == 0 {
 		return nil, false
 	}
 	switch c := b[0]; {
 	case c == '"':
-		_, rest, ok = plainString(b)
+		_, rest, ok = cutPlainString(b)
 		return rest, ok
 	case c == '{' && depth > 0:
-		return plainObject(b[1:], depth-1)
+		return skipPlainObject(b[1:], depth-1)
 	case c == '[' && depth > 0:
-		return plainArray(b[1:], depth-1)
+		return skipPlainArray(b[1:], depth-1)
 	case c == '-' || c >= '0' && c <= '9':
-		return plainInteger(b)
+		return skipPlainInteger(b)
 	}
 	for _, word := range []string{"true", "false", "null"} {
 		if rest, ok := bytes.CutPrefix(b, []byte(word)); ok {
@@ -33,54 +33,54 @@ func plainValue(b []byte, depth int) (rest []byte, ok bool) {
 	return nil, false
 }
 
-func plainObject(b []byte, depth int) (rest []byte, ok bool) {
-	if b, ok := cut(b, '}'); ok {
+func skipPlainObject(b []byte, depth int) (rest []byte, ok bool) {
+	if b, ok := cutByte(b, '}'); ok {
 		return b, true
 	}
 	for last := []byte(nil); ; {
-		name, rest, ok := plainString(b)
+		name, rest, ok := cutPlainString(b)
 		if !ok || last != nil && bytes.Compare(name, last) <= 0 {
 			return nil, false
 		}
 		last = name
-		if rest, ok = cut(rest, ':'); !ok {
+		if rest, ok = cutByte(rest, ':'); !ok {
 			return nil, false
 		}
-		if rest, ok = plainValue(rest, depth); !ok {
+		if rest, ok = skipPlainValue(rest, depth); !ok {
 			return nil, false
 		}
-		if b, ok = cut(rest, ','); !ok {
-			return cut(rest, '}')
+		if b, ok = cutByte(rest, ','); !ok {
+			return cutByte(rest, '}')
 		}
 	}
 }
 
-func plainArray(b []byte, depth int) (rest []byte, ok bool) {
-	if b, ok := cut(b, ']'); ok {
+func skipPlainArray(b []byte, depth int) (rest []byte, ok bool) {
+	if b, ok := cutByte(b, ']'); ok {
 		return b, true
 	}
 	for {
-		rest, ok := plainValue(b, depth)
+		rest, ok := skipPlainValue(b, depth)
 		if !ok {
 			return nil, false
 		}
-		if b, ok = cut(rest, ','); !ok {
-			return cut(rest, ']')
+		if b, ok = cutByte(rest, ','); !ok {
+			return cutByte(rest, ']')
 		}
 	}
 }
 
-func plainString(b []byte) (text, rest []byte, ok bool) {
-	if b, ok = cut(b, '"'); !ok {
+func cutPlainString(b []byte) (text, rest []byte, ok bool) {
+	if b, ok = cutByte(b, '"'); !ok {
 		return nil, nil, false
 	}
-	if i := plainLen(b); i < len(b) && b[i] == '"' {
+	if i := plainPrefixLen(b); i < len(b) && b[i] == '"' {
 		return b[:i], b[i+1:], true
 	}
 	return nil, nil, false
 }
 
-func plainInteger(b []byte) (rest []byte, ok bool) {
+func skipPlainInteger(b []byte) (rest []byte, ok bool) {
 	digits := bytes.TrimPrefix(b, []byte("-"))
 	n := 0
 	for n < len(digits) && digits[n] >= '0' && digits[n] <= '9' {
@@ -94,7 +94,7 @@ func plainInteger(b []byte) (rest []byte, ok bool) {
 	return digits[n:], ok
 }
 
-func cut(b []byte, c byte) (rest []byte, ok bool) {
+func cutByte(b []byte, c byte) (rest []byte, ok bool) {
 	if len(b) == 0 || b[0] != c {
 		return b, false
 	}

@@ -7,7 +7,7 @@ import "strings"
 
 func digest(of string) Digest { return DigestBytes([]byte(of)) }
 
-func at(text string) Instant {
+func mustParseInstant(text string) Instant {
 	i, err := ParseInstant(text)
 	if err != nil {
 		panic(err)
@@ -37,7 +37,7 @@ var (
 		V: Format, EffectID: sampleEffect, Operation: "charge", OperationVersion: 1, OperationDigest: digest("contract"),
 		Adapter: Adapter{Kind: "http", Build: "effectd/1.0.0"}, PayloadSHA256: DigestBytes(samplePayload),
 		Resource: "account/acct_1041", Precondition: Raw(`{"etag":"\"v7\""}`), ContextSHA256: DigestOf(sampleContext),
-		TaskID: "invoices-march", MaxCost: Amounts{"effects": 1, "usd_cents": 1999}, ExpiresAt: at("2026-03-14T09:36:53.589793238Z"),
+		TaskID: "invoices-march", MaxCost: Amounts{"effects": 1, "usd_cents": 1999}, ExpiresAt: mustParseInstant("2026-03-14T09:36:53.589793238Z"),
 		PolicyRevision: 3, IdempotencyKey: IdempotencyKey("ek_" + digest("key")),
 	}
 	samplePayload       = Raw(`{"account":"acct_1041","amount":1999,"note":"März – Grüße 😀"}`)
@@ -59,10 +59,10 @@ var (
 	sampleReceipt = Receipt{
 		ReceiptID: ReceiptID("rc_" + digest("receipt")), V: Format, EffectID: sampleEffect, IntentSHA256: DigestOf(sampleIntent),
 		RunID: sampleContext.RunID, CausalID: sampleContext.CausalID, Stream: "EFFECTS",
-		DurablePosition: Position{Seq: 1042, Index: 2}, StoreFingerprint: digest("store"), CommittedAt: at("2026-03-14T09:26:53.589793238Z"),
+		DurablePosition: Position{Seq: 1042, Index: 2}, StoreFingerprint: digest("store"), CommittedAt: mustParseInstant("2026-03-14T09:26:53.589793238Z"),
 	}
 	sampleEvidence = Evidence{
-		Source: "adapter", At: at("2026-03-14T09:26:53.9Z"), Status: 201, Rule: "outcomes[0]", Detail: "created",
+		Source: "adapter", At: mustParseInstant("2026-03-14T09:26:53.9Z"), Status: 201, Rule: "outcomes[0]", Detail: "created",
 		Named: Raw(`{"cost":{"usd_cents":1999},"provider_ref":"ch_88123"}`), Reference: "INC-4411", Who: "main/operator", SHA256: digest("body"),
 	}
 	sampleDispatcher = Dispatcher{Node: "node-a", Incarnation: sampleWriter}
@@ -85,7 +85,7 @@ var sampleData = []Data{
 	}},
 	TaskOpened{
 		Parent: "2026", Budgets: Amounts{"calls": 0, "effects": 1000, "usd_cents": MaxAmount}, Exposure: Amounts{"usd_cents": 50_000},
-		Holders: []Actor{"main/producer"}, ExpiresAt: at("2026-04-01T00:00:00Z"),
+		Holders: []Actor{"main/producer"}, ExpiresAt: mustParseInstant("2026-04-01T00:00:00Z"),
 	},
 	TaskClosed{Reason: "month closed"},
 	Prepared{
@@ -94,14 +94,14 @@ var sampleData = []Data{
 	},
 	Permitted{Permit: Permit{
 		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), Authorization: sampleAuthorization,
-		MaxCost: sampleBinding.MaxCost, ExpiresAt: at("2026-03-14T09:36:53Z"), Statement: `{"decision":"approve","v":1}`,
+		MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z"), Statement: `{"decision":"approve","v":1}`,
 		Signature: sampleSign, PublicKey: sampleUser,
 	}},
 	Refused{Reason: ReasonApprovalDenied, Detail: "amount too high", By: "main/approver", Statement: `{"decision":"deny","v":1}`,
 		Signature: sampleSign, PublicKey: sampleUser},
 	Admitted{PermitID: samplePermit, Intent: sampleIntent, ReservationID: sampleReserve, Reservation: sampleReservation},
 	Dispatched{Dispatcher: sampleDispatcher, NonceSHA256: digest("nonce"), Receipt: sampleReceipt, DeadlineMS: 2000,
-		CredentialSHA256: digest("credential"), IdempotencyUntil: at("2026-03-15T09:26:53Z")},
+		CredentialSHA256: digest("credential"), IdempotencyUntil: mustParseInstant("2026-03-15T09:26:53Z")},
 	Settled{
 		Outcome: OutcomeSucceeded, Means: MeansCompleted, Reason: ReasonClassified, Evidence: sampleEvidence,
 		Cost: Amounts{"effects": 1, "usd_cents": 2100}, CostInvalid: true, Overrun: Amounts{"usd_cents": 101}, ProviderRef: "ch_88123",
@@ -110,13 +110,13 @@ var sampleData = []Data{
 	},
 	Unknown{Reason: ReasonResponseLost, Evidence: &sampleEvidence, AuditIncomplete: true, SendEnded: true},
 	ReconcileStarted{AttemptID: sampleAttempt, Method: MethodQuery, AuthorizedBy: "main/operator", Dispatcher: sampleDispatcher,
-		Deadline: at("2026-03-14T09:27:30Z")},
+		Deadline: mustParseInstant("2026-03-14T09:27:30Z")},
 	ReconcileEnded{AttemptID: sampleAttempt, Result: AttemptInconclusive, Evidence: &sampleEvidence},
 	Acknowledged{By: "main/operator", Reason: "checked with the bank by telephone"},
 	Contradicted{Outcome: OutcomeFailed, Evidence: sampleEvidence, Cost: Amounts{"usd_cents": 7}},
 	RunCancelled{Principal: "producer", Reason: "operator asked"},
 	RunFinished{Principal: "producer", Outcome: RunSucceeded},
-	Collected{Effects: []EffectID{sampleEffect, "01JZ8M6B7C8D9E0F1G2H3J4K5N"}, Horizon: at("2026-03-13T00:00:00Z")},
+	Collected{Effects: []EffectID{sampleEffect, "01JZ8M6B7C8D9E0F1G2H3J4K5N"}, Horizon: mustParseInstant("2026-03-13T00:00:00Z")},
 }
 
 // sampleDataAfterFormat1 contains a fully populated value of every event type added after format 1.
@@ -129,21 +129,21 @@ var sampleDataAfterFormat1 = []Data{
 		PreparedPerPrincipal: 1000, RequestsInFlight: 1024, PermitTTLMS: 600_000}},
 	Spooled{Outcome: OutcomeSucceeded, Evidence: sampleEvidence},
 	KeyChanged{Key: KeyOfHeads, Former: "effectd/L+00000001+A", PublicKey: "effectd/L+00000002+B", Statement: "signed"},
-	PasskeysChanged{User: "main/approver", Passkeys: []Passkey{{AddedAt: at("2026-03-14T09:26:53Z"), ID: "Y3JlZGVudGlhbA", InvitedBy: "root",
+	PasskeysChanged{User: "main/approver", Passkeys: []Passkey{{AddedAt: mustParseInstant("2026-03-14T09:26:53Z"), ID: "Y3JlZGVudGlhbA", InvitedBy: "root",
 		Origin: "https://ledger.example.org", PublicKey: "a2V5", RPID: "ledger.example.org"}}},
-	TokenAdded{Token: Token{ExpiresAt: at("2026-04-13T09:26:53Z"), ID: TokenID(DigestBytes([]byte("token"))), SHA256: DigestBytes([]byte("token")), User: "main/producer"}},
+	TokenAdded{Token: Token{ExpiresAt: mustParseInstant("2026-04-13T09:26:53Z"), ID: TokenID(DigestBytes([]byte("token"))), SHA256: DigestBytes([]byte("token")), User: "main/producer"}},
 	TokenRemoved{ID: TokenID(DigestBytes([]byte("token"))), User: "main/producer"},
 	Archived{Dir: "/srv/archive", First: 1, Last: 1041, LastSHA256: DigestBytes([]byte("entry")), ManifestSHA256: DigestBytes([]byte("manifest"))},
 	Paused{AfterUnknown: 3, Principal: "producer", Reason: "the provider is down"},
 	Resumed{Principal: "producer", Reason: "the provider is back"},
 	Approved{Batch: `{"v":2}`, PublicKey: sampleUser, Signature: sampleSign, Statement: `{"v":1}`, UserID: sampleUser, WebAuthn: sampleWebAuthn},
 	TaskAmended{Revision: 2, Budgets: Amounts{"usd_cents": 90_000}, Exposure: Amounts{"usd_cents": 5000}, Holders: []Actor{"main/producer"},
-		ExpiresAt: at("2026-04-13T09:26:53Z"), Limits: &sampleLimits, Zone: sampleZone},
+		ExpiresAt: mustParseInstant("2026-04-13T09:26:53Z"), Limits: &sampleLimits, Zone: sampleZone},
 }
 
 var (
 	sampleLimits = []TaskLimit{{Unit: "usd_cents", Max: 5000, Window: WindowDay}, {Unit: "usd_cents", Max: 500, Window: "24h", Per: PerResource, Over: OverApproval}}
-	sampleZone   = &Zone{Name: "Europe/Berlin", Offsets: []ZoneOffset{{From: at("2026-02-10T09:26:53Z"), Seconds: 3600}, {From: at("2026-03-29T01:00:00Z"), Seconds: 7200}}}
+	sampleZone   = &Zone{Name: "Europe/Berlin", Offsets: []ZoneOffset{{From: mustParseInstant("2026-02-10T09:26:53Z"), Seconds: 3600}, {From: mustParseInstant("2026-03-29T01:00:00Z"), Seconds: 7200}}}
 )
 
 var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30", CredentialID: "Y3JlZGVudGlhbA", Signature: "c2ln"}
@@ -151,7 +151,7 @@ var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30
 // extendedData contains samples of members that were added to existing event types, keyed by golden
 // file name. The golden files of sampleData never change.
 var extendedData = map[string]Data{
-	"task-opened.limits": TaskOpened{Budgets: Amounts{"usd_cents": 90_000}, Holders: []Actor{"main/producer"}, ExpiresAt: at("2026-04-13T09:26:53Z"),
+	"task-opened.limits": TaskOpened{Budgets: Amounts{"usd_cents": 90_000}, Holders: []Actor{"main/producer"}, ExpiresAt: mustParseInstant("2026-04-13T09:26:53Z"),
 		Limits: sampleLimits, Zone: sampleZone},
 	"permitted.lifts-limit": Permitted{Permit: Permit{V: 1, Authorization: Authorization{V: 1, Kind: AuthorizationApproval, CedarRequest: Raw(`{}`),
 		Lifts: &Lifts{Limits: []LiftedLimit{{TaskLimit: sampleLimits[1], TaskID: "invoices-march"}}}}}},
@@ -162,7 +162,7 @@ var extendedData = map[string]Data{
 	"prepared.previewed": Prepared{
 		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
 		Payload: samplePayload, OnPermit: OnPermitHold, Preview: Raw(`{"balance":120000}`),
-		Previewed: &Previewed{At: at("2026-03-14T09:26:53Z"), SHA256: digest("answer"), Guarantees: "nothing", CheckedAgain: "the balance, by the service"},
+		Previewed: &Previewed{At: mustParseInstant("2026-03-14T09:26:53Z"), SHA256: digest("answer"), Guarantees: "nothing", CheckedAgain: "the balance, by the service"},
 	},
 	"ledger-opened.format": LedgerOpened{
 		Format: 2, LedgerID: sampleLedger, Writer: sampleWriter, Node: "node-a", Program: "effectd/1.0.0", StoreFingerprint: digest("store"),
@@ -170,7 +170,7 @@ var extendedData = map[string]Data{
 			PreparedPerPrincipal: 1000, RequestsInFlight: 1024, PermitTTLMS: 600_000},
 	},
 	"task-opened.lives": TaskOpened{
-		Budgets: Amounts{"effects": 1000}, Holders: []Actor{"main/producer"}, ExpiresAt: at("2026-03-14T17:26:53Z"), ExpiresInMS: 28_800_000,
+		Budgets: Amounts{"effects": 1000}, Holders: []Actor{"main/producer"}, ExpiresAt: mustParseInstant("2026-03-14T17:26:53Z"), ExpiresInMS: 28_800_000,
 	},
 	"ledger-opened.store": LedgerOpened{
 		Format: 2, LedgerID: sampleLedger, Writer: sampleWriter, Node: "node-a", Program: "effectd/1.0.0", StoreFingerprint: digest("store"),
@@ -185,13 +185,13 @@ var extendedData = map[string]Data{
 	},
 	"refused.errors": Refused{Reason: ReasonPolicyDenied, Errors: &[]PolicyError{{Policy: "large", Says: "context.payload.memo is absent"}}},
 	"permitted.errors": Permitted{Permit: Permit{
-		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), MaxCost: sampleBinding.MaxCost, ExpiresAt: at("2026-03-14T09:36:53Z"),
+		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z"),
 		Authorization: Authorization{V: Format, Kind: AuthorizationPolicy, PolicyRevision: 3, PolicySHA256: digest("policy"), CedarRequest: Raw(`{"action":"commit"}`),
 			Determining: []string{"producers"}, Decision: "allow", Errors: []PolicyError{{Policy: "small", Says: "context.payload.memo is absent"}}},
 	}},
 	"permitted.passkey": Permitted{Permit: Permit{
 		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), Authorization: sampleAuthorization, MaxCost: sampleBinding.MaxCost,
-		ExpiresAt: at("2026-03-14T09:36:53Z"), Statement: `{"v":1}`, Batch: `{"v":2}`, PublicKey: "a2V5", WebAuthn: sampleWebAuthn}},
+		ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z"), Statement: `{"v":1}`, Batch: `{"v":2}`, PublicKey: "a2V5", WebAuthn: sampleWebAuthn}},
 	"refused.passkey": Refused{Reason: ReasonApprovalDenied, By: "main/approver", Statement: `{"v":1}`, Batch: `{"v":2}`, PublicKey: "a2V5", WebAuthn: sampleWebAuthn},
 	"settled.passkey": Settled{Outcome: OutcomeNoEffect, Reason: ReasonOperatorEstablished, Cost: Amounts{}, Evidence: sampleEvidence, Statement: `{"v":1}`,
 		PublicKey: "a2V5", WebAuthn: sampleWebAuthn},
@@ -199,14 +199,14 @@ var extendedData = map[string]Data{
 		PublicKey: "a2V5", WebAuthn: sampleWebAuthn},
 	"permitted.credential": Permitted{Permit: Permit{
 		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), CredentialSHA256: digest("credential"),
-		Authorization: sampleAuthorization, MaxCost: sampleBinding.MaxCost, ExpiresAt: at("2026-03-14T09:36:53Z")}},
-	"task-opened.require": TaskOpened{Budgets: Amounts{"effects": 7}, Holders: []Actor{"main/producer"}, ExpiresAt: at("2026-04-01T00:00:00Z"),
+		Authorization: sampleAuthorization, MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z")}},
+	"task-opened.require": TaskOpened{Budgets: Amounts{"effects": 7}, Holders: []Actor{"main/producer"}, ExpiresAt: mustParseInstant("2026-04-01T00:00:00Z"),
 		Require: []Guarantee{GuaranteeConclusiveAbsence, GuaranteeQuery}},
 	"prepared.require": Prepared{
 		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
 		Payload: samplePayload, OnPermit: OnPermitAdmit, Require: []Guarantee{GuaranteeConclusiveAbsence, GuaranteeQuery},
 	},
-	"access-changed.former": AccessChanged{Revision: 7, Users: []User{{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: "UB", ID: "UA", FormerKey: "UA", FormerUntil: at("2026-03-15T00:00:00Z")}}},
+	"access-changed.former": AccessChanged{Revision: 7, Users: []User{{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: "UB", ID: "UA", FormerKey: "UA", FormerUntil: mustParseInstant("2026-03-15T00:00:00Z")}}},
 	"prepared.traced": Prepared{
 		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
 		Payload: samplePayload, OnPermit: OnPermitAdmit, Traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
@@ -217,7 +217,7 @@ var extendedData = map[string]Data{
 		Tracestate: "vendor=1",
 	},
 	"permitted.approvals": Permitted{Permit: Permit{
-		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), MaxCost: sampleBinding.MaxCost, ExpiresAt: at("2026-03-14T09:36:53Z"),
+		V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding), MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z"),
 		Authorization: Authorization{V: Format, Kind: AuthorizationApproval, PolicyRevision: 3, PolicySHA256: digest("policy"), CedarRequest: Raw(`{"action":"request_approval"}`),
 			Determining: []string{"producers"}, Decision: "allow", Approver: "main/approver", Approvals: []Digest{digest("first statement")}},
 	}},
@@ -226,7 +226,7 @@ var extendedData = map[string]Data{
 	"reconcile-ended.unanswered": ReconcileEnded{AttemptID: sampleAttempt, Result: AttemptInconclusive, Evidence: &sampleEvidence, Unanswered: true},
 	"ledger-recovered.confirmed": LedgerRecovered{
 		OldFingerprint: digest("store"), NewFingerprint: digest("store"), From: "place", LastGood: Position{Seq: 1041, Index: 5},
-		HistoryMissing: true, Since: at("2026-03-14T09:20:00Z"),
+		HistoryMissing: true, Since: mustParseInstant("2026-03-14T09:20:00Z"),
 		Confirmed: &PlaceConfirmed{Node: "node-a", Place: "host:/var/lib/effectd", Allowed: []OperationName{"note"}, HeadKey: "effectd/ledger/01JZ8M6A+c0ffee00+AWJ5dGVz"},
 	},
 	"unknown.history-missing": Unknown{Reason: ReasonHistoryMissing, Evidence: &sampleEvidence,
@@ -240,7 +240,7 @@ var extendedData = map[string]Data{
 		{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: sampleUser, ID: sampleFirstKey},
 	}},
 	"access-changed.expires": AccessChanged{Revision: 4, Users: []User{
-		{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: sampleUser, ExpiresAt: at("2026-04-01T00:00:00Z")},
+		{Tenant: "main", Principal: "producer", Role: RoleProducer, PublicKey: sampleUser, ExpiresAt: mustParseInstant("2026-04-01T00:00:00Z")},
 	}},
 	"prepared.user": Prepared{
 		Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Payload: samplePayload, OnPermit: OnPermitAdmit,
@@ -273,7 +273,7 @@ func retryBinding() Binding {
 		"charge":   {EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K50", ProviderRef: "ch_88123", Result: Raw(`{"amount":1999}`)},
 		"customer": {EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K51"},
 	}
-	b.Retry = &Retry{FirstCausalID: "invoice-9931", FirstClaimAt: at("2026-03-14T09:20:00Z"),
+	b.Retry = &Retry{FirstCausalID: "invoice-9931", FirstClaimAt: mustParseInstant("2026-03-14T09:20:00Z"),
 		FirstEffectID: "01JZ8M6B7C8D9E0F1G2H3J4K52", Number: 3, Previous: "01JZ8M6B7C8D9E0F1G2H3J4K53"}
 	return b
 }
@@ -281,7 +281,7 @@ func retryBinding() Binding {
 // sampleEvent wraps data in a full envelope.
 func sampleEvent(d Data) Event {
 	return Event{
-		V: Format, ID: "01JZ8M6BBB" + EventID(strings.Repeat("0", 16)), Type: d.Type(), Time: at("2026-03-14T09:26:53.589793238Z"),
+		V: Format, ID: "01JZ8M6BBB" + EventID(strings.Repeat("0", 16)), Type: d.Type(), Time: mustParseInstant("2026-03-14T09:26:53.589793238Z"),
 		Tenant: "main", Actor: "main/producer", EffectID: sampleEffect, Operation: "charge", TaskID: "invoices-march",
 		RunID: sampleContext.RunID, CausalID: sampleContext.CausalID, IntentSHA256: DigestOf(sampleIntent), Data: d,
 	}
@@ -289,7 +289,7 @@ func sampleEvent(d Data) Event {
 
 // sampleEntry returns an entry with one event for each value in sampleData.
 func sampleEntry() Entry {
-	e := Entry{V: Format, LedgerID: sampleLedger, Seq: 1042, Prev: digest("previous"), Time: at("2026-03-14T09:26:53.589793238Z"), Writer: sampleWriter}
+	e := Entry{V: Format, LedgerID: sampleLedger, Seq: 1042, Prev: digest("previous"), Time: mustParseInstant("2026-03-14T09:26:53.589793238Z"), Writer: sampleWriter}
 	for _, d := range sampleData {
 		e.Events = append(e.Events, sampleEvent(d))
 	}
@@ -306,7 +306,7 @@ func typicalEntry() Entry {
 		Prepared{Binding: sampleBinding, BindingDigest: DigestOf(sampleBinding), RequestSHA256: digest("request"), Context: sampleContext,
 			Payload: samplePayload, OnPermit: OnPermitAdmit},
 		Permitted{Permit: Permit{V: Format, ID: samplePermit, EffectID: sampleEffect, BindingDigest: DigestOf(sampleBinding),
-			Authorization: authorization, MaxCost: sampleBinding.MaxCost, ExpiresAt: at("2026-03-14T09:36:53Z")}},
+			Authorization: authorization, MaxCost: sampleBinding.MaxCost, ExpiresAt: mustParseInstant("2026-03-14T09:36:53Z")}},
 		sampleData[11], sampleData[12],
 		Settled{Outcome: OutcomeSucceeded, Means: MeansCompleted, Reason: ReasonClassified, Evidence: sampleEvidence,
 			Cost: Amounts{"effects": 1, "usd_cents": 1999}, ProviderRef: "ch_88123"},

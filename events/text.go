@@ -10,17 +10,17 @@ import (
 
 // appendText appends a JSON string; invalid UTF-8 becomes U+FFFD.
 func appendText(dst []byte, s string) []byte {
-	if plainLen(unsafe.Slice(unsafe.StringData(s), len(s))) == len(s) {
+	if plainPrefixLen(unsafe.Slice(unsafe.StringData(s), len(s))) == len(s) {
 		return append(append(append(dst, '"'), s...), '"')
 	}
 	dst, _ = jsontext.AppendQuote(dst, s)
 	return dst
 }
 
-// plainLen returns the length of the longest prefix of b without quotes, backslashes, control
+// plainPrefixLen returns the length of the longest prefix of b without quotes, backslashes, control
 // characters or non-ASCII bytes. It scans eight bytes at a time, because most strings in the ledger
 // are long ids and digests.
-func plainLen(b []byte) int {
+func plainPrefixLen(b []byte) int {
 	if len(b) < 8 {
 		for i, c := range b {
 			if c < ' ' || c >= 0x80 || c == '"' || c == '\\' {
@@ -37,9 +37,9 @@ func plainLen(b []byte) int {
 	return len(b) - 8 + bits.TrailingZeros64(specialMask(b[len(b)-8:]))/8
 }
 
-// specialMask scans the first eight bytes of b for bytes that `plainLen` stops at. The lowest set
-// bit of the result marks the first such byte, which either has its high bit set or causes a borrow
-// in one of the subtractions.
+// specialMask scans the first eight bytes of b for bytes that plainPrefixLen stops at. The lowest
+// set bit of the result marks the first such byte, which either has its high bit set or causes a
+// borrow in one of the subtractions.
 func specialMask(b []byte) uint64 {
 	const each = 0x0101010101010101
 	x := binary.LittleEndian.Uint64(b)

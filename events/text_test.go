@@ -8,8 +8,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// For every byte value at every offset, appendText matches the library, and plainLen stops at that
-// byte exactly if it needs special handling.
+// For every byte value at every offset, appendText matches the JSON library, and plainPrefixLen
+// stops at the byte if and only if the byte needs special handling.
 func TestAppendTextMatchesLibrary(t *testing.T) {
 	for length := range 20 {
 		for at := range length {
@@ -21,7 +21,7 @@ func TestAppendTextMatchesLibrary(t *testing.T) {
 					t.Fatalf("%q: %s instead of %s", text, got, want)
 				}
 				whole := string(want) == `"`+string(text)+`"`
-				if n := plainLen(text); whole && n != length || !whole && n != at {
+				if n := plainPrefixLen(text); whole && n != length || !whole && n != at {
 					t.Fatalf("%q: %d plain bytes", text, n)
 				}
 			}

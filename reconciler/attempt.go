@@ -33,7 +33,7 @@ func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggreg
 	now, _ := r.ledger.Now()
 	q := &runningAttempt{effect: e, contract: c, secrets: r.secrets(e, c), deadline: r.cfg.Now().Add(a.Deadline.Sub(now))}
 	var found operation.Finding
-	err := r.load(ctx, q)
+	err := r.loadInput(ctx, q)
 	if err == nil && isQuery {
 		found, err = r.query(ctx, q)
 	} else if err == nil {
@@ -51,8 +51,8 @@ func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggreg
 	return result.Kept(c, q.input.Payload, q.secrets.Values()).Sealed(c, q.seal), notFound, unanswered
 }
 
-// load loads the payload and collects the other values that expressions can read.
-func (r *Reconciler) load(ctx context.Context, q *runningAttempt) error {
+// loadInput loads the payload and collects the other values that expressions can read.
+func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 	e, b := q.effect, &q.effect.Prepared.Binding
 	payload, err := r.cfg.Payload(ctx, e)
 	if err != nil {
@@ -88,7 +88,7 @@ func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Fi
 // resubmit resends the original request with the same idempotency key (R4).
 func (r *Reconciler) resubmit(ctx context.Context, q *runningAttempt) (found operation.Finding, err error) {
 	e, c := q.effect, q.contract
-	if r.credential(e, c, q.secrets.Value) != e.Claim.CredentialSHA256 {
+	if r.credentialFingerprint(e, c, q.secrets.Value) != e.Claim.CredentialSHA256 {
 		return found, aggregate.NotSent("the operation's secrets have changed since the claim, so nothing was sent")
 	}
 	head := r.ledger.State().Head()
@@ -115,7 +115,7 @@ func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Findin
 	case !found.Matched:
 		evidence.Detail = verdict.NoMatch()
 		return r.inconclusive(evidence), false, false
-	case isQuery && (verdict.NotFound || verdict.Outcome == events.OutcomeNoEffect) && !r.sameAccount(q.effect, q.contract, q.secrets):
+	case isQuery && (verdict.NotFound || verdict.Outcome == events.OutcomeNoEffect) && !r.usesSameAccount(q.effect, q.contract, q.secrets):
 		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect, but the query used "+
 			"different secrets than the send, which may belong to another account; restore the original secrets and "+
 			"reconcile again, or settle the effect with evidence"

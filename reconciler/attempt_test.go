@@ -74,18 +74,19 @@ func TestPagedQuery(t *testing.T) {
 	}
 }
 
-func (b *fixture) startAttempt(t *testing.T, method events.Method) {
+func (f *fixture) startAttempt(t *testing.T, method events.Method) {
 	t.Helper()
-	start := b.world.Start(rehearsal.Operator, b.effect, method)
-	start.CredentialSHA256 = b.Credential(b.effect)
-	o, err := b.ledger.Do(t.Context(), rehearsal.Operator.Actor(), start)
+	start := f.world.Start(rehearsal.Operator, f.effect, method)
+	start.CredentialSHA256 = f.Credential(f.effect)
+	o, err := f.ledger.Do(t.Context(), rehearsal.Operator.Actor(), start)
 	if err != nil || o.Refusal != nil {
 		t.Fatal(err, o.Refusal)
 	}
-	b.attempt = o.AttemptID
+	f.attempt = o.AttemptID
 }
 
-// R4: during a rotation, queries and resubmissions use the value that the effect was sent with.
+// R4: during a secret rotation, queries and resubmissions use the secret value that the effect was
+// sent with.
 func TestRotation(t *testing.T) {
 	rotated := operation.Held{"TOKEN": "newer-secret", "TOKEN.previous": "very-secret"}
 	for _, method := range []events.Method{events.MethodQuery, events.MethodResubmitSameKey} {
@@ -104,8 +105,8 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// The response to a resubmission is kept, even if it is partial. A resubmission that cannot connect
-// settles nothing.
+// The response to a resubmission is stored, even if it is partial. A resubmission that cannot
+// connect does not settle the effect.
 func TestResubmissionKeepsResponse(t *testing.T) {
 	for want, err := range map[string]error{
 		`500 "[secret TOKEN]" false`: nil,
@@ -167,7 +168,7 @@ reconcile:
 	})
 }
 
-// A query and a resubmission read the reference values of the binding.
+// Queries and resubmissions use the binding's reference values.
 func TestReferences(t *testing.T) {
 	c := rehearsal.Contract(strings.NewReplacer(
 		"input: {type: object}", "input: {type: object, properties: {charge: {type: string, format: effect-ref}}}\nexposes: [charge]",
@@ -177,7 +178,7 @@ func TestReferences(t *testing.T) {
 	}}, nil, nil)
 	binding := events.Binding{IdempotencyKey: "k", References: events.References{"charge": {EffectID: "E", ProviderRef: "ch_7"}}}
 	q := &runningAttempt{effect: &aggregate.Effect{Prepared: &events.Prepared{Binding: binding}}, contract: c, secrets: operation.Held{"TOKEN": "t"}}
-	if err := r.load(t.Context(), q); err != nil {
+	if err := r.loadInput(t.Context(), q); err != nil {
 		t.Fatal(err)
 	}
 	for _, render := range []func(operation.Input) (operation.Call, error){c.HTTPQuery, c.HTTPSend} {

@@ -25,8 +25,8 @@ func (failedSnapshot) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error)
 // unreadableLedger is a ledger that cannot read evicted records.
 type unreadableLedger struct{ *ledger.Ledger }
 
-func (f unreadableLedger) State() *aggregate.State {
-	s := f.Ledger.State().Branch()
+func (l unreadableLedger) State() *aggregate.State {
+	s := l.Ledger.State().Branch()
 	s.Evict(failedSnapshot{s.Head()}, 0)
 	return s
 }

@@ -10,14 +10,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxConcurrentAuto limits the number of concurrent automatic attempts.
-const maxConcurrentAuto = 4
+// maxConcurrentAutoAttempts limits the number of concurrent automatic attempts.
+const maxConcurrentAutoAttempts = 4
 
 // Run polls at the given interval and starts automatic attempts when they are due (R5), until ctx
 // is canceled.
 func (r *Reconciler) Run(ctx context.Context, every time.Duration) {
 	var running errgroup.Group
-	running.SetLimit(maxConcurrentAuto)
+	running.SetLimit(maxConcurrentAutoAttempts)
 	defer func() { _ = running.Wait() }()
 	tick := time.NewTicker(every)
 	defer tick.Stop()

@@ -49,29 +49,29 @@ type serviceClient interface {
 	Again(ctx context.Context, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error)
 }
 
-// decider is the subset of the ledger that the reconciler uses.
-type decider interface {
+// ledgerClient is the subset of the ledger that the reconciler uses.
+type ledgerClient interface {
 	Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error)
 	State() *aggregate.State
 	Now() (events.Instant, bool)
 }
 
-// A marker durably records a log position outside the stream (SPEC 16).
-type marker interface {
+// An anchorWriter durably records a log position outside the stream (SPEC 16).
+type anchorWriter interface {
 	Mark(ctx context.Context, seq uint64, sha events.Digest) error
 }
 
 // A Reconciler runs reconciliation attempts and fetches previews.
 type Reconciler struct {
 	cfg    Config
-	ledger decider
-	anchor marker
+	ledger ledgerClient
+	anchor anchorWriter
 	// previews maps each contract's digest to a semaphore sized by the contract's concurrency.
 	previews sync.Map
 }
 
 // New returns a reconciler.
-func New(cfg Config, l decider, m marker) *Reconciler {
+func New(cfg Config, l ledgerClient, m anchorWriter) *Reconciler {
 	if cfg.Payload == nil {
 		cfg.Payload = func(_ context.Context, e *aggregate.Effect) (operation.Payload, error) { return e.PlainPayload() }
 	}
@@ -91,7 +91,7 @@ func (r *Reconciler) Fingerprint(c *operation.Contract) events.Digest {
 func (r *Reconciler) Credential(id events.EffectID) events.Digest {
 	if e := r.ledger.State().Effect(id); e != nil && e.Claim != nil {
 		if c := r.contract(e); c != nil {
-			return r.credential(e, c, r.secrets(e, c).Value)
+			return r.credentialFingerprint(e, c, r.secrets(e, c).Value)
 		}
 	}
 	return ""
@@ -111,23 +111,23 @@ func (r *Reconciler) secrets(e *aggregate.Effect, c *operation.Contract) operati
 	return held
 }
 
-// credential returns the secrets' fingerprint in the form that the effect's claim used. Claims in
-// log format 1 use an unkeyed fingerprint.
-func (r *Reconciler) credential(e *aggregate.Effect, c *operation.Contract, secret func(string) (string, bool)) events.Digest {
+// credentialFingerprint returns the secrets' fingerprint in the form that the effect's claim used.
+// Claims in log format 1 use an unkeyed fingerprint.
+func (r *Reconciler) credentialFingerprint(e *aggregate.Effect, c *operation.Contract, secret func(string) (string, bool)) events.Digest {
 	if first := c.Credential(secret); first == e.Claim.CredentialSHA256 {
 		return first
 	}
 	return c.Fingerprint(r.cfg.CredentialKey, secret)
 }
 
-// sameAccount reports whether a query uses the secrets that the effect was sent or permitted with.
-// A different account would have no record of the effect.
-func (r *Reconciler) sameAccount(e *aggregate.Effect, c *operation.Contract, held operation.Held) bool {
+// usesSameAccount reports whether a query uses the secrets that the effect was sent or permitted
+// with. A different account would have no record of the effect.
+func (r *Reconciler) usesSameAccount(e *aggregate.Effect, c *operation.Contract, held operation.Held) bool {
 	switch {
 	case !c.AsksWithSecrets():
 		return true
 	case e.Claim != nil:
-		return r.credential(e, c, held.Value) == e.Claim.CredentialSHA256
+		return r.credentialFingerprint(e, c, held.Value) == e.Claim.CredentialSHA256
 	default: // another copy of the ledger may have sent the effect
 		return e.Permit == nil || e.Permit.CredentialSHA256 == "" || e.Permit.CredentialSHA256 == c.Fingerprint(r.cfg.CredentialKey, held.Value)
 	}

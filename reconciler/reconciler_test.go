@@ -59,30 +59,30 @@ type fixture struct {
 	elapsed atomic.Int64   // time elapsed since start
 }
 
-func (b *fixture) read() ledger.Reading {
-	passed := time.Duration(b.elapsed.Load())
-	return ledger.Reading{Wall: b.start.Add(passed), Mono: passed}
+func (f *fixture) readClock() ledger.Reading {
+	passed := time.Duration(f.elapsed.Load())
+	return ledger.Reading{Wall: f.start.Add(passed), Mono: passed}
 }
 
 // Ask fakes a query to the service.
-func (b *fixture) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
-	b.queries++
-	return b.respond(ctx, call, deadline)
+func (f *fixture) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
+	f.queries++
+	return f.respond(ctx, call, deadline)
 }
 
 // Again fakes a resubmission to the service.
-func (b *fixture) Again(ctx context.Context, e *aggregate.Effect, _ operation.Payload, c *operation.Contract, secret func(string) (string, bool), deadline time.Time) (operation.Response, error) {
-	b.sends++
-	if v, _ := secret("TOKEN"); v != "very-secret" || b.marked < b.ledger.State().Seq() {
+func (f *fixture) Again(ctx context.Context, e *aggregate.Effect, _ operation.Payload, c *operation.Contract, secret func(string) (string, bool), deadline time.Time) (operation.Response, error) {
+	f.sends++
+	if v, _ := secret("TOKEN"); v != "very-secret" || f.marked < f.ledger.State().Seq() {
 		return operation.Response{}, errors.New("wrong secret, or the anchor was not marked")
 	}
-	return b.respond(ctx, operation.Call{Method: "AGAIN"}, deadline)
+	return f.respond(ctx, operation.Call{Method: "AGAIN"}, deadline)
 }
 
 // Mark fakes the anchor.
-func (b *fixture) Mark(_ context.Context, seq uint64, _ events.Digest) error {
-	b.marked = seq
-	return b.anchor
+func (f *fixture) Mark(_ context.Context, seq uint64, _ events.Digest) error {
+	f.marked = seq
+	return f.anchor
 }
 
 // newFixture returns a fixture with a running attempt of the given method, or with none if method
@@ -107,7 +107,7 @@ func newFixtureWith(t *testing.T, contract string, method events.Method) *fixtur
 	do(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
 	b := &fixture{world: w, secret: "very-secret", effect: do(rehearsal.Submit(rehearsal.Producer, "asked", `{}`, "run", "1")).EffectID}
 	claim := w.Claim(b.effect)
-	claim.CredentialSHA256 = rehearsal.Contract(contract).Credential(b.value)
+	claim.CredentialSHA256 = rehearsal.Contract(contract).Credential(b.secretValue)
 	do(claim)
 	do(w.Report(b.effect, events.OutcomeUnknown, nil))
 	if method != "" {
@@ -123,32 +123,32 @@ func newFixtureWith(t *testing.T, contract string, method events.Method) *fixtur
 	}
 	b.start = w.At.Add(time.Second)
 	b.now = b.start.Time().Add(time.Hour) // deliberately differs from the ledger's clock
-	b.ledger = ledger.New(ledger.Config{Writer: "W", Read: b.read, Entropy: rand.Reader}, b.log, w.State)
+	b.ledger = ledger.New(ledger.Config{Writer: "W", Read: b.readClock, Entropy: rand.Reader}, b.log, w.State)
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan error, 1)
 	go func() { over <- b.ledger.Run(ctx) }()
 	t.Cleanup(func() { cancel(); <-over })
-	b.Reconciler = New(Config{Self: w.Dispatcher(), Now: func() time.Time { return b.now }, Secret: b.value, Asker: b}, b.ledger, b)
+	b.Reconciler = New(Config{Self: w.Dispatcher(), Now: func() time.Time { return b.now }, Secret: b.secretValue, Asker: b}, b.ledger, b)
 	return b
 }
 
-func (b *fixture) value(string) (string, bool) { return b.secret, true }
+func (f *fixture) secretValue(string) (string, bool) { return f.secret, true }
 
 // respondWith sets the service's response.
-func (b *fixture) respondWith(status int64, body string) {
-	b.respond = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
+func (f *fixture) respondWith(status int64, body string) {
+	f.respond = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
 		return operation.Response{Status: status, Body: []byte(body)}, nil
 	}
 }
 
 // runAttempt runs the attempt, and checks that the secret is not in the log.
-func (b *fixture) runAttempt(t *testing.T) *wire.Effect {
+func (f *fixture) runAttempt(t *testing.T) *wire.Effect {
 	t.Helper()
-	v, err := b.Attempt(t.Context(), b.effect, b.attempt)
+	v, err := f.Attempt(t.Context(), f.effect, f.attempt)
 	if err != nil {
 		t.Fatal(err)
 	}
-	entries, err := b.log.Read(t.Context(), 1, 100)
+	entries, err := f.log.Read(t.Context(), 1, 100)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,8 +243,8 @@ func TestQueryWithDifferentSecretProvesNothing(t *testing.T) {
 	}
 }
 
-// An unanswered query does not count, and the reply explains why. A valid response that no rule
-// matches does count (R8).
+// An unanswered query does not count toward the attempt limit, and the reply explains why. A valid
+// response that matches no rule does count (R8).
 func TestUnansweredQueryDoesNotCount(t *testing.T) {
 	for _, c := range []struct {
 		status     int64
@@ -299,8 +299,8 @@ func TestCanceledAttemptIsRecorded(t *testing.T) {
 	wantInconclusive(t, v)
 }
 
-// A resubmission uses the claim's credential and is sent after its start is in the anchor. Its
-// response settles the effect (R4).
+// A resubmission uses the claim's credential and is sent only after the attempt's start is recorded
+// in the anchor. The response settles the effect (R4).
 func TestResubmissionSettles(t *testing.T) {
 	b := newFixture(t, events.MethodResubmitSameKey)
 	b.respondWith(200, `{}`)
@@ -311,14 +311,15 @@ func TestResubmissionSettles(t *testing.T) {
 }
 
 // mustDo submits a command to the ledger.
-func (b *fixture) mustDo(t *testing.T, c aggregate.Command) {
+func (f *fixture) mustDo(t *testing.T, c aggregate.Command) {
 	t.Helper()
-	if o, err := b.ledger.Do(t.Context(), events.SystemActor, c); err != nil || o.Refusal != nil {
+	if o, err := f.ledger.Do(t.Context(), events.SystemActor, c); err != nil || o.Refusal != nil {
 		t.Fatal(err, o.Refusal)
 	}
 }
 
-// The owner can revoke an attempt's authority between its start and its request (R7).
+// The owner can revoke an attempt's authority after the attempt starts but before the request is
+// sent (R7).
 func TestRevokedAuthorityStopsAttempt(t *testing.T) {
 	for _, method := range []events.Method{events.MethodQuery, events.MethodResubmitSameKey} {
 		b := newFixture(t, method)
@@ -356,7 +357,7 @@ func TestResubmissionNeedsCredentialAndAnchor(t *testing.T) {
 }
 
 // A response that the resubmission rules do not match is inconclusive, even if the send rules would
-// match it. The second request's result does not prove the first's (R4).
+// match it. The result of the second request does not prove the outcome of the first (R4).
 func TestUnmatchedResubmissionIsInconclusive(t *testing.T) {
 	b := newFixture(t, events.MethodResubmitSameKey)
 	b.respondWith(409, `{}`)

@@ -28,7 +28,7 @@ func cgroupPrefix(owner string) string { return "effectd-" + owner + "-" }
 // EndLeft kills any programs left running by a killed process with the same owner. The caller must
 // ensure that the earlier process has exited.
 func EndLeft(owner string) {
-	parent, err := ownCgroup()
+	parent, err := ownCgroupDir()
 	if err != nil {
 		return
 	}
@@ -43,7 +43,7 @@ func EndLeft(owner string) {
 }
 
 func newCgroup(owner string) (*cgroup, error) {
-	parent, err := ownCgroup()
+	parent, err := ownCgroupDir()
 	if err != nil {
 		return nil, err
 	}
@@ -58,8 +58,8 @@ func newCgroup(owner string) (*cgroup, error) {
 	return g, nil
 }
 
-// ownCgroup returns the directory of this process's cgroup.
-func ownCgroup() (string, error) {
+// ownCgroupDir returns the directory of this process's cgroup.
+func ownCgroupDir() (string, error) {
 	groups, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return "", err
@@ -68,12 +68,12 @@ func ownCgroup() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return cgroupOf(string(groups), string(mounts))
+	return findCgroupDir(string(groups), string(mounts))
 }
 
-// cgroupOf finds the cgroup directory, given the contents of /proc/self/cgroup and
+// findCgroupDir finds the cgroup directory, given the contents of /proc/self/cgroup and
 // /proc/self/mountinfo.
-func cgroupOf(groups, mounts string) (string, error) {
+func findCgroupDir(groups, mounts string) (string, error) {
 	own := ""
 	for line := range strings.Lines(groups) {
 		if path, ok := strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {

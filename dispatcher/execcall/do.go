@@ -24,10 +24,10 @@ var (
 // shortly after the deadline passes or ctx is canceled.
 func Do(ctx context.Context, call Call, opts Options) Answer { return do(ctx, call, opts, start) }
 
-// A starter starts a program inside a cgroup or under a supervisor process.
-type starter func(runSpec) (run, error)
+// A startFunc starts a program inside a cgroup or under a supervisor process.
+type startFunc func(runSpec) (run, error)
 
-func do(ctx context.Context, call Call, opts Options, start starter) Answer {
+func do(ctx context.Context, call Call, opts Options, start startFunc) Answer {
 	if err := errors.Join(opts.Validate(), call.Validate()); err != nil {
 		return notSent(err)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// These tests are Linux-only, like the package's ability to run programs.
+// These tests are Linux-only, because the package can run programs only on Linux.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var errStop = errors.New("stop")
@@ -27,7 +27,7 @@ type doFunc func(context.Context, Call, Options) Answer
 
 // forEachContainment runs a test under a supervisor and, if this system allows it, in a cgroup.
 func forEachContainment(t *testing.T, test func(*testing.T, doFunc)) {
-	with := func(start starter) doFunc {
+	with := func(start startFunc) doFunc {
 		return func(ctx context.Context, c Call, o Options) Answer { return do(ctx, c, o, start) }
 	}
 	t.Run(HeldBySubreaper, func(t *testing.T) { test(t, with(startSupervised)) })
@@ -43,13 +43,13 @@ func defaultOptions() Options {
 	return Options{Now: time.Now, Deadline: time.Now().Add(time.Minute), Shutdown: errStop}
 }
 
-// script writes a shell script and returns a call that pins its digest.
-func script(t *testing.T, text string) Call {
+// writeScript writes a shell script and returns a call that pins its digest.
+func writeScript(t *testing.T, text string) Call {
 	t.Helper()
-	return pin(t, filepath.Join(t.TempDir(), "program"), "#!/bin/sh\n"+text)
+	return pinnedCall(t, filepath.Join(t.TempDir(), "program"), "#!/bin/sh\n"+text)
 }
 
-func pin(t *testing.T, path, text string) Call {
+func pinnedCall(t *testing.T, path, text string) Call {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func wantResult(t *testing.T, a Answer, sent Sent, reason events.Reason, detail 
 func TestAnswered(t *testing.T) { forEachContainment(t, testAnswered) }
 
 func testAnswered(t *testing.T, do doFunc) {
-	call := script(t, `cat; echo "$#,$1,$2,$A,$HOME,$(pwd)"; echo oops >&2; exit 7`)
+	call := writeScript(t, `cat; echo "$#,$1,$2,$A,$HOME,$(pwd)"; echo oops >&2; exit 7`)
 	call.Argv = append(call.Argv, "$(touch x)", "a b")
 	call.Stdin, call.Env = []byte(`{"n":1}`), append(call.Env, "A=b")
 	t.Setenv("HOME", "/not/inherited")
@@ -83,7 +83,7 @@ func testAnswered(t *testing.T, do doFunc) {
 func TestProgramMayIgnoreInput(t *testing.T) { forEachContainment(t, testProgramMayIgnoreInput) }
 
 func testProgramMayIgnoreInput(t *testing.T, do doFunc) {
-	call := script(t, `exit 0`)
+	call := writeScript(t, `exit 0`)
 	call.Stdin = make([]byte, 1<<20)
 	wantResult(t, do(t.Context(), call, defaultOptions()), Answered, "", "")
 }
@@ -98,15 +98,15 @@ func testUnstartableProgramIsNotSent(t *testing.T, do doFunc) {
 	text := "touch " + ran
 	over, cancel := context.WithCancelCause(t.Context())
 	cancel(errStop)
-	missing := script(t, text)
+	missing := writeScript(t, text)
 	missing.Argv = []string{missing.Argv[0] + "-not"}
-	changed := script(t, text)
+	changed := writeScript(t, text)
 	writeProgram(t, changed.Argv[0], "#!/bin/sh\n"+text+"\n")
-	mode := script(t, text)
+	mode := writeScript(t, text)
 	if err := os.Chmod(mode.Argv[0], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	pipe := script(t, text)
+	pipe := writeScript(t, text)
 	pipe.Argv = []string{filepath.Join(t.TempDir(), "pipe")}
 	if err := unix.Mkfifo(pipe.Argv[0], 0o600); err != nil {
 		t.Fatal(err)
@@ -122,13 +122,13 @@ func testUnstartableProgramIsNotSent(t *testing.T, do doFunc) {
 		"missing file":        {call: missing, want: "no such file"},
 		"digest mismatch":     {call: changed, want: "SHA-256"},
 		"not executable":      {call: mode, want: "permission denied"},
-		"invalid executable":  {call: pin(t, filepath.Join(t.TempDir(), "p"), "\x7fELF"), want: "exec format error"},
-		"no interpreter":      {call: pin(t, filepath.Join(t.TempDir(), "p"), "#!/nowhere/sh\n"+text), want: "no such file"},
+		"invalid executable":  {call: pinnedCall(t, filepath.Join(t.TempDir(), "p"), "\x7fELF"), want: "exec format error"},
+		"no interpreter":      {call: pinnedCall(t, filepath.Join(t.TempDir(), "p"), "#!/nowhere/sh\n"+text), want: "no such file"},
 		"a pipe":              {call: pipe, want: "not a regular file"},
 		"a relative path":     {call: Call{Argv: []string{"sh"}}, want: "absolute"},
-		"past the deadline":   {call: script(t, text), opts: late, want: "deadline"},
-		"already canceled":    {ctx: over, call: script(t, text), want: "stop"},
-		"without any options": {call: script(t, text), opts: Options{MaxStdout: -1}, want: "clock"},
+		"past the deadline":   {call: writeScript(t, text), opts: late, want: "deadline"},
+		"already canceled":    {ctx: over, call: writeScript(t, text), want: "stop"},
+		"without any options": {call: writeScript(t, text), opts: Options{MaxStdout: -1}, want: "clock"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if row.ctx == nil {
@@ -163,7 +163,7 @@ func testDeadlineBeforeTheStart(t *testing.T, do doFunc) {
 	ran := filepath.Join(t.TempDir(), "ran")
 	o := defaultOptions()
 	o.Now = func() time.Time { return o.Deadline }
-	wantResult(t, do(t.Context(), script(t, "touch "+ran), o), NotSent, events.ReasonNotSent, "deadline")
+	wantResult(t, do(t.Context(), writeScript(t, "touch "+ran), o), NotSent, events.ReasonNotSent, "deadline")
 	if _, err := os.Stat(ran); !os.IsNotExist(err) {
 		t.Fatal("the program ran")
 	}
@@ -175,10 +175,10 @@ func TestHashedFileRunsAfterPathIsReplaced(t *testing.T) {
 }
 
 func testHashedFileRunsAfterPathIsReplaced(t *testing.T, do doFunc) {
-	call := script(t, "echo first")
+	call := writeScript(t, "echo first")
 	o := defaultOptions()
 	o.Now = func() time.Time { // called between hashing and starting
-		other := script(t, "echo second")
+		other := writeScript(t, "echo second")
 		if err := os.Rename(other.Argv[0], call.Argv[0]); err != nil {
 			t.Error(err)
 		}
@@ -192,12 +192,12 @@ func testHashedFileRunsAfterPathIsReplaced(t *testing.T, do doFunc) {
 	wantResult(t, do(t.Context(), call, defaultOptions()), NotSent, events.ReasonNotSent, "SHA-256")
 }
 
-// Termination by a signal proves nothing, regardless of the sender.
+// Termination by a signal leaves the outcome unknown, regardless of who sent the signal.
 func TestExitBySignal(t *testing.T) { forEachContainment(t, testExitBySignal) }
 
 func testExitBySignal(t *testing.T, do doFunc) {
 	for _, signal := range []string{"TERM", "KILL", "SEGV"} {
-		wantResult(t, do(t.Context(), script(t, "kill -"+signal+" $$"), defaultOptions()), Lost, events.ReasonAdapterError, "SIG"+signal)
+		wantResult(t, do(t.Context(), writeScript(t, "kill -"+signal+" $$"), defaultOptions()), Lost, events.ReasonAdapterError, "SIG"+signal)
 	}
 }
 
@@ -215,7 +215,7 @@ func testDeadlineKillsTheGroup(t *testing.T, do doFunc) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			file := filepath.Join(t.TempDir(), "child")
-			program := script(t, strings.ReplaceAll(text, "FILE", file+".new; mv "+file+".new "+file))
+			program := writeScript(t, strings.ReplaceAll(text, "FILE", file+".new; mv "+file+".new "+file))
 			a := prooftest.Soon(func(within time.Duration) Answer {
 				o := defaultOptions()
 				o.Deadline = time.Now().Add(within)
@@ -227,7 +227,7 @@ func testDeadlineKillsTheGroup(t *testing.T, do doFunc) {
 	}
 }
 
-// X6: cancellation kills the program, and its cause determines the reason.
+// X6: cancellation kills the program, and the cancellation cause determines the reported reason.
 func TestCancellationKillsProgram(t *testing.T) { forEachContainment(t, testCancellationKillsProgram) }
 
 func testCancellationKillsProgram(t *testing.T, do doFunc) {
@@ -236,7 +236,7 @@ func testCancellationKillsProgram(t *testing.T, do doFunc) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		answer := make(chan Answer)
 		go func() {
-			answer <- do(ctx, script(t, "sleep 100 & echo $! >"+file+".new; mv "+file+".new "+file+"; wait"), defaultOptions())
+			answer <- do(ctx, writeScript(t, "sleep 100 & echo $! >"+file+".new; mv "+file+".new "+file+"; wait"), defaultOptions())
 		}()
 		for !exists(file) {
 			time.Sleep(time.Millisecond)
@@ -252,7 +252,7 @@ func TestExitKillsTheGroup(t *testing.T) { forEachContainment(t, testExitKillsTh
 
 func testExitKillsTheGroup(t *testing.T, do doFunc) {
 	file := filepath.Join(t.TempDir(), "child")
-	a := do(t.Context(), script(t, "sleep 100 & echo $! >"+file+"; echo done"), defaultOptions())
+	a := do(t.Context(), writeScript(t, "sleep 100 & echo $! >"+file+"; echo done"), defaultOptions())
 	wantResult(t, a, Answered, "", "")
 	if string(a.Stdout) != "done\n" {
 		t.Fatalf("%q", a.Stdout)
@@ -266,7 +266,7 @@ func TestOutputExceedsLimit(t *testing.T) { forEachContainment(t, testOutputExce
 func testOutputExceedsLimit(t *testing.T, do doFunc) {
 	for bytes, sent := range map[int]Sent{1 << 20: Answered, 1<<20 + 1: Lost, 4 << 20: Lost} {
 		file := filepath.Join(t.TempDir(), "end")
-		a := do(t.Context(), script(t, "head -c "+strconv.Itoa(bytes)+" /dev/zero; touch "+file), defaultOptions())
+		a := do(t.Context(), writeScript(t, "head -c "+strconv.Itoa(bytes)+" /dev/zero; touch "+file), defaultOptions())
 		if a.Sent != sent || sent == Lost && !strings.Contains(a.Detail, "size limit") || sent == Answered && len(a.Stdout) != bytes {
 			t.Errorf("%d bytes: %s %s %d", bytes, a.Sent, a.Detail, len(a.Stdout))
 		}
@@ -280,7 +280,7 @@ func testOutputExceedsLimit(t *testing.T, do doFunc) {
 func TestStderrTailIsKept(t *testing.T) { forEachContainment(t, testStderrTailIsKept) }
 
 func testStderrTailIsKept(t *testing.T, do doFunc) {
-	a := do(t.Context(), script(t, "head -c 1000000 /dev/zero >&2; printf end >&2"), defaultOptions())
+	a := do(t.Context(), writeScript(t, "head -c 1000000 /dev/zero >&2; printf end >&2"), defaultOptions())
 	wantResult(t, a, Answered, "", "")
 	if len(a.Stderr) != MaxStderr || !strings.HasSuffix(string(a.Stderr), "\x00end") {
 		t.Fatalf("%d bytes", len(a.Stderr))
@@ -295,7 +295,7 @@ func TestDetachedProcessesAreKilled(t *testing.T) {
 
 func testDetachedProcessesAreKilled(t *testing.T, do doFunc) {
 	file := filepath.Join(t.TempDir(), "child")
-	a := do(t.Context(), script(t, `setsid sh -c 'setsid sleep 100 & echo $! >`+file+`; exec sleep 100' & while [ ! -s `+file+` ]; do :; done; echo done`), defaultOptions())
+	a := do(t.Context(), writeScript(t, `setsid sh -c 'setsid sleep 100 & echo $! >`+file+`; exec sleep 100' & while [ ! -s `+file+` ]; do :; done; echo done`), defaultOptions())
 	wantResult(t, a, Answered, "", "")
 	if string(a.Stdout) != "done\n" || a.Killed != 2 || !a.Over {
 		t.Fatalf("%+v", a)
@@ -307,7 +307,7 @@ func testDetachedProcessesAreKilled(t *testing.T, do doFunc) {
 func TestCleanExitKillsNothing(t *testing.T) { forEachContainment(t, testCleanExitKillsNothing) }
 
 func testCleanExitKillsNothing(t *testing.T, do doFunc) {
-	a := do(t.Context(), script(t, "sleep 0 & wait"), defaultOptions())
+	a := do(t.Context(), writeScript(t, "sleep 0 & wait"), defaultOptions())
 	if wantResult(t, a, Answered, "", ""); a.Killed != 0 || !a.Over || a.Held != filepath.Base(t.Name()) {
 		t.Fatalf("%+v", a)
 	}
@@ -350,7 +350,7 @@ func wantDead(t *testing.T, file string) {
 func TestKilledSupervisorLosesResult(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "program")
 	text := `grep -q ` + supervisorName + ` /proc/$PPID/cmdline || exit 9; echo $$ >` + file + `; kill -KILL $PPID; exec sleep 100`
-	a := do(t.Context(), script(t, text), defaultOptions(), startSupervised)
+	a := do(t.Context(), writeScript(t, text), defaultOptions(), startSupervised)
 	if wantResult(t, a, Lost, events.ReasonAdapterError, "supervisor"); a.Over {
 		t.Fatalf("%+v", a)
 	}
@@ -358,10 +358,10 @@ func TestKilledSupervisorLosesResult(t *testing.T) {
 }
 
 // X6: the supervisor kills its processes when the calling process dies, even by SIGKILL.
-func TestKeeperKillsRunWhenParentDies(t *testing.T) {
+func TestSupervisorKillsRunWhenParentDies(t *testing.T) {
 	const variable = "EXECCALL_TEST_FILE"
 	if file := os.Getenv(variable); file != "" { // this is the subprocess that gets killed
-		do(t.Context(), script(t, "setsid sleep 100 & echo $! >"+file+".new; mv "+file+".new "+file+"; wait"), defaultOptions(), startSupervised)
+		do(t.Context(), writeScript(t, "setsid sleep 100 & echo $! >"+file+".new; mv "+file+".new "+file+"; wait"), defaultOptions(), startSupervised)
 		return
 	}
 	file := filepath.Join(t.TempDir(), "child")
@@ -380,8 +380,8 @@ func TestKeeperKillsRunWhenParentDies(t *testing.T) {
 	wantDead(t, file)
 }
 
-// cgroupOf finds the process's cgroup under any mount layout.
-func TestCgroupOf(t *testing.T) {
+// findCgroupDir finds the process's cgroup under any mount layout.
+func TestFindCgroupDir(t *testing.T) {
 	const (
 		unified = "30 23 0:26 / /sys/fs/cgroup rw,nosuid shared:9 - cgroup2 cgroup2 rw,nsdelegate\n"
 		hybrid  = "30 23 0:26 / /sys/fs/cgroup rw - tmpfs tmpfs rw\n31 30 0:27 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu\n32 30 0:28 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw\n"
@@ -396,7 +396,7 @@ func TestCgroupOf(t *testing.T) {
 		{"3:cpu:/a\n", hybrid, ""},
 		{"0::/a\n", "", ""},
 	} {
-		if got, err := cgroupOf(c.groups, c.mounts); got != c.want || (err == nil) != (c.want != "") {
+		if got, err := findCgroupDir(c.groups, c.mounts); got != c.want || (err == nil) != (c.want != "") {
 			t.Errorf("%q in %q: %q, %v", c.groups, c.mounts, got, err)
 		}
 	}

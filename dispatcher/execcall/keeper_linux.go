@@ -37,9 +37,9 @@ type supervisorStatus struct {
 	allExited bool
 }
 
-func (r supervisorStatus) write(f *os.File) {
+func (s supervisorStatus) write(f *os.File) {
 	// fails only if the parent has exited
-	_, _ = fmt.Fprintln(f, uint(r.errno), uint32(r.status), r.killed, r.allExited)
+	_, _ = fmt.Fprintln(f, uint(s.errno), uint32(s.status), s.killed, s.allExited)
 }
 
 func readSupervisorStatus(f *os.File) (r supervisorStatus, err error) {
@@ -91,37 +91,37 @@ func startSupervised(o runSpec) (run, error) {
 
 // start signals the supervisor to start the program. If it returns nil, the program may have
 // started.
-func (k *supervisedRun) start(finalCheck func() error) error {
-	if _, err := readSupervisorStatus(k.reports); err != nil {
+func (sr *supervisedRun) start(finalCheck func() error) error {
+	if _, err := readSupervisorStatus(sr.reports); err != nil {
 		return errSupervisorStart
 	}
 	if err := finalCheck(); err != nil {
 		return err
 	}
-	if _, err := k.control.Write([]byte{0}); err != nil {
+	if _, err := sr.control.Write([]byte{0}); err != nil {
 		return errSupervisorStart
 	}
-	if r, err := readSupervisorStatus(k.reports); err == nil && r.errno != 0 {
+	if r, err := readSupervisorStatus(sr.reports); err == nil && r.errno != 0 {
 		return r.errno
 	}
 	return nil
 }
 
-func (k *supervisedRun) kill() { k.once.Do(func() { _ = k.control.Close() }) }
+func (sr *supervisedRun) kill() { sr.once.Do(func() { _ = sr.control.Close() }) }
 
-func (k *supervisedRun) close() {
-	k.kill()
-	_ = k.reports.Close()
+func (sr *supervisedRun) close() {
+	sr.kill()
+	_ = sr.reports.Close()
 }
 
-func (k *supervisedRun) wait() runResult {
-	defer k.close()
-	r, err := readSupervisorStatus(k.reports)
+func (sr *supervisedRun) wait() runResult {
+	defer sr.close()
+	r, err := readSupervisorStatus(sr.reports)
 	out := runResult{containedBy: HeldBySubreaper, status: r.status, killed: r.killed, allExited: r.allExited}
 	if err != nil {
 		out.lostErr = errSupervisorExited
 	}
-	if out.outputErr = k.cmd.Wait(); !errors.Is(out.outputErr, exec.ErrWaitDelay) {
+	if out.outputErr = sr.cmd.Wait(); !errors.Is(out.outputErr, exec.ErrWaitDelay) {
 		out.outputErr = nil // ignore the supervisor's own exit status
 	}
 	return out

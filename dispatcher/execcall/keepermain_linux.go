@@ -65,7 +65,7 @@ type processTree struct {
 // supervise waits for the program to exit and then kills the remaining processes. Children are
 // killed and reaped in the same goroutine, so that a reused PID is never signaled. The children of
 // killed processes are reparented to the supervisor and killed in the next round.
-func (f *processTree) supervise(program int) (out supervisorStatus) {
+func (t *processTree) supervise(program int) (out supervisorStatus) {
 	var killTick <-chan time.Time
 	var timeout <-chan time.Time
 	startKilling := func() {
@@ -89,10 +89,10 @@ func (f *processTree) supervise(program int) (out supervisorStatus) {
 			}
 		}
 		select {
-		case <-f.changed:
+		case <-t.changed:
 		case <-killTick:
-		case <-f.canceled:
-			f.canceled = nil
+		case <-t.canceled:
+			t.canceled = nil
 			startKilling()
 		case <-timeout:
 			return out

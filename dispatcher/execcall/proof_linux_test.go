@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/prooftest"
 )
 
-// documentedOutcome converts a result to its wording in docs/reference/adapters.md.
+// documentedOutcome returns the text that docs/reference/adapters.md uses for a result.
 func documentedOutcome(a Answer) string {
 	switch a.Sent {
 	case NotSent:
@@ -27,39 +27,39 @@ func TestDocumentedOutcomes(t *testing.T) { forEachContainment(t, testDocumented
 func testDocumentedOutcomes(t *testing.T, do doFunc) {
 	runs := func(text string) func(*testing.T) string {
 		return func(t *testing.T) string {
-			return documentedOutcome(do(t.Context(), script(t, text), defaultOptions()))
+			return documentedOutcome(do(t.Context(), writeScript(t, text), defaultOptions()))
 		}
 	}
 	prooftest.Check(t, "exec", map[string]func(*testing.T) string{
 		"the program is missing or unreadable": func(t *testing.T) string {
-			call := script(t, "")
+			call := writeScript(t, "")
 			call.Argv = []string{call.Argv[0] + "-not"}
 			return documentedOutcome(do(t.Context(), call, defaultOptions()))
 		},
 		"its SHA-256 differs": func(t *testing.T) string {
-			call := script(t, "")
+			call := writeScript(t, "")
 			writeProgram(t, call.Argv[0], "#!/bin/sh\n#\n")
 			return documentedOutcome(do(t.Context(), call, defaultOptions()))
 		},
 		"it is not executable": func(t *testing.T) string {
-			call := script(t, "")
+			call := writeScript(t, "")
 			if err := os.Chmod(call.Argv[0], 0o600); err != nil {
 				t.Fatal(err)
 			}
 			return documentedOutcome(do(t.Context(), call, defaultOptions()))
 		},
 		"it is not a valid executable for this system": func(t *testing.T) string {
-			return documentedOutcome(do(t.Context(), pin(t, filepath.Join(t.TempDir(), "p"), "\x7fELF"), defaultOptions()))
+			return documentedOutcome(do(t.Context(), pinnedCall(t, filepath.Join(t.TempDir(), "p"), "\x7fELF"), defaultOptions()))
 		},
 		"the deadline passes before the start": func(t *testing.T) string {
 			o := defaultOptions()
 			o.Now = func() time.Time { return o.Deadline }
-			return documentedOutcome(do(t.Context(), script(t, ""), o))
+			return documentedOutcome(do(t.Context(), writeScript(t, ""), o))
 		},
 		"the node stops before the start": func(t *testing.T) string {
 			ctx, stop := context.WithCancelCause(t.Context())
 			stop(errStop)
-			return documentedOutcome(do(ctx, script(t, ""), defaultOptions()))
+			return documentedOutcome(do(ctx, writeScript(t, ""), defaultOptions()))
 		},
 		"any exit code":                         runs("exit 7"),
 		"the program does not read the payload": runs("exec <&-"),
@@ -69,7 +69,7 @@ func testDocumentedOutcomes(t *testing.T, do doFunc) {
 			return documentedOutcome(prooftest.Soon(func(within time.Duration) Answer {
 				o := defaultOptions()
 				o.Deadline = time.Now().Add(within)
-				return do(t.Context(), script(t, "sleep 100"), o)
+				return do(t.Context(), writeScript(t, "sleep 100"), o)
 			}, func(a Answer) bool { return a.Sent != NotSent }))
 		},
 		"the node stops while it runs": func(t *testing.T) string {
@@ -81,7 +81,7 @@ func testDocumentedOutcomes(t *testing.T, do doFunc) {
 				}
 				stop(errStop)
 			}()
-			return documentedOutcome(do(ctx, script(t, "touch "+file+"; sleep 100"), defaultOptions()))
+			return documentedOutcome(do(ctx, writeScript(t, "touch "+file+"; sleep 100"), defaultOptions()))
 		},
 		"its output exceeds 1 MiB": runs("head -c 1048577 /dev/zero"),
 	})

@@ -30,10 +30,10 @@ func start(o runSpec) (run, error) {
 }
 
 // command returns a command that executes the verified file through file descriptor 3 in the child.
-func (o runSpec) command() *exec.Cmd {
-	cmd := &exec.Cmd{Path: "/proc/self/fd/3", Args: o.call.Argv, Env: o.call.Env, Dir: "/", ExtraFiles: []*os.File{o.program.File},
+func (s runSpec) command() *exec.Cmd {
+	cmd := &exec.Cmd{Path: "/proc/self/fd/3", Args: s.call.Argv, Env: s.call.Env, Dir: "/", ExtraFiles: []*os.File{s.program.File},
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}}
-	o.io.connect(cmd)
+	s.io.connect(cmd)
 	return cmd
 }
 

@@ -71,7 +71,7 @@ func do(ctx context.Context, w Write, opts Options, sync func(*target) error) An
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()
-	p, err := open(w)
+	p, err := openTarget(w)
 	if err != nil {
 		return answerFor(err, "")
 	}
@@ -82,13 +82,13 @@ func do(ctx context.Context, w Write, opts Options, sync func(*target) error) An
 	return answerFor(p.write(ctx, w, opts, sync), events.DigestBytes(w.Content))
 }
 
-func (p *target) write(ctx context.Context, w Write, opts Options, sync func(*target) error) error {
+func (t *target) write(ctx context.Context, w Write, opts Options, sync func(*target) error) error {
 	if w.Expect == "" {
-		if err := p.checkAbsent(); err != nil {
+		if err := t.checkAbsent(); err != nil {
 			return err
 		}
 	} else {
-		old, err := p.checkContent(ctx, w.Expect)
+		old, err := t.checkContent(ctx, w.Expect)
 		if err != nil {
 			return err
 		}
@@ -96,28 +96,28 @@ func (p *target) write(ctx context.Context, w Write, opts Options, sync func(*ta
 			w.Mode = old.Mode().Perm()
 		}
 	}
-	if err := p.stage(w); err != nil {
+	if err := t.stage(w); err != nil {
 		return err
 	}
-	defer p.unstage()
+	defer t.unstage()
 	if w.Expect == "" {
 		if err := checkDeadline(ctx, opts); err != nil {
 			return err
 		}
-		return p.finish(p.parent.Link(p.temp, p.name), sync)
+		return t.finish(t.parent.Link(t.temp, t.name), sync)
 	}
-	unlock, err := p.lock(ctx)
+	unlock, err := t.lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	if _, err := p.checkContent(ctx, w.Expect); err != nil {
+	if _, err := t.checkContent(ctx, w.Expect); err != nil {
 		return err
 	}
 	if err := checkDeadline(ctx, opts); err != nil {
 		return err
 	}
-	return p.finish(p.parent.Rename(p.temp, p.name), sync)
+	return t.finish(t.parent.Rename(t.temp, t.name), sync)
 }
 
 // checkDeadline is the last check before the link or rename (W5).
@@ -133,9 +133,9 @@ func checkDeadline(ctx context.Context, opts Options) error {
 
 // finish determines the outcome of the link or rename (W6). An error alone does not prove failure,
 // because a network file system may have performed the operation and lost only the reply.
-func (p *target) finish(moveErr error, sync func(*target) error) error {
+func (t *target) finish(moveErr error, sync func(*target) error) error {
 	if moveErr != nil {
-		if inPlace, err := p.isStagedFile(); err != nil || !inPlace && isAmbiguous(moveErr) {
+		if inPlace, err := t.isStagedFile(); err != nil || !inPlace && isAmbiguous(moveErr) {
 			return errors.Join(fmt.Errorf("move the file into place: %w", withoutPath(moveErr)), err)
 		} else if !inPlace && errors.Is(moveErr, fs.ErrExist) {
 			return newNotWrittenError(FaultExists, "the file already exists")
@@ -143,8 +143,8 @@ func (p *target) finish(moveErr error, sync func(*target) error) error {
 			return ioError("move the file into place", moveErr)
 		}
 	}
-	p.unstage() // before the fsync, so that the removal is durable too
-	return sync(p)
+	t.unstage() // before the fsync, so that the removal is durable too
+	return sync(t)
 }
 
 // isAmbiguous reports whether a link or rename that failed with this error may still take effect.

@@ -27,7 +27,7 @@ func write(t *testing.T, w Write) Answer {
 	return Do(context.Background(), w, defaultOptions())
 }
 
-func sum(s string) string { return string(events.DigestBytes([]byte(s))) }
+func digestOf(s string) string { return string(events.DigestBytes([]byte(s))) }
 
 // newRoot creates a root directory and a sibling directory that no write may touch.
 func newRoot(t *testing.T) (root, outside string) {
@@ -43,7 +43,7 @@ func newRoot(t *testing.T) (root, outside string) {
 	return root, outside
 }
 
-func put(t *testing.T, path, content string) {
+func writeFile(t *testing.T, path, content string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(content), 0o640); err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func wantNotWritten(t *testing.T, got Answer, fault Fault) {
 
 func wantWritten(t *testing.T, got Answer, content string) {
 	t.Helper()
-	if got != (Answer{Proof: Written, SHA256: events.Digest(sum(content))}) {
+	if got != (Answer{Proof: Written, SHA256: events.Digest(digestOf(content))}) {
 		t.Fatalf("got %+v, want written", got)
 	}
 }
@@ -111,24 +111,24 @@ func wantMode(t *testing.T, path string, mode fs.FileMode) {
 func TestReplace(t *testing.T) {
 	root, _ := newRoot(t)
 	path := filepath.Join(root, "a")
-	put(t, path, "old")
-	wantNotWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("other")}), FaultMismatch)
-	wantNotWritten(t, write(t, Write{Root: root, Path: "b", Content: []byte("new"), Expect: sum("")}), FaultAbsent)
-	wantNotWritten(t, write(t, Write{Root: root, Path: "dir", Content: []byte("new"), Expect: sum("")}), FaultNotRegular)
+	writeFile(t, path, "old")
+	wantNotWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("other")}), FaultMismatch)
+	wantNotWritten(t, write(t, Write{Root: root, Path: "b", Content: []byte("new"), Expect: digestOf("")}), FaultAbsent)
+	wantNotWritten(t, write(t, Write{Root: root, Path: "dir", Content: []byte("new"), Expect: digestOf("")}), FaultNotRegular)
 	wantContent(t, path, "old")
-	wantWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("old")}), "new")
+	wantWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}), "new")
 	wantContent(t, path, "new")
 	wantMode(t, path, 0o640) // the mode is preserved
-	wantWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("newer"), Expect: sum("new"), Mode: 0o644}), "newer")
+	wantWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("newer"), Expect: digestOf("new"), Mode: 0o644}), "newer")
 	wantMode(t, path, 0o644)
-	wantNotWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("newer"), Expect: sum("old")}), FaultMismatch)
+	wantNotWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("newer"), Expect: digestOf("old")}), FaultMismatch)
 	wantNames(t, root, "a", "dir")
 }
 
 // The comparison must not block on a FIFO or follow a symbolic link.
 func TestReplaceOnlyRegularFiles(t *testing.T) {
 	root, outside := newRoot(t)
-	put(t, filepath.Join(root, "target"), "old")
+	writeFile(t, filepath.Join(root, "target"), "old")
 	for name, make := range map[string]func(string) error{
 		"pipe":    func(p string) error { return unix.Mkfifo(p, 0o600) },
 		"inside":  func(p string) error { return os.Symlink("target", p) },
@@ -138,7 +138,7 @@ func TestReplaceOnlyRegularFiles(t *testing.T) {
 		if err := make(filepath.Join(root, name)); err != nil {
 			t.Fatal(err)
 		}
-		wantNotWritten(t, write(t, Write{Root: root, Path: name, Content: []byte("new"), Expect: sum("old")}), FaultNotRegular)
+		wantNotWritten(t, write(t, Write{Root: root, Path: name, Content: []byte("new"), Expect: digestOf("old")}), FaultNotRegular)
 		wantNotWritten(t, write(t, Write{Root: root, Path: name, Content: []byte("new")}), FaultExists)
 	}
 	wantContent(t, filepath.Join(root, "target"), "old")
@@ -156,14 +156,14 @@ func TestPathCannotEscapeRoot(t *testing.T) {
 	}
 	for _, path := range []string{"../outside/new", "dir/../../outside/new", filepath.Join(outside, "new"),
 		"/etc/new", "up/new", "absolute/new", "twice/new", "dir/../up/new", ".."} {
-		for _, expect := range []string{"", sum("old")} {
+		for _, expect := range []string{"", digestOf("old")} {
 			got := write(t, Write{Root: root, Path: path, Content: []byte("new"), Expect: expect})
 			wantNotWritten(t, got, FaultEscape)
 			if strings.Contains(got.Detail, outside) {
 				t.Fatalf("the detail repeats the path: %s", got.Detail)
 			}
 		}
-		wantNotWritten(t, write(t, Write{Root: root, Path: strings.Replace(path, "new", "old", 1), Expect: sum("old")}), FaultEscape)
+		wantNotWritten(t, write(t, Write{Root: root, Path: strings.Replace(path, "new", "old", 1), Expect: digestOf("old")}), FaultEscape)
 	}
 	wantNames(t, outside, "old")
 	wantContent(t, filepath.Join(outside, "old"), "old")
@@ -176,7 +176,7 @@ func TestInvalidWritesAreRejected(t *testing.T) {
 	root, _ := newRoot(t)
 	for _, w := range []Write{
 		{Path: "a"}, {Root: root}, {Root: root, Path: "dir/"}, {Root: root, Path: "."}, {Root: root, Path: "dir/."}, {Root: root, Path: "a\x00b"},
-		{Root: root, Path: "a", Expect: "sum"}, {Root: root, Path: "a", Expect: strings.ToUpper(sum("a"))},
+		{Root: root, Path: "a", Expect: "sum"}, {Root: root, Path: "a", Expect: strings.ToUpper(digestOf("a"))},
 		{Root: root, Path: "a", Mode: fs.ModeSetuid | 0o755}, {Root: root, Path: "dir/.effectd-X.tmp"},
 	} {
 		wantNotWritten(t, write(t, w), FaultInvalid)
@@ -190,7 +190,7 @@ func TestInvalidWritesAreRejected(t *testing.T) {
 // W2: exactly one of many concurrent creates succeeds.
 func TestOneConcurrentCreateSucceeds(t *testing.T) {
 	root, _ := newRoot(t)
-	won := race(t, 32, func(i int) (Write, Fault) {
+	won := raceWrites(t, 32, func(i int) (Write, Fault) {
 		return Write{Root: root, Path: "a", Content: bytes.Repeat([]byte{byte(i)}, 5000)}, FaultExists
 	})
 	wantContent(t, filepath.Join(root, "a"), string(bytes.Repeat([]byte{byte(won)}, 5000)))
@@ -200,16 +200,16 @@ func TestOneConcurrentCreateSucceeds(t *testing.T) {
 // W3: exactly one of many concurrent replaces with the same precondition succeeds.
 func TestOneConcurrentReplaceSucceeds(t *testing.T) {
 	root, _ := newRoot(t)
-	put(t, filepath.Join(root, "a"), "old")
-	won := race(t, 32, func(i int) (Write, Fault) {
-		return Write{Root: root, Path: "a", Content: bytes.Repeat([]byte{byte(i)}, 5000), Expect: sum("old")}, FaultMismatch
+	writeFile(t, filepath.Join(root, "a"), "old")
+	won := raceWrites(t, 32, func(i int) (Write, Fault) {
+		return Write{Root: root, Path: "a", Content: bytes.Repeat([]byte{byte(i)}, 5000), Expect: digestOf("old")}, FaultMismatch
 	})
 	wantContent(t, filepath.Join(root, "a"), string(bytes.Repeat([]byte{byte(won)}, 5000)))
 	wantNames(t, root, "a", "dir")
 }
 
-// race runs n writes concurrently and returns the index of the only successful write.
-func race(t *testing.T, n int, of func(i int) (Write, Fault)) int {
+// raceWrites runs n writes concurrently and returns the index of the only successful write.
+func raceWrites(t *testing.T, n int, of func(i int) (Write, Fault)) int {
 	t.Helper()
 	answers := make([]Answer, n)
 	start := make(chan struct{})
@@ -245,8 +245,8 @@ func race(t *testing.T, n int, of func(i int) (Write, Fault)) int {
 // W5: the deadline is checked after staging.
 func TestDeadline(t *testing.T) {
 	root, _ := newRoot(t)
-	put(t, filepath.Join(root, "a"), "old")
-	for _, w := range []Write{{Root: root, Path: "b"}, {Root: root, Path: "a", Expect: sum("old")}} {
+	writeFile(t, filepath.Join(root, "a"), "old")
+	for _, w := range []Write{{Root: root, Path: "b"}, {Root: root, Path: "a", Expect: digestOf("old")}} {
 		opts := defaultOptions()
 		opts.Now = func() time.Time {
 			wantStaged(t, root)
@@ -280,7 +280,7 @@ func wantStaged(t *testing.T, dir string) {
 // W5: the wait for the lock stops at the deadline.
 func TestLockWaitStopsAtDeadline(t *testing.T) {
 	root, _ := newRoot(t)
-	put(t, filepath.Join(root, "a"), "old")
+	writeFile(t, filepath.Join(root, "a"), "old")
 	dir, err := os.Open(root)
 	if err != nil {
 		t.Fatal(err)
@@ -289,7 +289,7 @@ func TestLockWaitStopsAtDeadline(t *testing.T) {
 	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
-	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("old")}
+	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}
 	opts := Options{Now: time.Now, Deadline: time.Now().Add(50 * time.Millisecond)}
 	wantNotWritten(t, Do(context.Background(), w, opts), FaultDeadline)
 	wantContent(t, filepath.Join(root, "a"), "old")
@@ -302,9 +302,9 @@ func TestLockWaitStopsAtDeadline(t *testing.T) {
 // W3: a change between staging and locking is detected.
 func TestChangeBeforeLockIsDetected(t *testing.T) {
 	root, _ := newRoot(t)
-	put(t, filepath.Join(root, "a"), "old")
-	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("old")}
-	p, err := open(w)
+	writeFile(t, filepath.Join(root, "a"), "old")
+	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}
+	p, err := openTarget(w)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -321,7 +321,7 @@ func TestChangeBeforeLockIsDetected(t *testing.T) {
 			staged = staged || IsLeftover(e.Name())
 		}
 	}
-	put(t, filepath.Join(root, "a"), "changed")
+	writeFile(t, filepath.Join(root, "a"), "changed")
 	unlock()
 	wantNotWritten(t, <-answered, FaultMismatch)
 	wantContent(t, filepath.Join(root, "a"), "changed")
@@ -330,8 +330,8 @@ func TestChangeBeforeLockIsDetected(t *testing.T) {
 // W6: a failed fsync after the link or rename is Lost, never NotWritten.
 func TestFailedDirectorySyncIsLost(t *testing.T) {
 	root, _ := newRoot(t)
-	put(t, filepath.Join(root, "a"), "old")
-	for _, w := range []Write{{Root: root, Path: "b"}, {Root: root, Path: "a", Expect: sum("old")}} {
+	writeFile(t, filepath.Join(root, "a"), "old")
+	for _, w := range []Write{{Root: root, Path: "b"}, {Root: root, Path: "a", Expect: digestOf("old")}} {
 		got := do(context.Background(), w, defaultOptions(), func(*target) error { return unix.EIO })
 		if got.Proof != Lost || got.Reason != events.ReasonAdapterError || got.Fault != "" || got.SHA256 != "" {
 			t.Fatalf("%+v", got)
@@ -340,7 +340,7 @@ func TestFailedDirectorySyncIsLost(t *testing.T) {
 	wantNames(t, root, "a", "b", "dir")
 }
 
-// W6: after a failed link or rename, the result depends on the file that the name refers to.
+// W6: after a failed link or rename, the result depends on which file is at the target path.
 func TestFailedMove(t *testing.T) {
 	root, _ := newRoot(t)
 	w := Write{Root: root, Path: "a", Content: []byte("new")}
@@ -360,7 +360,7 @@ func TestFailedMove(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w.Path = strings.ReplaceAll(name, " ", "-")
-			p, err := open(w)
+			p, err := openTarget(w)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -386,11 +386,11 @@ func TestFailedMove(t *testing.T) {
 // W7: leftovers from a crash are harmless, including a hard link to the target.
 func TestCrashLeftoversAreHarmless(t *testing.T) {
 	root, _ := newRoot(t)
-	put(t, filepath.Join(root, "a"), "old")
+	writeFile(t, filepath.Join(root, "a"), "old")
 	if err := os.Link(filepath.Join(root, "a"), filepath.Join(root, ".effectd-CRASHED.tmp")); err != nil {
 		t.Fatal(err)
 	}
-	wantWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("old")}), "new")
+	wantWritten(t, write(t, Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}), "new")
 	wantContent(t, filepath.Join(root, ".effectd-CRASHED.tmp"), "old")
 	wantNames(t, root, ".effectd-CRASHED.tmp", "a", "dir")
 }

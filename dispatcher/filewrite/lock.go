@@ -10,26 +10,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockName is the file whose byte-range lock excludes writers on other machines. The file is never
-// removed, because a second writer could then lock a new file while the first writer still holds
-// the lock on the old file.
-const lockName = ".effectd-lock"
+// lockFileName is the file whose byte-range lock excludes writers on other machines. The file is
+// never removed, because a second writer could then lock a new file while the first writer still
+// holds the lock on the old file.
+const lockFileName = ".effectd-lock"
 
 // lock locks the directory with flock. On a network file system, flock is local to this machine, so
 // lock also takes a byte-range lock, which the file server enforces.
-func (p *target) lock(ctx context.Context) (unlock func(), err error) {
-	fd := int(p.dir.Fd())
-	if err := acquire(ctx, func() error { return unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) }); err != nil {
+func (t *target) lock(ctx context.Context) (unlock func(), err error) {
+	fd := int(t.dir.Fd())
+	if err := acquireLock(ctx, func() error { return unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) }); err != nil {
 		return nil, classifyLockError(err)
 	}
 	free := func() { _ = unix.Flock(fd, unix.LOCK_UN) }
-	network, err := p.network(p.dir)
+	network, err := t.network(t.dir)
 	if err == nil && !network {
 		return free, nil
 	}
 	var file *os.File
 	if err == nil {
-		file, err = p.lockAcrossMachines(ctx)
+		file, err = t.lockAcrossMachines(ctx)
 	}
 	if err != nil {
 		free()
@@ -39,17 +39,17 @@ func (p *target) lock(ctx context.Context) (unlock func(), err error) {
 }
 
 // lockAcrossMachines returns the lock file, which stays locked until it is closed.
-func (p *target) lockAcrossMachines(ctx context.Context) (*os.File, error) {
+func (t *target) lockAcrossMachines(ctx context.Context) (*os.File, error) {
 	for {
-		file, err := p.parent.OpenFile(lockName, os.O_CREATE|os.O_RDWR|unix.O_NONBLOCK, 0o666)
+		file, err := t.parent.OpenFile(lockFileName, os.O_CREATE|os.O_RDWR|unix.O_NONBLOCK, 0o666)
 		if err != nil {
-			return nil, ioError("open "+lockName+" (it must be writable by every node that replaces files in this directory)", err)
+			return nil, ioError("open "+lockFileName+" (it must be writable by every node that replaces files in this directory)", err)
 		}
-		if err := acquire(ctx, func() error { return lockRange(file) }); err != nil {
+		if err := acquireLock(ctx, func() error { return lockRange(file) }); err != nil {
 			file.Close()
 			return nil, classifyLockError(err)
 		}
-		current, err := p.isCurrentLockFile(file)
+		current, err := t.isCurrentLockFile(file)
 		if err == nil && current {
 			return file, nil
 		}
@@ -63,31 +63,31 @@ func (p *target) lockAcrossMachines(ctx context.Context) (*os.File, error) {
 // isCurrentLockFile reports whether the open file is still the directory's lock file. It reopens
 // the directory first, because an NFS client revalidates its cache on open and may otherwise show
 // files that another machine has replaced.
-func (p *target) isCurrentLockFile(file *os.File) (bool, error) {
-	dir, err := p.parent.Open(".")
+func (t *target) isCurrentLockFile(file *os.File) (bool, error) {
+	dir, err := t.parent.Open(".")
 	if err != nil {
 		return false, ioError("open the directory", err)
 	}
 	dir.Close()
 	opened, err := file.Stat()
 	if err != nil {
-		return false, ioError("stat "+lockName, err)
+		return false, ioError("stat "+lockFileName, err)
 	}
-	now, err := p.parent.Lstat(lockName)
+	now, err := t.parent.Lstat(lockFileName)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
 	case err != nil:
-		return false, ioError("stat "+lockName, err)
+		return false, ioError("stat "+lockFileName, err)
 	case !now.Mode().IsRegular():
-		return false, newNotWrittenError(FaultIO, lockName+" is not a regular file; remove it so that effectd can recreate it")
+		return false, newNotWrittenError(FaultIO, lockFileName+" is not a regular file; remove it so that effectd can recreate it")
 	}
 	return os.SameFile(now, opened), nil
 }
 
-// acquire retries until it gets the lock. It polls, because a blocking lock call cannot be
+// acquireLock retries until it gets the lock. It polls, because a blocking lock call cannot be
 // canceled. Writers hold the lock only for one comparison and one rename.
-func acquire(ctx context.Context, try func() error) error {
+func acquireLock(ctx context.Context, try func() error) error {
 	for wait := time.Millisecond; ; wait = min(2*wait, 16*time.Millisecond) {
 		err := try()
 		if !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EACCES) && !errors.Is(err, unix.EINTR) {

@@ -15,13 +15,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fakeNetworkFS simulates a network file system, where flock on a directory excludes no other
-// machine.
+// fakeNetworkFS simulates a network file system, where flock on a directory does not lock out other
+// machines.
 func fakeNetworkFS(dir *os.File) (bool, error) {
 	return true, unix.Flock(int(dir.Fd()), unix.LOCK_UN)
 }
 
-const incrementsPerProcess = 40 // increments per process
+const incrementsPerProcess = 40
 
 // TestIncrementSubprocess is the helper process of TestReplaceAcrossMachines. It increments a
 // counter.
@@ -41,7 +41,7 @@ func TestIncrementSubprocess(t *testing.T) {
 		}
 		opts := defaultOptions()
 		opts.network = fakeNetworkFS
-		got := Do(context.Background(), Write{Root: root, Path: "count", Content: []byte(strconv.Itoa(n + 1)), Expect: sum(string(old))}, opts)
+		got := Do(context.Background(), Write{Root: root, Path: "count", Content: []byte(strconv.Itoa(n + 1)), Expect: digestOf(string(old))}, opts)
 		if got.Proof == Written {
 			done++
 		} else {
@@ -50,10 +50,10 @@ func TestIncrementSubprocess(t *testing.T) {
 	}
 }
 
-// W3: replaces exclude each other even if flock does not work across machines.
+// W3: concurrent replaces are mutually exclusive even if flock does not work across machines.
 func TestReplaceAcrossMachines(t *testing.T) {
 	root, _ := newRoot(t)
-	put(t, filepath.Join(root, "count"), "0")
+	writeFile(t, filepath.Join(root, "count"), "0")
 	const machines = 3
 	var all [machines]*exec.Cmd
 	var output [machines]bytes.Buffer
@@ -71,16 +71,16 @@ func TestReplaceAcrossMachines(t *testing.T) {
 		}
 	}
 	wantContent(t, filepath.Join(root, "count"), strconv.Itoa(machines*incrementsPerProcess))
-	wantNames(t, root, lockName, "count", "dir")
+	wantNames(t, root, lockFileName, "count", "dir")
 }
 
 // W5: the wait for another machine's lock also stops at the deadline, and the lock file cannot be a
 // target.
 func TestLockHeldByAnotherMachine(t *testing.T) {
 	root, _ := newRoot(t)
-	put(t, filepath.Join(root, "a"), "old")
-	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("old")}
-	p, err := open(w)
+	writeFile(t, filepath.Join(root, "a"), "old")
+	w := Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}
+	p, err := openTarget(w)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,25 +96,25 @@ func TestLockHeldByAnotherMachine(t *testing.T) {
 	unlock()
 	opts.Deadline = time.Now().Add(time.Minute)
 	wantWritten(t, Do(context.Background(), w, opts), "new")
-	wantNotWritten(t, write(t, Write{Root: root, Path: lockName, Expect: sum("")}), FaultInvalid)
+	wantNotWritten(t, write(t, Write{Root: root, Path: lockFileName, Expect: digestOf("")}), FaultInvalid)
 }
 
 // If no lock is available, nothing is replaced and the error suggests a fix.
 func TestNetworkLockUnavailable(t *testing.T) {
 	root, _ := newRoot(t)
-	put(t, filepath.Join(root, "a"), "old")
-	if err := os.Symlink("a", filepath.Join(root, lockName)); err != nil {
+	writeFile(t, filepath.Join(root, "a"), "old")
+	if err := os.Symlink("a", filepath.Join(root, lockFileName)); err != nil {
 		t.Fatal(err)
 	}
 	opts := defaultOptions()
 	opts.network = fakeNetworkFS
-	got := Do(context.Background(), Write{Root: root, Path: "a", Content: []byte("new"), Expect: sum("old")}, opts)
+	got := Do(context.Background(), Write{Root: root, Path: "a", Content: []byte("new"), Expect: digestOf("old")}, opts)
 	wantNotWritten(t, got, FaultIO)
 	if !strings.Contains(got.Detail, "remove it") {
 		t.Errorf("detail is %q", got.Detail)
 	}
 	wantContent(t, filepath.Join(root, "a"), "old")
-	// a create needs no lock
+	// creating a file does not require the lock
 	wantWritten(t, Do(context.Background(), Write{Root: root, Path: "new"}, opts), "")
 	for _, err := range []error{unix.ENOLCK, unix.EOPNOTSUPP, &fs.PathError{Err: unix.EINVAL}} {
 		got := answerFor(classifyLockError(err), "")

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/prooftest"
 )
 
-// documentedOutcome converts a result to its wording in docs/reference/adapters.md.
+// documentedOutcome returns the text that docs/reference/adapters.md uses for a result.
 func documentedOutcome(a Answer) string {
 	switch a.Proof {
 	case Written:
@@ -30,7 +30,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 		return func(t *testing.T) string {
 			w := w
 			w.Root, _ = newRoot(t)
-			put(t, filepath.Join(w.Root, "a"), "old")
+			writeFile(t, filepath.Join(w.Root, "a"), "old")
 			if err := os.Symlink("../outside", filepath.Join(w.Root, "up")); err != nil {
 				t.Fatal(err)
 			}
@@ -41,7 +41,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 		return func(t *testing.T) string {
 			w := Write{Content: []byte("new"), Path: "b"}
 			w.Root, _ = newRoot(t)
-			p, failed := open(w)
+			p, failed := openTarget(w)
 			if failed != nil {
 				t.Fatal(failed)
 			}
@@ -60,9 +60,9 @@ func TestDocumentedOutcomes(t *testing.T) {
 	}
 	prooftest.Check(t, "file", map[string]func(*testing.T) string{
 		"create: the name already exists":           writes(Write{Path: "a"}),
-		"replace: the file does not exist":          writes(Write{Path: "b", Expect: sum("old")}),
-		"replace: the content differs":              writes(Write{Path: "a", Expect: sum("older")}),
-		"replace: the target is not a regular file": writes(Write{Path: "dir", Expect: sum("old")}),
+		"replace: the file does not exist":          writes(Write{Path: "b", Expect: digestOf("old")}),
+		"replace: the content differs":              writes(Write{Path: "a", Expect: digestOf("older")}),
+		"replace: the target is not a regular file": writes(Write{Path: "dir", Expect: digestOf("old")}),
 		"replace: the file system has no reliable lock": func(*testing.T) string {
 			return documentedOutcome(answerFor(classifyLockError(unix.ENOLCK), ""))
 		},
@@ -92,10 +92,10 @@ func TestDocumentedOutcomes(t *testing.T) {
 			return documentedOutcome(Do(ctx, w, defaultOptions()))
 		},
 		"another writer holds the directory lock until the deadline": func(t *testing.T) string {
-			w := Write{Path: "a", Expect: sum("old")}
+			w := Write{Path: "a", Expect: digestOf("old")}
 			w.Root, _ = newRoot(t)
-			put(t, filepath.Join(w.Root, "a"), "old")
-			p, err := open(w)
+			writeFile(t, filepath.Join(w.Root, "a"), "old")
+			p, err := openTarget(w)
 			if err != nil {
 				t.Fatal(err)
 			}

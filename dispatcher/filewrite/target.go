@@ -27,7 +27,7 @@ type target struct {
 	network func(dir *os.File) (bool, error)
 }
 
-func open(w Write) (*target, error) {
+func openTarget(w Write) (*target, error) {
 	root, err := os.OpenRoot(w.Root)
 	if err != nil {
 		return nil, ioError("open the root", err)
@@ -55,14 +55,14 @@ func classifyOpenError(op string, err error) error {
 	return ioError(op, err)
 }
 
-func (p *target) close() {
-	p.dir.Close()
-	p.parent.Close()
+func (t *target) close() {
+	t.dir.Close()
+	t.parent.Close()
 }
 
 // checkAbsent returns an error if the name exists, even as a dangling symbolic link.
-func (p *target) checkAbsent() error {
-	_, err := p.parent.Lstat(p.name)
+func (t *target) checkAbsent() error {
+	_, err := t.parent.Lstat(t.name)
 	switch {
 	case err == nil:
 		return newNotWrittenError(FaultExists, "the file already exists")
@@ -74,8 +74,8 @@ func (p *target) checkAbsent() error {
 }
 
 // checkContent returns an error unless the target is a regular file with the given digest.
-func (p *target) checkContent(ctx context.Context, digest string) (fs.FileInfo, error) {
-	seen, err := p.parent.Lstat(p.name)
+func (t *target) checkContent(ctx context.Context, digest string) (fs.FileInfo, error) {
+	seen, err := t.parent.Lstat(t.name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, newNotWrittenError(FaultAbsent, "the file does not exist")
@@ -85,7 +85,7 @@ func (p *target) checkContent(ctx context.Context, digest string) (fs.FileInfo, 
 		return nil, newNotWrittenError(FaultNotRegular, "the path is not a regular file")
 	}
 	// Without O_NONBLOCK, the open would block if a FIFO had replaced the file in the meantime.
-	file, err := p.parent.OpenFile(p.name, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	file, err := t.parent.OpenFile(t.name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, ioError("open the file", err)
 	}
@@ -124,21 +124,21 @@ func (c *contextReader) Read(b []byte) (int, error) {
 }
 
 // stage durably writes the content to a temporary file in the target's directory.
-func (p *target) stage(w Write) error {
+func (t *target) stage(w Write) error {
 	temp := leftoverPrefix + rand.Text() + leftoverSuffix
-	file, err := p.parent.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	file, err := t.parent.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return ioError("create the temporary file", err)
 	}
-	p.temp = temp
-	if err := errors.Join(p.fill(file, w), file.Close()); err != nil {
-		p.unstage()
+	t.temp = temp
+	if err := errors.Join(t.writeContent(file, w), file.Close()); err != nil {
+		t.unstage()
 		return ioError("write the temporary file", err)
 	}
 	return nil
 }
 
-func (p *target) fill(file *os.File, w Write) error {
+func (t *target) writeContent(file *os.File, w Write) error {
 	if _, err := file.Write(w.Content); err != nil {
 		return withoutPath(err)
 	}
@@ -153,25 +153,25 @@ func (p *target) fill(file *os.File, w Write) error {
 		return withoutPath(err)
 	}
 	var err error
-	p.staged, err = file.Stat()
+	t.staged, err = file.Stat()
 	return err
 }
 
 // unstage removes the temporary file if it still exists. If removal fails, the file is left behind
 // (W7).
-func (p *target) unstage() {
-	if p.temp != "" {
-		_ = p.parent.Remove(p.temp)
-		p.temp = ""
+func (t *target) unstage() {
+	if t.temp != "" {
+		_ = t.parent.Remove(t.temp)
+		t.temp = ""
 	}
 }
 
 // isStagedFile reports whether the target name refers to the staged file.
-func (p *target) isStagedFile() (bool, error) {
-	now, err := p.parent.Lstat(p.name)
+func (t *target) isStagedFile() (bool, error) {
+	now, err := t.parent.Lstat(t.name)
 	switch {
 	case err == nil:
-		return os.SameFile(now, p.staged), nil
+		return os.SameFile(now, t.staged), nil
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
 	default:
@@ -180,8 +180,8 @@ func (p *target) isStagedFile() (bool, error) {
 }
 
 // sync makes the directory entry durable.
-func (p *target) sync() error {
-	if err := p.dir.Sync(); err != nil {
+func (t *target) sync() error {
+	if err := t.dir.Sync(); err != nil {
 		return fmt.Errorf("fsync the directory: %w", withoutPath(err))
 	}
 	return nil

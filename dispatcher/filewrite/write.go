@@ -94,7 +94,7 @@ func (w Write) Validate() error {
 	switch name := filepath.Base(w.Path); {
 	case IsLeftover(name):
 		errs = append(errs, errors.New("path: the name is reserved for temporary files"))
-	case name == lockName:
+	case name == lockFileName:
 		errs = append(errs, errors.New("path: the name is reserved for the directory's lock file"))
 	}
 	if sum, err := hex.DecodeString(w.Expect); w.Expect != "" && (err != nil || len(sum) != 32 || strings.ToLower(w.Expect) != w.Expect) {

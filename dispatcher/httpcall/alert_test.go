@@ -19,7 +19,7 @@ func newClientAuthServer(t *testing.T, version uint16, want tls.ClientAuthType) 
 		_, _ = io.Copy(io.Discard, r.Body)
 	}))
 	s.TLS = &tls.Config{ClientAuth: want, MinVersion: version, MaxVersion: version}
-	s.Config.ErrorLog = discard
+	s.Config.ErrorLog = discardLogger
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	trusting := defaultOptions()
@@ -27,8 +27,8 @@ func newClientAuthServer(t *testing.T, version uint16, want tls.ClientAuthType) 
 	return s, trusting, &requests
 }
 
-// H3: a server that rejects a client without a certificate has read no request, even if its alert
-// arrives after the client's side of the handshake.
+// H3: a server that rejects a client without a certificate has not read the request, even if the
+// alert arrives after the client finishes its side of the handshake.
 func TestServerRequiresCertificate(t *testing.T) {
 	for name, version := range map[string]uint16{"TLS 1.2": tls.VersionTLS12, "TLS 1.3": tls.VersionTLS13} {
 		t.Run(name, func(t *testing.T) {
@@ -53,8 +53,8 @@ func TestOptionalClientCertificate(t *testing.T) {
 	wantResult(t, do(t, post(s.URL), trusting), Answered, "")
 }
 
-// H3: before TLS 1.3 a completed handshake has accepted the certificate, so a later alert proves
-// nothing.
+// H3: before TLS 1.3, a completed handshake means that the certificate was accepted, so a later
+// alert does not prove that the request was unread.
 func TestLateAlertCountsOnlyInTLS13(t *testing.T) {
 	for version, counts := range map[uint16]bool{tls.VersionTLS12: false, tls.VersionTLS13: true} {
 		s, trusting, _ := newClientAuthServer(t, version, tls.RequestClientCert)

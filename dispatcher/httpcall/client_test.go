@@ -47,7 +47,7 @@ func newTLSStateServer(t *testing.T, config *tls.Config) (*httptest.Server, *Cli
 		}
 		_, _ = io.WriteString(w, state+r.Header.Get("Proxy-Authorization"))
 	}))
-	s.TLS, s.Config.ErrorLog = config, discard
+	s.TLS, s.Config.ErrorLog = config, discardLogger
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	return s, &Client{RootCAs: s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}
@@ -61,7 +61,7 @@ func wantBody(t *testing.T, got Answer, body string) {
 	}
 }
 
-// H10: a session is resumed by the client that established it, and by no other.
+// H10: a TLS session is resumed only by the client that established it.
 func TestSessionsBelongToOneClient(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		s, client := newTLSStateServer(t, &tls.Config{ClientAuth: tls.RequestClientCert, MaxVersion: version})
@@ -104,7 +104,7 @@ func TestConnectAhead(t *testing.T) {
 	wantBody(t, conn.Do(t.Context(), post(s.URL), defaultOptions()), "full with certificate")
 }
 
-// awaitReadable waits until the kernel has a byte, or the end of the stream, for the connection.
+// awaitReadable waits until the connection has data or EOF ready to read.
 func awaitReadable(t *testing.T, c *connection) {
 	t.Helper()
 	raw, err := c.tcp.Conn.(*net.TCPConn).SyscallConn()
@@ -157,7 +157,7 @@ func TestKeepAlive(t *testing.T) {
 			accepted := make(chan *net.TCPConn, 3)
 			s := serve(t, func(s *service, c *net.TCPConn) {
 				accepted <- c
-				for s.request(c) != nil {
+				for s.readRequest(c) != nil {
 					_, _ = io.WriteString(c, tc.response)
 				}
 			})
@@ -171,7 +171,7 @@ func TestKeepAlive(t *testing.T) {
 			}
 			now = now.Add(tc.idle)
 			wantResult(t, do(t, post(s.url()), opts), first.Sent, string(first.Reason))
-			if connections, requests := s.connections(), s.requests.Load(); connections != tc.connections || requests != 2 {
+			if connections, requests := s.connectionCount(), s.requests.Load(); connections != tc.connections || requests != 2 {
 				t.Errorf("%d requests on %d connections", requests, connections)
 			}
 		})
@@ -179,18 +179,18 @@ func TestKeepAlive(t *testing.T) {
 }
 
 // lostOnReuse sends a request on a reused connection that the service then closes. An
-// http.Transport would send it again (H1).
+// http.Transport would resend the request in this situation (H1).
 func lostOnReuse(t *testing.T) string {
 	s := serve(t, func(s *service, c *net.TCPConn) {
-		if s.request(c) != nil {
+		if s.readRequest(c) != nil {
 			_, _ = io.WriteString(c, okResponse)
-			s.request(c)
+			s.readRequest(c)
 		}
 	})
 	opts := withClient(newKeepAliveClient(t))
 	wantResult(t, do(t, post(s.url()), opts), Answered, "")
 	got := do(t, post(s.url()), opts)
-	if connections, requests := s.connections(), s.requests.Load(); connections != 1 || requests != 2 {
+	if connections, requests := s.connectionCount(), s.requests.Load(); connections != 1 || requests != 2 {
 		t.Errorf("%d requests on %d connections", requests, connections)
 	}
 	return documentedOutcome(got)
@@ -236,7 +236,7 @@ func refusedByProxy(t *testing.T) string {
 	_, address := newProxy(t)
 	s := serve(t, respondAndClose(okResponse))
 	got := do(t, post(s.url()), withClient(&Client{Proxy: address, ProxyAuth: "me:wrong"}))
-	if n := s.connections(); n != 0 || !strings.Contains(got.Detail, "407") {
+	if n := s.connectionCount(); n != 0 || !strings.Contains(got.Detail, "407") {
 		t.Errorf("%d connections: %s", n, got.Detail)
 	}
 	return documentedOutcome(got)

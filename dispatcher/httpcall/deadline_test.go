@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/prooftest"
 )
 
-var discard = log.New(io.Discard, "", 0)
+var discardLogger = log.New(io.Discard, "", 0)
 
 func (s *service) drainTCP(c *net.TCPConn) { s.drain(c) }
 
@@ -34,9 +34,9 @@ func TestDeadlineBeforeTheFirstByte(t *testing.T) {
 // H2: the deadline has passed before the dial.
 func TestDeadlineBeforeTheDial(t *testing.T) {
 	s := serve(t, (*service).drainTCP)
-	wantResult(t, do(t, post(s.url()), within(-time.Nanosecond)), NotSent, "not_sent")
+	wantResult(t, do(t, post(s.url()), optionsWithTimeout(-time.Nanosecond)), NotSent, "not_sent")
 	wantResult(t, do(t, post(s.url()), Options{Now: time.Now}), NotSent, "not_sent")
-	if n := s.connections(); n != 0 {
+	if n := s.connectionCount(); n != 0 {
 		t.Fatalf("%d connections after the deadline", n)
 	}
 }
@@ -44,7 +44,7 @@ func TestDeadlineBeforeTheDial(t *testing.T) {
 // H3: the dial times out.
 func TestDialTimeoutIsNotSent(t *testing.T) {
 	address := backloggedPort(t)
-	wantResult(t, do(t, post("http://"+address+"/"), within(50*time.Millisecond)), NotSent, "not_sent")
+	wantResult(t, do(t, post("http://"+address+"/"), optionsWithTimeout(50*time.Millisecond)), NotSent, "not_sent")
 }
 
 // backloggedPort returns the address of a listener whose accept queue is full.
@@ -79,7 +79,7 @@ func backloggedPort(t *testing.T) string {
 func TestSlowBodyDoesNotExtendDeadline(t *testing.T) {
 	t.Parallel()
 	s := serve(t, func(s *service, c *net.TCPConn) {
-		s.request(c)
+		s.readRequest(c)
 		_, err := io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n\r\n")
 		tick := time.NewTicker(time.Millisecond)
 		defer tick.Stop()
@@ -92,7 +92,7 @@ func TestSlowBodyDoesNotExtendDeadline(t *testing.T) {
 			}
 		}
 	})
-	got := prooftest.Soon(func(d time.Duration) Answer { return do(t, post(s.url()), within(d)) }, func(a Answer) bool { return a.Status != 0 })
+	got := prooftest.Soon(func(d time.Duration) Answer { return do(t, post(s.url()), optionsWithTimeout(d)) }, func(a Answer) bool { return a.Status != 0 })
 	wantResult(t, got, Lost, "timeout")
 	if got.Status != 200 {
 		t.Fatalf("status is %d, want 200", got.Status)
@@ -137,7 +137,8 @@ func TestUnreadRequestIsDiscarded(t *testing.T) {
 	}
 }
 
-// H4: cancellation after the first byte is Lost, and its cause determines the reason.
+// H4: cancellation after the first byte yields Lost, and the cancellation cause determines the
+// reason.
 func TestCancelledAfterTheFirstByte(t *testing.T) {
 	stop := errors.New("stop")
 	for name, c := range map[string]struct {
@@ -147,7 +148,7 @@ func TestCancelledAfterTheFirstByte(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithCancelCause(context.Background())
 			s := serve(t, func(s *service, conn *net.TCPConn) {
-				s.request(conn)
+				s.readRequest(conn)
 				cancel(c.cause)
 				s.drain(conn)
 			})
@@ -158,7 +159,7 @@ func TestCancelledAfterTheFirstByte(t *testing.T) {
 	}
 }
 
-// H3: cancellation before the first byte.
+// H3: cancellation before the first byte yields NotSent.
 func TestCancelledBeforeTheFirstByte(t *testing.T) {
 	s := serve(t, (*service).drainTCP)
 	ctx, cancel := context.WithCancelCause(context.Background())

@@ -38,10 +38,10 @@ func send(ctx context.Context, ahead *Conn, call Call, opts Options) Answer {
 	}
 	stop := context.AfterFunc(ctx, conn.interrupt)
 	answer, end := exchange(ctx, conn, request, opts)
-	if stop() && end == reusable && keepAlive > 0 {
+	if stop() && end == connReusable && keepAlive > 0 {
 		conn.origin.putIdle(conn, opts.Now(), keepAlive)
 	} else {
-		conn.close(end != broken)
+		conn.close(end != connBroken)
 	}
 	return answer
 }
@@ -50,11 +50,11 @@ func send(ctx context.Context, ahead *Conn, call Call, opts Options) Answer {
 type connState int
 
 const (
-	broken connState = iota // the request or the response is incomplete
+	connBroken connState = iota // the request or the response is incomplete
 	// request and response are complete, and the service closes the connection
-	finished
+	connFinished
 	// request and response are complete, and the service keeps the connection open
-	reusable
+	connReusable
 )
 
 // exchange writes the request and reads the response concurrently, because a service may respond
@@ -74,26 +74,26 @@ func exchange(ctx context.Context, conn *connection, r *request, opts Options) (
 	switch {
 	case conn.certificateRequested && isCertificateRejection(err):
 		conn.origin.certificateAccepted.Store(false)
-		return notSent(certificateError(opts.Client)), broken
+		return notSent(certificateError(opts.Client)), connBroken
 	case !conn.hasStartedWriting():
 		if errors.Is(writeErr, os.ErrDeadlineExceeded) && ctx.Err() == nil {
 			writeErr = errClosedEarly // the timeout came from interruptWrite
 		}
-		return notSent(writeErr), broken
+		return notSent(writeErr), connBroken
 	case err != nil:
 		failed := lostAnswer(ctx, answer.Status, err, writeErr, opts)
 		failed.Partial = answer.Partial
-		return failed, broken
+		return failed, connBroken
 	}
 	conn.certificateRequested = false
 	conn.origin.certificateAccepted.Store(true)
 	switch {
 	case writeErr != nil:
-		return answer, broken
+		return answer, connBroken
 	case closes:
-		return answer, finished
+		return answer, connFinished
 	}
-	return answer, reusable
+	return answer, connReusable
 }
 
 func notSent(err error) Answer {

@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/prooftest"
 )
 
-// documentedOutcome converts a result to its wording in docs/reference/adapters.md.
+// documentedOutcome returns the text that docs/reference/adapters.md uses for a result.
 func documentedOutcome(a Answer) string {
 	switch a.Sent {
 	case NotSent:
@@ -54,7 +54,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 			return documentedOutcome(do(t, post("http://"+l.Addr().String()), defaultOptions()))
 		},
 		"no connection by the deadline": func(t *testing.T) string {
-			return documentedOutcome(do(t, post("http://"+backloggedPort(t)+"/"), within(50*time.Millisecond)))
+			return documentedOutcome(do(t, post("http://"+backloggedPort(t)+"/"), optionsWithTimeout(50*time.Millisecond)))
 		},
 		"TLS handshake failed": func(t *testing.T) string {
 			s := serve(t, func(_ *service, c *net.TCPConn) {
@@ -64,7 +64,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 			return documentedOutcome(do(t, post(strings.Replace(s.url(), "http", "https", 1)), defaultOptions()))
 		},
 		"the certificate is untrusted, or is for another name": func(t *testing.T) string {
-			s, requests := tlsService(t)
+			s, requests := startTLSService(t)
 			trusting := defaultOptions()
 			trusting.RootCAs = s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
 			other := documentedOutcome(do(t, post(strings.Replace(s.URL, "127.0.0.1", "localhost", 1)), trusting))
@@ -88,7 +88,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 		"a reused connection closes without a response": lostOnReuse,
 		"the handshake does not finish by the deadline": func(t *testing.T) string {
 			s := serve(t, (*service).drainTCP)
-			return documentedOutcome(do(t, post(strings.Replace(s.url(), "http", "https", 1)), within(50*time.Millisecond)))
+			return documentedOutcome(do(t, post(strings.Replace(s.url(), "http", "https", 1)), optionsWithTimeout(50*time.Millisecond)))
 		},
 		"the deadline passes before the first byte": func(t *testing.T) string {
 			opts := defaultOptions()
@@ -102,7 +102,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 		},
 		"reset before the first byte": func(t *testing.T) string {
 			gone := make(chan struct{})
-			s := serve(t, func(_ *service, c *net.TCPConn) { reset(c); close(gone) })
+			s := serve(t, func(_ *service, c *net.TCPConn) { resetConn(c); close(gone) })
 			opts := defaultOptions()
 			opts.Now = onSecondClockRead(func() time.Time { <-gone; return time.Now() })
 			return documentedOutcome(do(t, post(s.url()), opts))
@@ -110,17 +110,17 @@ func TestDocumentedOutcomes(t *testing.T) {
 		"reset during the request": func(t *testing.T) string {
 			s := serve(t, func(_ *service, c *net.TCPConn) {
 				_, _ = io.ReadFull(c, make([]byte, 1))
-				reset(c)
+				resetConn(c)
 			})
 			call := post(s.url())
 			call.Body = make([]byte, 16<<20)
 			return documentedOutcome(do(t, call, defaultOptions()))
 		},
-		"reset after the request": at(func(s *service, c *net.TCPConn) { s.request(c); reset(c) }),
+		"reset after the request": at(func(s *service, c *net.TCPConn) { s.readRequest(c); resetConn(c) }),
 		"reset after the first byte of the response": at(func(s *service, c *net.TCPConn) {
-			s.request(c)
+			s.readRequest(c)
 			_, _ = io.WriteString(c, "H")
-			reset(c)
+			resetConn(c)
 		}),
 		"closed without a response":                                    at(respondAndClose("")),
 		"`100 Continue` without a final response":                      at(respondAndClose("HTTP/1.1 100 Continue\r\n\r\n")),
@@ -155,7 +155,7 @@ func earlyResponse(t *testing.T) string {
 func canceledAfterRequest(cause error, shutdown bool) func(*testing.T) string {
 	return func(t *testing.T) string {
 		ctx, cancel := context.WithCancelCause(t.Context())
-		s := serve(t, func(s *service, c *net.TCPConn) { s.request(c); cancel(cause); s.drain(c) })
+		s := serve(t, func(s *service, c *net.TCPConn) { s.readRequest(c); cancel(cause); s.drain(c) })
 		opts := defaultOptions()
 		if shutdown {
 			opts.Shutdown = cause

@@ -115,7 +115,7 @@ func headerOf(fields [][2]string) (http.Header, error) {
 // readOnce hides the underlying reader's type, so that net/http cannot rewind the body.
 type readOnce struct{ r *bytes.Reader }
 
-func (b readOnce) Read(p []byte) (int, error) { return b.r.Read(p) }
+func (r readOnce) Read(p []byte) (int, error) { return r.r.Read(p) }
 func (readOnce) Close() error                 { return nil }
 
 // isToken reports whether s is a token of RFC 9110, section 5.6.2.

@@ -14,7 +14,7 @@ import (
 // A responseError describes a response that was received but is not acceptable.
 type responseError string
 
-func (f responseError) Error() string { return string(f) }
+func (e responseError) Error() string { return string(e) }
 
 const (
 	errMalformed     responseError = "the response is not well-formed HTTP/1.x"
@@ -40,32 +40,32 @@ type limitedReader struct {
 // A noResponseError is a connection error that occurred before any response byte arrived.
 type noResponseError struct{ error }
 
-func (s noResponseError) Unwrap() error { return s.error }
+func (e noResponseError) Unwrap() error { return e.error }
 
-func (b *limitedReader) Read(p []byte) (int, error) {
-	if b.left <= 0 {
+func (r *limitedReader) Read(p []byte) (int, error) {
+	if r.left <= 0 {
 		return 0, errHeadSize
 	}
-	n, err := b.r.Read(p[:min(int64(len(p)), b.left)])
-	b.left -= int64(n)
-	b.began = b.began || n > 0
+	n, err := r.r.Read(p[:min(int64(len(p)), r.left)])
+	r.left -= int64(n)
+	r.began = r.began || n > 0
 	if err != nil {
-		b.err = err
+		r.err = err
 	}
 	return n, err
 }
 
-// readers pools buffered readers, because a buffer is larger than most responses.
-var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
+// readerPool pools buffered readers, because a buffer is larger than most responses.
+var readerPool = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
 
 // receive reads one complete final response, and reports whether the service will close the
 // connection afterwards. If reading fails after the headers, the returned Answer contains the
 // status and the partial response.
 func receive(conn io.Reader, method string, opts Options) (answer Answer, closes bool, err error) {
 	in := &limitedReader{r: conn, left: opts.MaxHead}
-	buffer := readers.Get().(*bufio.Reader)
+	buffer := readerPool.Get().(*bufio.Reader)
 	buffer.Reset(in)
-	defer readers.Put(buffer)
+	defer readerPool.Put(buffer)
 	defer buffer.Reset(nil)
 	response, err := readFinalHead(buffer, method)
 	if err != nil {

@@ -52,9 +52,9 @@ func TestBodyDelimitedByClose(t *testing.T) {
 		t.Fatalf("%+v", got)
 	}
 	s = serve(t, func(s *service, c *net.TCPConn) {
-		s.request(c)
+		s.readRequest(c)
 		_, _ = io.WriteString(c, text)
-		reset(c)
+		resetConn(c)
 	})
 	wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
 }
@@ -108,7 +108,8 @@ func TestBodyAtSizeLimit(t *testing.T) {
 	wantResult(t, do(t, post(s.url()), opts), Lost, "adapter_error")
 }
 
-// H4: no prefix of a delimited response is complete, however the reads are split.
+// H4: no proper prefix of a delimited response counts as complete, regardless of how reads are
+// split.
 func TestEveryPrefixIsLost(t *testing.T) {
 	for _, text := range []string{
 		okResponse,
@@ -148,7 +149,7 @@ func TestTruncatedResponsesAreLost(t *testing.T) {
 // H3: after a reset, the kernel accepts no byte of the request.
 func TestResetBeforeTheFirstByte(t *testing.T) {
 	gone := make(chan struct{})
-	s := serve(t, func(_ *service, c *net.TCPConn) { reset(c); close(gone) })
+	s := serve(t, func(_ *service, c *net.TCPConn) { resetConn(c); close(gone) })
 	opts := defaultOptions()
 	opts.Now = onSecondClockRead(func() time.Time { <-gone; return time.Now() })
 	wantResult(t, do(t, post(s.url()), opts), NotSent, "not_sent")
@@ -182,7 +183,7 @@ func TestUnsolicitedResponse(t *testing.T) {
 
 // H4: a reset after the request is Lost.
 func TestResetAfterRequestIsLost(t *testing.T) {
-	s := serve(t, func(s *service, c *net.TCPConn) { s.request(c); reset(c) })
+	s := serve(t, func(s *service, c *net.TCPConn) { s.readRequest(c); resetConn(c) })
 	wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
 }
 
@@ -190,7 +191,7 @@ func TestResetAfterRequestIsLost(t *testing.T) {
 func TestResetDuringRequestIsLost(t *testing.T) {
 	s := serve(t, func(_ *service, c *net.TCPConn) {
 		_, _ = io.ReadFull(c, make([]byte, 1))
-		reset(c)
+		resetConn(c)
 	})
 	call := post(s.url())
 	call.Body = make([]byte, 16<<20)

@@ -39,11 +39,11 @@ func TestRequestHasExpectedBytes(t *testing.T) {
 
 // H1: net/http would send this request twice, because the idempotency key makes it replayable.
 func TestCloseWithoutResponseIsNotRetried(t *testing.T) {
-	s := serve(t, func(s *service, c *net.TCPConn) { s.request(c) })
-	for range 3 { // a pool would reuse a connection from the second call on
+	s := serve(t, func(s *service, c *net.TCPConn) { s.readRequest(c) })
+	for range 3 { // a connection pool would reuse a connection after the first call
 		wantResult(t, do(t, post(s.url()), defaultOptions()), Lost, "response_lost")
 	}
-	if r, c := s.requests.Load(), s.connections(); r != 3 || c != 3 {
+	if r, c := s.requests.Load(), s.connectionCount(); r != 3 || c != 3 {
 		t.Fatalf("3 calls made %d requests on %d connections", r, c)
 	}
 }
@@ -51,14 +51,14 @@ func TestCloseWithoutResponseIsNotRetried(t *testing.T) {
 // H1: connections are not reused by default, even if the service keeps them open.
 func TestKeepAliveIsNotUsed(t *testing.T) {
 	s := serve(t, func(s *service, c *net.TCPConn) {
-		for s.request(c) != nil {
+		for s.readRequest(c) != nil {
 			_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nContent-Length: 2\r\n\r\nok")
 		}
 	})
 	for range 3 {
 		wantResult(t, do(t, post(s.url()), defaultOptions()), Answered, "")
 	}
-	if r, c := s.requests.Load(), s.connections(); r != 3 || c != 3 {
+	if r, c := s.requests.Load(), s.connectionCount(); r != 3 || c != 3 {
 		t.Fatalf("3 calls made %d requests on %d connections", r, c)
 	}
 }
@@ -69,7 +69,7 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 	s := serve(t, respondAndClose("HTTP/1.1 307 Temporary Redirect\r\nLocation: "+other.url()+"\r\nContent-Length: 0\r\n\r\n"))
 	got := do(t, post(s.url()), defaultOptions())
 	wantResult(t, got, Answered, "")
-	if got.Status != 307 || got.Headers["location"] != other.url() || other.connections() != 0 || s.requests.Load() != 1 {
+	if got.Status != 307 || got.Headers["location"] != other.url() || other.connectionCount() != 0 || s.requests.Load() != 1 {
 		t.Fatalf("status %d, %d requests", got.Status, s.requests.Load())
 	}
 }
@@ -84,7 +84,7 @@ func TestProxyEnvironmentIsIgnored(t *testing.T) {
 	s := serve(t, respondAndClose("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"))
 	got := do(t, post(strings.Replace(s.url(), "127.0.0.1", "0.0.0.0", 1)), defaultOptions())
 	wantResult(t, got, Answered, "")
-	if got.Status != 200 || proxy.connections() != 0 {
+	if got.Status != 200 || proxy.connectionCount() != 0 {
 		t.Fatalf("status %d; the request went through the proxy", got.Status)
 	}
 }
@@ -103,7 +103,7 @@ func TestRefusedConnectionIsNotSent(t *testing.T) {
 	}
 }
 
-func tlsService(t *testing.T) (*httptest.Server, *atomic.Int64) {
+func startTLSService(t *testing.T) (*httptest.Server, *atomic.Int64) {
 	var requests atomic.Int64
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		requests.Add(1)
@@ -111,7 +111,7 @@ func tlsService(t *testing.T) (*httptest.Server, *atomic.Int64) {
 		_, _ = io.WriteString(w, r.Proto)
 	}))
 	s.EnableHTTP2 = true
-	s.Config.ErrorLog = discard
+	s.Config.ErrorLog = discardLogger
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	return s, &requests
@@ -119,7 +119,7 @@ func tlsService(t *testing.T) (*httptest.Server, *atomic.Int64) {
 
 // H3: a certificate that does not verify stops the call before the request.
 func TestTLS(t *testing.T) {
-	s, requests := tlsService(t)
+	s, requests := startTLSService(t)
 	trusting := defaultOptions()
 	trusting.RootCAs = s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
 	wantResult(t, do(t, post(s.URL), defaultOptions()), NotSent, "not_sent")
@@ -139,7 +139,7 @@ func TestTLS(t *testing.T) {
 
 // H2, H3: handshake bytes do not count as part of the request.
 func TestDeadlineAfterTheHandshake(t *testing.T) {
-	s, requests := tlsService(t)
+	s, requests := startTLSService(t)
 	opts := defaultOptions()
 	opts.RootCAs = s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
 	opts.Now = onSecondClockRead(func() time.Time { return opts.Deadline })
@@ -152,7 +152,7 @@ func TestDeadlineAfterTheHandshake(t *testing.T) {
 // H3: a handshake that times out is NotSent.
 func TestHandshakeTimeoutIsNotSent(t *testing.T) {
 	s := serve(t, (*service).drainTCP)
-	wantResult(t, do(t, post(strings.Replace(s.url(), "http", "https", 1)), within(50*time.Millisecond)), NotSent, "not_sent")
+	wantResult(t, do(t, post(strings.Replace(s.url(), "http", "https", 1)), optionsWithTimeout(50*time.Millisecond)), NotSent, "not_sent")
 }
 
 // H3: a call that cannot be encoded is NotSent, and the error omits its values.

@@ -23,8 +23,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type service struct {
 	t        *testing.T
 	listener net.Listener
-	requests atomic.Int64 // counted by request
-	bytes    atomic.Int64 // counted by drain
+	requests atomic.Int64 // incremented by readRequest
+	bytes    atomic.Int64 // incremented by the `drain` method
 	done     chan struct{}
 
 	mu    sync.Mutex
@@ -49,7 +49,7 @@ func serve(t *testing.T, handle func(s *service, c *net.TCPConn)) *service {
 			if err != nil {
 				return
 			}
-			s.arrived(c.RemoteAddr().String())
+			s.recordArrival(c.RemoteAddr().String())
 			s.open.Add(1)
 			go func() {
 				defer s.open.Done()
@@ -62,7 +62,7 @@ func serve(t *testing.T, handle func(s *service, c *net.TCPConn)) *service {
 	return s
 }
 
-func (s *service) arrived(peer string) {
+func (s *service) recordArrival(peer string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.peers = append(s.peers, peer)
@@ -70,9 +70,9 @@ func (s *service) arrived(peer string) {
 	s.seen = make(chan struct{})
 }
 
-// connections returns the number of connections so far. It dials a marker connection and waits for
-// it, because connections are accepted in order.
-func (s *service) connections() int {
+// connectionCount returns the number of connections accepted so far. Connections are accepted in
+// order, so it dials a marker connection and waits for the marker to be accepted.
+func (s *service) connectionCount() int {
 	s.t.Helper()
 	own, err := net.Dial("tcp", s.listener.Addr().String())
 	if err != nil {
@@ -92,8 +92,8 @@ func (s *service) connections() int {
 
 func (s *service) url() string { return "http://" + s.listener.Addr().String() + "/charges" }
 
-// request reads one complete request. It returns nil if the connection closes.
-func (s *service) request(c net.Conn) *http.Request {
+// readRequest reads one complete request. It returns nil if the connection closes.
+func (s *service) readRequest(c net.Conn) *http.Request {
 	r, err := http.ReadRequest(bufio.NewReader(c))
 	if err != nil {
 		return nil
@@ -109,8 +109,8 @@ func (s *service) drain(c net.Conn) {
 	s.bytes.Add(n)
 }
 
-// reset closes the connection with RST.
-func reset(c *net.TCPConn) {
+// resetConn closes the connection with RST.
+func resetConn(c *net.TCPConn) {
 	_ = c.SetLinger(0)
 	_ = c.Close()
 }
@@ -118,7 +118,7 @@ func reset(c *net.TCPConn) {
 // respondKeepOpen returns a handler that responds with text and keeps the connection open.
 func respondKeepOpen(text string) func(*service, *net.TCPConn) {
 	return func(s *service, c *net.TCPConn) {
-		if s.request(c) != nil {
+		if s.readRequest(c) != nil {
 			_, _ = io.WriteString(c, text)
 			s.drain(c)
 		}
@@ -128,22 +128,24 @@ func respondKeepOpen(text string) func(*service, *net.TCPConn) {
 // respondAndClose returns a handler that responds with text and closes the connection cleanly.
 func respondAndClose(text string) func(*service, *net.TCPConn) {
 	return func(s *service, c *net.TCPConn) {
-		if s.request(c) != nil {
+		if s.readRequest(c) != nil {
 			_, _ = io.WriteString(c, text)
 		}
 	}
 }
 
-func within(d time.Duration) Options { return Options{Now: time.Now, Deadline: time.Now().Add(d)} }
+func optionsWithTimeout(d time.Duration) Options {
+	return Options{Now: time.Now, Deadline: time.Now().Add(d)}
+}
 
 // doUntilTimeout makes a call that times out after the request was sent. On a busy machine it
 // retries with a longer timeout.
 func doUntilTimeout(t *testing.T, call Call) Answer {
 	t.Helper()
-	return prooftest.Soon(func(d time.Duration) Answer { return do(t, call, within(d)) }, func(a Answer) bool { return a.Sent != NotSent })
+	return prooftest.Soon(func(d time.Duration) Answer { return do(t, call, optionsWithTimeout(d)) }, func(a Answer) bool { return a.Sent != NotSent })
 }
 
-func defaultOptions() Options { return within(time.Minute) }
+func defaultOptions() Options { return optionsWithTimeout(time.Minute) }
 
 func post(url string) Call {
 	return Call{Method: "POST", URL: url, Body: []byte(`{"amount":5}`),
@@ -179,8 +181,8 @@ func wantResult(t *testing.T, got Answer, sent Sent, reason string) {
 	}
 }
 
-// onSecondClockRead returns a clock that calls at for its second reading, which is the check before
-// the first byte. All other readings return the real time.
+// onSecondClockRead returns a clock whose second reading, which is the deadline check before the
+// first byte, comes from the given function. All other readings return the real time.
 func onSecondClockRead(at func() time.Time) func() time.Time {
 	var n atomic.Int64
 	return func() time.Time {

@@ -25,7 +25,7 @@ func (s *Session) post(ctx context.Context, r request, body []byte, header [][2]
 	if s.link.version == statelessVersion {
 		header = append(header, [2]string{"Mcp-Method", r.Method})
 	}
-	opts := httpcall.Options{Deadline: deadline, Now: s.pool.Now, Shutdown: s.pool.Shutdown, MaxBody: maxMessage}
+	opts := httpcall.Options{Deadline: deadline, Now: s.pool.Now, Shutdown: s.pool.Shutdown, MaxBody: maxMessageBytes}
 	if r.ID != 0 {
 		opts.Until = (&eventScanner{id: r.ID}).scan
 	}
@@ -64,7 +64,7 @@ func callHeaders(tool Tool, arguments []byte) [][2]string {
 	var schema, value object
 	// errors are ignored, because the server refuses a call with a missing header
 	_, _ = decode(tool.InputSchema, &schema), decode(arguments, &value)
-	return appendParamHeaders([][2]string{{"Mcp-Name", headerValue(tool.Name)}}, schema, value)
+	return appendParamHeaders([][2]string{{"Mcp-Name", encodeHeaderValue(tool.Name)}}, schema, value)
 }
 
 // appendParamHeaders adds a header for each argument whose schema has x-mcp-header.
@@ -87,14 +87,14 @@ func appendParamHeaders(header [][2]string, schema, arguments object) [][2]strin
 			continue
 		}
 		if suffix, ok := property["x-mcp-header"].(string); ok {
-			header = append(header, [2]string{"Mcp-Param-" + suffix, headerValue(text)})
+			header = append(header, [2]string{"Mcp-Param-" + suffix, encodeHeaderValue(text)})
 		}
 	}
 	return header
 }
 
-// headerValue encodes a value that a header cannot carry literally.
-func headerValue(s string) string {
+// encodeHeaderValue encodes a value that a header cannot carry literally.
+func encodeHeaderValue(s string) string {
 	const prefix, suffix = "=?base64?", "?="
 	if s == strings.TrimSpace(s) && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' }) &&
 		!(strings.HasPrefix(s, prefix) && strings.HasSuffix(s, suffix)) {

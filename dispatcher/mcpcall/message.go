@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxMessage limits the size in bytes of one message from a server, and the total size of all pages
-// of its tool list.
-const maxMessage = 16 << 20
+// maxMessageBytes limits the size in bytes of one message from a server, and the total size of all
+// pages of its tool list.
+const maxMessageBytes = 16 << 20
 
 // Values of [Answer.Sent].
 const (

@@ -21,13 +21,13 @@ func TestConcurrentCallsShareOneServer(t *testing.T) {
 	var calls sync.WaitGroup
 	for n := range 20 {
 		calls.Go(func() {
-			s, err := f.Open(t.Context(), f.server, later())
+			s, err := f.Open(t.Context(), f.server, distantDeadline())
 			if err != nil {
 				t.Error(err)
 				return
 			}
 			defer s.Close()
-			a := s.Call(t.Context(), s.Tools[1], fmt.Appendf(nil, `{"n":%d}`, n), later())
+			a := s.Call(t.Context(), s.Tools[1], fmt.Appendf(nil, `{"n":%d}`, n), distantDeadline())
 			if want := fmt.Sprintf(`"n":%d}`, n); !strings.HasSuffix(string(a.Body), want) || a.Status != 0 {
 				t.Errorf("call %d got %s: %s", n, a.Body, a.Detail)
 			}
@@ -49,7 +49,7 @@ func TestServerIsReplaced(t *testing.T) {
 	old := f.session()
 	f.server.Credential = "rotated"
 	f.call("any")
-	if a := old.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), later()); a.Sent != Answered || f.count("start") != 3 {
+	if a := old.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), distantDeadline()); a.Sent != Answered || f.count("start") != 3 {
 		t.Errorf("an open session during a rotation: %+v, %d starts", a, f.count("start"))
 	}
 	old.Close()
@@ -87,7 +87,7 @@ func TestEnvironmentIsNotInherited(t *testing.T) {
 }
 
 func TestSchemaDigestIsCanonical(t *testing.T) {
-	// of {"type":"object"}
+	// the SHA-256 of {"type":"object"}
 	const sum = "a2c799262a3ce3c19ef5cdd983bf3d12b43ab3c426227091b909dcb7054738c0"
 	if got := (Tool{InputSchema: jsontext.Value(`{ "type": "\u006fbject" }`)}).SchemaSHA256(); got != sum {
 		t.Error(got)
@@ -125,7 +125,7 @@ func TestOfficialHTTPServer(t *testing.T) {
 			for i := range int32(2) {
 				restart()
 				s := f.session()
-				a := s.Call(t.Context(), s.Tools[0], []byte(`{"who":"Zoë"}`), later())
+				a := s.Call(t.Context(), s.Tools[0], []byte(`{"who":"Zoë"}`), distantDeadline())
 				s.Close()
 				if a.Sent != Answered || !strings.Contains(string(a.Body), "hello") || calls.Load() != i+1 {
 					t.Errorf("%d calls; %s: %s", calls.Load(), a.Detail, a.Body)

@@ -21,11 +21,11 @@ import (
 )
 
 const (
-	// stopGrace is how long a server may run after its standard input is closed, and how long its
-	// output is read after it has exited.
-	stopGrace = time.Second
-	// maxStderr is the number of bytes of standard error that are kept.
-	maxStderr = 64 << 10
+	// stopGracePeriod is how long a server may run after its standard input is closed, and how long
+	// its output is read after it has exited.
+	stopGracePeriod = time.Second
+	// maxStderrBytes is the number of bytes of standard error that are kept.
+	maxStderrBytes = 64 << 10
 )
 
 // A process is a running stdio server. Concurrent requests share its pipes.
@@ -64,7 +64,7 @@ func startProcess(pool *Pool, server Server) (*process, error) {
 	// there.
 	env := []string{"PATH=" + filepath.Dir(server.Command[0]) + ":/usr/local/bin:/usr/bin:/bin", "LANG=C.UTF-8"}
 	p.cmd = &exec.Cmd{Path: server.Command[0], Args: server.Command, Dir: cmp.Or(server.Dir, "/"), Env: append(env, server.Env...),
-		Stdin: stdin, Stdout: stdout, Stderr: &p.stderr, WaitDelay: stopGrace / 10, SysProcAttr: processAttributes()}
+		Stdin: stdin, Stdout: stdout, Stderr: &p.stderr, WaitDelay: stopGracePeriod / 10, SysProcAttr: processAttributes()}
 	started := make(chan error)
 	pool.processes.Go(func() { p.run(started) })
 	if err := <-started; err != nil {
@@ -92,7 +92,7 @@ func (p *process) run(started chan<- error) {
 	_ = p.cmd.Wait() // exitReport reads the status
 	p.killGroup()
 	// a process outside the group may keep the pipe open
-	_ = p.stdout.SetReadDeadline(p.pool.Now().Add(stopGrace))
+	_ = p.stdout.SetReadDeadline(p.pool.Now().Add(stopGracePeriod))
 	close(p.exited)
 }
 
@@ -112,7 +112,7 @@ func (p *process) supervise(stopping context.Context) {
 	_ = p.stdin.Close()
 	select {
 	case <-p.exited:
-	case <-time.After(stopGrace):
+	case <-time.After(stopGracePeriod):
 		p.killGroup()
 	}
 }
@@ -122,7 +122,7 @@ func (p *process) supervise(stopping context.Context) {
 func (p *process) read() {
 	defer p.stdout.Close()
 	lines := bufio.NewScanner(p.stdout)
-	lines.Buffer(nil, maxMessage)
+	lines.Buffer(nil, maxMessageBytes)
 	for lines.Scan() {
 		switch m := parseMessage(bytes.Clone(lines.Bytes())); {
 		case m == nil || len(m.ID) == 0:
@@ -232,7 +232,7 @@ func (p *process) exchange(ctx context.Context, id int64, body []byte, deadline 
 		p.notify(`{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":%d}}`, id)
 		return p.interruptedAnswer(ctx)
 	case errors.Is(p.readErr, bufio.ErrTooLong):
-		return lostAnswer(events.ReasonAdapterError, fmt.Sprintf("a message from the server exceeds %d MiB", maxMessage>>20))
+		return lostAnswer(events.ReasonAdapterError, fmt.Sprintf("a message from the server exceeds %d MiB", maxMessageBytes>>20))
 	}
 	return lostAnswer(events.ReasonResponseLost, "the server exited or closed its output before it responded")
 }
@@ -256,7 +256,7 @@ func (p *process) exitReport(ctx context.Context) string {
 	case <-p.exited:
 		return strings.TrimSuffix(fmt.Sprintf(" (%s): %s", p.cmd.ProcessState, strings.TrimSpace(string(p.stderr))), ": ")
 	case <-ctx.Done():
-	case <-time.After(stopGrace):
+	case <-time.After(stopGracePeriod):
 	}
 	return ""
 }
@@ -270,10 +270,10 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// A headWriter keeps the first maxStderr bytes that are written to it, and discards the rest.
+// A headWriter keeps the first maxStderrBytes bytes that are written to it, and discards the rest.
 type headWriter []byte
 
 func (h *headWriter) Write(b []byte) (int, error) {
-	*h = append(*h, b[:min(len(b), maxStderr-len(*h))]...)
+	*h = append(*h, b[:min(len(b), maxStderrBytes-len(*h))]...)
 	return len(b), nil
 }

@@ -16,14 +16,15 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-// overHTTP calls a tool of a server whose response to tools/call is written by reply.
+// overHTTP returns a test that calls a tool on an HTTP server. The `reply` callback writes the
+// server's response to tools/call.
 func overHTTP(reply func(w http.ResponseWriter, r *http.Request, response string)) func(*testing.T) string {
 	return func(t *testing.T) string {
 		f := newFixture(t)
 		log, _ := os.Create(f.journal)
 		defer log.Close()
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			var m received
+			var m receivedRequest
 			json.UnmarshalRead(r.Body, &m)
 			if fmt.Fprintln(log, m.Method); m.Method == "tools/call" {
 				reply(w, r, respond(m))
@@ -33,7 +34,7 @@ func overHTTP(reply func(w http.ResponseWriter, r *http.Request, response string
 		}))
 		defer server.Close()
 		f.useURL(server.URL)
-		return f.proven(f.call("any"))
+		return f.finalOutcome(f.call("any"))
 	}
 }
 
@@ -41,7 +42,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 	overStdio := func(tool string) func(*testing.T) string {
 		return func(t *testing.T) string {
 			f := newFixture(t)
-			return f.proven(f.call(tool))
+			return f.finalOutcome(f.call(tool))
 		}
 	}
 	stream := func(w http.ResponseWriter, text string) {
@@ -53,26 +54,26 @@ func TestDocumentedOutcomes(t *testing.T) {
 		"the server does not start, or fails the handshake": func(t *testing.T) string {
 			f := newFixture(t)
 			f.server.Env = append(f.server.Env, "MCP_BROKEN=1")
-			if _, err := f.Open(t.Context(), f.server, later()); err == nil || !strings.Contains(err.Error(), "initialize") {
+			if _, err := f.Open(t.Context(), f.server, distantDeadline()); err == nil || !strings.Contains(err.Error(), "initialize") {
 				t.Fatal(err)
 			}
-			return f.proven(notSent(""))
+			return f.finalOutcome(notSent(""))
 		},
 		"the server exits before the call": func(t *testing.T) string {
 			f := newFixture(t)
 			s := f.session()
 			s.link.process.killGroup()
 			<-s.link.process.exited
-			a := s.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), later())
+			a := s.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), distantDeadline())
 			s.Close()
-			return f.proven(a)
+			return f.finalOutcome(a)
 		},
 		"the deadline passes before the first byte": func(t *testing.T) string {
 			f := newFixture(t)
 			s := f.session()
 			a := s.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), time.Now())
 			s.Close()
-			return f.proven(a)
+			return f.finalOutcome(a)
 		},
 		"no response by the deadline": func(t *testing.T) string {
 			f := newFixture(t)
@@ -81,7 +82,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 				return s.Call(t.Context(), Tool{Name: "hang"}, []byte(`{}`), time.Now().Add(within))
 			}, func(a Answer) bool { return a.Sent != NotSent })
 			s.Close()
-			return f.proven(a)
+			return f.finalOutcome(a)
 		},
 		"the node stops during the call": func(t *testing.T) string {
 			f := newFixture(t)
@@ -92,9 +93,9 @@ func TestDocumentedOutcomes(t *testing.T) {
 				}
 				cancel(errShutdown)
 			}()
-			a := s.Call(ctx, Tool{Name: "hang"}, []byte(`{}`), later())
+			a := s.Call(ctx, Tool{Name: "hang"}, []byte(`{}`), distantDeadline())
 			s.Close()
-			return f.proven(a)
+			return f.finalOutcome(a)
 		},
 		"a result":                         overStdio("any"),
 		"a result with `isError`":          overStdio("is-error"),

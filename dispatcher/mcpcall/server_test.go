@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-type received struct {
+type receivedRequest struct {
 	ID     int64  `json:"id"`
 	Method string `json:"method"`
 	Params struct {
@@ -39,7 +39,7 @@ type received struct {
 }
 
 // respond returns the response to a request. The name of a tool selects its behavior.
-func respond(r received) string {
+func respond(r receivedRequest) string {
 	member := `"result":{"content":[],"n":` + fmt.Sprint(r.Params.Arguments.N) + `}`
 	switch {
 	case r.Method == "initialize":
@@ -57,14 +57,15 @@ func respond(r received) string {
 	case r.Params.Name == "malformed":
 		member = `"result":{"isError":"yes"}`
 	case r.Params.Name == "huge":
-		member = `"result":{"text":"` + strings.Repeat("x", maxMessage) + `"}`
+		member = `"result":{"text":"` + strings.Repeat("x", maxMessageBytes) + `"}`
 	case r.Params.Name == "environment":
 		member = fmt.Sprintf(`"result":{"env":%q}`, strings.Join(os.Environ(), " "))
 	}
 	return fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,%s}`, r.ID, member)
 }
 
-// serveStdio records its start and each method in the journal.
+// serveStdio runs a stdio server that records its startup and each received method in the journal
+// file.
 func serveStdio(journal string) {
 	if os.Getenv("MCP_BROKEN") != "" {
 		fmt.Fprintln(os.Stderr, "cannot find module")
@@ -74,7 +75,7 @@ func serveStdio(journal string) {
 	fmt.Fprintln(log, "start")
 	fmt.Println("listening on stdio")
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		var r received
+		var r receivedRequest
 		json.Unmarshal(lines.Bytes(), &r)
 		fmt.Fprintln(log, r.Method)
 		switch {
@@ -115,12 +116,12 @@ func (f *fixture) useURL(url string) {
 	}}
 }
 
-// later returns a deadline that a test reaches only if it fails.
-func later() time.Time { return time.Now().Add(2 * time.Minute) }
+// distantDeadline returns a deadline that only a failing test would reach.
+func distantDeadline() time.Time { return time.Now().Add(2 * time.Minute) }
 
 func (f *fixture) session() *Session {
 	f.t.Helper()
-	s, err := f.Open(f.t.Context(), f.server, later())
+	s, err := f.Open(f.t.Context(), f.server, distantDeadline())
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -131,7 +132,7 @@ func (f *fixture) call(tool string) Answer {
 	f.t.Helper()
 	s := f.session()
 	defer s.Close()
-	return s.Call(f.t.Context(), Tool{Name: tool}, []byte(`{}`), later())
+	return s.Call(f.t.Context(), Tool{Name: tool}, []byte(`{}`), distantDeadline())
 }
 
 func (f *fixture) count(line string) int {
@@ -139,8 +140,9 @@ func (f *fixture) count(line string) int {
 	return strings.Count(string(text), line+"\n")
 }
 
-// proven stops the server, checks that it received the call at most once, and returns the outcome.
-func (f *fixture) proven(a Answer) string {
+// finalOutcome stops the server, checks that it received the call at most once, and returns the
+// outcome.
+func (f *fixture) finalOutcome(a Answer) string {
 	f.t.Helper()
 	f.Close()
 	calls := f.count("tools/call")

@@ -159,7 +159,7 @@ func (s *Session) listTools(ctx context.Context, deadline time.Time) error {
 		if err != nil {
 			return err
 		}
-		if size += len(a.Body); size > maxMessage {
+		if size += len(a.Body); size > maxMessageBytes {
 			break
 		}
 		if s.Tools = append(s.Tools, page.Tools...); page.NextCursor == "" {
@@ -167,5 +167,5 @@ func (s *Session) listTools(ctx context.Context, deadline time.Time) error {
 		}
 		params = object{"cursor": page.NextCursor}
 	}
-	return fmt.Errorf("tools/list: the list exceeds %d pages or %d MiB", maxToolPages, maxMessage>>20)
+	return fmt.Errorf("tools/list: the list exceeds %d pages or %d MiB", maxToolPages, maxMessageBytes>>20)
 }

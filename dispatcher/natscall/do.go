@@ -32,7 +32,7 @@ func Do(ctx context.Context, call Call, opts Options) Answer {
 	defer cancel()
 	l := &socket{}
 	defer context.AfterFunc(ctx, l.abort)()
-	s, err := open(ctx, l, opts)
+	s, err := openSession(ctx, l, opts)
 	if err != nil {
 		return notSent(err)
 	}
@@ -47,8 +47,9 @@ type session struct {
 	replies *nats.Subscription
 }
 
-// open connects and subscribes, so that as many failures as possible occur before the publish.
-func open(ctx context.Context, l *socket, opts Options) (*session, error) {
+// openSession connects and subscribes, so that as many failures as possible occur before the
+// publish.
+func openSession(ctx context.Context, l *socket, opts Options) (*session, error) {
 	// Disconnects are not logged, because each call closes its connection.
 	nc, err := opts.Connect(ctx, nats.NoReconnect(), l.install, nats.DisconnectErrHandler(nil),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))

@@ -54,7 +54,7 @@ func startServerWith(t *testing.T, o *server.Options) *server.Server {
 	return s
 }
 
-func options(s *server.Server, user string) Options {
+func optionsFor(s *server.Server, user string) Options {
 	return Options{Now: time.Now, Deadline: time.Now().Add(testTimeout), Shutdown: errStop,
 		Connect: func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
 			return nats.Connect(s.ClientURL(), append([]nats.Option{nats.UserInfo(user, "p"), nats.Timeout(time.Minute)}, opts...)...)
@@ -63,8 +63,8 @@ func options(s *server.Server, user string) Options {
 
 var errStop = errors.New("stop")
 
-// executor serves the operation in the queue group and counts the requests that it receives.
-func executor(t *testing.T, s *server.Server, serve func(*nats.Msg)) (requests *atomic.Int64) {
+// startExecutor serves the operation in the queue group and counts the requests received.
+func startExecutor(t *testing.T, s *server.Server, serve func(*nats.Msg)) (requests *atomic.Int64) {
 	t.Helper()
 	nc, err := nats.Connect(s.ClientURL(), nats.UserInfo("asker", "p"), nats.NoReconnect(), nats.Timeout(time.Minute))
 	if err != nil {
@@ -85,7 +85,9 @@ func replyWith(body string) func(*nats.Msg) { return func(m *nats.Msg) { _ = m.R
 
 const successReply = `{"effect_id":"E1","status":200}`
 
-func call() Call { return Call{Subject: subject, EffectID: "E1", Body: []byte(`{"effect_id":"E1"}`)} }
+func testCall() Call {
+	return Call{Subject: subject, EffectID: "E1", Body: []byte(`{"effect_id":"E1"}`)}
+}
 
 // wantResult checks the status, reason and detail of a call's result.
 func wantResult(t *testing.T, a Answer, sent Sent, reason events.Reason, detail string) {
@@ -102,7 +104,8 @@ func wantRequests(t *testing.T, requests *atomic.Int64, want int64) {
 	}
 }
 
-// onSecondClockRead calls then for the clock reading immediately before the publish.
+// onSecondClockRead makes the clock reading immediately before the publish come from the given
+// function.
 func onSecondClockRead(o *Options, then func() time.Time) {
 	reads := 0
 	o.Now = func() time.Time {
@@ -118,10 +121,10 @@ func TestOneExecutorPerRequest(t *testing.T) {
 	s := startServer(t)
 	var requests []*atomic.Int64
 	for range 3 {
-		requests = append(requests, executor(t, s, replyWith(successReply)))
+		requests = append(requests, startExecutor(t, s, replyWith(successReply)))
 	}
 	for range 20 {
-		a := Do(t.Context(), call(), options(s, "asker"))
+		a := Do(t.Context(), testCall(), optionsFor(s, "asker"))
 		wantResult(t, a, Answered, "", "")
 		if a.Status != 200 || string(a.Body) != successReply {
 			t.Fatalf("%+v", a)
@@ -148,13 +151,13 @@ func capturedByStream(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	withoutExecutor := doUntilTimeout(t, call(), options(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "id: 1") })
+	withoutExecutor := doUntilTimeout(t, testCall(), optionsFor(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "id: 1") })
 	wantResult(t, withoutExecutor, Lost, events.ReasonTimeout, "did not contain this effect's id: 1")
-	requests := executor(t, s, func(m *nats.Msg) {
+	requests := startExecutor(t, s, func(m *nats.Msg) {
 		// after the stream's ack
 		time.AfterFunc(100*time.Millisecond, func() { _ = m.Respond([]byte(successReply)) })
 	})
-	wantResult(t, Do(t.Context(), call(), options(s, "asker")), Answered, "", "")
+	wantResult(t, Do(t.Context(), testCall(), optionsFor(s, "asker")), Answered, "", "")
 	wantRequests(t, requests, 1)
 	return documentedOutcome(withoutExecutor)
 }
@@ -163,14 +166,14 @@ func capturedByStream(t *testing.T) string {
 // on the client.
 func TestNoBytesArriveAfterDeadline(t *testing.T) {
 	s := startServer(t)
-	requests := executor(t, s, replyWith(successReply))
+	requests := startExecutor(t, s, replyWith(successReply))
 	var d *stallingProxy
-	o := options(s, "asker")
+	o := optionsFor(s, "asker")
 	o.Connect = func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
 		d = newStallingProxy(t, s.Addr().String())
 		return nats.Connect(d.url, append([]nats.Option{nats.UserInfo("asker", "p")}, opts...)...)
 	}
-	large := call()
+	large := testCall()
 	large.Body = bytes.Repeat([]byte(" "), 64<<10)
 	wantResult(t, doUntilTimeout(t, large, o, wasSent), Lost, events.ReasonTimeout, "")
 	<-d.stalled
@@ -181,11 +184,12 @@ func TestNoBytesArriveAfterDeadline(t *testing.T) {
 		<-time.After(time.Millisecond)
 	}
 	// ordered after any forwarded bytes
-	wantResult(t, Do(t.Context(), call(), options(s, "asker")), Answered, "", "")
+	wantResult(t, Do(t.Context(), testCall(), optionsFor(s, "asker")), Answered, "", "")
 	wantRequests(t, requests, 1)
 }
 
-// doUntilTimeout makes a call that times out only after reached is true.
+// doUntilTimeout repeats a call with increasing timeouts until the `reached` callback accepts the
+// result.
 func doUntilTimeout(t *testing.T, c Call, o Options, reached func(Answer) bool) Answer {
 	t.Helper()
 	return prooftest.Soon(func(within time.Duration) Answer {
@@ -199,10 +203,10 @@ func wasSent(a Answer) bool { return a.Sent != NotSent }
 // Reply headers are returned with lower-case names.
 func TestReplyHeaders(t *testing.T) {
 	s := startServer(t)
-	executor(t, s, func(m *nats.Msg) {
+	startExecutor(t, s, func(m *nats.Msg) {
 		_ = m.RespondMsg(&nats.Msg{Data: []byte(`{"effect_id":"E1","status":409,"why":"x"}`), Header: nats.Header{"Retry-After": {"7"}}})
 	})
-	a := Do(t.Context(), call(), options(s, "asker"))
+	a := Do(t.Context(), testCall(), optionsFor(s, "asker"))
 	if a.Sent != Answered || a.Status != 409 || a.Headers["retry-after"] != "7" {
 		t.Fatalf("%+v", a)
 	}
@@ -212,7 +216,7 @@ func TestOptionsValidate(t *testing.T) {
 	if err := (Options{MaxBody: -1}).Validate(); err == nil || strings.Count(err.Error(), "\n") != 2 {
 		t.Fatal(err)
 	}
-	wantResult(t, Do(t.Context(), call(), Options{}), NotSent, events.ReasonNotSent, "clock")
+	wantResult(t, Do(t.Context(), testCall(), Options{}), NotSent, events.ReasonNotSent, "clock")
 	if fmt.Sprint(NotSent, Lost, Answered) != "not sent lost answered" {
 		t.Fatal("unexpected String values")
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// documentedOutcome converts a result to its wording in docs/reference/adapters.md.
+// documentedOutcome returns the text that docs/reference/adapters.md uses for a result.
 func documentedOutcome(a Answer) string {
 	switch a.Sent {
 	case NotSent:
@@ -35,18 +35,18 @@ func TestDocumentedOutcomes(t *testing.T) {
 	rows := map[string]func(*testing.T) string{
 		"a reply with effect id and status": func(t *testing.T) string {
 			s := startServer(t)
-			executor(t, s, replyWith(successReply))
-			return documentedOutcome(Do(t.Context(), call(), options(s, "asker")))
+			startExecutor(t, s, replyWith(successReply))
+			return documentedOutcome(Do(t.Context(), testCall(), optionsFor(s, "asker")))
 		},
 		"a stream captures the subject, and acknowledges": capturedByStream,
 	}
-	notSentRows(rows)
-	lostRows(rows)
+	addNotSentRows(rows)
+	addLostRows(rows)
 	prooftest.Check(t, "nats", rows)
 }
 
-// notSentRows adds the cases that prove that no executor received the request (N3).
-func notSentRows(rows map[string]func(*testing.T) string) {
+// addNotSentRows adds the cases in which no executor can have received the request (N3).
+func addNotSentRows(rows map[string]func(*testing.T) string) {
 	for name, row := range map[string]struct {
 		change  func(t *testing.T, s *server.Server, c *Call, o *Options)
 		idle    bool // no executor is running
@@ -61,7 +61,7 @@ func notSentRows(rows map[string]func(*testing.T) string) {
 			}
 		}},
 		"the server does not know the key": {want: "connect", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) {
-			*o = options(s, "nobody")
+			*o = optionsFor(s, "nobody")
 		}},
 		"TLS handshake failed": {want: "certificate", change: func(t *testing.T, _ *server.Server, _ *Call, o *Options) {
 			other := httptest.NewTLSServer(nil)
@@ -71,9 +71,9 @@ func notSentRows(rows map[string]func(*testing.T) string) {
 				return nats.Connect(secured.ClientURL(), append(opts, nats.Secure())...)
 			}
 		}},
-		"the server refuses the inbox": {want: "inbox", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) { *o = options(s, "deaf") }},
+		"the server refuses the inbox": {want: "inbox", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) { *o = optionsFor(s, "deaf") }},
 		"the server refuses the request": {want: "denied permission", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) {
-			*o = options(s, "mute")
+			*o = optionsFor(s, "mute")
 		}},
 		"no responders": {idle: true, want: "no executor", change: func(*testing.T, *server.Server, *Call, *Options) {}},
 		"the request exceeds the server's size limit": {want: "payload", change: func(_ *testing.T, _ *server.Server, c *Call, _ *Options) {
@@ -111,11 +111,11 @@ func notSentRows(rows map[string]func(*testing.T) string) {
 	} {
 		rows[name] = func(t *testing.T) string {
 			s := startServer(t)
-			c, o := call(), options(s, "asker")
+			c, o := testCall(), optionsFor(s, "asker")
 			row.change(t, s, &c, &o)
 			asked := &atomic.Int64{}
 			if !row.idle {
-				asked = executor(t, s, replyWith(successReply))
+				asked = startExecutor(t, s, replyWith(successReply))
 			}
 			ctx, cancel := context.WithCancelCause(t.Context())
 			if row.stopped {
@@ -130,8 +130,9 @@ func notSentRows(rows map[string]func(*testing.T) string) {
 	}
 }
 
-// lostRows adds the cases in which an executor may have the request but no valid reply arrives.
-func lostRows(rows map[string]func(*testing.T) string) {
+// addLostRows adds the cases in which an executor may have received the request but no valid reply
+// arrives.
+func addLostRows(rows map[string]func(*testing.T) string) {
 	for name, row := range map[string]struct {
 		serve  func(s *server.Server, m *nats.Msg, cancel context.CancelCauseFunc)
 		short  bool // the call runs into its deadline
@@ -168,10 +169,10 @@ func lostRows(rows map[string]func(*testing.T) string) {
 			ask := func(within time.Duration) Answer {
 				// a new server, so that a late request from an earlier attempt is not counted
 				s := startServer(t)
-				asked = executor(t, s, func(m *nats.Msg) { row.serve(s, m, cancel) })
-				o := options(s, "asker")
+				asked = startExecutor(t, s, func(m *nats.Msg) { row.serve(s, m, cancel) })
+				o := optionsFor(s, "asker")
 				o.Deadline = time.Now().Add(within)
-				return Do(ctx, call(), o)
+				return Do(ctx, testCall(), o)
 			}
 			var a Answer
 			if row.short {

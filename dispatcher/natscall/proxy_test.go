@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// A stallingProxy forwards one connection to the server. It stops reading at the request until open
-// is called, and then forwards whatever it can still read. Its receive buffer is small.
+// A stallingProxy forwards one connection to the server, using a small receive buffer. When the
+// request arrives, the proxy stops reading until `open` is called, and then forwards whatever data
+// is still readable.
 type stallingProxy struct {
 	url     string
 	stalled chan struct{} // closed when the proxy stops reading
@@ -36,7 +37,7 @@ func newStallingProxy(t *testing.T, server string) *stallingProxy {
 	return d
 }
 
-func (d *stallingProxy) serve(l net.Listener, server string, opened <-chan struct{}) {
+func (p *stallingProxy) serve(l net.Listener, server string, opened <-chan struct{}) {
 	client, err := l.Accept()
 	if err != nil {
 		return
@@ -64,7 +65,7 @@ func (d *stallingProxy) serve(l net.Listener, server string, opened <-chan struc
 			break // the request comes next
 		}
 	}
-	close(d.stalled)
+	close(p.stalled)
 	<-opened
 	forward(up, client)
 }

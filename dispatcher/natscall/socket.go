@@ -23,54 +23,54 @@ type socket struct {
 
 // install is a nats.Option that routes the client's in-process or network connection through the
 // socket.
-func (l *socket) install(o *nats.Options) error {
+func (s *socket) install(o *nats.Options) error {
 	if o.InProcessServer != nil {
-		l.server, o.InProcessServer = o.InProcessServer, l
+		s.server, o.InProcessServer = o.InProcessServer, s
 		return nil
 	}
-	l.dialer = o.CustomDialer
-	if l.dialer == nil {
-		l.dialer = &net.Dialer{Timeout: o.Timeout}
+	s.dialer = o.CustomDialer
+	if s.dialer == nil {
+		s.dialer = &net.Dialer{Timeout: o.Timeout}
 	}
-	o.CustomDialer = l
+	o.CustomDialer = s
 	return nil
 }
 
 // InProcessConn implements [nats.InProcessConnProvider].
-func (l *socket) InProcessConn() (net.Conn, error) { return l.track(l.server.InProcessConn()) }
+func (s *socket) InProcessConn() (net.Conn, error) { return s.track(s.server.InProcessConn()) }
 
 // Dial implements [nats.CustomDialer].
-func (l *socket) Dial(network, address string) (net.Conn, error) {
-	return l.track(l.dialer.Dial(network, address))
+func (s *socket) Dial(network, address string) (net.Conn, error) {
+	return s.track(s.dialer.Dial(network, address))
 }
 
-func (l *socket) track(c net.Conn, err error) (net.Conn, error) {
+func (s *socket) track(c net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.aborted {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.aborted {
 		_ = c.Close()
 		return nil, net.ErrClosed
 	}
-	l.raw = c
-	return &countingConn{Conn: c, written: &l.written}, nil
+	s.raw = c
+	return &countingConn{Conn: c, written: &s.written}, nil
 }
 
 // abort closes the socket and discards the bytes that the kernel has buffered (N5).
-func (l *socket) abort() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.aborted = true
-	if l.raw == nil {
+func (s *socket) abort() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.aborted = true
+	if s.raw == nil {
 		return
 	}
-	if tcp, ok := l.raw.(*net.TCPConn); ok {
+	if tcp, ok := s.raw.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)
 	}
-	_ = l.raw.SetDeadline(time.Unix(1, 0))
-	_ = l.raw.Close()
+	_ = s.raw.SetDeadline(time.Unix(1, 0))
+	_ = s.raw.Close()
 }
 
 // A countingConn counts the bytes that the kernel accepted.

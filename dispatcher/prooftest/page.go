@@ -22,7 +22,7 @@ const (
 // Unknown returns the text that a table row uses for an unknown outcome with the given reason.
 func Unknown(why events.Reason) string { return "unknown, " + string(why) }
 
-var row = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([^|]+) \| ([^|]+) \|$`)
+var tableRowPattern = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([^|]+) \| ([^|]+) \|$`)
 
 // Check runs one test for each row of an adapter's table. Tests are keyed by the row's first column
 // and return the outcome that they observed.
@@ -37,7 +37,7 @@ func Check(t *testing.T, adapter string, tests map[string]func(t *testing.T) str
 		t.Fatal("docs/reference/adapters.md has no table for " + adapter)
 	}
 	table, _, _ = strings.Cut(table, "\n#")
-	rows := row.FindAllStringSubmatch(table, -1)
+	rows := tableRowPattern.FindAllStringSubmatch(table, -1)
 	if len(rows) < 3 {
 		t.Fatal("the table has no rows")
 	}

@@ -28,30 +28,30 @@ const (
 type scenario struct{ phases map[int]phase }
 
 // run executes all operations, continuing after errors, and reports whether all succeeded.
-func (y *scenario) run(fs vfs.FS) (ok bool) {
-	y.phases = map[int]phase{}
+func (sc *scenario) run(fs vfs.FS) (ok bool) {
+	sc.phases = map[int]phase{}
 	s, err := Open(fs, dir, smallLimit)
 	if err != nil {
 		return false
 	}
 	ok = true
 	put := func(n int) {
-		if y.phases[n] == absent {
-			y.phases[n] = indeterminate
+		if sc.phases[n] == absent {
+			sc.phases[n] = indeterminate
 		}
-		if err := s.Put(record(n)); err != nil {
+		if err := s.Put(testRecord(n)); err != nil {
 			ok = false
 			return
 		}
-		y.phases[n] = retained
+		sc.phases[n] = retained
 	}
 	remove := func(n int) {
-		y.phases[n] = indeterminate
-		if err := s.Remove(record(n).EffectID); err != nil {
+		sc.phases[n] = indeterminate
+		if err := s.Remove(testRecord(n).EffectID); err != nil {
 			ok = false
 			return
 		}
-		y.phases[n] = absent
+		sc.phases[n] = absent
 	}
 	put(1)
 	put(2)
@@ -64,13 +64,13 @@ func (y *scenario) run(fs vfs.FS) (ok bool) {
 }
 
 // check reopens the spool after a crash and verifies it against the phases (S1, S2, S3).
-func (y *scenario) check(t *testing.T, fs vfs.FS, k int) {
+func (sc *scenario) check(t *testing.T, fs vfs.FS, k int) {
 	t.Helper()
 	s, err := Open(fs, dir, smallLimit)
 	if err != nil {
 		t.Fatalf("operation %d: %v", k, err)
 	}
-	records, damaged := all(t, s)
+	records, damaged := mustReadAll(t, s)
 	if len(damaged) > 0 {
 		t.Fatalf("operation %d: damaged %v", k, damaged)
 	}
@@ -79,26 +79,26 @@ func (y *scenario) check(t *testing.T, fs vfs.FS, k int) {
 		given[r.EffectID] = r
 	}
 	for n := 1; n <= 4; n++ {
-		expected, _, _ := encodeRecord(record(n))
+		expected, _, _ := encodeRecord(testRecord(n))
 		got, found := given[expected.EffectID]
 		switch {
 		case found && got.Checksum != expected.Checksum:
 			t.Fatalf("operation %d: record %d differs", k, n)
-		case y.phases[n] == retained && !found:
+		case sc.phases[n] == retained && !found:
 			t.Fatalf("operation %d: record %d is lost", k, n)
-		case y.phases[n] == absent && found:
+		case sc.phases[n] == absent && found:
 			t.Fatalf("operation %d: record %d should be absent", k, n)
 		}
 	}
 	// The spool must still be usable: every record can be put again.
 	for n := 1; n <= 4; n++ {
-		mustPut(t, s, record(n))
+		mustPut(t, s, testRecord(n))
 	}
-	wantRecords(t, s, record(4), record(3), record(2), record(1))
+	wantRecords(t, s, testRecord(4), testRecord(3), testRecord(2), testRecord(1))
 }
 
-// forEachDiskOp calls run for k = 1, 2, … with a file system that calls act at its k-th operation.
-// It stops when the run has fewer than k operations.
+// forEachDiskOp calls `run` for k = 1, 2, … with a file system that calls `act` at the k-th disk
+// operation. It stops once a run performs fewer than k operations.
 func forEachDiskOp(t *testing.T, run func(k int, mem *vfs.MemFS, at func(act func() error) vfs.FS)) {
 	t.Helper()
 	for k := 1; ; k++ {
@@ -165,15 +165,15 @@ func TestRetryPutAfterError(t *testing.T) {
 			return nil
 		})), smallLimit)
 		armed = true
-		if err := s.Put(record(1)); err != nil {
-			mustPut(t, s, record(1))
+		if err := s.Put(testRecord(1)); err != nil {
+			mustPut(t, s, testRecord(1))
 		}
 		armed = false
-		wantRecords(t, s, record(1))
+		wantRecords(t, s, testRecord(1))
 		if len(s.free) != s.slots.len-1 {
 			t.Fatalf("operation %d: %d of %d slots are free", k, len(s.free), s.slots.len)
 		}
-		wantRecords(t, mustOpen(t, mem.CrashClone(vfs.CrashCloneCfg{}), smallLimit), record(1))
+		wantRecords(t, mustOpen(t, mem.CrashClone(vfs.CrashCloneCfg{}), smallLimit), testRecord(1))
 		if n < k {
 			return
 		}
@@ -192,10 +192,10 @@ func TestRetryRemoveAfterError(t *testing.T) {
 			}
 			return nil
 		})), smallLimit)
-		mustPut(t, s, record(1))
+		mustPut(t, s, testRecord(1))
 		armed = true
-		if err := s.Remove(record(1).EffectID); err != nil {
-			if err := s.Remove(record(1).EffectID); err != nil {
+		if err := s.Remove(testRecord(1).EffectID); err != nil {
+			if err := s.Remove(testRecord(1).EffectID); err != nil {
 				t.Fatalf("operation %d: %v", k, err)
 			}
 		}
@@ -208,8 +208,8 @@ func TestRetryRemoveAfterError(t *testing.T) {
 	}
 }
 
-// S1: a record that was not durable when its process died is durable once Put succeeds in the next
-// process.
+// S1: if a process dies before a record is durable, a successful Put in the next process makes the
+// record durable.
 func TestPutAfterRestart(t *testing.T) {
 	mem, syncs := newMemFS(t), 0
 	s := mustOpen(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -220,11 +220,11 @@ func TestPutAfterRestart(t *testing.T) {
 		}
 		return nil
 	})), smallLimit)
-	if err := s.Put(record(1)); err == nil {
+	if err := s.Put(testRecord(1)); err == nil {
 		t.Fatal("Put succeeded without an fsync of the header")
 	}
 	s = mustOpen(t, mem, smallLimit)
-	wantRecords(t, s, record(1))
-	mustPut(t, s, record(1))
-	wantRecords(t, mustOpen(t, mem.CrashClone(vfs.CrashCloneCfg{}), smallLimit), record(1))
+	wantRecords(t, s, testRecord(1))
+	mustPut(t, s, testRecord(1))
+	wantRecords(t, mustOpen(t, mem.CrashClone(vfs.CrashCloneCfg{}), smallLimit), testRecord(1))
 }

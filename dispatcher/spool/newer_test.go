@@ -13,7 +13,7 @@ import (
 // An intact record from a later version is reported as newer, but a corrupted version number is
 // not.
 func TestNewerRecord(t *testing.T) {
-	_, body, err := encodeRecord(record(1))
+	_, body, err := encodeRecord(testRecord(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,7 +24,7 @@ func TestNewerRecord(t *testing.T) {
 	delete(later, "checksum")
 	later["v"], later["more"] = events.Format+1, "x"
 	later["checksum"] = events.DigestOf(later)
-	name := nameOf(record(1).EffectID)
+	name := recordFileName(testRecord(1).EffectID)
 	if _, err := decodeRecord(name, events.CanonicalOf(later)); !errors.Is(err, events.ErrNewer) {
 		t.Errorf("intact record: %v", err)
 	}
@@ -34,7 +34,7 @@ func TestNewerRecord(t *testing.T) {
 	}
 	mem := newMemFS(t)
 	mustOpen(t, mem, 1<<20)
-	write(t, mem, name, string(events.CanonicalOf(later)))
+	writeFile(t, mem, name, string(events.CanonicalOf(later)))
 	if _, damaged, err := mustOpen(t, mem, 1<<20).All(); err != nil || len(damaged) != 1 || !damaged[0].Newer {
 		t.Errorf("%v, %v", damaged, err)
 	}

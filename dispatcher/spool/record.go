@@ -62,7 +62,7 @@ func decodeRecord(name string, body []byte) (Record, error) {
 		return Record{}, errors.New("checksum does not match")
 	case !bytes.Equal(body, encoded):
 		return Record{}, errors.New("not in canonical form")
-	case name != nameOf(r.EffectID):
+	case name != recordFileName(r.EffectID):
 		return Record{}, errors.New("the record belongs to a different effect")
 	}
 	return resealed, nil
@@ -85,10 +85,10 @@ func checkNewer(body []byte) error {
 	return err
 }
 
-func nameOf(id events.EffectID) string { return string(id) + resultSuffix }
+func recordFileName(id events.EffectID) string { return string(id) + resultSuffix }
 
-// idOf extracts the effect ID from a record's file name.
-func idOf(name string) (events.EffectID, bool) {
+// effectIDFromFileName extracts the effect ID from a record's file name.
+func effectIDFromFileName(name string) (events.EffectID, bool) {
 	id, ok := strings.CutSuffix(name, resultSuffix)
 	return events.EffectID(id), ok && isValidID(events.EffectID(id))
 }

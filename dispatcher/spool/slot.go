@@ -36,26 +36,26 @@ func (s *Spool) Reserve() (*Slot, error) {
 
 // Release frees the slot unless it contains a record. A slot with a record is freed by
 // [Spool.Remove] instead. Calling Release again does nothing.
-func (l *Slot) Release() {
-	l.spool.space.Lock()
-	defer l.spool.space.Unlock()
-	if !l.done {
-		l.done = true
-		l.spool.free = append(l.spool.free, l.index)
+func (slot *Slot) Release() {
+	slot.spool.space.Lock()
+	defer slot.spool.space.Unlock()
+	if !slot.done {
+		slot.done = true
+		slot.spool.free = append(slot.spool.free, slot.index)
 	}
 }
 
 // markUsed records that the slot contains, or may contain, a record.
-func (l *Slot) markUsed() {
-	l.spool.space.Lock()
-	defer l.spool.space.Unlock()
-	l.done = true
+func (slot *Slot) markUsed() {
+	slot.spool.space.Lock()
+	defer slot.spool.space.Unlock()
+	slot.done = true
 }
 
 // Put stores a record durably (S1). It does not rewrite a record that is already stored. After an
 // error, Put may be retried with the same record.
-func (l *Slot) Put(r Record) error {
-	s := l.spool
+func (slot *Slot) Put(r Record) error {
+	s := slot.spool
 	r, body, err := encodeRecord(r)
 	if err == nil && len(body) > MaxRecord {
 		err = ErrTooLarge
@@ -65,9 +65,9 @@ func (l *Slot) Put(r Record) error {
 	}
 	s.files.Lock()
 	defer s.files.Unlock()
-	name := nameOf(r.EffectID)
+	name := recordFileName(r.EffectID)
 	before, known := s.index[name]
-	index := l.index
+	index := slot.index
 	switch {
 	case known && before.checksum != r.Checksum:
 		return fmt.Errorf("spool: put %s: %w", r.EffectID, ErrExists)
@@ -80,7 +80,7 @@ func (l *Slot) Put(r Record) error {
 		return fmt.Errorf("spool: put %s: %w", r.EffectID, err)
 	}
 	if !known {
-		l.markUsed()
+		slot.markUsed()
 	}
 	s.index[name] = indexEntry{checksum: r.Checksum, slot: index}
 	if err := s.slots.writeHeader(index, slotHeader{EffectID: r.EffectID, Bytes: len(body)}); err != nil {

@@ -116,48 +116,48 @@ func openSlotFile(fs vfs.FS, path string) (r *slotFile, headers []*slotHeader, e
 const paddingByte = ' '
 
 // grow allocates n more slots. It syncs the new blocks to disk before writing the slot headers.
-func (r *slotFile) grow(n int) error {
+func (f *slotFile) grow(n int) error {
 	record := bytes.Repeat([]byte{paddingByte}, slotSize)
 	clear(record[:headerSize])
-	if _, err := r.file.WriteAt(bytes.Repeat(record, n), int64(r.len)*slotSize); err != nil {
+	if _, err := f.file.WriteAt(bytes.Repeat(record, n), int64(f.len)*slotSize); err != nil {
 		return err
 	}
-	if err := r.file.Sync(); err != nil {
+	if err := f.file.Sync(); err != nil {
 		return err
 	}
 	free := slotHeader{}.encode()
 	for i := range n {
-		if _, err := r.file.WriteAt(free, int64(r.len+i)*slotSize); err != nil {
+		if _, err := f.file.WriteAt(free, int64(f.len+i)*slotSize); err != nil {
 			return err
 		}
 	}
-	if err := r.file.Sync(); err != nil {
+	if err := f.file.Sync(); err != nil {
 		return err
 	}
-	r.len += n
+	f.len += n
 	return nil
 }
 
 // write stores a record in a free slot. The record becomes valid when its header is written.
-func (r *slotFile) write(slot int, body []byte) error {
-	if _, err := r.file.WriteAt(body, int64(slot)*slotSize+headerSize); err != nil {
+func (f *slotFile) write(slot int, body []byte) error {
+	if _, err := f.file.WriteAt(body, int64(slot)*slotSize+headerSize); err != nil {
 		return err
 	}
-	return r.file.SyncData()
+	return f.file.SyncData()
 }
 
 // writeHeader durably writes the header of a slot.
-func (r *slotFile) writeHeader(slot int, h slotHeader) error {
-	if _, err := r.file.WriteAt(h.encode(), int64(slot)*slotSize); err != nil {
+func (f *slotFile) writeHeader(slot int, h slotHeader) error {
+	if _, err := f.file.WriteAt(h.encode(), int64(slot)*slotSize); err != nil {
 		return err
 	}
-	return r.file.SyncData()
+	return f.file.SyncData()
 }
 
 // read returns the record in a slot.
-func (r *slotFile) read(slot int) (Record, error) {
+func (f *slotFile) read(slot int) (Record, error) {
 	content := make([]byte, slotSize)
-	if _, err := r.file.ReadAt(content, int64(slot)*slotSize); err != nil && !errors.Is(err, io.EOF) {
+	if _, err := f.file.ReadAt(content, int64(slot)*slotSize); err != nil && !errors.Is(err, io.EOF) {
 		return Record{}, errUnreadable
 	}
 	h, intact := decodeHeader(content[:headerSize])
@@ -169,5 +169,5 @@ func (r *slotFile) read(slot int) (Record, error) {
 	if !intact {
 		return Record{}, errors.New("the slot header is damaged")
 	}
-	return decodeRecord(nameOf(h.EffectID), content[headerSize:headerSize+h.Bytes])
+	return decodeRecord(recordFileName(h.EffectID), content[headerSize:headerSize+h.Bytes])
 }

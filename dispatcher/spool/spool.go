@@ -127,7 +127,7 @@ func (s *Spool) openSlots() error {
 			s.free = append(s.free, i)
 		default:
 			record, _ := r.read(i)
-			s.index[nameOf(h.EffectID)] = indexEntry{checksum: record.Checksum, slot: i, durable: true}
+			s.index[recordFileName(h.EffectID)] = indexEntry{checksum: record.Checksum, slot: i, durable: true}
 		}
 	}
 	if int64(r.len)*slotSize <= s.max || len(s.free) < r.len {
@@ -191,7 +191,7 @@ func (s *Spool) All() ([]Record, []Damaged, error) {
 func (s *Spool) Remove(id events.EffectID) error {
 	s.files.Lock()
 	defer s.files.Unlock()
-	name := nameOf(id)
+	name := recordFileName(id)
 	file, known := s.index[name]
 	if !known {
 		return nil
@@ -248,7 +248,7 @@ func (s *Spool) read(name string, h indexEntry) (r Record, err error) {
 		return r, err
 	}
 	r, err = s.slots.read(h.slot)
-	if err == nil && nameOf(r.EffectID) != name {
+	if err == nil && recordFileName(r.EffectID) != name {
 		err = errors.New("the record belongs to a different effect")
 	}
 	return r, err
@@ -261,7 +261,7 @@ func (s *Spool) readFile(name string) (r Record, size int64, err error) {
 		return r, slotSize, errUnreadable
 	}
 	size = info.Size()
-	if _, ok := idOf(name); !ok || info.IsDir() {
+	if _, ok := effectIDFromFileName(name); !ok || info.IsDir() {
 		return r, size, errors.New("not a spool record file")
 	}
 	file, err := s.fs.Open(s.path(name))

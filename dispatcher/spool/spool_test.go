@@ -44,8 +44,8 @@ func mustOpen(t testing.TB, fs vfs.FS, max int64) *Spool {
 	return s
 }
 
-// record returns the n-th test record. Claim order is the reverse of name order.
-func record(n int) Record {
+// testRecord returns the n-th test record. Claim order is the reverse of name order.
+func testRecord(n int) Record {
 	return Record{
 		EffectID:     events.EffectID(fmt.Sprintf("01J%023d", n)),
 		IntentSHA256: events.DigestBytes([]byte{byte(n)}),
@@ -62,7 +62,7 @@ func mustPut(t testing.TB, s *Spool, r Record) {
 	}
 }
 
-func all(t testing.TB, s *Spool) ([]Record, []Damaged) {
+func mustReadAll(t testing.TB, s *Spool) ([]Record, []Damaged) {
 	t.Helper()
 	records, damaged, err := s.All()
 	if err != nil {
@@ -74,7 +74,7 @@ func all(t testing.TB, s *Spool) ([]Record, []Damaged) {
 // wantRecords checks that the spool contains exactly the expected records, in claim order.
 func wantRecords(t testing.TB, s *Spool, expected ...Record) {
 	t.Helper()
-	records, damaged := all(t, s)
+	records, damaged := mustReadAll(t, s)
 	var sealed []Record
 	for _, r := range expected {
 		r, _, err := encodeRecord(r)
@@ -88,7 +88,7 @@ func wantRecords(t testing.TB, s *Spool, expected ...Record) {
 	}
 }
 
-func reserve(t testing.TB, s *Spool) *Slot {
+func mustReserve(t testing.TB, s *Spool) *Slot {
 	t.Helper()
 	slot, err := s.Reserve()
 	if err != nil {
@@ -101,37 +101,37 @@ func TestPutAllRemove(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 1<<20)
 	wantRecords(t, s)
-	mustPut(t, s, record(1))
-	mustPut(t, s, record(2))
-	mustPut(t, s, record(1))                // a repeated Put is a no-op
-	wantRecords(t, s, record(2), record(1)) // S1: in claim order
-	s = mustOpen(t, mem, 1<<20)             // simulate a restart
-	wantRecords(t, s, record(2), record(1)) //
-	if err := s.Remove(record(2).EffectID); err != nil {
+	mustPut(t, s, testRecord(1))
+	mustPut(t, s, testRecord(2))
+	mustPut(t, s, testRecord(1))                    // a repeated Put is a no-op
+	wantRecords(t, s, testRecord(2), testRecord(1)) // S1: in claim order
+	s = mustOpen(t, mem, 1<<20)                     // simulate a restart
+	wantRecords(t, s, testRecord(2), testRecord(1)) //
+	if err := s.Remove(testRecord(2).EffectID); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Remove(record(2).EffectID); err != nil {
+	if err := s.Remove(testRecord(2).EffectID); err != nil {
 		t.Fatal(err)
 	}
-	wantRecords(t, s, record(1))
+	wantRecords(t, s, testRecord(1))
 	if s.Len() != 1 {
 		t.Fatalf("got %d records, want 1", s.Len())
 	}
-	wantRecords(t, mustOpen(t, mem, 1<<20), record(1))
+	wantRecords(t, mustOpen(t, mem, 1<<20), testRecord(1))
 }
 
-// S5: the spool refuses a different result for a claim that it already has.
+// S5: the spool rejects a different result for a claim that already has a stored result.
 func TestConflictingResultIsRefused(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 1<<20)
-	mustPut(t, s, record(1))
-	other := record(1)
+	mustPut(t, s, testRecord(1))
+	other := testRecord(1)
 	other.Result = events.Raw(`{"outcome":"failed"}`)
 	for range 2 {
 		if err := s.Put(other); !errors.Is(err, ErrExists) {
 			t.Fatal(err)
 		}
-		wantRecords(t, s, record(1))
+		wantRecords(t, s, testRecord(1))
 		s = mustOpen(t, mem, 1<<20)
 	}
 }
@@ -144,7 +144,7 @@ func TestInvalidRecordsAreRejected(t *testing.T) {
 		"not JSON": func(r *Record) { r.Result = events.Raw(`{"n":"hush`) },
 		"large":    func(r *Record) { r.Result = events.CanonicalOf(strings.Repeat("x", MaxRecord)) },
 	} {
-		r := record(1)
+		r := testRecord(1)
 		change(&r)
 		if err := s.Put(r); err == nil || strings.Contains(err.Error(), "hush") {
 			t.Fatalf("%s: %v", name, err)
@@ -160,18 +160,18 @@ func TestInvalidRecordsAreRejected(t *testing.T) {
 func TestReserveRespectsSizeLimit(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 3*slotSize)
-	slots := []*Slot{reserve(t, s), reserve(t, s), reserve(t, s)}
+	slots := []*Slot{mustReserve(t, s), mustReserve(t, s), mustReserve(t, s)}
 	if _, err := s.Reserve(); !errors.Is(err, ErrFull) {
 		t.Fatal(err)
 	}
 	slots[0].Release()
 	slots[0].Release() // a second Release is a no-op
-	slots[0] = reserve(t, s)
+	slots[0] = mustReserve(t, s)
 	if _, err := s.Reserve(); !errors.Is(err, ErrFull) {
 		t.Fatal(err)
 	}
 	for i, slot := range slots {
-		large := record(i)
+		large := testRecord(i)
 		large.Result = events.CanonicalOf(strings.Repeat("x", MaxRecord-512))
 		if err := slot.Put(large); err != nil {
 			t.Fatal(err)
@@ -182,36 +182,36 @@ func TestReserveRespectsSizeLimit(t *testing.T) {
 		if _, err := s.Reserve(); !errors.Is(err, ErrFull) {
 			t.Fatal(err)
 		}
-		if err := s.Put(record(9)); !errors.Is(err, ErrFull) {
+		if err := s.Put(testRecord(9)); !errors.Is(err, ErrFull) {
 			t.Fatal(err)
 		}
 		s = mustOpen(t, mem, 3*slotSize) // the records still count after a restart
 	}
-	if err := s.Remove(record(0).EffectID); err != nil {
+	if err := s.Remove(testRecord(0).EffectID); err != nil {
 		t.Fatal(err)
 	}
-	reserve(t, s).Release()
+	mustReserve(t, s).Release()
 }
 
-// Lowering the size limit shrinks the slot file, but only once it contains no record.
+// Lowering the size limit shrinks the slot file, but only once the file contains no records.
 func TestLoweredSizeLimit(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 10*slotSize)
 	slots := make([]*Slot, 10)
 	for i := range slots {
-		slots[i] = reserve(t, s)
+		slots[i] = mustReserve(t, s)
 	}
-	if err := slots[7].Put(record(1)); err != nil {
+	if err := slots[7].Put(testRecord(1)); err != nil {
 		t.Fatal(err)
 	}
 	s = mustOpen(t, mem, 2*slotSize)
-	wantRecords(t, s, record(1))
-	if err := s.Remove(record(1).EffectID); err != nil {
+	wantRecords(t, s, testRecord(1))
+	if err := s.Remove(testRecord(1).EffectID); err != nil {
 		t.Fatal(err)
 	}
 	s = mustOpen(t, mem, 2*slotSize)
-	reserve(t, s)
-	reserve(t, s)
+	mustReserve(t, s)
+	mustReserve(t, s)
 	if _, err := s.Reserve(); !errors.Is(err, ErrFull) {
 		t.Fatal(err)
 	}
@@ -250,29 +250,29 @@ func TestFullDisk(t *testing.T) {
 		return nil
 	}))
 	s := mustOpen(t, noRoom, 1<<30)
-	first, second := reserve(t, s), reserve(t, s)
+	first, second := mustReserve(t, s), mustReserve(t, s)
 	full = true
 	mem.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 30})
 	if _, err := s.Reserve(); !errors.Is(err, ErrFull) {
 		t.Fatal(err)
 	}
 	for i, slot := range []*Slot{first, second} {
-		if err := slot.Put(record(i)); err != nil {
+		if err := slot.Put(testRecord(i)); err != nil {
 			t.Fatal(err)
 		}
 		slot.Release()
 	}
-	wantRecords(t, mustOpen(t, mem.CrashClone(vfs.CrashCloneCfg{}), 1<<30), record(1), record(0))
-	if err := s.Remove(record(0).EffectID); err != nil {
+	wantRecords(t, mustOpen(t, mem.CrashClone(vfs.CrashCloneCfg{}), 1<<30), testRecord(1), testRecord(0))
+	if err := s.Remove(testRecord(0).EffectID); err != nil {
 		t.Fatal(err)
 	}
-	reserve(t, s)
+	mustReserve(t, s)
 	if _, err := s.Reserve(); !errors.Is(err, ErrFull) {
 		t.Fatal(err)
 	}
 	full = false
 	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 100 * slotSize, TotalBytes: 1 << 30})
-	reserve(t, s) // space is available again
+	mustReserve(t, s) // space is available again
 }
 
 // S4: Reserve returns ErrFull if the disk usage cannot be read or a write fails.
@@ -295,19 +295,19 @@ func TestLegacyRecordFiles(t *testing.T) {
 	mem := newMemFS(t)
 	mustOpen(t, mem, 1<<20)
 	for _, n := range []int{1, 2} {
-		_, body, err := encodeRecord(record(n))
+		_, body, err := encodeRecord(testRecord(n))
 		if err != nil {
 			t.Fatal(err)
 		}
-		write(t, mem, nameOf(record(n).EffectID), string(body))
+		writeFile(t, mem, recordFileName(testRecord(n).EffectID), string(body))
 	}
-	write(t, mem, string(record(3).EffectID)+".tmp", "torn")
+	writeFile(t, mem, string(testRecord(3).EffectID)+".tmp", "torn")
 	s := mustOpen(t, mem, 1<<20)
-	mustPut(t, s, record(1)) // already stored
-	mustPut(t, s, record(3))
-	wantRecords(t, s, record(3), record(2), record(1))
+	mustPut(t, s, testRecord(1)) // already stored
+	mustPut(t, s, testRecord(3))
+	wantRecords(t, s, testRecord(3), testRecord(2), testRecord(1))
 	for _, n := range []int{1, 2, 3} {
-		if err := s.Remove(record(n).EffectID); err != nil {
+		if err := s.Remove(testRecord(n).EffectID); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -317,8 +317,8 @@ func TestLegacyRecordFiles(t *testing.T) {
 	}
 }
 
-// write creates a file in the spool directory.
-func write(t testing.TB, mem *vfs.MemFS, name, content string) {
+// writeFile creates a file in the spool directory.
+func writeFile(t testing.TB, mem *vfs.MemFS, name, content string) {
 	t.Helper()
 	f, err := mem.Create(mem.PathJoin(dir, name), vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -332,11 +332,11 @@ func write(t testing.TB, mem *vfs.MemFS, name, content string) {
 
 // S3: flipping any bit or truncating a record makes it invalid.
 func TestDamage(t *testing.T) {
-	_, body, err := encodeRecord(record(1))
+	_, body, err := encodeRecord(testRecord(1))
 	if err != nil {
 		t.Fatal(err)
 	}
-	name := nameOf(record(1).EffectID)
+	name := recordFileName(testRecord(1).EffectID)
 	for i := range body {
 		for bit := range 8 {
 			flipped := append([]byte(nil), body...)
@@ -349,7 +349,7 @@ func TestDamage(t *testing.T) {
 			t.Fatalf("a prefix of %d bytes was accepted", i)
 		}
 	}
-	if _, err := decodeRecord(nameOf(record(2).EffectID), body); err == nil {
+	if _, err := decodeRecord(recordFileName(testRecord(2).EffectID), body); err == nil {
 		t.Fatal("a record was accepted under another name")
 	}
 	if _, err := decodeRecord(name, append(body, '\n')); err == nil {
@@ -357,25 +357,25 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// S3: damaged and foreign files are reported at every start, and never removed.
+// S3: damaged and unrelated files are reported at every startup, and never removed.
 func TestDamagedFilesAreNeverRemoved(t *testing.T) {
 	mem := newMemFS(t)
 	s := mustOpen(t, mem, 1<<20)
-	mustPut(t, s, record(1))
-	damaged := nameOf(record(2).EffectID)
-	write(t, mem, damaged, "torn")
-	write(t, mem, "notes.txt", "hello")
+	mustPut(t, s, testRecord(1))
+	damaged := recordFileName(testRecord(2).EffectID)
+	writeFile(t, mem, damaged, "torn")
+	writeFile(t, mem, "notes.txt", "hello")
 	for range 2 {
 		s = mustOpen(t, mem, 1<<20)
-		records, bad := all(t, s)
+		records, bad := mustReadAll(t, s)
 		if len(records) != 1 || len(bad) != 2 || bad[0].Name != damaged || bad[1].Name != "notes.txt" {
 			t.Fatalf("%v, damaged %v", records, bad)
 		}
-		if err := s.Put(record(2)); !errors.Is(err, ErrExists) {
+		if err := s.Put(testRecord(2)); !errors.Is(err, ErrExists) {
 			t.Fatal(err)
 		}
 		var d Damaged
-		if err := s.Remove(record(2).EffectID); !errors.As(err, &d) || d.Name != damaged {
+		if err := s.Remove(testRecord(2).EffectID); !errors.As(err, &d) || d.Name != damaged {
 			t.Fatal(err)
 		}
 	}
@@ -386,9 +386,9 @@ func TestDamagedSlotsAreNeverReused(t *testing.T) {
 	for _, at := range []int64{0, 40, headerSize - 1, headerSize, headerSize + 100} {
 		mem := newMemFS(t)
 		s := mustOpen(t, mem, 1<<20)
-		mustPut(t, s, record(1))
-		mustPut(t, s, record(2))
-		place := s.index[nameOf(record(1).EffectID)].slot
+		mustPut(t, s, testRecord(1))
+		mustPut(t, s, testRecord(2))
+		place := s.index[recordFileName(testRecord(1).EffectID)].slot
 		block := make([]byte, 1)
 		offset := int64(place)*slotSize + at
 		_, err := s.slots.file.ReadAt(block, offset)
@@ -399,8 +399,8 @@ func TestDamagedSlotsAreNeverReused(t *testing.T) {
 		}
 		for range 2 {
 			s = mustOpen(t, mem, 1<<20)
-			records, bad := all(t, s)
-			if len(records) != 1 || records[0].EffectID != record(2).EffectID || len(bad) != 1 || bad[0].Name != slotName(place) {
+			records, bad := mustReadAll(t, s)
+			if len(records) != 1 || records[0].EffectID != testRecord(2).EffectID || len(bad) != 1 || bad[0].Name != slotName(place) {
 				t.Fatalf("byte %d: %v, damaged %v", at, records, bad)
 			}
 			if slices.Contains(s.free, place) {
@@ -413,7 +413,7 @@ func TestDamagedSlotsAreNeverReused(t *testing.T) {
 // S3: a record that is temporarily unreadable is returned once reads succeed.
 func TestTemporarilyUnreadableRecordIsReturnedLater(t *testing.T) {
 	mem, failing := newMemFS(t), false
-	mustPut(t, mustOpen(t, mem, 1<<20), record(1))
+	mustPut(t, mustOpen(t, mem, 1<<20), testRecord(1))
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if failing && op.Kind == errorfs.OpFileReadAt {
 			return errorfs.ErrInjected
@@ -422,15 +422,15 @@ func TestTemporarilyUnreadableRecordIsReturnedLater(t *testing.T) {
 	}))
 	s := mustOpen(t, fs, 1<<20)
 	failing = true
-	if records, damaged := all(t, s); len(records) != 0 || len(damaged) != 1 {
+	if records, damaged := mustReadAll(t, s); len(records) != 0 || len(damaged) != 1 {
 		t.Fatalf("%v, damaged %v", records, damaged)
 	}
 	if _, err := Open(fs, dir, 1<<20); err == nil {
 		t.Fatal("Open succeeded although the spool is unreadable")
 	}
 	failing = false
-	wantRecords(t, s, record(1))
-	if err := s.Remove(record(1).EffectID); err != nil {
+	wantRecords(t, s, testRecord(1))
+	if err := s.Remove(testRecord(1).EffectID); err != nil {
 		t.Fatal(err)
 	}
 	wantRecords(t, s)
@@ -443,12 +443,12 @@ func TestSpoolWorksOnRealDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	slot := reserve(t, s)
-	if err := slot.Put(record(1)); err != nil {
+	slot := mustReserve(t, s)
+	if err := slot.Put(testRecord(1)); err != nil {
 		t.Fatal(err)
 	}
 	slot.Release()
-	wantRecords(t, s, record(1))
+	wantRecords(t, s, testRecord(1))
 	if mode, err := os.Stat(path); err != nil || mode.Mode().Perm() != 0o700 {
 		t.Fatalf("%v, %v", mode.Mode(), err)
 	}
@@ -459,8 +459,8 @@ func TestSpoolWorksOnRealDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close() //nolint:errcheck // nothing follows
-	wantRecords(t, s, record(1))
-	if err := s.Remove(record(1).EffectID); err != nil {
+	wantRecords(t, s, testRecord(1))
+	if err := s.Remove(testRecord(1).EffectID); err != nil {
 		t.Fatal(err)
 	}
 	wantRecords(t, s)

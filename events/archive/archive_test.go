@@ -21,8 +21,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// logOf returns a chain of n entries of about the given size.
-func logOf(ledger events.LedgerID, n, size int) (log []events.Stored) {
+// newTestLog returns a chain of n entries of about the given size.
+func newTestLog(ledger events.LedgerID, n, size int) (log []events.Stored) {
 	prev := events.ZeroDigest
 	for i := range n {
 		at := events.Instant(1_800_000_000_000_000_000 + i)
@@ -34,16 +34,16 @@ func logOf(ledger events.LedgerID, n, size int) (log []events.Stored) {
 	return log
 }
 
-// smallMembers is the uncompressed member size in these tests.
-const smallMembers = 64 << 10
+// smallMemberBytes is the uncompressed member size in these tests.
+const smallMemberBytes = 64 << 10
 
-func export(t *testing.T, file string, entries ...events.Stored) {
+func writeExport(t *testing.T, file string, entries ...events.Stored) {
 	t.Helper()
 	w, err := Append(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.memberBytes = smallMembers
+	w.memberBytes = smallMemberBytes
 	for _, s := range entries {
 		if _, err := w.Write(s.Body); err != nil {
 			t.Fatal(err)
@@ -54,8 +54,8 @@ func export(t *testing.T, file string, entries ...events.Stored) {
 	}
 }
 
-// read returns all entries of an export, up to the first error.
-func read(t *testing.T, file string) (out []events.Stored, err error) {
+// readExport returns all entries of an export, up to the first error.
+func readExport(t *testing.T, file string) (out []events.Stored, err error) {
 	t.Helper()
 	r, err := Open(file)
 	if err != nil {
@@ -94,14 +94,14 @@ var fileNames = []string{"log.jsonl", "log.jsonl.gz", "log.jsonl.zst"}
 
 // R1: an export round-trips in every compression format, even if it was written in parts.
 func TestRoundTrip(t *testing.T) {
-	log := logOf("L", 50, 300)
+	log := newTestLog("L", 50, 300)
 	for _, name := range fileNames {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), name)
-			export(t, file, log[:20]...)
-			export(t, file)
-			export(t, file, log[20:]...)
-			got, err := read(t, file)
+			writeExport(t, file, log[:20]...)
+			writeExport(t, file)
+			writeExport(t, file, log[20:]...)
+			got, err := readExport(t, file)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -113,14 +113,14 @@ func TestRoundTrip(t *testing.T) {
 // R3, R4: a file truncated at any offset is never mistaken for a shorter log, and resuming it
 // restores the full export.
 func TestResumeAfterTruncation(t *testing.T) {
-	log := logOf("L", 3, 4)
+	log := newTestLog("L", 3, 4)
 	for _, name := range fileNames {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			whole := filepath.Join(dir, name)
 			ends := map[int]int{} // number of entries by file size
 			for i := range log {
-				export(t, whole, log[i])
+				writeExport(t, whole, log[i])
 				info, err := os.Stat(whole)
 				if err != nil {
 					t.Fatal(err)
@@ -139,7 +139,7 @@ func TestResumeAfterTruncation(t *testing.T) {
 				if err := os.WriteFile(file, text[:cut], 0o600); err != nil {
 					t.Fatal(err)
 				}
-				if got, err := read(t, file); err == nil && ends[cut] != len(got) || err != nil && ends[cut] > 0 || err != nil && strings.Contains(err.Error(), "EOF") && cut > 10 {
+				if got, err := readExport(t, file); err == nil && ends[cut] != len(got) || err != nil && ends[cut] > 0 || err != nil && strings.Contains(err.Error(), "EOF") && cut > 10 {
 					t.Fatalf("cut at %d of %d: %d entries, %v", cut, len(text), len(got), err)
 				}
 				w, err := Append(file)
@@ -153,8 +153,8 @@ func TestResumeAfterTruncation(t *testing.T) {
 				if kept, err := os.ReadFile(file); err != nil || !bytes.Equal(kept, text[:cut]) {
 					t.Fatalf("cut at %d: changed before the first entry is written: %v", cut, err)
 				}
-				export(t, file, log[next-1:]...)
-				got, err := read(t, file)
+				writeExport(t, file, log[next-1:]...)
+				got, err := readExport(t, file)
 				if err != nil {
 					t.Fatalf("cut at %d of %d, resumed at %d: %v", cut, len(text), next, err)
 				}
@@ -164,12 +164,12 @@ func TestResumeAfterTruncation(t *testing.T) {
 	}
 }
 
-// A long export is split into members, so a torn last member loses little.
+// A long export is split into compressed members, so a torn last member loses only a few entries.
 func TestTornMemberLosesLittle(t *testing.T) {
-	log := logOf("L", 40, smallMembers/16)
+	log := newTestLog("L", 40, smallMemberBytes/16)
 	for _, name := range fileNames[1:] {
 		file := filepath.Join(t.TempDir(), name)
-		export(t, file, log...)
+		writeExport(t, file, log...)
 		info, err := os.Stat(file)
 		if err != nil {
 			t.Fatal(err)
@@ -192,8 +192,8 @@ func TestTornMemberLosesLittle(t *testing.T) {
 
 // A broken chain is reported with its position, and the entries before it are returned.
 func TestBrokenExportIsDistrusted(t *testing.T) {
-	log, other := logOf("L", 5, 20), logOf("M", 5, 20)
-	fork := logOf("L", 5, 22)
+	log, other := newTestLog("L", 5, 20), newTestLog("M", 5, 20)
+	fork := newTestLog("L", 5, 22)
 	lines := func(s ...events.Stored) string {
 		var b strings.Builder
 		for i := range s {
@@ -226,7 +226,7 @@ func TestBrokenExportIsDistrusted(t *testing.T) {
 			if err := os.WriteFile(file, []byte(c.text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			got, err := read(t, file)
+			got, err := readExport(t, file)
 			if len(got) != c.good || !errors.Is(err, eventlog.ErrUntrusted) || !strings.Contains(err.Error(), c.wantText) {
 				t.Errorf("%d entries, %v", len(got), err)
 			}
@@ -236,7 +236,7 @@ func TestBrokenExportIsDistrusted(t *testing.T) {
 	if err := os.WriteFile(part, []byte(strings.TrimSuffix(lines(log[2:]...), "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := read(t, part); err != nil || len(got) != 3 {
+	if got, err := readExport(t, part); err != nil || len(got) != 3 {
 		t.Errorf("a part without its last newline: %d entries, %v", len(got), err)
 	}
 }
@@ -244,7 +244,7 @@ func TestBrokenExportIsDistrusted(t *testing.T) {
 // Append rejects a file that is not an export, and a file that another writer has open.
 func TestAppendRejectsForeignFiles(t *testing.T) {
 	dir := t.TempDir()
-	log := logOf("L", 2, 10)
+	log := newTestLog("L", 2, 10)
 	var member bytes.Buffer
 	z := gzip.NewWriter(&member)
 	_, _ = z.Write(log[0].Body[:40]) // torn inside a whole member
@@ -271,15 +271,15 @@ func TestAppendRejectsForeignFiles(t *testing.T) {
 	}
 }
 
-// backupOf writes a backup in the server's format. last is the last sequence that the server
-// reports.
-func backupOf(t *testing.T, log []events.Stored, last int, ended bool) string {
+// writeBackup writes a backup in the server's format. The `last` argument is the last sequence
+// number that the server reports.
+func writeBackup(t *testing.T, log []events.Stored, last int, ended bool) string {
 	t.Helper()
-	return backupWith(t, fmt.Sprintf(`{"messages":%d,"first_seq":1,"last_seq":%d}`, len(log), last), log, ended)
+	return writeBackupWithState(t, fmt.Sprintf(`{"messages":%d,"first_seq":1,"last_seq":%d}`, len(log), last), log, ended)
 }
 
-// backupWith writes a backup with the given stream state.
-func backupWith(t *testing.T, state string, log []events.Stored, ended bool) string {
+// writeBackupWithState writes a backup with the given stream state.
+func writeBackupWithState(t *testing.T, state string, log []events.Stored, ended bool) string {
 	t.Helper()
 	dir := t.TempDir()
 	f, err := os.Create(filepath.Join(dir, backupFile))
@@ -312,17 +312,17 @@ func errOf(_ int, err error) error { return err }
 
 // R3 for backups: the end marker must be present, and the messages must match the server's count.
 func TestBackup(t *testing.T) {
-	log := logOf("L", 5, 50)
+	log := newTestLog("L", 5, 50)
 	for name, c := range map[string]struct {
 		dir      string
 		good     int
 		wantText string
 	}{
-		"whole":                {backupOf(t, log, 5, true), 5, ""},
-		"no end marker":        {backupOf(t, log, 5, false), 5, "entry 6: cannot be read"},
-		"missing last entries": {backupOf(t, log[:3], 5, true), 3, "entry 4: missing"},
-		"oversized state":      {backupWith(t, `{"last_seq":5,"x":"`+strings.Repeat("x", maxLineBytes)+`"}`, log, true), 0, "entry 1: cannot be read"},
-		"gap":                  {backupOf(t, append(log[:2:2], log[3:]...), 5, true), 2, "entry 3: missing"},
+		"whole":                {writeBackup(t, log, 5, true), 5, ""},
+		"no end marker":        {writeBackup(t, log, 5, false), 5, "entry 6: cannot be read"},
+		"missing last entries": {writeBackup(t, log[:3], 5, true), 3, "entry 4: missing"},
+		"oversized state":      {writeBackupWithState(t, `{"last_seq":5,"x":"`+strings.Repeat("x", maxLineBytes)+`"}`, log, true), 0, "entry 1: cannot be read"},
+		"gap":                  {writeBackup(t, append(log[:2:2], log[3:]...), 5, true), 2, "entry 3: missing"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, err := OpenBackup(c.dir)
@@ -341,27 +341,27 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// R5: resuming does not read the middle of the file. Otherwise the garbage there would be rejected,
-// or truncated with everything after it.
+// R5: resuming does not read the middle of the file. If it did, the garbage that this test puts
+// there would cause an error or truncate the rest of the file.
 func TestResumeSkipsMiddleOfFile(t *testing.T) {
-	log := logOf("L", 5, 2000)
+	log := newTestLog("L", 5, 2000)
 	for _, name := range fileNames {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), name)
-			export(t, file, log[0])
+			writeExport(t, file, log[0])
 			nonsense := bytes.Repeat([]byte("\n\n\x1f\x8b\x08\x28\xb5\x2f\xfd\n"), 100)
-			before := append(contentOf(t, file), nonsense...)
+			before := append(readFile(t, file), nonsense...)
 			rest := filepath.Join(t.TempDir(), name)
-			export(t, rest, log[1:4]...)
-			before = append(before, contentOf(t, rest)...)
+			writeExport(t, rest, log[1:4]...)
+			before = append(before, readFile(t, rest)...)
 			if err := os.WriteFile(file, before, 0o600); err != nil {
 				t.Fatal(err)
 			}
 			if next := nextSeqOfExport(t, file); next != 5 {
 				t.Fatalf("resumed at entry %d", next)
 			}
-			export(t, file, log[4])
-			if !bytes.HasPrefix(contentOf(t, file), before) || nextSeqOfExport(t, file) != 6 {
+			writeExport(t, file, log[4])
+			if !bytes.HasPrefix(readFile(t, file), before) || nextSeqOfExport(t, file) != 6 {
 				t.Error("existing data changed, or the new entry is missing")
 			}
 		})
@@ -370,19 +370,19 @@ func TestResumeSkipsMiddleOfFile(t *testing.T) {
 
 // R4: a magic number inside a torn member is discarded with that member.
 func TestMagicNumberInTornMemberIsDiscarded(t *testing.T) {
-	log := logOf("L", 3, 2000)
+	log := newTestLog("L", 3, 2000)
 	for name, magic := range map[string][]byte{fileNames[1]: gzipMagic, fileNames[2]: zstdMagic} {
 		file := filepath.Join(t.TempDir(), name)
-		export(t, file, log[0])
-		export(t, file, log[1])
-		whole := len(contentOf(t, file))
-		export(t, file, log[2])
-		torn := append(contentOf(t, file)[:whole+20], bytes.Repeat(append(slices.Clone(magic), 0, 0, 0, 0, 0, 0, 0, 1), 3)...)
+		writeExport(t, file, log[0])
+		writeExport(t, file, log[1])
+		whole := len(readFile(t, file))
+		writeExport(t, file, log[2])
+		torn := append(readFile(t, file)[:whole+20], bytes.Repeat(append(slices.Clone(magic), 0, 0, 0, 0, 0, 0, 0, 1), 3)...)
 		if err := os.WriteFile(file, torn, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		export(t, file, log[nextSeqOfExport(t, file)-1:]...)
-		got, err := read(t, file)
+		writeExport(t, file, log[nextSeqOfExport(t, file)-1:]...)
+		got, err := readExport(t, file)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -392,11 +392,11 @@ func TestMagicNumberInTornMemberIsDiscarded(t *testing.T) {
 
 // R1: concurrently compressed members are written in log order.
 func TestMembersKeepTheirOrder(t *testing.T) {
-	log := logOf("L", 100, smallMembers/8)
+	log := newTestLog("L", 100, smallMemberBytes/8)
 	for _, name := range fileNames[1:] {
 		file := filepath.Join(t.TempDir(), name)
-		export(t, file, log...)
-		got, err := read(t, file)
+		writeExport(t, file, log...)
+		got, err := readExport(t, file)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -417,7 +417,7 @@ func TestLastIndexAcrossChunks(t *testing.T) {
 	}
 }
 
-func contentOf(t *testing.T, file string) []byte {
+func readFile(t *testing.T, file string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -437,13 +437,13 @@ func nextSeqOfExport(t *testing.T, file string) uint64 {
 	return w.Next()
 }
 
-// failsOnce simulates a disk that is full for one write.
-type failsOnce struct {
+// failOnceWriter simulates a disk that is full for one write.
+type failOnceWriter struct {
 	io.Writer
 	failed bool
 }
 
-func (f *failsOnce) Write(p []byte) (int, error) {
+func (f *failOnceWriter) Write(p []byte) (int, error) {
 	if f.failed {
 		return f.Writer.Write(p)
 	}
@@ -454,10 +454,10 @@ func (f *failsOnce) Write(p []byte) (int, error) {
 
 // R4: nothing is written after a failed member, and the next export resumes before it.
 func TestFullDisk(t *testing.T) {
-	log := logOf("L", 40, smallMembers/8)
+	log := newTestLog("L", 40, smallMemberBytes/8)
 	for _, name := range fileNames {
 		file := filepath.Join(t.TempDir(), name)
-		export(t, file, log[0])
+		writeExport(t, file, log[0])
 		w, err := Append(file)
 		if err == nil {
 			err = w.begin()
@@ -465,16 +465,16 @@ func TestFullDisk(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.memberBytes = smallMembers
-		w.out.Reset(&failsOnce{Writer: w.file})
+		w.memberBytes = smallMemberBytes
+		w.out.Reset(&failOnceWriter{Writer: w.file})
 		for _, s := range log[1:] {
 			_, _ = w.Write(s.Body) // Close returns the error too
 		}
 		if err := w.Close(); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("%s: %v", name, err)
 		}
-		export(t, file, log[nextSeqOfExport(t, file)-1:]...)
-		got, err := read(t, file)
+		writeExport(t, file, log[nextSeqOfExport(t, file)-1:]...)
+		got, err := readExport(t, file)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}

@@ -36,7 +36,7 @@ func OpenBackupWith(dir string, archived *Segments) (*Reader, error) {
 	if err != nil || first == 1 {
 		return r, err
 	}
-	before, rest := archived.sequence(newest, first-1), r.next
+	before, rest := archived.entryIterator(newest, first-1), r.next
 	r.next = func() ([]byte, error) {
 		if body, err := before(); !errors.Is(err, io.EOF) {
 			return body, err
@@ -69,7 +69,7 @@ func findPrefix(dir string) (first uint64, newest events.Archived, err error) {
 
 // openBackup opens a backup that must begin at the given sequence number. If that number is 0, the
 // backup may begin at any entry.
-func openBackup(dir string, first uint64) (*Reader, *backup, error) {
+func openBackup(dir string, first uint64) (*Reader, *backupReader, error) {
 	if _, err := os.Stat(filepath.Join(dir, legacyBackupFile)); err == nil {
 		return nil, nil, fmt.Errorf("%w: %s was created by a NATS server older than 2.15; restore the backup to a server and "+
 			"read from that server instead", eventlog.ErrUnavailable, dir)
@@ -78,20 +78,20 @@ func openBackup(dir string, first uint64) (*Reader, *backup, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	b := &backup{in: natsarchive.NewReader(s2.NewReader(r.read)), last: max(first, 1) - 1, anyFirst: first == 0}
+	b := &backupReader{in: natsarchive.NewReader(s2.NewReader(r.read)), last: max(first, 1) - 1, anyFirst: first == 0}
 	r.next = func() ([]byte, error) {
 		body, err := b.next()
 		var distrust *eventlog.Distrust
 		if err == nil || errors.Is(err, io.EOF) || errors.As(err, &distrust) {
 			return body, err
 		}
-		return nil, r.unreadable(err)
+		return nil, r.wrapReadError(err)
 	}
 	return r, b, nil
 }
 
-// backup reads the messages in a stream backup.
-type backup struct {
+// backupReader reads the messages in a stream backup.
+type backupReader struct {
 	in       *natsarchive.Reader
 	last     uint64 // sequence of the previous message
 	anyFirst bool
@@ -104,7 +104,7 @@ type backup struct {
 // next returns the body of the next message. The server silently omits messages that it cannot
 // read, so this method detects gaps by comparing against the last sequence number, which is
 // recorded at the start of the backup.
-func (b *backup) next() ([]byte, error) {
+func (b *backupReader) next() ([]byte, error) {
 	for {
 		h, err := b.in.Next()
 		switch {
@@ -126,11 +126,11 @@ func (b *backup) next() ([]byte, error) {
 	}
 }
 
-func (b *backup) missing() error {
+func (b *backupReader) missing() error {
 	return &eventlog.Distrust{Seq: b.last + 1, Reason: "missing from the backup"}
 }
 
-func (b *backup) message(h *natsarchive.Header) ([]byte, error) {
+func (b *backupReader) message(h *natsarchive.Header) ([]byte, error) {
 	switch {
 	case h.Sequence != b.last+1 && (b.last > 0 || !b.anyFirst):
 		return nil, b.missing()

@@ -69,8 +69,8 @@ func compress(text []byte, f compression) (_ []byte, err error) {
 	return out.Bytes(), err
 }
 
-// maxWindow limits the memory that a compressed file can make the decoder allocate.
-const maxWindow = 64 << 20
+// maxDecoderWindow limits the memory that a compressed file can make the decoder allocate.
+const maxDecoderWindow = 64 << 20
 
 // decompress returns a reader for the concatenated contents of all members. Reading a truncated
 // file ends with io.ErrUnexpectedEOF.
@@ -83,7 +83,7 @@ func decompress(in io.Reader, f compression) (io.Reader, func(), error) {
 		}
 		return z, func() {}, err
 	case zstandard:
-		z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
+		z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxDecoderWindow))
 		if err != nil {
 			return nil, nil, err
 		}

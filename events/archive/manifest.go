@@ -149,16 +149,16 @@ func readPinned(dir string, first uint64, sha events.Digest) (*Manifest, error) 
 // Newest returns the manifest with the highest sequence number in a directory, or nil if there is
 // none. It does not verify that the manifest is authentic.
 func Newest(dir string) (*Manifest, error) {
-	first, err := highestFirst(dir, manifestSuffix)
+	first, err := highestFirstSeq(dir, manifestSuffix)
 	if err != nil || first == 0 {
 		return nil, err
 	}
 	return ReadManifest(dir, first)
 }
 
-// highestFirst returns the highest starting sequence number among the files with the given suffix,
-// or 0 if there are none.
-func highestFirst(dir, suffix string) (highest uint64, err error) {
+// highestFirstSeq returns the highest starting sequence number among the files with the given
+// suffix, or 0 if there are none.
+func highestFirstSeq(dir, suffix string) (highest uint64, err error) {
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
 		if name, ok := strings.CutSuffix(f.Name(), suffix); ok {

@@ -47,7 +47,7 @@ func Open(file string) (*Reader, error) {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			err = errTornMember
 		}
-		return nil, r.unreadable(err)
+		return nil, r.wrapReadError(err)
 	}
 	return r, nil
 }
@@ -67,9 +67,9 @@ func openFile(name string) (*Reader, error) {
 	return &Reader{file: f, read: &countingReader{r: f}, size: info.Size()}, nil
 }
 
-// unreadable converts a read error into an [eventlog.Distrust], so that the error is not mistaken
-// for the end of the log.
-func (r *Reader) unreadable(err error) error {
+// wrapReadError converts a read error into an [eventlog.Distrust], so that the error is not
+// mistaken for the end of the log.
+func (r *Reader) wrapReadError(err error) error {
 	return &eventlog.Distrust{Seq: r.nextSeq(), Reason: "cannot be read: " + err.Error()}
 }
 

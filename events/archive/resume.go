@@ -131,12 +131,12 @@ func tailOf(r io.Reader) (t tail) {
 	return t
 }
 
-// A readMember is a function that reads the compressed member at the given offset. It returns the
+// A memberReader is a function that reads the compressed member at the given offset. It returns the
 // tail of the member's contents, the member's end offset, and whether the member is complete.
-type readMember func(at, size int64) (t tail, end int64, whole bool)
+type memberReader func(at, size int64) (t tail, end int64, whole bool)
 
 // resumeCompressed finds the resume point by reading from the last complete member with an entry.
-func (w *Writer) resumeCompressed(size int64, magic []byte, read readMember) error {
+func (w *Writer) resumeCompressed(size int64, magic []byte, read memberReader) error {
 	at, err := w.lastMember(size, magic, read)
 	for err == nil && at < size {
 		t, end, whole := read(at, size)
@@ -158,7 +158,7 @@ func (w *Writer) resumeCompressed(size int64, magic []byte, read readMember) err
 // is none. Compressed data may contain the magic number by chance, but such a match is not followed
 // by a valid checksum and entry. An entry cannot embed a member, because JSON never contains either
 // magic number.
-func (w *Writer) lastMember(size int64, magic []byte, read readMember) (int64, error) {
+func (w *Writer) lastMember(size int64, magic []byte, read memberReader) (int64, error) {
 	for before := size; ; {
 		at, err := lastIndex(w.file, before, magic)
 		if at <= 0 || err != nil {

@@ -180,15 +180,15 @@ func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (_ *Ma
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return nil, err
 	}
-	if err := createFrom(f.Name(), manifestPath(w.dir, m.First)); err != nil {
+	if err := linkIfAbsent(f.Name(), manifestPath(w.dir, m.First)); err != nil {
 		return nil, err
 	}
 	return readPinned(w.dir, m.First, events.DigestBytes(text))
 }
 
-// createFrom links a file to a new name, and fails if that name already exists. On a file system
+// linkIfAbsent links a file to a new name, and fails if that name already exists. On a file system
 // without hard links it checks the name and then renames the file, which is not atomic.
-func createFrom(file, name string) error {
+func linkIfAbsent(file, name string) error {
 	err := os.Link(file, name)
 	if err == nil || errors.Is(err, os.ErrExist) {
 		return err

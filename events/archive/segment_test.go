@@ -26,7 +26,7 @@ func newKey(t *testing.T) *checkpoint.Key {
 	return key
 }
 
-// storeSegment stores entries as the segment after newest, without publishing it.
+// storeSegment stores entries in the segment that follows `newest`, without publishing the segment.
 func storeSegment(t *testing.T, dir string, newest events.Archived, entries []events.Stored) *SegmentWriter {
 	t.Helper()
 	w, err := NewSegment(dir, "L", newest)
@@ -43,8 +43,8 @@ func storeSegment(t *testing.T, dir string, newest events.Archived, entries []ev
 	return w
 }
 
-// archiveOf writes a log as segments that end at the given entries.
-func archiveOf(t *testing.T, key *checkpoint.Key, log []events.Stored, ends ...uint64) (newest events.Archived) {
+// writeArchive writes a log as segments that end at the given entries.
+func writeArchive(t *testing.T, key *checkpoint.Key, log []events.Stored, ends ...uint64) (newest events.Archived) {
 	t.Helper()
 	dir := t.TempDir()
 	for _, end := range ends {
@@ -65,10 +65,10 @@ func readSegments(dir string, key *checkpoint.Key) ([]events.Stored, error) {
 	return drain(r)
 }
 
-// Entries can be read in any order across frames and segments, and each segment is an export.
+// Entries can be read in any order across frames and segments, and each segment is a valid export.
 func TestSegmentsRoundTrip(t *testing.T) {
-	key, log := newKey(t), logOf("L", 40, 40<<10)
-	newest := archiveOf(t, key, log, 1, 33, 34, 40)
+	key, log := newKey(t), newTestLog("L", 40, 40<<10)
+	newest := writeArchive(t, key, log, 1, 33, 34, 40)
 	segments := NewSegments("")
 	for i := range log {
 		want := log[i*17%len(log)]
@@ -85,7 +85,7 @@ func TestSegmentsRoundTrip(t *testing.T) {
 	if err != nil || len(m.Frames) < 2 {
 		t.Fatalf("%+v, %v", m, err)
 	}
-	if got, err = read(t, filepath.Join(newest.Dir, m.File())); err != nil {
+	if got, err = readExport(t, filepath.Join(newest.Dir, m.File())); err != nil {
 		t.Fatal(err)
 	}
 	checkEntries(t, got, log[1:33])
@@ -94,14 +94,14 @@ func TestSegmentsRoundTrip(t *testing.T) {
 	}
 }
 
-// S2, S3: any change to any file is detected, with the log and with the key, and the error names
-// the segment.
+// S2, S3: any change to any file is detected, whether the archive is verified against the log or
+// the key, and the error identifies the segment.
 func TestErrorIdentifiesDamagedSegment(t *testing.T) {
 	key := newKey(t)
-	newest := archiveOf(t, key, logOf("L", 6, 10), 2, 4, 6)
+	newest := writeArchive(t, key, newTestLog("L", 6, 10), 2, 4, 6)
 	files, _ := filepath.Glob(filepath.Join(newest.Dir, "*"))
 	for _, file := range files {
-		intact := contentOf(t, file)
+		intact := readFile(t, file)
 		versions := [][]byte{nil, {}, intact[:len(intact)-1], append(intact[:len(intact):len(intact)], ' ')}
 		for i := 0; i < len(intact); i += 23 {
 			flipped := append([]byte{}, intact...)
@@ -127,16 +127,17 @@ func TestErrorIdentifiesDamagedSegment(t *testing.T) {
 			}
 		}
 	}
-	// Another history does not match the log's event, even with a valid signature.
-	other := archiveOf(t, key, logOf("L", 6, 20), 2, 4, 6)
+	// A different history does not match the log's `archived` event, even with a valid signature.
+	other := writeArchive(t, key, newTestLog("L", 6, 20), 2, 4, 6)
 	if _, err := NewSegments(other.Dir).Bodies(newest, 1, 1); !errors.Is(err, ErrAltered) {
 		t.Error(err)
 	}
 }
 
-// S1: of two writers, only one publishes, and the files of other attempts are removed.
+// S1: only one of two concurrent writers publishes the segment, and files from other attempts are
+// removed.
 func TestOneWriterPublishes(t *testing.T) {
-	key, log, dir := newKey(t), logOf("L", 5, 10), t.TempDir()
+	key, log, dir := newKey(t), newTestLog("L", 5, 10), t.TempDir()
 	crashed, err := NewSegment(dir, "L", events.Archived{})
 	if err != nil {
 		t.Fatal(err)
@@ -161,16 +162,17 @@ func TestOneWriterPublishes(t *testing.T) {
 	}
 }
 
-// A backup of a purged stream begins with the archive, but only if an event covers the prefix.
+// Reading a backup of a purged stream starts from the archive, but only if an `archived` event
+// covers the purged prefix.
 func TestBackupOfPurgedStream(t *testing.T) {
-	log := logOf("L", 5, 10)
+	log := newTestLog("L", 5, 10)
 	next := log[4].Entry
 	next.Seq, next.Prev = 6, log[4].SHA256
 	next.Events = []events.Event{{V: events.Format, ID: "e", Type: events.TypeArchived, Time: next.Time, Tenant: events.SystemTenant,
-		Actor: events.SystemActor, Data: archiveOf(t, newKey(t), log, 3)}}
+		Actor: events.SystemActor, Data: writeArchive(t, newKey(t), log, 3)}}
 	log = append(log, events.Seal(next))
 	for first := 1; first <= 5; first++ {
-		r, err := OpenBackup(backupWith(t, fmt.Sprintf(`{"first_seq":%d,"last_seq":6}`, first), log[first-1:], true))
+		r, err := OpenBackup(writeBackupWithState(t, fmt.Sprintf(`{"first_seq":%d,"last_seq":6}`, first), log[first-1:], true))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -23,7 +23,7 @@ type Segments struct {
 	mu sync.Mutex
 	// pins contains the digests of the manifests that are known to be authentic, sorted by their
 	// first entry.
-	pins []pin
+	pins []manifestPin
 	// failed holds the sequence numbers of some failed reads, which [Segments.Recheck] retries.
 	failed []uint64
 	// recent caches the most recently read frame, because most reads are sequential.
@@ -33,7 +33,7 @@ type Segments struct {
 	}
 }
 
-type pin struct {
+type manifestPin struct {
 	first  uint64
 	sha256 events.Digest
 }
@@ -51,13 +51,13 @@ func (s *Segments) Bodies(newest events.Archived, from uint64, limit int) ([][]b
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	bodies, err := s.read(newest, from, limit)
-	if err != nil && len(s.failed) < maxFailed && !slices.Contains(s.failed, from) {
+	if err != nil && len(s.failed) < maxFailedReads && !slices.Contains(s.failed, from) {
 		s.failed = append(s.failed, from)
 	}
 	return bodies, err
 }
 
-const maxFailed = 64
+const maxFailedReads = 64
 
 // Recheck retries the reads that have failed, and returns the first error. It returns nil once all
 // of the reads succeed.
@@ -75,7 +75,7 @@ func (s *Segments) Recheck(newest events.Archived) error {
 func (s *Segments) read(newest events.Archived, from uint64, limit int) ([][]byte, error) {
 	r := &s.recent
 	if from < r.first || from >= r.first+uint64(len(r.bodies)) {
-		m, err := s.find(newest, from)
+		m, err := s.findManifest(newest, from)
 		if err != nil {
 			return nil, err
 		}
@@ -100,14 +100,14 @@ func (s *Segments) read(newest events.Archived, from uint64, limit int) ([][]byt
 	return found, nil
 }
 
-// find returns the verified manifest of the segment that contains the given entry. It follows the
-// chain back from the nearest later manifest whose digest is known (S3).
-func (s *Segments) find(newest events.Archived, seq uint64) (*Manifest, error) {
+// findManifest returns the verified manifest of the segment that contains the given entry. It
+// follows the chain back from the nearest later manifest whose digest is known (S3).
+func (s *Segments) findManifest(newest events.Archived, seq uint64) (*Manifest, error) {
 	if seq == 0 || seq > newest.Last {
 		return nil, fmt.Errorf("entry %d is not archived", seq)
 	}
 	dir := s.Dir(newest)
-	s.pin(newest.First, newest.ManifestSHA256)
+	s.pinManifest(newest.First, newest.ManifestSHA256)
 	i := sort.Search(len(s.pins), func(i int) bool { return s.pins[i].first > seq })
 	if i > 0 {
 		m, err := readPinned(dir, s.pins[i-1].first, s.pins[i-1].sha256)
@@ -125,21 +125,21 @@ func (s *Segments) find(newest events.Archived, seq uint64) (*Manifest, error) {
 		case seq >= m.First:
 			return m, nil
 		}
-		next = pin{m.PreviousFirst, m.PreviousSHA256}
-		s.pin(next.first, next.sha256)
+		next = manifestPin{m.PreviousFirst, m.PreviousSHA256}
+		s.pinManifest(next.first, next.sha256)
 	}
 }
 
-func (s *Segments) pin(first uint64, sha events.Digest) {
-	if i, known := slices.BinarySearchFunc(s.pins, first, func(p pin, first uint64) int { return cmp.Compare(p.first, first) }); !known {
-		s.pins = slices.Insert(s.pins, i, pin{first, sha})
+func (s *Segments) pinManifest(first uint64, sha events.Digest) {
+	if i, known := slices.BinarySearchFunc(s.pins, first, func(p manifestPin, first uint64) int { return cmp.Compare(p.first, first) }); !known {
+		s.pins = slices.Insert(s.pins, i, manifestPin{first, sha})
 	}
 }
 
 // Walk calls the callback with the verified manifest of each segment that contains entries at or
 // after the given sequence number, newest first. It stops at the first error.
 func Walk(dir string, newest events.Archived, from uint64, visit func(*Manifest) error) error {
-	for next, last := (pin{newest.First, newest.ManifestSHA256}), newest.Last; last >= max(from, 1); {
+	for next, last := (manifestPin{newest.First, newest.ManifestSHA256}), newest.Last; last >= max(from, 1); {
 		m, err := readPinned(dir, next.first, next.sha256)
 		if err == nil && m.Last != last {
 			err = alteredError("manifest", manifestPath(dir, m.First))
@@ -150,7 +150,7 @@ func Walk(dir string, newest events.Archived, from uint64, visit func(*Manifest)
 		if err != nil {
 			return err
 		}
-		next, last = pin{m.PreviousFirst, m.PreviousSHA256}, m.First-1
+		next, last = manifestPin{m.PreviousFirst, m.PreviousSHA256}, m.First-1
 	}
 	return nil
 }
@@ -185,7 +185,7 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	stored, err := highestFirst(dir, segmentSuffix)
+	stored, err := highestFirstSeq(dir, segmentSuffix)
 	switch {
 	case err != nil:
 		return nil, err
@@ -199,7 +199,7 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 			"that effectd keys prints", checkpoint.ErrInvalid, manifestPath(dir, m.First))
 	}
 	r := &Reader{read: &countingReader{}, size: int64(m.Last)}
-	next := NewSegments(dir).sequence(m.Event(dir), m.Last)
+	next := NewSegments(dir).entryIterator(m.Event(dir), m.Last)
 	r.next = func() ([]byte, error) {
 		r.read.n++ // progress is counted in entries
 		return next()
@@ -207,8 +207,8 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	return r, nil
 }
 
-// sequence returns a function that yields entries 1 through `last`, followed by io.EOF.
-func (s *Segments) sequence(newest events.Archived, last uint64) func() ([]byte, error) {
+// entryIterator returns a function that yields entries 1 through `last`, followed by io.EOF.
+func (s *Segments) entryIterator(newest events.Archived, last uint64) func() ([]byte, error) {
 	seq := uint64(1)
 	return func() ([]byte, error) {
 		if seq > last {

@@ -41,7 +41,8 @@ func signedLog(t *testing.T, k *Key, log string, earlier int64, successors ...st
 	return reply
 }
 
-// T4: a witness accepts growth and a named successor, and nothing else.
+// T4: a witness accepts only a log that extends the previous head, signed by the key or its
+// designated successor.
 func TestWitness(t *testing.T) {
 	k, next := newKey(t, ledger), newKey(t, ledger)
 	succession, err := k.Succeed(next.Verifier)

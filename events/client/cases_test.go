@@ -120,9 +120,10 @@ func clientCases(t *testing.T) []clientCase {
 	return list.Cases
 }
 
-// connect returns a client of a NATS server on which s plays the ledger.
+// connect returns a client that is connected to a NATS server on which the script acts as the
+// ledger.
 func (c clientCase) connect(t *testing.T, s *script) *Client {
-	url := bareServer(t)
+	url := startBareServer(t)
 	ledger, err := nats.Connect(url, nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
@@ -155,7 +156,7 @@ func (c clientCase) connect(t *testing.T, s *script) *Client {
 	return program
 }
 
-// run checks the result of the case and the number of its requests.
+// run runs the case, and checks the result and the number of requests.
 func (c clientCase) run(t *testing.T, s *script, program *Client) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(c.WithinMS)*time.Millisecond)
 	defer cancel()
@@ -170,7 +171,7 @@ func (c clientCase) run(t *testing.T, s *script, program *Client) {
 	}
 }
 
-// script is a fake ledger that replies as a case specifies.
+// A script is a fake ledger that sends the replies specified by a test case.
 type script struct {
 	t        *testing.T
 	of       *clientCase
@@ -266,7 +267,7 @@ func summarize(r Result, err error, asked map[string]any) map[string]any {
 	return all
 }
 
-func bareServer(t *testing.T) string {
+func startBareServer(t *testing.T) string {
 	t.Helper()
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true})
 	if err != nil {

@@ -173,10 +173,10 @@ func (c *Client) connectionLost() {
 // Call sends one request for a verb and decodes the reply. If the ledger refuses the request, the
 // error is a [*wire.Error].
 func Call[Req, Reply any](ctx context.Context, c *Client, verb wire.Verb, req Req) (Reply, error) {
-	return callOn[Req, Reply](ctx, c, string(verb), wire.APISubject(c.tenant, c.principal, verb), req)
+	return callSubject[Req, Reply](ctx, c, string(verb), wire.APISubject(c.tenant, c.principal, verb), req)
 }
 
-func callOn[Req, Reply any](ctx context.Context, c *Client, verb, subject string, req Req) (Reply, error) {
+func callSubject[Req, Reply any](ctx context.Context, c *Client, verb, subject string, req Req) (Reply, error) {
 	var reply Reply
 	body, err := json.Marshal(req)
 	if err != nil {
@@ -195,7 +195,7 @@ func parseReply[Reply any](verb string, m *nats.Msg) (Reply, error) {
 	if m.Header.Get(wire.HeaderErrorCode) != "" {
 		return reply, parseRefusal(m)
 	}
-	if err := decode(m.Data, &reply); err != nil {
+	if err := decodeReply(m.Data, &reply); err != nil {
 		return reply, fmt.Errorf("%s: decode reply: %w", verb, err)
 	}
 	return reply, nil
@@ -203,8 +203,8 @@ func parseReply[Reply any](verb string, m *nats.Msg) (Reply, error) {
 
 var effectCodec = sync.OnceValue(events.NewCodec[wire.Effect])
 
-// decode unmarshals a reply. Effects, the most common replies, use a faster codec.
-func decode(body []byte, reply any) error {
+// decodeReply unmarshals a reply. Effects, the most common replies, use a faster codec.
+func decodeReply(body []byte, reply any) error {
 	if e, is := reply.(*wire.Effect); is {
 		return effectCodec().Read(body, e)
 	}
@@ -243,7 +243,7 @@ func (c *Client) exchange(ctx context.Context, open *call, body []byte) (*nats.M
 	if errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), errConnectionLost) {
 		return nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)
 	}
-	return m, classify(err)
+	return m, classifyNATSError(err)
 }
 
 // timeoutFor returns the default timeout for req, which is the request's wait time plus [Patience].
@@ -268,11 +268,11 @@ func timeoutFor(req any) time.Duration {
 type notConnectedError struct{ error }
 
 func (notConnectedError) Error() string   { return "not connected to the NATS server" }
-func (d notConnectedError) Unwrap() error { return d.error }
+func (e notConnectedError) Unwrap() error { return e.error }
 
-// classify wraps a NATS error in the sentinel error that indicates whether the request may have
-// been processed.
-func classify(err error) error {
+// classifyNATSError wraps a NATS error in the sentinel error that indicates whether the request may
+// have been processed.
+func classifyNATSError(err error) error {
 	switch {
 	case err == nil:
 		return nil

@@ -60,4 +60,4 @@ func (c *Client) Wait(ctx context.Context, run, step string) (Result, error) {
 }
 
 // label identifies the step in error messages.
-func (q *stepCall) label() string { return fmt.Sprintf("run %q, step %q", q.run, q.step) }
+func (sc *stepCall) label() string { return fmt.Sprintf("run %q, step %q", sc.run, sc.step) }

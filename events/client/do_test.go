@@ -19,12 +19,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func pay(step string, amount int64) client.Request {
+func paymentRequest(step string, amount int64) client.Request {
 	return client.Request{Task: "march", Run: "tests", Step: step, Operation: "charge", Payload: Charge{Account: step, Amount: amount}}
 }
 
-// as returns r as an R, or fails the test.
-func as[R client.Result](t *testing.T, r client.Result, err error) R {
+// resultAs asserts that r has type R and returns it, or fails the test.
+func resultAs[R client.Result](t *testing.T, r client.Result, err error) R {
 	t.Helper()
 	of, ok := r.(R)
 	if !ok {
@@ -35,31 +35,31 @@ func as[R client.Result](t *testing.T, r client.Result, err error) R {
 
 // Repeating a call charges once, and reusing its step for another request is refused.
 func TestDoIsIdempotent(t *testing.T) {
-	c, ctx := open(t, "producer"), testContext(t)
+	c, ctx := openClient(t, "producer"), testContext(t)
 	for range 3 {
-		r, err := c.Do(ctx, pay("once", 5))
-		if s := as[client.Settled](t, r, err); s.Outcome != events.OutcomeSucceeded || s.Cost["usd_cents"] != 5 || s.ProviderRef == "" || s.Evidence == nil {
+		r, err := c.Do(ctx, paymentRequest("once", 5))
+		if s := resultAs[client.Settled](t, r, err); s.Outcome != events.OutcomeSucceeded || s.Cost["usd_cents"] != 5 || s.ProviderRef == "" || s.Evidence == nil {
 			t.Errorf("%+v", s)
 		}
 	}
 	if n, _ := service.Charged("once"); n != 1 {
 		t.Errorf("charged %d times", n)
 	}
-	r, err := c.Do(ctx, pay("once", 6))
-	if s := as[client.Refused](t, r, err); s.Code != wire.BindingMismatch || s.Again {
+	r, err := c.Do(ctx, paymentRequest("once", 6))
+	if s := resultAs[client.Refused](t, r, err); s.Code != wire.BindingMismatch || s.Again {
 		t.Errorf("%+v", s)
 	}
 	r, err = c.Step(ctx, "tests", "once")
-	as[client.Settled](t, r, err)
+	resultAs[client.Settled](t, r, err)
 }
 
 // If the service's response is lost, the effect is unknown and is not resent.
 func TestDoReportsLostResponseAsUnknown(t *testing.T) {
-	c, ctx := open(t, "producer"), testContext(t)
+	c, ctx := openClient(t, "producer"), testContext(t)
 	service.LoseNext()
 	for range 2 {
-		r, err := c.Do(ctx, pay("lost", 5))
-		if s := as[client.Unknown](t, r, err); s.Unknown.Reason != events.ReasonResponseLost || !strings.Contains(s.String(), "another way") {
+		r, err := c.Do(ctx, paymentRequest("lost", 5))
+		if s := resultAs[client.Unknown](t, r, err); s.Unknown.Reason != events.ReasonResponseLost || !strings.Contains(s.String(), "another way") {
 			t.Errorf("%+v", s)
 		}
 	}
@@ -70,9 +70,9 @@ func TestDoReportsLostResponseAsUnknown(t *testing.T) {
 
 // Do returns promptly when an approval is needed, and the effect continues once it is approved.
 func TestDoWaitsForApproval(t *testing.T) {
-	c, approver, ctx := open(t, "producer"), open(t, "approver"), testContext(t)
-	r, err := c.Do(ctx, pay("large", 2_000_000))
-	w := as[client.Waiting](t, r, err)
+	c, approver, ctx := openClient(t, "producer"), openClient(t, "approver"), testContext(t)
+	r, err := c.Do(ctx, paymentRequest("large", 2_000_000))
+	w := resultAs[client.Waiting](t, r, err)
 	if w.Until.Before(time.Now()) || w.Who != "main/approver" {
 		t.Errorf("%+v", w)
 	}
@@ -88,7 +88,7 @@ func TestDoWaitsForApproval(t *testing.T) {
 	if err != nil || len(pending.Pending) != 1 {
 		t.Fatalf("%+v, %v", pending, err)
 	}
-	seed, err := os.ReadFile(data + "/keys/approver.nk")
+	seed, err := os.ReadFile(dataDir + "/keys/approver.nk")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,15 +102,15 @@ func TestDoWaitsForApproval(t *testing.T) {
 	if err := <-waited; err != nil {
 		t.Error(err)
 	}
-	r, err = c.Do(ctx, pay("large", 2_000_000))
-	as[client.Settled](t, r, err)
+	r, err = c.Do(ctx, paymentRequest("large", 2_000_000))
+	resultAs[client.Settled](t, r, err)
 }
 
-// Do returns Underway if ctx is canceled while the service works, and repeating the call resumes
-// the wait.
+// Do returns Underway if ctx is canceled while the service is processing the request, and repeating
+// the call resumes waiting.
 func TestDoReturnsUnderwayOnCancel(t *testing.T) {
 	tiertest.System(t)
-	c, ship := open(t, "producer"), parcel("slow")
+	c, ship := openClient(t, "producer"), parcelRequest("slow")
 	may := make(chan struct{})
 	startExecutor(t, func(context.Context, client.Job) (any, error) {
 		<-may
@@ -131,20 +131,20 @@ func TestDoReturnsUnderwayOnCancel(t *testing.T) {
 	defer replies.Unsubscribe()
 	r, err := c.Do(ctx, ship)
 	close(may)
-	as[client.Underway](t, r, err)
+	resultAs[client.Underway](t, r, err)
 	r, err = c.Do(testContext(t), ship)
-	if s := as[client.Settled](t, r, err); s.ProviderRef != "p-1" {
+	if s := resultAs[client.Settled](t, r, err); s.ProviderRef != "p-1" {
 		t.Errorf("%+v", s)
 	}
 }
 
-// A call with a canceled context sends nothing, and its error reports that.
+// A call with a canceled context sends nothing, and the error states that nothing was sent.
 func TestDoWithCanceledContext(t *testing.T) {
-	c := open(t, "producer")
+	c := openClient(t, "producer")
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
 	for range 20 {
-		_, err := c.Do(over, pay("too-late", 1))
+		_, err := c.Do(over, paymentRequest("too-late", 1))
 		if !errors.Is(err, context.Canceled) || !errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrNoAnswer) || strings.Contains(err.Error(), "in flight") {
 			t.Fatal(err)
 		}

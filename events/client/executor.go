@@ -48,7 +48,7 @@ func (c *Client) execute(ctx context.Context, o events.OperationName, do func(co
 		err = c.conn.FlushTimeout(Patience)
 	}
 	if err != nil {
-		return fmt.Errorf("execute %s: %w", o, classify(err))
+		return fmt.Errorf("execute %s: %w", o, classifyNATSError(err))
 	}
 	// LastError may be an older, unrelated error, so check that it mentions this subject.
 	if err := c.conn.LastError(); errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), `"`+subject+`"`) {
@@ -69,7 +69,7 @@ func (c *Client) execute(ctx context.Context, o events.OperationName, do func(co
 		unsubscribe = sub.Unsubscribe
 	}
 	if err := unsubscribe(); err != nil {
-		return fmt.Errorf("execute %s: %w", o, classify(err))
+		return fmt.Errorf("execute %s: %w", o, classifyNATSError(err))
 	}
 	<-drained
 	return nil
@@ -81,7 +81,7 @@ func (c *Client) execute(ctx context.Context, o events.OperationName, do func(co
 // [ErrDenied] means that the server's configuration is too old to permit this request. Regenerate
 // the configuration with `effectd nats-config`.
 func (c *Client) Authority(ctx context.Context, r wire.ExecRequest) (wire.Authority, error) {
-	a, err := callOn[wire.AuthorityRequest, wire.Authority](ctx, c, string(wire.ExecutorAuthority), wire.AuthoritySubject(r.Context.Tenant, r.Binding.Operation),
+	a, err := callSubject[wire.AuthorityRequest, wire.Authority](ctx, c, string(wire.ExecutorAuthority), wire.AuthoritySubject(r.Context.Tenant, r.Binding.Operation),
 		wire.AuthorityRequest{EffectID: r.EffectID, Claim: r.Claim})
 	if err == nil && r.Deadline < a.Deadline {
 		a.Deadline = r.Deadline

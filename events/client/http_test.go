@@ -43,8 +43,8 @@ func closeAfter(written string) http.HandlerFunc {
 	}
 }
 
-// A request is sent once, even on a reused connection, where net/http repeats idempotent requests.
-// Only the ledger's own response proves anything (C2).
+// A request is sent only once, even on a reused connection, where net/http would retry an
+// idempotent request. Only a response from the ledger itself determines the outcome (C2).
 func TestHTTPSendsOnce(t *testing.T) {
 	const ok = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n"
 	for name, c := range map[string]struct {
@@ -79,7 +79,7 @@ func TestHTTPSendsOnce(t *testing.T) {
 	}
 }
 
-// A request that had no connection had no effect.
+// If no connection can be established, the request has no effect.
 func TestHTTPUnreachable(t *testing.T) {
 	l, server := openMockAPI(t, Config{Token: testToken}, nil)
 	server.Close()
@@ -94,7 +94,7 @@ func TestHTTPUnreachable(t *testing.T) {
 	}
 }
 
-// A rejected token proves nothing about an earlier request of the same call (C3).
+// A rejected token does not rule out that an earlier request in the same call was processed (C3).
 func TestHTTPTokenRevokedDuringDo(t *testing.T) {
 	for _, first := range []http.HandlerFunc{closeAfter(""), respondJSON(401, `{"error":{"code":"token_invalidated","message":"m"}}`)} {
 		var requests atomic.Int64

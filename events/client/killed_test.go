@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The node is repeatedly killed with requests in flight during a hundred payments. Each payment is
-// made exactly once.
+// The node is killed repeatedly, with requests in flight, while 100 payments are submitted. Each
+// payment is made exactly once.
 func TestDoPaysOnceAcrossNodeKills(t *testing.T) {
 	tiertest.System(t)
 	const payees, kills = 100, 5
@@ -36,7 +36,7 @@ func TestDoPaysOnceAcrossNodeKills(t *testing.T) {
 	}
 	defer func() { _ = s.Close(context.WithoutCancel(t.Context())) }()
 	dir, address := filepath.Join(t.TempDir(), "data"), fmt.Sprintf("127.0.0.1:%d", porttest.Free(t))
-	if err := prepare(t.Context(), dir, s); err != nil {
+	if err := createLedger(t.Context(), dir, s); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

@@ -19,9 +19,9 @@ import (
 // testTimeout limits every wait in these tests.
 const testTimeout = 3 * time.Minute
 
-// data is the data directory of the node shared by examples and tests. It is relative, as in the
-// documentation.
-const data = "effectd-data"
+// dataDir is the data directory of the node shared by examples and tests. The path is relative, as
+// in the documentation.
+const dataDir = "effectd-data"
 
 var (
 	service *payments.Service // the service behind the operation "charge"
@@ -79,22 +79,23 @@ func withNode(f func() int) (code int, err error) {
 		return 1, err
 	}
 	defer func() { err = errors.Join(err, service.Close(ctx)) }()
-	if err := prepare(ctx, data, service); err != nil {
+	if err := createLedger(ctx, dataDir, service); err != nil {
 		return 1, err
 	}
-	node, err := embedded.Start(ctx, embedded.Options{Data: data, Listen: "127.0.0.1:0"})
+	node, err := embedded.Start(ctx, embedded.Options{Data: dataDir, Listen: "127.0.0.1:0"})
 	if err != nil {
 		return 1, err
 	}
 	defer func() { err = errors.Join(err, node.Stop(ctx)) }()
-	if err := openTask(ctx, data); err != nil {
+	if err := openTask(ctx, dataDir); err != nil {
 		return 1, err
 	}
 	return f(), nil
 }
 
-// prepare creates a ledger with the operations "charge", backed by a payment service, and "ship".
-func prepare(ctx context.Context, dir string, s *payments.Service) error {
+// createLedger creates a ledger with the operations "charge", backed by a payment service, and
+// "ship".
+func createLedger(ctx context.Context, dir string, s *payments.Service) error {
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: dir}); err != nil {
 		return err
 	}
@@ -128,10 +129,10 @@ func openTask(ctx context.Context, dir string) error {
 	return err
 }
 
-// open connects to the shared node.
-func open(t *testing.T, user string) *client.Client {
+// openClient connects to the shared node.
+func openClient(t *testing.T, user string) *client.Client {
 	t.Helper()
-	c, err := client.Open(t.Context(), client.Config{Data: data, User: user})
+	c, err := client.Open(t.Context(), client.Config{Data: dataDir, User: user})
 	if err != nil {
 		t.Fatal(err)
 	}

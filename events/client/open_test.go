@@ -22,7 +22,7 @@ import (
 // Errors from Open give the cause and the next step.
 func TestOpenErrors(t *testing.T) {
 	nobody := fmt.Sprintf("nats://127.0.0.1:%d", porttest.Free(t))
-	key := filepath.Join(data, "keys", "producer.nk")
+	key := filepath.Join(dataDir, "keys", "producer.nk")
 	stopped := filepath.Join(t.TempDir(), "data")
 	if _, err := embedded.Init(t.Context(), embedded.InitOptions{Data: stopped}); err != nil {
 		t.Fatal(err)
@@ -38,11 +38,11 @@ func TestOpenErrors(t *testing.T) {
 		"no key file":           {client.Config{URL: nobody, KeyFile: key + "x"}, nil, "producer.nkx"},
 		"no node":               {client.Config{Data: stopped, User: "producer"}, client.ErrUnreachable, "effectd serve"},
 		"no directory":          {client.Config{Data: stopped + "x", User: "producer"}, client.ErrUnreachable, "effectd serve"},
-		"no such user":          {client.Config{Data: data, User: "nobody"}, nil, "effectd user list"},
-		"no such tenant":        {client.Config{Data: data, User: "other/producer"}, nil, "other/producer"},
-		"invalid user name":     {client.Config{Data: data, User: "Pro Ducer"}, nil, "a-z"},
-		"key of another ledger": {client.Config{Data: data, User: "producer", KeyFile: filepath.Join(stopped, "keys/producer.nk")}, client.ErrDenied, ""},
-		"not a key file":        {client.Config{Data: data, User: "producer", KeyFile: filepath.Join(data, "policy.cedar")}, nil, ""},
+		"no such user":          {client.Config{Data: dataDir, User: "nobody"}, nil, "effectd user list"},
+		"no such tenant":        {client.Config{Data: dataDir, User: "other/producer"}, nil, "other/producer"},
+		"invalid user name":     {client.Config{Data: dataDir, User: "Pro Ducer"}, nil, "a-z"},
+		"key of another ledger": {client.Config{Data: dataDir, User: "producer", KeyFile: filepath.Join(stopped, "keys/producer.nk")}, client.ErrDenied, ""},
+		"not a key file":        {client.Config{Data: dataDir, User: "producer", KeyFile: filepath.Join(dataDir, "policy.cedar")}, nil, ""},
 	} {
 		got, err := client.Open(t.Context(), c.config)
 		if err == nil {
@@ -54,10 +54,10 @@ func TestOpenErrors(t *testing.T) {
 	}
 }
 
-// The data directory of a TLS node provides its URL, its certificate and each user's key.
+// A TLS node's data directory provides the URL, the certificate and each user's key.
 func TestOpenByDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	if err := prepare(t.Context(), dir, service); err != nil {
+	if err := createLedger(t.Context(), dir, service); err != nil {
 		t.Fatal(err)
 	}
 	certtest.New(t).Issue(t, dir, "ledger.test", time.Now().Add(time.Hour))
@@ -94,8 +94,9 @@ func TestOpenByDirectory(t *testing.T) {
 			continue
 		}
 		defer c.Close()
-		r, err := c.Do(testContext(t), pay("x", 1)) // the task does not exist in this ledger
-		if s := as[client.Refused](t, r, err); s.Code != wire.UnknownTask || !s.Again {
+		// the task does not exist in this ledger
+		r, err := c.Do(testContext(t), paymentRequest("x", 1))
+		if s := resultAs[client.Refused](t, r, err); s.Code != wire.UnknownTask || !s.Again {
 			t.Errorf("%s: %v", user, s)
 		}
 	}
@@ -114,15 +115,15 @@ func TestOpenByDirectory(t *testing.T) {
 // Do is denied for a producer's key under another user's name, and for a role that may not submit.
 func TestDoDenied(t *testing.T) {
 	for name, config := range map[string]client.Config{
-		"another name": {Data: data, User: "operator", KeyFile: filepath.Join(data, "keys", "producer.nk")},
-		"another role": {Data: data, User: "auditor"},
+		"another name": {Data: dataDir, User: "operator", KeyFile: filepath.Join(dataDir, "keys", "producer.nk")},
+		"another role": {Data: dataDir, User: "auditor"},
 	} {
 		c, err := client.Open(t.Context(), config)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		if r, err := c.Do(testContext(t), pay("denied", 1)); !errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnreachable) {
+		if r, err := c.Do(testContext(t), paymentRequest("denied", 1)); !errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnreachable) {
 			t.Errorf("%s: %v, %v", name, r, err)
 		}
 	}
@@ -131,7 +132,7 @@ func TestDoDenied(t *testing.T) {
 // If the node is gone, the error gives the cause and correctly reports that the call had no effect.
 func TestDoWithoutNode(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	if err := prepare(t.Context(), dir, service); err != nil {
+	if err := createLedger(t.Context(), dir, service); err != nil {
 		t.Fatal(err)
 	}
 	node, err := embedded.Start(t.Context(), embedded.Options{Data: dir, Listen: "127.0.0.1:0"})
@@ -157,7 +158,7 @@ func TestDoWithoutNode(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	_, err = c.Do(ctx, pay("gone", 1))
+	_, err = c.Do(ctx, paymentRequest("gone", 1))
 	if !errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrNoAnswer) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
@@ -170,7 +171,7 @@ func TestDoWithoutNode(t *testing.T) {
 		t.Error(err)
 	}
 	c.Close()
-	if _, err := c.Do(testContext(t), pay("gone", 1)); err == nil || !strings.Contains(err.Error(), "closed") {
+	if _, err := c.Do(testContext(t), paymentRequest("gone", 1)); err == nil || !strings.Contains(err.Error(), "closed") {
 		t.Error(err)
 	}
 }

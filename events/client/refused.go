@@ -13,9 +13,9 @@ var preLookupCodes = map[wire.Code]bool{
 	wire.UnknownVerb: true, wire.MethodNotAllowed: true,
 }
 
-// nextSteps maps each refusal that created no effect to advice for the caller. The advice never
+// adviceByCode maps each refusal that created no effect to advice for the caller. The advice never
 // suggests a new step if the original step may have taken effect.
-var nextSteps = map[wire.Code]string{
+var adviceByCode = map[wire.Code]string{
 	wire.InvalidRequest:       "correct the request and retry the same step",
 	wire.InvalidPayload:       "correct the payload and retry the same step",
 	wire.InputSchemaViolation: "make the payload match the operation's input schema and retry the same step",
@@ -74,7 +74,7 @@ var stepConsumedCodes = map[wire.Code]bool{wire.BindingMismatch: true, wire.Unkn
 // refusedResult converts the ledger's refusal into a result that includes advice on what to do
 // next.
 func refusedResult(e *wire.Error) Refused {
-	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: nextSteps[e.Code], Again: !stepConsumedCodes[e.Code], Effect: e.Effect}
+	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: adviceByCode[e.Code], Again: !stepConsumedCodes[e.Code], Effect: e.Effect}
 	r.Limit, r.RetryAfter = e.Limit, time.Duration(e.RetryAfterMS)*time.Millisecond
 	if r.Next == "" {
 		r.Next = "follow the advice in the message, and keep using the same step"

@@ -20,7 +20,7 @@ type money struct {
 	hidden   int
 }
 
-// A payload is encoded like encoding/json would encode it, in canonical form.
+// A payload is encoded as encoding/json would encode it, and then canonicalized.
 func TestPayloadMatchesEncodingJSON(t *testing.T) {
 	for _, v := range []any{
 		money{Cents: 5, hidden: 1}, &money{Currency: "usd"}, map[string]any{"b": 1, "a": []any{1.5, nil, true, "x<y>&\u2028"}}, []string(nil), map[string]int(nil),
@@ -44,7 +44,8 @@ func TestPayloadMatchesEncodingJSON(t *testing.T) {
 	}
 }
 
-// Values that JSON would alter are rejected before sending, and the error identifies the field.
+// Values that JSON encoding would alter are rejected before sending, and the error identifies the
+// field.
 func TestLossyPayloadIsRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		payload  any

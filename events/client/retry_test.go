@@ -86,8 +86,8 @@ func TestRetry(t *testing.T) {
 	}
 }
 
-// C5: the no_effect of a first attempt is never the result of a step that has a later attempt,
-// even if that attempt cannot be read.
+// C5: if a step has a later attempt, the first attempt's no_effect is never returned as the step's
+// result, even if the later attempt cannot be read.
 func TestStepFollowsLatestAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		latest := replyWith(attemptReply(2, succeeded))

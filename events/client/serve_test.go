@@ -13,14 +13,14 @@ import (
 	"github.com/effectd/effectd/events/porttest"
 )
 
-func parcel(step string) client.Request {
+func parcelRequest(step string) client.Request {
 	return client.Request{Task: "march", Run: "tests", Step: step, Operation: "ship", Payload: map[string]string{"order": step}}
 }
 
 // startExecutor serves the operation "ship" until the test ends.
 func startExecutor(t *testing.T, do func(context.Context, client.Job) (any, error)) {
 	t.Helper()
-	startExecutorOn(t, open(t, "executor"), do)
+	startExecutorOn(t, openClient(t, "executor"), do)
 }
 
 func startExecutorOn(t *testing.T, c *client.Client, do func(context.Context, client.Job) (any, error)) {
@@ -80,16 +80,16 @@ func TestServe(t *testing.T) {
 		end := ends[order.Order]
 		return end.result, end.err
 	})
-	c, ctx := open(t, "producer"), testContext(t)
+	c, ctx := openClient(t, "producer"), testContext(t)
 	for step, outcome := range map[string]events.Outcome{"done": "succeeded", "declined": "failed", "nothing": "no_effect"} {
-		r, err := c.Do(ctx, parcel(step))
-		if s := as[client.Settled](t, r, err); s.Outcome != outcome || step == "done" && s.ProviderRef != "p-7" {
+		r, err := c.Do(ctx, parcelRequest(step))
+		if s := resultAs[client.Settled](t, r, err); s.Outcome != outcome || step == "done" && s.ProviderRef != "p-7" {
 			t.Errorf("%s: %+v", step, s)
 		}
 	}
 	for _, step := range []string{"who-knows", "unspeakable"} {
-		r, err := c.Do(ctx, parcel(step))
-		if s := as[client.Unknown](t, r, err); s.Unknown.Reason != events.ReasonAdapterError {
+		r, err := c.Do(ctx, parcelRequest(step))
+		if s := resultAs[client.Unknown](t, r, err); s.Unknown.Reason != events.ReasonAdapterError {
 			t.Errorf("%s: %+v", step, s.Unknown)
 		}
 	}
@@ -101,8 +101,8 @@ func TestServeUndecodablePayload(t *testing.T) {
 		var order struct{ Order int }
 		return nil, job.Payload(&order)
 	})
-	r, err := open(t, "producer").Do(testContext(t), parcel("misread"))
-	if s := as[client.Settled](t, r, err); s.Outcome != events.OutcomeNoEffect {
+	r, err := openClient(t, "producer").Do(testContext(t), parcelRequest("misread"))
+	if s := resultAs[client.Settled](t, r, err); s.Outcome != events.OutcomeNoEffect {
 		t.Errorf("%+v", s)
 	}
 }
@@ -110,7 +110,7 @@ func TestServeUndecodablePayload(t *testing.T) {
 // An executor keeps serving after the node restarts.
 func TestServeAfterRestart(t *testing.T) {
 	options := embedded.Options{Data: filepath.Join(t.TempDir(), "data"), Listen: fmt.Sprintf("127.0.0.1:%d", porttest.Free(t))}
-	if err := prepare(t.Context(), options.Data, service); err != nil {
+	if err := createLedger(t.Context(), options.Data, service); err != nil {
 		t.Fatal(err)
 	}
 	node := startNode(t, options)
@@ -146,8 +146,8 @@ func TestServeAfterRestart(t *testing.T) {
 	node = startNode(t, options)
 	ctx := testContext(t)
 	for n := 0; ; n++ { // no_effect means that the executor has not reconnected yet
-		r, err := producer.Do(ctx, parcel(fmt.Sprint("again-", n)))
-		if s := as[client.Settled](t, r, err); s.Outcome == events.OutcomeSucceeded {
+		r, err := producer.Do(ctx, parcelRequest(fmt.Sprint("again-", n)))
+		if s := resultAs[client.Settled](t, r, err); s.Outcome == events.OutcomeSucceeded {
 			return
 		} else if s.Outcome != events.OutcomeNoEffect {
 			t.Fatalf("%+v", s)
@@ -164,19 +164,19 @@ func startNode(t *testing.T, options embedded.Options) *embedded.Node {
 	return node
 }
 
-// Serve is denied to a non-executor, and an earlier unrelated denial does not block a real
-// executor.
+// Serve is denied for a user who is not an executor. An earlier, unrelated denial does not block a
+// real executor.
 func TestServeDenied(t *testing.T) {
-	if err := open(t, "producer").Serve(testContext(t), "ship", nil); !errors.Is(err, client.ErrDenied) {
+	if err := openClient(t, "producer").Serve(testContext(t), "ship", nil); !errors.Is(err, client.ErrDenied) {
 		t.Error(err)
 	}
-	c := open(t, "executor")
-	if _, err := c.Do(testContext(t), pay("executor", 1)); !errors.Is(err, client.ErrDenied) {
+	c := openClient(t, "executor")
+	if _, err := c.Do(testContext(t), paymentRequest("executor", 1)); !errors.Is(err, client.ErrDenied) {
 		t.Error(err)
 	}
 	startExecutorOn(t, c, func(context.Context, client.Job) (any, error) { return nil, client.ErrNothingDone })
-	r, err := open(t, "producer").Do(testContext(t), parcel("after-denial"))
-	if s := as[client.Settled](t, r, err); s.Outcome != events.OutcomeNoEffect || s.Reason == events.ReasonNotSent {
+	r, err := openClient(t, "producer").Do(testContext(t), parcelRequest("after-denial"))
+	if s := resultAs[client.Settled](t, r, err); s.Outcome != events.OutcomeNoEffect || s.Reason == events.ReasonNotSent {
 		t.Errorf("%+v", s)
 	}
 }

@@ -65,43 +65,43 @@ type stepCall struct {
 }
 
 // do sends the request repeatedly until there is a result or ctx is done.
-func (q *stepCall) do(ctx context.Context) (Result, error) {
+func (sc *stepCall) do(ctx context.Context) (Result, error) {
 	wait, pause := firstWait, minBackoff
 	needed := min(minResendTime, timeLeft(ctx)/4)
 	for ctx.Err() == nil {
-		e, err := q.request(ctx, wait)
-		result, err := q.interpret(e, err)
+		e, err := sc.request(ctx, wait)
+		result, err := sc.interpret(e, err)
 		if result != nil || err != nil {
 			return result, err
 		}
-		if q.lastErr == nil && q.known == nil && q.attempt != nil {
+		if sc.lastErr == nil && sc.known == nil && sc.attempt != nil {
 			continue // fetch the newer attempt immediately
 		}
-		if q.lastErr == nil { // the ledger replied that the effect is still in progress
+		if sc.lastErr == nil { // the ledger replied that the effect is still in progress
 			wait, pause = min(2*wait, maxWait), minBackoff
 		}
-		if q.known != nil && capWait(ctx, wait) < minWait {
-			return q.timedOut(ctx)
+		if sc.known != nil && capWait(ctx, wait) < minWait {
+			return sc.resultOnTimeout(ctx)
 		}
 		select {
 		case <-ctx.Done():
-			return q.timedOut(ctx)
+			return sc.resultOnTimeout(ctx)
 		case <-time.After(pause/2 + rand.N(pause)):
 			pause = min(2*pause, maxBackoff)
 		}
-		if q.known == nil && timeLeft(ctx) < needed {
+		if sc.known == nil && timeLeft(ctx) < needed {
 			<-ctx.Done()
 		}
 	}
-	return q.timedOut(ctx)
+	return sc.resultOnTimeout(ctx)
 }
 
 // errClosed is returned for requests made after Close.
 var errClosed = fmt.Errorf("%w: the client is closed", ErrUnreachable)
 
 // request sends the request once. The ledger-side wait is capped to fit the caller's deadline.
-func (q *stepCall) request(ctx context.Context, wait time.Duration) (*wire.Effect, error) {
-	c := q.client
+func (sc *stepCall) request(ctx context.Context, wait time.Duration) (*wire.Effect, error) {
+	c := sc.client
 	select {
 	case c.inFlight <- struct{}{}:
 		defer func() { <-c.inFlight }()
@@ -112,7 +112,7 @@ func (q *stepCall) request(ctx context.Context, wait time.Duration) (*wire.Effec
 		return nil, errClosed
 	}
 	wait = capWait(ctx, wait)
-	verb, request := q.next(wait.Milliseconds())
+	verb, request := sc.nextRequest(wait.Milliseconds())
 	body, err := json.Marshal(request, json.Deterministic(true))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -127,14 +127,14 @@ func (q *stepCall) request(ctx context.Context, wait time.Duration) (*wire.Effec
 	return &e, err
 }
 
-// next returns the next request to send, with a server-side wait of at most timeoutMS.
-func (q *stepCall) next(timeoutMS int64) (wire.Verb, any) {
-	if q.attempt == nil {
-		return q.verb, q.body(timeoutMS)
+// nextRequest returns the next request to send, with a server-side wait of at most timeoutMS.
+func (sc *stepCall) nextRequest(timeoutMS int64) (wire.Verb, any) {
+	if sc.attempt == nil {
+		return sc.verb, sc.body(timeoutMS)
 	}
-	get := *q.attempt
+	get := *sc.attempt
 	get.TimeoutMS = timeoutMS
-	if !q.once {
+	if !sc.once {
 		get.Wait = wire.WaitTerminal
 	}
 	return wire.EffectGet, &get
@@ -142,59 +142,59 @@ func (q *stepCall) next(timeoutMS int64) (wire.Verb, any) {
 
 // interpret converts a reply or an error into the call's result. It returns nil, nil if the request
 // should be resent.
-func (q *stepCall) interpret(e *wire.Effect, err error) (Result, error) {
+func (sc *stepCall) interpret(e *wire.Effect, err error) (Result, error) {
 	var refusal *wire.Error
-	q.lastErr = nil
+	sc.lastErr = nil
 	switch {
 	case err == nil:
-		return q.handleEffect(e), nil
+		return sc.handleEffect(e), nil
 	case errors.As(err, &refusal) && !errors.Is(err, ErrDenied):
-		return q.handleRefusal(refusal), nil
+		return sc.handleRefusal(refusal), nil
 	case errors.Is(err, nats.ErrMaxPayload):
-		return nil, fmt.Errorf("%s: %w: the request exceeds the server's maximum payload size: %w", q.label(), ErrInvalid, err)
+		return nil, fmt.Errorf("%s: %w: the request exceeds the server's maximum payload size: %w", sc.label(), ErrInvalid, err)
 	}
-	q.lastErr = err
+	sc.lastErr = err
 	// The current connection error proves nothing about requests that were sent earlier.
-	q.maybeProcessed = q.maybeProcessed || errors.Is(err, ErrNoAnswer) || !errors.Is(err, ErrUnreachable) && !errors.Is(err, ErrDenied)
+	sc.maybeProcessed = sc.maybeProcessed || errors.Is(err, ErrNoAnswer) || !errors.Is(err, ErrUnreachable) && !errors.Is(err, ErrDenied)
 	switch {
 	case errors.Is(err, ErrDenied), errors.Is(err, errClosed), errors.Is(err, nats.ErrConnectionClosed):
-		return nil, q.failure(err)
-	case !q.client.link.IsConnected() && errors.Is(q.client.link.LastError(), nats.ErrAuthorization):
-		q.lastErr = fmt.Errorf("%w: the user's key is no longer accepted", ErrDenied)
-		if q.keyRefusals++; q.keyRefusals == maxKeyRefusals {
-			return nil, q.failure(q.lastErr)
+		return nil, sc.classifyFailure(err)
+	case !sc.client.link.IsConnected() && errors.Is(sc.client.link.LastError(), nats.ErrAuthorization):
+		sc.lastErr = fmt.Errorf("%w: the user's key is no longer accepted", ErrDenied)
+		if sc.keyRefusals++; sc.keyRefusals == maxKeyRefusals {
+			return nil, sc.classifyFailure(sc.lastErr)
 		}
 		return nil, nil
 	}
-	q.keyRefusals = 0
+	sc.keyRefusals = 0
 	return nil, nil
 }
 
 // handleEffect returns the result for e, or nil if the call should keep waiting.
-func (q *stepCall) handleEffect(e *wire.Effect) Result {
-	q.maybeProcessed = true
+func (sc *stepCall) handleEffect(e *wire.Effect) Result {
+	sc.maybeProcessed = true
 	if e.LatestAttempt != "" && e.LatestAttempt != e.EffectID { // C5
-		q.known, q.attempt = nil, &wire.GetRequest{EffectID: e.LatestAttempt, MinPosition: e.Position.String()}
+		sc.known, sc.attempt = nil, &wire.GetRequest{EffectID: e.LatestAttempt, MinPosition: e.Position.String()}
 		return nil
 	}
 	// Poll with a read, because resending the request would start the next attempt without any
 	// backoff.
-	if q.retry {
-		q.attempt = &wire.GetRequest{EffectID: e.EffectID, MinPosition: e.Position.String()}
+	if sc.retry {
+		sc.attempt = &wire.GetRequest{EffectID: e.EffectID, MinPosition: e.Position.String()}
 	}
 	// do not report the call as a repeat just because it polled
-	if q.known != nil && q.known.EffectID == e.EffectID {
-		e.Repeat = q.known.Repeat
+	if sc.known != nil && sc.known.EffectID == e.EffectID {
+		e.Repeat = sc.known.Repeat
 	}
-	q.known = e
+	sc.known = e
 	switch r := resultOf(e).(type) {
 	case Underway:
-		if !q.once {
+		if !sc.once {
 			return nil
 		}
 		return r
 	case Waiting:
-		if q.awaitApproval {
+		if sc.awaitApproval {
 			return nil
 		}
 		return r
@@ -205,51 +205,51 @@ func (q *stepCall) handleEffect(e *wire.Effect) Result {
 
 // handleRefusal returns the result for a refusal. It returns nil if the error code calls for a
 // retry, or if an earlier request may have been processed and the refusal does not rule that out.
-func (q *stepCall) handleRefusal(e *wire.Error) Result {
+func (sc *stepCall) handleRefusal(e *wire.Error) Result {
 	if e.Code == wire.WaitTimeout {
 		if e.Effect != nil {
-			return q.handleEffect(e.Effect)
+			return sc.handleEffect(e.Effect)
 		}
 		return nil
 	}
 	switch {
 	case e.Code == wire.CommitUnknown, e.Code == wire.TokenInvalidated:
-		q.maybeProcessed = true
+		sc.maybeProcessed = true
 	case e.Code == wire.LedgerUnavailable, e.Code == wire.RequestTimeout:
-	case preLookupCodes[e.Code] && q.maybeProcessed:
+	case preLookupCodes[e.Code] && sc.maybeProcessed:
 	default:
 		return refusedResult(e)
 	}
-	q.lastErr = e
+	sc.lastErr = e
 	return nil
 }
 
-// timedOut returns the last known state of the effect when time runs out, or an error if the ledger
-// never reported a state.
-func (q *stepCall) timedOut(ctx context.Context) (Result, error) {
-	if q.known != nil {
-		return resultOf(q.known), nil
+// resultOnTimeout returns the last known state of the effect when time runs out, or an error if the
+// ledger never reported a state.
+func (sc *stepCall) resultOnTimeout(ctx context.Context) (Result, error) {
+	if sc.known != nil {
+		return resultOf(sc.known), nil
 	}
-	if q.lastErr == nil {
-		q.lastErr = ErrUnreachable
+	if sc.lastErr == nil {
+		sc.lastErr = ErrUnreachable
 	}
-	return nil, q.failure(fmt.Errorf("%w: %w", context.Cause(ctx), q.lastErr))
+	return nil, sc.classifyFailure(fmt.Errorf("%w: %w", context.Cause(ctx), sc.lastErr))
 }
 
-// failure wraps err in the sentinel error that indicates whether the request may have been
+// classifyFailure wraps err in the sentinel error that indicates whether the request may have been
 // processed.
-func (q *stepCall) failure(err error) error {
+func (sc *stepCall) classifyFailure(err error) error {
 	switch {
-	case q.verb != wire.EffectSubmit && errors.Is(err, ErrDenied):
-		return fmt.Errorf("%s: %w", q.label(), err)
-	case q.verb != wire.EffectSubmit:
-		return fmt.Errorf("%s: %w", q.label(), wrapAs(ErrUnreachable, err))
-	case q.maybeProcessed || errors.Is(err, ErrNoAnswer):
-		return fmt.Errorf("%s: the action may have been done; retry with the same run and step, never with different ones: %w", q.label(), wrapAs(ErrNoAnswer, err))
+	case sc.verb != wire.EffectSubmit && errors.Is(err, ErrDenied):
+		return fmt.Errorf("%s: %w", sc.label(), err)
+	case sc.verb != wire.EffectSubmit:
+		return fmt.Errorf("%s: %w", sc.label(), wrapAs(ErrUnreachable, err))
+	case sc.maybeProcessed || errors.Is(err, ErrNoAnswer):
+		return fmt.Errorf("%s: the action may have been done; retry with the same run and step, never with different ones: %w", sc.label(), wrapAs(ErrNoAnswer, err))
 	case errors.Is(err, ErrDenied):
-		return fmt.Errorf("%s: this call had no effect: %w", q.label(), err)
+		return fmt.Errorf("%s: this call had no effect: %w", sc.label(), err)
 	}
-	return fmt.Errorf("%s: this call had no effect; retry with the same run and step: %w", q.label(), wrapAs(ErrUnreachable, err))
+	return fmt.Errorf("%s: this call had no effect; retry with the same run and step: %w", sc.label(), wrapAs(ErrUnreachable, err))
 }
 
 // wrapAs wraps err in the sentinel error `class`, unless err already matches it.

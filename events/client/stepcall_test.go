@@ -21,10 +21,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// newScriptedClient returns a client whose submit requests are handled sequentially by answer.
+// newScriptedClient returns a client whose submit requests are handled sequentially by the given
+// callback.
 func newScriptedClient(t *testing.T, answer func(*nats.Msg)) *Client {
 	t.Helper()
-	url := bareServer(t)
+	url := startBareServer(t)
 	ledger, err := nats.Connect(url, nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
@@ -59,24 +60,26 @@ func (fakeTransport) IsClosed() bool    { return false }
 func (fakeTransport) IsConnected() bool { return true }
 func (fakeTransport) LastError() error  { return nil }
 
-func (l fakeTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
-	if time.Now().Before(l.servedFrom) {
+func (f fakeTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
+	if time.Now().Before(f.servedFrom) {
 		return nil, nats.ErrNoResponders
 	}
-	if replies := l.replies(m); len(replies) > 0 {
+	if replies := f.replies(m); len(replies) > 0 {
 		return replies[0], nil
 	}
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-// fakeClient returns a client whose requests have no responder at first, and then go to replies.
+// fakeClient returns a client whose requests get a "no responders" error for the given duration,
+// and are then handled by the callback.
 func fakeClient(noResponderFor time.Duration, replies func(*nats.Msg) []*nats.Msg) *Client {
 	return &Client{tenant: "main", principal: "agent", calls: map[*call]struct{}{}, inFlight: make(chan struct{}, maxInFlight),
 		link: fakeTransport{time.Now().Add(noResponderFor), replies}}
 }
 
-// replyWith returns a reply, or a refusal if body is an error.
+// replyWith returns a reply message with the given body, or a refusal if the body describes an
+// error.
 func replyWith(body string) []*nats.Msg {
 	reply := &nats.Msg{Data: []byte(body), Header: nats.Header{}}
 	if strings.HasPrefix(body, `{"error"`) {
@@ -213,7 +216,7 @@ func TestKeyRevokedWhileConnected(t *testing.T) {
 	if _, err := q.interpret(nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)); err != nil || !q.maybeProcessed {
 		t.Errorf("served: %v, %v", q.maybeProcessed, err)
 	}
-	// The client reconnects once its file has the new key.
+	// The client reconnects once the key file contains the new key.
 	if err := os.Rename(seedFile(t, other), file); err != nil {
 		t.Fatal(err)
 	}

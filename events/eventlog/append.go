@@ -96,9 +96,9 @@ func (a *appendOp) run(ctx context.Context) error {
 	}
 }
 
-// noteCause records why the append is still unresolved. Cancellation of ctx does not overwrite an
+// recordCause records why the append is still unresolved. Cancellation of ctx does not overwrite an
 // earlier cause.
-func (a *appendOp) noteCause(ctx context.Context, err error) {
+func (a *appendOp) recordCause(ctx context.Context, err error) {
 	if ctx.Err() == nil || a.cause == nil {
 		a.cause = err
 	}
@@ -150,7 +150,7 @@ func (a *appendOp) attempt(ctx context.Context) (resolved bool, err error) {
 		return true, err
 	case publishNotSent, publishWrongSequence:
 	}
-	a.noteCause(ctx, err)
+	a.recordCause(ctx, err)
 	resolved, free, err := a.inspect(ctx)
 	if resolved {
 		return true, err
@@ -175,7 +175,7 @@ func (a *appendOp) inspect(ctx context.Context) (resolved, free bool, err error)
 	case errors.As(err, &d):
 		return true, false, err
 	case err != nil:
-		a.noteCause(ctx, err)
+		a.recordCause(ctx, err)
 		return false, false, nil
 	}
 	switch found {

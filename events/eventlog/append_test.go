@@ -17,8 +17,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// proxied returns a log that connects through a proxy, the proxy, and a log that connects directly.
-func proxied(t *testing.T, cfg Config) (s *Stream, p *proxy, direct *Stream) {
+// newProxiedStream returns a stream that connects through a proxy, the proxy itself, and a second
+// stream that connects directly.
+func newProxiedStream(t *testing.T, cfg Config) (s *Stream, p *proxy, direct *Stream) {
 	srv := startServer(t, t.TempDir())
 	direct = create(t, srv.ClientURL(), Config{LedgerID: ledger})
 	p = startProxy(t, srv.Addr().String())
@@ -41,7 +42,7 @@ func awaitEntry(t *testing.T, l Log, seq uint64) {
 
 // L2: the entry is stored, but the connection drops before its acknowledgement arrives.
 func TestAppendResolvesAfterDisconnectLosesAck(t *testing.T) {
-	s, p, direct := proxied(t, Config{AckWait: time.Hour})
+	s, p, direct := newProxiedStream(t, Config{AckWait: time.Hour})
 	list := entries(4, "a", 0)
 	appendAll(t, s, list[:2])
 	p.arm(dropReplies)
@@ -54,13 +55,13 @@ func TestAppendResolvesAfterDisconnectLosesAck(t *testing.T) {
 		t.Fatal(err)
 	}
 	appendAll(t, s, list[3:])
-	sameEntries(t, mustReadAll(t, direct), list)
+	wantEntries(t, mustReadAll(t, direct), list)
 }
 
 // L2, L4: if the acknowledgement is lost and the server stays silent, the append is unknown. Only
 // the same entry may be published next.
 func TestAppendWithLostAckIsUnknown(t *testing.T) {
-	s, p, direct := proxied(t, Config{AckWait: 20 * time.Millisecond})
+	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond})
 	list := entries(4, "a", 0)
 	appendAll(t, s, list[:2])
 	p.arm(dropReplies)
@@ -83,12 +84,12 @@ func TestAppendWithLostAckIsUnknown(t *testing.T) {
 	wantError(t, s.Append(soon, entry(&list[1], "b", 0)), ErrAppendUnknown)
 	p.cut()
 	appendAll(t, s, list[2:])
-	sameEntries(t, mustReadAll(t, direct), list)
+	wantEntries(t, mustReadAll(t, direct), list)
 }
 
 // L4: if the entry is lost in transit, no other entry may be published until it has been resent.
 func TestAppendLostInTransitIsUnknown(t *testing.T) {
-	s, p, direct := proxied(t, Config{AckWait: 20 * time.Millisecond})
+	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond})
 	list := entries(3, "a", 0)
 	appendAll(t, s, list[:2])
 	p.arm(dropRequests)
@@ -101,9 +102,9 @@ func TestAppendLostInTransitIsUnknown(t *testing.T) {
 	p.cut()
 	await(t, "a new connection", s.nc.IsConnected)
 	wantError(t, s.Append(testContext(t), entry(&list[1], "b", 0)), ErrAppendUnknown)
-	sameEntries(t, mustReadAll(t, direct), list[:2])
+	wantEntries(t, mustReadAll(t, direct), list[:2])
 	appendAll(t, s, list[2:])
-	sameEntries(t, mustReadAll(t, direct), list)
+	wantEntries(t, mustReadAll(t, direct), list)
 }
 
 // L3: finding another writer's entry after a lost reply is a conflict.
@@ -134,13 +135,13 @@ func TestAppendDropsSupersededPendingEntry(t *testing.T) {
 	list := entries(3, "a", 0)
 	s.pending = &list[0]
 	wantError(t, s.Append(testContext(t), entry(nil, "b", 0)), ErrAppendUnknown)
-	appendAll(t, connected(t, srv.ClientURL()), list[:1])
+	appendAll(t, attachStream(t, srv.ClientURL()), list[:1])
 	wantError(t, s.Append(testContext(t), entry(nil, "b", 0)), ErrConflict)
 	appendAll(t, s, list[1:])
-	sameEntries(t, mustReadAll(t, s), list)
+	wantEntries(t, mustReadAll(t, s), list)
 }
 
-func connected(t *testing.T, url string) *Stream {
+func attachStream(t *testing.T, url string) *Stream {
 	t.Helper()
 	s, err := Attach(testContext(t), connect(t, url), Config{LedgerID: ledger})
 	if err != nil {
@@ -157,8 +158,8 @@ func TestWritersRace(t *testing.T) {
 	var won [last + 1]atomic.Int32
 	group, ctx := errgroup.WithContext(testContext(t))
 	for w := range writers {
-		s, by := connected(t, srv.ClientURL()), string(rune('a'+w))
-		group.Go(func() error { return race(ctx, s, by, last, &won) })
+		s, by := attachStream(t, srv.ClientURL()), string(rune('a'+w))
+		group.Go(func() error { return raceAppends(ctx, s, by, last, &won) })
 	}
 	if err := group.Wait(); err != nil {
 		t.Fatal(err)
@@ -170,7 +171,7 @@ func TestWritersRace(t *testing.T) {
 	}
 }
 
-func race(ctx context.Context, s *Stream, by string, last uint64, won *[121]atomic.Int32) error {
+func raceAppends(ctx context.Context, s *Stream, by string, last uint64, won *[121]atomic.Int32) error {
 	var tip *events.Stored
 	for {
 		known, next := uint64(0), entry(tip, by, rand.IntN(100))
@@ -206,7 +207,7 @@ func TestServerIsKilled(t *testing.T) {
 	t.Parallel()
 	const last = 400
 	store := t.TempDir()
-	srv := startChild(t, store, porttest.Free(t))
+	srv := startServerProcess(t, store, porttest.Free(t))
 	s := create(t, srv.url, Config{LedgerID: ledger, AckWait: 500 * time.Millisecond})
 	list := entries(last, "a", 200)
 	group, ctx := errgroup.WithContext(testContext(t))
@@ -222,7 +223,7 @@ func TestServerIsKilled(t *testing.T) {
 		return nil
 	})
 	var tailed []events.Stored
-	reader := connected(t, srv.url)
+	reader := attachStream(t, srv.url)
 	group.Go(func() (err error) {
 		if tailed, err = collect(ctx, reader, 1, events.ZeroDigest, last); errors.Is(err, errEnough) {
 			err = nil
@@ -234,7 +235,7 @@ func TestServerIsKilled(t *testing.T) {
 	for seq := range acked {
 		if seq%100 == 50 {
 			srv.kill()
-			srv = startChild(t, store, srv.port(t))
+			srv = startServerProcess(t, store, srv.port(t))
 			kills++
 		}
 	}
@@ -244,8 +245,8 @@ func TestServerIsKilled(t *testing.T) {
 	if kills != 4 {
 		t.Fatal(kills)
 	}
-	sameEntries(t, mustReadAll(t, connected(t, srv.url)), list)
-	sameEntries(t, tailed, list)
+	wantEntries(t, mustReadAll(t, attachStream(t, srv.url)), list)
+	wantEntries(t, tailed, list)
 }
 
 // deliverUpTo consumes deliveries until it has seen each entry at least once.
@@ -277,7 +278,7 @@ func TestAppendToAFullLog(t *testing.T) {
 		err = s.Append(testContext(t), list[n])
 	}
 	wantError(t, err, ErrFull)
-	sameEntries(t, mustReadAll(t, s), list[:n-1])
+	wantEntries(t, mustReadAll(t, s), list[:n-1])
 }
 
 // L3: other cases in which the entry is provably not stored.
@@ -316,7 +317,7 @@ func TestDuplicateAckDoesNotCountAsStored(t *testing.T) {
 	again := entry(&list[0], "b", 0).Entry
 	again.Events[0].ID = list[0].Events[0].ID
 	wantError(t, s.Append(testContext(t), events.Seal(again)), ErrUnavailable)
-	sameEntries(t, mustReadAll(t, s), list)
+	wantEntries(t, mustReadAll(t, s), list)
 }
 
 // Another stream that captures the subject is not mistaken for the log.
@@ -335,7 +336,7 @@ func TestAckFromAnotherStreamIsRejected(t *testing.T) {
 	wantError(t, s.Append(testContext(t), entries(1, "a", 0)[0]), ErrUntrusted)
 }
 
-// A malformed acknowledgement proves nothing.
+// A malformed acknowledgement leaves the append's outcome unknown.
 func TestMalformedAcknowledgement(t *testing.T) {
 	for _, body := range []string{"", "not json", `{"stream":7}`, `{"error":{"err_code":99999,"description":"new"}}`,
 		`{"stream":"EFFECTS","seq":1,"duplicate":true}`} {

@@ -55,35 +55,35 @@ func Purgeable(c jetstream.StreamConfig, ledger events.LedgerID) jetstream.Strea
 	return c
 }
 
-// A prefix is the initial part of the log that is known to have been purged from the stream.
-type prefix struct {
+// A purgedPrefix is the initial part of the log that is known to have been purged from the stream.
+type purgedPrefix struct {
 	first  uint64          // the stream's first sequence
 	newest events.Archived // covers all entries before `first`
 }
 
 // prefixCache tracks the purged prefix, which only grows.
 type prefixCache struct {
-	known    atomic.Pointer[prefix] // nil while the stream is not known to have been purged
+	known    atomic.Pointer[purgedPrefix] // nil while the stream is not known to have been purged
 	scanning sync.Mutex
 }
 
-func (c *prefixCache) load() prefix {
+func (c *prefixCache) load() purgedPrefix {
 	if p := c.known.Load(); p != nil {
 		return *p
 	}
-	return prefix{first: 1}
+	return purgedPrefix{first: 1}
 }
 
 // First returns the sequence number of the first entry that is not known to have been purged. It
 // does not contact the server.
 func (s *Stream) First() uint64 { return s.prefix.load().first }
 
-// mayLosePrefix reports whether archived entries may have been purged from this stream.
-func (s *Stream) mayLosePrefix() bool { return s.initial.Purgeable || s.cfg.Copy != "" }
+// mayBePurged reports whether archived entries may have been purged from this stream.
+func (s *Stream) mayBePurged() bool { return s.initial.Purgeable || s.cfg.Copy != "" }
 
-// notePrefix verifies that an `archived` event covers all entries before the stream's first
+// verifyPrefix verifies that an `archived` event covers all entries before the stream's first
 // sequence number (L7).
-func (s *Stream) notePrefix(ctx context.Context, state jetstream.StreamState) (prefix, error) {
+func (s *Stream) verifyPrefix(ctx context.Context, state jetstream.StreamState) (purgedPrefix, error) {
 	s.prefix.scanning.Lock()
 	defer s.prefix.scanning.Unlock()
 	p := s.prefix.load()
@@ -116,12 +116,12 @@ func (s *Stream) notePrefix(ctx context.Context, state jetstream.StreamState) (p
 }
 
 // currentPrefix queries the stream leader for the purged prefix.
-func (s *Stream) currentPrefix(ctx context.Context) (prefix, error) {
+func (s *Stream) currentPrefix(ctx context.Context) (purgedPrefix, error) {
 	info, err := s.info(ctx)
 	if err != nil {
-		return prefix{}, err
+		return purgedPrefix{}, err
 	}
-	return s.notePrefix(ctx, info.State)
+	return s.verifyPrefix(ctx, info.State)
 }
 
 // maxScanWindow is the maximum number of entries that findArchived scans in one backward step. The
@@ -134,7 +134,7 @@ func (s *Stream) findArchived(ctx context.Context, state jetstream.StreamState) 
 	for end, window := state.LastSeq, uint64(4); end >= max(state.FirstSeq, 1) && newest.Last == 0; window = min(2*window, maxScanWindow) {
 		begin := max(state.FirstSeq, max(end, window)-window+1)
 		for next := begin; next <= end; {
-			msgs, err := s.consecutive(ctx, next, int(end-next+1))
+			msgs, err := s.readConsecutive(ctx, next, int(end-next+1))
 			if err != nil {
 				return newest, err
 			}
@@ -165,9 +165,9 @@ func ArchivedIn(body []byte) (found events.Archived, ok bool) {
 	return found, ok
 }
 
-// consecutive returns up to `limit` consecutive messages, starting at the given sequence number.
-// The result is empty only if the stream leader does not have the first message.
-func (s *Stream) consecutive(ctx context.Context, from uint64, limit int) ([]message, error) {
+// readConsecutive returns up to `limit` consecutive messages, starting at the given sequence
+// number. The result is empty only if the stream leader does not have the first message.
+func (s *Stream) readConsecutive(ctx context.Context, from uint64, limit int) ([]message, error) {
 	msgs, err := s.fetch(ctx, from, limit)
 	if err != nil && !errors.Is(err, errGetTimeout) {
 		return nil, err
@@ -189,7 +189,7 @@ func (s *Stream) consecutive(ctx context.Context, from uint64, limit int) ([]mes
 // Bodies returns the stored bytes of one or more consecutive entries in the stream, starting at the
 // given sequence number. It does not decode the entries, so the caller must verify the hash chain.
 func (s *Stream) Bodies(ctx context.Context, from uint64) (bodies [][]byte, err error) {
-	msgs, err := s.consecutive(ctx, from, fetchMessages)
+	msgs, err := s.readConsecutive(ctx, from, fetchMessages)
 	if err == nil && len(msgs) == 0 { // the leader's replica may be damaged
 		var e events.Stored
 		e, err = Seen(ctx, s, from)
@@ -219,17 +219,17 @@ func (s *Stream) readAnywhere(ctx context.Context, from uint64, limit int, every
 		case from == p.first && from > 1:
 			out, err = s.readFirst(ctx, p, limit, everything)
 		default:
-			out, err = s.readOnce(ctx, from, limit, everything, s.mayLosePrefix() && !isCurrent)
+			out, err = s.readOnce(ctx, from, limit, everything, s.mayBePurged() && !isCurrent)
 		}
 		purged := errors.Is(err, errPurged)
-		if !purged && (!s.mayLosePrefix() || !errors.Is(err, ErrUntrusted)) {
+		if !purged && (!s.mayBePurged() || !errors.Is(err, ErrUntrusted)) {
 			return out, err
 		}
 		current, failed := s.currentPrefix(ctx)
 		switch {
 		case errors.Is(failed, ErrUntrusted) && from == s.initial.FirstSeq && from > p.first:
 			// The damage may include the archived event. Salvage still reads what remains.
-			return s.readFirst(ctx, prefix{first: from}, limit, everything)
+			return s.readFirst(ctx, purgedPrefix{first: from}, limit, everything)
 		case errors.Is(failed, ErrUntrusted) && from > s.initial.FirstSeq:
 			current = p // Salvage reads the entries after the damage
 		case failed != nil:
@@ -243,8 +243,8 @@ func (s *Stream) readAnywhere(ctx context.Context, from uint64, limit int, every
 }
 
 // readFirst reads from the stream's first entry, whose predecessor is archived.
-func (s *Stream) readFirst(ctx context.Context, p prefix, limit int, everything bool) ([]events.Stored, error) {
-	msgs, err := s.consecutive(ctx, p.first, limit)
+func (s *Stream) readFirst(ctx context.Context, p purgedPrefix, limit int, everything bool) ([]events.Stored, error) {
+	msgs, err := s.readConsecutive(ctx, p.first, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -282,7 +282,7 @@ func (s *Stream) firstFromReplicas(ctx context.Context, first uint64) (found []m
 }
 
 // readArchived reads entries that have been purged from the stream.
-func (s *Stream) readArchived(p prefix, from uint64, limit int, everything bool) ([]events.Stored, error) {
+func (s *Stream) readArchived(p purgedPrefix, from uint64, limit int, everything bool) ([]events.Stored, error) {
 	if s.cfg.Archive == nil {
 		return nil, ArchiveError(fmt.Errorf("entry %d is archived in %s, and this reader has no archive", from, p.newest.Dir))
 	}
@@ -322,10 +322,10 @@ func (s *Stream) checkArchivedSlot(ctx context.Context, e events.Stored) (slotSt
 // validate is like `check`, but accepts a missing prefix that the log records as archived (L7).
 func (s *Stream) validate(ctx context.Context, info *jetstream.StreamInfo) error {
 	first := info.State.FirstSeq
-	if first <= 1 || !s.mayLosePrefix() {
+	if first <= 1 || !s.mayBePurged() {
 		return check(info, s.cfg)
 	}
-	if _, err := s.notePrefix(ctx, info.State); err != nil {
+	if _, err := s.verifyPrefix(ctx, info.State); err != nil {
 		return err
 	}
 	whole := *info
@@ -369,7 +369,7 @@ func (s *Stream) Purge(ctx context.Context, last uint64) error {
 	}
 	s.prefix.scanning.Lock()
 	if p := s.prefix.load(); newest.Last > p.newest.Last { // saves a scan on the next read
-		s.prefix.known.Store(&prefix{p.first, newest})
+		s.prefix.known.Store(&purgedPrefix{p.first, newest})
 	}
 	s.prefix.scanning.Unlock()
 	within, cancel := context.WithTimeout(ctx, purgeTimeout)

@@ -19,8 +19,8 @@ func (a *fakeArchive) Bodies(_ events.Archived, from uint64, _ int) ([][]byte, e
 	return [][]byte{a.log[from-1].Body}, nil
 }
 
-// archivedLog returns n entries. Every tenth records the entries up to the third before it as
-// archived.
+// archivedLog returns n entries. Every tenth entry, at sequence number s, records entries up to s−3
+// as archived.
 func archivedLog(n int) []events.Stored {
 	log := entries(1, "w", 0)
 	for first := uint64(1); len(log) < n; {
@@ -34,7 +34,7 @@ func archivedLog(n int) []events.Stored {
 	return log
 }
 
-// L7: reads cross the boundary while purges move it, and are never mistaken for damage.
+// L7: reads can span the archive and the stream during concurrent purges, and never report damage.
 func TestReadsDuringPurges(t *testing.T) {
 	test := func(t *testing.T, url string, replicas int) {
 		log, ctx := archivedLog(80), testContext(t)
@@ -83,14 +83,14 @@ func TestReadsDuringPurges(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		sameEntries(t, mustReadAll(t, reader), log)
+		wantEntries(t, mustReadAll(t, reader), log)
 	}
 	t.Run("one server", func(t *testing.T) { test(t, startServer(t, t.TempDir()).ClientURL(), 1) })
 	t.Run("cluster", func(t *testing.T) { tiertest.Soak(t); test(t, startCluster(t).urls(), 3) })
 }
 
-// A writer that was paused learns the outcome of an append whose sequence has been archived. A
-// purge beyond the archived entries is damage.
+// A writer that was paused can resolve an append whose sequence number has since been archived.
+// Purging entries that were not archived counts as damage.
 func TestPurgedPrefix(t *testing.T) {
 	url, log, ctx := startServer(t, t.TempDir()).ClientURL(), archivedLog(12), testContext(t)
 	cfg := Config{Purgeable: true, Archive: &fakeArchive{log}}
@@ -134,5 +134,5 @@ func TestPurgedPrefix(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sameEntries(t, rest, log[8:])
+	wantEntries(t, rest, log[8:])
 }

@@ -39,7 +39,7 @@ func TestCreateRefusesAnExistingStream(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sameEntries(t, mustReadAll(t, attached), list)
+	wantEntries(t, mustReadAll(t, attached), list)
 }
 
 func TestAttachRefusesAWeakStream(t *testing.T) {

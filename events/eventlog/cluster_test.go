@@ -126,7 +126,7 @@ func TestClusterLosesItsLeader(t *testing.T) {
 		return err
 	})
 	for w, s := range writers {
-		group.Go(func() error { return race(ctx, s, string(rune('a'+w)), last, &won) })
+		group.Go(func() error { return raceAppends(ctx, s, string(rune('a'+w)), last, &won) })
 	}
 	select {
 	case <-half:
@@ -146,7 +146,7 @@ func TestClusterLosesItsLeader(t *testing.T) {
 		}
 		return err == nil
 	})
-	sameEntries(t, all, tailed)
+	wantEntries(t, all, tailed)
 	for _, e := range tailed {
 		if n := won[e.Seq].Load(); n != 1 {
 			t.Fatalf("entry %d has %d winners", e.Seq, n)

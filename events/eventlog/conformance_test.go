@@ -61,7 +61,7 @@ func TestConformance(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			for _, rule := range rules {
+			for _, rule := range conformanceTests {
 				if name == "polling" && strings.HasPrefix(rule.name, "deliver") {
 					continue // polling does not affect deliveries
 				}
@@ -74,33 +74,33 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-var rules = []struct {
+var conformanceTests = []struct {
 	name  string
 	check func(t *testing.T, r fixture)
 }{
-	{"empty", emptyLog},
-	{"append and read", appendAndRead},
-	{"append again", appendAgain},
-	{"conflict", conflict},
-	{"append after a gap", appendAfterGap},
-	{"append on another entry", appendOnAnotherChain},
-	{"read past the end", readPastEnd},
-	{"tail", tail},
-	{"tail while appending", tailWhileAppending},
-	{"tail on another chain", tailOnAnotherChain},
-	{"gap", gap},
-	{"gap at the end", gapAtEnd},
-	{"gap at the beginning", gapAtBeginning},
-	{"broken hash chain", brokenChain},
-	{"another sequence", anotherSequence},
-	{"another ledger", anotherLedger},
-	{"not an entry", notAnEntry},
-	{"deliveries", deliverAll},
-	{"deliver again", deliverAgain},
-	{"status", status},
+	{"empty", testEmptyLog},
+	{"append and read", testAppendAndRead},
+	{"append again", testAppendIsIdempotent},
+	{"conflict", testAppendConflict},
+	{"append after a gap", testAppendAfterGap},
+	{"append on another entry", testAppendOnAnotherChain},
+	{"read past the end", testReadPastEnd},
+	{"tail", testTail},
+	{"tail while appending", testTailWhileAppending},
+	{"tail on another chain", testTailOnAnotherChain},
+	{"gap", testGap},
+	{"gap at the end", testGapAtEnd},
+	{"gap at the beginning", testGapAtBeginning},
+	{"broken hash chain", testBrokenChain},
+	{"another sequence", testEntryWithWrongSequence},
+	{"another ledger", testEntryFromAnotherLedger},
+	{"not an entry", testInvalidEntry},
+	{"deliveries", testDeliverAll},
+	{"deliver again", testRedelivery},
+	{"status", testStatus},
 }
 
-func emptyLog(t *testing.T, r fixture) {
+func testEmptyLog(t *testing.T, r fixture) {
 	if got := mustReadAll(t, r.log); len(got) != 0 {
 		t.Fatal(got)
 	}
@@ -110,10 +110,10 @@ func emptyLog(t *testing.T, r fixture) {
 }
 
 // L1: an entry is stored at exactly the sequence that it specifies.
-func appendAndRead(t *testing.T, r fixture) {
+func testAppendAndRead(t *testing.T, r fixture) {
 	list := entries(20, "a", 10)
 	appendAll(t, r.log, list)
-	sameEntries(t, mustReadAll(t, r.log), list)
+	wantEntries(t, mustReadAll(t, r.log), list)
 	if last, err := r.log.Last(testContext(t)); last != 20 || err != nil {
 		t.Fatal(last, err)
 	}
@@ -121,11 +121,11 @@ func appendAndRead(t *testing.T, r fixture) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sameEntries(t, part, list[4:7])
+	wantEntries(t, part, list[4:7])
 }
 
 // L2: appending the same bytes at the same sequence is idempotent.
-func appendAgain(t *testing.T, r fixture) {
+func testAppendIsIdempotent(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	for _, e := range list {
@@ -133,35 +133,35 @@ func appendAgain(t *testing.T, r fixture) {
 			t.Fatal(err)
 		}
 	}
-	sameEntries(t, mustReadAll(t, r.log), list)
+	wantEntries(t, mustReadAll(t, r.log), list)
 }
 
 // L3: appending a different entry at an occupied sequence is a conflict.
-func conflict(t *testing.T, r fixture) {
+func testAppendConflict(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	wantError(t, r.log.Append(testContext(t), entry(&list[1], "b", 0)), ErrConflict)
 	wantError(t, r.log.Append(testContext(t), entry(nil, "b", 0)), ErrConflict)
-	sameEntries(t, mustReadAll(t, r.log), list)
+	wantEntries(t, mustReadAll(t, r.log), list)
 }
 
-func appendAfterGap(t *testing.T, r fixture) {
+func testAppendAfterGap(t *testing.T, r fixture) {
 	list := entries(5, "a", 0)
 	appendAll(t, r.log, list[:3])
 	wantDistrust(t, r.log.Append(testContext(t), list[4]), 4)
-	sameEntries(t, mustReadAll(t, r.log), list[:3])
+	wantEntries(t, mustReadAll(t, r.log), list[:3])
 }
 
-func appendOnAnotherChain(t *testing.T, r fixture) {
+func testAppendOnAnotherChain(t *testing.T, r fixture) {
 	list, others := entries(3, "a", 0), entries(4, "b", 0)
 	for _, e := range list {
 		r.put(e.Body)
 	}
 	wantDistrust(t, r.log.Append(testContext(t), others[3]), 3)
-	sameEntries(t, mustReadAll(t, r.log), list)
+	wantEntries(t, mustReadAll(t, r.log), list)
 }
 
-func readPastEnd(t *testing.T, r fixture) {
+func testReadPastEnd(t *testing.T, r fixture) {
 	appendAll(t, r.log, entries(3, "a", 0))
 	if got, err := r.log.Read(testContext(t), 4, 0); err != nil || len(got) != 0 {
 		t.Fatal(got, err)
@@ -172,7 +172,7 @@ func readPastEnd(t *testing.T, r fixture) {
 
 var errEnough = errors.New("enough")
 
-// collect tails until the entry with sequence last was delivered.
+// collect tails the log until the entry with the given sequence number has been delivered.
 func collect(ctx context.Context, l Log, from uint64, prev events.Digest, last uint64) ([]events.Stored, error) {
 	var got []events.Stored
 	err := l.Tail(ctx, from, prev, func(e events.Stored) error {
@@ -185,25 +185,25 @@ func collect(ctx context.Context, l Log, from uint64, prev events.Digest, last u
 	return got, err
 }
 
-func tail(t *testing.T, r fixture) {
+func testTail(t *testing.T, r fixture) {
 	list := entries(30, "a", 0)
 	appendAll(t, r.log, list)
 	got, err := collect(testContext(t), r.log, 1, events.ZeroDigest, 30)
 	wantError(t, err, errEnough)
-	sameEntries(t, got, list)
+	wantEntries(t, got, list)
 	got, err = collect(testContext(t), r.log, 11, list[9].SHA256, 20)
 	wantError(t, err, errEnough)
-	sameEntries(t, got, list[10:20])
+	wantEntries(t, got, list[10:20])
 	got, err = collect(testContext(t), r.log, 11, "", 20)
 	wantError(t, err, errEnough)
-	sameEntries(t, got, list[10:20])
+	wantEntries(t, got, list[10:20])
 
 	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
 	wantError(t, r.log.Tail(ctx, 30, "", func(events.Stored) error { cancel(); return nil }), context.Canceled)
 }
 
-func tailWhileAppending(t *testing.T, r fixture) {
+func testTailWhileAppending(t *testing.T, r fixture) {
 	list := entries(300, "a", 0)
 	ctx := testContext(t)
 	group, ctx := errgroup.WithContext(ctx)
@@ -229,34 +229,34 @@ func tailWhileAppending(t *testing.T, r fixture) {
 		t.Fatal(err)
 	}
 	for i := range got {
-		sameEntries(t, got[i], list)
+		wantEntries(t, got[i], list)
 	}
 }
 
 // The remaining checks in this file mostly cover L5.
-func tailOnAnotherChain(t *testing.T, r fixture) {
+func testTailOnAnotherChain(t *testing.T, r fixture) {
 	list := entries(5, "a", 0)
 	appendAll(t, r.log, list)
 	got, err := collect(testContext(t), r.log, 3, list[0].SHA256, 5)
 	wantDistrust(t, err, 3)
-	sameEntries(t, got, nil)
+	wantEntries(t, got, nil)
 }
 
-// wantDistrustAt checks that Read and Tail return the entries before seq and then distrust seq. A
-// read that starts at seq must fail too.
+// wantDistrustAt checks that Read and Tail return the entries before seq, and then a Distrust for
+// seq. A read that starts at seq must fail too.
 func wantDistrustAt(t *testing.T, r fixture, seq uint64, before []events.Stored) {
 	t.Helper()
 	got, err := readAll(testContext(t), r.log, 0)
 	wantDistrust(t, err, seq)
-	sameEntries(t, got, before)
+	wantEntries(t, got, before)
 	got, err = collect(testContext(t), r.log, 1, events.ZeroDigest, 1000)
 	wantDistrust(t, err, seq)
-	sameEntries(t, got, before)
+	wantEntries(t, got, before)
 	_, err = r.log.Read(testContext(t), seq, 1)
 	wantDistrust(t, err, seq)
 }
 
-func gap(t *testing.T, r fixture) {
+func testGap(t *testing.T, r fixture) {
 	list := entries(20, "a", 0)
 	appendAll(t, r.log, list)
 	r.remove(10)
@@ -265,7 +265,7 @@ func gap(t *testing.T, r fixture) {
 	wantDistrust(t, err, 10)
 }
 
-func gapAtEnd(t *testing.T, r fixture) {
+func testGapAtEnd(t *testing.T, r fixture) {
 	list := entries(20, "a", 0)
 	appendAll(t, r.log, list)
 	r.remove(20)
@@ -273,13 +273,13 @@ func gapAtEnd(t *testing.T, r fixture) {
 	wantDistrust(t, err, 20)
 }
 
-func gapAtBeginning(t *testing.T, r fixture) {
+func testGapAtBeginning(t *testing.T, r fixture) {
 	appendAll(t, r.log, entries(20, "a", 0))
 	r.remove(1)
 	wantDistrustAt(t, r, 1, nil)
 }
 
-func brokenChain(t *testing.T, r fixture) {
+func testBrokenChain(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	other := entries(4, "b", 0)
@@ -288,7 +288,7 @@ func brokenChain(t *testing.T, r fixture) {
 	wantDistrustAt(t, r, 4, list)
 }
 
-func anotherSequence(t *testing.T, r fixture) {
+func testEntryWithWrongSequence(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	e := entry(&list[2], "a", 0).Entry
@@ -297,7 +297,7 @@ func anotherSequence(t *testing.T, r fixture) {
 	wantDistrustAt(t, r, 4, list)
 }
 
-func anotherLedger(t *testing.T, r fixture) {
+func testEntryFromAnotherLedger(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	e := entry(&list[2], "a", 0).Entry
@@ -306,14 +306,14 @@ func anotherLedger(t *testing.T, r fixture) {
 	wantDistrustAt(t, r, 4, list)
 }
 
-func notAnEntry(t *testing.T, r fixture) {
+func testInvalidEntry(t *testing.T, r fixture) {
 	list := entries(3, "a", 0)
 	appendAll(t, r.log, list)
 	r.put([]byte(`{"v":1}`))
 	wantDistrustAt(t, r, 4, list)
 }
 
-func deliverAll(t *testing.T, r fixture) {
+func testDeliverAll(t *testing.T, r fixture) {
 	list := entries(300, "a", 0)
 	appendAll(t, r.log, list[:200])
 	d, err := r.log.Deliveries(testContext(t), "dispatcher", 101)
@@ -331,7 +331,7 @@ func deliverAll(t *testing.T, r fixture) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		sameEntries(t, []events.Stored{got.Stored}, []events.Stored{want})
+		wantEntries(t, []events.Stored{got.Stored}, []events.Stored{want})
 		if err := got.Ack(); err != nil {
 			t.Fatal(err)
 		}
@@ -345,7 +345,7 @@ func deliverAll(t *testing.T, r fixture) {
 	wantError(t, err, ErrClosed)
 }
 
-func deliverAgain(t *testing.T, r fixture) {
+func testRedelivery(t *testing.T, r fixture) {
 	appendAll(t, r.log, entries(3, "a", 0))
 	d, err := r.log.Deliveries(testContext(t), "dispatcher", 0)
 	if err != nil {
@@ -374,7 +374,7 @@ func deliverAgain(t *testing.T, r fixture) {
 	}
 }
 
-func status(t *testing.T, r fixture) {
+func testStatus(t *testing.T, r fixture) {
 	appendAll(t, r.log, entries(5, "a", 0))
 	before, err := r.log.Status(testContext(t))
 	if err != nil || before.FirstSeq != 1 || before.LastSeq != 5 || before.Messages != 5 || before.Bytes == 0 || before.Deleted != 0 {

@@ -13,8 +13,9 @@ import (
 	"github.com/effectd/effectd/events/porttest"
 )
 
-// damaged writes a log, damages its files while the server is down, and restarts the server.
-func damaged(t *testing.T, list []events.Stored, damage func(t *testing.T, dir string)) jetstream.JetStream {
+// startDamagedServer writes a log, damages its files while the server is down, and restarts the
+// server.
+func startDamagedServer(t *testing.T, list []events.Stored, damage func(t *testing.T, dir string)) jetstream.JetStream {
 	t.Helper()
 	store := t.TempDir()
 	srv := startServer(t, store)
@@ -24,11 +25,11 @@ func damaged(t *testing.T, list []events.Stored, damage func(t *testing.T, dir s
 	return connect(t, startServer(t, store).ClientURL())
 }
 
-// flip changes one bit in the middle of an entry as stored.
-func flip(e events.Stored) func(t *testing.T, dir string) {
+// flipBit flips one bit in the middle of a stored entry.
+func flipBit(e events.Stored) func(t *testing.T, dir string) {
 	return func(t *testing.T, dir string) {
 		t.Helper()
-		edit(t, dir, func(b []byte) ([]byte, bool) {
+		editBlockFile(t, dir, func(b []byte) ([]byte, bool) {
 			at := bytes.Index(b, e.Body)
 			if at < 0 {
 				return nil, false
@@ -39,21 +40,21 @@ func flip(e events.Stored) func(t *testing.T, dir string) {
 	}
 }
 
-// tear truncates a block file in the middle of an entry.
-func tear(e events.Stored) func(t *testing.T, dir string) {
+// truncateMidEntry truncates a block file in the middle of an entry.
+func truncateMidEntry(e events.Stored) func(t *testing.T, dir string) {
 	return func(t *testing.T, dir string) {
 		t.Helper()
-		edit(t, dir, func(b []byte) ([]byte, bool) {
+		editBlockFile(t, dir, func(b []byte) ([]byte, bool) {
 			at := bytes.Index(b, e.Body)
 			return b[:max(at, 0)+len(e.Body)/2], at >= 0
 		})
 	}
 }
 
-// edit rewrites the one block file that change accepts.
-func edit(t *testing.T, dir string, change func([]byte) ([]byte, bool)) {
+// editBlockFile rewrites the single block file for which the callback returns true.
+func editBlockFile(t *testing.T, dir string, change func([]byte) ([]byte, bool)) {
 	t.Helper()
-	for _, name := range blocks(t, dir) {
+	for _, name := range blockFiles(t, dir) {
 		b, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -68,7 +69,7 @@ func edit(t *testing.T, dir string, change func([]byte) ([]byte, bool)) {
 	t.Fatal("the entry is in no block file")
 }
 
-func blocks(t *testing.T, dir string) []string {
+func blockFiles(t *testing.T, dir string) []string {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "*.blk"))
 	if err != nil || len(names) == 0 {
@@ -96,7 +97,7 @@ func TestFlippedBit(t *testing.T) {
 	list := entries(20, "a", 100)
 	for name, at := range map[string]int{"first": 1, "middle": 10, "last": 20} {
 		t.Run(name, func(t *testing.T) {
-			js := damaged(t, list, flip(list[at-1]))
+			js := startDamagedServer(t, list, flipBit(list[at-1]))
 			s, err := Attach(testContext(t), js, Config{LedgerID: ledger})
 			if err != nil {
 				t.Fatal("Attach should not detect this damage: ", err)
@@ -112,7 +113,7 @@ func TestFlippedBit(t *testing.T) {
 // A log whose only entry is unreadable is not an empty log.
 func TestUnreadableOnlyEntryIsNotEmptyLog(t *testing.T) {
 	list := entries(1, "a", 100)
-	s, err := Attach(testContext(t), damaged(t, list, flip(list[0])), Config{LedgerID: ledger})
+	s, err := Attach(testContext(t), startDamagedServer(t, list, flipBit(list[0])), Config{LedgerID: ledger})
 	if err != nil {
 		t.Fatal("Attach should not detect this damage: ", err)
 	}
@@ -120,17 +121,17 @@ func TestUnreadableOnlyEntryIsNotEmptyLog(t *testing.T) {
 	wantDistrust(t, s.Append(testContext(t), list[0]), 1)
 }
 
-// Without its index, the server truncates the log at the damage. The anchor detects that, as does
-// any reader that knows a later entry.
+// Without its index, the server truncates the log at the damage. The anchor detects the truncation,
+// as does any reader that has seen a later entry.
 func TestFlippedBitWithoutIndex(t *testing.T) {
 	list := entries(20, "a", 100)
-	checkTruncated(t, list, combineDamage(flip(list[9]), dropIndex))
+	checkTruncated(t, list, combineDamage(flipBit(list[9]), dropIndex))
 }
 
 func TestTornTail(t *testing.T) {
 	list := entries(20, "a", 100)
 	for name, damage := range map[string]func(*testing.T, string){
-		"index": tear(list[14]), "no index": combineDamage(tear(list[14]), dropIndex),
+		"index": truncateMidEntry(list[14]), "no index": combineDamage(truncateMidEntry(list[14]), dropIndex),
 	} {
 		t.Run(name, func(t *testing.T) { checkTruncated(t, list, damage) })
 	}
@@ -139,7 +140,7 @@ func TestTornTail(t *testing.T) {
 // checkTruncated checks that damage is detected by Attach, or as a log that ends early.
 func checkTruncated(t *testing.T, list []events.Stored, damage func(*testing.T, string)) {
 	t.Helper()
-	js := damaged(t, list, damage)
+	js := startDamagedServer(t, list, damage)
 	s, err := Attach(testContext(t), js, Config{LedgerID: ledger})
 	if err != nil {
 		wantError(t, err, ErrUntrusted)
@@ -163,7 +164,7 @@ func checkTruncated(t *testing.T, list []events.Stored, damage func(*testing.T, 
 	wantDistrust(t, err, 20)
 	wantDistrust(t, s.Append(testContext(t), entry(&list[19], "a", 0)), 20)
 
-	// A writer that is unaware of the loss continues from there, which breaks the chain.
+	// A writer that is unaware of the loss appends to the truncated log, which breaks the chain.
 	before := mustReadAll(t, s)
 	for tip := &before[len(before)-1]; tip.Seq < 21; {
 		fork := entry(tip, "b", 0)
@@ -188,11 +189,11 @@ func TestLogIsReplacedWhileConnected(t *testing.T) {
 	list := entries(20, "a", 100)
 	appendAll(t, s, list)
 	stopServer(srv)
-	combineDamage(flip(list[9]), dropIndex)(t, messageDir(store))
+	combineDamage(flipBit(list[9]), dropIndex)(t, messageDir(store))
 	if srv, err = newServer(store, port); err != nil {
 		t.Fatal(err)
 	}
-	another := connected(t, srv.ClientURL())
+	another := attachStream(t, srv.ClientURL())
 	for tip := &list[8]; tip.Seq < 20; {
 		fork := entry(tip, "b", 0)
 		appendAll(t, another, []events.Stored{fork})
@@ -206,8 +207,8 @@ func TestLogIsReplacedWhileConnected(t *testing.T) {
 
 func TestMissingBlock(t *testing.T) {
 	list := entries(30, "a", 400<<10) // more than one block
-	js := damaged(t, list, func(t *testing.T, dir string) {
-		names := blocks(t, dir)
+	js := startDamagedServer(t, list, func(t *testing.T, dir string) {
+		names := blockFiles(t, dir)
 		if len(names) < 2 {
 			t.Fatal("one block only")
 		}

@@ -53,7 +53,7 @@ func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, 
 		case <-timer.C:
 			return nil, s.connectionError(errGetTimeout)
 		case reply := <-replies:
-			more, err := s.collect(ctx, &msgs, reply)
+			more, err := s.handleDirectGetReply(ctx, &msgs, reply)
 			if err != nil || !more {
 				return msgs, err
 			}
@@ -62,8 +62,8 @@ func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, 
 	}
 }
 
-// collect handles one reply to a direct get and reports whether more replies follow.
-func (s *Stream) collect(ctx context.Context, msgs *[]message, reply *nats.Msg) (bool, error) {
+// handleDirectGetReply handles one reply to a direct get and reports whether more replies follow.
+func (s *Stream) handleDirectGetReply(ctx context.Context, msgs *[]message, reply *nats.Msg) (bool, error) {
 	switch status := reply.Header.Get("Status"); status {
 	case "":
 	case "204", "404": // end of batch, or no message at or after the requested sequence

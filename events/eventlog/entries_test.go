@@ -76,7 +76,7 @@ func mustReadAll(t testing.TB, l Log) []events.Stored {
 	return all
 }
 
-func sameEntries(t testing.TB, got, want []events.Stored) {
+func wantEntries(t testing.TB, got, want []events.Stored) {
 	t.Helper()
 	if len(got) != len(want) {
 		t.Fatalf("%d entries, want %d", len(got), len(want))

@@ -21,7 +21,7 @@ type Memory struct {
 	// simulate a lost acknowledgement.
 	After func(events.Stored) error
 
-	opener  *opener
+	opener  *entryDecoder
 	created time.Time
 
 	mu      sync.Mutex
@@ -34,7 +34,7 @@ var _ Log = (*Memory)(nil)
 
 // NewMemory returns an empty log. If the ledger ID is empty, it is taken from the first entry.
 func NewMemory(ledger events.LedgerID, created time.Time) *Memory {
-	m := &Memory{opener: newOpener(ledger), created: created.UTC(), durable: make(map[string]*memoryConsumer)}
+	m := &Memory{opener: newEntryDecoder(ledger), created: created.UTC(), durable: make(map[string]*memoryConsumer)}
 	m.grown = sync.NewCond(&m.mu)
 	return m
 }

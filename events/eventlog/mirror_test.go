@@ -11,7 +11,7 @@ import (
 )
 
 // startEmptyMirror creates a mirror that expires its messages quickly but still serves direct gets,
-// like a lagging mirror. It returns once the mirror has served one.
+// like a lagging mirror. It waits until the mirror has served a direct get.
 func startEmptyMirror(t *testing.T, js jetstream.JetStream) {
 	t.Helper()
 	_, err := js.CreateStream(testContext(t), jetstream.StreamConfig{Name: "COPY", AllowDirect: true, MirrorDirect: true,
@@ -29,7 +29,8 @@ func startEmptyMirror(t *testing.T, js jetstream.JetStream) {
 	})
 }
 
-// L3, L5: an empty reply from a possibly lagging server proves nothing. Only the leader's does.
+// L3, L5: only the stream leader can prove that an entry is missing. An empty reply from a possibly
+// lagging server is inconclusive.
 func TestLaggingMirrorProvesNothing(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	s := create(t, srv.ClientURL(), Config{LedgerID: ledger})
@@ -51,10 +52,10 @@ func TestLaggingMirrorProvesNothing(t *testing.T) {
 		}
 		wantError(t, s.Append(testContext(t), entry(&list[i-1], "b", 0)), ErrConflict)
 	}
-	sameEntries(t, mustReadAll(t, s), list)
+	wantEntries(t, mustReadAll(t, s), list)
 	got, err := collect(testContext(t), s, 1, events.ZeroDigest, 60)
 	wantError(t, err, errEnough)
-	sameEntries(t, got, list)
+	wantEntries(t, got, list)
 	_, err = Seen(testContext(t), s, 61)
 	wantDistrust(t, err, 61)
 }

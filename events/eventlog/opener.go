@@ -14,20 +14,20 @@ type message struct {
 	body []byte
 }
 
-// An opener decodes stored messages into entries and enforces L5.
-type opener struct {
+// An entryDecoder decodes stored messages into entries and enforces L5.
+type entryDecoder struct {
 	cache *cache
 
 	mu     sync.Mutex
 	ledger events.LedgerID // empty until the first entry
 }
 
-func newOpener(ledger events.LedgerID) *opener {
-	return &opener{cache: newCache(), ledger: ledger}
+func newEntryDecoder(ledger events.LedgerID) *entryDecoder {
+	return &entryDecoder{cache: newCache(), ledger: ledger}
 }
 
 // open decodes a message, or finds it in the cache, and caches the entry for other readers.
-func (o *opener) open(m message) (events.Stored, error) {
+func (o *entryDecoder) open(m message) (events.Stored, error) {
 	s, err := o.openUncached(m)
 	if err == nil {
 		o.cache.put(s)
@@ -35,8 +35,8 @@ func (o *opener) open(m message) (events.Stored, error) {
 	return s, err
 }
 
-// openUncached is like [opener.open], but does not add the entry to the cache.
-func (o *opener) openUncached(m message) (events.Stored, error) {
+// openUncached is like [entryDecoder.open], but does not add the entry to the cache.
+func (o *entryDecoder) openUncached(m message) (events.Stored, error) {
 	s, known := o.cache.lookup(m)
 	if !known {
 		var err error
@@ -53,7 +53,7 @@ func (o *opener) openUncached(m message) (events.Stored, error) {
 	return s, nil
 }
 
-func (o *opener) matchesLedger(ledger events.LedgerID) bool {
+func (o *entryDecoder) matchesLedger(ledger events.LedgerID) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.ledger == "" {
@@ -66,7 +66,7 @@ func (o *opener) matchesLedger(ledger events.LedgerID) bool {
 // predecessor of the requested entry, if there is one. The `gap` result is the first missing
 // sequence number, or 0. The caller must determine the cause of a gap. Entries returned before a
 // gap or an error are valid. If `parallel` is true, bulk reads are decoded on all CPUs.
-func (o *opener) openChain(from uint64, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
+func (o *entryDecoder) openChain(from uint64, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
 	prev := events.ZeroDigest
 	if from > 1 {
 		if len(msgs) == 0 || msgs[0].seq != from-1 {
@@ -77,9 +77,9 @@ func (o *opener) openChain(from uint64, msgs []message, parallel bool) (out []ev
 	return o.openAfter(from, prev, msgs, parallel)
 }
 
-// openAfter is like [opener.openChain], but the messages start at the requested entry. `prev` is
-// the preceding entry's digest, or empty to skip that check.
-func (o *opener) openAfter(from uint64, prev events.Digest, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
+// openAfter is like [entryDecoder.openChain], but the messages start at the requested entry. `prev`
+// is the preceding entry's digest, or empty to skip that check.
+func (o *entryDecoder) openAfter(from uint64, prev events.Digest, msgs []message, parallel bool) (out []events.Stored, gap uint64, err error) {
 	next := from
 	open := func(i int) (events.Stored, error) { return o.open(msgs[i]) }
 	switch past := isBulkRead(msgs); {
@@ -116,7 +116,7 @@ func isBulkRead(msgs []message) bool {
 
 // openAll decodes msgs in parallel, because decoding dominates the cost of reading a log. It
 // returns a function that gives the result for each index.
-func (o *opener) openAll(msgs []message) func(i int) (events.Stored, error) {
+func (o *entryDecoder) openAll(msgs []message) func(i int) (events.Stored, error) {
 	type result struct {
 		events.Stored
 		err error

@@ -25,12 +25,12 @@ func TestOpenAll(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			msgs := change(slices.Clone(good))
-			want, wantGap, wantErr := newOpener("").openChain(1, msgs, false)
-			got, gap, err := newOpener("").openChain(1, msgs, true)
+			want, wantGap, wantErr := newEntryDecoder("").openChain(1, msgs, false)
+			got, gap, err := newEntryDecoder("").openChain(1, msgs, true)
 			if gap != wantGap || fmt.Sprint(err) != fmt.Sprint(wantErr) {
 				t.Errorf("gap %d, %v instead of gap %d, %v", gap, err, wantGap, wantErr)
 			}
-			sameEntries(t, got, want)
+			wantEntries(t, got, want)
 			if faulty := name != "good"; faulty != (len(got) == 40) {
 				t.Errorf("%d entries", len(got))
 			}
@@ -45,7 +45,7 @@ func TestBulkReadsAreNotCached(t *testing.T) {
 	for _, e := range entries(2*cacheBytes/(bulkBytes/2), "a", bulkBytes/2) {
 		msgs = append(msgs, message{e.Seq, e.Body})
 	}
-	o := newOpener("")
+	o := newEntryDecoder("")
 	newest, err := o.open(msgs[len(msgs)-1])
 	for i := 0; i+4 < len(msgs) && err == nil; i += 3 {
 		_, _, err = o.openChain(msgs[i].seq+1, msgs[i:i+4], false)
@@ -58,7 +58,7 @@ func TestBulkReadsAreNotCached(t *testing.T) {
 // L5: the cache matches on the exact bytes, not just on the sequence.
 func TestCacheComparesBodies(t *testing.T) {
 	offered, stored := entry(nil, "a", 0), entry(nil, "b", 0)
-	o := newOpener("")
+	o := newEntryDecoder("")
 	o.cache.put(offered)
 	damaged := slices.Clone(offered.Body)
 	damaged[0] = '['

@@ -35,15 +35,15 @@ func TestAuditorCanReadButNotAppend(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sameEntries(t, mustReadAll(t, auditor), list[:10])
+	wantEntries(t, mustReadAll(t, auditor), list[:10])
 	got, err := collect(testContext(t), auditor, 1, events.ZeroDigest, 10)
 	wantError(t, err, errEnough)
-	sameEntries(t, got, list[:10])
+	wantEntries(t, got, list[:10])
 
 	err = auditor.Append(ctx, list[10])
 	wantError(t, err, ErrAppendUnknown)
 	if !strings.Contains(strings.ToLower(err.Error()), "permissions violation") {
 		t.Fatal(err)
 	}
-	sameEntries(t, mustReadAll(t, owner), list[:10])
+	wantEntries(t, mustReadAll(t, owner), list[:10])
 }

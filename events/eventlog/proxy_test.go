@@ -7,24 +7,24 @@ import (
 	"testing"
 )
 
-// proxy forwards traffic between a client and the server. Once armed, it drops either all replies
-// or all requests, from the next publish to the log until the connection is cut.
+// A proxy forwards traffic between a client and the server. Once armed, it waits for the next log
+// publish, and then drops either all replies or all requests until the connection is cut.
 type proxy struct {
 	listener net.Listener
 	server   string
 	wg       sync.WaitGroup
 
 	mu     sync.Mutex
-	armed  loss
-	lost   loss
+	armed  lossMode
+	lost   lossMode
 	conns  []net.Conn
-	passed chan struct{} // signaled when a publish triggers the armed loss
+	passed chan struct{} // signaled when a publish makes the proxy start dropping traffic
 }
 
-type loss int
+type lossMode int
 
 const (
-	dropNothing loss = iota
+	dropNothing lossMode = iota
 	dropReplies
 	dropRequests
 )
@@ -47,7 +47,7 @@ func startProxy(t *testing.T, server string) *proxy {
 
 func (p *proxy) url() string { return "nats://" + p.listener.Addr().String() }
 
-func (p *proxy) arm(l loss) {
+func (p *proxy) arm(l lossMode) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.armed = l
@@ -115,7 +115,7 @@ func (p *proxy) answer(b []byte) []byte {
 	return p.dropIf(dropReplies, b)
 }
 
-func (p *proxy) dropIf(l loss, b []byte) []byte {
+func (p *proxy) dropIf(l lossMode, b []byte) []byte {
 	if p.lost == l {
 		return nil
 	}

@@ -56,7 +56,7 @@ type ackInbox struct {
 	down    chan nats.Status
 }
 
-func (s *Stream) listen() error {
+func (s *Stream) subscribeToAcks() error {
 	if s.acks != nil {
 		return nil
 	}
@@ -77,7 +77,7 @@ var (
 // request is like nats.Conn.RequestMsg, but fails immediately on a disconnect, and does no
 // per-request setup.
 func (s *Stream) request(ctx context.Context, msg *nats.Msg) (*nats.Msg, error) {
-	if err := s.listen(); err != nil {
+	if err := s.subscribeToAcks(); err != nil {
 		return nil, err
 	}
 	drainStatusChanges(s.acks.down)

@@ -32,7 +32,8 @@ func (p *partlyCachedLog) Recent(sum events.Digest) (events.Stored, bool) {
 	return events.Stored{}, false
 }
 
-// Since returns all entries in order whichever are cached, and does not read a cached suffix.
+// Since returns all entries in order regardless of which are cached, and does not read a cached
+// suffix from the log.
 func TestSince(t *testing.T) {
 	log := entries(cacheEntries+40, "a", 0)
 	last := log[len(log)-1]
@@ -58,7 +59,7 @@ func TestSince(t *testing.T) {
 				}
 				got, next = append(got, more...), next+uint64(len(more))
 			}
-			sameEntries(t, got, log[c.from-1:])
+			wantEntries(t, got, log[c.from-1:])
 			if p.read != c.reads {
 				t.Errorf("the log was read %d times instead of %d", p.read, c.reads)
 			}

@@ -16,8 +16,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A server that returns a gap in a direct get does not make the log untrusted while another server
-// has the entry, even if the damaged server leads. CheckReplicas identifies the server (L5).
+// A gap in one server's direct get reply does not make the log untrusted if another server has the
+// entry, even if the damaged server is the leader. CheckReplicas identifies the damaged server
+// (L5).
 func TestDamagedReplica(t *testing.T) {
 	tiertest.Soak(t)
 	const last, damaged = 60, 30
@@ -70,7 +71,7 @@ func TestDamagedReplica(t *testing.T) {
 			}
 			return err == nil
 		})
-		sameEntries(t, got, want)
+		wantEntries(t, got, want)
 	}
 	await(t, "direct get from the damaged server", func() bool {
 		reader, err := Attach(testContext(t), js, cfg)

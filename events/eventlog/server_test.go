@@ -108,15 +108,15 @@ func testContext(t testing.TB) context.Context {
 	return ctx
 }
 
-// child is a server process.
-type child struct {
+// serverProcess is a server process.
+type serverProcess struct {
 	url string
 	cmd *exec.Cmd
 }
 
-func startChild(t *testing.T, store string, port int) *child {
+func startServerProcess(t *testing.T, store string, port int) *serverProcess {
 	t.Helper()
-	c := &child{cmd: exec.Command(os.Args[0], "-test.run=^$")}
+	c := &serverProcess{cmd: exec.Command(os.Args[0], "-test.run=^$")}
 	c.cmd.Env = append(os.Environ(), envStore+"="+store, envPort+"="+strconv.Itoa(port))
 	c.cmd.Stderr = os.Stderr
 	out, err := c.cmd.StdoutPipe()
@@ -135,7 +135,7 @@ func startChild(t *testing.T, store string, port int) *child {
 	return c
 }
 
-func (c *child) port(t *testing.T) int {
+func (c *serverProcess) port(t *testing.T) int {
 	n, err := strconv.Atoi(c.url[strings.LastIndex(c.url, ":")+1:])
 	if err != nil {
 		t.Fatal(err)
@@ -143,7 +143,7 @@ func (c *child) port(t *testing.T) int {
 	return n
 }
 
-func (c *child) kill() {
+func (c *serverProcess) kill() {
 	_ = c.cmd.Process.Kill()
 	_ = c.cmd.Wait()
 }

@@ -24,7 +24,7 @@ type Stream struct {
 	api     string // JetStream API subject prefix, including the final dot
 	cfg     Config
 	initial Status // status when the stream was attached
-	opener  *opener
+	opener  *entryDecoder
 	prefix  prefixCache
 
 	appended  appendNotifier
@@ -102,7 +102,7 @@ func newStream(js jetstream.JetStream, stream jetstream.Stream, cfg Config) *Str
 		api:       beside.APIPrefix(js.Options()),
 		cfg:       cfg.withDefaults(),
 		initial:   statusOf(stream.CachedInfo()),
-		opener:    newOpener(cfg.LedgerID),
+		opener:    newEntryDecoder(cfg.LedgerID),
 		appending: make(chan struct{}, 1),
 		verified:  math.MaxUint64,
 	}

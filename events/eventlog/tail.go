@@ -71,7 +71,7 @@ type tailer struct {
 // fatalError wraps an error that stops a Tail instead of being retried.
 type fatalError struct{ err error }
 
-func (h *fatalError) Error() string { return h.err.Error() }
+func (e *fatalError) Error() string { return e.err.Error() }
 
 // catchUp reads and delivers entries until it reaches the end of the log.
 func (t *tailer) catchUp(ctx context.Context) error {

@@ -35,7 +35,7 @@ func TestTailDetectsSkippedEntry(t *testing.T) {
 	r.remove(2 * prefetchMessages) // not prefetched yet
 	close(filled)
 	wantDistrust(t, <-done, 2*prefetchMessages)
-	sameEntries(t, delivered, list[:2*prefetchMessages-1])
+	wantEntries(t, delivered, list[:2*prefetchMessages-1])
 }
 
 // L5: a subscriber whose buffer overflowed notices immediately, without waiting for the periodic
@@ -58,14 +58,14 @@ func TestLocalTailDetectsOverflow(t *testing.T) {
 		if err := tail.followLocal(t.Context()); err != nil || time.Since(began) > 0 {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
-		sameEntries(t, delivered, list[:cap(appended)-1])
+		wantEntries(t, delivered, list[:cap(appended)-1])
 	})
 }
 
 // L2, L5: a tail that follows local appends delivers every entry once, including an entry whose
 // acknowledgement was lost, an entry from another writer, and the entries after them.
 func TestLocalTailDeliversUnacknowledgedEntries(t *testing.T) {
-	s, p, direct := proxied(t, Config{AckWait: 20 * time.Millisecond, Alone: true})
+	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond, Alone: true})
 	list := entries(6, "a", 0)
 	got, done := make(chan events.Stored, len(list)), make(chan error, 1)
 	go func() {
@@ -77,7 +77,7 @@ func TestLocalTailDeliversUnacknowledgedEntries(t *testing.T) {
 		})
 	}()
 	appendAll(t, s, list[:2])
-	sameEntries(t, []events.Stored{<-got, <-got}, list[:2])
+	wantEntries(t, []events.Stored{<-got, <-got}, list[:2])
 	p.arm(dropReplies)
 	ctx, cancel := context.WithCancel(testContext(t))
 	unknown := make(chan error, 1)
@@ -87,10 +87,10 @@ func TestLocalTailDeliversUnacknowledgedEntries(t *testing.T) {
 	cancel()
 	wantError(t, <-unknown, ErrAppendUnknown)
 	p.cut()
-	sameEntries(t, []events.Stored{<-got}, list[2:3])
+	wantEntries(t, []events.Stored{<-got}, list[2:3])
 	appendAll(t, direct, list[3:4])
-	sameEntries(t, []events.Stored{<-got}, list[3:4])
+	wantEntries(t, []events.Stored{<-got}, list[3:4])
 	appendAll(t, s, list[4:])
-	sameEntries(t, []events.Stored{<-got, <-got}, list[4:])
+	wantEntries(t, []events.Stored{<-got, <-got}, list[4:])
 	wantError(t, <-done, errEnough)
 }

@@ -13,7 +13,7 @@ import (
 // [All].
 func AsyncAPI(version string) events.Raw {
 	d := document{channels: object{}, operations: object{}, messages: object{}, schemas: object{}}
-	for name, s := range objects() {
+	for name, s := range schemaObjects() {
 		d.schemas[name] = s
 	}
 	d.addAPI()

@@ -10,7 +10,7 @@ import (
 // OpenAPI returns the HTTP API's OpenAPI 3.1 document for the given program version, in canonical
 // form. The document uses the schemas from [All].
 func OpenAPI(version string) events.Raw {
-	all, schemas, paths := objects(), object{}, object{}
+	all, schemas, paths := schemaObjects(), object{}, object{}
 	content := func(names ...string) object {
 		var refs []object
 		for _, name := range names {

@@ -49,9 +49,9 @@ var requestTypes = map[wire.Verb]reflect.Type{
 	wire.ProofConsistency:  reflect.TypeFor[wire.ConsistencyRequest](),
 }
 
-// requiredByVerb lists, for each verb, the required fields that are optional in the shared request
-// type.
-var requiredByVerb = map[wire.Verb][]string{
+// requiredFieldsByVerb lists, for each verb, the required fields that are optional in the shared
+// request type.
+var requiredFieldsByVerb = map[wire.Verb][]string{
 	wire.EffectPrepare: {"causal_id", "run_id"},
 	wire.EffectSubmit:  {"causal_id", "run_id"},
 	wire.LedgerPause:   {"reason"},
@@ -88,8 +88,8 @@ var replyTypes = map[string]reflect.Type{
 	"passport":             reflect.TypeFor[wire.Passport](),
 }
 
-// replyOf maps each verb to the name of its success reply.
-var replyOf = map[wire.Verb]string{
+// replyNameByVerb maps each verb to the name of its success reply.
+var replyNameByVerb = map[wire.Verb]string{
 	wire.TaskOpen: "task", wire.TaskAmend: "task", wire.TaskCloseVerb: "task", wire.TaskGet: "task", wire.TaskList: "task.list",
 	wire.EffectPrepare: "effect", wire.EffectAdmit: "effect", wire.EffectSubmit: "effect", wire.EffectGet: "effect",
 	wire.EffectList: "effect.list", wire.EffectHistory: "effect.history", wire.EffectWithdraw: "effect",
@@ -103,15 +103,16 @@ var replyOf = map[wire.Verb]string{
 	wire.PayloadShred:   "effect", wire.ProofInclusion: "proof.inclusion", wire.ProofConsistency: "proof.consistency",
 }
 
-// batchReplyOf maps the verbs that accept a batch of effects to the name of their batch reply.
-var batchReplyOf = map[wire.Verb]string{wire.PermitApprove: "permit.decisions", wire.PermitDeny: "permit.decisions"}
+// batchReplyNameByVerb maps the verbs that accept a batch of effects to the name of their batch
+// reply.
+var batchReplyNameByVerb = map[wire.Verb]string{wire.PermitApprove: "permit.decisions", wire.PermitDeny: "permit.decisions"}
 
 // ReplyOf returns the schema name of a verb's success reply. Refusals use "reply.error".
-func ReplyOf(v wire.Verb) string { return "reply." + replyOf[v] }
+func ReplyOf(v wire.Verb) string { return "reply." + replyNameByVerb[v] }
 
 // RepliesOf returns the schema names of all success replies of a verb.
 func RepliesOf(v wire.Verb) []string {
-	if several := batchReplyOf[v]; several != "" {
+	if several := batchReplyNameByVerb[v]; several != "" {
 		return []string{ReplyOf(v), "reply." + several}
 	}
 	return []string{ReplyOf(v)}
@@ -163,7 +164,7 @@ var verbSummaries = map[wire.Verb]string{
 // "request.executor" and "reply.executor".
 func All() map[string]events.Raw {
 	out := map[string]events.Raw{}
-	for name, s := range objects() {
+	for name, s := range schemaObjects() {
 		s["$schema"] = "https://json-schema.org/draft/2020-12/schema"
 		s["$id"] = "urn:effectd:" + name + ":v1"
 		out[name] = events.CanonicalOf(s)
@@ -171,8 +172,8 @@ func All() map[string]events.Raw {
 	return out
 }
 
-// objects returns the schemas of [All] without their $schema and $id members.
-func objects() map[string]object {
+// schemaObjects returns the schemas of [All] without their $schema and $id members.
+func schemaObjects() map[string]object {
 	out := map[string]object{}
 	add := func(name string, s object) { out[name] = maps.Clone(s) }
 	var oneOf []object
@@ -185,7 +186,7 @@ func objects() map[string]object {
 	add("entry", entry)
 	for verb, t := range requestTypes {
 		s := closedSchema(t)
-		s["required"] = append(s["required"].([]string), requiredByVerb[verb]...)
+		s["required"] = append(s["required"].([]string), requiredFieldsByVerb[verb]...)
 		add("request."+string(verb), s)
 	}
 	add("request.executor", closedSchema(reflect.TypeFor[wire.ExecRequest]()))

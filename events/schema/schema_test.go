@@ -79,11 +79,11 @@ func TestMetaSchema(t *testing.T) {
 	}
 }
 
-// S1, S2: every golden event passes its own schema and no other, and not with
-// an unknown or missing member anywhere.
+// S1, S2: every golden event is valid under its own schema and no other. It becomes invalid if a
+// field is added or removed at any level.
 func TestGoldenEvents(t *testing.T) {
 	for _, d := range events.Types() {
-		body := golden(t, string(d.Type()))
+		body := readGolden(t, string(d.Type()))
 		s := compile(t, "event."+string(d.Type()))
 		if err := validate(t, s, body); err != nil {
 			t.Errorf("%s: %v", d.Type(), err)
@@ -102,24 +102,24 @@ func TestGoldenEvents(t *testing.T) {
 				t.Errorf("%s with %s is valid", d.Type(), what)
 			}
 		}
-		if d.Type() != events.TypeSettled && validate(t, s, golden(t, "settled")) == nil {
+		if d.Type() != events.TypeSettled && validate(t, s, readGolden(t, "settled")) == nil {
 			t.Errorf("settled is a valid %s", d.Type())
 		}
 	}
-	entry := golden(t, "entry")
+	entry := readGolden(t, "entry")
 	if err := validate(t, compile(t, "entry"), entry); err != nil {
 		t.Error(err)
 	}
 	if validate(t, compile(t, "entry"), strings.Replace(entry, `"reason":"month closed"`, `"absurd":1`, 1)) == nil {
 		t.Error("an entry with an unknown member in an event is valid")
 	}
-	nested := golden(t, "prepared")
+	nested := readGolden(t, "prepared")
 	if validate(t, compile(t, "event.prepared"), strings.Replace(nested, `"binding":{`, `"binding":{"absurd":1,`, 1)) == nil {
 		t.Error("a binding with an unknown member is valid")
 	}
 }
 
-func golden(t *testing.T, name string) string {
+func readGolden(t *testing.T, name string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("..", "testdata", "golden", name+".v1.json"))
 	if err != nil {

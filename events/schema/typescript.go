@@ -18,11 +18,11 @@ func TypeScript() string {
 	d := declarations{texts: map[string]string{}, of: map[string]reflect.Type{}}
 	var verbs strings.Builder
 	for _, v := range wire.Verbs() {
-		request, reply := d.name(requestTypes[v]), d.name(replyTypes[replyOf[v]])
-		if several := batchReplyOf[v]; several != "" {
+		request, reply := d.name(requestTypes[v]), d.name(replyTypes[replyNameByVerb[v]])
+		if several := batchReplyNameByVerb[v]; several != "" {
 			reply += " | " + d.name(replyTypes[several])
 		}
-		if more := requiredByVerb[v]; len(more) > 0 {
+		if more := requiredFieldsByVerb[v]; len(more) > 0 {
 			request = fmt.Sprintf("With<%s, %s>", request, literalUnion(more))
 		}
 		fmt.Fprintf(&verbs, "  %q: { request: %s; reply: %s };\n", v, request, reply)
@@ -117,7 +117,7 @@ func (d *declarations) members(t reflect.Type) string {
 		f := t.Field(i)
 		if f.Anonymous {
 			if f.Type.Kind() == reflect.Pointer { // all members of an embedded pointer are optional
-				out.WriteString(requiredMember.ReplaceAllString(d.members(f.Type.Elem()), "$1?:"))
+				out.WriteString(requiredMemberPattern.ReplaceAllString(d.members(f.Type.Elem()), "$1?:"))
 				continue
 			}
 			out.WriteString(d.members(f.Type))
@@ -132,8 +132,8 @@ func (d *declarations) members(t reflect.Type) string {
 	return out.String()
 }
 
-// requiredMember matches the declaration of a required member.
-var requiredMember = regexp.MustCompile(`(?m)^(  \w+):`)
+// requiredMemberPattern matches the declaration of a required member.
+var requiredMemberPattern = regexp.MustCompile(`(?m)^(  \w+):`)
 
 // literalUnion returns the union type of the given string values.
 func literalUnion(words any) string {

@@ -48,7 +48,7 @@ var strictOptions = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.A
 func invalidJSON(err error) *Error {
 	var jsonErr *events.InvalidJSON
 	if errors.As(err, &jsonErr) {
-		return FieldError(InvalidPayload, fieldOf(jsonErr.At), jsonErr.What)
+		return FieldError(InvalidPayload, fieldPath(jsonErr.At), jsonErr.What)
 	}
 	return NewError(InvalidPayload, "invalid JSON")
 }
@@ -61,12 +61,12 @@ func invalidField(err error) *Error {
 	case errors.Is(err, json.ErrUnknownName) && semanticErr.JSONPointer == "/step":
 		return FieldError(InvalidRequest, "step", "unknown field; in a request, the step is called causal_id")
 	case errors.Is(err, json.ErrUnknownName):
-		return FieldError(InvalidRequest, fieldOf(semanticErr.JSONPointer), "unknown field")
+		return FieldError(InvalidRequest, fieldPath(semanticErr.JSONPointer), "unknown field")
 	}
-	return FieldError(InvalidRequest, fieldOf(semanticErr.JSONPointer), "must be "+kindOf(semanticErr.GoType))
+	return FieldError(InvalidRequest, fieldPath(semanticErr.JSONPointer), "must be "+describeType(semanticErr.GoType))
 }
 
-func kindOf(t reflect.Type) string {
+func describeType(t reflect.Type) string {
 	if t == nil {
 		return "of a different type"
 	}
@@ -88,8 +88,8 @@ func kindOf(t reflect.Type) string {
 // maxFieldPathLen limits the length of a field path that an error copies from a request.
 const maxFieldPathLen = 128
 
-// fieldOf converts a JSON pointer into a field path such as "max_cost.usd_cents".
-func fieldOf(p jsontext.Pointer) string {
+// fieldPath converts a JSON pointer into a field path such as "max_cost.usd_cents".
+func fieldPath(p jsontext.Pointer) string {
 	var path strings.Builder
 	for name := range p.Tokens() {
 		if path.Len() > 0 {

@@ -9,10 +9,10 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-const submit = `{"task_id":"t","operation":"charge","payload":{"b":1,"a":[]},"run_id":"r","causal_id":"c"`
+const submitBodyPrefix = `{"task_id":"t","operation":"charge","payload":{"b":1,"a":[]},"run_id":"r","causal_id":"c"`
 
 func TestDecode(t *testing.T) {
-	got, refusal := Decode[SubmitRequest]([]byte(submit + `, "version":1.0, "precondition":null, "service":null, "max_cost":{"usd_cents":1e3}, "expires_at":"2026-01-01T00:00:00+01:00", "wait":"terminal"}`))
+	got, refusal := Decode[SubmitRequest]([]byte(submitBodyPrefix + `, "version":1.0, "precondition":null, "service":null, "max_cost":{"usd_cents":1e3}, "expires_at":"2026-01-01T00:00:00+01:00", "wait":"terminal"}`))
 	if refusal != nil {
 		t.Fatal(refusal)
 	}
@@ -31,7 +31,7 @@ func TestDecode(t *testing.T) {
 
 // SPEC 21: errors identify the malformed or unknown field and never include a value. JSON that SPEC
 // 3 rejects has a separate code.
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsInvalidRequests(t *testing.T) {
 	long := strings.Repeat("x", events.MaxID+1)
 	secret := "s3cr3t"
 	for _, c := range []struct {
@@ -40,63 +40,63 @@ func TestDecodeRefuses(t *testing.T) {
 		code        Code
 		field, text string
 	}{
-		{refusal[SubmitRequest], submit + `,"payload":1}`, InvalidPayload, "payload", "duplicate name"},
-		{refusal[SubmitRequest], strings.Replace(submit, `"b":1`, `"b":1,"b":2`, 1) + `}`, InvalidPayload, "payload.b", "duplicate name"},
-		{refusal[SubmitRequest], submit + `,"note":9007199254740993}`, InvalidPayload, "note", "beyond"},
-		{refusal[SubmitRequest], submit + `,"max_cost":{"usd":1e400}}`, InvalidPayload, "max_cost.usd", "not finite"},
-		{refusal[SubmitRequest], submit, InvalidPayload, "", "truncated"},
-		{refusal[SubmitRequest], submit + `} {}`, InvalidPayload, "", "malformed"},
-		{refusal[SubmitRequest], `null`, InvalidRequest, "", "the request must be a JSON object"},
-		{refusal[SubmitRequest], `[]`, InvalidRequest, "", "the request must be a JSON object"},
-		{refusal[SubmitRequest], submit + `,"s3cr3t_value":"s3cr3t"}`, InvalidRequest, "s3cr3t_value", "unknown field"},
-		{refusal[SubmitRequest], submit + `,"step":"a"}`, InvalidRequest, "step", "unknown field; in a request, the step is called causal_id"},
-		{refusal[SubmitRequest], submit + `,"Wait":"none"}`, InvalidRequest, "Wait", "unknown field"},
-		{refusal[SubmitRequest], submit + `,"` + strings.Repeat("é", 500) + `":1}`, InvalidRequest, strings.Repeat("é", 64) + "…", "unknown field"},
-		{refusal[SubmitRequest], submit + `,"version":"s3cr3t"}`, InvalidRequest, "version", "must be an integer"},
-		{refusal[SubmitRequest], submit + `,"version":1.5}`, InvalidRequest, "version", "must be an integer"},
-		{refusal[SubmitRequest], submit + `,"version":0}`, InvalidRequest, "version", "empty"},
-		{refusal[SubmitRequest], submit + `,"expires_in_ms":0}`, InvalidRequest, "expires_in_ms", "empty"},
-		{refusal[SubmitRequest], submit + `,"version":-0}`, InvalidRequest, "version", "empty"},
-		{refusal[SubmitRequest], submit + `,"version":-1}`, InvalidRequest, "version", "positive"},
-		{refusal[SubmitRequest], submit + `,"require":[]}`, InvalidRequest, "require", "empty"},
-		{refusal[SubmitRequest], submit + `,"require":["query","all"]}`, InvalidRequest, "require.1", "must be one of audit, cleanup"},
-		{refusal[SubmitRequest], submit + `,"expires_at":""}`, InvalidRequest, "expires_at", "empty"},
-		{refusal[SubmitRequest], submit + `,"expires_at":"tomorrow"}`, InvalidRequest, "expires_at", "RFC 3339"},
-		{refusal[SubmitRequest], submit + `,"max_cost":{"usd":-1}}`, InvalidRequest, "max_cost.usd", "0 to 2^53"},
-		{refusal[SubmitRequest], submit + `,"max_cost":{"usd":0.5}}`, InvalidRequest, "max_cost.usd", "must be an integer"},
-		{refusal[SubmitRequest], submit + `,"max_cost":{"US D":1}}`, InvalidRequest, "max_cost", "a unit"},
-		{refusal[SubmitRequest], submit + `,"max_cost":7}`, InvalidRequest, "max_cost", "must be an object"},
-		{refusal[SubmitRequest], submit + `,"wait":"forever"}`, InvalidRequest, "wait", "none, admitted, terminal"},
-		{refusal[SubmitRequest], submit + `,"timeout_ms":-1}`, InvalidRequest, "timeout_ms", "milliseconds"},
-		{refusal[SubmitRequest], submit + `,"timeout_ms":9007199254740991}`, InvalidRequest, "timeout_ms", "milliseconds"},
-		{refusal[SubmitRequest], submit + `,"service":""}`, InvalidRequest, "service", "empty"},
-		{refusal[SubmitRequest], submit + `,"session":"` + long + `"}`, InvalidRequest, "session", "longer"},
-		{refusal[PrepareRequest], submit + `,"wait":"none"}`, InvalidRequest, "wait", "unknown field"},
-		{refusal[PrepareRequest], strings.Replace(submit, `"run_id":"r",`, ``, 1) + `}`, InvalidRequest, "run_id", "required"},
-		{refusal[PrepareRequest], strings.Replace(submit, `"causal_id":"c"`, `"causal_id":null`, 1) + `}`, InvalidRequest, "causal_id", "required"},
-		{refusal[PrepareRequest], strings.Replace(submit, `"c"`, `""`, 1) + `}`, InvalidRequest, "causal_id", "required"},
-		{refusal[PrepareRequest], strings.Replace(submit, `"c"`, `"`+long+`"`, 1) + `}`, InvalidRequest, "causal_id", "longer"},
-		{refusal[PrepareRequest], strings.Replace(submit, `"t"`, `7`, 1) + `}`, InvalidRequest, "task_id", "must be a string"},
-		{refusal[PrepareRequest], strings.Replace(submit, `"charge"`, `"Charge!"`, 1) + `}`, InvalidRequest, "operation", "characters"},
-		{refusal[PrepareRequest], `{"task_id":"t","operation":"charge","run_id":"r","causal_id":"c"}`, InvalidRequest, "payload", "required"},
-		{refusal[AdmitRequest], `{"effect_id":"E"}`, InvalidRequest, "binding_digest", "required"},
-		{refusal[GetRequest], `{}`, InvalidRequest, "effect_id", "required"},
-		{refusal[GetRequest], `{"run_id":"r"}`, InvalidRequest, "effect_id", "required"},
-		{refusal[GetRequest], `{"effect_id":"E","run_id":"r"}`, InvalidRequest, "effect_id", "only one"},
-		{refusal[GetRequest], `{"run_id":"r","idempotency_key":"ek_1"}`, InvalidRequest, "effect_id", "only one"},
-		{refusal[GetRequest], `{"intent_sha256":"1","idempotency_key":"ek_1"}`, InvalidRequest, "effect_id", "only one"},
-		{refusal[GetRequest], `{"effect_id":"E","min_position":"last"}`, InvalidRequest, "min_position", "position"},
-		{refusal[ListRequest], `{"state":"gone"}`, InvalidRequest, "state", "prepared"},
-		{refusal[ListRequest], `{"limit":-1}`, InvalidRequest, "limit", "0 to"},
-		{refusal[ListRequest], `{"since":"1"}`, InvalidRequest, "since", "RFC 3339"},
-		{refusal[TaskOpenRequest], `{"task_id":"t","budgets":{"usd":1}}`, InvalidRequest, "expires_at", "required"},
-		{refusal[TaskOpenRequest], `{"task_id":"t","expires_at":"2026-01-01T00:00:00Z","holders":["main/p","main"]}`, InvalidRequest, "holders.1", "TENANT"},
-		{refusal[TaskOpenRequest], `{"task_id":"t","expires_at":"2026-01-01T00:00:00Z","holders":"main/p"}`, InvalidRequest, "holders", "must be an array"},
-		{refusal[SettleRequest], `{"effect_id":"E","outcome":"succeeded"}`, InvalidRequest, "evidence", "object"},
-		{refusal[SettleRequest], `{"effect_id":"E","outcome":"unknown","evidence":{}}`, InvalidRequest, "outcome", "succeeded"},
-		{refusal[ReconcileRequest], `{"effect_id":"E","method":"guess"}`, InvalidRequest, "method", "query"},
-		{refusal[RunRequest], `{"run_id":"r","outcome":"fine"}`, InvalidRequest, "outcome", "succeeded"},
-		{refusal[EmptyRequest], `{"a":1}`, InvalidRequest, "a", "unknown field"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"payload":1}`, InvalidPayload, "payload", "duplicate name"},
+		{decodeError[SubmitRequest], strings.Replace(submitBodyPrefix, `"b":1`, `"b":1,"b":2`, 1) + `}`, InvalidPayload, "payload.b", "duplicate name"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"note":9007199254740993}`, InvalidPayload, "note", "beyond"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"max_cost":{"usd":1e400}}`, InvalidPayload, "max_cost.usd", "not finite"},
+		{decodeError[SubmitRequest], submitBodyPrefix, InvalidPayload, "", "truncated"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `} {}`, InvalidPayload, "", "malformed"},
+		{decodeError[SubmitRequest], `null`, InvalidRequest, "", "the request must be a JSON object"},
+		{decodeError[SubmitRequest], `[]`, InvalidRequest, "", "the request must be a JSON object"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"s3cr3t_value":"s3cr3t"}`, InvalidRequest, "s3cr3t_value", "unknown field"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"step":"a"}`, InvalidRequest, "step", "unknown field; in a request, the step is called causal_id"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"Wait":"none"}`, InvalidRequest, "Wait", "unknown field"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"` + strings.Repeat("é", 500) + `":1}`, InvalidRequest, strings.Repeat("é", 64) + "…", "unknown field"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"version":"s3cr3t"}`, InvalidRequest, "version", "must be an integer"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"version":1.5}`, InvalidRequest, "version", "must be an integer"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"version":0}`, InvalidRequest, "version", "empty"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"expires_in_ms":0}`, InvalidRequest, "expires_in_ms", "empty"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"version":-0}`, InvalidRequest, "version", "empty"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"version":-1}`, InvalidRequest, "version", "positive"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"require":[]}`, InvalidRequest, "require", "empty"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"require":["query","all"]}`, InvalidRequest, "require.1", "must be one of audit, cleanup"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"expires_at":""}`, InvalidRequest, "expires_at", "empty"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"expires_at":"tomorrow"}`, InvalidRequest, "expires_at", "RFC 3339"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"max_cost":{"usd":-1}}`, InvalidRequest, "max_cost.usd", "0 to 2^53"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"max_cost":{"usd":0.5}}`, InvalidRequest, "max_cost.usd", "must be an integer"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"max_cost":{"US D":1}}`, InvalidRequest, "max_cost", "a unit"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"max_cost":7}`, InvalidRequest, "max_cost", "must be an object"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"wait":"forever"}`, InvalidRequest, "wait", "none, admitted, terminal"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"timeout_ms":-1}`, InvalidRequest, "timeout_ms", "milliseconds"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"timeout_ms":9007199254740991}`, InvalidRequest, "timeout_ms", "milliseconds"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"service":""}`, InvalidRequest, "service", "empty"},
+		{decodeError[SubmitRequest], submitBodyPrefix + `,"session":"` + long + `"}`, InvalidRequest, "session", "longer"},
+		{decodeError[PrepareRequest], submitBodyPrefix + `,"wait":"none"}`, InvalidRequest, "wait", "unknown field"},
+		{decodeError[PrepareRequest], strings.Replace(submitBodyPrefix, `"run_id":"r",`, ``, 1) + `}`, InvalidRequest, "run_id", "required"},
+		{decodeError[PrepareRequest], strings.Replace(submitBodyPrefix, `"causal_id":"c"`, `"causal_id":null`, 1) + `}`, InvalidRequest, "causal_id", "required"},
+		{decodeError[PrepareRequest], strings.Replace(submitBodyPrefix, `"c"`, `""`, 1) + `}`, InvalidRequest, "causal_id", "required"},
+		{decodeError[PrepareRequest], strings.Replace(submitBodyPrefix, `"c"`, `"`+long+`"`, 1) + `}`, InvalidRequest, "causal_id", "longer"},
+		{decodeError[PrepareRequest], strings.Replace(submitBodyPrefix, `"t"`, `7`, 1) + `}`, InvalidRequest, "task_id", "must be a string"},
+		{decodeError[PrepareRequest], strings.Replace(submitBodyPrefix, `"charge"`, `"Charge!"`, 1) + `}`, InvalidRequest, "operation", "characters"},
+		{decodeError[PrepareRequest], `{"task_id":"t","operation":"charge","run_id":"r","causal_id":"c"}`, InvalidRequest, "payload", "required"},
+		{decodeError[AdmitRequest], `{"effect_id":"E"}`, InvalidRequest, "binding_digest", "required"},
+		{decodeError[GetRequest], `{}`, InvalidRequest, "effect_id", "required"},
+		{decodeError[GetRequest], `{"run_id":"r"}`, InvalidRequest, "effect_id", "required"},
+		{decodeError[GetRequest], `{"effect_id":"E","run_id":"r"}`, InvalidRequest, "effect_id", "only one"},
+		{decodeError[GetRequest], `{"run_id":"r","idempotency_key":"ek_1"}`, InvalidRequest, "effect_id", "only one"},
+		{decodeError[GetRequest], `{"intent_sha256":"1","idempotency_key":"ek_1"}`, InvalidRequest, "effect_id", "only one"},
+		{decodeError[GetRequest], `{"effect_id":"E","min_position":"last"}`, InvalidRequest, "min_position", "position"},
+		{decodeError[ListRequest], `{"state":"gone"}`, InvalidRequest, "state", "prepared"},
+		{decodeError[ListRequest], `{"limit":-1}`, InvalidRequest, "limit", "0 to"},
+		{decodeError[ListRequest], `{"since":"1"}`, InvalidRequest, "since", "RFC 3339"},
+		{decodeError[TaskOpenRequest], `{"task_id":"t","budgets":{"usd":1}}`, InvalidRequest, "expires_at", "required"},
+		{decodeError[TaskOpenRequest], `{"task_id":"t","expires_at":"2026-01-01T00:00:00Z","holders":["main/p","main"]}`, InvalidRequest, "holders.1", "TENANT"},
+		{decodeError[TaskOpenRequest], `{"task_id":"t","expires_at":"2026-01-01T00:00:00Z","holders":"main/p"}`, InvalidRequest, "holders", "must be an array"},
+		{decodeError[SettleRequest], `{"effect_id":"E","outcome":"succeeded"}`, InvalidRequest, "evidence", "object"},
+		{decodeError[SettleRequest], `{"effect_id":"E","outcome":"unknown","evidence":{}}`, InvalidRequest, "outcome", "succeeded"},
+		{decodeError[ReconcileRequest], `{"effect_id":"E","method":"guess"}`, InvalidRequest, "method", "query"},
+		{decodeError[RunRequest], `{"run_id":"r","outcome":"fine"}`, InvalidRequest, "outcome", "succeeded"},
+		{decodeError[EmptyRequest], `{"a":1}`, InvalidRequest, "a", "unknown field"},
 	} {
 		got := c.decode([]byte(c.body))
 		if got == nil {
@@ -109,7 +109,7 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 }
 
-func refusal[T any](body []byte) *Error {
+func decodeError[T any](body []byte) *Error {
 	_, r := Decode[T](body)
 	return r
 }
@@ -118,7 +118,7 @@ func refusal[T any](body []byte) *Error {
 func TestRequestDigest(t *testing.T) {
 	digest := func(members string) events.Digest {
 		t.Helper()
-		r, refusal := Decode[SubmitRequest]([]byte(submit + members + "}"))
+		r, refusal := Decode[SubmitRequest]([]byte(submitBodyPrefix + members + "}"))
 		if refusal != nil {
 			t.Fatalf("%s: %v", members, refusal)
 		}
@@ -151,7 +151,7 @@ func TestRequestDigest(t *testing.T) {
 
 // Re-encoding a request, as the Go client does, preserves its digest.
 func TestRequestDigestSurvivesEncoding(t *testing.T) {
-	r, refusal := Decode[PrepareRequest]([]byte(submit + `,"max_cost":{},"precondition":{"etag":"1"}}`))
+	r, refusal := Decode[PrepareRequest]([]byte(submitBodyPrefix + `,"max_cost":{},"precondition":{"etag":"1"}}`))
 	if refusal != nil {
 		t.Fatal(refusal)
 	}
@@ -191,8 +191,8 @@ func TestCallerOf(t *testing.T) {
 
 // Decode never panics, and an accepted request is accepted with the same digest after re-encoding.
 func FuzzWireDecode(f *testing.F) {
-	f.Add([]byte(submit + `}`))
-	f.Add([]byte(submit + `,"version":1,"max_cost":{"usd":1},"expires_at":"2026-01-01T00:00:00Z","service":"s","wait":"terminal","timeout_ms":5}`))
+	f.Add([]byte(submitBodyPrefix + `}`))
+	f.Add([]byte(submitBodyPrefix + `,"version":1,"max_cost":{"usd":1},"expires_at":"2026-01-01T00:00:00Z","service":"s","wait":"terminal","timeout_ms":5}`))
 	f.Add([]byte(`{"effect_id":"E","outcome":"failed","evidence":{"who":"x"}}`))
 	f.Add([]byte(`{"task_id":"t","budgets":{"usd":1},"holders":["main/p"],"expires_at":"2026-01-01T00:00:00Z"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -230,7 +230,7 @@ func decodeTwice[T any](t *testing.T, body []byte) (first, second T, ok bool) {
 }
 
 func BenchmarkDecode(b *testing.B) {
-	body := []byte(submit + `,"service":"billing","wait":"terminal","timeout_ms":2000}`)
+	body := []byte(submitBodyPrefix + `,"service":"billing","wait":"terminal","timeout_ms":2000}`)
 	b.ReportAllocs()
 	for b.Loop() {
 		r, refusal := Decode[SubmitRequest](body)

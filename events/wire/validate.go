@@ -31,7 +31,7 @@ func checkWait(wait string, timeoutMS int64) *Error {
 
 func (r *TaskOpenRequest) check() *Error {
 	return firstError(checkHolders(r.Holders), CheckID("task_id", r.TaskID), CheckOptionalID("parent", r.Parent), CheckAmounts("budgets", r.Budgets),
-		CheckAmounts("exposure", r.Exposure), checkExpiry(r.ExpiresAt, r.ExpiresInMS, true), checkRequired(&r.Require),
+		CheckAmounts("exposure", r.Exposure), checkExpiry(r.ExpiresAt, r.ExpiresInMS, true), checkRequiredGuarantees(&r.Require),
 		CheckLimits(r.Limits), CheckOptionalID("timezone", r.Timezone))
 }
 
@@ -80,7 +80,7 @@ func (r *PrepareRequest) check() *Error {
 		return FieldError(InvalidRequest, "version", "must be a positive integer")
 	}
 	return firstError(CheckID("task_id", r.TaskID), CheckToken("operation", r.Operation), CheckAmounts("max_cost", r.MaxCost),
-		checkExpiry(r.ExpiresAt, r.ExpiresInMS, false), checkRequired(&r.Require), r.SealedContext.check())
+		checkExpiry(r.ExpiresAt, r.ExpiresInMS, false), checkRequiredGuarantees(&r.Require), r.SealedContext.check())
 }
 
 // checkExpiry accepts a time or a duration, but not both.
@@ -99,9 +99,9 @@ func checkExpiry(at string, inMS int64, needed bool) *Error {
 	return nil
 }
 
-// checkRequired validates a list of guarantees, and then sorts and deduplicates the list so that
-// the order does not affect the request digest.
-func checkRequired(of *[]events.Guarantee) *Error {
+// checkRequiredGuarantees validates a list of guarantees, and then sorts and deduplicates the list
+// so that the order does not affect the request digest.
+func checkRequiredGuarantees(of *[]events.Guarantee) *Error {
 	if *of != nil && len(*of) == 0 {
 		return FieldError(InvalidRequest, "require", "must not be empty if present")
 	}

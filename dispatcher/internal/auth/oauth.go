@@ -41,7 +41,7 @@ const defaultLifetime = 5 * time.Minute
 
 // fetch requests a token and returns it with its lifetime.
 func (o OAuth) fetch(ctx context.Context, opts httpcall.Options) (string, time.Duration, error) {
-	endpoint := &tokenEndpoint{ctx: ctx, opts: opts}
+	endpoint := &tokenTransport{ctx: ctx, opts: opts}
 	client := &http.Client{Transport: endpoint, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	token, err := o.request(context.WithValue(ctx, oauth2.HTTPClient, client))
 	if err != nil || token.AccessToken == "" || !httpguts.ValidHeaderFieldValue(token.AccessToken) {
@@ -71,10 +71,10 @@ func (o OAuth) request(ctx context.Context) (*oauth2.Token, error) {
 	return grant.Token(ctx)
 }
 
-// A tokenEndpoint is an HTTP transport that sends the requests of package oauth2 through httpcall,
+// A tokenTransport is an HTTP transport that sends the requests of package oauth2 through httpcall,
 // so that they use the operation's proxy and certificates instead of settings from the environment
 // (A1).
-type tokenEndpoint struct {
+type tokenTransport struct {
 	ctx    context.Context // stored here because package jwt does not propagate its context
 	opts   httpcall.Options
 	called bool
@@ -82,7 +82,7 @@ type tokenEndpoint struct {
 }
 
 // RoundTrip implements [http.RoundTripper].
-func (e *tokenEndpoint) RoundTrip(r *http.Request) (*http.Response, error) {
+func (e *tokenTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	body, err := io.ReadAll(r.Body)
 	if err = errors.Join(err, r.Body.Close()); err != nil {
 		return nil, err
@@ -101,12 +101,12 @@ func (e *tokenEndpoint) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: e.last.Status, Header: header, Body: io.NopCloser(bytes.NewReader(e.last.Body)), Request: r}, nil
 }
 
-// errorCodes are the error codes of RFC 6749, section 5.2.
-var errorCodes = []string{"invalid_request", "invalid_client", "invalid_grant", "unauthorized_client", "unsupported_grant_type", "invalid_scope"}
+// oauthErrorCodes are the error codes of RFC 6749, section 5.2.
+var oauthErrorCodes = []string{"invalid_request", "invalid_client", "invalid_grant", "unauthorized_client", "unsupported_grant_type", "invalid_scope"}
 
 // failure returns an error that explains why no token was obtained. It replaces the errors of
 // package oauth2, which quote the response and so may contain a secret (A4).
-func (e *tokenEndpoint) failure() error {
+func (e *tokenTransport) failure() error {
 	switch {
 	case !e.called:
 		return errors.New("fetch the OAuth token: the request cannot be built; check auth.token_url and auth.key")
@@ -114,8 +114,8 @@ func (e *tokenEndpoint) failure() error {
 		return errors.New("fetch the OAuth token: " + e.last.Detail)
 	}
 	status := fmt.Sprintf("fetch the OAuth token: the token endpoint responded with status %d", e.last.Status)
-	if i := slices.IndexFunc(errorCodes, func(code string) bool { return bytes.Contains(e.last.Body, []byte(code)) }); i >= 0 {
-		return fmt.Errorf("%s (%s); check the operation's auth settings and secrets", status, errorCodes[i])
+	if i := slices.IndexFunc(oauthErrorCodes, func(code string) bool { return bytes.Contains(e.last.Body, []byte(code)) }); i >= 0 {
+		return fmt.Errorf("%s (%s); check the operation's auth settings and secrets", status, oauthErrorCodes[i])
 	}
 	return errors.New(status + " and no usable access token")
 }

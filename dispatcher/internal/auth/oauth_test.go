@@ -20,7 +20,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/httpcall"
 )
 
-// A tokenServer issues numbered tokens to the requests that its check accepts.
+// A tokenServer issues a numbered token for each request that passes the test's check.
 type tokenServer struct {
 	url    string
 	issued atomic.Int64
@@ -41,13 +41,13 @@ func newTokenServer(t *testing.T, accepts func(*http.Request) bool) *tokenServer
 	return s
 }
 
-func at(now time.Time) httpcall.Options {
+func optionsAt(now time.Time) httpcall.Options {
 	return httpcall.Options{Now: func() time.Time { return now }, Deadline: now.Add(time.Minute)}
 }
 
 func wantToken(t *testing.T, source *TokenSource, now time.Time, want string) {
 	t.Helper()
-	if got, err := source.Token(t.Context(), at(now)); got != want || err != nil {
+	if got, err := source.Token(t.Context(), optionsAt(now)); got != want || err != nil {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
@@ -84,7 +84,7 @@ func TestCredentialsInBodyAndErrors(t *testing.T) {
 	grant := OAuth{TokenURL: s.url, ClientID: "billing", ClientSecret: "hush", InBody: true, Params: [][2]string{{"audience", "api"}}}
 	wantToken(t, NewTokenSource(grant, nil), time.Now(), "token-1")
 	grant.ClientSecret = "stale"
-	_, err := NewTokenSource(grant, nil).Token(t.Context(), at(time.Now()))
+	_, err := NewTokenSource(grant, nil).Token(t.Context(), optionsAt(time.Now()))
 	if err == nil || !strings.Contains(err.Error(), "401 (invalid_client)") || strings.Contains(err.Error(), "stale") {
 		t.Errorf("got %v", err)
 	}
@@ -95,7 +95,7 @@ func TestTokenRedirectIsNotFollowed(t *testing.T) {
 	elsewhere := newTokenServer(t, func(*http.Request) bool { return true })
 	redirecting := httptest.NewServer(http.RedirectHandler(elsewhere.url, http.StatusTemporaryRedirect))
 	defer redirecting.Close()
-	_, err := NewTokenSource(OAuth{TokenURL: redirecting.URL, ClientID: "billing", ClientSecret: "hush"}, nil).Token(t.Context(), at(time.Now()))
+	_, err := NewTokenSource(OAuth{TokenURL: redirecting.URL, ClientID: "billing", ClientSecret: "hush"}, nil).Token(t.Context(), optionsAt(time.Now()))
 	if err == nil || !strings.Contains(err.Error(), "307") || elsewhere.issued.Load() != 0 {
 		t.Errorf("got %v", err)
 	}

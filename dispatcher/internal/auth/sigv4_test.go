@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/httpcall"
 )
 
-// The credentials, requests and signatures are the examples of Amazon's documentation.
+// The credentials, requests and signatures come from the examples in Amazon's documentation.
 func TestSigV4Examples(t *testing.T) {
 	s3 := SigV4{Service: "s3", Region: "us-east-1", AccessKeyID: "AKIAIOSFODNN7EXAMPLE", SecretAccessKey: "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"}
 	other := SigV4{Service: "service", Region: "us-east-1", AccessKeyID: "AKIDEXAMPLE", SecretAccessKey: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"}

@@ -85,7 +85,7 @@ func (s *Server) refresh(ctx context.Context) error {
 		}
 		if before, there := s.listed[name]; !there || !reflect.DeepEqual(before, o) {
 			s.listed[name] = o
-			s.mcp.AddTool(toolOf(name, o), func(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
+			s.mcp.AddTool(toolDefinition(name, o), func(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
 				return s.call(ctx, r, o)
 			})
 		}
@@ -125,8 +125,8 @@ func (s *Server) findUnlisted(ctx context.Context, name string) (o catalogEntry,
 	return o, known && !listed, err
 }
 
-// toolOf returns the MCP tool definition for an operation.
-func toolOf(name string, o catalogEntry) *sdk.Tool {
+// toolDefinition returns the MCP tool definition for an operation.
+func toolDefinition(name string, o catalogEntry) *sdk.Tool {
 	text := []string{o.Description}
 	if o.Description == "" {
 		text[0] = "Runs the operation " + string(o.Name) + "."

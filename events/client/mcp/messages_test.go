@@ -98,7 +98,7 @@ func TestMessagesAreTruthful(t *testing.T) {
 	check(unreachableResult("pay-anna"), nil)
 }
 
-// An attempt is reported under the name of its step, with the way to retry it.
+// An attempt is reported under its step's name, with instructions for retrying.
 func TestRetryableAttempt(t *testing.T) {
 	r := describe(&wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, CausalID: "pay#2#2", RetryNumber: 2, Retryable: true, RetryAfterMS: 1500})
 	if r.Step != "pay#2" || !r.Retryable || !strings.Contains(r.Next, "wait 2 s") || !strings.Contains(r.Next, "retry: true") {

@@ -20,17 +20,17 @@ const (
 // copy has no references or boolean subschemas, and every object has `properties` and every array
 // has `items`. The copy accepts every value that the original accepts.
 func portableSchema(root any) any {
-	return (&inliner{root: root, open: map[string]int{}}).schema(root)
+	return (&schemaInliner{root: root, open: map[string]int{}}).schema(root)
 }
 
-type inliner struct {
+type schemaInliner struct {
 	root      any
 	open      map[string]int // current expansion depth of each reference
 	count     int            // subschemas so far
 	truncated int            // subschemas that were replaced by one that accepts anything
 }
 
-func (n *inliner) schema(v any) object {
+func (n *schemaInliner) schema(v any) object {
 	s, ok := v.(object)
 	n.count++
 	switch {
@@ -48,7 +48,7 @@ func (n *inliner) schema(v any) object {
 		n.keyword(out, keyword, s[keyword])
 	}
 	if ref, ok := s["$ref"].(string); ok {
-		out = merge(out, n.expand(ref))
+		out = mergeSchemas(out, n.expand(ref))
 	}
 	if _, ok := s["$dynamicRef"]; ok {
 		n.truncated++
@@ -69,7 +69,7 @@ func (n *inliner) schema(v any) object {
 }
 
 // keyword copies one keyword into out.
-func (n *inliner) keyword(out object, keyword string, v any) {
+func (n *schemaInliner) keyword(out object, keyword string, v any) {
 	before := n.truncated
 	switch keyword {
 	case "$schema", "$id", "$anchor", "$dynamicAnchor", "$dynamicRef", "$ref", "$defs", "definitions", "$comment":
@@ -109,7 +109,7 @@ func (n *inliner) keyword(out object, keyword string, v any) {
 }
 
 // expand returns the inlined target of a reference.
-func (n *inliner) expand(ref string) object {
+func (n *schemaInliner) expand(ref string) object {
 	target, found := n.resolve(ref)
 	if !found || n.open[ref] == maxExpansions {
 		n.truncated++
@@ -121,7 +121,7 @@ func (n *inliner) expand(ref string) object {
 }
 
 // resolve finds the target of a reference that is a JSON Pointer into the root.
-func (n *inliner) resolve(ref string) (any, bool) {
+func (n *schemaInliner) resolve(ref string) (any, bool) {
 	pointer, err := url.PathUnescape(ref)
 	if err != nil || pointer != "#" && !strings.HasPrefix(pointer, "#/") {
 		return nil, false
@@ -141,9 +141,9 @@ func (n *inliner) resolve(ref string) (any, bool) {
 	return v, true
 }
 
-// merge combines a schema with the target of its $ref. A value must satisfy both to match the
-// result.
-func merge(s, target object) object {
+// mergeSchemas combines a schema with the target of its $ref. A value must satisfy both to match
+// the result.
+func mergeSchemas(s, target object) object {
 	for keyword := range s {
 		if !slices.Contains([]string{"title", "description", "default", "examples"}, keyword) {
 			all, _ := s["allOf"].([]any)

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// readPrefix is the prefix of the step names that are generated for reads.
-const readPrefix = "read-"
+// readStepPrefix is the prefix of the step names that are generated for reads.
+const readStepPrefix = "read-"
 
 // read handles a call to a read_only operation by submitting a new effect with a generated step
 // name. The request pins the operation's version, so a generated step name is never used with a
@@ -25,7 +25,7 @@ func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Res
 	if argErr != nil {
 		return refusedResult("", argErr).asRead()
 	}
-	step := events.CausalID(readPrefix + rand.Text())
+	step := events.CausalID(readStepPrefix + rand.Text())
 	r := s.submit(ctx, o.Name, &toolArgs{Step: step, Payload: a.Payload, Precondition: a.Precondition, version: o.Version})
 	if r.EffectID == "" {
 		r = r.asRead()

@@ -65,7 +65,7 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 		if err != nil {
 			return readFailure(err)
 		}
-		a.Step = stepOf(&x)
+		a.Step = baseStepName(&x)
 	}
 	current, err := s.cfg.Client.Wait(ctx, string(s.cfg.Run), string(a.Step))
 	if current == nil {

@@ -13,7 +13,7 @@ import (
 // T8, T9: a stored response never changes the reported outcome, and each call to a read_only
 // operation is a new effect.
 func TestReadsAndKeptResponses(t *testing.T) {
-	session, ledger := connected(t)
+	session, ledger := newSessionWithLedger(t)
 	look := wire.Operation{Name: "look", Version: 3, Adapter: "mcp", ReadOnly: true, ReturnResponse: true, Input: events.Raw(`{"type":"object"}`)}
 	ledger.operations.Store(&[]wire.Operation{look})
 	call := func(arguments object) *sdk.CallToolResult {

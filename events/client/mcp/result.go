@@ -84,7 +84,7 @@ func newToolResult(structured any, words string, failed bool) (*sdk.CallToolResu
 
 // describe returns the result for the current state of x.
 func describe(x *wire.Effect) Result {
-	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: stepOf(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
+	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: baseStepName(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
 	r.Refusal, r.DuplicateOf = x.Refusal, x.DuplicateOf
 	switch x.State {
@@ -112,9 +112,9 @@ func describe(x *wire.Effect) Result {
 	return r
 }
 
-// stepOf returns the step name that the agent submitted for an attempt, without the "#n" suffix
-// that the ledger appends for attempt n.
-func stepOf(x *wire.Effect) events.CausalID {
+// baseStepName returns the step name that the agent submitted for an attempt, without the "#n"
+// suffix that the ledger appends for attempt n.
+func baseStepName(x *wire.Effect) events.CausalID {
 	if x.RetryNumber == 0 {
 		return x.CausalID
 	}

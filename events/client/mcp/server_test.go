@@ -31,7 +31,7 @@ type fakeLedger struct {
 	submitted  sync.Map // by causal id
 	silent     atomic.Bool
 	hasReads   atomic.Bool
-	response   atomic.Pointer[wire.Response] // of every effect
+	response   atomic.Pointer[wire.Response] // returned for every effect
 	// delay is called after the next operation list is built and before it is sent.
 	delay atomic.Pointer[func()]
 }
@@ -49,7 +49,7 @@ func (l *fakeLedger) serve(ctx context.Context, r endpoint.Request) (any, *wire.
 	case wire.EffectList:
 		// The first page contains only reads.
 		if req, _ := wire.Decode[wire.ListRequest](r.Body); req.Cursor == "" && l.hasReads.Load() {
-			read := wire.Effect{EffectID: "R", CausalID: readPrefix + "1", Operation: "look", Version: 1, State: wire.StateSettled}
+			read := wire.Effect{EffectID: "R", CausalID: readStepPrefix + "1", Operation: "look", Version: 1, State: wire.StateSettled}
 			return wire.List[wire.Effect]{Items: slices.Repeat([]wire.Effect{read}, maxListedEffects), Cursor: "older"}, nil
 		}
 		return wire.List[wire.Effect]{Items: []wire.Effect{
@@ -97,12 +97,13 @@ func startNATS(t *testing.T) (url string) {
 	return srv.ClientURL()
 }
 
-// connected returns a client session with a new MCP server, and the fake ledger behind it.
-func connected(t *testing.T) (*sdk.ClientSession, *fakeLedger) {
+// newSessionWithLedger returns a client session with a new MCP server, and the fake ledger behind
+// it.
+func newSessionWithLedger(t *testing.T) (*sdk.ClientSession, *fakeLedger) {
 	t.Helper()
 	url := startNATS(t)
 	ledger := startFakeLedger(t, url)
-	return session(t, url), ledger
+	return newSession(t, url), ledger
 }
 
 func startFakeLedger(t *testing.T, url string) *fakeLedger {
@@ -129,7 +130,7 @@ func startFakeLedger(t *testing.T, url string) *fakeLedger {
 	return ledger
 }
 
-func serverOn(t *testing.T, url string) *Server {
+func newServerOn(t *testing.T, url string) *Server {
 	t.Helper()
 	c, err := client.Dial(url, "", "main", "producer")
 	if err != nil {
@@ -143,10 +144,10 @@ func serverOn(t *testing.T, url string) *Server {
 	return s
 }
 
-// session returns a client session with a new MCP server.
-func session(t *testing.T, url string) *sdk.ClientSession {
+// newSession returns a client session with a new MCP server.
+func newSession(t *testing.T, url string) *sdk.ClientSession {
 	t.Helper()
-	s := serverOn(t, url)
+	s := newServerOn(t, url)
 	here, there := sdk.NewInMemoryTransports()
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(t.Context(), there) }()
@@ -163,19 +164,19 @@ func session(t *testing.T, url string) *sdk.ClientSession {
 	return session
 }
 
-func charge(step string) *sdk.CallToolParams {
+func chargeParams(step string) *sdk.CallToolParams {
 	return &sdk.CallToolParams{Name: "charge", Arguments: map[string]any{"step": step, "payload": map[string]any{}}}
 }
 
 // Tool calls work while contracts change concurrently.
 func TestCallsWhileContractsChange(t *testing.T) {
-	session, ledger := connected(t)
+	session, ledger := newSessionWithLedger(t)
 	var all sync.WaitGroup
 	for i := range 8 {
 		all.Go(func() {
 			for n := range 10 {
 				ledger.operations.Store(&[]wire.Operation{strictOperation("charge", int64(n+1)), strictOperation(events.OperationName(fmt.Sprint("other-", i)), 1)})
-				r, err := session.CallTool(t.Context(), charge(fmt.Sprint(i, "-", n)))
+				r, err := session.CallTool(t.Context(), chargeParams(fmt.Sprint(i, "-", n)))
 				if err != nil || r.IsError {
 					t.Errorf("%+v, %v", r, err)
 				}
@@ -191,7 +192,7 @@ func TestCallsWhileContractsChange(t *testing.T) {
 // T5: a stale reply does not restore an older contract with stronger guarantees.
 func TestStaleRefreshIsIgnored(t *testing.T) {
 	url := startNATS(t)
-	ledger, s := startFakeLedger(t, url), serverOn(t, url)
+	ledger, s := startFakeLedger(t, url), newServerOn(t, url)
 	made, goOn, late := make(chan struct{}), make(chan struct{}), make(chan error)
 	ledger.delay.Store(new(func() { close(made); <-goOn }))
 	go func() { late <- s.refresh(t.Context()) }()
@@ -220,9 +221,9 @@ func TestCallDeadline(t *testing.T) {
 // T4: a ledger that does not reply is not reported as an error.
 func TestLedgerTimeoutIsNotToolError(t *testing.T) {
 	t.Parallel()
-	session, ledger := connected(t)
+	session, ledger := newSessionWithLedger(t)
 	ledger.silent.Store(true)
-	r, err := session.CallTool(t.Context(), charge("pay-anna"))
+	r, err := session.CallTool(t.Context(), chargeParams("pay-anna"))
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -231,11 +232,11 @@ func TestLedgerTimeoutIsNotToolError(t *testing.T) {
 	}
 }
 
-// T4: a server that restarts while the ledger is down has no tools, but the step may have been
-// submitted before.
+// T4: a server that restarts while the ledger is down has no tool list, but must allow for the step
+// having been submitted before the restart.
 func TestCallBeforeToolsAreKnown(t *testing.T) {
 	t.Parallel()
-	r, err := session(t, startNATS(t)).CallTool(t.Context(), charge("pay-anna"))
+	r, err := newSession(t, startNATS(t)).CallTool(t.Context(), chargeParams("pay-anna"))
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -254,13 +255,13 @@ func TestDenialAfterLostReplyProvesNothing(t *testing.T) {
 // Nothing is submitted for a weak contract under the strict profile (T5), or with extra arguments
 // (T3).
 func TestRefusedCallsSubmitNothing(t *testing.T) {
-	session, ledger := connected(t)
+	session, ledger := newSessionWithLedger(t)
 	weak := strictOperation("charge", 2)
 	weak.Supports["query"] = false
 	ledger.operations.Store(&[]wire.Operation{weak})
-	forged := charge("forged")
+	forged := chargeParams("forged")
 	forged.Arguments.(map[string]any)["approved"] = true
-	for _, params := range []*sdk.CallToolParams{charge("weak"), forged} {
+	for _, params := range []*sdk.CallToolParams{chargeParams("weak"), forged} {
 		if r, err := session.CallTool(t.Context(), params); err != nil || !r.IsError {
 			t.Errorf("%+v, %v", r, err)
 		}
@@ -274,8 +275,8 @@ func TestRefusedCallsSubmitNothing(t *testing.T) {
 // A request that was never sent is not reported as possibly accepted.
 func TestUnsentRequestIsReportedAsUnsent(t *testing.T) {
 	t.Parallel()
-	session, _ := connected(t)
-	large := charge("large")
+	session, _ := newSessionWithLedger(t)
+	large := chargeParams("large")
 	large.Arguments.(map[string]any)["payload"] = map[string]any{"text": strings.Repeat("x", 3<<20)}
 	r, err := session.CallTool(t.Context(), large)
 	if err != nil || !r.IsError || !strings.HasPrefix(r.Content[0].(*sdk.TextContent).Text, "This call has sent nothing") {
@@ -288,14 +289,14 @@ func TestUnsentRequestIsReportedAsUnsent(t *testing.T) {
 
 func TestPrecondition(t *testing.T) {
 	t.Parallel()
-	session, ledger := connected(t)
+	session, ledger := newSessionWithLedger(t)
 	o := strictOperation("charge", 2)
 	o.Supports["precondition"], o.Supports["precondition_required"] = true, true
 	ledger.operations.Store(&[]wire.Operation{o})
 	if required := inputSchema(&o)["required"].([]string); !slices.Contains(required, "precondition") {
 		t.Errorf("required: %v", required)
 	}
-	call := charge("s")
+	call := chargeParams("s")
 	call.Arguments.(map[string]any)["precondition"] = map[string]any{"etag": "7"}
 	if r, err := session.CallTool(t.Context(), call); err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
@@ -308,7 +309,7 @@ func TestPrecondition(t *testing.T) {
 // A restarted agent can list its steps, each by its latest attempt.
 func TestStatusListsLatestAttempts(t *testing.T) {
 	t.Parallel()
-	session, ledger := connected(t)
+	session, ledger := newSessionWithLedger(t)
 	ledger.operations.Store(&[]wire.Operation{{Name: "look", Version: 1, ReadOnly: true, Input: events.Raw(`{"type":"object"}`)}})
 	ledger.hasReads.Store(true)
 	r, err := session.CallTool(t.Context(), &sdk.CallToolParams{Name: toolStatus})
@@ -317,12 +318,12 @@ func TestStatusListsLatestAttempts(t *testing.T) {
 	}
 	text := r.Content[0].(*sdk.TextContent).Text
 	if !strings.Contains(text, `step "pay": Done`) || !strings.Contains(text, `step "mail": The outcome is unknown`) ||
-		strings.Contains(text, "E1") || strings.Contains(text, readPrefix) || strings.Contains(text, "older") {
+		strings.Contains(text, "E1") || strings.Contains(text, readStepPrefix) || strings.Contains(text, "older") {
 		t.Error(text)
 	}
 }
 
-// Malformed lines get an error each, and the session continues.
+// Each malformed line gets an error reply, and the session continues.
 func TestMalformedLinesDoNotEndSession(t *testing.T) {
 	t.Parallel()
 	url := startNATS(t)
@@ -332,7 +333,7 @@ func TestMalformedLinesDoNotEndSession(t *testing.T) {
 	in := io.MultiReader(strings.NewReader(strings.Join(bad, "\n")+"\n\n"+`{"jsonrpc":"2.0","id":1,"method":"ping"}`+"\r\n"), keepOpen)
 	replies, out := io.Pipe()
 	ended := make(chan error, 1)
-	s := serverOn(t, url)
+	s := newServerOn(t, url)
 	go func() { ended <- s.Serve(t.Context(), Stdio(in, out)); out.Close() }()
 	lines := bufio.NewScanner(replies)
 	for range bad {

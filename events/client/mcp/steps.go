@@ -31,10 +31,10 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 	seen := map[events.CausalID]bool{}
 	for i := range effects {
 		x := &effects[i]
-		if x.Result = nil; seen[stepOf(x)] {
+		if x.Result = nil; seen[baseStepName(x)] {
 			continue
 		}
-		seen[stepOf(x)] = true
+		seen[baseStepName(x)] = true
 		r := describe(x)
 		list.Steps, lines = append(list.Steps, r), append(lines, fmt.Sprintf("- step %q: %s", r.Step, r.summary))
 	}
@@ -62,7 +62,7 @@ func (s *Server) latestSteps(ctx context.Context) (effects []wire.Effect, more b
 		}
 		for _, x := range page.Items {
 			switch {
-			case strings.HasPrefix(string(x.CausalID), readPrefix) && s.contractOf(ctx, &x).ReadOnly:
+			case strings.HasPrefix(string(x.CausalID), readStepPrefix) && s.contractOf(ctx, &x).ReadOnly:
 			case len(effects) == maxListedEffects:
 				return effects, true, nil
 			default:

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-const apiWait = 5 * time.Second
+const apiTimeout = 5 * time.Second
 
 // AsItIs is a MaxBytes value that leaves a stream's existing limits unchanged, because another node
 // manages them.
@@ -27,7 +27,7 @@ var ErrAway = errors.New("is not responding")
 // Open looks up a stream and validates its configuration. It updates the stream's limits to match
 // the desired configuration, unless want.MaxBytes is [AsItIs].
 func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConfig, log *slog.Logger) (jetstream.Stream, error) {
-	ctx, cancel := context.WithTimeout(ctx, apiWait)
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	stream, err := js.Stream(ctx, want.Name)
 	switch {

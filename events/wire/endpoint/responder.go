@@ -54,42 +54,42 @@ func ReplyTooLarge() *wire.Error {
 	return wire.NewError(wire.RecordTooLarge, "the reply exceeds the maximum message size; request fewer items")
 }
 
-func (a responder) respond(reply any, refusal *wire.Error) {
+func (r responder) respond(reply any, refusal *wire.Error) {
 	if refusal != nil {
-		a.refuse(refusal)
+		r.refuse(refusal)
 		return
 	}
 	buffer := replyBufferPool.Get().(*[2 << 10]byte)
 	defer replyBufferPool.Put(buffer)
 	body, err := EncodeReply(buffer[:], reply)
 	if err != nil {
-		a.service.log.Error("cannot encode reply", "endpoint", a.name, "error", err)
-		a.refuse(wire.NewError(wire.LedgerUnavailable, "the reply cannot be encoded"))
+		r.service.log.Error("cannot encode reply", "endpoint", r.name, "error", err)
+		r.refuse(wire.NewError(wire.LedgerUnavailable, "the reply cannot be encoded"))
 		return
 	}
-	a.send(&nats.Msg{Subject: a.to, Data: body})
+	r.send(&nats.Msg{Subject: r.to, Data: body})
 }
 
-func (a responder) refuse(refusal *wire.Error) {
-	if n, ok := a.service.errors.Load(a.name); ok {
+func (r responder) refuse(refusal *wire.Error) {
+	if n, ok := r.service.errors.Load(r.name); ok {
 		n.(*atomic.Int64).Add(1)
 	}
-	a.send(&nats.Msg{Subject: a.to, Data: EncodeRefusal(refusal), Header: nats.Header{
+	r.send(&nats.Msg{Subject: r.to, Data: EncodeRefusal(refusal), Header: nats.Header{
 		wire.HeaderErrorCode: {strconv.Itoa(refusal.Code.Status())},
 		wire.HeaderError:     {string(refusal.Code)},
 	}})
 }
 
-func (a responder) send(m *nats.Msg) {
-	err := a.service.conn.PublishMsg(m)
+func (r responder) send(m *nats.Msg) {
+	err := r.service.conn.PublishMsg(m)
 	if errors.Is(err, nats.ErrMaxPayload) && m.Header == nil {
-		a.refuse(ReplyTooLarge())
+		r.refuse(ReplyTooLarge())
 		return
 	}
 	if err != nil {
-		a.service.log.Warn("cannot send reply", "endpoint", a.name, "error", err)
+		r.service.log.Warn("cannot send reply", "endpoint", r.name, "error", err)
 	}
-	if a.service.shared != nil {
-		a.service.shared.Answered(a.to)
+	if r.service.shared != nil {
+		r.service.shared.Answered(r.to)
 	}
 }

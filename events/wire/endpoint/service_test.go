@@ -117,7 +117,7 @@ func TestReply(t *testing.T) {
 	}
 }
 
-func check(t *testing.T, m *nats.Msg, code wire.Code, status string) wire.ErrorReply {
+func checkRefusal(t *testing.T, m *nats.Msg, code wire.Code, status string) wire.ErrorReply {
 	t.Helper()
 	var body wire.ErrorReply
 	if err := json.Unmarshal(m.Data, &body); err != nil || body.Error == nil {
@@ -135,13 +135,13 @@ func TestRefusal(t *testing.T) {
 	f.add(t, func(context.Context, Request) (any, *wire.Error) {
 		return nil, &wire.Error{Code: wire.TooLate, Message: "it is admitted", Field: "effect_id", Effect: &wire.Effect{EffectID: "E", State: wire.StateAdmitted}}
 	})
-	body := check(t, f.request(t, ""), wire.TooLate, "409")
+	body := checkRefusal(t, f.request(t, ""), wire.TooLate, "409")
 	if body.Error.Effect.EffectID != "E" || body.Error.Field != "effect_id" {
 		t.Errorf("%+v", body.Error)
 	}
 }
 
-// N2: a forged reply subject gets nothing, and the request is not served.
+// N2: a request with a forged reply subject is not served and gets no reply.
 func TestForgedReplySubject(t *testing.T) {
 	f := start(t)
 	var served atomic.Int64
@@ -175,7 +175,7 @@ func TestReservedTenantIsRejected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	check(t, m, wire.Forbidden, "403")
+	checkRefusal(t, m, wire.Forbidden, "403")
 }
 
 // A blocked request does not delay others. At the limit, requests are refused until a slot is free.
@@ -210,7 +210,7 @@ func TestRequestsBeyondInFlightLimitAreRefused(t *testing.T) {
 		t.Errorf("%s", m.Data)
 	}
 	block()
-	check(t, f.request(t, "quick"), wire.QuotaExceeded, "429")
+	checkRefusal(t, f.request(t, "quick"), wire.QuotaExceeded, "429")
 	close(release)
 	waiting.Wait()
 	m := f.request(t, "quick")
@@ -222,7 +222,8 @@ func TestRequestsBeyondInFlightLimitAreRefused(t *testing.T) {
 	}
 }
 
-// N3: a panic produces an error reply and is logged without its value. The service keeps running.
+// N3: a panic produces an error reply and is logged without the panic value. The service keeps
+// running.
 func TestPanicProducesErrorReply(t *testing.T) {
 	f := start(t)
 	f.add(t, func(_ context.Context, r Request) (any, *wire.Error) {
@@ -231,7 +232,7 @@ func TestPanicProducesErrorReply(t *testing.T) {
 		}
 		return struct{}{}, nil
 	})
-	check(t, f.request(t, "x"), wire.LedgerUnavailable, "503")
+	checkRefusal(t, f.request(t, "x"), wire.LedgerUnavailable, "503")
 	if m := f.request(t, ""); string(m.Data) != `{}` {
 		t.Errorf("%s", m.Data)
 	}
@@ -249,11 +250,11 @@ func TestUnsendableReplyBecomesRefusal(t *testing.T) {
 		}
 		return make(chan int), nil
 	})
-	check(t, f.request(t, "large"), wire.RecordTooLarge, "413")
-	check(t, f.request(t, ""), wire.LedgerUnavailable, "503")
+	checkRefusal(t, f.request(t, "large"), wire.RecordTooLarge, "413")
+	checkRefusal(t, f.request(t, ""), wire.LedgerUnavailable, "503")
 }
 
-// N4: Stop waits for running requests to be answered, and starts no new ones.
+// N4: Stop waits for running requests to be answered, and does not start new requests.
 func TestStop(t *testing.T) {
 	f := start(t)
 	entered, release := make(chan struct{}), make(chan struct{})
@@ -285,7 +286,7 @@ func TestStop(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		check(t, m, wire.LedgerUnavailable, "503")
+		checkRefusal(t, m, wire.LedgerUnavailable, "503")
 	}
 	select {
 	case err := <-stopped:
