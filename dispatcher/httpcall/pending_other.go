@@ -12,7 +12,7 @@ import (
 func readPending(conn net.Conn, b []byte) (int, error) {
 	interrupted := make(chan struct{})
 	timer := time.AfterFunc(time.Millisecond, func() {
-		_ = conn.SetReadDeadline(past)
+		_ = conn.SetReadDeadline(pastDeadline)
 		close(interrupted)
 	})
 	n, err := conn.Read(b)
