@@ -49,7 +49,7 @@ func TestConcurrentAdmits(t *testing.T) {
 		t.Fatalf("%d won, %d repeats", won.Load(), repeats.Load())
 	}
 	wantSettled(t, r.awaitOutcome(p.EffectID), events.OutcomeSucceeded)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 	entries := readAll(t, r.log())
 	for typ, want := range map[events.Type]int{events.TypeAdmitted: 1, events.TypeDispatched: 1, events.TypeSettled: 1} {
 		if n := countEvents(entries, typ, p.EffectID); n != want {
@@ -89,7 +89,7 @@ func TestConcurrentSubmits(t *testing.T) {
 	if created.Load() != 1 {
 		t.Fatalf("%d replies report a new effect, want 1", created.Load())
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // Concurrent effects share a budget that covers only some of them. None is admitted beyond the
@@ -120,7 +120,7 @@ func TestConcurrentBudget(t *testing.T) {
 	if admitted.Load() != 20 || refused.Load() != 44 {
 		t.Fatalf("%d admitted, %d refused", admitted.Load(), refused.Load())
 	}
-	s.wantSends(t, 20)
+	s.checkSends(t, 20)
 	r.checkBudget(0, 100, 0)
 	foldAndCheck(t, readAll(t, r.log()))
 }

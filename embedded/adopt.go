@@ -95,7 +95,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	if f.backupDir = o.Beside; f.backupDir != "" {
-		if err := f.noteInterrupted(ctx, js); err != nil {
+		if err := f.markInterruptedStreams(ctx, js); err != nil {
 			return r, fmt.Errorf("recover: %w", err)
 		}
 	}
@@ -106,7 +106,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err != nil {
 		return r, err
 	}
-	if err := f.noteLoss(); err != nil {
+	if err := f.blockUntilLossConfirmed(); err != nil {
 		return r, err
 	}
 	if err := n.resetAnchor(ctx, end); err != nil {
@@ -157,15 +157,15 @@ func publishedMarks(ctx context.Context, js jetstream.JetStream) (seen []seenEnt
 }
 
 // checkNextBatch audits the next batch of entries in a log that is already on the server.
-func (f *recovery) checkNextBatch(ctx context.Context) error {
-	entries, err := f.log.Read(ctx, f.last+1, 0)
+func (rec *recovery) checkNextBatch(ctx context.Context) error {
+	entries, err := rec.log.Read(ctx, rec.last+1, 0)
 	for _, s := range entries {
-		if err := f.add(ctx, s); err != nil {
+		if err := rec.add(ctx, s); err != nil {
 			return err
 		}
 	}
 	if err == nil && len(entries) == 0 { // the stream's state shows that the entry exists
-		_, err = eventlog.Seen(ctx, f.log, f.last+1)
+		_, err = eventlog.Seen(ctx, rec.log, rec.last+1)
 	}
 	return err
 }

@@ -77,7 +77,7 @@ func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantSettled(t, after, events.OutcomeSucceeded)
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 	eventually(t, "the queue is served", func() bool { return r.status().Intake.Serving })
 	if _, err := r.checkConsistency(v, signed); err != nil {
 		t.Error(err)

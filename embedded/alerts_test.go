@@ -172,7 +172,7 @@ func TestAlerts(t *testing.T) {
 	r.start()
 	p = startPrometheus(t, r)
 	p.Fires("the node starts with an untrusted log", "EffectdNotTrusted")
-	eventually(t, "the log has been idle for 10 seconds", func() bool { return time.Since(began) > 10*time.Second })
+	eventually(t, "the log has been idle for 10 seconds", func() bool { return time.Since(clockOrigin) > 10*time.Second })
 	p.Fires("an untrusted log is not reported as silent", "EffectdNotTrusted")
 }
 

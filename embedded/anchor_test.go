@@ -23,9 +23,9 @@ type anchorSpy struct {
 	seen map[events.EffectID]anchor.Mark
 }
 
-func (l *anchorSpy) Render(send dispatcher.Send) (dispatcher.Shot, error) {
-	shot, err := l.HTTP.Render(send)
-	return anchorSpyShot{shot, l, send.EffectID}, err
+func (a *anchorSpy) Render(send dispatcher.Send) (dispatcher.Shot, error) {
+	shot, err := a.HTTP.Render(send)
+	return anchorSpyShot{shot, a, send.EffectID}, err
 }
 
 type anchorSpyShot struct {
@@ -34,15 +34,15 @@ type anchorSpyShot struct {
 	id events.EffectID
 }
 
-func (l anchorSpyShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result {
-	mark, err := anchor.Read(vfs.Default, l.dir)
+func (s anchorSpyShot) Fire(ctx context.Context, deadline time.Time) aggregate.Result {
+	mark, err := anchor.Read(vfs.Default, s.dir)
 	if err != nil {
 		mark = anchor.Mark{}
 	}
-	l.mu.Lock()
-	l.seen[l.id] = mark
-	l.mu.Unlock()
-	return l.Shot.Fire(ctx, deadline)
+	s.mu.Lock()
+	s.seen[s.id] = mark
+	s.mu.Unlock()
+	return s.Shot.Fire(ctx, deadline)
 }
 
 // The anchor covers the claim's entry before each send (M4).
@@ -74,5 +74,5 @@ func TestAnchorCoversEveryClaim(t *testing.T) {
 	if claims != sends {
 		t.Fatalf("%d claims", claims)
 	}
-	s.wantSends(t, sends)
+	s.checkSends(t, sends)
 }

@@ -34,9 +34,9 @@ func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Re
 	n := a.node
 	for deadline := time.Now().Add(2 * time.Duration(n.dir.config.FailoverTimeout)); a.isStandby(); {
 		var err error
-		reply, refusal := n.requests.askUntil(ctx, chain(func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		reply, refusal := n.requests.callHandler(ctx, chain(func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 			var m *nats.Msg
-			if m, err = a.askLeader(ctx, token, r); err != nil {
+			if m, err = a.requestFromLeader(ctx, token, r); err != nil {
 				return nil, forwardError(err)
 			}
 			return parseForwardedReply(m)
@@ -49,9 +49,9 @@ func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Re
 	return n.requests.serveLocalUntil(ctx, r)
 }
 
-// askLeader sends a request to the leader once. It stops waiting for the reply if another node
-// becomes the leader.
-func (a apiNode) askLeader(ctx context.Context, token events.Digest, r endpoint.Request) (*nats.Msg, error) {
+// requestFromLeader sends a request to the leader once. It stops waiting for the reply if another
+// node becomes the leader.
+func (a apiNode) requestFromLeader(ctx context.Context, token events.Digest, r endpoint.Request) (*nats.Msg, error) {
 	n := a.node
 	var waits struct {
 		TimeoutMS  int64 `json:"timeout_ms"`
@@ -95,7 +95,7 @@ func (a apiNode) serveStandbys(ctx context.Context) {
 	n := a.node
 	sub, err := n.connections.ledger.Subscribe(wire.NodeSubject(n.dir.home.LedgerID(), verbAPI), func(m *nats.Msg) {
 		if strings.HasPrefix(m.Reply, wire.InboxPrefix) {
-			go a.serveStandby(context.WithoutCancel(ctx), m)
+			go a.serveForwarded(context.WithoutCancel(ctx), m)
 		}
 	})
 	if err != nil {
@@ -106,7 +106,7 @@ func (a apiNode) serveStandbys(ctx context.Context) {
 	_ = sub.Drain() // Drain fails only if the connection is closed.
 }
 
-func (a apiNode) serveStandby(ctx context.Context, m *nats.Msg) {
+func (a apiNode) serveForwarded(ctx context.Context, m *nats.Msg) {
 	r := endpoint.Request{Verb: wire.Verb(m.Header.Get(headerVerb)), Body: m.Data, Header: m.Header}
 	respond := func(reply any, refusal *wire.Error) error {
 		var out nats.Msg

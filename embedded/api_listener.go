@@ -106,12 +106,12 @@ func (n *Node) mountAPI(s *web.Server, plainText bool) {
 		n.logger.Warn("serving the HTTP API without TLS for the proxy in effectd.yaml; make sure that only the proxy can reach this port",
 			"address", s.URL())
 	}
-	n.announcer.apiURL = cmp.Or(strings.TrimRight(n.dir.config.API.URL, "/"), n.certifiedURL(s.URL()))
+	n.announcer.apiURL = cmp.Or(strings.TrimRight(n.dir.config.API.URL, "/"), n.urlWithCertHost(s.URL()))
 }
 
-// certifiedURL returns a listener's URL. If the TLS certificate does not cover the listener's host,
-// the host is replaced with a name from the certificate.
-func (n *Node) certifiedURL(listener string) string {
+// urlWithCertHost returns a listener's URL. If the TLS certificate does not cover the listener's
+// host, the host is replaced with a name from the certificate.
+func (n *Node) urlWithCertHost(listener string) string {
 	at, err := url.Parse(listener)
 	if err != nil || at.Scheme != "https" {
 		return listener

@@ -136,7 +136,7 @@ func TestHTTPMatchesNATS(t *testing.T) {
 	if succeeded < len(wire.Verbs()) {
 		t.Errorf("only %d requests succeeded", succeeded)
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // checkRevocationEndsWaits revokes a token on the `owner` node while a command and a read are
@@ -280,7 +280,7 @@ func TestHTTPWhenLeaderIsCutOff(t *testing.T) {
 	defer link.restore()
 	wantRefusal(t, receive(t, "the reply", submitted), wire.CommitUnknown)
 	request.Wait = wire.WaitNone
-	if e := acrossFailover(t, func(ctx context.Context) (wire.Effect, error) { return c.Submit(ctx, request) }); !e.Repeat {
+	if e := retryAcrossFailover(t, func(ctx context.Context) (wire.Effect, error) { return c.Submit(ctx, request) }); !e.Repeat {
 		t.Error(show(e))
 	}
 	_, err = leader.overHTTP(token).List(t.Context(), wire.ListRequest{})

@@ -144,7 +144,7 @@ func TestApprovalAdmits(t *testing.T) {
 	}
 	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "large", 1001), TimeoutMS: 1})
 	wantRefusal(t, err, wire.WaitTimeout)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 	e, err := r.approve(p)
 	if err != nil || e.State != wire.StateAdmitted || e.Receipt == nil || e.Repeat || e.AdmitError != nil ||
 		e.Permit.State != wire.PermitConsumed || e.Permit.Approver != "main/approver" || e.Permit.Kind != events.AuthorizationApproval {
@@ -178,7 +178,7 @@ func TestApprovalAdmits(t *testing.T) {
 		t.Error("the effect is still pending")
 	}
 	r.checkPermits(p.EffectID, 1)
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 }
 
 // An approval issues the permit even if admission fails for lack of budget. The approver, the
@@ -232,7 +232,7 @@ func TestApprovalIssuesPermitWithoutBudget(t *testing.T) {
 		t.Fatal(err, show(e))
 	}
 	r.checkPermits(p.EffectID, 1)
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 }
 
 // An effect that was only prepared is admitted by the waiting submit request, not by the approval.
@@ -244,9 +244,9 @@ func TestSubmitAdmitsPreparedEffectAfterApproval(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := r.awaitPending()
-	eventually(t, "no request is in flight", func() bool { return r.inFlight() == 0 })
+	eventually(t, "no request is in flight", func() bool { return r.inFlightCount() == 0 })
 	waiting := r.submitAsync("c", 2000, wire.WaitTerminal)
-	eventually(t, "the submit waits", func() bool { return r.inFlight() == 1 })
+	eventually(t, "the submit waits", func() bool { return r.inFlightCount() == 1 })
 	e, err := r.approve(p)
 	if err != nil || e.State != wire.StatePermitted || e.AdmitError != nil {
 		t.Fatal(err, show(e))
@@ -257,7 +257,7 @@ func TestSubmitAdmitsPreparedEffectAfterApproval(t *testing.T) {
 	}
 	wantSettled(t, got.Effect, events.OutcomeSucceeded)
 	r.checkPermits(p.EffectID, 1)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // A pending approval survives a stop or a crash of the node, and its statement stays valid.
@@ -286,7 +286,7 @@ func TestPendingSurvivesRestart(t *testing.T) {
 	}
 	wantSettled(t, got.Effect, events.OutcomeSucceeded)
 	r.checkPermits(e.EffectID, 1)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // When two approvers approve concurrently, one approval is recorded and the others are reported as
@@ -323,7 +323,7 @@ func TestTwoApprovers(t *testing.T) {
 	}
 	wantSettled(t, r.awaitOutcome(e.EffectID), events.OutcomeSucceeded)
 	r.checkPermits(e.EffectID, 1)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // addUserAndReload adds a user and reloads the running node.

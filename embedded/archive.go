@@ -29,15 +29,15 @@ func withArchive(c eventlog.Config, settings home.Config) eventlog.Config {
 func (n *Node) newArchiver() *archiver {
 	d := n.dir
 	return &archiver{home: d.home, config: d.config.Archive, logger: n.logger, ledger: n.ledger, log: n.store.log, segments: n.store.segments, projection: n.store.projection,
-		problems: &n.monitor.Problems, step: d.opts.step, mark: n.store.Mark, signer: n.checkpoints.documentKey, awaitCopies: n.awaitCopies,
+		problems: &n.monitor.Problems, step: d.opts.step, mark: n.store.Mark, signer: n.checkpoints.currentSigningKey, awaitFeedAndBackup: n.awaitFeedAndBackup,
 		redispatch: func() { n.sending.effects.LookAfter(math.MaxInt64) }, requests: make(chan archiveRequest)}
 }
 
 // feedTimeout is how long archiving waits for the feed before it reports that the feed is behind.
 const feedTimeout = 10 * time.Second
 
-// awaitCopies blocks until the feed and this node's backup contain every entry up to head.
-func (n *Node) awaitCopies(ctx context.Context, head aggregate.Head) error {
+// awaitFeedAndBackup blocks until the feed and this node's backup contain every entry up to head.
+func (n *Node) awaitFeedAndBackup(ctx context.Context, head aggregate.Head) error {
 	if n.backup != nil {
 		if err := n.backup.update(ctx); err != nil {
 			return fmt.Errorf("the entries have not been backed up yet: %w", err)
@@ -57,9 +57,9 @@ func (n *Node) awaitCopies(ctx context.Context, head aggregate.Head) error {
 	return nil
 }
 
-// documentKey returns the ledger's current signing key according to the log, and the chain of
+// currentSigningKey returns the ledger's current signing key according to the log, and the chain of
 // rotation statements from the first key to the current one.
-func (c *checkpoints) documentKey(ctx context.Context) (key *checkpoint.Key, successors []string, err error) {
+func (c *checkpoints) currentSigningKey(ctx context.Context) (key *checkpoint.Key, successors []string, err error) {
 	if key, err = c.home.HeadKey(); err != nil {
 		return nil, nil, fmt.Errorf("%w; copy %s from the node where you ran effectd init", err, c.home.HeadKeyFile())
 	}
@@ -106,7 +106,7 @@ func (a *archiver) serveRun(ctx context.Context, r endpoint.Request) (any, *wire
 	if err != nil {
 		return nil, archiveRefusal(err)
 	}
-	more, err := a.request(ctx, a.ledger.Instant().Add(-keep))
+	more, err := a.requestPass(ctx, a.ledger.Instant().Add(-keep))
 	if err != nil {
 		return nil, archiveRefusal(err)
 	}
@@ -115,9 +115,9 @@ func (a *archiver) serveRun(ctx context.Context, r endpoint.Request) (any, *wire
 	return s, refusal
 }
 
-// request asks the archiver to run one pass. The `more` result is true if the pass did not finish
-// before the timeout.
-func (a *archiver) request(ctx context.Context, cutoff events.Instant) (more bool, err error) {
+// requestPass asks the archiver to run one pass. The `more` result is true if the pass did not
+// finish before the timeout.
+func (a *archiver) requestPass(ctx context.Context, cutoff events.Instant) (more bool, err error) {
 	timeout := time.NewTimer(archiveReplyTimeout)
 	defer timeout.Stop()
 	r := archiveRequest{cutoff, make(chan error, 1)}

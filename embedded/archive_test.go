@@ -150,7 +150,7 @@ func (a *archivingRig) checkRepeats() {
 			a.Fatalf("request %d returns %s, want %s", i, show(is), show(was))
 		}
 	}
-	a.service.wantSends(a, len(a.effects))
+	a.service.checkSends(a, len(a.effects))
 }
 
 // wholeLog reads and audits the running node's entire log, including the archived entries.
@@ -428,7 +428,7 @@ func TestArchivedUnknownEffect(t *testing.T) {
 		}
 		r.Close()
 	}
-	a.service.wantSends(t, 2)
+	a.service.checkSends(t, 2)
 }
 
 // Entries older than the `keep` setting are archived automatically.

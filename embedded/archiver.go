@@ -48,8 +48,9 @@ type archiver struct {
 	mark func(ctx context.Context, seq uint64, sha events.Digest) error
 	// signer returns the ledger's current signing key and its chain of rotation statements.
 	signer func(context.Context) (*checkpoint.Key, []string, error)
-	// awaitCopies blocks until the feed and the backup contain every entry up to the given head.
-	awaitCopies func(context.Context, aggregate.Head) error
+	// awaitFeedAndBackup blocks until the feed and the backup contain every entry up to the given
+	// head.
+	awaitFeedAndBackup func(context.Context, aggregate.Head) error
 	// redispatch requeues all admitted effects, because the dispatch consumer may have missed their
 	// entries.
 	redispatch func()
@@ -99,7 +100,7 @@ func (a *archiver) slack() time.Duration {
 
 // run archives entries when they are due or when an operator requests it, until ctx is canceled.
 func (a *archiver) run(ctx context.Context) {
-	defer a.report(nil)
+	defer a.reportResult(nil)
 	interval := min(a.slack()/4, time.Second)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -112,14 +113,14 @@ func (a *archiver) run(ctx context.Context) {
 			return
 		case r := <-a.requests:
 			began = time.Now()
-			err, done = a.pass(ctx, r.cutoff, r.cutoff), r.done
+			err, done = a.runPass(ctx, r.cutoff, r.cutoff), r.done
 		case <-timer.C:
 			began = time.Now()
 			cutoff := a.ledger.Instant().Add(-time.Duration(a.config.Keep))
-			err = a.pass(ctx, cutoff.Add(-a.slack()), cutoff)
+			err = a.runPass(ctx, cutoff.Add(-a.slack()), cutoff)
 		}
 		if ctx.Err() == nil {
-			a.report(err)
+			a.reportResult(err)
 		}
 		if done != nil {
 			done <- err
@@ -130,8 +131,9 @@ func (a *archiver) run(ctx context.Context) {
 	}
 }
 
-// report publishes the result of a pass. Only the first of several consecutive failures is logged.
-func (a *archiver) report(err error) {
+// reportResult publishes the result of a pass. Only the first of several consecutive failures is
+// logged.
+func (a *archiver) reportResult(err error) {
 	if err == nil {
 		a.failure.Store(nil)
 		a.problems.Clear(archiveProblem)
@@ -143,9 +145,9 @@ func (a *archiver) report(err error) {
 	a.problems.Raise(monitor.Problem{Check: archiveProblem, Warning: true, Message: "no entries are being archived: " + err.Error()})
 }
 
-// pass finishes any interrupted work. Then, if any entry was written at or before `due`, it
+// runPass finishes any interrupted work. Then, if any entry was written at or before `due`, it
 // archives all entries written at or before `cutoff`.
-func (a *archiver) pass(ctx context.Context, due, cutoff events.Instant) error {
+func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) error {
 	if reason := a.ledger.Distrusted(); reason != "" {
 		return eventlog.Refusal(reason)
 	}
@@ -162,7 +164,7 @@ func (a *archiver) pass(ctx context.Context, due, cutoff events.Instant) error {
 		return err
 	}
 	if status.FirstSeq <= head.Archived.Last {
-		err := a.awaitCopies(ctx, head)
+		err := a.awaitFeedAndBackup(ctx, head)
 		if err == nil {
 			err = a.verifyOrRewrite(ctx, head.Archived, status.FirstSeq)
 		}
@@ -225,7 +227,7 @@ func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, n
 func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest events.Archived, due, cutoff events.Instant) (*archive.Manifest, error) {
 	m, err := archive.ReadManifest(a.config.Dir, newest.Last+1)
 	if err == nil {
-		err = a.checkUnrecorded(ctx, m, newest)
+		err = a.checkUnrecordedSegment(ctx, m, newest)
 	}
 	if errors.Is(err, eventlog.ErrUntrusted) { // the directory was unreadable at startup (M12)
 		a.ledger.Distrust(err.Error())
@@ -236,20 +238,20 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 			return nil, fmt.Errorf("the archive contains an unusable segment after entry %d that is not recorded in the log: "+
 				"%w; if the directory belongs to this ledger, move that segment's files elsewhere", newest.Last, err)
 		}
-		return m, a.awaitCopies(ctx, a.ledger.State().Head())
+		return m, a.awaitFeedAndBackup(ctx, a.ledger.State().Head())
 	}
 	if oldest, err := a.oldestAfter(ctx, newest.Last, head.Seq); err != nil || oldest > due {
 		return nil, err
 	}
-	if err := a.step.after("copied", a.awaitCopies(ctx, head)); err != nil {
+	if err := a.step.after("copied", a.awaitFeedAndBackup(ctx, head)); err != nil {
 		return nil, err
 	}
-	return a.write(ctx, head, newest, cutoff)
+	return a.writeSegment(ctx, head, newest, cutoff)
 }
 
-// checkUnrecorded verifies a segment that an interrupted pass published but did not record in the
-// log.
-func (a *archiver) checkUnrecorded(ctx context.Context, m *archive.Manifest, newest events.Archived) error {
+// checkUnrecordedSegment verifies a segment that an interrupted pass published but did not record
+// in the log.
+func (a *archiver) checkUnrecordedSegment(ctx context.Context, m *archive.Manifest, newest events.Archived) error {
 	keys, err := a.home.HeadKeys()
 	switch {
 	case m.LedgerID != a.home.LedgerID():
@@ -292,9 +294,9 @@ func (a *archiver) oldestAfter(ctx context.Context, last, end uint64) (events.In
 	return aggregate.Never, nil
 }
 
-// write stores and publishes the segment that follows `newest`. The segment contains entries
+// writeSegment stores and publishes the segment that follows `newest`. The segment contains entries
 // written at or before `cutoff`.
-func (a *archiver) write(ctx context.Context, head aggregate.Head, newest events.Archived, cutoff events.Instant) (*archive.Manifest, error) {
+func (a *archiver) writeSegment(ctx context.Context, head aggregate.Head, newest events.Archived, cutoff events.Instant) (*archive.Manifest, error) {
 	key, successors, err := a.signer(ctx)
 	if err != nil {
 		return nil, err
@@ -304,9 +306,9 @@ func (a *archiver) write(ctx context.Context, head aggregate.Head, newest events
 		return nil, fmt.Errorf("write to the archive directory: %w", err)
 	}
 	defer w.Close()
-	err = a.fill(ctx, w, head.Seq, func(body []byte) bool { return !w.IsFull() && archive.HeaderOf(body).Time <= cutoff })
+	err = a.fillSegment(ctx, w, head.Seq, func(body []byte) bool { return !w.IsFull() && archive.HeaderOf(body).Time <= cutoff })
 	if err == nil {
-		err = a.checkEnd(ctx, w, head)
+		err = a.checkLastEntry(ctx, w, head)
 	}
 	if err = a.step.after("written", err); err == nil {
 		err = a.step.after("stored", w.Store(ctx))
@@ -318,9 +320,9 @@ func (a *archiver) write(ctx context.Context, head aggregate.Head, newest events
 	return m, a.step.after("published", err)
 }
 
-// fill appends entries to a segment until it reaches sequence `end` or the `wants` callback returns
-// false.
-func (a *archiver) fill(ctx context.Context, w *archive.SegmentWriter, end uint64, wants func(body []byte) bool) error {
+// fillSegment appends entries to a segment until it reaches sequence `end` or the `wants` callback
+// returns false.
+func (a *archiver) fillSegment(ctx context.Context, w *archive.SegmentWriter, end uint64, wants func(body []byte) bool) error {
 	for last, _ := w.Last(); last < end; {
 		bodies, err := a.log.Bodies(ctx, last+1)
 		if err != nil {
@@ -339,9 +341,9 @@ func (a *archiver) fill(ctx context.Context, w *archive.SegmentWriter, end uint6
 	return nil
 }
 
-// checkEnd verifies the last entry of a segment, because the segment's own hash chain does not
-// cover that entry.
-func (a *archiver) checkEnd(ctx context.Context, w *archive.SegmentWriter, head aggregate.Head) error {
+// checkLastEntry verifies the last entry of a segment, because the segment's own hash chain does
+// not cover that entry.
+func (a *archiver) checkLastEntry(ctx context.Context, w *archive.SegmentWriter, head aggregate.Head) error {
 	last, sha := w.Last()
 	want := head.SHA256
 	if last < head.Seq {
@@ -376,7 +378,7 @@ func (a *archiver) verifyOrRewrite(ctx context.Context, newest events.Archived, 
 			return err
 		}
 		defer w.Close()
-		if err = a.fill(ctx, w, m.Last, func([]byte) bool { return true }); err == nil {
+		if err = a.fillSegment(ctx, w, m.Last, func([]byte) bool { return true }); err == nil {
 			err = w.Store(ctx)
 		}
 		if err != nil {
@@ -405,14 +407,14 @@ func (a *archiver) purge(ctx context.Context, last uint64) error {
 	return a.step.after("purged", a.log.Purge(ctx, last))
 }
 
-// firstArchiveScrub is the maximum delay before a node's first archive scrub. It also limits the
+// maxFirstScrubDelay is the maximum delay before a node's first archive scrub. It also limits the
 // interval between scrubs while the archive is damaged.
-const firstArchiveScrub = 10 * time.Minute
+const maxFirstScrubDelay = 10 * time.Minute
 
 // scrub periodically verifies every segment. Damage is reported, but does not stop the ledger,
 // because decisions do not depend on segments.
 func (a *archiver) scrub(ctx context.Context, interval time.Duration) {
-	for next := min(interval, firstArchiveScrub); wait.For(ctx, next); {
+	for next := min(interval, maxFirstScrubDelay); wait.For(ctx, next); {
 		newest := a.ledger.State().Head().Archived
 		dir := archive.NewSegments(a.config.Dir).Dir(newest)
 		err := archive.Walk(dir, newest, 1, func(m *archive.Manifest) error {
@@ -428,7 +430,7 @@ func (a *archiver) scrub(ctx context.Context, interval time.Duration) {
 			a.damage.Store(nil)
 			a.problems.Clear(archiveDamageProblem)
 		default:
-			next = min(interval, firstArchiveScrub)
+			next = min(interval, maxFirstScrubDelay)
 			a.damage.Store(&err)
 			a.problems.Raise(monitor.Problem{Check: archiveDamageProblem, Message: "the archive is damaged: " + err.Error()})
 		}

@@ -69,7 +69,7 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 		return nil, err
 	}
 	n.held = &heldReasons{dispatcher: n.sending.effects, hasWriter: n.ledger.HasWriter, conn: n.connections.ledger,
-		subject: wire.NodeSubject(d.home.LedgerID(), verbHeld), logger: n.logger}
+		subject: wire.NodeSubject(d.home.LedgerID(), verbHeldEffects), logger: n.logger}
 	if n.connections.isShared() {
 		n.peers = &peerHealth{conn: n.connections.ledger, subject: wire.NodeSubject(d.home.LedgerID(), verbHealth),
 			self: n.self.Incarnation, own: n.report, reports: map[events.Incarnation]nodeReport{}}

@@ -67,7 +67,7 @@ func TestAuthorityEndsBeforeClaim(t *testing.T) {
 			// The first effect was already claimed.
 			wantSettled(t, r.awaitOutcome(first.EffectID), events.OutcomeSucceeded)
 			r.checkBudget(0, 5, 0)
-			s.wantSends(t, 1)
+			s.checkSends(t, 1)
 			entries := readAll(t, r.log())
 			if n := countEvents(entries, events.TypeDispatched, second.EffectID); n != 0 {
 				t.Fatalf("%d claims", n)
@@ -100,7 +100,7 @@ func TestExpiry(t *testing.T) {
 	_, err = r.as("producer").Admit(t.Context(), wire.AdmitRequest{EffectID: e.EffectID, BindingDigest: e.BindingDigest, SealedContext: sealed("r", "c")})
 	wantRefusal(t, err, wire.Expired)
 	eventually(t, "the ledger records it", func() bool { return countEvents(readAll(t, r.log()), events.TypeRefused, e.EffectID) == 1 })
-	s.wantSends(t, 0)
+	s.checkSends(t, 0)
 }
 
 // A reconciliation attempt ends at its deadline. If the node is killed, the attempt is recorded as
@@ -151,5 +151,5 @@ func TestReconcileAttemptsEndOnDeadlineOrRestart(t *testing.T) {
 		t.Fatal(show(after))
 	}
 	r.checkBudget(5, 0, 5)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }

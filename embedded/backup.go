@@ -133,7 +133,7 @@ func (b *backup) appendLog(ctx context.Context, path string) error {
 		}
 		for _, s := range entries {
 			if before.Seq > 0 && s.Seq == before.Seq+1 && s.Prev != before.SHA256 {
-				return errors.Join(b.foreignError(), file.Close())
+				return errors.Join(b.foreignBackupError(), file.Close())
 			}
 			if _, err = file.Write(s.Body); err != nil {
 				break
@@ -225,12 +225,12 @@ func (b *backup) readMessages(ctx context.Context, name string, from uint64) (al
 
 // restoreAuxStreams refills the missing streams from the backup. It publishes payloads immediately,
 // and saves requests for the next leader.
-func (f *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStream) error {
+func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStream) error {
 	for stream, restore := range map[string]func() (int, error){
-		wire.PayloadStream: func() (int, error) { return f.restorePayloads(ctx, js) },
-		wire.RequestStream: f.restoreRequests,
+		wire.PayloadStream: func() (int, error) { return rec.restorePayloads(ctx, js) },
+		wire.RequestStream: rec.restoreRequests,
 	} {
-		if f.backupDir == "" || !slices.Contains(f.recreated, stream) {
+		if rec.backupDir == "" || !slices.Contains(rec.recreated, stream) {
 			continue
 		}
 		n, err := restore()
@@ -238,14 +238,14 @@ func (f *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStream
 			return fmt.Errorf("recover %s: %w", stream, err)
 		}
 		if n > 0 { // the stream is no longer empty
-			f.recreated = slices.DeleteFunc(f.recreated, func(s string) bool { return s == stream })
+			rec.recreated = slices.DeleteFunc(rec.recreated, func(s string) bool { return s == stream })
 		}
 	}
 	return nil
 }
 
-func (f *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream) (n int, err error) {
-	_, err = archive.ReadMessages(filepath.Join(f.backupDir, backupPayloads), func(m archive.Message) error {
+func (rec *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream) (n int, err error) {
+	_, err = archive.ReadMessages(filepath.Join(rec.backupDir, backupPayloads), func(m archive.Message) error {
 		_, err := js.PublishMsg(ctx, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 		var refused *jetstream.APIError
 		if errors.As(err, &refused) && refused.ErrorCode == errCodeSubjectExists {
@@ -257,13 +257,13 @@ func (f *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream) 
 	return n, err
 }
 
-func (f *recovery) restoreRequests() (int, error) {
+func (rec *recovery) restoreRequests() (int, error) {
 	var waiting []archive.Message
-	_, err := archive.ReadMessages(filepath.Join(f.backupDir, backupRequests), func(m archive.Message) error { waiting = append(waiting, m); return nil })
+	_, err := archive.ReadMessages(filepath.Join(rec.backupDir, backupRequests), func(m archive.Message) error { waiting = append(waiting, m); return nil })
 	if err != nil || len(waiting) == 0 {
 		return 0, err
 	}
-	return len(waiting), archive.ReplaceMessages(restoredRequestsFile(f.node.dir.home.Dir()), waiting)
+	return len(waiting), archive.ReplaceMessages(restoredRequestsFile(rec.node.dir.home.Dir()), waiting)
 }
 
 // errCodeSubjectExists is the server's error code for a subject that already has a message.
@@ -272,10 +272,10 @@ const errCodeSubjectExists = 10077
 // restoredRequestsFile returns the file that stores restored requests until a node leads.
 func restoredRequestsFile(dir string) string { return filepath.Join(dir, "requests.restored") }
 
-// submitRestored submits the requests that were restored from a backup, before any requests in the
-// queue. Each request keeps its original timestamp. The ledger may already have accepted the
+// submitRestoredRequests submits the requests that were restored from a backup, before any requests
+// in the queue. Each request keeps its original timestamp. The ledger may already have accepted the
 // request after the backup was taken, in which case the service must deduplicate it.
-func (q *queue) submitRestored(ctx context.Context) {
+func (q *queue) submitRestoredRequests(ctx context.Context) {
 	file := restoredRequestsFile(q.dir)
 	if _, err := archive.ReadMessages(file, func(m archive.Message) error {
 		return q.intake.Restore(ctx, m.Subject, m.Header, m.Data, m.Time, m.Seq)

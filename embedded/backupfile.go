@@ -46,7 +46,7 @@ func (b *backup) checkLogFile(ctx context.Context, path string) error {
 	}
 	found, err := eventlog.Seen(ctx, b.log, last.Seq)
 	if errors.Is(err, eventlog.ErrUntrusted) || err == nil && found.SHA256 != last.SHA256 {
-		return b.foreignError()
+		return b.foreignBackupError()
 	}
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (b *backup) checkLogFile(ctx context.Context, path string) error {
 	return errors.Join(os.Rename(fresh, path), atomicfile.Sync(filepath.Dir(path)))
 }
 
-func (b *backup) foreignError() error {
+func (b *backup) foreignBackupError() error {
 	return fmt.Errorf("backup directory %s belongs to a different log, or has entries that are missing from this log; "+
 		"specify an empty directory", b.dir)
 }

@@ -102,7 +102,7 @@ func (c *capacity) measureOnce(ctx context.Context) {
 		return
 	}
 	if status.Quorum {
-		c.health.noteResponse()
+		c.health.recordResponse()
 	}
 	maxBytes := status.MaxBytes
 	if limit := c.ledger.State().Head().Limits.LogBytes; limit > 0 {

@@ -265,8 +265,9 @@ func (c *checkpoints) nextHead() <-chan struct{} {
 	return c.signed
 }
 
-// reason returns why this node cannot sign heads, or "" if it is able to sign them as the leader.
-func (c *checkpoints) reason() string {
+// cannotSignReason returns why this node cannot sign heads, or "" if it is able to sign them as the
+// leader.
+func (c *checkpoints) cannotSignReason() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.offReason
@@ -275,7 +276,7 @@ func (c *checkpoints) reason() string {
 // status returns the status of the signed heads. If this node is not signing, it reports the latest
 // head that another node has published.
 func (c *checkpoints) status(ctx context.Context, writes bool) wire.Heads {
-	s := wire.Heads{Reason: c.reason()}
+	s := wire.Heads{Reason: c.cannotSignReason()}
 	if c.signer != nil {
 		last := c.signer.Last()
 		s.Key, s.Size, s.Position, s.Time = c.signer.Verifier().String(), last.Size, last.Position, last.Time
@@ -378,7 +379,7 @@ func (c *checkpoints) proveConsistency(ctx context.Context, r endpoint.Request) 
 // head.
 func (c *checkpoints) requireSigner() *wire.Error {
 	if c.signer == nil {
-		return wire.NewError(wire.Unsupported, "this node cannot sign log heads: "+c.reason())
+		return wire.NewError(wire.Unsupported, "this node cannot sign log heads: "+c.cannotSignReason())
 	}
 	return nil
 }

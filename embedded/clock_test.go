@@ -134,7 +134,7 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 		}
 	})
 	r.start()
-	before := r.last()
+	before := r.lastSeq()
 	if status := r.status(); !status.Trusted || status.ClockTrusted || status.Dispatching {
 		t.Fatalf("%+v", status)
 	}
@@ -142,7 +142,7 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "later", 5)})
 	wantRefusal(t, err, wire.ClockUntrusted)
 	wantRefusal(t, r.node.Reload(t.Context()), wire.ClockUntrusted)
-	if last := r.last(); last != before {
+	if last := r.lastSeq(); last != before {
 		t.Fatalf("the log went from entry %d to %d", before, last)
 	}
 	confirm := func(who string) (wire.ClockReply, error) {
@@ -163,7 +163,7 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 	if !after.CreatedAt.Time().After(time.Now().Add(50 * time.Minute)) {
 		t.Fatalf("ledger time went back: %s", show(after))
 	}
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 	entries := readAll(t, r.log())
 	if opened := entries[before].Events[0].Type; opened != events.TypeLedgerOpened {
 		t.Fatalf("the first new event is %s", opened)

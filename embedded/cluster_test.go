@@ -26,21 +26,21 @@ import (
 // A cluster is three NATS server processes whose routes pass through proxies that can be cut.
 type cluster struct {
 	testing.TB
-	members [3]*member
+	members [3]*clusterServer
 	proxies [3][3]*tcpProxy // indexed by source, then destination
 	keyFile string
 }
 
 // A clusterServer is one NATS server in a cluster.
-type member struct {
+type clusterServer struct {
 	config       string
 	client, peer int // ports
 	cmd          *exec.Cmd
 	exited       chan struct{}
 }
 
-// stockServer builds the stock NATS server binary on first use.
-var stockServer = sync.OnceValues(func() (string, error) {
+// stockServerBinary builds the stock NATS server binary on first use.
+var stockServerBinary = sync.OnceValues(func() (string, error) {
 	if _, err := program(); err != nil {
 		return "", err
 	}
@@ -60,7 +60,7 @@ func newCluster(t testing.TB, h *home.Home) *cluster {
 		t.Fatal(err)
 	}
 	for i := range c.members {
-		c.members[i] = &member{client: porttest.Free(t), peer: porttest.Free(t)}
+		c.members[i] = &clusterServer{client: porttest.Free(t), peer: porttest.Free(t)}
 	}
 	// Advertise an unused port through gossip, so that the servers can connect only through the
 	// proxies.
@@ -95,7 +95,7 @@ func newCluster(t testing.TB, h *home.Home) *cluster {
 
 func (c *cluster) start(i int) {
 	c.Helper()
-	file, err := stockServer()
+	file, err := stockServerBinary()
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -267,19 +267,19 @@ func newTCPProxy(t testing.TB, to string) *tcpProxy {
 	return w
 }
 
-func (w *tcpProxy) address() string { return w.listener.Addr().String() }
+func (p *tcpProxy) address() string { return p.listener.Addr().String() }
 
-func (w *tcpProxy) forward(from net.Conn) {
+func (p *tcpProxy) forward(from net.Conn) {
 	defer from.Close()
-	if !w.track(from) {
+	if !p.track(from) {
 		return
 	}
-	to, err := net.Dial("tcp", w.to)
+	to, err := net.Dial("tcp", p.to)
 	if err != nil {
 		return
 	}
 	defer to.Close()
-	if !w.track(to) {
+	if !p.track(to) {
 		return
 	}
 	back := make(chan struct{})
@@ -294,28 +294,28 @@ func (w *tcpProxy) forward(from net.Conn) {
 }
 
 // track registers a connection. It returns false while the proxy is cut.
-func (w *tcpProxy) track(c net.Conn) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.broken {
-		w.open[c] = struct{}{}
+func (p *tcpProxy) track(c net.Conn) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.broken {
+		p.open[c] = struct{}{}
 	}
-	return !w.broken
+	return !p.broken
 }
 
 // cut closes every connection and rejects new connections.
-func (w *tcpProxy) cut() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.broken = true
-	for c := range w.open {
+func (p *tcpProxy) cut() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.broken = true
+	for c := range p.open {
 		c.Close()
 	}
-	clear(w.open)
+	clear(p.open)
 }
 
-func (w *tcpProxy) restore() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.broken = false
+func (p *tcpProxy) restore() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.broken = false
 }

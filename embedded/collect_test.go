@@ -133,7 +133,7 @@ func testAutomaticCollection(t *testing.T, within time.Duration) (slow bool) {
 	if run, err := r.as("producer").RunFinish(t.Context(), wire.RunRequest{RunID: "brief", Outcome: events.RunSucceeded}); err != nil || run.Outcome != events.RunSucceeded {
 		t.Errorf("%+v, %v", run, err)
 	}
-	s.wantSends(t, 9)
+	s.checkSends(t, 9)
 	r.stop()
 	checkProjection(t, r)
 	return false

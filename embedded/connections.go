@@ -231,24 +231,24 @@ func loadServerCert(t home.TLSConfig) (*serverCert, error) {
 }
 
 // load reloads the certificate. If that fails, the previous certificate stays in use.
-func (l *serverCert) load(t home.TLSConfig) error {
-	if l == nil {
+func (sc *serverCert) load(t home.TLSConfig) error {
+	if sc == nil {
 		return nil
 	}
 	c, err := t.LoadCertificate()
 	if err == nil {
-		l.current.Store(c)
+		sc.current.Store(c)
 	}
 	return err
 }
 
 // config returns a TLS configuration that serves each new connection with the current certificate.
-func (l *serverCert) config() *tls.Config {
-	if l == nil {
+func (sc *serverCert) config() *tls.Config {
+	if sc == nil {
 		return nil
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return &l.current.Load().Certificate, nil
+		return &sc.current.Load().Certificate, nil
 	}}
 }
 

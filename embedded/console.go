@@ -20,27 +20,27 @@ import (
 type consoleNode struct{ node *Node }
 
 // Ask implements [console.Node]. A standby forwards commands to the leader.
-func (s consoleNode) Ask(r endpoint.Request) (any, *wire.Error) {
-	n := s.node
+func (cn consoleNode) Ask(r endpoint.Request) (any, *wire.Error) {
+	n := cn.node
 	if ledger := n.ledger; n.handlers.reads[r.Verb] == nil && !ledger.HasWriter() && ledger.Distrusted() == "" {
-		return s.forward(r)
+		return cn.forward(r)
 	}
 	return n.requests.serveLocal(r)
 }
 
 // State implements [console.Node].
-func (s consoleNode) State() *aggregate.State { return s.node.store.projection.State() }
+func (cn consoleNode) State() *aggregate.State { return cn.node.store.projection.State() }
 
 // Fresh implements [console.Node]. It ignores the error, which occurs only if the request is
 // canceled or the node stops.
-func (s consoleNode) Fresh(ctx context.Context) { _ = s.node.queries.Fresh(ctx) }
+func (cn consoleNode) Fresh(ctx context.Context) { _ = cn.node.queries.Fresh(ctx) }
 
 // Now implements [console.Node].
-func (s consoleNode) Now() events.Instant { return s.node.ledger.Instant() }
+func (cn consoleNode) Now() events.Instant { return cn.node.ledger.Instant() }
 
 // Health implements [console.Node].
-func (s consoleNode) Health() console.Health {
-	n, v := s.node, s.node.view()
+func (cn consoleNode) Health() console.Health {
+	n, v := cn.node, cn.node.view()
 	h := console.Health{Node: n.Name(), Standby: !n.ledger.HasWriter(), Failing: monitor.Failing(v.State, v.Now)}
 	for _, f := range v.Findings() {
 		switch {
@@ -54,18 +54,18 @@ func (s consoleNode) Health() console.Health {
 }
 
 // Contradicted implements [console.Node].
-func (s consoleNode) Contradicted(t events.Tenant) ([]events.EffectID, error) {
-	return s.node.store.projection.Contradicted(t)
+func (cn consoleNode) Contradicted(t events.Tenant) ([]events.EffectID, error) {
+	return cn.node.store.projection.Contradicted(t)
 }
 
 // Await implements [console.Node].
-func (s consoleNode) Await(ctx context.Context, seq uint64) error {
-	return s.node.store.projection.AwaitPosition(ctx, events.Position{Seq: seq})
+func (cn consoleNode) Await(ctx context.Context, seq uint64) error {
+	return cn.node.store.projection.AwaitPosition(ctx, events.Position{Seq: seq})
 }
 
 // Read implements [console.Node].
-func (s consoleNode) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
-	return s.node.store.reader().Read(ctx, from, limit)
+func (cn consoleNode) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
+	return cn.node.store.reader().Read(ctx, from, limit)
 }
 
 // serveConsole adds the console to s, unless other machines could reach s without TLS.

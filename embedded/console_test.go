@@ -41,28 +41,28 @@ func newBrowser(r *rig) *browser {
 }
 
 // fetch requests a page, posting form if it is not nil, and returns the body after redirects.
-func (s *browser) fetch(path string, form url.Values) string {
-	s.Helper()
+func (b *browser) fetch(path string, form url.Values) string {
+	b.Helper()
 	method := http.MethodGet
 	if form != nil {
 		method = http.MethodPost
 	}
-	r, err := http.NewRequestWithContext(s.Context(), method, s.at+path, strings.NewReader(form.Encode()))
+	r, err := http.NewRequestWithContext(b.Context(), method, b.at+path, strings.NewReader(form.Encode()))
 	if err != nil {
-		s.Fatal(err)
+		b.Fatal(err)
 	}
 	if form != nil {
-		r.Header.Set("Origin", s.at)
+		r.Header.Set("Origin", b.at)
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
-	answer, err := s.Do(r)
+	answer, err := b.Do(r)
 	if err != nil {
-		s.Fatal(err)
+		b.Fatal(err)
 	}
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
 	if err != nil {
-		s.Fatal(err)
+		b.Fatal(err)
 	}
 	return string(text)
 }

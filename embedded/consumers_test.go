@@ -13,13 +13,13 @@ import (
 )
 
 // consumers lists a stream's per-user consumers, plus the unrelated consumer "mine".
-func (x *externalServer) consumers(stream string) (names []string) {
-	x.Helper()
-	s, err := x.connect().Stream(x.Context(), stream)
+func (es *externalServer) consumers(stream string) (names []string) {
+	es.Helper()
+	s, err := es.connect().Stream(es.Context(), stream)
 	if err != nil {
-		x.Fatal(err)
+		es.Fatal(err)
 	}
-	list := s.ConsumerNames(x.Context())
+	list := s.ConsumerNames(es.Context())
 	for name := range list.Name() {
 		// skip the node's tail and dispatch consumers
 		if name == "mine" || strings.Contains(name, "-") {
@@ -27,7 +27,7 @@ func (x *externalServer) consumers(stream string) (names []string) {
 		}
 	}
 	if err := list.Err(); err != nil {
-		x.Fatal(err)
+		es.Fatal(err)
 	}
 	slices.Sort(names)
 	return names

@@ -92,8 +92,8 @@ func awaitStep(causal events.CausalID) userStep {
 	}
 }
 
-func (l *simNode) effect(causal events.CausalID) *aggregate.Effect {
-	s := l.ledger.State()
+func (sn *simNode) effect(causal events.CausalID) *aggregate.Effect {
+	s := sn.ledger.State()
 	return s.Effect(s.Causal("main", crashRun, causal).EffectID)
 }
 
@@ -142,29 +142,29 @@ func approveStep(causal events.CausalID) userStep {
 
 // runScenario runs all steps, using as many incarnations as necessary. The first incarnations crash
 // at the given points. It returns the number of crashes.
-func (w *simulation) runScenario(all []userStep, crashPoints ...crashPoint) (crashCount int) {
-	w.Helper()
+func (sim *simulation) runScenario(all []userStep, crashPoints ...crashPoint) (crashCount int) {
+	sim.Helper()
 	next := 0
 	for n := 0; next < len(all); n++ {
 		if n > len(crashPoints)+1 {
-			w.Fatalf("the scenario did not finish after %d incarnations", n)
+			sim.Fatalf("the scenario did not finish after %d incarnations", n)
 		}
 		until := crashPoint{}
 		if n < len(crashPoints) {
 			until = crashPoints[n]
 		}
-		crashCount += w.runIncarnation(until, all, &next)
+		crashCount += sim.runIncarnation(until, all, &next)
 	}
 	return crashCount
 }
 
 // runIncarnation runs one incarnation, starting at step *next. It returns 1 if the incarnation
 // crashed, and 0 otherwise.
-func (w *simulation) runIncarnation(until crashPoint, all []userStep, next *int) (crashCount int) {
-	w.Helper()
-	ctx, cancel := context.WithTimeout(w.Context(), waitTimeout)
+func (sim *simulation) runIncarnation(until crashPoint, all []userStep, next *int) (crashCount int) {
+	sim.Helper()
+	ctx, cancel := context.WithTimeout(sim.Context(), waitTimeout)
 	defer cancel()
-	l := w.newNode(until)
+	l := sim.newNode(until)
 	defer l.stop()
 	err := l.start(ctx)
 	if err == nil {
@@ -179,19 +179,19 @@ func (w *simulation) runIncarnation(until crashPoint, all []userStep, next *int)
 		l.checkAccounts(ctx)
 	}
 	if !l.hasCrashed() && err != nil {
-		w.Fatalf("%s: incarnation %d failed without crashing: %v", until, w.incarnations, err)
+		sim.Fatalf("%s: incarnation %d failed without crashing: %v", until, sim.incarnations, err)
 	}
 	return boolToInt(l.hasCrashed())
 }
 
 // checkReplies checks that the replies sent by earlier incarnations are consistent with the current
 // state.
-func (l *simNode) checkReplies() {
-	l.Helper()
-	for id, state := range l.known {
-		e := l.ledger.State().Effect(id)
+func (sn *simNode) checkReplies() {
+	sn.Helper()
+	for id, state := range sn.known {
+		e := sn.ledger.State().Effect(id)
 		if e == nil || lifecycleRank(e.State) < lifecycleRank(state) || state.Terminal() && e.State != state {
-			l.Fatalf("incarnation %d: a user saw state %s for %s, but it is now %v", l.incarnations, state, id, e)
+			sn.Fatalf("incarnation %d: a user saw state %s for %s, but it is now %v", sn.incarnations, state, id, e)
 		}
 	}
 }
@@ -199,13 +199,13 @@ func (l *simNode) checkReplies() {
 // checkAccounts checks the final state once nothing is in flight. Each outcome must agree with the
 // service, each account must hold reservations for exactly its unknown effects, and the projection
 // must match the writer's state.
-func (l *simNode) checkAccounts(ctx context.Context) {
-	l.Helper()
-	s := l.ledger.State()
+func (sn *simNode) checkAccounts(ctx context.Context) {
+	sn.Helper()
+	s := sn.ledger.State()
 	held, spent := int64(0), int64(0)
 	s.EachEffect(func(e *aggregate.Effect) bool {
-		done := l.service.hasAccepted(&e.Prepared.Binding)
-		forgotten := l.restored && l.service.has(e.Prepared.Binding.IdempotencyKey)
+		done := sn.service.hasAccepted(&e.Prepared.Binding)
+		forgotten := sn.restored && sn.service.has(e.Prepared.Binding.IdempotencyKey)
 		cost := e.Prepared.Binding.MaxCost["usd_cents"]
 		switch {
 		case e.State == wire.StateUnknown:
@@ -215,18 +215,18 @@ func (l *simNode) checkAccounts(ctx context.Context) {
 			spent += cost
 		case e.State == wire.StateSettled && e.Settled.Outcome == events.OutcomeNoEffect && !done:
 		default:
-			l.Errorf("incarnation %d: %s is %s, accepted by the service: %t", l.incarnations, e.ID, e.State, done)
+			sn.Errorf("incarnation %d: %s is %s, accepted by the service: %t", sn.incarnations, e.ID, e.State, done)
 		}
 		return true
 	})
 	if a := s.Task("main", "t").Accounts["usd_cents"]; a.Reserved != held || a.Unknown != held || a.Spent != spent {
-		l.Errorf("incarnation %d: %+v, want %d held and %d spent", l.incarnations, a, held, spent)
+		sn.Errorf("incarnation %d: %+v, want %d held and %d spent", sn.incarnations, a, held, spent)
 	}
-	if err := l.projection.AwaitPosition(ctx, events.Position{Seq: s.Seq()}); err != nil {
-		l.Fatal(err)
+	if err := sn.projection.AwaitPosition(ctx, events.Position{Seq: s.Seq()}); err != nil {
+		sn.Fatal(err)
 	}
-	if got, want := l.projection.State().Digest(), l.ledger.State().Digest(); got != want {
-		l.Errorf("incarnation %d: the projection differs from the writer's state", l.incarnations)
+	if got, want := sn.projection.State().Digest(), sn.ledger.State().Digest(); got != want {
+		sn.Errorf("incarnation %d: the projection differs from the writer's state", sn.incarnations)
 	}
 }
 

@@ -52,12 +52,12 @@ type crashPoint struct {
 	unsynced int
 }
 
-func (d crashPoint) String() string {
+func (p crashPoint) String() string {
 	when := "before"
-	if d.after {
+	if p.after {
 		when = "after"
 	}
-	return fmt.Sprintf("%s %s %d, %d%% of unsynced data kept", when, d.seam, d.n, d.unsynced)
+	return fmt.Sprintf("%s %s %d, %d%% of unsynced data kept", when, p.seam, p.n, p.unsynced)
 }
 
 // A simulation holds the state that survives a node crash: the log, the disk and the service.
@@ -94,32 +94,32 @@ var retryingCharge = sync.OnceValue(rehearsal.RetryingCharge)
 // restore replaces the log and the disk with a backup that contains only the given entries. The
 // simulated service keeps its records. If `confirmed` is false, the ledger does not notice the
 // restore, as happens when a whole machine is rolled back.
-func (w *simulation) restore(entries []events.Stored, confirmed bool) {
-	w.Helper()
-	w.reset(entries)
-	w.restored, w.historyMissing = true, confirmed
+func (sim *simulation) restore(entries []events.Stored, confirmed bool) {
+	sim.Helper()
+	sim.reset(entries)
+	sim.restored, sim.historyMissing = true, confirmed
 }
 
 // reset replaces the log with the given entries, and the disk with one that contains only the
 // matching anchor.
-func (w *simulation) reset(entries []events.Stored) {
-	t := w.TB
+func (sim *simulation) reset(entries []events.Stored) {
+	t := sim.TB
 	t.Helper()
-	w.log, w.disk = eventlog.NewMemory(rehearsal.LedgerID, rehearsal.Start.Time()), vfs.NewCrashableMem()
-	w.audit, w.audited, w.known = audit.New(), 0, map[events.EffectID]wire.State{}
-	w.service.sends, w.service.accepted = map[attempt]int{}, map[attempt]bool{}
+	sim.log, sim.disk = eventlog.NewMemory(rehearsal.LedgerID, rehearsal.Start.Time()), vfs.NewCrashableMem()
+	sim.audit, sim.audited, sim.known = audit.New(), 0, map[events.EffectID]wire.State{}
+	sim.service.sends, sim.service.accepted = map[attempt]int{}, map[attempt]bool{}
 	for _, e := range entries {
-		if err := w.log.Append(t.Context(), e); err != nil {
+		if err := sim.log.Append(t.Context(), e); err != nil {
 			t.Fatal(err)
 		}
 	}
 	head := foldAndCheck(t, entries).Head()
 	for _, dir := range []string{"anchor", "spool", "projection"} {
-		if err := errors.Join(w.disk.MkdirAll(dir, 0o700), syncDir(w.disk, "")); err != nil {
+		if err := errors.Join(sim.disk.MkdirAll(dir, 0o700), syncDir(sim.disk, "")); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := anchor.Create(w.disk, "anchor", anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: head.Seq, SHA256: head.SHA256}); err != nil {
+	if err := anchor.Create(sim.disk, "anchor", anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: head.Seq, SHA256: head.SHA256}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -159,35 +159,35 @@ type simService struct {
 }
 
 // charge handles one request and reports whether it was accepted.
-func (o *simService) charge(key events.IdempotencyKey, b *events.Binding) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.sends[attemptOf(b)]++
+func (s *simService) charge(key events.IdempotencyKey, b *events.Binding) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sends[attemptOf(b)]++
 	if strings.HasPrefix(b.Resource, "account/busy") {
-		if first, known := o.keys[b.Resource]; known && first != key {
-			o.rekeyed = append(o.rekeyed, b.Resource)
+		if first, known := s.keys[b.Resource]; known && first != key {
+			s.rekeyed = append(s.rekeyed, b.Resource)
 		}
-		o.keys[b.Resource] = key
-		if o.rejected[key] < 2 {
-			o.rejected[key]++
+		s.keys[b.Resource] = key
+		if s.rejected[key] < 2 {
+			s.rejected[key]++
 			return false
 		}
 	}
-	o.replays += boolToInt(o.done[key])
-	o.done[key], o.accepted[attemptOf(b)] = true, true
+	s.replays += boolToInt(s.done[key])
+	s.done[key], s.accepted[attemptOf(b)] = true, true
 	return true
 }
 
-func (o *simService) hasAccepted(b *events.Binding) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.accepted[attemptOf(b)]
+func (s *simService) hasAccepted(b *events.Binding) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.accepted[attemptOf(b)]
 }
 
-func (o *simService) has(key events.IdempotencyKey) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.done[key]
+func (s *simService) has(key events.IdempotencyKey) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.done[key]
 }
 
 // A simNode is one incarnation of a node, assembled from its parts with every seam instrumented.
@@ -205,27 +205,27 @@ type simNode struct {
 	projection *projector.Projection
 	ledger     *ledger.Ledger
 	reconcile  *reconciler.Reconciler
-	parts      []*part
+	parts      []*backgroundTask
 }
 
 // A backgroundTask is a goroutine that a simNode has started.
-type part struct {
+type backgroundTask struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 }
 
-func (l *simNode) spawn(work func(context.Context)) {
+func (sn *simNode) spawn(work func(context.Context)) {
 	ctx, end := context.WithCancel(context.Background())
-	r := &part{cancel: end, done: make(chan struct{})}
+	r := &backgroundTask{cancel: end, done: make(chan struct{})}
 	go func() { defer close(r.done); work(ctx) }()
-	l.parts = append(l.parts, r)
+	sn.parts = append(sn.parts, r)
 }
 
 // newNode creates an incarnation that starts from the state left by the previous one.
-func (w *simulation) newNode(until crashPoint) *simNode {
-	w.Helper()
-	w.incarnations++
-	l := &simNode{simulation: w, crashAt: until, disk: w.disk, counts: map[seam]*atomic.Int64{}, crashed: make(chan struct{}),
+func (sim *simulation) newNode(until crashPoint) *simNode {
+	sim.Helper()
+	sim.incarnations++
+	l := &simNode{simulation: sim, crashAt: until, disk: sim.disk, counts: map[seam]*atomic.Int64{}, crashed: make(chan struct{}),
 		self: events.Dispatcher{Node: rehearsal.Node, Incarnation: newIncarnation()}}
 	for _, s := range []seam{seamAppend, seamSend, seamQuery, seamSpool, seamAnchor, seamProjection} {
 		l.counts[s] = new(atomic.Int64)
@@ -234,31 +234,31 @@ func (w *simulation) newNode(until crashPoint) *simNode {
 }
 
 // crossSeam counts a call through a seam. It returns false if the node has crashed.
-func (l *simNode) crossSeam(s seam, after bool) bool {
-	n := l.counts[s].Load()
+func (sn *simNode) crossSeam(s seam, after bool) bool {
+	n := sn.counts[s].Load()
 	if !after {
-		n = l.counts[s].Add(1)
+		n = sn.counts[s].Add(1)
 	}
-	if l.crashAt.seam == s && l.crashAt.n == n && l.crashAt.after == after {
-		l.crash()
+	if sn.crashAt.seam == s && sn.crashAt.n == n && sn.crashAt.after == after {
+		sn.crash()
 	}
-	return !l.hasCrashed()
+	return !sn.hasCrashed()
 }
 
 // crash crashes the node. Unsynced data on the disk may be lost.
-func (l *simNode) crash() {
-	l.crashMu.Lock()
-	defer l.crashMu.Unlock()
-	if l.hasCrashed() {
+func (sn *simNode) crash() {
+	sn.crashMu.Lock()
+	defer sn.crashMu.Unlock()
+	if sn.hasCrashed() {
 		return
 	}
-	l.crashedDisk = l.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: l.crashAt.unsynced, RNG: mathrand.New(mathrand.NewPCG(l.random.Uint64(), 2))})
-	close(l.crashed)
+	sn.crashedDisk = sn.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: sn.crashAt.unsynced, RNG: mathrand.New(mathrand.NewPCG(sn.random.Uint64(), 2))})
+	close(sn.crashed)
 }
 
-func (l *simNode) hasCrashed() bool {
+func (sn *simNode) hasCrashed() bool {
 	select {
-	case <-l.crashed:
+	case <-sn.crashed:
 		return true
 	default:
 		return false
@@ -268,44 +268,44 @@ func (l *simNode) hasCrashed() bool {
 var errCrashed = errors.New("the node has crashed")
 
 // files returns the disk, instrumented as seam s. Writes after the crash are discarded.
-func (l *simNode) files(s seam) vfs.FS {
-	return errorfs.Wrap(l.disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+func (sn *simNode) files(s seam) vfs.FS {
+	return errorfs.Wrap(sn.disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
-			l.crossSeam(s, false)
+			sn.crossSeam(s, false)
 		}
 		return nil
 	}))
 }
 
 // Append appends to the log, unless the node has crashed.
-func (l *simNode) Append(ctx context.Context, e events.Stored) error {
-	if !l.crossSeam(seamAppend, false) {
+func (sn *simNode) Append(ctx context.Context, e events.Stored) error {
+	if !sn.crossSeam(seamAppend, false) {
 		return fmt.Errorf("%w: %w", eventlog.ErrClosed, errCrashed)
 	}
-	err := l.log.Append(ctx, e)
-	if !l.crossSeam(seamAppend, true) {
+	err := sn.log.Append(ctx, e)
+	if !sn.crossSeam(seamAppend, true) {
 		return fmt.Errorf("%w: %w", eventlog.ErrClosed, errCrashed)
 	}
 	return err
 }
 
-func (l *simNode) Read(ctx context.Context, from uint64, largest int) ([]events.Stored, error) {
-	if l.hasCrashed() {
+func (sn *simNode) Read(ctx context.Context, from uint64, largest int) ([]events.Stored, error) {
+	if sn.hasCrashed() {
 		return nil, errCrashed
 	}
-	return l.log.Read(ctx, from, largest)
+	return sn.log.Read(ctx, from, largest)
 }
 
-func (l *simNode) Last(ctx context.Context) (uint64, error) { return l.log.Last(ctx) }
+func (sn *simNode) Last(ctx context.Context) (uint64, error) { return sn.log.Last(ctx) }
 
 // Mark records an entry in the anchor.
-func (l *simNode) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
-	head := l.ledger.State().Head()
-	return l.anchor.Ensure(ctx, anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha})
+func (sn *simNode) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
+	head := sn.ledger.State().Head()
+	return sn.anchor.Ensure(ctx, anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha})
 }
 
 // Render implements [dispatcher.Adapter].
-func (l *simNode) Render(s dispatcher.Send) (dispatcher.Shot, error) { return shot{l, s}, nil }
+func (sn *simNode) Render(s dispatcher.Send) (dispatcher.Shot, error) { return shot{sn, s}, nil }
 
 type shot struct {
 	*simNode
@@ -330,79 +330,79 @@ func (s shot) Fire(context.Context, time.Time) aggregate.Result {
 }
 
 // Ask queries the simulated service.
-func (l *simNode) Ask(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
-	if !l.crossSeam(seamQuery, false) {
+func (sn *simNode) Ask(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
+	if !sn.crossSeam(seamQuery, false) {
 		return operation.Response{}, errCrashed
 	}
 	_, key, _ := strings.Cut(call.URL, "key=")
 	answer := operation.Response{Status: 404}
-	if l.service.has(events.IdempotencyKey(key)) {
+	if sn.service.has(events.IdempotencyKey(key)) {
 		answer.Status = 200
 	}
-	if !l.crossSeam(seamQuery, true) {
+	if !sn.crossSeam(seamQuery, true) {
 		return operation.Response{}, errCrashed
 	}
 	return answer, nil
 }
 
 // Again always fails, because the simulation never resubmits.
-func (l *simNode) Again(context.Context, *aggregate.Effect, operation.Payload, *operation.Contract, func(string) (string, bool), time.Time) (operation.Response, error) {
+func (sn *simNode) Again(context.Context, *aggregate.Effect, operation.Payload, *operation.Contract, func(string) (string, bool), time.Time) (operation.Response, error) {
 	return operation.Response{}, errors.New("nothing is resubmitted here")
 }
 
 func noSecret(string) (string, bool) { return "", false }
 
 // start takes over the ledger as a real node does. An error ends this incarnation.
-func (l *simNode) start(ctx context.Context) (err error) {
-	if l.projection, err = l.openProjection(); err != nil {
+func (sn *simNode) start(ctx context.Context) (err error) {
+	if sn.projection, err = sn.openProjection(); err != nil {
 		return err
 	}
-	if l.anchor, err = anchor.Open(l.files(seamAnchor), "anchor"); err != nil {
+	if sn.anchor, err = anchor.Open(sn.files(seamAnchor), "anchor"); err != nil {
 		return err
 	}
-	last, _ := l.log.Last(ctx)
-	if mark := l.anchor.Load(); mark.Seq > last {
-		l.Fatalf("incarnation %d: the anchor has seen entry %d, but the log ends at %d", l.incarnations, mark.Seq, last)
+	last, _ := sn.log.Last(ctx)
+	if mark := sn.anchor.Load(); mark.Seq > last {
+		sn.Fatalf("incarnation %d: the anchor has seen entry %d, but the log ends at %d", sn.incarnations, mark.Seq, last)
 	}
-	if err := l.projection.CatchUp(ctx, l.log, nil); err != nil {
+	if err := sn.projection.CatchUp(ctx, sn.log, nil); err != nil {
 		return err
 	}
 	read := func() ledger.Reading {
-		at := time.Since(l.began)
-		return ledger.Reading{Wall: rehearsal.Start.Add(time.Duration(l.incarnations)*time.Second + at), Mono: at}
+		at := time.Since(sn.began)
+		return ledger.Reading{Wall: rehearsal.Start.Add(time.Duration(sn.incarnations)*time.Second + at), Mono: at}
 	}
-	l.ledger = ledger.New(ledger.Config{Writer: l.self.Incarnation, Read: read, Entropy: rand.Reader}, l, l.projection.State().Branch())
-	l.spawn(func(ctx context.Context) { _ = l.ledger.Run(ctx) })
-	limits, fingerprint := l.ledger.State().Head().Limits, l.ledger.State().Head().Fingerprint
-	if err := l.do(ctx, events.SystemActor, aggregate.OpenLedger{LedgerID: rehearsal.LedgerID, Writer: l.self.Incarnation, Node: rehearsal.Node,
+	sn.ledger = ledger.New(ledger.Config{Writer: sn.self.Incarnation, Read: read, Entropy: rand.Reader}, sn, sn.projection.State().Branch())
+	sn.spawn(func(ctx context.Context) { _ = sn.ledger.Run(ctx) })
+	limits, fingerprint := sn.ledger.State().Head().Limits, sn.ledger.State().Head().Fingerprint
+	if err := sn.do(ctx, events.SystemActor, aggregate.OpenLedger{LedgerID: rehearsal.LedgerID, Writer: sn.self.Incarnation, Node: rehearsal.Node,
 		Program: "mortal", Limits: limits, Fingerprint: fingerprint}); err != nil {
 		return err
 	}
-	l.spawn(func(ctx context.Context) { _ = l.projection.Run(ctx, l.log) })
-	if l.historyMissing {
-		if err := l.recordGap(ctx); err != nil {
+	sn.spawn(func(ctx context.Context) { _ = sn.projection.Run(ctx, sn.log) })
+	if sn.historyMissing {
+		if err := sn.recordGap(ctx); err != nil {
 			return err
 		}
 	}
-	return l.startDispatcher(ctx)
+	return sn.startDispatcher(ctx)
 }
 
 // recordGap records that history is missing and marks open effects as unknown, as a node does after
 // `ledger confirm-place`.
-func (l *simNode) recordGap(ctx context.Context) (err error) {
-	if head := l.ledger.State().Head(); head.Gap == nil {
-		err = l.do(ctx, events.SystemActor, aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored"},
+func (sn *simNode) recordGap(ctx context.Context) (err error) {
+	if head := sn.ledger.State().Head(); head.Gap == nil {
+		err = sn.do(ctx, events.SystemActor, aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored"},
 			HistoryMissing: true, Since: head.Time})
 	}
-	for err == nil && len(l.ledger.State().Astray(1)) > 0 {
-		err = l.do(ctx, events.SystemActor, aggregate.LoseTrack{Limit: 8})
+	for err == nil && len(sn.ledger.State().Astray(1)) > 0 {
+		err = sn.do(ctx, events.SystemActor, aggregate.LoseTrack{Limit: 8})
 	}
 	return err
 }
 
 // openProjection opens the projection, resetting it if a rebuild is needed.
-func (l *simNode) openProjection() (*projector.Projection, error) {
-	opts := projector.Options{FS: l.files(seamProjection), Now: func() events.Instant { return rehearsal.Start }}
+func (sn *simNode) openProjection() (*projector.Projection, error) {
+	opts := projector.Options{FS: sn.files(seamProjection), Now: func() events.Instant { return rehearsal.Start }}
 	p, err := projector.Open("projection", opts)
 	if !errors.Is(err, projector.ErrRebuild) {
 		return p, err
@@ -414,41 +414,41 @@ func (l *simNode) openProjection() (*projector.Projection, error) {
 }
 
 // startDispatcher settles the claims of earlier incarnations, and then starts the dispatcher.
-func (l *simNode) startDispatcher(ctx context.Context) error {
-	sp, err := spool.Open(l.files(seamSpool), "spool", 1<<20)
+func (sn *simNode) startDispatcher(ctx context.Context) error {
+	sp, err := spool.Open(sn.files(seamSpool), "spool", 1<<20)
 	if err != nil {
 		return err
 	}
-	d := dispatcher.New(dispatcher.Config{Self: l.self, Now: time.Now, Entropy: rand.Reader, Retry: time.Millisecond, Secret: noSecret,
-		Adapters: map[string]dispatcher.Adapter{operation.KindHTTP: l}}, l.ledger, l, sp)
+	d := dispatcher.New(dispatcher.Config{Self: sn.self, Now: time.Now, Entropy: rand.Reader, Retry: time.Millisecond, Secret: noSecret,
+		Adapters: map[string]dispatcher.Adapter{operation.KindHTTP: sn}}, sn.ledger, sn, sp)
 	if err := d.Replay(ctx); err != nil {
 		return err
 	}
-	for _, id := range l.ledger.State().Orphans() {
-		if err := l.do(ctx, events.SystemActor, aggregate.Orphaned{EffectID: id}); err != nil {
+	for _, id := range sn.ledger.State().Orphans() {
+		if err := sn.do(ctx, events.SystemActor, aggregate.Orphaned{EffectID: id}); err != nil {
 			return err
 		}
 	}
-	deliveries, err := l.log.Deliveries(ctx, "dispatch", 1)
+	deliveries, err := sn.log.Deliveries(ctx, "dispatch", 1)
 	if err != nil {
 		return err
 	}
-	l.spawn(func(ctx context.Context) {
+	sn.spawn(func(ctx context.Context) {
 		defer deliveries.Stop()
 		_ = d.Run(ctx, deliveries)
 	})
-	l.reconcile = reconciler.New(reconciler.Config{Self: l.self, Now: time.Now, Secret: noSecret, Asker: l}, l.ledger, l)
+	sn.reconcile = reconciler.New(reconciler.Config{Self: sn.self, Now: time.Now, Secret: noSecret, Asker: sn}, sn.ledger, sn)
 	return nil
 }
 
 // do submits a command, and returns a refusal as an error.
-func (l *simNode) do(ctx context.Context, who events.Actor, c aggregate.Command) error {
-	_, err := l.decide(ctx, who, c)
+func (sn *simNode) do(ctx context.Context, who events.Actor, c aggregate.Command) error {
+	_, err := sn.decide(ctx, who, c)
 	return err
 }
 
-func (l *simNode) decide(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
-	o, err := l.ledger.Do(ctx, who, c)
+func (sn *simNode) decide(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
+	o, err := sn.ledger.Do(ctx, who, c)
 	if err == nil && o.Refusal != nil {
 		err = o.Refusal
 	}
@@ -457,61 +457,61 @@ func (l *simNode) decide(ctx context.Context, who events.Actor, c aggregate.Comm
 
 // stop shuts down the incarnation, whether or not it crashed, and leaves the durable state to its
 // successor.
-func (l *simNode) stop() {
-	l.Helper()
-	for i := len(l.parts) - 1; i >= 0; i-- { // dispatcher, projection, writer
-		l.parts[i].cancel()
-		<-l.parts[i].done
+func (sn *simNode) stop() {
+	sn.Helper()
+	for i := len(sn.parts) - 1; i >= 0; i-- { // dispatcher, projection, writer
+		sn.parts[i].cancel()
+		<-sn.parts[i].done
 	}
-	if l.projection != nil {
-		_ = l.projection.Close()
+	if sn.projection != nil {
+		_ = sn.projection.Close()
 	}
-	if l.anchor != nil {
-		_ = l.anchor.Close()
+	if sn.anchor != nil {
+		_ = sn.anchor.Close()
 	}
-	if l.hasCrashed() {
-		l.simulation.disk = l.crashedDisk
+	if sn.hasCrashed() {
+		sn.simulation.disk = sn.crashedDisk
 	}
-	l.checkInvariants()
+	sn.checkInvariants()
 }
 
 // checkInvariants checks that the log passes the audit, that nothing was sent twice, and that no
 // step was sent with two keys.
-func (w *simulation) checkInvariants() {
-	w.Helper()
+func (sim *simulation) checkInvariants() {
+	sim.Helper()
 	for {
-		entries, err := w.log.Read(w.Context(), w.audited+1, 0)
+		entries, err := sim.log.Read(sim.Context(), sim.audited+1, 0)
 		if err != nil {
-			w.Fatal(err)
+			sim.Fatal(err)
 		}
 		if len(entries) == 0 {
 			break
 		}
 		for _, e := range entries {
-			w.audit.Entry(e)
-			w.audited = e.Seq
+			sim.audit.Entry(e)
+			sim.audited = e.Seq
 		}
 	}
-	if first := w.audit.Report().First; first != nil {
-		w.Fatalf("incarnation %d: audit finding: %+v", w.incarnations, first)
+	if first := sim.audit.Report().First; first != nil {
+		sim.Fatalf("incarnation %d: audit finding: %+v", sim.incarnations, first)
 	}
-	w.service.mu.Lock()
-	defer w.service.mu.Unlock()
-	for a, n := range w.service.sends {
+	sim.service.mu.Lock()
+	defer sim.service.mu.Unlock()
+	for a, n := range sim.service.sends {
 		if n > 1 {
-			w.Fatalf("incarnation %d: %v was sent %d times", w.incarnations, a, n)
+			sim.Fatalf("incarnation %d: %v was sent %d times", sim.incarnations, a, n)
 		}
 	}
-	if len(w.service.rekeyed) > 0 {
-		w.Fatalf("incarnation %d: the steps for %v were sent with more than one key", w.incarnations, w.service.rekeyed)
+	if len(sim.service.rekeyed) > 0 {
+		sim.Fatalf("incarnation %d: the steps for %v were sent with more than one key", sim.incarnations, sim.service.rekeyed)
 	}
-	if w.service.replays > 0 && !w.restored {
-		w.Fatalf("incarnation %d: a step was sent again after the service had charged it", w.incarnations)
+	if sim.service.replays > 0 && !sim.restored {
+		sim.Fatalf("incarnation %d: a step was sent again after the service had charged it", sim.incarnations)
 	}
 }
 
 // recordReply records the state that a user has seen.
-func (w *simulation) recordReply(e *aggregate.Effect) { w.known[e.ID] = e.State }
+func (sim *simulation) recordReply(e *aggregate.Effect) { sim.known[e.ID] = e.State }
 
 // lifecycleRank returns the position of a state in an effect's lifecycle.
 func lifecycleRank(s wire.State) int {

@@ -36,7 +36,7 @@ func TestSecretChangedAfterPermit(t *testing.T) {
 	if after.Reason != events.ReasonCredentialChanged || !strings.Contains(after.Evidence.Detail, "a secret of the operation changed") {
 		t.Fatal(show(after))
 	}
-	s.wantSends(t, 0)
+	s.checkSends(t, 0)
 	wantSettled(t, r.submit("r", "again"), events.OutcomeSucceeded)
 	if got := s.headers[0].Get("Authorization"); got != "Bearer second" {
 		t.Fatalf("sent %q", got)

@@ -26,7 +26,7 @@ func TestDamage(t *testing.T) {
 	t.Parallel()
 	sc := newDamageFixture(t)
 	at := func(seq uint64) string { return fmt.Sprintf("entry %d", seq) }
-	last, all, middle := sc.entries[sc.seq()-1], len(sc.effects), sc.middle()
+	last, all, middle := sc.entries[sc.lastSeq()-1], len(sc.effects), sc.middleEntry()
 	swap := func(what, by string) func(*rig) { return func(r *rig) { r.replace(what, filepath.Join(by, what)) } }
 	lose := func(what ...string) func(*rig) { return func(r *rig) { r.remove(what...) } }
 	mark := func(change func(*anchor.Mark)) func(*rig) { return func(r *rig) { r.editAnchor(change) } }
@@ -39,13 +39,13 @@ func TestDamage(t *testing.T) {
 		foreign  uint64
 		wantText string
 	}{
-		"flipped bit at the end":                  {func(r *rig) { r.flip(last) }, all, 0, at(last.Seq)},
-		"flipped bit without projection":          {func(r *rig) { r.flip(middle); r.remove("projection") }, sc.settledBefore(middle.Seq), 0, at(middle.Seq)},
-		"flipped bit without index":               {func(r *rig) { r.flip(middle); r.remove(index) }, all, 0, at(middle.Seq)},
-		"flipped bit, index and projection gone":  {func(r *rig) { r.flip(middle); r.remove(index, "projection") }, sc.settledBefore(middle.Seq), 0, at(middle.Seq)},
-		"torn tail":                               {func(r *rig) { r.tear(last) }, all, 0, "entry"},
-		"torn tail without index":                 {func(r *rig) { r.tear(last); r.remove(index) }, all, 0, at(last.Seq)},
-		"torn further back":                       {func(r *rig) { r.tear(middle); r.remove(index) }, all, 0, at(middle.Seq)},
+		"flipped bit at the end":                  {func(r *rig) { r.flipBit(last) }, all, 0, at(last.Seq)},
+		"flipped bit without projection":          {func(r *rig) { r.flipBit(middle); r.remove("projection") }, sc.settledBefore(middle.Seq), 0, at(middle.Seq)},
+		"flipped bit without index":               {func(r *rig) { r.flipBit(middle); r.remove(index) }, all, 0, at(middle.Seq)},
+		"flipped bit, index and projection gone":  {func(r *rig) { r.flipBit(middle); r.remove(index, "projection") }, sc.settledBefore(middle.Seq), 0, at(middle.Seq)},
+		"torn tail":                               {func(r *rig) { r.truncateInEntry(last) }, all, 0, "entry"},
+		"torn tail without index":                 {func(r *rig) { r.truncateInEntry(last); r.remove(index) }, all, 0, at(last.Seq)},
+		"torn further back":                       {func(r *rig) { r.truncateInEntry(middle); r.remove(index) }, all, 0, at(middle.Seq)},
 		"missing block":                           {lose(firstBlock), all, 0, "entry"},
 		"missing block without index":             {lose(firstBlock, index), all, 0, "entry"},
 		"missing block and projection":            {lose(firstBlock, "projection"), 0, 0, "entry"},
@@ -87,7 +87,7 @@ func TestDamage(t *testing.T) {
 
 // testRepairs covers damage that a node repairs automatically: the projection, the stream's index,
 // and one of the anchor's two slots.
-func (sc *damageFixture) testRepairs(t *testing.T) {
+func (df *damageFixture) testRepairs(t *testing.T) {
 	garble := func(pattern string) func(*rig) {
 		return func(r *rig) {
 			names, err := filepath.Glob(filepath.Join(r.dir, "projection", pattern))
@@ -114,18 +114,18 @@ func (sc *damageFixture) testRepairs(t *testing.T) {
 		"projection garbled":           garble("*.sst"),
 		"manifest garbled":             garble("MANIFEST-*"),
 		"table lost":                   func(r *rig) { r.removeAll("projection/*.sst") },
-		"projection older":             func(r *rig) { r.replace("projection", filepath.Join(sc.earlier, "projection")) },
-		"projection of another ledger": func(r *rig) { r.replace("projection", filepath.Join(sc.other, "projection")) },
+		"projection older":             func(r *rig) { r.replace("projection", filepath.Join(df.earlier, "projection")) },
+		"projection of another ledger": func(r *rig) { r.replace("projection", filepath.Join(df.other, "projection")) },
 		"index of the stream lost":     func(r *rig) { r.remove(index) },
 		"first slot of the anchor":     func(r *rig) { r.corruptAnchorSlot(0) },
 		"second slot of the anchor":    func(r *rig) { r.corruptAnchorSlot(1) },
-		"anchor behind":                func(r *rig) { r.replace("anchor", filepath.Join(sc.earlier, "anchor")) },
+		"anchor behind":                func(r *rig) { r.replace("anchor", filepath.Join(df.earlier, "anchor")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := sc.copy(t)
+			r := df.copy(t)
 			damage(r)
-			sc.checkTrusted(t, r)
+			df.checkTrusted(t, r)
 		})
 	}
 }
@@ -159,43 +159,43 @@ func (r *rig) corruptAnchorSlot(n int) {
 
 // testFork creates a fork by running an earlier copy of the ledger independently. The original's
 // anchor must detect the fork, regardless of the fork's length.
-func (sc *damageFixture) testFork(t *testing.T) {
-	r := sc.copy(t)
+func (df *damageFixture) testFork(t *testing.T) {
+	r := df.copy(t)
 	dir := filepath.Join(t.TempDir(), "fork")
-	copyDir(t, sc.earlier, dir)
+	copyDir(t, df.earlier, dir)
 	fork := &rig{TB: t, dir: dir, opts: r.opts}
 	fork.opts.Data = dir
 	t.Cleanup(fork.stop)
 	fork.start()
-	for i := 0; fork.last() <= sc.seq(); i++ {
+	for i := 0; fork.lastSeq() <= df.lastSeq(); i++ {
 		fork.openTask(events.TaskID(fmt.Sprint("fork-", i)), 1)
 	}
 	fork.stop()
 	r.replace("nats", filepath.Join(dir, "nats"))
 	r.replace("projection", filepath.Join(dir, "projection"))
 	r.start()
-	if ready, want := r.node.Ready(), fmt.Sprintf("entry %d", sc.seq()); ready.Trusted || !strings.Contains(ready.Reason, want) {
+	if ready, want := r.node.Ready(), fmt.Sprintf("entry %d", df.lastSeq()); ready.Trusted || !strings.Contains(ready.Reason, want) {
 		t.Fatalf("%+v, want %s", ready, want)
 	} else {
 		t.Log(ready.Reason)
 	}
-	if e := r.get(sc.effects[0]); e.EffectID != sc.effects[0] {
+	if e := r.get(df.effects[0]); e.EffectID != df.effects[0] {
 		t.Error(show(e))
 	}
 }
 
 // testOldDamage flips a bit in an old entry of a long log, which is not checked at startup. Both a
 // log reader and the node's scrub must report the damage.
-func (sc *damageFixture) testOldDamage(t *testing.T) {
-	r := sc.copy(t)
-	r.flip(sc.middle())
+func (df *damageFixture) testOldDamage(t *testing.T) {
+	r := df.copy(t)
+	r.flipBit(df.middleEntry())
 	r.start()
-	_, err := readTo(context.Background(), r.log(), sc.seq())
+	_, err := readTo(context.Background(), r.log(), df.lastSeq())
 	var distrust *eventlog.Distrust
-	if !errors.As(err, &distrust) || distrust.Seq != sc.middle().Seq {
-		t.Fatalf("%v, want entry %d", err, sc.middle().Seq)
+	if !errors.As(err, &distrust) || distrust.Seq != df.middleEntry().Seq {
+		t.Fatalf("%v, want entry %d", err, df.middleEntry().Seq)
 	}
-	wantText := fmt.Sprintf("entry %d", sc.middle().Seq)
+	wantText := fmt.Sprintf("entry %d", df.middleEntry().Seq)
 	eventually(t, "the scrub finds the damage", func() bool { return strings.Contains(r.status().Reason, wantText) })
 }
 

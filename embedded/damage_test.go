@@ -70,10 +70,10 @@ func newDamageFixture(t *testing.T) *damageFixture {
 }
 
 // copy returns a rig on a copy of the fixture's data directory.
-func (sc *damageFixture) copy(t *testing.T) *rig {
+func (df *damageFixture) copy(t *testing.T) *rig {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
-	copyDir(t, sc.dir, dir)
+	copyDir(t, df.dir, dir)
 	r := &rig{TB: t, dir: dir, opts: embedded.Options{Data: dir, Listen: "127.0.0.1:0", Logger: logger()}}
 	t.Cleanup(r.stop)
 	return r
@@ -90,11 +90,11 @@ func copyDir(t testing.TB, from, to string) {
 	}
 }
 
-// seq returns the sequence number of the last entry.
-func (sc *damageFixture) seq() uint64 { return uint64(len(sc.entries)) }
+// lastSeq returns the sequence number of the last entry.
+func (df *damageFixture) lastSeq() uint64 { return uint64(len(df.entries)) }
 
-// middle returns an entry that is not referenced by the index or the anchor.
-func (sc *damageFixture) middle() events.Stored { return sc.entries[len(sc.entries)-8] }
+// middleEntry returns an entry that is not referenced by the index or the anchor.
+func (df *damageFixture) middleEntry() events.Stored { return df.entries[len(df.entries)-8] }
 
 func (r *rig) streamDir() string {
 	return filepath.Join(r.dir, "nats", "jetstream", "EFFECTD", "streams", wire.LogStream)
@@ -148,8 +148,8 @@ func (r *rig) editBlockOf(minimum int, e events.Stored, change func(file []byte,
 	r.Fatalf("entry %d is in no block", e.Seq)
 }
 
-// flip changes one bit of an entry's payload.
-func (r *rig) flip(e events.Stored) {
+// flipBit changes one bit of an entry's payload.
+func (r *rig) flipBit(e events.Stored) {
 	r.Helper()
 	r.editBlock(e, func(file []byte, at int) []byte {
 		file[at+len(e.Body)/2] ^= 1
@@ -157,8 +157,8 @@ func (r *rig) flip(e events.Stored) {
 	})
 }
 
-// tear truncates the block in the middle of an entry.
-func (r *rig) tear(e events.Stored) {
+// truncateInEntry truncates the block in the middle of an entry.
+func (r *rig) truncateInEntry(e events.Stored) {
 	r.Helper()
 	r.editBlock(e, func(file []byte, at int) []byte { return file[:at+len(e.Body)/2] })
 }
@@ -186,9 +186,9 @@ func (r *rig) editAnchor(change func(*anchor.Mark)) {
 }
 
 // settledBefore counts the effects that are settled before entry seq.
-func (sc *damageFixture) settledBefore(seq uint64) (n int) {
-	for _, id := range sc.effects {
-		n += countEvents(sc.entries[:seq-1], events.TypeSettled, id)
+func (df *damageFixture) settledBefore(seq uint64) (n int) {
+	for _, id := range df.effects {
+		n += countEvents(df.entries[:seq-1], events.TypeSettled, id)
 	}
 	return n
 }
@@ -196,7 +196,7 @@ func (sc *damageFixture) settledBefore(seq uint64) (n int) {
 // checkUntrusted checks that the node serves only reads and changes nothing across two consecutive
 // startups (SPEC 16). `foreign` is the number of messages that were added to the stream to damage
 // it.
-func (sc *damageFixture) checkUntrusted(t *testing.T, r *rig, readable int, foreign uint64, wantText ...string) {
+func (df *damageFixture) checkUntrusted(t *testing.T, r *rig, readable int, foreign uint64, wantText ...string) {
 	t.Helper()
 	for range 2 {
 		r.start()
@@ -210,18 +210,18 @@ func (sc *damageFixture) checkUntrusted(t *testing.T, r *rig, readable int, fore
 				t.Errorf("reason %q does not contain %q", ready.Reason, want)
 			}
 		}
-		sc.checkReads(t, r, ready, readable)
-		for what, err := range map[string]error{"submit": sc.submit(t, r), "task.open": sc.openTask(t, r), "reload": r.node.Reload(t.Context())} {
+		df.checkReads(t, r, ready, readable)
+		for what, err := range map[string]error{"submit": df.submit(t, r), "task.open": df.openTask(t, r), "reload": r.node.Reload(t.Context())} {
 			if codeOf(err) != wire.LedgerUntrusted && !(readable == 0 && codeOf(err) == wire.Forbidden) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
 		r.stop()
 	}
-	sc.checkUnchanged(t, r, foreign)
+	df.checkUnchanged(t, r, foreign)
 }
 
-func (sc *damageFixture) checkReads(t *testing.T, r *rig, ready embedded.Ready, readable int) {
+func (df *damageFixture) checkReads(t *testing.T, r *rig, ready embedded.Ready, readable int) {
 	t.Helper()
 	if readable == 0 { // the state is empty, so there are no users either
 		return
@@ -230,7 +230,7 @@ func (sc *damageFixture) checkReads(t *testing.T, r *rig, ready embedded.Ready, 
 	if status.Trusted || status.Reason != ready.Reason || status.Dispatching {
 		t.Errorf("%+v", status)
 	}
-	for i, id := range sc.effects[:readable] {
+	for i, id := range df.effects[:readable] {
 		if e := r.get(id); e.State != wire.StateSettled {
 			t.Errorf("effect %d: %s", i, show(e))
 		}
@@ -247,18 +247,18 @@ func (sc *damageFixture) checkReads(t *testing.T, r *rig, ready embedded.Ready, 
 	}
 }
 
-func (sc *damageFixture) submit(t *testing.T, r *rig) error {
+func (df *damageFixture) submit(t *testing.T, r *rig) error {
 	_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("after", "c", 5)})
 	return err
 }
 
-func (sc *damageFixture) openTask(t *testing.T, r *rig) error {
+func (df *damageFixture) openTask(t *testing.T, r *rig) error {
 	_, err := r.as("operator").TaskOpen(t.Context(), taskRequest("after", 1))
 	return err
 }
 
 // checkUnchanged checks that the stream, if it exists, has no new or rewritten entries.
-func (sc *damageFixture) checkUnchanged(t *testing.T, r *rig, foreign uint64) {
+func (df *damageFixture) checkUnchanged(t *testing.T, r *rig, foreign uint64) {
 	t.Helper()
 	r.withStore(func(js jetstream.JetStream) {
 		st, err := js.Stream(t.Context(), wire.LogStream)
@@ -269,20 +269,20 @@ func (sc *damageFixture) checkUnchanged(t *testing.T, r *rig, foreign uint64) {
 			t.Fatal(err)
 		}
 		last := st.CachedInfo().State.LastSeq
-		if last > sc.seq()+foreign {
+		if last > df.lastSeq()+foreign {
 			t.Fatalf("the stream grew to entry %d", last)
 		}
-		if st.CachedInfo().Created.UTC() != sc.created {
+		if st.CachedInfo().Created.UTC() != df.created {
 			return // the stream belongs to another ledger
 		}
-		for seq := uint64(1); seq <= min(last, sc.seq()); seq++ {
+		for seq := uint64(1); seq <= min(last, df.lastSeq()); seq++ {
 			m, err := st.GetMsg(t.Context(), seq)
-			if err == nil && !bytes.Equal(m.Data, sc.entries[seq-1].Body) {
+			if err == nil && !bytes.Equal(m.Data, df.entries[seq-1].Body) {
 				t.Fatalf("entry %d was rewritten", seq)
 			}
 		}
 	})
-	if n, twice := sc.service.total(); len(twice) > 0 || n > len(sc.effects)+1 {
+	if n, twice := df.service.sendStats(); len(twice) > 0 || n > len(df.effects)+1 {
 		t.Fatalf("%d sends at the service; more than once: %v", n, twice)
 	}
 }
@@ -314,18 +314,18 @@ func (r *rig) editStreamConfig(change func(*jetstream.StreamConfig)) {
 }
 
 // checkTrusted checks that the node either finds no damage or repairs the damage automatically.
-func (sc *damageFixture) checkTrusted(t *testing.T, r *rig) {
+func (df *damageFixture) checkTrusted(t *testing.T, r *rig) {
 	t.Helper()
 	r.start()
 	if ready := r.node.Ready(); !ready.Trusted {
 		t.Fatal(ready.Reason)
 	}
-	for i, id := range sc.effects {
+	for i, id := range df.effects {
 		if e := r.get(id); e.State != wire.StateSettled {
 			t.Errorf("effect %d: %s", i, show(e))
 		}
 	}
-	if again := r.submit("r", "0"); again.EffectID != sc.effects[0] || !again.Repeat {
+	if again := r.submit("r", "0"); again.EffectID != df.effects[0] || !again.Repeat {
 		t.Error(show(again))
 	}
 	r.stop()

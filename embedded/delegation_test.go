@@ -61,7 +61,7 @@ func TestChildTaskCannotExceedParent(t *testing.T) {
 	t.Parallel()
 	r := newDelegationRig(t, newService(t), noChange)
 	shop := r.task("shop")
-	before := r.last()
+	before := r.lastSeq()
 	for name, c := range map[string]struct {
 		who    string
 		change func(*wire.TaskOpenRequest)
@@ -87,7 +87,7 @@ func TestChildTaskCannotExceedParent(t *testing.T) {
 			t.Errorf("%s: %v, want %s at %s", name, err, c.code, c.field)
 		}
 	}
-	if last := r.last(); last != before {
+	if last := r.lastSeq(); last != before {
 		t.Fatalf("%d entries of refused tasks", last-before)
 	}
 
@@ -146,7 +146,7 @@ func TestChildrenShareParentBudget(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", id, got, want)
 		}
 	}
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 	foldAndCheck(t, readAll(t, r.log()))
 }
 
@@ -197,7 +197,7 @@ func TestChildEndsWithParent(t *testing.T) {
 			t.Errorf("%s: %+v", id, b)
 		}
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // A child task expires with its parent.
@@ -233,7 +233,7 @@ func TestChildExpiresWithParent(t *testing.T) {
 	wantRefusal(t, err, wire.Expired)
 	_, err = r.open("producer", func(q *wire.TaskOpenRequest) { q.TaskID, q.Parent, q.Holders = "late", held.TaskID, nil })
 	wantRefusal(t, err, wire.Expired)
-	s.wantSends(t, 0)
+	s.checkSends(t, 0)
 }
 
 // When responses from a service are lost, new effects in any child task are refused once the cost
@@ -268,7 +268,7 @@ func TestExposureCapRefusesNewEffects(t *testing.T) {
 	if lost.Load() != 3 || stopped.Load() != 37 {
 		t.Fatalf("%d lost, %d stopped", lost.Load(), stopped.Load())
 	}
-	s.wantSends(t, 3)
+	s.checkSends(t, 3)
 	r.checkBudget(15, 0, 15)
 
 	s.setHandler(nil)
@@ -285,6 +285,6 @@ func TestExposureCapRefusesNewEffects(t *testing.T) {
 	}
 	wantSettled(t, e, events.OutcomeSucceeded)
 	r.checkBudget(10, 10, 10)
-	s.wantSends(t, 4)
+	s.checkSends(t, 4)
 	foldAndCheck(t, readAll(t, r.log()))
 }

@@ -73,7 +73,7 @@ func TestInvalidQueuedRequestDoesNotBlockQueue(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("denied with %v, want %v", got, want)
 	}
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 }
 
 // A refusal is stored as a denial only if it leaves no entry in the log (SPEC 7, 12).

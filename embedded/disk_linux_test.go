@@ -82,8 +82,8 @@ func TestFullDisk(t *testing.T) {
 	l := newLoad(t, filepath.Join(disk, "data"), 1, "disk_reserve: 1MiB\n")
 	awaitSends := func(when string) {
 		t.Helper()
-		before, _ := l.service.total()
-		eventually(t, "it works "+when, func() bool { n, _ := l.service.total(); return n > before+2*producers })
+		before, _ := l.service.sendStats()
+		eventually(t, "it works "+when, func() bool { n, _ := l.service.sendStats(); return n > before+2*producers })
 	}
 	for _, kill := range []bool{false, true} {
 		p := l.serve()
@@ -156,7 +156,7 @@ func TestResponsesSurviveFullDisk(t *testing.T) {
 	}
 	freeSpace := fillDisk(t, disk)
 	close(full)
-	eventually(t, "every result is spooled", func() bool { return r.spooled() == sends-late })
+	eventually(t, "every result is spooled", func() bool { return r.spooledCount() == sends-late })
 	const wantMessage = "the log is not accepting entries"
 	for _, command := range []string{"doctor", "ledger status"} {
 		if out, code := r.effectd(append(strings.Fields(command), "--data", r.dir)...); code != 1 || !strings.Contains(out, wantMessage) {
@@ -185,7 +185,7 @@ func TestResponsesSurviveFullDisk(t *testing.T) {
 		})
 		wantSettled(t, e, events.OutcomeSucceeded)
 	}
-	s.wantSends(t, sends+1)
+	s.checkSends(t, sends+1)
 	eventually(t, "the node is healthy again", func() bool {
 		now, err := operator.Status(t.Context())
 		return err == nil && now.Dispatching && !strings.Contains(strings.Join(now.Troubles, "\n"), wantMessage)

@@ -125,12 +125,12 @@ func TestAdmitErrorIsReported(t *testing.T) {
 	large := wire.SubmitRequest{PrepareRequest: charge("r", "large", 2_000_000)}
 	_, err := r.as("producer").Submit(t.Context(), large)
 	wantRefusal(t, err, wire.BudgetExceeded)
-	before := r.last()
+	before := r.lastSeq()
 	for range 3 {
 		_, err = r.as("producer").Submit(t.Context(), large)
 		wantRefusal(t, err, wire.BudgetExceeded)
 	}
-	if last := r.last(); last != before {
+	if last := r.lastSeq(); last != before {
 		t.Errorf("the log grew from %d to %d", before, last)
 	}
 	e, err := r.as("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "large"})

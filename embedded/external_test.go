@@ -70,51 +70,51 @@ func newExternalServer(t testing.TB, h *home.Home, store string, edits ...func(s
 }
 
 // start runs the server, always on the same port.
-func (x *externalServer) start() {
-	x.Helper()
+func (es *externalServer) start() {
+	es.Helper()
 	var err error
-	if x.server, err = server.NewServer(x.options.Clone()); err != nil {
-		x.Fatal(err)
+	if es.server, err = server.NewServer(es.options.Clone()); err != nil {
+		es.Fatal(err)
 	}
-	x.server.Start()
-	if !x.server.ReadyForConnections(waitTimeout) {
-		x.Fatal("the server is not ready")
+	es.server.Start()
+	if !es.server.ReadyForConnections(waitTimeout) {
+		es.Fatal("the server is not ready")
 	}
 }
 
-func (x *externalServer) stop() {
-	if x.server != nil {
-		x.server.Shutdown()
-		x.server.WaitForShutdown()
-		x.server = nil
+func (es *externalServer) stop() {
+	if es.server != nil {
+		es.server.Shutdown()
+		es.server.WaitForShutdown()
+		es.server = nil
 	}
 }
 
 // connect connects to JetStream as the ledger's user.
-func (x *externalServer) connect() jetstream.JetStream {
-	x.Helper()
-	keys, err := home.LoadServiceKeys(x.keyFile)
+func (es *externalServer) connect() jetstream.JetStream {
+	es.Helper()
+	keys, err := home.LoadServiceKeys(es.keyFile)
 	if err != nil {
-		x.Fatal(err)
+		es.Fatal(err)
 	}
-	conn, err := natsserver.Dial(x.Context(), x.server.ClientURL(), natsserver.Ledger, keys[natsserver.Ledger], logger())
+	conn, err := natsserver.Dial(es.Context(), es.server.ClientURL(), natsserver.Ledger, keys[natsserver.Ledger], logger())
 	if err != nil {
-		x.Fatal(err)
+		es.Fatal(err)
 	}
-	x.Cleanup(conn.Close)
+	es.Cleanup(conn.Close)
 	js, err := jetstream.New(conn)
 	if err != nil {
-		x.Fatal(err)
+		es.Fatal(err)
 	}
 	return js
 }
 
 // log attaches to the log on a new connection.
-func (x *externalServer) log(id events.LedgerID) *eventlog.Stream {
-	x.Helper()
-	log, err := eventlog.Attach(x.Context(), x.connect(), eventlog.Config{LedgerID: id})
+func (es *externalServer) log(id events.LedgerID) *eventlog.Stream {
+	es.Helper()
+	log, err := eventlog.Attach(es.Context(), es.connect(), eventlog.Config{LedgerID: id})
 	if err != nil {
-		x.Fatal(err)
+		es.Fatal(err)
 	}
 	return log
 }
@@ -128,29 +128,29 @@ type sharedWriter struct {
 
 func systemClock() ledger.Reading {
 	t := time.Now()
-	return ledger.Reading{Wall: events.InstantOf(t), Mono: t.Sub(began)}
+	return ledger.Reading{Wall: events.InstantOf(t), Mono: t.Sub(clockOrigin)}
 }
 
-var began = time.Now()
+var clockOrigin = time.Now()
 
 // newWriter starts a writer on the log.
-func (x *externalServer) newWriter(id events.LedgerID, name string) *sharedWriter {
-	x.Helper()
-	p := &sharedWriter{log: x.log(id), self: events.Dispatcher{Node: name, Incarnation: newIncarnation()}}
-	p.Ledger = startWriter(x, ledger.Config{Read: systemClock, Shared: true}, p.log)
+func (es *externalServer) newWriter(id events.LedgerID, name string) *sharedWriter {
+	es.Helper()
+	p := &sharedWriter{log: es.log(id), self: events.Dispatcher{Node: name, Incarnation: newIncarnation()}}
+	p.Ledger = startWriter(es, ledger.Config{Read: systemClock, Shared: true}, p.log)
 	return p
 }
 
 // startDispatcher runs a dispatcher until the test ends.
-func (p *sharedWriter) startDispatcher(t testing.TB, name string) {
+func (sw *sharedWriter) startDispatcher(t testing.TB, name string) {
 	t.Helper()
 	sp, err := spool.Open(vfs.Default, filepath.Join(t.TempDir(), "spool"), 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := dispatcher.New(dispatcher.Config{Self: p.self, Now: time.Now, Entropy: rand.Reader, Logger: logger(),
-		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, p.Ledger, noAnchor{}, sp)
-	deliveries, err := p.log.Deliveries(t.Context(), name, 1)
+	d := dispatcher.New(dispatcher.Config{Self: sw.self, Now: time.Now, Entropy: rand.Reader, Logger: logger(),
+		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, sw.Ledger, noAnchor{}, sp)
+	deliveries, err := sw.log.Deliveries(t.Context(), name, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -240,7 +240,7 @@ func TestTwoWriters(t *testing.T) {
 		}
 		return true
 	})
-	s.wantSends(t, 65)
+	s.checkSends(t, 65)
 	writers, claims := map[events.Incarnation]int{}, map[string]int{}
 	for _, entry := range entries {
 		writers[entry.Writer]++
@@ -326,7 +326,7 @@ func TestExternalServer(t *testing.T) {
 		e, err := r.newClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "after", 5), Wait: wire.WaitTerminal})
 		return err == nil && e.State == wire.StateSettled
 	})
-	s.wantSends(t, 3)
+	s.checkSends(t, 3)
 	r.checkBudget(0, 15, 0)
 	foldAndCheck(t, readAll(t, r.log()))
 	r.stop()
@@ -334,7 +334,7 @@ func TestExternalServer(t *testing.T) {
 	r.opts.NATSURL, r.opts.NKeyFile = "", "" // back to the embedded server
 	r.start()
 	wantSettled(t, r.submit("r", "home"), events.OutcomeSucceeded)
-	s.wantSends(t, 4)
+	s.checkSends(t, 4)
 	r.stop()
 	checkProjection(t, r)
 }

@@ -47,8 +47,8 @@ func (g *gatedLog) closeGate(t testing.TB) {
 	}
 }
 
-// actors returns the actor of each prepared event in an entry.
-func actors(e events.Stored) (out []events.Actor) {
+// preparedActors returns the actor of each prepared event in an entry.
+func preparedActors(e events.Stored) (out []events.Actor) {
 	for i := range e.Events {
 		if e.Events[i].Type == events.TypePrepared {
 			out = append(out, e.Events[i].Actor)
@@ -86,7 +86,7 @@ func TestFloodDoesNotStarveOthers(t *testing.T) {
 	waiting.Wait()
 	log.release <- struct{}{}
 	entry := receive(t, "the next entry is offered", log.offered)
-	if who := actors(entry); !slices.Contains(who, producer.Actor()) {
+	if who := preparedActors(entry); !slices.Contains(who, producer.Actor()) {
 		t.Errorf("none of the %d commands in the next entry is from the other principal", len(who))
 	}
 	log.Memory.Before = nil
@@ -165,7 +165,7 @@ func TestRequestsInFlight(t *testing.T) {
 	close(unblock)
 	group.Wait()
 	wantSettled(t, r.submit("r", "more"), events.OutcomeSucceeded)
-	s.wantSends(t, 5)
+	s.checkSends(t, 5)
 }
 
 func (r *rig) addUser(name events.Principal, role events.Role) {

@@ -92,7 +92,7 @@ func TestMassRefusalsAreBatched(t *testing.T) {
 			// This effect was sent before the change.
 			wantSettled(t, r.awaitOutcome(sent.EffectID), events.OutcomeSucceeded)
 			r.checkBudget(0, 5, 0)
-			s.wantSends(t, 1)
+			s.checkSends(t, 1)
 
 			largest, ends, withCause := 0, 0, 0
 			for _, entry := range readAll(t, r.log()) {

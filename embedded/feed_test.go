@@ -191,7 +191,7 @@ func TestFeed(t *testing.T) {
 func TestStockClientFollowsTheFeed(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	command := natsCommand(t)
+	command := natsCLIPath(t)
 	r := startRig(t, newService(t))
 	r.checkFeed()
 	observed := make(chan string, 1)

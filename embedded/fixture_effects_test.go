@@ -114,7 +114,7 @@ func (r *rig) checkBudget(reserved, spent, unknown int64) {
 // task reads a task as of the end of the log.
 func (r *rig) task(id events.TaskID) wire.Task {
 	r.Helper()
-	task, err := r.as("operator").TaskGet(r.Context(), wire.TaskGetRequest{TaskID: id, MinPosition: fmt.Sprint(r.last())})
+	task, err := r.as("operator").TaskGet(r.Context(), wire.TaskGetRequest{TaskID: id, MinPosition: fmt.Sprint(r.lastSeq())})
 	if err != nil {
 		r.Fatal(err)
 	}

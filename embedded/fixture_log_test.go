@@ -28,7 +28,7 @@ func (r *rig) log() *eventlog.Stream {
 	return log
 }
 
-func (r *rig) last() uint64 {
+func (r *rig) lastSeq() uint64 {
 	r.Helper()
 	last, err := r.log().Last(r.Context())
 	if err != nil {

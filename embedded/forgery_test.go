@@ -84,7 +84,7 @@ func TestForgedApprovals(t *testing.T) {
 	}
 	other := startRig(t, s) // same approver name, different key
 	forged["signed by the approver of another ledger"] = other.decision("approver", id, p.Statement)
-	seq := r.last()
+	seq := r.lastSeq()
 	for name, f := range forged {
 		if e, err := r.as("approver").Approve(t.Context(), f); codeOf(err) != wire.ApprovalInvalid {
 			t.Errorf("%s: %v %s", name, err, show(e))
@@ -101,7 +101,7 @@ func TestForgedApprovals(t *testing.T) {
 			t.Errorf("approved by the %s: %v", who, err)
 		}
 	}
-	if r.last() != seq {
+	if r.lastSeq() != seq {
 		t.Error("a forgery is in the log")
 	}
 	if e, err := r.approve(p); err != nil || e.State != wire.StateAdmitted {
@@ -112,7 +112,7 @@ func TestForgedApprovals(t *testing.T) {
 		t.Error(show(e))
 	}
 	r.checkPermits(id, 1)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // An approval that a producer includes in its request, inside or outside the payload, has no
@@ -145,7 +145,7 @@ func TestApprovalInRequestHasNoEffect(t *testing.T) {
 		t.Fatal(show(e))
 	}
 	wantSettled(t, r.awaitOutcome(p.EffectID), events.OutcomeSucceeded)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // Approving a denied, withdrawn, revoked or expired effect returns the effect's outcome, as does
@@ -200,7 +200,7 @@ func TestLateApprovalReturnsOutcome(t *testing.T) {
 	got := receive(t, "the waiting submit", waiting)
 	wantRefusal(t, got.err, wire.PolicyDenied)
 	r.checkPermits("", 1) // the effect that was approved and then withdrawn
-	s.wantSends(t, 0)
+	s.checkSends(t, 0)
 }
 
 // checkEnded checks the replies to approving, reading, admitting and denying a refused effect.
@@ -301,7 +301,7 @@ func TestOwnOrForeignEffectCannotBeApproved(t *testing.T) {
 		t.Fatal(err, show(e))
 	}
 	wantSettled(t, r.awaitOutcome(p.EffectID), events.OutcomeSucceeded)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // Paging through many pending approvals returns all of them.

@@ -24,9 +24,9 @@ const (
 
 // forward sends a console user's request to the leader. It blocks until this node's projection
 // reflects the result.
-func (s consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
-	n := s.node
-	user, known := s.State().User(events.ActorOf(r.Tenant, r.Principal))
+func (cn consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
+	n := cn.node
+	user, known := cn.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known {
 		return nil, wire.NotInTable()
 	}
@@ -47,7 +47,7 @@ func (s consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
 	ctx, cancel = context.WithTimeout(context.Background(), catchUpTimeout)
 	defer cancel()
 	// If the wait times out, the page shows the result at its next refresh.
-	_ = s.Await(ctx, reply.Seq)
+	_ = cn.Await(ctx, reply.Seq)
 	return reply.Reply, nil
 }
 
@@ -73,7 +73,7 @@ func (n *Node) serveStandbys(ctx context.Context) {
 	id := n.dir.home.LedgerID()
 	sub, err := n.connections.ledger.Subscribe(wire.NodeSubject(id, wire.NodeAsk), func(m *nats.Msg) {
 		if r, refusal := wire.Decode[wire.AskRequest](m.Data); refusal == nil && r.LedgerID == id && strings.HasPrefix(m.Reply, wire.InboxPrefix) {
-			go n.serveStandby(m, r)
+			go n.serveForwarded(m, r)
 		}
 	})
 	if err != nil {
@@ -84,8 +84,8 @@ func (n *Node) serveStandbys(ctx context.Context) {
 	_ = sub.Unsubscribe() // Unsubscribe fails only if the connection is closed.
 }
 
-// serveStandby serves one forwarded request, with the same middleware as a direct request.
-func (n *Node) serveStandby(m *nats.Msg, r wire.AskRequest) {
+// serveForwarded serves one forwarded request, with the same middleware as a direct request.
+func (n *Node) serveForwarded(m *nats.Msg, r wire.AskRequest) {
 	var reply wire.AskReply
 	var answer any
 	if user, known := n.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); !known || user.Identity() != r.UserID {

@@ -62,7 +62,7 @@ func TestFullLog(t *testing.T) {
 		wantSettled(t, r.awaitOutcome(id), events.OutcomeSucceeded)
 	}
 	t.Logf("%d effects", len(admitted))
-	s.wantSends(t, len(admitted))
+	s.checkSends(t, len(admitted))
 	r.restart()
 	p = r.as("producer")
 	for n := 0; ; n++ { // the space reserved for the settled effects is free again
@@ -155,7 +155,7 @@ func TestFullLogKeepsApprovalsPending(t *testing.T) {
 	if len(r.pending("approver")) != len(waiting) {
 		t.Error("some pending effects are not listed")
 	}
-	s.wantSends(t, len(admitted))
+	s.checkSends(t, len(admitted))
 }
 
 // Compression takes effect at the first startup after it is configured, and also applies to a

@@ -20,16 +20,16 @@ func sendHandOver(t *testing.T, conn *nats.Conn, id events.LedgerID, to events.I
 }
 
 // leader returns the incarnation that opened the ledger last.
-func (x *externalServer) leader(t *testing.T, id events.LedgerID) events.Incarnation {
+func (es *externalServer) leader(t *testing.T, id events.LedgerID) events.Incarnation {
 	t.Helper()
-	return foldAndCheck(t, readAll(t, x.log(id))).Head().Writer().Incarnation
+	return foldAndCheck(t, readAll(t, es.log(id))).Head().Writer().Incarnation
 }
 
 // promote makes a running node the leader. It first waits for the node's heartbeat, because the
 // other nodes route requests only to a leader that they know is alive.
-func (x *externalServer) promote(r *rig) {
+func (es *externalServer) promote(r *rig) {
 	r.Helper()
-	beats, err := x.connect().Conn().SubscribeSync(wire.NodeSubject(r.home().LedgerID(), wire.NodeBeatVerb))
+	beats, err := es.connect().Conn().SubscribeSync(wire.NodeSubject(r.home().LedgerID(), wire.NodeBeatVerb))
 	if err != nil {
 		r.Fatal(err)
 	}

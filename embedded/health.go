@@ -56,7 +56,7 @@ func (n *Node) watchHealth(ctx context.Context) {
 // key.
 func (n *Node) checkHeads() {
 	problem := monitor.Problem{Check: "heads", Warning: true}
-	switch reason := n.checkpoints.reason(); {
+	switch reason := n.checkpoints.cannotSignReason(); {
 	case n.Writes() && reason != "":
 		problem.Message, problem.After = "log heads are not being signed: "+reason, headSigningGrace
 	case !n.ledger.HasWriter() && n.checkpoints.hasUnusedKey():
@@ -132,7 +132,7 @@ func (n *Node) handOverIfUnhealthy(ctx context.Context) {
 		if n.capacity.fullReason() == "" && n.capacity.heldReason() == "" {
 			continue
 		}
-		for _, standby := range n.peers.current(ctx) {
+		for _, standby := range n.peers.refreshReports(ctx) {
 			// Ignore cancellation, because stepping down cancels ctx, which would look like a
 			// failed handover.
 			if standby.Ready && n.member.HandOverTo(context.WithoutCancel(ctx), standby.Incarnation) {

@@ -17,19 +17,19 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// verbHeld is the verb that a standby uses to ask the leader why effects are waiting.
-const verbHeld wire.NodeVerb = "held"
+// verbHeldEffects is the verb that a standby uses to ask the leader why effects are waiting.
+const verbHeldEffects wire.NodeVerb = "held"
 
-// heldTimeout limits how long a standby delays its reply while it asks the leader why effects are
-// waiting.
-const heldTimeout = 500 * time.Millisecond
+// heldQueryTimeout limits how long a standby delays its reply while it asks the leader why effects
+// are waiting.
+const heldQueryTimeout = 500 * time.Millisecond
 
-type heldRequest struct {
+type heldEffectsQuery struct {
 	Effects []events.EffectID `json:"effects,omitempty"`
 	Backlog bool              `json:"backlog,omitzero"`
 }
 
-type heldReply struct {
+type heldEffectsReply struct {
 	Effects map[events.EffectID]wire.Held `json:"effects,omitempty"`
 	Backlog []wire.Held                   `json:"backlog,omitempty"`
 }
@@ -78,7 +78,7 @@ func (h *heldReasons) withReason(ctx context.Context, view *wire.Effect) *wire.E
 // addReasons adds a reason to each waiting effect in views. It replaces the effect with a copy,
 // because callers can share a view.
 func (h *heldReasons) addReasons(ctx context.Context, views []*wire.Effect) {
-	var request heldRequest
+	var request heldEffectsQuery
 	for _, v := range views {
 		if v != nil && v.State == wire.StateAdmitted {
 			request.Effects = append(request.Effects, v.EffectID)
@@ -101,7 +101,7 @@ func (h *heldReasons) addBacklog(ctx context.Context, status *wire.Status) {
 	if status.Effects[wire.StateAdmitted] == 0 {
 		return
 	}
-	status.Held = append(status.Held, h.lookUp(ctx, heldRequest{Backlog: true}).Backlog...)
+	status.Held = append(status.Held, h.lookUp(ctx, heldEffectsQuery{Backlog: true}).Backlog...)
 	for _, held := range status.Held {
 		if held.HeldBy == wire.HeldByUnreachable {
 			status.Warnings = append(status.Warnings, fmt.Sprintf("cannot connect to the service for operation %s, so its "+
@@ -113,14 +113,14 @@ func (h *heldReasons) addBacklog(ctx context.Context, status *wire.Status) {
 
 // lookUp returns the reasons for waiting that are known to this node and to the leader. If the
 // leader does not reply in time, the result contains only this node's reasons.
-func (h *heldReasons) lookUp(ctx context.Context, request heldRequest) heldReply {
-	reply := h.local(request)
+func (h *heldReasons) lookUp(ctx context.Context, request heldEffectsQuery) heldEffectsReply {
+	reply := h.localReasons(request)
 	if h.hasWriter() {
 		return reply
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), heldTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), heldQueryTimeout)
 	defer cancel()
-	var leader heldReply
+	var leader heldEffectsReply
 	msg, err := h.conn.RequestWithContext(ctx, h.subject, events.CanonicalOf(request))
 	if err != nil || json.Unmarshal(msg.Data, &leader) != nil {
 		return reply
@@ -137,8 +137,8 @@ func (h *heldReasons) lookUp(ctx context.Context, request heldRequest) heldReply
 	return reply
 }
 
-func (h *heldReasons) local(request heldRequest) heldReply {
-	reply := heldReply{Effects: map[events.EffectID]wire.Held{}}
+func (h *heldReasons) localReasons(request heldEffectsQuery) heldEffectsReply {
+	reply := heldEffectsReply{Effects: map[events.EffectID]wire.Held{}}
 	for _, id := range request.Effects {
 		if held, ok := h.dispatcher.HeldBy(id); ok {
 			reply.Effects[id] = held
@@ -153,10 +153,10 @@ func (h *heldReasons) local(request heldRequest) heldReply {
 // serveStandbys replies to queries from standbys until ctx is canceled. It runs only on the leader.
 func (h *heldReasons) serveStandbys(ctx context.Context) {
 	sub, err := h.conn.Subscribe(h.subject, func(msg *nats.Msg) {
-		var request heldRequest
+		var request heldEffectsQuery
 		if strings.HasPrefix(msg.Reply, wire.InboxPrefix) && json.Unmarshal(msg.Data, &request) == nil {
 			// If the reply is lost, the standby omits the leader's reasons.
-			_ = msg.Respond(events.CanonicalOf(h.local(request)))
+			_ = msg.Respond(events.CanonicalOf(h.localReasons(request)))
 		}
 	})
 	if err != nil {

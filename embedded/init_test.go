@@ -84,7 +84,7 @@ func TestInitOnAnExternalServer(t *testing.T) {
 			r.start()
 			r.openTask("shop", 100)
 			wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded)
-			s.wantSends(t, 1)
+			s.checkSends(t, 1)
 			r.stop()
 			foldAndCheck(t, readAll(t, x.log(h.LedgerID())))
 			r.opts.NATSURL = ""

@@ -39,7 +39,7 @@ func withPayload(payload string) string {
 }
 
 // withExtraFields returns a valid request with additional JSON fields.
-func withMembers(members string) string {
+func withExtraFields(members string) string {
 	return `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c","payload":{"account":"a","amount":5},` + members + `}`
 }
 
@@ -52,7 +52,7 @@ func TestInvalidInputIsRefused(t *testing.T) {
 	s := newService(t)
 	r := startRig(t, s)
 	c := r.as("producer")
-	before := r.last()
+	before := r.lastSeq()
 	for _, bad := range []struct {
 		name, body string
 		code       wire.Code
@@ -62,7 +62,7 @@ func TestInvalidInputIsRefused(t *testing.T) {
 		{"two values", withPayload(validPayload) + ` {}`, wire.InvalidPayload, ""},
 		{"an array", `[]`, wire.InvalidRequest, ""},
 		{"duplicate names", withPayload(`{"account":"a","amount":5,"amount":6}`), wire.InvalidPayload, "payload.amount"},
-		{"duplicate names outside", withMembers(`"task_id":"shop"`), wire.InvalidPayload, "task_id"},
+		{"duplicate names outside", withExtraFields(`"task_id":"shop"`), wire.InvalidPayload, "task_id"},
 		{"duplicate names with escapes", withPayload(`{"account":"a","amount":5,"\u0061mount":6}`), wire.InvalidPayload, "payload.amount"},
 		{"2^53", withPayload(`{"account":"a","amount":9007199254740992}`), wire.InvalidPayload, "payload.amount"},
 		{"2^53+1", withPayload(`{"account":"a","amount":9007199254740993}`), wire.InvalidPayload, "payload.amount"},
@@ -78,20 +78,20 @@ func TestInvalidInputIsRefused(t *testing.T) {
 		{"an extra field", withPayload(`{"account":"a","amount":5,"tip":1}`), wire.InputSchemaViolation, "payload"},
 		{"no object", withPayload(`"charge"`), wire.InputSchemaViolation, "payload"},
 		{"no payload", `{"task_id":"shop","operation":"charge","run_id":"r","causal_id":"c"}`, wire.InvalidRequest, "payload"},
-		{"an unknown field", withMembers(`"tenant":"other"`), wire.InvalidRequest, "tenant"},
-		{"a field of another case", withMembers(`"Version":1`), wire.InvalidRequest, "Version"},
-		{"a number as text", withMembers(`"version":"1"`), wire.InvalidRequest, "version"},
-		{"an empty time", withMembers(`"expires_at":""`), wire.InvalidRequest, "expires_at"},
-		{"an invalid time", withMembers(`"expires_at":"tomorrow"`), wire.InvalidRequest, "expires_at"},
-		{"a time in the past", withMembers(`"expires_at":"2001-01-01T00:00:00Z"`), wire.Expired, "expires_at"},
-		{"a negative cost", withMembers(`"max_cost":{"usd_cents":-1}`), wire.InvalidRequest, "max_cost.usd_cents"},
-		{"a cost below the bound", withMembers(`"max_cost":{"usd_cents":4}`), wire.BudgetExceeded, "max_cost.usd_cents"},
+		{"an unknown field", withExtraFields(`"tenant":"other"`), wire.InvalidRequest, "tenant"},
+		{"a field of another case", withExtraFields(`"Version":1`), wire.InvalidRequest, "Version"},
+		{"a number as text", withExtraFields(`"version":"1"`), wire.InvalidRequest, "version"},
+		{"an empty time", withExtraFields(`"expires_at":""`), wire.InvalidRequest, "expires_at"},
+		{"an invalid time", withExtraFields(`"expires_at":"tomorrow"`), wire.InvalidRequest, "expires_at"},
+		{"a time in the past", withExtraFields(`"expires_at":"2001-01-01T00:00:00Z"`), wire.Expired, "expires_at"},
+		{"a negative cost", withExtraFields(`"max_cost":{"usd_cents":-1}`), wire.InvalidRequest, "max_cost.usd_cents"},
+		{"a cost below the bound", withExtraFields(`"max_cost":{"usd_cents":4}`), wire.BudgetExceeded, "max_cost.usd_cents"},
 		{"no run", `{"task_id":"shop","operation":"charge","causal_id":"c","payload":` + validPayload + `}`, wire.InvalidRequest, "run_id"},
 		{"a long id", strings.Replace(withPayload(validPayload), `"c"`, `"`+strings.Repeat("c", 257)+`"`, 1), wire.InvalidRequest, "causal_id"},
 		{"an unknown task", strings.Replace(withPayload(validPayload), "shop", "other", 1), wire.UnknownTask, "task_id"},
 		{"an unknown operation", strings.Replace(withPayload(validPayload), `"charge"`, `"refund"`, 1), wire.UnknownOperation, "operation"},
-		{"an unknown version", withMembers(`"version":7`), wire.UnknownOperation, "operation"},
-		{"a precondition", withMembers(`"precondition":{"etag":"x"}`), wire.PreconditionUnsupported, "precondition"},
+		{"an unknown version", withExtraFields(`"version":7`), wire.UnknownOperation, "operation"},
+		{"a precondition", withExtraFields(`"precondition":{"etag":"x"}`), wire.PreconditionUnsupported, "precondition"},
 		{"a record too large, and a resource", withPayload(`{"account":"` + strings.Repeat("a", 65<<10) + `","amount":5}`), wire.RecordTooLarge, "payload"},
 		{"a record too large", withPayload(`{"account":"a","amount":5,"note":"` + strings.Repeat("a", 65<<10) + `"}`), wire.RecordTooLarge, "payload"},
 		{"maximum nesting", withPayload(`{"account":` + strings.Repeat("[", 62) + strings.Repeat("]", 62) + `,"amount":5}`), wire.InputSchemaViolation, "payload"},
@@ -108,10 +108,10 @@ func TestInvalidInputIsRefused(t *testing.T) {
 			})
 		}
 	}
-	if last := r.last(); last != before {
+	if last := r.lastSeq(); last != before {
 		t.Fatalf("the log went from entry %d to %d", before, last)
 	}
-	s.wantSends(t, 0)
+	s.checkSends(t, 0)
 	// Boundary values are accepted.
 	for i, payload := range []string{validPayload, `{"account":"a","amount":9007199254740991}`, `{"account":"\u00e9\ud83d\ude00","amount":5.0}`, " {\n\"amount\" : 5e0 , \"account\":\"b\"} "} {
 		if refusal := sendRaw(t, c, wire.EffectPrepare, strings.Replace(withPayload(payload), `"c"`, fmt.Sprintf(`"c%d"`, i), 1)); refusal != nil {
@@ -136,14 +136,14 @@ func TestUnboundedCostIsRefused(t *testing.T) {
 	}
 	r.start()
 	r.openTask("shop", 100)
-	before := r.last()
+	before := r.lastSeq()
 	for name := range bounds {
 		refusal := sendRaw(t, r.as("producer"), wire.EffectSubmit, strings.Replace(withPayload(validPayload), `"charge"`, `"`+name+`"`, 1))
 		if refusal == nil || refusal.Code != wire.CostUnbounded || refusal.Field != "payload" {
 			t.Errorf("%s: %v", name, refusal)
 		}
 	}
-	if last := r.last(); last != before {
+	if last := r.lastSeq(); last != before {
 		t.Fatalf("the log went from entry %d to %d", before, last)
 	}
 }

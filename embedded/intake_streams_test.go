@@ -76,7 +76,7 @@ func TestIntakeIsolatesUsers(t *testing.T) {
 	if got := preparedSteps(readAll(t, r.log()), "forged"); len(got) > 0 {
 		t.Error("a forged request was decided")
 	}
-	s.wantSends(t, 0)
+	s.checkSends(t, 0)
 }
 
 // A ledger created by an earlier version is served without a queue, and its status reports that the

@@ -84,7 +84,7 @@ func preparedSteps(entries []events.Stored, run string) (ids []string) {
 	return ids
 }
 
-func numbers(n int) (ids []string) {
+func sequentialIDs(n int) (ids []string) {
 	for i := range n {
 		ids = append(ids, fmt.Sprint(i))
 	}
@@ -142,7 +142,7 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 		st, err := o.Status(t.Context())
 		return err == nil && isQueueEmpty(st)
 	})
-	for _, id := range compareWithService(t, o, s, &acknowledged{}, kills) {
+	for _, id := range compareWithService(t, o, s, &acknowledgedEffects{}, kills) {
 		if e, err := o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: id}); err != nil || e.State != wire.StateSettled {
 			t.Errorf("reconcile: %v %s", err, show(e))
 		}
@@ -157,7 +157,7 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 			succeeded++
 		}
 	}
-	s.wantSends(t, succeeded)
+	s.checkSends(t, succeeded)
 	if denied, err := o.Denials(t.Context(), wire.DenialListRequest{}); err != nil || len(denied.Items) > 0 {
 		t.Errorf("denials: %v %+v", err, denied.Items)
 	}
@@ -168,7 +168,7 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 	t.Logf("%d of %d were sent", succeeded, requests)
 	p.terminate(t)
 	r.checkAccounting(s, task)
-	if got := preparedSteps(r.readStored(), "run"); !slices.Equal(got, numbers(requests)) {
+	if got := preparedSteps(r.readStored(), "run"); !slices.Equal(got, sequentialIDs(requests)) {
 		t.Errorf("prepared in the order %v", got)
 	}
 }
@@ -223,18 +223,18 @@ func TestIntakeBackpressure(t *testing.T) {
 	if n := len(r.denials()); n > 0 {
 		t.Fatalf("%d denials", n)
 	}
-	s.wantSends(t, 6)
+	s.checkSends(t, 6)
 	r.restart() // the queued requests survive, and none was decided
 	if _, err := r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"}); err != nil {
 		t.Fatal(err)
 	}
 	wantSettled(t, r.awaitQueued("flood", fmt.Sprint(kept-1)), events.OutcomeSucceeded)
 	r.awaitEmptyQueue()
-	if got := preparedSteps(readAll(t, r.log()), "flood"); !slices.Equal(got, numbers(kept)) {
+	if got := preparedSteps(readAll(t, r.log()), "flood"); !slices.Equal(got, sequentialIDs(kept)) {
 		t.Errorf("%d requests were decided in the order %v", kept, got)
 	}
 	r.awaitIdle()
-	s.wantSends(t, 6+kept)
+	s.checkSends(t, 6+kept)
 }
 
 // An admission that is refused for lack of budget leaves the effect permitted. The queue does not
@@ -255,7 +255,7 @@ func TestIntakeBudget(t *testing.T) {
 	if e := r.get(d[0].EffectID); e.State != wire.StatePermitted {
 		t.Fatal(show(e))
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // The queued requests of a removed producer are denied and deleted, even if a new user has the same

@@ -82,7 +82,7 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
-	begin := home.InitOptions{Now: time.Now(), External: true, Joins: id, Settings: joinedSettings(status.Replicas, o.CA)}
+	begin := home.InitOptions{Now: time.Now(), External: true, Joins: id, Settings: joinedNodeSettings(status.Replicas, o.CA)}
 	if o.Archive != "" {
 		begin.Settings += fmt.Sprintf("\n# Set keep as on the other nodes. Default: 30d.\narchive:\n  dir: %q\n", o.Archive)
 	}
@@ -93,8 +93,8 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	return JoinResult{LedgerID: string(id), Data: h.Dir(), Checked: end}, nil
 }
 
-// joinedSettings returns the initial effectd.yaml of a joined node.
-func joinedSettings(replicas int, ca string) string {
+// joinedNodeSettings returns the initial effectd.yaml of a joined node.
+func joinedNodeSettings(replicas int, ca string) string {
 	text := fmt.Sprintf("# Settings of an additional node of a ledger. Every key is optional.\n\nreplicas: %d\n", replicas)
 	if ca != "" {
 		text += fmt.Sprintf("tls:\n  ca: %q\n", ca)

@@ -49,33 +49,33 @@ func newSessionSource() *sessionSource {
 	return l
 }
 
-func (l *sessionSource) set(current *session, done bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.current, l.finished = current, done
-	l.changed.Broadcast()
+func (ss *sessionSource) set(current *session, done bool) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	ss.current, ss.finished = current, done
+	ss.changed.Broadcast()
 }
 
 // next waits for a session. It returns nil when the test is finished.
-func (l *sessionSource) next() *session {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for l.current == nil && !l.finished {
-		l.changed.Wait()
+func (ss *sessionSource) next() *session {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	for ss.current == nil && !ss.finished {
+		ss.changed.Wait()
 	}
-	if l.finished {
+	if ss.finished {
 		return nil
 	}
-	return l.current
+	return ss.current
 }
 
-// acknowledged is the set of effects that producers got a reply for.
-type acknowledged struct {
+// acknowledgedEffects is the set of effects that producers got a reply for.
+type acknowledgedEffects struct {
 	mu      sync.Mutex
 	effects map[events.EffectID]bool // true if the reply had a receipt
 }
 
-func (a *acknowledged) add(e *wire.Effect) {
+func (a *acknowledgedEffects) add(e *wire.Effect) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.effects[e.EffectID] = a.effects[e.EffectID] || e.Receipt != nil
@@ -83,7 +83,7 @@ func (a *acknowledged) add(e *wire.Effect) {
 
 // produce submits effects sequentially, and retries each request across node restarts until it gets
 // a reply.
-func produce(t testing.TB, l *sessionSource, known *acknowledged, run string, random *rand.Rand) {
+func produce(t testing.TB, l *sessionSource, known *acknowledgedEffects, run string, random *rand.Rand) {
 	for n := 0; ; n++ {
 		request := wire.SubmitRequest{PrepareRequest: charge(run, strconv.Itoa(n), 1+random.IntN(9)), TimeoutMS: 5000}
 		if random.IntN(2) == 0 {
@@ -137,7 +137,7 @@ type load struct {
 	*rig
 	*sessionSource
 	service *service
-	known   *acknowledged
+	known   *acknowledgedEffects
 	workers sync.WaitGroup
 	epochs  []string // the feed's epoch at the start and at the end
 }
@@ -161,7 +161,7 @@ func newLoad(t testing.TB, dir string, seed uint64, settings string) *load {
 	r.openTask("shop", 1<<40)
 	epoch := r.checkFeed()
 	r.stop()
-	l := &load{rig: r, epochs: []string{epoch}, sessionSource: newSessionSource(), service: s, known: &acknowledged{effects: map[events.EffectID]bool{}}}
+	l := &load{rig: r, epochs: []string{epoch}, sessionSource: newSessionSource(), service: s, known: &acknowledgedEffects{effects: map[events.EffectID]bool{}}}
 	for i := range producers {
 		own := rand.New(rand.NewPCG(seed, uint64(i)+1))
 		l.workers.Go(func() { produce(t, l.sessionSource, l.known, fmt.Sprint("run-", i), own) })
@@ -174,9 +174,9 @@ func newLoad(t testing.TB, dir string, seed uint64, settings string) *load {
 func (l *load) finishAndCheck(faults int) {
 	l.Helper()
 	s, p := l.service, l.serve()
-	before, _ := s.total()
+	before, _ := s.sendStats()
 	l.set(&session{l.Context(), p.as(l, l.rig, "producer")}, false)
-	eventually(l, "the final incarnation sends effects", func() bool { n, _ := s.total(); return n > before })
+	eventually(l, "the final incarnation sends effects", func() bool { n, _ := s.sendStats(); return n > before })
 	l.set(nil, true)
 	l.workers.Wait()
 
@@ -227,13 +227,13 @@ func (r *rig) runAndKill(l *sessionSource, random *rand.Rand) {
 }
 
 // attach points the producers at p until the returned function is called.
-func (l *sessionSource) attach(r *rig, p *process) (end func()) {
+func (ss *sessionSource) attach(r *rig, p *process) (end func()) {
 	r.Helper()
 	ctx, cancel := context.WithCancel(r.Context())
 	c := p.as(r, r, "producer")
-	l.set(&session{ctx, c}, false)
+	ss.set(&session{ctx, c}, false)
 	return func() {
-		l.set(nil, false)
+		ss.set(nil, false)
 		cancel()
 		c.Close()
 	}
@@ -241,7 +241,7 @@ func (l *sessionSource) attach(r *rig, p *process) (end func()) {
 
 // compareWithService waits until no effect is in flight, and compares each effect with the requests
 // that the service received. It returns the unknown effects.
-func compareWithService(t testing.TB, o *client.Client, s *service, known *acknowledged, kills int) (unknown []events.EffectID) {
+func compareWithService(t testing.TB, o *client.Client, s *service, known *acknowledgedEffects, kills int) (unknown []events.EffectID) {
 	t.Helper()
 	eventually(t, "no effect is in flight", func() bool {
 		st, err := o.Status(t.Context())
@@ -250,7 +250,7 @@ func compareWithService(t testing.TB, o *client.Client, s *service, known *ackno
 		}
 		return st.Effects[wire.StateAdmitted] == 0 && st.Effects[wire.StateDispatched] == 0
 	})
-	_, twice := s.total()
+	_, twice := s.sendStats()
 	if len(twice) > 0 {
 		t.Fatalf("sent twice: %v", twice)
 	}
@@ -310,8 +310,8 @@ func (r *rig) checkAccounting(s *service, task wire.Task) {
 			r.Errorf("%s: %+v is reserved although every effect is settled", unit, a)
 		}
 	}
-	if spent := task.Budgets["usd_cents"].Spent; spent != s.charged() {
-		r.Errorf("spent %d, the service charged %d", spent, s.charged())
+	if spent := task.Budgets["usd_cents"].Spent; spent != s.totalCharged() {
+		r.Errorf("spent %d, the service charged %d", spent, s.totalCharged())
 	}
 	r.checkNoDuplicates(entries)
 	checkProjection(r, r)

@@ -18,7 +18,7 @@ func TestPauseOnTwoNodes(t *testing.T) {
 	x, writer, standby := newPair(t, s, "concurrency: 32", "concurrency: 1")
 	arrived, unblock := s.holdResponses()
 	var ids []events.EffectID
-	for _, step := range numbers(backlog) {
+	for _, step := range sequentialIDs(backlog) {
 		ids = append(ids, writer.submitNoWait("r", step).EffectID)
 	}
 	receive(t, "the first send arrives", arrived)
@@ -43,13 +43,13 @@ func TestPauseOnTwoNodes(t *testing.T) {
 	}
 	writer.queue("producer", queuedCharge("queued", 0))
 	x.promote(standby)
-	s.wantSends(t, backlog-held)
+	s.checkSends(t, backlog-held)
 
 	operator := writer.as("operator")
-	acrossFailover(t, func(ctx context.Context) (wire.PauseReply, error) { return operator.Resume(ctx, request) })
+	retryAcrossFailover(t, func(ctx context.Context) (wire.PauseReply, error) { return operator.Resume(ctx, request) })
 	for _, id := range append(ids, writer.awaitQueued("queued", "0").EffectID) {
 		wantSettled(t, writer.awaitOutcome(id), events.OutcomeSucceeded)
 	}
-	s.wantSends(t, backlog+1)
+	s.checkSends(t, backlog+1)
 	foldAndCheck(t, readAll(t, writer.log()))
 }

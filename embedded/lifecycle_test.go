@@ -121,13 +121,13 @@ func TestStopEndsWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "no request is in flight", func() bool { return r.inFlight() == 0 })
+	eventually(t, "no request is in flight", func() bool { return r.inFlightCount() == 0 })
 	waited := make(chan error, 1)
 	go func() {
 		_, err := o.Get(t.Context(), wire.GetRequest{EffectID: e.EffectID, Wait: wire.WaitTerminal, TimeoutMS: 600_000})
 		waited <- err
 	}()
-	eventually(t, "the request is in flight", func() bool { return r.inFlight() == 1 })
+	eventually(t, "the request is in flight", func() bool { return r.inFlightCount() == 1 })
 	r.stop()
 	if err := receive(t, "the long poll returns", waited); codeOf(err) != wire.LedgerUnavailable && codeOf(err) != wire.WaitTimeout {
 		t.Fatal(err)
@@ -162,8 +162,8 @@ func TestStopMarksTheEnd(t *testing.T) {
 	}
 }
 
-// inFlight returns the number of requests that the node is serving, excluding this query.
-func (r *rig) inFlight() (n int64) {
+// inFlightCount returns the number of requests that the node is serving, excluding this query.
+func (r *rig) inFlightCount() (n int64) {
 	r.Helper()
 	m, err := r.as("auditor").Conn().Request("$SRV.STATS.effectd", nil, waitTimeout)
 	if err != nil {
@@ -215,7 +215,7 @@ func TestReload(t *testing.T) {
 		t.Fatal(err, show(e))
 	}
 
-	before := r.last()
+	before := r.lastSeq()
 	r.write("operations/refund.yaml", strings.Replace(contract, "timeout: 60s", "timeout: 59s", 1))
 	if err := r.node.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "refund") {
 		t.Fatal(err)
@@ -225,7 +225,7 @@ func TestReload(t *testing.T) {
 	if err := r.node.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "policy.cedar") {
 		t.Fatal(err)
 	}
-	if last := r.last(); last != before {
+	if last := r.lastSeq(); last != before {
 		t.Fatalf("a refused reload wrote entry %d", last)
 	}
 	if _, err := submit("refund", "b"); err != nil {
@@ -248,5 +248,5 @@ func TestReload(t *testing.T) {
 	if _, err := second.Status(t.Context()); err == nil || codeOf(err) != "" {
 		t.Fatalf("the removed user got a reply: %v", err)
 	}
-	s.wantSends(t, 3)
+	s.checkSends(t, 3)
 }

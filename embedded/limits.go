@@ -24,19 +24,19 @@ func (c *capacity) limits() []monitor.Limit {
 	bounds := state.Head().Limits
 	const refused = "new effects are refused"
 	all := []monitor.Limit{
-		limitOf("effect_records", int64(state.EffectCount()), bounds.EffectRecords, refused),
-		withReserve(limitOf("live_bytes", state.Held(), bounds.LiveBytes, refused), liveReserve(state)),
-		limitOf("prepared_per_principal", maxPrepared(state), bounds.PreparedPerPrincipal, "a user cannot prepare new effects"),
+		newLimit("effect_records", int64(state.EffectCount()), bounds.EffectRecords, refused),
+		withReserve(newLimit("live_bytes", state.Held(), bounds.LiveBytes, refused), liveReserve(state)),
+		newLimit("prepared_per_principal", maxPreparedPerUser(state), bounds.PreparedPerPrincipal, "a user cannot prepare new effects"),
 	}
 	if free := c.diskFree.Load(); free > 0 {
 		all = append(all, monitor.Limit{Name: "disk_reserve", Used: int64(c.config.DiskReserve), Bound: free, PerNode: true, Consequence: refused,
 			Usage: fmt.Sprintf("%d MiB are free on the disk, and disk_reserve is %d MiB", free>>20, c.config.DiskReserve>>20)})
 	}
 	if size := c.logSize.Load(); size != nil {
-		all = append(all, withReserve(limitOf("log_bytes", size.used+ledger.Kept(state), size.capacity, refused), logPerEffect))
+		all = append(all, withReserve(newLimit("log_bytes", size.used+ledger.Kept(state), size.capacity, refused), logPerEffect))
 	}
 	if c.spool != nil {
-		spool := limitOf("spool_bytes", c.spool.Bytes(), int64(c.config.SpoolBytes), "this node cannot send effects")
+		spool := newLimit("spool_bytes", c.spool.Bytes(), int64(c.config.SpoolBytes), "this node cannot send effects")
 		spool.PerNode = true
 		all = append(all, spool)
 	}
@@ -71,12 +71,12 @@ func withReserve(l monitor.Limit, bytes int64) monitor.Limit {
 	return l
 }
 
-func limitOf(name string, used, bound int64, stops string) monitor.Limit {
+func newLimit(name string, used, bound int64, stops string) monitor.Limit {
 	return monitor.Limit{Name: name, Used: used, Bound: bound, Consequence: stops, Usage: fmt.Sprintf("%d of %d %s are used", used, bound, name)}
 }
 
-// maxPrepared returns the highest per-user count of effects that have not been admitted yet.
-func maxPrepared(s *aggregate.State) (most int64) {
+// maxPreparedPerUser returns the highest per-user count of effects that have not been admitted yet.
+func maxPreparedPerUser(s *aggregate.State) (most int64) {
 	of := map[events.Actor]int64{}
 	s.EachTotal(func(t *aggregate.Total) bool {
 		who := events.ActorOf(t.Tenant, t.Principal)
@@ -136,7 +136,7 @@ func (c *capacity) readAuxStats(ctx context.Context, js jetstream.JetStream, bac
 	}
 	if s, err := js.Stream(ctx, wire.PayloadStream); err == nil {
 		i := s.CachedInfo()
-		b.limits = append(b.limits, limitOf("payload_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "new effects with a protected payload are refused"))
+		b.limits = append(b.limits, newLimit("payload_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "new effects with a protected payload are refused"))
 	}
 	if s, err := js.Stream(ctx, wire.RequestStream); err == nil {
 		b.limits = append(b.limits, queueLimit(ctx, s))
@@ -159,7 +159,7 @@ func (c *capacity) readAuxStats(ctx context.Context, js jetstream.JetStream, bac
 // queued requests, whichever is closer to its limit.
 func queueLimit(ctx context.Context, s jetstream.Stream) monitor.Limit {
 	i := s.CachedInfo()
-	all := limitOf("request_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "the queue refuses all requests")
+	all := newLimit("request_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "the queue refuses all requests")
 	if i.State.Msgs == 0 {
 		return all
 	}

@@ -34,8 +34,8 @@ import (
 
 // Each task's budget covers only some of the effects that users submit.
 const (
-	perTask         = 6 // effects that users submit
-	budgeted        = 4 // effects that the budget allows
+	effectsPerTask  = 6 // effects that users submit
+	budgetedEffects = 4 // effects that the budget allows
 	concurrentUsers = 6 // concurrent users
 )
 
@@ -72,7 +72,7 @@ var budgetModel = porcupine.NondeterministicModel{
 	Step: func(state, input, output any) []any {
 		now, in, out := state.(uint64), input.(opInput), output.(opOutput)
 		this := uint64(1) << max(in.effect, 0)
-		has, full := now&this != 0, bits.OnesCount64(now) == budgeted
+		has, full := now&this != 0, bits.OnesCount64(now) == budgetedEffects
 		after, holds := now, true
 		switch {
 		case out.unwritten, out.unknown && (!in.submit || has || full):
@@ -105,11 +105,11 @@ type history struct {
 	lost  atomic.Int64                    // calls without a reply, or refused as unavailable
 	mu    sync.Mutex
 	all   []porcupine.Operation
-	reads []readAt
+	reads []positionedRead
 }
 
 // A positionedRead records a read and the log position at which it was served.
-type readAt struct {
+type positionedRead struct {
 	opInput
 	opOutput
 	min, at events.Position
@@ -155,7 +155,7 @@ func (h *history) record(who int, in opInput, named bool, call func(at string) (
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !in.submit && err == nil {
-		h.reads = append(h.reads, readAt{in, out, minimum, pos})
+		h.reads = append(h.reads, positionedRead{in, out, minimum, pos})
 	}
 	if in.submit || named {
 		h.all = append(h.all, porcupine.Operation{ClientId: who, Input: in, Call: begin, Output: out, Return: end})
@@ -166,7 +166,7 @@ func (h *history) record(who int, in opInput, named bool, call func(at string) (
 func (h *history) runUser(ctx context.Context, who int, producer, operator *client.Client, task func() int) {
 	random := rand.New(rand.NewPCG(uint64(who), 1))
 	for ctx.Err() == nil {
-		in := opInput{task: task(), effect: random.IntN(perTask), submit: random.IntN(2) == 0}
+		in := opInput{task: task(), effect: random.IntN(effectsPerTask), submit: random.IntN(2) == 0}
 		if random.IntN(5) == 0 {
 			in.effect, in.submit = -1, false
 		}
@@ -215,7 +215,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 	const tasks = 240
 	for i := range tasks {
 		open := taskRequest(events.TaskID(fmt.Sprintf("task-%d", i)), 1_000_000)
-		open.Budgets["effects"] = budgeted
+		open.Budgets["effects"] = budgetedEffects
 		mustOpenTask(t, operator, open)
 	}
 	h := &history{began: time.Now()}
@@ -438,7 +438,7 @@ func (c *cluster) checkFinalState(t *testing.T, r *rig, s *service, h *history) 
 	if first := a.Report().First; first != nil {
 		t.Errorf("the log: %+v", first)
 	}
-	n, twice := s.total()
+	n, twice := s.sendStats()
 	if len(twice) > 0 || n < succeeded || n > succeeded+unknown {
 		t.Errorf("%d sends at the service: %d succeeded, %d are unknown; more than once: %v", n, succeeded, unknown, twice)
 	}

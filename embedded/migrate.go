@@ -80,8 +80,8 @@ func makeArchiveDir(dir string, stream eventlog.Status) error {
 
 // migrateStore builds a new store for the embedded server in the same way as a recovery (M10), and
 // deletes the old store. If an old store is kept instead, migrateStore returns its path.
-func (f *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former string, err error) {
-	n, step := f.node, f.node.dir.opts.step
+func (rec *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former string, err error) {
+	n, step := rec.node, rec.node.dir.opts.step
 	dirs := &storeDirs{current: n.dir.home.NATSDir(), next: n.dir.home.NATSDir() + ".new"}
 	// The directory swap was interrupted between its two renames.
 	if !pathExists(dirs.current) && pathExists(filepath.Join(dirs.next, recoveryMarker)) {
@@ -103,31 +103,31 @@ func (f *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former s
 		err := dirs.finish()
 		return dirs.archived, err
 	}
-	f.dirs, err = prepareStoreDirs(n.dir.home, mark.Fingerprint)
+	rec.dirs, err = prepareStoreDirs(n.dir.home, mark.Fingerprint)
 	if err := step.after("prepared", err); err != nil {
 		return "", fmt.Errorf("prepare the new store: %w", err)
 	}
-	f.migrated = &status
-	end, err := f.run(ctx, n.entriesOf(old, status.LastSeq))
+	rec.migrated = &status
+	end, err := rec.run(ctx, n.logEntrySource(old, status.LastSeq))
 	if err != nil {
-		return "", errors.Join(err, f.dirs.abandon())
+		return "", errors.Join(err, rec.dirs.abandon())
 	}
 	if err := step.after("filled", nil); err != nil {
 		return "", err
 	}
-	if err := step.after("swapped", f.dirs.swap()); err != nil {
+	if err := step.after("swapped", rec.dirs.swap()); err != nil {
 		return "", err
 	}
 	if err := step.after("anchored", n.resetAnchor(ctx, end)); err != nil {
 		return "", err
 	}
-	if err := os.RemoveAll(f.dirs.next); err != nil {
+	if err := os.RemoveAll(rec.dirs.next); err != nil {
 		return "", err
 	}
-	if err := f.dirs.finish(); err != nil {
+	if err := rec.dirs.finish(); err != nil {
 		return "", err
 	}
-	return f.dirs.archived, nil
+	return rec.dirs.archived, nil
 }
 
 // checkMigrated applies any migration recorded in the log to the anchor, and verifies the log
@@ -142,8 +142,8 @@ func (n *offlineNode) checkMigrated(ctx context.Context, log eventlog.Log, mark 
 	return status, makeArchiveDir(n.dir.config.Archive.Dir, status)
 }
 
-// entriesOf returns a source that yields the entries of a log up to sequence `last`.
-func (n *offlineNode) entriesOf(log eventlog.Log, last uint64) entrySource {
+// logEntrySource returns a source that yields the entries of a log up to sequence `last`.
+func (n *offlineNode) logEntrySource(log eventlog.Log, last uint64) entrySource {
 	return func(ctx context.Context, use func(events.Stored) error) error {
 		return eachEntry(ctx, log, 1, last, func(s events.Stored) (bool, error) {
 			n.dir.opts.Progress("copy", s.Seq, last)

@@ -46,8 +46,8 @@ type streamMigration struct {
 }
 
 // migrateStream replaces the stream on an external server.
-func (f *recovery) migrateStream(ctx context.Context, mark anchor.Mark) error {
-	n := f.node
+func (rec *recovery) migrateStream(ctx context.Context, mark anchor.Mark) error {
+	n := rec.node
 	if err := n.dial(ctx); err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (f *recovery) migrateStream(ctx context.Context, mark anchor.Mark) error {
 		return err
 	}
 	plan := n.dir.home.MigrationFile()
-	m := &streamMigration{recovery: f, js: js, step: n.dir.opts.step, plan: plan,
+	m := &streamMigration{recovery: rec, js: js, step: n.dir.opts.step, plan: plan,
 		copyFile: filepath.Join(n.dir.home.Dir(), "archive-enable.jsonl.zst")}
 	if err := m.run(ctx, mark); err != nil {
 		if pathExists(plan) {
@@ -165,11 +165,11 @@ func (m *streamMigration) copy(ctx context.Context, old *eventlog.Stream) error 
 	if err != nil {
 		return err
 	}
-	err = m.node.entriesOf(old, last)(ctx, func(s events.Stored) error { return errorOnly(w.Write(s.Body)) })
+	err = m.node.logEntrySource(old, last)(ctx, func(s events.Stored) error { return errorOnly(w.Write(s.Body)) })
 	if err = errors.Join(err, w.Close()); err != nil {
 		return err
 	}
-	copied, err := m.audited(ctx, fresh)
+	copied, err := m.auditExport(ctx, fresh)
 	if err != nil {
 		return err
 	}
@@ -182,15 +182,15 @@ func (m *streamMigration) copy(ctx context.Context, old *eventlog.Stream) error 
 	return atomicfile.Sync(m.node.dir.home.Dir())
 }
 
-// audited verifies that an export has every entry that any node has published, and returns its last
-// sequence.
-func (m *streamMigration) audited(ctx context.Context, file string) (last uint64, err error) {
+// auditExport verifies that an export has every entry that any node has published, and returns its
+// last sequence.
+func (m *streamMigration) auditExport(ctx context.Context, file string) (last uint64, err error) {
 	others, err := publishedMarks(ctx, m.js)
 	if err != nil {
 		return 0, err
 	}
 	m.seen = append(m.seen, others...)
-	return m.checkCopy(ctx, RecoverOptions{Entries: entriesIn(file)})
+	return m.checkCopy(ctx, RecoverOptions{Entries: exportEntrySource(file)})
 }
 
 // restore creates the new stream, fills it from the copy, and records the migration.
@@ -203,7 +203,7 @@ func (m *streamMigration) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	last, err := m.audited(ctx, m.copyFile)
+	last, err := m.auditExport(ctx, m.copyFile)
 	if err != nil {
 		return err
 	}
@@ -213,7 +213,7 @@ func (m *streamMigration) restore(ctx context.Context) error {
 	if err := m.step.after("created", err); err != nil {
 		return err
 	}
-	if err := m.step.after("uploaded", m.upload(ctx, m.js, RecoverOptions{Entries: entriesIn(m.copyFile)}, last)); err != nil {
+	if err := m.step.after("uploaded", m.upload(ctx, m.js, RecoverOptions{Entries: exportEntrySource(m.copyFile)}, last)); err != nil {
 		return err
 	}
 	if m.log, err = m.attach(ctx); err != nil {
@@ -244,8 +244,8 @@ func (m *streamMigration) removeFiles() error {
 	return os.RemoveAll(m.plan)
 }
 
-// entriesIn returns a source that yields the entries in an export file.
-func entriesIn(file string) entrySource {
+// exportEntrySource returns a source that yields the entries in an export file.
+func exportEntrySource(file string) entrySource {
 	return func(ctx context.Context, use func(events.Stored) error) error {
 		r, err := archive.Open(file)
 		if err != nil {

@@ -27,7 +27,7 @@ func (w writerLog) Append(ctx context.Context, s events.Stored) error {
 	err := w.Stream.Append(ctx, s)
 	w.appends.End(s.Seq, appendFailure(ctx, err))
 	if err == nil {
-		w.store.health.noteResponse()
+		w.store.health.recordResponse()
 		if w.store.monitor != nil {
 			w.store.monitor.Appended(time.Since(began))
 		}
@@ -125,7 +125,7 @@ func (n *Node) view() monitor.View {
 	v := monitor.View{State: n.store.projection.State(), Now: at, Distrusted: n.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
 		Held: n.capacity.heldReason(), Limits: n.capacity.limits()}
 	if v.Distrusted == "" { // a distrusted node does not poll the log
-		v.LogSilent = n.store.health.silence()
+		v.LogSilent = n.store.health.sinceLastResponse()
 		v.Dispatching = clock && v.Held == "" && n.sending.effects.Active()
 	}
 	if size := n.capacity.logSize.Load(); size != nil {

@@ -95,6 +95,6 @@ func TestFailedMoveLeavesOneWriter(t *testing.T) {
 		}
 		r.awaitOutcome(r.submitNoWait("r", "c").EffectID)
 		r.stop()
-		s.wantSends(t, 1)
+		s.checkSends(t, 1)
 	}
 }

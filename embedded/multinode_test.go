@@ -36,23 +36,23 @@ func awaitLeader(t testing.TB, conn *nats.Conn, id events.LedgerID) {
 }
 
 // join starts an additional node on the same log.
-func (x *externalServer) join(r *rig) *rig {
-	x.Helper()
+func (es *externalServer) join(r *rig) *rig {
+	es.Helper()
 	if r.node != nil {
-		awaitLeader(x, x.connect().Conn(), r.home().LedgerID())
+		awaitLeader(es, es.connect().Conn(), r.home().LedgerID())
 	}
-	dir := filepath.Join(x.TempDir(), "joined")
-	joined, err := embedded.Join(x.Context(), embedded.JoinOptions{Data: dir, NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, Logger: logger()})
+	dir := filepath.Join(es.TempDir(), "joined")
+	joined, err := embedded.Join(es.Context(), embedded.JoinOptions{Data: dir, NATSURL: es.server.ClientURL(), NKeyFile: es.keyFile, Logger: logger()})
 	if err != nil {
-		x.Fatal(err)
+		es.Fatal(err)
 	}
 	if joined.LedgerID != string(r.home().LedgerID()) || joined.Checked.Seq == 0 {
-		x.Fatalf("joined %+v", joined)
+		es.Fatalf("joined %+v", joined)
 	}
-	j := &rig{TB: x, dir: dir, opts: embedded.Options{Data: dir, NATSURL: x.server.ClientURL(), NKeyFile: x.keyFile, Logger: logger(), ShutdownBudget: 10 * time.Second}}
+	j := &rig{TB: es, dir: dir, opts: embedded.Options{Data: dir, NATSURL: es.server.ClientURL(), NKeyFile: es.keyFile, Logger: logger(), ShutdownBudget: 10 * time.Second}}
 	j.opts.FailoverTimeout = r.opts.FailoverTimeout
 	j.start()
-	x.Cleanup(j.stop)
+	es.Cleanup(j.stop)
 	return j
 }
 
@@ -74,9 +74,9 @@ func newPairWithFailover(t *testing.T, s *service, timeout time.Duration, edits 
 	return x, writer, x.join(writer)
 }
 
-// acrossFailover retries a call until it succeeds, as a client does while the leader changes. It
-// hides ledger_unavailable and commit_unknown, so use it only in a test that causes a failover.
-func acrossFailover[T any](t testing.TB, call func(context.Context) (T, error)) T {
+// retryAcrossFailover retries a call until it succeeds, as a client does while the leader changes.
+// It hides ledger_unavailable and commit_unknown, so use it only in a test that causes a failover.
+func retryAcrossFailover[T any](t testing.TB, call func(context.Context) (T, error)) T {
 	t.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -104,8 +104,8 @@ func mustCall[T any](t testing.TB, call func(context.Context) (T, error)) T {
 	return got
 }
 
-// writerOf returns the node that opened the ledger last.
-func writerOf(entries []events.Stored) (node string) {
+// lastLeaderOf returns the node that opened the ledger last.
+func lastLeaderOf(entries []events.Stored) (node string) {
 	for _, entry := range entries {
 		for _, ev := range entry.Events {
 			if o, ok := ev.Data.(events.LedgerOpened); ok && !o.Standby {
@@ -123,7 +123,7 @@ func TestSeveralNodes(t *testing.T) {
 	s := newService(t)
 	x, writer, standby := newPair(t, s, "concurrency: 32", "concurrency: 4")
 	third := x.join(writer)
-	if writerOf(readAll(t, x.log(writer.home().LedgerID()))) != writer.node.Name() {
+	if lastLeaderOf(readAll(t, x.log(writer.home().LedgerID()))) != writer.node.Name() {
 		t.Fatal("a joining node took over from a healthy leader")
 	}
 	nodes := []*rig{writer, standby, third}
@@ -156,7 +156,7 @@ func TestSeveralNodes(t *testing.T) {
 	// One entry may admit many effects, but each entry is delivered to only one node.
 	log := x.log(writer.home().LedgerID())
 	eventually(t, "each node has dispatched", func() bool {
-		claims := claimsOf(readAll(t, log))
+		claims := countClaimsByNode(readAll(t, log))
 		if !slices.ContainsFunc(nodes, func(r *rig) bool { return claims[r.node.Name()] == 0 }) {
 			return true
 		}
@@ -164,7 +164,7 @@ func TestSeveralNodes(t *testing.T) {
 		effects++
 		return false
 	})
-	s.wantSends(t, effects)
+	s.checkSends(t, effects)
 	if b := writer.task("shop").Budgets["effects"]; b.Spent != int64(effects) || b.Reserved != 0 {
 		t.Errorf("%+v, want %d spent", b, effects)
 	}
@@ -180,17 +180,17 @@ func TestTakeOverByStandby(t *testing.T) {
 	x, first, second := newPairWithFailover(t, s, 0)
 	url := x.server.ClientURL()
 	producer, operator := dial(t, url, first.dir, "producer"), dial(t, url, first.dir, "operator")
-	before := acrossFailover(t, submitCall(producer, "before"))
+	before := retryAcrossFailover(t, submitCall(producer, "before"))
 	name, log := second.node.Name(), x.log(first.home().LedgerID())
 
 	first.stop()
 	began := time.Now()
-	after := acrossFailover(t, submitCall(producer, "after"))
+	after := retryAcrossFailover(t, submitCall(producer, "after"))
 	t.Logf("served again after %s", time.Since(began))
-	if repeat := acrossFailover(t, submitCall(producer, "before")); repeat.EffectID != before.EffectID || !repeat.Repeat {
+	if repeat := retryAcrossFailover(t, submitCall(producer, "before")); repeat.EffectID != before.EffectID || !repeat.Repeat {
 		t.Errorf("the repeat is another effect: %s", show(repeat))
 	}
-	if got := writerOf(readAll(t, log)); got != name {
+	if got := lastLeaderOf(readAll(t, log)); got != name {
 		t.Fatalf("%s writes, want %s", got, name)
 	}
 	// The first effect may have been delivered to the stopped node.
@@ -200,9 +200,9 @@ func TestTakeOverByStandby(t *testing.T) {
 
 	awaitLeader(t, x.connect().Conn(), first.home().LedgerID())
 	first.start()
-	both := acrossFailover(t, submitCall(producer, "with both"))
+	both := retryAcrossFailover(t, submitCall(producer, "with both"))
 	wantSettled(t, awaitOutcome(t, operator, both.EffectID), events.OutcomeSucceeded)
-	if got := writerOf(readAll(t, log)); got != name {
+	if got := lastLeaderOf(readAll(t, log)); got != name {
 		t.Fatalf("%s took over from a healthy leader", got)
 	}
 	if err := second.node.Reload(t.Context()); err == nil {
@@ -212,7 +212,7 @@ func TestTakeOverByStandby(t *testing.T) {
 	if err := first.node.Reload(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got := writerOf(readAll(t, log)); got != name {
+	if got := lastLeaderOf(readAll(t, log)); got != name {
 		t.Fatalf("%s took over to load the rules", got)
 	}
 	eventually(t, "the new policy applies", func() bool {
@@ -220,7 +220,7 @@ func TestTakeOverByStandby(t *testing.T) {
 		var refusal *wire.Error
 		return errors.As(err, &refusal) && refusal.Code == wire.PolicyDenied
 	})
-	s.wantSends(t, 3)
+	s.checkSends(t, 3)
 	known := awaitFeed(t, dial(t, url, first.dir, "auditor"), readAll(t, log))
 	have := readFeed(t, x.connect())
 	compareFeed(t, readAll(t, log), have, known)
@@ -253,7 +253,7 @@ func TestSendsOutliveTheirWriter(t *testing.T) {
 	eventually(t, "the first node has claimed some effects", func() bool {
 		sent = append(sent, mustCall(t, submitCall(producer, fmt.Sprint(len(sent)))))
 		receive(t, "a send arrives", arrived)
-		return len(sent) >= 8 && claimsOf(readAll(t, log))[first.node.Name()] > 0
+		return len(sent) >= 8 && countClaimsByNode(readAll(t, log))[first.node.Name()] > 0
 	})
 	// Promote the standby while the first node keeps running.
 	x.promote(second)
@@ -262,7 +262,7 @@ func TestSendsOutliveTheirWriter(t *testing.T) {
 	for _, e := range sent {
 		wantSettled(t, awaitOutcome(t, operator, e.EffectID), events.OutcomeSucceeded)
 	}
-	s.wantSends(t, len(sent))
+	s.checkSends(t, len(sent))
 }
 
 // A copy of a data directory cannot run as an additional node, because it would end the running
@@ -294,8 +294,8 @@ func TestCopiedNodeIsRefused(t *testing.T) {
 	}
 	close(unblock)
 	wantSettled(t, r.awaitOutcome(e.EffectID), events.OutcomeSucceeded)
-	s.wantSends(t, 1)
-	if got := writerOf(readAll(t, x.log(r.home().LedgerID()))); got != r.node.Name() {
+	s.checkSends(t, 1)
+	if got := lastLeaderOf(readAll(t, x.log(r.home().LedgerID()))); got != r.node.Name() {
 		t.Errorf("%s writes", got)
 	}
 }
@@ -384,9 +384,9 @@ func TestJoinRefuses(t *testing.T) {
 }
 
 // tamper publishes to the log, bypassing the writer.
-func (x *externalServer) tamper(r *rig, body []byte) {
-	x.Helper()
-	if _, err := x.connect().Publish(x.Context(), wire.LogSubject, body); err != nil {
-		x.Fatal(err)
+func (es *externalServer) tamper(r *rig, body []byte) {
+	es.Helper()
+	if _, err := es.connect().Publish(es.Context(), wire.LogSubject, body); err != nil {
+		es.Fatal(err)
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// natsCommand returns the path of the stock `nats` CLI.
-func natsCommand(t *testing.T) string {
+// natsCLIPath returns the path of the stock `nats` CLI.
+func natsCLIPath(t *testing.T) string {
 	t.Helper()
 	if path, err := exec.LookPath("nats"); err == nil {
 		return path
@@ -66,7 +66,7 @@ func (r *rig) runNATSCLI(command, who string, args ...string) (string, error) {
 func TestStockClient(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	command := natsCommand(t)
+	command := natsCLIPath(t)
 	s := newService(t)
 	r := startRig(t, s)
 	ask := func(who, verb, body string) (e wire.Effect) {
@@ -125,7 +125,7 @@ func TestStockClient(t *testing.T) {
 	if countEvents(entries, events.TypeSettled, e.EffectID) != 1 || foldAndCheck(t, entries).EffectCount() != 1 {
 		t.Fatal("the log was modified")
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // dialRaw connects as a user without the client library. Permission violations are delivered on the
@@ -153,7 +153,7 @@ func TestUsersCannotWriteToLog(t *testing.T) {
 	s := newService(t)
 	r := startRig(t, s)
 	e := r.submit("r", "c")
-	before := r.last()
+	before := r.lastSeq()
 	for _, who := range []string{"producer", "operator", "auditor", "approver", "executor"} {
 		conn, forbidden := r.dialRaw(who)
 		for _, subject := range []string{"effects.log", "effects.node.x", "effects.event.main.charge.settled", "effects.denied.main.x",
@@ -196,11 +196,11 @@ func TestUsersCannotWriteToLog(t *testing.T) {
 		}
 	}
 	again := r.submit("r", "c")
-	if again.EffectID != e.EffectID || r.last() != before {
-		t.Fatalf("the log went from entry %d to %d", before, r.last())
+	if again.EffectID != e.EffectID || r.lastSeq() != before {
+		t.Fatalf("the log went from entry %d to %d", before, r.lastSeq())
 	}
 	foldAndCheck(t, readAll(t, r.log()))
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // A client without a key, or with an unknown key, cannot connect.

@@ -115,7 +115,7 @@ func (n *Node) run(ctx context.Context) error {
 		}
 		close(n.done)
 	}()
-	err := n.begin(ctx)
+	err := n.beginServing(ctx)
 	if err == nil {
 		go func() { defer close(dispatching); n.sending.dispatch(ctx) }()
 		go func() { defer close(n.leadingDone); n.member.Run(leading, n.leaderTasks()) }()
@@ -131,9 +131,9 @@ func (n *Node) run(ctx context.Context) error {
 	return err
 }
 
-// begin starts serving requests. If the log is trusted, the node first becomes the leader or starts
-// following the current leader.
-func (n *Node) begin(ctx context.Context) error {
+// beginServing starts serving requests. If the log is trusted, the node first becomes the leader or
+// starts following the current leader.
+func (n *Node) beginServing(ctx context.Context) error {
 	if err := n.member.Start(ctx); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (n *Node) begin(ctx context.Context) error {
 		n.monitor.TookOver()
 	}
 	if n.ledger.Distrusted() == "" {
-		n.follow(ctx)
+		n.startFollowers(ctx)
 	}
 	if err := n.serve(ctx); err != nil {
 		return err
@@ -164,8 +164,8 @@ func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
 	}
 }
 
-// follow starts the components that tail the log.
-func (n *Node) follow(ctx context.Context) {
+// startFollowers starts the components that tail the log.
+func (n *Node) startFollowers(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
 	places := n.dir.watchedPaths(!n.connections.isShared())
 	n.spawn(ctx, n.store.foldLog, n.store.runAnchor, n.store.watch, n.store.scrub, n.checkpoints.run,

@@ -22,5 +22,5 @@ func TestChargeSettles(t *testing.T) {
 	if again := r.submit("r", "c"); again.EffectID != e.EffectID || !again.Repeat {
 		t.Fatal(show(again))
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }

@@ -43,7 +43,7 @@ func newNotifyReceiver(t *testing.T) *notifyReceiver {
 	return n
 }
 
-func (n *notifyReceiver) refuse(yes bool) {
+func (n *notifyReceiver) setRejecting(yes bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.refuses = yes
@@ -86,14 +86,14 @@ func TestNotify(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the pause is notified", func() bool { return receiver.count("pause", "maintenance") == 1 })
-	receiver.refuse(true)
+	receiver.setRejecting(true)
 	waits := submit("waits", 2000)
 	withdrawn := submit("withdrawn", 2000)
 	if _, err := r.as("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: withdrawn}); err != nil {
 		t.Fatal(err)
 	}
 	r.restart()
-	receiver.refuse(false)
+	receiver.setRejecting(false)
 	eventually(t, "the notification arrives after the restart", func() bool { return receiver.count("approval", string(waits)) == 1 })
 	s.mu.Lock()
 	s.handler = func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }

@@ -45,14 +45,14 @@ func TestLostResponse(t *testing.T) {
 		t.Fatalf("a restart changed it: %s", show(again))
 	}
 	wantUnknown(t, r.get(e.EffectID), events.ReasonResponseLost)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 	settled := r.reconcile(e.EffectID)
 	wantSettled(t, settled, events.OutcomeSucceeded)
 	if len(settled.Attempts) != 1 || settled.Attempts[0].Result != events.AttemptConclusive || settled.Reason != events.ReasonReconciled {
 		t.Fatal(show(settled))
 	}
 	r.checkBudget(0, 5, 0)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // "Not found" is conclusive only if the contract declares it, and only after the settling window
@@ -110,7 +110,7 @@ func TestInconclusiveNotFoundNeverSettles(t *testing.T) {
 	s.query = nil
 	s.mu.Unlock()
 	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // A conclusive "not found" response proves no_effect only after the settling window has passed.
@@ -211,9 +211,9 @@ func TestInconclusiveResponses(t *testing.T) {
 					t.Fatalf("want unknown(%s): %s", c.reason, show(e))
 				}
 				r.checkBudget(5, 0, 5)
-				s.wantSends(t, 1)
+				s.checkSends(t, 1)
 				wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-				s.wantSends(t, 1)
+				s.checkSends(t, 1)
 				return false
 			})
 		})
@@ -270,7 +270,7 @@ func TestUnsentEffectReleasesReservation(t *testing.T) {
 		if b := r.task("shop").Budgets["effects"]; b.Reserved != 0 || b.Spent != 0 {
 			t.Fatalf("%+v", b)
 		}
-		s.wantSends(t, 0)
+		s.checkSends(t, 0)
 	})
 	t.Run("secret missing", func(t *testing.T) {
 		s := newService(t)
@@ -286,7 +286,7 @@ adapter: {headers: {Authorization: "Bearer ${secret.TEST_CHARGE_TOKEN}"}, `)
 			t.Fatal(show(e))
 		}
 		r.checkBudget(0, 0, 0)
-		s.wantSends(t, 0)
+		s.checkSends(t, 0)
 
 		// The secret is read at send time, and never stored.
 		r.write("secrets/TEST_CHARGE_TOKEN", "very-secret-value\n")
@@ -311,9 +311,9 @@ type lateAdapter struct {
 	release chan struct{}
 }
 
-func (s lateAdapter) Render(send dispatcher.Send) (dispatcher.Shot, error) {
-	shot, err := s.HTTP.Render(send)
-	return lateShot{shot, s.release}, err
+func (a lateAdapter) Render(send dispatcher.Send) (dispatcher.Shot, error) {
+	shot, err := a.HTTP.Render(send)
+	return lateShot{shot, a.release}, err
 }
 
 type lateShot struct {
@@ -348,7 +348,7 @@ func TestLateResult(t *testing.T) {
 		t.Fatal(show(e))
 	}
 	r.checkBudget(0, 5, 0)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // During a graceful stop, no new effects are claimed. Sends that outlast the shutdown budget become
@@ -369,9 +369,9 @@ func TestStopDuringSend(t *testing.T) {
 	r.start()
 	wantUnknown(t, r.get(e.EffectID), events.ReasonShutdown)
 	wantSettled(t, r.awaitOutcome(waiting.EffectID), events.OutcomeSucceeded)
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 }
 
 // A send that finishes within the shutdown budget is settled before the node stops.

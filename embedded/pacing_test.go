@@ -29,7 +29,7 @@ func (r *rig) pay(run string, n int) (wait func()) {
 	ctx, cancel := context.WithTimeout(r.Context(), waitTimeout)
 	producer := r.as("producer")
 	var group errgroup.Group
-	for _, step := range numbers(n) {
+	for _, step := range sequentialIDs(n) {
 		group.Go(func() error {
 			result, err := producer.Do(ctx, client.Request{Task: "shop", Run: run, Step: step, Operation: "charge",
 				Payload: map[string]any{"account": run, "amount": 5}, Retry: true})
@@ -94,7 +94,7 @@ func TestPaymentsWithinARateLimit(t *testing.T) {
 			}
 			r.checkBudget(0, 5*int64(payments), 0)
 			entries := readAll(t, r.log())
-			sends, _ := s.total()
+			sends, _ := s.sendStats()
 			if claims := countEvents(entries, events.TypeDispatched, ""); claims != sends {
 				t.Errorf("%d claims, %d sends", claims, sends)
 			}
@@ -133,7 +133,7 @@ func TestPaymentsDuringAnOutage(t *testing.T) {
 	restored.Start()
 	defer restored.Close()
 	wait()
-	s.wantSends(t, payments)
+	s.checkSends(t, payments)
 	r.checkBudget(0, 5*int64(payments), 0)
 	if effects := countEvents(readAll(t, r.log()), events.TypePrepared, ""); effects != payments {
 		t.Errorf("%d effects for %d payments", effects, payments)
@@ -163,7 +163,7 @@ func TestPaymentsDuringARotation(t *testing.T) {
 	close(unblock)
 	waitBefore()
 	waitAfter()
-	s.wantSends(t, 2*half)
+	s.checkSends(t, 2*half)
 	for _, h := range s.headers {
 		account := map[string]string{"Bearer old-secret": "old", "Bearer new-secret": "new"}[h.Get("Authorization")]
 		if body := h.Get("Test-Body"); body != fmt.Sprintf(`{"account":%q,"amount":5}`, account) {
@@ -178,7 +178,7 @@ func TestPaymentsDuringARotation(t *testing.T) {
 		t.Fatal(show(e))
 	}
 	wantSettled(t, r.retry("late"), events.OutcomeSucceeded)
-	s.wantSendsOfKey(t, late.IdempotencyKey, 1)
+	s.checkSendsOfKey(t, late.IdempotencyKey, 1)
 	if got := s.headers[2*half].Get("Authorization"); got != "Bearer new-secret" {
 		t.Errorf("the retry was sent with %q", got)
 	}
@@ -245,5 +245,5 @@ func TestSlowTenantDoesNotStarveAnother(t *testing.T) {
 	}
 	wait()
 	wantSettled(t, awaitOutcome(t, producer, last.EffectID), events.OutcomeSucceeded)
-	s.wantSends(t, slow+1)
+	s.checkSends(t, slow+1)
 }

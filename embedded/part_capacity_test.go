@@ -25,7 +25,7 @@ func TestDiskReserveLimit(t *testing.T) {
 		c.config.DiskReserve = reserve
 		c.measureOnce(t.Context())
 		full := reserve != configured
-		if ratio := ratioOf(c, "disk_reserve"); (c.fullReason() != "") != full || (ratio >= 1) != full {
+		if ratio := usedFraction(c, "disk_reserve"); (c.fullReason() != "") != full || (ratio >= 1) != full {
 			t.Errorf("with a reserve of %d: reason %q, ratio %g", reserve, c.fullReason(), ratio)
 		}
 	}
@@ -35,7 +35,7 @@ func TestDiskReserveLimit(t *testing.T) {
 }
 
 // usedFraction returns the used fraction of a limit, or -1 if there is no such limit.
-func ratioOf(c *capacity, name string) float64 {
+func usedFraction(c *capacity, name string) float64 {
 	for _, l := range c.limits() {
 		if l.Name == name {
 			return l.Ratio()
@@ -77,7 +77,7 @@ func TestSpoolLimit(t *testing.T) {
 	c := s.capacity
 	c.spool, c.config.SpoolBytes = results, 1<<20
 	for n := range 26 {
-		if ratio := ratioOf(c, "spool_bytes"); ratio != float64(n)/32 {
+		if ratio := usedFraction(c, "spool_bytes"); ratio != float64(n)/32 {
 			t.Fatalf("ratio with %d results = %g", n, ratio)
 		}
 		id := events.EffectID(newID())

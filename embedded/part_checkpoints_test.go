@@ -74,7 +74,7 @@ func TestKeyChangesBetweenSteps(t *testing.T) {
 	c := s.checkpoints
 	first := c.signer.Verifier()
 	if err := s.store.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.update(t.Context(), true) {
-		t.Fatal(err, c.reason())
+		t.Fatal(err, c.cannotSignReason())
 	}
 	for _, step := range []struct {
 		name string

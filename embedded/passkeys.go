@@ -12,18 +12,18 @@ import (
 )
 
 // Invited implements [console.Node].
-func (s consoleNode) Invited(secret string) (console.Invited, bool) {
-	i, ok := s.node.dir.home.Invitation(secret, wallClock())
+func (cn consoleNode) Invited(secret string) (console.Invited, bool) {
+	i, ok := cn.node.dir.home.Invitation(secret, wallClock())
 	if !ok {
 		return console.Invited{}, false
 	}
-	u, ok := s.node.rules.Invitee(i)
+	u, ok := cn.node.rules.Invitee(i)
 	return console.Invited{User: i.User, Role: u.Role, By: i.InvitedBy}, ok
 }
 
 // Register implements [console.Node].
-func (s consoleNode) Register(ctx context.Context, secret string, p events.Passkey) error {
-	n := s.node
+func (cn consoleNode) Register(ctx context.Context, secret string, p events.Passkey) error {
+	n := cn.node
 	err := n.dir.home.UseInvitation(secret, wallClock(), func(i home.Invitation) error { return n.rules.AddPasskey(ctx, i, p) })
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (s consoleNode) Register(ctx context.Context, secret string, p events.Passk
 	if err := n.rules.Announce(); err != nil { // If this fails, the next reload writes node.json.
 		n.logger.Warn("cannot write the new passkey to node.json", "error", err)
 	}
-	return s.Await(ctx, n.ledger.State().Seq())
+	return cn.Await(ctx, n.ledger.State().Seq())
 }
 
 // wallClock returns the current time for checking invitation expiry. It is independent of ledger

@@ -63,14 +63,14 @@ func TestPausedProcess(t *testing.T) {
 				t.Fatal(err)
 			}
 			wantSettled(t, next, events.OutcomeSucceeded)
-			s.wantSends(t, 2)
+			s.checkSends(t, 2)
 			settled, err := operator.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID})
 			if err != nil {
 				t.Fatal(err)
 			}
 			wantSettled(t, settled, events.OutcomeSucceeded)
 			p.terminate(t)
-			s.wantSends(t, 2)
+			s.checkSends(t, 2)
 			entries := r.readStored()
 			if n := countEvents(entries, events.TypeDispatched, e.EffectID); n != 1 {
 				t.Fatalf("%d claims", n)
@@ -87,7 +87,7 @@ func submitUntilSent(t testing.TB, producer *client.Client, arrived <-chan strin
 	done := true
 	eventually(t, "a send arrives", func() bool {
 		if done {
-			e = acrossFailover(t, submitCall(producer, string(newIncarnation())))
+			e = retryAcrossFailover(t, submitCall(producer, string(newIncarnation())))
 		}
 		select {
 		case <-arrived:
@@ -249,7 +249,7 @@ func TestPausedBeforeTheSend(t *testing.T) {
 	p := r.serve("--nats", proxy.url(), "--nkey", x.keyFile)
 	t.Cleanup(p.kill) // before the proxy waits for its connections
 	producer, operator := dial(t, x.server.ClientURL(), r.dir, "producer"), dial(t, x.server.ClientURL(), r.dir, "operator")
-	e := acrossFailover(t, submitCall(producer, "c"))
+	e := retryAcrossFailover(t, submitCall(producer, "c"))
 	log := x.log(r.home().LedgerID())
 	receive(t, "it is claimed", proxy.reached)
 	eventually(t, "the claim is in the log", func() bool { return countEvents(readAll(t, log), events.TypeDispatched, e.EffectID) == 1 })
@@ -264,7 +264,7 @@ func TestPausedBeforeTheSend(t *testing.T) {
 	if !after.Late || after.Reason != events.ReasonNotSent {
 		t.Error(show(after))
 	}
-	s.wantSends(t, 0)
+	s.checkSends(t, 0)
 	foldAndCheck(t, readAll(t, log))
 }
 
@@ -288,7 +288,7 @@ func testPausedWithResponse(t *testing.T, within time.Duration) (slow bool) {
 	p := r.serve("--nats", proxy.url(), "--nkey", x.keyFile)
 	t.Cleanup(p.kill)
 	producer, operator := dial(t, x.server.ClientURL(), r.dir, "producer"), dial(t, x.server.ClientURL(), r.dir, "operator")
-	e := acrossFailover(t, submitCall(producer, "c"))
+	e := retryAcrossFailover(t, submitCall(producer, "c"))
 	log := x.log(r.home().LedgerID())
 	late := false
 	eventually(t, "its result is reported", func() bool {
@@ -300,7 +300,7 @@ func testPausedWithResponse(t *testing.T, within time.Duration) (slow bool) {
 			return late
 		}
 	})
-	if n, _ := s.total(); late || n == 0 {
+	if n, _ := s.sendStats(); late || n == 0 {
 		return true
 	}
 	p.signal(t, syscall.SIGSTOP)
@@ -325,7 +325,7 @@ func testPausedWithResponse(t *testing.T, within time.Duration) (slow bool) {
 	if again := awaitState(t, operator, e.EffectID, wire.StateSettled); again.Outcome != events.OutcomeSucceeded || len(again.Contradicted) > 0 {
 		t.Error(show(again))
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 	foldAndCheck(t, readAll(t, log))
 	return false
 }

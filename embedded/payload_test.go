@@ -162,7 +162,7 @@ func TestDamagedPayloads(t *testing.T) {
 			t.Errorf("%q, want %q", e.Evidence.Detail, d.wantText)
 		}
 	}
-	s.wantSends(t, 0)
+	s.checkSends(t, 0)
 	r.stop()
 
 	key := r.home().PayloadKeyFile()
@@ -271,7 +271,7 @@ func TestProtectedPayloadFromTheQueue(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "both are done", func() bool { n, _ := s.total(); return n == 2 && isQueueEmpty(r.status()) })
+	eventually(t, "both are done", func() bool { n, _ := s.sendStats(); return n == 2 && isQueueEmpty(r.status()) })
 	r.stop()
 	if found := filesContaining(t, r.dir, protectedNote); found != nil {
 		t.Error("the payload can be read in", found)
@@ -309,7 +309,7 @@ func TestNewLeaderDecryptsPayloads(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantSettled(t, settled, events.OutcomeSucceeded)
-	s.wantSendsOfKey(t, e.IdempotencyKey, 2)
+	s.checkSendsOfKey(t, e.IdempotencyKey, 2)
 }
 
 // A payload is deleted automatically once its effect has been terminal for payload_keep.

@@ -49,31 +49,31 @@ func newLossyProxy(t *testing.T, server, word string) *lossyProxy {
 	return f
 }
 
-func (f *lossyProxy) accept() {
+func (p *lossyProxy) accept() {
 	for {
-		client, err := f.listener.Accept()
+		client, err := p.listener.Accept()
 		if err != nil {
 			return
 		}
-		if !f.forward(client) {
+		if !p.forward(client) {
 			client.Close()
 		}
 	}
 }
 
-func (f *lossyProxy) forward(client net.Conn) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.closed {
+func (p *lossyProxy) forward(client net.Conn) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
 		return false
 	}
-	server, err := net.Dial("tcp", f.server)
+	server, err := net.Dial("tcp", p.server)
 	if err != nil {
 		return false
 	}
-	f.conns = append(f.conns, client, server)
-	f.wg.Go(func() { copyFiltered(server, client, f.filterRequest) })
-	f.wg.Go(func() { copyFiltered(client, server, f.filterReply) })
+	p.conns = append(p.conns, client, server)
+	p.wg.Go(func() { copyFiltered(server, client, p.filterRequest) })
+	p.wg.Go(func() { copyFiltered(client, server, p.filterReply) })
 	return true
 }
 
@@ -94,46 +94,46 @@ func copyFiltered(to, from net.Conn, filter func([]byte) []byte) {
 	}
 }
 
-func (f *lossyProxy) filterRequest(b []byte) []byte {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.dropping = f.dropping || !f.disarmed && bytes.Contains(b, f.trigger)
+func (p *lossyProxy) filterRequest(b []byte) []byte {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.dropping = p.dropping || !p.disarmed && bytes.Contains(b, p.trigger)
 	return b
 }
 
-func (f *lossyProxy) filterReply(b []byte) []byte {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.dropping {
+func (p *lossyProxy) filterReply(b []byte) []byte {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.dropping {
 		return nil
 	}
 	return b
 }
 
 // cut closes all connections.
-func (f *lossyProxy) cut() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, c := range f.conns {
+func (p *lossyProxy) cut() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.conns {
 		c.Close()
 	}
-	f.conns, f.dropping, f.disarmed, f.closed = nil, false, true, true
+	p.conns, p.dropping, p.disarmed, p.closed = nil, false, true, true
 }
 
-func (f *lossyProxy) open() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.closed = false
+func (p *lossyProxy) open() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = false
 }
 
 // dial connects through the proxy as the ledger's user.
-func (f *lossyProxy) dial(x *externalServer) *nats.Conn {
+func (p *lossyProxy) dial(x *externalServer) *nats.Conn {
 	x.Helper()
 	keys, err := home.LoadServiceKeys(x.keyFile)
 	if err != nil {
 		x.Fatal(err)
 	}
-	conn, err := natsserver.Dial(x.Context(), "nats://"+f.listener.Addr().String(), natsserver.Ledger, keys[natsserver.Ledger], logger())
+	conn, err := natsserver.Dial(x.Context(), "nats://"+p.listener.Addr().String(), natsserver.Ledger, keys[natsserver.Ledger], logger())
 	if err != nil {
 		x.Fatal(err)
 	}
@@ -160,14 +160,14 @@ func TestConnectionCutBeforeClaimReply(t *testing.T) {
 	if got := d.State().Effect(e); got.Settled.Outcome != events.OutcomeSucceeded || got.Claim.Dispatcher != o.self {
 		t.Fatalf("%+v %+v", got.Settled, got.Claim)
 	}
-	d.service.wantSends(t, 1)
+	d.service.checkSends(t, 1)
 	eventually(t, "the connection is restored", func() bool { return o.conn.Stats().Reconnects > 0 && o.conn.IsConnected() })
 	after := d.admit("after").ID
 	eventually(t, "the next effect settles", func() bool { return d.State().Effect(after).Settled != nil })
 	if got := d.State().Effect(after).Settled; got.Outcome != events.OutcomeSucceeded {
 		t.Fatalf("%+v", got)
 	}
-	d.service.wantSends(t, 2)
+	d.service.checkSends(t, 2)
 	entries := readAll(t, d.log)
 	if n := countEvents(entries, events.TypeDispatched, e); n != 1 {
 		t.Fatalf("%d claims", n)

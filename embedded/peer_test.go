@@ -35,16 +35,16 @@ type interceptConn struct {
 	intercept func(subject string, reply *nats.Msg) (*nats.Msg, error)
 }
 
-func (l *interceptConn) RequestWithContext(ctx context.Context, subject string, body []byte) (*nats.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(l.timeout, waitTimeout))
+func (c *interceptConn) RequestWithContext(ctx context.Context, subject string, body []byte) (*nats.Msg, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.timeout, waitTimeout))
 	defer cancel()
-	m, err := l.Conn.RequestWithContext(ctx, subject, body)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err != nil || l.intercept == nil {
+	m, err := c.Conn.RequestWithContext(ctx, subject, body)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil || c.intercept == nil {
 		return m, err
 	}
-	return l.intercept(subject, m)
+	return c.intercept(subject, m)
 }
 
 // A remoteDispatcher is a standalone dispatcher that requests its claims from the node.
@@ -58,40 +58,40 @@ type remoteDispatcher struct {
 }
 
 // Mark records an entry in the dispatcher's anchor.
-func (o *remoteDispatcher) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
-	head := o.State().Head()
-	return o.anchor.Ensure(ctx, anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha, Time: events.InstantOf(time.Now())})
+func (rd *remoteDispatcher) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
+	head := rd.State().Head()
+	return rd.anchor.Ensure(ctx, anchor.Mark{LedgerID: head.LedgerID, Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha, Time: events.InstantOf(time.Now())})
 }
 
 // newRemoteDispatcher connects to the server and folds the log until the test ends.
-func (x *externalServer) newRemoteDispatcher(id events.LedgerID) *remoteDispatcher {
-	x.Helper()
-	js := x.connect()
+func (es *externalServer) newRemoteDispatcher(id events.LedgerID) *remoteDispatcher {
+	es.Helper()
+	js := es.connect()
 	o := &remoteDispatcher{conn: &interceptConn{Conn: js.Conn()}, self: events.Dispatcher{Node: "outpost", Incarnation: newIncarnation()}}
 	var err error
-	if o.log, err = eventlog.Attach(x.Context(), js, eventlog.Config{LedgerID: id}); err != nil {
-		x.Fatal(err)
+	if o.log, err = eventlog.Attach(es.Context(), js, eventlog.Config{LedgerID: id}); err != nil {
+		es.Fatal(err)
 	}
-	state := foldAndCheck(x, readAll(x, o.log))
+	state := foldAndCheck(es, readAll(es, o.log))
 	head := state.Head()
-	dir := x.TempDir()
+	dir := es.TempDir()
 	if err := anchor.Create(vfs.Default, dir, anchor.Mark{LedgerID: id, Fingerprint: head.Fingerprint, Seq: head.Seq, SHA256: head.SHA256}); err != nil {
-		x.Fatal(err)
+		es.Fatal(err)
 	}
 	if o.anchor, err = anchor.Open(vfs.Default, dir); err != nil {
-		x.Fatal(err)
+		es.Fatal(err)
 	}
-	if o.spool, err = spool.Open(vfs.Default, filepath.Join(x.TempDir(), "spool"), 1<<20); err != nil {
-		x.Fatal(err)
+	if o.spool, err = spool.Open(vfs.Default, filepath.Join(es.TempDir(), "spool"), 1<<20); err != nil {
+		es.Fatal(err)
 	}
 	o.Remote = peer.NewRemote(peer.Config{Timeout: waitTimeout, Logger: logger()}, o.conn, o.log, state)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- o.Run(ctx) }()
-	x.Cleanup(func() {
+	es.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {
-			x.Error(err)
+			es.Error(err)
 		}
 		_ = o.anchor.Close()
 	})
@@ -99,11 +99,11 @@ func (x *externalServer) newRemoteDispatcher(id events.LedgerID) *remoteDispatch
 }
 
 // start runs the dispatcher until the test ends.
-func (o *remoteDispatcher) start(t testing.TB) {
+func (rd *remoteDispatcher) start(t testing.TB) {
 	t.Helper()
-	d := dispatcher.New(dispatcher.Config{Self: o.self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 20 * time.Millisecond, Logger: logger(),
-		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, o, o, o.spool)
-	deliveries, err := o.log.Deliveries(t.Context(), "dispatch-outpost", 1)
+	d := dispatcher.New(dispatcher.Config{Self: rd.self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 20 * time.Millisecond, Logger: logger(),
+		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, rd, rd, rd.spool)
+	deliveries, err := rd.log.Deliveries(t.Context(), "dispatch-outpost", 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,8 +135,8 @@ func newNodeAndRemote(t *testing.T, s *service) (*rig, *externalServer, *remoteD
 	return r, x, o
 }
 
-// claimsOf returns the number of claims per node.
-func claimsOf(entries []events.Stored) map[string]int {
+// countClaimsByNode returns the number of claims per node.
+func countClaimsByNode(entries []events.Stored) map[string]int {
 	claims := map[string]int{}
 	for _, entry := range entries {
 		for _, ev := range entry.Events {
@@ -173,7 +173,7 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 	close(unblock)
 	log := x.log(r.home().LedgerID())
 	eventually(t, "everything settles", func() bool { return countEvents(readAll(t, log), events.TypeSettled, "") == 64 })
-	s.wantSends(t, 64)
+	s.checkSends(t, 64)
 	entries := readAll(t, log)
 	foldAndCheck(t, entries).EachEffect(func(e *aggregate.Effect) bool {
 		if e.Settled.Outcome != events.OutcomeSucceeded || e.Settled.AuditIncomplete || countEvents(entries, events.TypeDispatched, e.ID) != 1 {
@@ -181,7 +181,7 @@ func TestDispatchFromAnotherProcess(t *testing.T) {
 		}
 		return true
 	})
-	claims := claimsOf(entries)
+	claims := countClaimsByNode(entries)
 	t.Logf("claims: %v", claims)
 	won := claims[o.self.Node]
 	if won < 8 || 64-won < 8 {
@@ -220,9 +220,9 @@ func TestLostClaimReply(t *testing.T) {
 	close(unblock)
 	log := x.log(r.home().LedgerID())
 	eventually(t, "everything settles", func() bool { return countEvents(readAll(t, log), events.TypeSettled, "") == 32 })
-	s.wantSends(t, 32)
+	s.checkSends(t, 32)
 	entries := readAll(t, log)
-	if won := claimsOf(entries)[o.self.Node]; won < 8 || countEvents(entries, events.TypeDispatched, "") != 32 {
+	if won := countClaimsByNode(entries)[o.self.Node]; won < 8 || countEvents(entries, events.TypeDispatched, "") != 32 {
 		t.Fatalf("the remote dispatcher won %d claims", won)
 	}
 	foldAndCheck(t, entries).EachEffect(func(e *aggregate.Effect) bool {
@@ -235,13 +235,13 @@ func TestLostClaimReply(t *testing.T) {
 }
 
 // servePeers serves peers until the test ends or the log is distrusted.
-func (p *sharedWriter) servePeers(x *externalServer) (done chan struct{}) {
+func (sw *sharedWriter) servePeers(x *externalServer) (done chan struct{}) {
 	conn := x.connect().Conn()
 	ctx, cancel := context.WithCancel(context.Background())
 	done = make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := peer.Serve(ctx, conn, p.Ledger, logger()); err != nil {
+		if err := peer.Serve(ctx, conn, sw.Ledger, logger()); err != nil {
 			x.Error(err)
 		}
 	}()
@@ -300,7 +300,7 @@ func TestWriterComesBack(t *testing.T) {
 	receive(t, "the node stops", stopped)
 	r.start()
 	eventually(t, "everything settles", func() bool { return countEvents(readAll(t, log), events.TypeSettled, "") == 16 })
-	s.wantSends(t, 16)
+	s.checkSends(t, 16)
 	foldAndCheck(t, readAll(t, log)).EachEffect(func(e *aggregate.Effect) bool {
 		if e.Settled.Outcome != events.OutcomeSucceeded || e.Settled.AuditIncomplete != (e.Claim.Dispatcher == o.self) {
 			t.Errorf("%+v %+v", e.Settled, e.Claim)
@@ -362,7 +362,7 @@ func TestInvalidPeerRequestsAreRefused(t *testing.T) {
 	r, x, o := newNodeAndRemote(t, newService(t))
 	id := r.home().LedgerID()
 	e := r.submit("r", "c")
-	before := r.last()
+	before := r.lastSeq()
 	conn := x.connect().Conn()
 	about := fmt.Sprintf(`"v":1,"ledger_id":%q,"effect_id":%q,"intent_sha256":%q`, id, e.EffectID, e.IntentSHA256)
 	claim := `{` + about + `,"dispatcher":{"node":"n","incarnation":"i"},"nonce_sha256":"` + string(events.ZeroDigest) + `","deadline_ms":1000`
@@ -426,7 +426,7 @@ func TestInvalidPeerRequestsAreRefused(t *testing.T) {
 			t.Errorf("%T of %s was accepted", c, who)
 		}
 	}
-	if after := r.last(); after != before {
+	if after := r.lastSeq(); after != before {
 		t.Errorf("%d entries were written", after-before)
 	}
 	wantSettled(t, r.get(e.EffectID), events.OutcomeSucceeded)

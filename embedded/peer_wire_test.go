@@ -39,23 +39,23 @@ func newPeerServer(t *testing.T) *peerServer {
 }
 
 // remote returns a client of the server on a new connection.
-func (d *peerServer) remote() *peer.Remote {
-	return peer.NewRemote(peer.Config{Logger: logger()}, d.x.connect().Conn(), d.log, d.State())
+func (ps *peerServer) remote() *peer.Remote {
+	return peer.NewRemote(peer.Config{Logger: logger()}, ps.x.connect().Conn(), ps.log, ps.State())
 }
 
 // awaitServing waits until the server replies to peers.
-func (d *peerServer) awaitServing(r *peer.Remote) {
-	d.x.Helper()
-	eventually(d.x, "the writer replies to peers", func() bool {
-		_, err := r.Do(d.x.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
+func (ps *peerServer) awaitServing(r *peer.Remote) {
+	ps.x.Helper()
+	eventually(ps.x, "the writer replies to peers", func() bool {
+		_, err := r.Do(ps.x.Context(), events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
 		return err == nil
 	})
 }
 
 // admit admits a new effect.
-func (d *peerServer) admit(causal string) *aggregate.Effect {
-	d.x.Helper()
-	o := do(d.x, d.Ledger, producer.Actor(), prepare(d.x, producer, charge("r", causal, 5), true))
+func (ps *peerServer) admit(causal string) *aggregate.Effect {
+	ps.x.Helper()
+	o := do(ps.x, ps.Ledger, producer.Actor(), prepare(ps.x, producer, charge("r", causal, 5), true))
 	return o.State.Effect(o.EffectID)
 }
 
@@ -65,14 +65,14 @@ func claimOf(e *aggregate.Effect, nonce string) aggregate.ClaimEffect {
 		NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: 60_000}
 }
 
-func (d *peerServer) nodeEffect(e *aggregate.Effect) wire.NodeEffect {
-	return wire.NodeEffect{V: events.Format, LedgerID: d.id, EffectID: e.ID, IntentSHA256: e.IntentSHA256()}
+func (ps *peerServer) nodeEffect(e *aggregate.Effect) wire.NodeEffect {
+	return wire.NodeEffect{V: events.Format, LedgerID: ps.id, EffectID: e.ID, IntentSHA256: e.IntentSHA256()}
 }
 
 // wireClaim returns the wire encoding of the claim that claimOf creates.
-func (d *peerServer) wireClaim(e *aggregate.Effect, nonce string) string {
+func (ps *peerServer) wireClaim(e *aggregate.Effect, nonce string) string {
 	c := claimOf(e, nonce)
-	return string(events.CanonicalOf(wire.ClaimRequest{NodeEffect: d.nodeEffect(e), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, DeadlineMS: c.DeadlineMS}))
+	return string(events.CanonicalOf(wire.ClaimRequest{NodeEffect: ps.nodeEffect(e), Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, DeadlineMS: c.DeadlineMS}))
 }
 
 // A request with one invalid field is refused and writes nothing, even for an existing effect and
@@ -144,17 +144,17 @@ func TestMalformedPeerRequestsAreRefused(t *testing.T) {
 }
 
 // dialUnrestricted connects to the users' account without any permission limits.
-func (x *externalServer) dialUnrestricted() *nats.Conn {
-	x.Helper()
-	i := slices.IndexFunc(x.options.Nkeys, func(u *server.NkeyUser) bool { return u.Account.Name == natsserver.UsersAccount })
-	x.options.Users = append(x.options.Users, &server.User{Username: "stranger", Password: "p", Account: x.options.Nkeys[i].Account})
-	x.stop()
-	x.start()
-	conn, err := nats.Connect(x.server.ClientURL(), nats.UserInfo("stranger", "p"), nats.Timeout(waitTimeout))
+func (es *externalServer) dialUnrestricted() *nats.Conn {
+	es.Helper()
+	i := slices.IndexFunc(es.options.Nkeys, func(u *server.NkeyUser) bool { return u.Account.Name == natsserver.UsersAccount })
+	es.options.Users = append(es.options.Users, &server.User{Username: "stranger", Password: "p", Account: es.options.Nkeys[i].Account})
+	es.stop()
+	es.start()
+	conn, err := nats.Connect(es.server.ClientURL(), nats.UserInfo("stranger", "p"), nats.Timeout(waitTimeout))
 	if err != nil {
-		x.Fatal(err)
+		es.Fatal(err)
 	}
-	x.Cleanup(conn.Close)
+	es.Cleanup(conn.Close)
 	return conn
 }
 

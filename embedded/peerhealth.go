@@ -97,20 +97,20 @@ func (p *peerHealth) record(data []byte) (isNew bool) {
 	return !known
 }
 
-// known returns the latest reports of the other nodes.
-func (p *peerHealth) known() []nodeReport {
+// knownReports returns the latest reports of the other nodes.
+func (p *peerHealth) knownReports() []nodeReport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.reports, func(_ events.Incarnation, r nodeReport) bool { return time.Since(r.received) > reportLifetime })
 	return slices.SortedFunc(maps.Values(p.reports), compareReports)
 }
 
-// current requests a new report from each other node, and then returns the latest reports.
-func (p *peerHealth) current(ctx context.Context) []nodeReport {
+// refreshReports requests a new report from each other node, and then returns the latest reports.
+func (p *peerHealth) refreshReports(ctx context.Context) []nodeReport {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	var requests sync.WaitGroup
-	for _, r := range p.known() {
+	for _, r := range p.knownReports() {
 		requests.Go(func() {
 			msg, err := p.conn.RequestWithContext(ctx, p.subjectOf(r.Incarnation), nil)
 			if err == nil {
@@ -123,7 +123,7 @@ func (p *peerHealth) current(ctx context.Context) []nodeReport {
 		})
 	}
 	requests.Wait()
-	return p.known()
+	return p.knownReports()
 }
 
 func compareReports(a, b nodeReport) int {

@@ -25,7 +25,7 @@ const (
 	maxCheckedUsers = 100
 	// The cross-account probe is retried, because a subscription takes time to propagate to the
 	// other servers in a cluster.
-	crossingInterval, crossingAttempts = 250 * time.Millisecond, 20
+	crossAccountInterval, crossAccountAttempts = 250 * time.Millisecond, 20
 )
 
 // A PermissionReport is the result of [CheckPermissions].
@@ -152,11 +152,11 @@ func sharesAccount(ctx context.Context, user, node *nats.Conn) (bool, error) {
 	if err := node.FlushTimeout(client.Patience); err != nil {
 		return false, err
 	}
-	for range crossingAttempts {
+	for range crossAccountAttempts {
 		if err := errors.Join(user.PublishRequest(subject, reply, nil), user.FlushTimeout(client.Patience)); err != nil {
 			return false, err
 		}
-		m, err := sub.NextMsg(crossingInterval)
+		m, err := sub.NextMsg(crossAccountInterval)
 		if err == nil {
 			return m.Reply == reply, errors.Join(m.Respond(nil), node.FlushTimeout(client.Patience))
 		}

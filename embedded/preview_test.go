@@ -87,7 +87,7 @@ func TestPreview(t *testing.T) {
 		}
 	}
 	r.checkPermits(e.EffectID, 1)
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 	r.stop()
 	checkProjection(t, r)
 }

@@ -49,7 +49,7 @@ func TestRevocationRacesClaim(t *testing.T) {
 	if won["revoked before its admission"] == 0 || won["sent"] == 0 {
 		t.Error("one side never won")
 	}
-	s.wantSends(t, won["sent"])
+	s.checkSends(t, won["sent"])
 	r.checkBudget(0, 5*int64(won["sent"]), 0)
 	entries := readAll(t, r.log())
 	if n := countEvents(entries, events.TypeDispatched, ""); n != won["sent"] {

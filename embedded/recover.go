@@ -87,7 +87,7 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err != nil {
 		return r, errors.Join(err, rec.dirs.abandon())
 	}
-	if err := rec.noteLoss(); err != nil {
+	if err := rec.blockUntilLossConfirmed(); err != nil {
 		return r, errors.Join(err, rec.dirs.abandon())
 	}
 	if err := rec.dirs.swap(); err != nil {
@@ -179,12 +179,12 @@ type recovery struct {
 }
 
 // run fills the new store and records the recovery in it.
-func (f *recovery) run(ctx context.Context, source func(context.Context, func(events.Stored) error) error) (m anchor.Mark, err error) {
-	cfg := f.node.dir.config
-	if f.migrated != nil { // never lower a stream's size limit
-		cfg.Limits.LogBytes = max(cfg.Limits.LogBytes, home.Size(f.migrated.MaxBytes))
+func (rec *recovery) run(ctx context.Context, source func(context.Context, func(events.Stored) error) error) (m anchor.Mark, err error) {
+	cfg := rec.node.dir.config
+	if rec.migrated != nil { // never lower a stream's size limit
+		cfg.Limits.LogBytes = max(cfg.Limits.LogBytes, home.Size(rec.migrated.MaxBytes))
 	}
-	server, err := natsserver.Start(ctx, natsserver.Options{StoreDir: f.dirs.next, Unsynced: true, Logger: f.node.dir.opts.Logger})
+	server, err := natsserver.Start(ctx, natsserver.Options{StoreDir: rec.dirs.next, Unsynced: true, Logger: rec.node.dir.opts.Logger})
 	if err != nil {
 		return m, err
 	}
@@ -198,90 +198,90 @@ func (f *recovery) run(ctx context.Context, source func(context.Context, func(ev
 	if err != nil {
 		return m, err
 	}
-	if f.log, err = eventlog.Create(ctx, js, withArchive(eventlog.Config{LedgerID: f.node.dir.home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)}, f.node.dir.config)); err != nil {
+	if rec.log, err = eventlog.Create(ctx, js, withArchive(eventlog.Config{LedgerID: rec.node.dir.home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)}, rec.node.dir.config)); err != nil {
 		return m, fmt.Errorf("recover: %w", err)
 	}
-	if err := f.createAuxStreams(ctx, js, 1); err != nil {
+	if err := rec.createAuxStreams(ctx, js, 1); err != nil {
 		return m, err
 	}
-	if err := source(ctx, func(s events.Stored) error { return f.add(ctx, s) }); err != nil {
-		return m, fmt.Errorf("recover from %s: %w", f.from, err)
+	if err := source(ctx, func(s events.Stored) error { return rec.add(ctx, s) }); err != nil {
+		return m, fmt.Errorf("recover from %s: %w", rec.from, err)
 	}
-	if err := f.salvage(ctx); err != nil {
+	if err := rec.salvage(ctx); err != nil {
 		return m, err
 	}
-	if err := f.validate(); err != nil {
+	if err := rec.validate(); err != nil {
 		return m, err
 	}
-	if m, err = f.record(ctx); err != nil {
+	if m, err = rec.record(ctx); err != nil {
 		return m, err
 	}
-	return m, f.dirs.writeMarker(m.Fingerprint)
+	return m, rec.dirs.writeMarker(m.Fingerprint)
 }
 
 // createAuxStreams recreates the missing auxiliary streams. A ledger that predates protected
 // payloads has neither a key nor a stream for them.
-func (f *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStream, replicas int) error {
-	cfg := f.node.dir.config
+func (rec *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStream, replicas int) error {
+	cfg := rec.node.dir.config
 	in := intakeConfig(cfg, replicas)
 	creates := map[string]func() error{
 		wire.RequestStream: func() error { return errorOnly(js.CreateStream(ctx, in.RequestStream())) },
 		wire.DenialStream:  func() error { return errorOnly(js.CreateStream(ctx, in.DenialStream())) },
 	}
-	if key, err := payloadKey(f.node.dir.home); err == nil {
+	if key, err := payloadKey(rec.node.dir.home); err == nil {
 		creates[wire.PayloadStream] = func() error { return sealed.Create(ctx, js, sealedConfig(cfg, replicas), key) }
 	}
 	for name, create := range creates {
 		_, err := js.Stream(ctx, name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
-			f.recreated = append(f.recreated, name)
+			rec.recreated = append(rec.recreated, name)
 			err = create()
 		}
 		if err != nil {
 			return fmt.Errorf("recover %s: %w", name, err)
 		}
 	}
-	slices.Sort(f.recreated)
-	return f.restoreAuxStreams(ctx, js)
+	slices.Sort(rec.recreated)
+	return rec.restoreAuxStreams(ctx, js)
 }
 
 func errorOnly[T any](_ T, err error) error { return err }
 
 // add checks the next entry against the previously seen entries, and appends it to the new store.
-func (f *recovery) add(ctx context.Context, s events.Stored) error {
+func (rec *recovery) add(ctx context.Context, s events.Stored) error {
 	switch {
-	case s.LedgerID != f.node.dir.home.LedgerID():
+	case s.LedgerID != rec.node.dir.home.LedgerID():
 		return distrust(s.Seq, "the entry belongs to another ledger")
-	case s.Seq != f.last+1:
-		return distrust(f.last+1, "missing")
+	case s.Seq != rec.last+1:
+		return distrust(rec.last+1, "missing")
 	}
-	for _, w := range f.seen {
-		if s.Seq == w.seq && s.SHA256 != w.sha256 && !f.acceptLoss {
+	for _, w := range rec.seen {
+		if s.Seq == w.seq && s.SHA256 != w.sha256 && !rec.acceptLoss {
 			return incompleteError{distrust(s.Seq, "the entry differs from the one recorded by "+w.source)}
 		}
 	}
-	f.audit.Entry(s)
-	if err := f.audit.Unread(); err != nil {
+	rec.audit.Entry(s)
+	if err := rec.audit.Unread(); err != nil {
 		return err
 	}
-	if f.dirs != nil {
-		if err := f.appendRestored(ctx, f.log, s); err != nil {
+	if rec.dirs != nil {
+		if err := rec.appendRestored(ctx, rec.log, s); err != nil {
 			return err
 		}
 	}
-	f.time = s.Time
-	f.last, f.sha256, f.lastGood = s.Seq, s.SHA256, events.Position{Seq: s.Seq, Index: len(s.Events) - 1}
+	rec.time = s.Time
+	rec.last, rec.sha256, rec.lastGood = s.Seq, s.SHA256, events.Position{Seq: s.Seq, Index: len(s.Events) - 1}
 	return nil
 }
 
 // salvage appends any later entries that the damaged store has beyond the end of the source. It
 // stops at the first damage, and [recovery.validate] decides whether the result is complete.
-func (f *recovery) salvage(ctx context.Context) error {
-	if f.migrated != nil {
+func (rec *recovery) salvage(ctx context.Context) error {
+	if rec.migrated != nil {
 		return nil
 	}
-	n := f.node
-	conns, err := n.connectToCopy(ctx, f.dirs.damagedDir())
+	n := rec.node
+	conns, err := n.connectToCopy(ctx, rec.dirs.damagedDir())
 	if err != nil {
 		n.dir.opts.Logger.Warn("cannot salvage any entries from the damaged store", "error", err)
 		return ctx.Err()
@@ -290,18 +290,18 @@ func (f *recovery) salvage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	log, err := eventlog.Salvage(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID()}, f.node.dir.config))
+	log, err := eventlog.Salvage(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID()}, rec.node.dir.config))
 	for err == nil {
 		var entries []events.Stored
-		entries, err = log.Read(ctx, f.last+1, 0)
+		entries, err = log.Read(ctx, rec.last+1, 0)
 		for _, s := range entries {
-			if s.Prev != f.sha256 {
+			if s.Prev != rec.sha256 {
 				return nil // the damaged store's log diverges from the source
 			}
-			if err := f.add(ctx, s); err != nil {
+			if err := rec.add(ctx, s); err != nil {
 				return err
 			}
-			f.salvaged++
+			rec.salvaged++
 		}
 		if len(entries) == 0 {
 			break
@@ -320,22 +320,22 @@ func (f *recovery) salvage(ctx context.Context) error {
 // validate refuses a log that is missing previously seen entries, or that fails the audit after the
 // anchor's position. Entries up to the anchor are known to be this ledger's, so audit findings
 // there are ignored.
-func (f *recovery) validate() error {
-	if f.last == 0 {
+func (rec *recovery) validate() error {
+	if rec.last == 0 {
 		return distrust(1, "no entries of the log remain")
 	}
-	for _, w := range f.seen {
-		if f.last < w.seq && !f.acceptLoss {
-			return incompleteError{distrust(f.last+1, fmt.Sprintf("%s ends at entry %d, but %s has recorded entry %d", f.from, f.last, w.source, w.seq))}
+	for _, w := range rec.seen {
+		if rec.last < w.seq && !rec.acceptLoss {
+			return incompleteError{distrust(rec.last+1, fmt.Sprintf("%s ends at entry %d, but %s has recorded entry %d", rec.from, rec.last, w.source, w.seq))}
 		}
 	}
 	// The archive always lags far behind the log, so an anchor that is even older cannot prove that
 	// the log is complete.
-	if f.last <= f.archivedAhead && !f.acceptLoss {
-		return incompleteError{distrust(f.last+1, "the archive is ahead of the anchor, so the log had entries that are "+
+	if rec.last <= rec.archivedAhead && !rec.acceptLoss {
+		return incompleteError{distrust(rec.last+1, "the archive is ahead of the anchor, so the log had entries that are "+
 			"missing from every recovery source")}
 	}
-	if first := f.audit.Report().First; first != nil && (f.acceptLoss || first.Position.Seq > f.seen[0].seq) {
+	if first := rec.audit.Report().First; first != nil && (rec.acceptLoss || first.Position.Seq > rec.seen[0].seq) {
 		return distrust(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))
 	}
 	return nil
@@ -343,27 +343,27 @@ func (f *recovery) validate() error {
 
 // record appends the recovery as the first new entry in the store, and returns the new mark for the
 // anchor.
-func (f *recovery) record(ctx context.Context) (m anchor.Mark, err error) {
-	id := f.node.dir.home.LedgerID()
-	status, err := f.log.Status(ctx)
+func (rec *recovery) record(ctx context.Context) (m anchor.Mark, err error) {
+	id := rec.node.dir.home.LedgerID()
+	status, err := rec.log.Status(ctx)
 	if err != nil {
 		return m, err
 	}
-	state, fingerprint := f.audit.State(), status.Fingerprint(id)
+	state, fingerprint := rec.audit.State(), status.Fingerprint(id)
 	if state.Head().Fingerprint != fingerprint {
-		l := ledger.New(ledger.Config{Writer: events.Incarnation(newID()), Read: now, Entropy: rand.Reader}, f.log, state)
+		l := ledger.New(ledger.Config{Writer: events.Incarnation(newID()), Read: now, Entropy: rand.Reader}, rec.log, state)
 		defer runWriter(context.WithoutCancel(ctx), l)()
-		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.RecoverLedger{From: f.from, Fingerprint: fingerprint, HistoryMissing: f.historyMissing})); err != nil {
+		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.RecoverLedger{From: rec.from, Fingerprint: fingerprint, HistoryMissing: rec.historyMissing})); err != nil {
 			return m, fmt.Errorf("recover: %w", err)
 		}
 		state = l.State()
 	} else {
-		f.lossRecorded = f.hasRecordedLoss(fingerprint) && f.anchored != fingerprint
+		rec.lossRecorded = rec.hasRecordedLoss(fingerprint) && rec.anchored != fingerprint
 	}
 	head := state.Head()
 	return anchor.Mark{LedgerID: id, Fingerprint: fingerprint, Seq: head.Seq, SHA256: head.SHA256, Time: events.InstantOf(time.Now())}, nil
 }
 
-func (f *recovery) result(m anchor.Mark) Recovered {
-	return Recovered{LedgerID: string(m.LedgerID), Data: f.node.dir.home.Dir(), From: f.from, LastGood: f.lastGood, Own: f.salvaged, Fresh: f.recreated, Store: m.Fingerprint, Unconfirmed: f.historyMissing}
+func (rec *recovery) result(m anchor.Mark) Recovered {
+	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, Store: m.Fingerprint, Unconfirmed: rec.historyMissing}
 }

@@ -53,9 +53,9 @@ func (n *offlineNode) continueInArchive(source entrySource) entrySource {
 // appendRestored appends an entry to a log that is being restored. It replays any purge that the
 // entry records, so that the new stream does not need more space than the original. Once a segment
 // fails verification, no further entries are purged.
-func (f *recovery) appendRestored(ctx context.Context, log *eventlog.Stream, s events.Stored) error {
-	dir := f.node.dir.config.Archive.Dir
-	if err := log.Append(ctx, s); err != nil || dir == "" || f.keepsAll {
+func (rec *recovery) appendRestored(ctx context.Context, log *eventlog.Stream, s events.Stored) error {
+	dir := rec.node.dir.config.Archive.Dir
+	if err := log.Append(ctx, s); err != nil || dir == "" || rec.keepsAll {
 		return err
 	}
 	segment, found := eventlog.ArchivedIn(s.Body)
@@ -67,8 +67,8 @@ func (f *recovery) appendRestored(ctx context.Context, log *eventlog.Stream, s e
 		return err
 	}
 	if err := archive.Verify(ctx, dir, segment, status.FirstSeq); err != nil {
-		f.node.dir.opts.Logger.Warn("keeping archived entries in the stream", "from", status.FirstSeq, "error", err)
-		f.keepsAll = true
+		rec.node.dir.opts.Logger.Warn("keeping archived entries in the stream", "from", status.FirstSeq, "error", err)
+		rec.keepsAll = true
 		return ctx.Err()
 	}
 	return log.Purge(ctx, segment.Last)

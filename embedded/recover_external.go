@@ -46,8 +46,8 @@ type incompleteError struct{ error }
 func (e incompleteError) Unwrap() []error { return []error{e.error, ErrIncomplete} }
 
 // checkCopy audits a copy of the log without writing anything, and returns its last sequence.
-func (f *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint64, err error) {
-	trial, scratch := *f, home.ScratchStore()
+func (rec *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint64, err error) {
+	trial, scratch := *rec, home.ScratchStore()
 	defer func() { err = errors.Join(err, scratch.Close()) }()
 	trial.audit = audit.New()
 	trial.audit.Keep(scratch, aggregate.Resident)
@@ -60,12 +60,12 @@ func (f *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint64
 // upload writes a copy of the log, up to the given sequence number, to an external server. It
 // creates the stream if necessary, and appends to a stream that already contains a prefix of the
 // same log.
-func (f *recovery) upload(ctx context.Context, js jetstream.JetStream, o RecoverOptions, last uint64) (err error) {
-	cfg := f.node.dir.config
-	log, err := createLog(ctx, js, withArchive(eventlog.Config{LedgerID: f.node.dir.home.LedgerID(), Replicas: cfg.Replicas,
+func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o RecoverOptions, last uint64) (err error) {
+	cfg := rec.node.dir.config
+	log, err := createLog(ctx, js, withArchive(eventlog.Config{LedgerID: rec.node.dir.home.LedgerID(), Replicas: cfg.Replicas,
 		MaxBytes: int64(cfg.Limits.LogBytes), Compression: storeCompression(cfg.Compression)}, cfg))
 	if errors.Is(err, eventlog.ErrUntrusted) {
-		return occupiedError(err)
+		return serverOccupiedError(err)
 	}
 	if err != nil {
 		return err
@@ -84,14 +84,14 @@ func (f *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recover
 		case s.Seq == min(stored, last):
 			found, err := eventlog.Seen(ctx, log, s.Seq)
 			if err == nil && found.SHA256 != s.SHA256 {
-				err = distrust(s.Seq, "the entry differs from the one in the "+f.from)
+				err = distrust(s.Seq, "the entry differs from the one in the "+rec.from)
 			}
 			if errors.Is(err, eventlog.ErrUntrusted) {
-				return occupiedError(err)
+				return serverOccupiedError(err)
 			}
 			return err
 		case s.Seq > stored:
-			if err := f.appendRestored(ctx, log, s); err != nil {
+			if err := rec.appendRestored(ctx, log, s); err != nil {
 				return fmt.Errorf("%w: %w", ErrPartlyRestored, err)
 			}
 		}
@@ -99,17 +99,17 @@ func (f *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recover
 	})
 }
 
-func occupiedError(cause error) error {
+func serverOccupiedError(cause error) error {
 	return fmt.Errorf("the server already has a stream %s that cannot be reused: %w; restore to servers with empty stores, "+
 		"and keep the old stores",
 		wire.LogStream, cause)
 }
 
-// noteInterrupted marks the auxiliary streams that were created by an interrupted restore, so that
-// this restore fills them from the backup again.
-func (f *recovery) noteInterrupted(ctx context.Context, js jetstream.JetStream) error {
-	status, err := f.log.Status(ctx)
-	if err != nil || f.audit.State().Head().Fingerprint == status.Fingerprint(f.node.dir.home.LedgerID()) {
+// markInterruptedStreams marks the auxiliary streams that were created by an interrupted restore,
+// so that this restore fills them from the backup again.
+func (rec *recovery) markInterruptedStreams(ctx context.Context, js jetstream.JetStream) error {
+	status, err := rec.log.Status(ctx)
+	if err != nil || rec.audit.State().Head().Fingerprint == status.Fingerprint(rec.node.dir.home.LedgerID()) {
 		return err
 	}
 	for _, name := range []string{wire.PayloadStream, wire.RequestStream} {
@@ -117,8 +117,8 @@ func (f *recovery) noteInterrupted(ctx context.Context, js jetstream.JetStream) 
 		if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return err
 		}
-		if err == nil && stream.CachedInfo().Created.After(status.Created) && !slices.Contains(f.recreated, name) {
-			f.recreated = append(f.recreated, name)
+		if err == nil && stream.CachedInfo().Created.After(status.Created) && !slices.Contains(rec.recreated, name) {
+			rec.recreated = append(rec.recreated, name)
 		}
 	}
 	return nil

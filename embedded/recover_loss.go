@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// errPeeked stops the iteration over a copy after its first entry.
-var errPeeked = errors.New("only the first entry was read")
+// errStopAfterFirstEntry stops the iteration over a copy after its first entry.
+var errStopAfterFirstEntry = errors.New("only the first entry was read")
 
 // restoreHome recreates a lost ledger's data directory when only its keys and configuration files
 // remain. It does nothing if the directory already contains a ledger.
@@ -29,7 +29,7 @@ func restoreHome(ctx context.Context, o RecoverOptions) error {
 	var of events.LedgerID
 	err = o.Entries(ctx, func(s events.Stored) error {
 		of = s.LedgerID
-		return errPeeked
+		return errStopAfterFirstEntry
 	})
 	if of == "" {
 		return errors.Join(err, fmt.Errorf("%s is not a ledger, and the copy has no entries to recover from", o.Data))
@@ -39,8 +39,8 @@ func restoreHome(ctx context.Context, o RecoverOptions) error {
 
 // staleStreams returns the streams that must be rebuilt after a loss. They are derived from the
 // log, and may contain data from the lost entries.
-func (f *recovery) staleStreams() []string {
-	if !f.acceptLoss {
+func (rec *recovery) staleStreams() []string {
+	if !rec.acceptLoss {
 		return nil
 	}
 	return []string{wire.FeedStream, wire.HeadStream}
@@ -48,12 +48,12 @@ func (f *recovery) staleStreams() []string {
 
 // deleteStaleStreams deletes the stale streams from the server. It does nothing if another node has
 // already recovered the log, because the streams were then rebuilt from the remaining entries.
-func (f *recovery) deleteStaleStreams(ctx context.Context, js jetstream.JetStream) error {
-	status, err := f.log.Status(ctx)
-	if err != nil || f.hasRecordedLoss(status.Fingerprint(f.node.dir.home.LedgerID())) {
+func (rec *recovery) deleteStaleStreams(ctx context.Context, js jetstream.JetStream) error {
+	status, err := rec.log.Status(ctx)
+	if err != nil || rec.hasRecordedLoss(status.Fingerprint(rec.node.dir.home.LedgerID())) {
 		return err
 	}
-	for _, name := range f.staleStreams() {
+	for _, name := range rec.staleStreams() {
 		if err := js.DeleteStream(ctx, name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -63,29 +63,29 @@ func (f *recovery) deleteStaleStreams(ctx context.Context, js jetstream.JetStrea
 
 // hasRecordedLoss reports whether the log already records a recovery into the given store with
 // missing history.
-func (f *recovery) hasRecordedLoss(store events.Digest) bool {
-	head := f.audit.State().Head()
+func (rec *recovery) hasRecordedLoss(store events.Digest) bool {
+	head := rec.audit.State().Head()
 	return head.Fingerprint == store && head.Gap != nil && head.Gap.Store == store
 }
 
-// noteLoss blocks writes in the directory until the owner confirms the loss, and deletes the data
-// that was derived from the lost part of the log.
-func (f *recovery) noteLoss() error {
-	h := f.node.dir.home
-	if !f.historyMissing {
+// blockUntilLossConfirmed blocks writes in the directory until the owner confirms the loss, and
+// deletes the data that was derived from the lost part of the log.
+func (rec *recovery) blockUntilLossConfirmed() error {
+	h := rec.node.dir.home
+	if !rec.historyMissing {
 		return nil
 	}
 	// If another node has already recorded the loss, its confirmation applies to all nodes.
-	if !f.lossRecorded {
-		if err := h.Lose(f.node.dir.config, f.time); err != nil {
+	if !rec.lossRecorded {
+		if err := h.Lose(rec.node.dir.config, rec.time); err != nil {
 			return err
 		}
 	}
-	if !f.acceptLoss {
+	if !rec.acceptLoss {
 		return nil
 	}
 	return errors.Join(projector.Reset(h.ProjectionDir(), projector.Options{}), os.RemoveAll(h.TreeDir()),
-		anchor.ForgetHead(vfs.Default, f.node.dir.opts.anchorDir(h)))
+		anchor.ForgetHead(vfs.Default, rec.node.dir.opts.anchorDir(h)))
 }
 
 // resetAnchor points the anchor at the new store, and recreates the anchor if it was lost.

@@ -66,21 +66,21 @@ func chain(serve endpoint.Serve, steps ...middleware) endpoint.Serve {
 
 // routes returns the handler of each verb, wrapped in its middleware. The innermost handler decodes
 // the request and serves it.
-func (q *requests) routes(a handlers) map[wire.Verb]endpoint.Serve {
+func (rs *requests) routes(a handlers) map[wire.Verb]endpoint.Serve {
 	all := map[wire.Verb]endpoint.Serve{}
 	for _, verb := range wire.Verbs() {
-		all[verb] = chain(serveUnsupported, q.observe, q.limitInFlight, q.bandwidth.limit, q.rejectExpiredUser)
+		all[verb] = chain(serveUnsupported, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser)
 	}
 	for verb, serve := range a.reads {
-		all[verb] = chain(serve, q.observe, q.limitInFlight, q.bandwidth.limit, q.rejectExpiredUser)
+		all[verb] = chain(serve, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser)
 	}
 	for verb, serve := range a.proofs {
-		all[verb] = chain(serve, q.observe, q.limitInFlight, q.bandwidth.limit, q.rejectExpiredUser)
+		all[verb] = chain(serve, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser)
 	}
 	for verb, serve := range a.commands {
-		all[verb] = chain(serve, q.observe, q.limitInFlight, q.bandwidth.limit, q.rejectExpiredUser, q.trace, q.denials, q.markCommitUnknown, q.requireTakeOver)
+		all[verb] = chain(serve, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser, rs.trace, rs.denials, rs.markCommitUnknown, rs.requireTakeOver)
 	}
-	all[wire.LedgerUpgrade] = chain(a.upgrade, q.observe, q.limitInFlight, q.bandwidth.limit, q.rejectExpiredUser, q.requireTakeOver)
+	all[wire.LedgerUpgrade] = chain(a.upgrade, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser, rs.requireTakeOver)
 	return all
 }
 
@@ -90,54 +90,54 @@ func serveUnsupported(context.Context, endpoint.Request) (any, *wire.Error) {
 }
 
 // observe reports the outcome of each request to the monitor.
-func (q *requests) observe(next endpoint.Serve) endpoint.Serve {
+func (rs *requests) observe(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
-		q.replied(ctx, r, refusal)
+		rs.replied(ctx, r, refusal)
 		return reply, refusal
 	}
 }
 
 // limitInFlight limits the requests that each principal has in flight, so that one principal cannot
 // exhaust shared resources (SPEC 12).
-func (q *requests) limitInFlight(next endpoint.Serve) endpoint.Serve {
+func (rs *requests) limitInFlight(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		if !q.acquire(r.Caller) {
+		if !rs.acquire(r.Caller) {
 			return nil, wire.NewError(wire.QuotaExceeded, "the principal has reached its limit of requests in flight")
 		}
-		defer q.release(r.Caller)
+		defer rs.release(r.Caller)
 		return next(ctx, r)
 	}
 }
 
-func (q *requests) acquire(who endpoint.Caller) bool {
-	limit := q.ledger.State().Head().Limits.RequestsInFlight // 0 means unlimited
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if limit > 0 && q.inFlight[who] >= limit {
+func (rs *requests) acquire(who endpoint.Caller) bool {
+	limit := rs.ledger.State().Head().Limits.RequestsInFlight // 0 means unlimited
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if limit > 0 && rs.inFlight[who] >= limit {
 		return false
 	}
-	if q.inFlight == nil {
-		q.inFlight = map[endpoint.Caller]int64{}
+	if rs.inFlight == nil {
+		rs.inFlight = map[endpoint.Caller]int64{}
 	}
-	q.inFlight[who]++
+	rs.inFlight[who]++
 	return true
 }
 
-func (q *requests) release(who endpoint.Caller) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.inFlight[who]--; q.inFlight[who] == 0 {
-		delete(q.inFlight, who)
+func (rs *requests) release(who endpoint.Caller) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.inFlight[who]--; rs.inFlight[who] == 0 {
+		delete(rs.inFlight, who)
 	}
 }
 
 // rejectExpiredUser refuses an expired user, even if an external server still accepts the user's
 // connection.
-func (q *requests) rejectExpiredUser(next endpoint.Serve) endpoint.Serve {
+func (rs *requests) rejectExpiredUser(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		at, _ := q.ledger.Now()
-		if u, known := q.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); known && u.Expired(at) {
+		at, _ := rs.ledger.Now()
+		if u, known := rs.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); known && u.Expired(at) {
 			return nil, wire.UserExpired(u.ExpiresAt)
 		}
 		return next(ctx, r)
@@ -147,10 +147,10 @@ func (q *requests) rejectExpiredUser(next endpoint.Serve) endpoint.Serve {
 // markCommitUnknown turns ledger_unavailable into commit_unknown if the ledger has more than one
 // node. This node did not write the command, but every node receives every request, so a new leader
 // may have committed it.
-func (q *requests) markCommitUnknown(next endpoint.Serve) endpoint.Serve {
+func (rs *requests) markCommitUnknown(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
-		if refusal != nil && refusal.Code == wire.LedgerUnavailable && len(q.ledger.State().Head().Nodes) > 1 {
+		if refusal != nil && refusal.Code == wire.LedgerUnavailable && len(rs.ledger.State().Head().Nodes) > 1 {
 			return nil, wire.NewError(wire.CommitUnknown, "this node could not commit the request ("+refusal.Message+"), but another node may have; retry the same request")
 		}
 		return reply, refusal
@@ -164,10 +164,10 @@ const takeOverTimeout = 10 * time.Second
 // requireTakeOver delays a command until the log has recorded this incarnation, because the node's
 // decisions must come after that entry. The command that confirms the clock is exempt, because the
 // takeover may be waiting for that confirmation.
-func (q *requests) requireTakeOver(next endpoint.Serve) endpoint.Serve {
+func (rs *requests) requireTakeOver(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		if r.Verb != wire.LedgerConfirm && !q.hasTakenOver() {
-			if refusal := q.awaitTakeOver(ctx); refusal != nil {
+		if r.Verb != wire.LedgerConfirm && !rs.hasTakenOver() {
+			if refusal := rs.awaitTakeOver(ctx); refusal != nil {
 				return nil, refusal
 			}
 		}
@@ -175,11 +175,11 @@ func (q *requests) requireTakeOver(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-func (q *requests) awaitTakeOver(ctx context.Context) *wire.Error {
+func (rs *requests) awaitTakeOver(ctx context.Context) *wire.Error {
 	ctx, cancel := context.WithTimeout(ctx, takeOverTimeout)
 	defer cancel()
-	for !q.hasTakenOver() && q.ledger.Distrusted() == "" {
-		if _, trusted := q.ledger.Now(); !trusted {
+	for !rs.hasTakenOver() && rs.ledger.Distrusted() == "" {
+		if _, trusted := rs.ledger.Now(); !trusted {
 			return wire.NewError(wire.ClockUntrusted, "the node has not become the leader yet, because its clock is not "+
 				"trusted; wait, or confirm the clock")
 		}
@@ -193,27 +193,27 @@ func (q *requests) awaitTakeOver(ctx context.Context) *wire.Error {
 // serve starts serving requests, and returns once the server has registered the subscriptions. If
 // `shared` is not nil, every node receives every request, and `shared` selects the node that
 // replies.
-func (q *requests) serve(ctx context.Context, conn *nats.Conn, a handlers, shared endpoint.Shared) error {
-	ctx, q.cancelWaits = context.WithCancel(context.WithoutCancel(ctx))
+func (rs *requests) serve(ctx context.Context, conn *nats.Conn, a handlers, shared endpoint.Shared) error {
+	ctx, rs.cancelWaits = context.WithCancel(context.WithoutCancel(ctx))
 	var err error
-	if q.service, err = endpoint.New(ctx, conn, Version, q.log); err != nil {
+	if rs.service, err = endpoint.New(ctx, conn, Version, rs.log); err != nil {
 		return fmt.Errorf("serve: %w", err)
 	}
 	if shared != nil {
-		q.service.Share(shared)
+		rs.service.Share(shared)
 	}
-	q.byVerb = q.routes(a)
-	for verb, serve := range q.byVerb {
-		if err := q.service.Add(verb, serve); err != nil {
+	rs.byVerb = rs.routes(a)
+	for verb, serve := range rs.byVerb {
+		if err := rs.service.Add(verb, serve); err != nil {
 			return err
 		}
 	}
-	if err := q.service.Listen(wire.ExecutorAuthority, wire.AuthorityPattern, q.serveAuthority); err != nil {
+	if err := rs.service.Listen(wire.ExecutorAuthority, wire.AuthorityPattern, rs.serveAuthority); err != nil {
 		return err
 	}
 	// Flush the subscriptions, so that a client that sees "ready" gets a reply.
 	if err := conn.FlushTimeout(10 * time.Second); err != nil {
-		q.log.Warn("the NATS server has not confirmed the request subscriptions", "error", err)
+		rs.log.Warn("the NATS server has not confirmed the request subscriptions", "error", err)
 	}
 	return nil
 }
@@ -221,26 +221,26 @@ func (q *requests) serve(ctx context.Context, conn *nats.Conn, a handlers, share
 // serveLocal serves a request that did not arrive over NATS, using the same middleware as a NATS
 // request. It also checks that the user's role permits the verb, because the request bypassed the
 // NATS server's authorization.
-func (q *requests) serveLocal(r endpoint.Request) (any, *wire.Error) {
-	return q.serveLocalUntil(context.Background(), r)
+func (rs *requests) serveLocal(r endpoint.Request) (any, *wire.Error) {
+	return rs.serveLocalUntil(context.Background(), r)
 }
 
 // serveLocalUntil is like [requests.serveLocal], but stops waiting when ctx is canceled.
-func (q *requests) serveLocalUntil(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-	u, known := q.ledger.State().User(events.ActorOf(r.Tenant, r.Principal))
+func (rs *requests) serveLocalUntil(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+	u, known := rs.ledger.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known {
 		return nil, wire.NotInTable()
 	}
 	if !slices.Contains(natsserver.Verbs(u.Role), r.Verb) {
 		return nil, wire.NewError(wire.Forbidden, "the role "+string(u.Role)+" may not use "+string(r.Verb))
 	}
-	return q.askUntil(ctx, q.byVerb[r.Verb], r)
+	return rs.callHandler(ctx, rs.byVerb[r.Verb], r)
 }
 
-// askUntil calls a handler under the service's limits. The handler's context is canceled when ctx
-// is canceled or the node stops.
-func (q *requests) askUntil(ctx context.Context, serve endpoint.Serve, r endpoint.Request) (any, *wire.Error) {
-	return q.service.Ask(func(serving context.Context, r endpoint.Request) (any, *wire.Error) {
+// callHandler calls a handler under the service's limits. The handler's context is canceled when
+// ctx is canceled or the node stops.
+func (rs *requests) callHandler(ctx context.Context, serve endpoint.Serve, r endpoint.Request) (any, *wire.Error) {
+	return rs.service.Ask(func(serving context.Context, r endpoint.Request) (any, *wire.Error) {
 		serving, cancel := context.WithCancel(serving)
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
@@ -250,7 +250,7 @@ func (q *requests) askUntil(ctx context.Context, serve endpoint.Serve, r endpoin
 
 // serveAuthority reports to an executor whether the effect that it is executing is still
 // authorized.
-func (q *requests) serveAuthority(_ context.Context, r endpoint.Request) (any, *wire.Error) {
+func (rs *requests) serveAuthority(_ context.Context, r endpoint.Request) (any, *wire.Error) {
 	tenant, operation, ok := wire.AskedOf(r.Subject)
 	if !ok {
 		return nil, wire.NoSuchEffect()
@@ -259,15 +259,15 @@ func (q *requests) serveAuthority(_ context.Context, r endpoint.Request) (any, *
 	if refusal != nil {
 		return nil, refusal
 	}
-	at, _ := q.ledger.Now()
-	return q.ledger.State().Authority(tenant, operation, asked, at)
+	at, _ := rs.ledger.Now()
+	return rs.ledger.State().Authority(tenant, operation, asked, at)
 }
 
 // stop refuses new requests, cancels long polls, and blocks until every pending request has been
 // answered.
-func (q *requests) stop() error {
+func (rs *requests) stop() error {
 	stopped := make(chan error, 1)
-	go func() { stopped <- q.service.Stop() }()
-	q.cancelWaits()
+	go func() { stopped <- rs.service.Stop() }()
+	rs.cancelWaits()
 	return <-stopped
 }

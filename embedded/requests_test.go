@@ -24,9 +24,9 @@ type fakeLedger struct {
 	fault   string
 }
 
-func (s *fakeLedger) State() *aggregate.State     { return s.state }
-func (s *fakeLedger) Now() (events.Instant, bool) { return s.at, s.trusted }
-func (s *fakeLedger) Distrusted() string          { return s.fault }
+func (f *fakeLedger) State() *aggregate.State     { return f.state }
+func (f *fakeLedger) Now() (events.Instant, bool) { return f.at, f.trusted }
+func (f *fakeLedger) Distrusted() string          { return f.fault }
 
 // A command passes the quota, user, denial and takeover middleware in that order. A read passes
 // only the first two.

@@ -20,8 +20,8 @@ func (r *rig) resubmit(id events.EffectID) (wire.Effect, error) {
 	return r.as("operator").Reconcile(r.Context(), wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey})
 }
 
-// wantSendsOfKey checks how often the service received a key.
-func (s *service) wantSendsOfKey(t testing.TB, key events.IdempotencyKey, want int) {
+// checkSendsOfKey checks how often the service received a key.
+func (s *service) checkSendsOfKey(t testing.TB, key events.IdempotencyKey, want int) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,13 +56,13 @@ func TestResubmitSameKey(t *testing.T) {
 		t.Fatal(show(settled))
 	}
 	r.checkBudget(0, 5, 0)
-	s.wantSendsOfKey(t, e.IdempotencyKey, 3)
+	s.checkSendsOfKey(t, e.IdempotencyKey, 3)
 	for i := range s.headers {
 		if s.headers[i].Get("Idempotency-Key") != string(e.IdempotencyKey) {
 			t.Fatal("a request had a different key")
 		}
 	}
-	if total := s.charged(); total != 5 {
+	if total := s.totalCharged(); total != 5 {
 		t.Fatalf("charged %d", total)
 	}
 }
@@ -117,7 +117,7 @@ func TestUnsafeResubmitIsRefused(t *testing.T) {
 			}
 			_, err := r.resubmit(e.EffectID)
 			wantRefusal(t, err, c.code)
-			s.wantSendsOfKey(t, e.IdempotencyKey, 1)
+			s.checkSendsOfKey(t, e.IdempotencyKey, 1)
 			if after := r.get(e.EffectID); len(after.Attempts) != 0 {
 				t.Fatal(show(after))
 			}
@@ -150,9 +150,9 @@ func TestKillDuringResubmissionIsInconclusive(t *testing.T) {
 	if after.State != wire.StateUnknown || after.Attempts[0].Result != events.AttemptInconclusive {
 		t.Fatal(show(after))
 	}
-	s.wantSendsOfKey(t, e.IdempotencyKey, 2)
+	s.checkSendsOfKey(t, e.IdempotencyKey, 2)
 	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-	s.wantSendsOfKey(t, e.IdempotencyKey, 2)
+	s.checkSendsOfKey(t, e.IdempotencyKey, 2)
 }
 
 // A program can also be run again with the same key, if its contract allows it.
@@ -192,7 +192,7 @@ func TestAutoReconciles(t *testing.T) {
 	eventually(t, "it is settled", func() bool { return r.get(e.EffectID).State == wire.StateSettled })
 	settled := r.get(e.EffectID)
 	wantSettled(t, settled, events.OutcomeSucceeded)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 	var by []events.Actor
 	for _, entry := range readAll(t, r.log()) {
 		for _, ev := range entry.Events {

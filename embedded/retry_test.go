@@ -54,7 +54,7 @@ func TestRetriesSendTheFirstKey(t *testing.T) {
 	if repeat := r.submit("r", "c"); repeat.EffectID != first.EffectID || !repeat.Repeat {
 		t.Fatal(show(repeat))
 	}
-	s.wantSendsOfKey(t, first.IdempotencyKey, 1)
+	s.checkSendsOfKey(t, first.IdempotencyKey, 1)
 
 	if second := r.retry("c"); second.RetryNumber != 2 || second.CausalID != "c#2" || !second.Retryable {
 		t.Fatal(show(second))
@@ -68,7 +68,7 @@ func TestRetriesSendTheFirstKey(t *testing.T) {
 	if e := r.get(first.EffectID); e.Retryable || e.LatestAttempt != third.EffectID {
 		t.Fatal(show(e))
 	}
-	s.wantSendsOfKey(t, first.IdempotencyKey, 3)
+	s.checkSendsOfKey(t, first.IdempotencyKey, 3)
 	r.checkBudget(0, 5, 0)
 	r.stop()
 	r.verify(r.readStored())
@@ -105,18 +105,18 @@ func TestRetryAfterRestore(t *testing.T) {
 	first := r.submit("r", "c")
 	afterFirst := backUp()
 	wantSettled(t, r.retry("c"), events.OutcomeSucceeded)
-	s.wantSendsOfKey(t, first.IdempotencyKey, 2)
+	s.checkSendsOfKey(t, first.IdempotencyKey, 2)
 
 	restore(afterFirst)
 	if e := r.retry("c"); e.EffectID != first.EffectID || !e.Repeat || e.Retryable {
 		t.Fatal(show(e))
 	}
-	s.wantSendsOfKey(t, first.IdempotencyKey, 2)
+	s.checkSendsOfKey(t, first.IdempotencyKey, 2)
 
 	restore(beforeStep)
 	wantSettled(t, r.retry("c"), events.OutcomeSucceeded)
-	s.wantSendsOfKey(t, first.IdempotencyKey, 3)
-	if total := s.charged(); total != 5 {
+	s.checkSendsOfKey(t, first.IdempotencyKey, 3)
+	if total := s.totalCharged(); total != 5 {
 		t.Errorf("the service charged %d, want 5", total)
 	}
 }

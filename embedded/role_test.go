@@ -106,7 +106,7 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 		t.Fatalf("%d verbs are served, but there are %d test requests", len(verbs), len(verbRequests))
 	}
 
-	before := r.last()
+	before := r.lastSeq()
 	forEachForbidden := func(refused func(who string, verb wire.Verb, answer map[string]any, err error)) {
 		t.Helper()
 		for _, role := range everyRole {
@@ -125,7 +125,7 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 			t.Errorf("%s calls %s: %v", who, verb, err)
 		}
 	})
-	if r.last() != before {
+	if r.lastSeq() != before {
 		t.Error("something was written")
 	}
 
@@ -140,7 +140,7 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 	x.start()
 	r.opts.NATSURL = x.server.ClientURL()
 	r.start()
-	before = r.last()
+	before = r.lastSeq()
 	forEachForbidden(func(who string, verb wire.Verb, answer map[string]any, err error) {
 		switch code := codeOf(err); {
 		case code == wire.Forbidden, code == wire.UnknownEffect, code == wire.UnknownTask, code == wire.UnknownRun:
@@ -149,7 +149,7 @@ func TestEveryVerbOfEveryRole(t *testing.T) {
 			t.Errorf("%s calls %s on an open server: %v %v", who, verb, answer, err)
 		}
 	})
-	if r.last() != before {
+	if r.lastSeq() != before {
 		t.Error("something was written")
 	}
 

@@ -76,8 +76,8 @@ func newFleet(t testing.TB, s *service, edits ...string) *fleet {
 
 func (f *fleet) serve(i int) { f.nodes[i] = f.rigs[i].serve("--nats", f.url(i), "--nkey", f.keyFile) }
 
-// name returns the name of node i in the log.
-func (f *fleet) name(i int) string {
+// nodeName returns the name of node i in the log.
+func (f *fleet) nodeName(i int) string {
 	f.Helper()
 	h := f.rigs[i].home()
 	config, err := h.LoadConfig()
@@ -100,7 +100,7 @@ func (f *fleet) entries() (all []events.Stored) {
 }
 
 func (f *fleet) leaderIndex() int {
-	if writerOf(f.entries()) == f.name(0) {
+	if lastLeaderOf(f.entries()) == f.nodeName(0) {
 		return 0
 	}
 	return 1
@@ -153,9 +153,9 @@ func (f *fleet) logStep(what string, args ...any) {
 	f.Logf("%s %d accepted, %v refused, %d not answered; now %s", time.Now().UTC().Format("15:04:05.000"), len(f.accepted), f.refused, len(f.unanswered), fmt.Sprintf(what, args...))
 }
 
-// outage injects a fault by calling `do`, waits for the log to recover, and records that period as
-// an outage.
-func (f *fleet) outage(do func()) {
+// injectOutage injects a fault by calling `do`, waits for the log to recover, and records that
+// period as an outage.
+func (f *fleet) injectOutage(do func()) {
 	began := time.Now()
 	do()
 	f.awaitReplicas()
@@ -188,7 +188,7 @@ func (f *fleet) awaitReplicas() {
 // awaitClaim waits until node i has claimed an effect after the entry with sequence `since`.
 func (f *fleet) awaitClaim(i int, since uint64) {
 	f.Helper()
-	name := f.name(i)
+	name := f.nodeName(i)
 	eventually(f, "the restarted node sends", func() bool {
 		for _, entry := range f.entries()[since:] {
 			for _, ev := range entry.Events {
@@ -233,7 +233,7 @@ func TestRollingRestarts(t *testing.T) {
 		}
 	})
 	for began := time.Now(); ; {
-		f.round(pause, frozen)
+		f.runRound(pause, frozen)
 		if time.Since(began) >= *rollingDuration {
 			break
 		}
@@ -243,12 +243,12 @@ func TestRollingRestarts(t *testing.T) {
 	f.checkResults(s, settled, int(asked.Load()))
 }
 
-// round restarts every server and node, kills and freezes the leader, and breaks the log's quorum.
-// The system tier restarts only one server and stops after the kill.
-func (f *fleet) round(pause, frozen time.Duration) {
+// runRound restarts every server and node, kills and freezes the leader, and breaks the log's
+// quorum. The system tier restarts only one server and stops after the kill.
+func (f *fleet) runRound(pause, frozen time.Duration) {
 	for i := range tiertest.Pick(0, 1, len(f.members)) {
 		f.logStep("server %d is restarted", i)
-		f.outage(func() { f.kill(i); time.Sleep(pause); f.start(i) })
+		f.injectOutage(func() { f.kill(i); time.Sleep(pause); f.start(i) })
 	}
 	for i := range f.nodes {
 		f.logStep("node %d is restarted", i)
@@ -272,7 +272,7 @@ func (f *fleet) round(pause, frozen time.Duration) {
 	}
 	i = f.leaderIndex()
 	f.logStep("the leader, node %d, is frozen", i)
-	f.outage(func() {
+	f.injectOutage(func() {
 		f.interrupt(i, func() {
 			f.nodes[i].signal(f, syscall.SIGSTOP)
 			time.Sleep(frozen)
@@ -281,7 +281,7 @@ func (f *fleet) round(pause, frozen time.Duration) {
 	})
 	time.Sleep(pause)
 	f.logStep("two servers are killed")
-	f.outage(func() {
+	f.injectOutage(func() {
 		f.kill(0)
 		time.Sleep(pause)
 		f.kill(1)
@@ -293,7 +293,7 @@ func (f *fleet) round(pause, frozen time.Duration) {
 
 // interrupt calls `do`, which kills or freezes node i, and records the downtime.
 func (f *fleet) interrupt(i int, do func()) {
-	d := downtime{node: f.name(i), from: time.Now()}
+	d := downtime{node: f.nodeName(i), from: time.Now()}
 	do()
 	d.to = time.Now()
 	f.downtimes = append(f.downtimes, d)

@@ -28,13 +28,13 @@ func newPairWithFiles(t *testing.T, s *service) (x *externalServer, first, secon
 }
 
 // failOver stops the leader, and waits until the `next` node has taken over.
-func (x *externalServer) failOver(t *testing.T, gone, next *rig) {
+func (es *externalServer) failOver(t *testing.T, gone, next *rig) {
 	t.Helper()
 	gone.stop()
 	eventually(t, "the other node takes over", next.node.Writes)
 	// Wait until the new leader replies to probes, because a node that started before then would
 	// take over.
-	awaitLeader(t, x.connect().Conn(), next.home().LedgerID())
+	awaitLeader(t, es.connect().Conn(), next.home().LedgerID())
 }
 
 // A node that takes over does not load its files, because they may be outdated. Restarting a leader
@@ -75,7 +75,7 @@ func TestTakingOverKeepsTheRules(t *testing.T) {
 	first.stop()
 	first.start()
 	forbidden("the first has started alone, with older files")
-	s.wantSends(t, 0)
+	s.checkSends(t, 0)
 }
 
 // A change to an outdated file is refused with a diff, until its author fetches the log's revision

@@ -30,11 +30,11 @@ func (r *rig) reload() {
 	}
 }
 
-// wantReloadError checks that a reload fails with an error that contains all the words, and writes
+// checkReloadError checks that a reload fails with an error that contains all the words, and writes
 // nothing.
-func (r *rig) wantReloadError(words ...string) {
+func (r *rig) checkReloadError(words ...string) {
 	r.Helper()
-	before := r.last()
+	before := r.lastSeq()
 	err := r.node.Reload(r.Context())
 	if err == nil {
 		r.Fatal("reloaded")
@@ -44,7 +44,7 @@ func (r *rig) wantReloadError(words ...string) {
 			r.Errorf("%q is missing: %v", w, err)
 		}
 	}
-	if last := r.last(); last != before {
+	if last := r.lastSeq(); last != before {
 		r.Errorf("a refused reload wrote entry %d", last)
 	}
 }
@@ -74,7 +74,7 @@ func TestPolicyChangesBeforeAdmission(t *testing.T) {
 	wantRefusal(t, err, wire.PolicyDenied)
 	wantSettled(t, r.submit("r", "d"), events.OutcomeSucceeded)
 	r.checkBudget(0, 5, 0)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 	foldAndCheck(t, readAll(t, r.log()))
 }
 
@@ -96,9 +96,9 @@ func TestPolicyRevisions(t *testing.T) {
 	r.write("policy.cedar", forbidCharges)
 	r.reload()
 	check(2)
-	before := r.last()
+	before := r.lastSeq()
 	r.reload()
-	if last := r.last(); last != before {
+	if last := r.lastSeq(); last != before {
 		t.Errorf("unchanged files wrote entry %d", last)
 	}
 	r.write("policy.cedar", forbidCharges+"\n\n") // simulate a different editor's formatting
@@ -122,23 +122,23 @@ func TestInvalidReloadChangesNothing(t *testing.T) {
 	r.write("operations/refund.yaml", refund)
 	r.write("policy.cedar", observeOnly+"\n"+`permit (principal, action == Action::"commit", resource == Operation::"refnd")
 when { context.payload.amuont > 1 && context.amount > 2 };`)
-	r.wantReloadError("policy.cedar:2: unknown operation \"refnd\"", "policy.cedar:3: unknown attribute amuont of context.payload", "policy.cedar:3: unknown attribute amount of context")
+	r.checkReloadError("policy.cedar:2: unknown operation \"refnd\"", "policy.cedar:3: unknown attribute amuont of context.payload", "policy.cedar:3: unknown attribute amount of context")
 
 	// An editor can leave the file empty for a moment while saving it.
 	for _, emptied := range []string{"", "// @id(\"gone\")\n"} {
 		r.write("policy.cedar", emptied)
-		r.wantReloadError("contains no policy")
+		r.checkReloadError("contains no policy")
 	}
 	r.write("policy.cedar", observeOnly)
 	first := strings.ReplaceAll(chargeContract, "URL", s.URL)
 	r.write("operations/charge.yaml", strings.Replace(first, "timeout: 60s", "timeout: 59s", 1))
-	r.wantReloadError("operations/charge.yaml: operation charge version 1 is registered with another contract")
+	r.checkReloadError("operations/charge.yaml: operation charge version 1 is registered with another contract")
 	r.write("operations/charge.yaml", first)
 	r.write("operations/twice.yaml", strings.Replace(refund, "timeout: 60s", "timeout: 59s", 1))
-	r.wantReloadError("operations/twice.yaml: operation refund version 1 is also defined", "operations/refund.yaml")
+	r.checkReloadError("operations/twice.yaml: operation refund version 1 is also defined", "operations/refund.yaml")
 	r.write("operations/twice.yaml", "name: [")
 	r.write("policy.cedar", "permit (")
-	r.wantReloadError("twice.yaml:1", "policy.cedar:1")
+	r.checkReloadError("twice.yaml:1", "policy.cedar:1")
 	wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded) // the rules are unchanged
 
 	r.write("operations/twice.yaml", refund)
@@ -150,7 +150,7 @@ when { context.payload.amuont > 1 && context.amount > 2 };`)
 	if err := os.Remove(r.home().UsersFile()); err != nil {
 		t.Fatal(err)
 	}
-	r.wantReloadError("users.yaml: the change would remove the last operator")
+	r.checkReloadError("users.yaml: the change would remove the last operator")
 	r.write("users.yaml", string(users))
 	r.reload()
 	_, err = r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "d", 5)})
@@ -198,7 +198,7 @@ func TestOversizedUserListIsRefused(t *testing.T) {
 	if err := r.home().SetUsers(append(users, busy)); err != nil {
 		t.Fatal(err)
 	}
-	r.wantReloadError("users.yaml", "too large", "effectd policy apply")
+	r.checkReloadError("users.yaml", "too large", "effectd policy apply")
 	r.restart()
 	r.submit("r", "c")
 	if err := r.home().SetUsers(users); err != nil {

@@ -51,7 +51,7 @@ func TestRunCancelled(t *testing.T) {
 	if run, err := p.RunGet(t.Context(), wire.RunRequest{RunID: "r"}); err != nil || run.Outcome != events.RunOutcomeCancelled || run.Effects[wire.StateSettled] != 2 {
 		t.Fatal(run, err)
 	}
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 	r.checkBudget(0, 10, 0)
 	for _, e := range readAll(t, r.log()) {
 		for _, ev := range e.Events {

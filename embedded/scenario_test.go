@@ -54,7 +54,7 @@ func TestRedeliveryWhileSending(t *testing.T) {
 	for _, id := range sent {
 		wantSettled(t, r.awaitOutcome(id), events.OutcomeSucceeded)
 	}
-	s.wantSends(t, len(sent))
+	s.checkSends(t, len(sent))
 }
 
 // A consumer with a redelivery limit would silently skip entries, so the node reports the
@@ -81,7 +81,7 @@ func TestRedeliveryLimit(t *testing.T) {
 	if status := r.status(); status.Dispatching || !strings.Contains(status.Reason, "could skip entries") {
 		t.Fatalf("%+v", status)
 	}
-	s.wantSends(t, 0)
+	s.checkSends(t, 0)
 }
 
 // A sweep runs on a stale snapshot in which a claim is overdue, although the log has already
@@ -168,7 +168,7 @@ func TestReservationOutlivesTask(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sends, _ := s.total()
+	sends, _ := s.sendStats()
 	eventually(t, "the task has expired", func() bool { return r.status().Time > task.ExpiresAt })
 	r.submit("r", "another") // makes the ledger process expiries
 	if b := r.task(task.TaskID).Budgets["usd_cents"]; b.Reserved != 5 || b.Unknown != 5 || b.Spent != 0 {
@@ -178,7 +178,7 @@ func TestReservationOutlivesTask(t *testing.T) {
 	if b := r.task(task.TaskID).Budgets["usd_cents"]; b.Reserved != 0 || b.Spent != 5 {
 		t.Fatalf("%+v", b)
 	}
-	s.wantSends(t, sends+1)
+	s.checkSends(t, sends+1)
 }
 
 // A response that arrives byte by byte before the deadline is accepted.
@@ -195,7 +195,7 @@ func TestSlowResponseIsAccepted(t *testing.T) {
 	r := startRig(t, s)
 	wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded)
 	r.checkBudget(0, 5, 0)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 const rawCreatedResponse = "HTTP/1.1 201 Created\r\nContent-Length: 21\r\n\r\n{\"id\":\"a\",\"amount\":5}"

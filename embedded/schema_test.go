@@ -108,8 +108,9 @@ func (w *wiretap) record(into *[]byte, b []byte) {
 // A frame is a NATS protocol message.
 type frame struct{ subject, reply, header, body string }
 
-// frames parses the traffic in one direction, stopping at the first truncated or encrypted message.
-func frames(b []byte) (all []frame) {
+// parseFrames parses the traffic in one direction, stopping at the first truncated or encrypted
+// message.
+func parseFrames(b []byte) (all []frame) {
 	for len(b) > 0 {
 		line, rest, whole := bytes.Cut(b, []byte("\r\n"))
 		if !whole {
@@ -160,12 +161,12 @@ func (w *wiretap) checkReplies(t testing.TB) (replies int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	asked := map[string]wire.Verb{}
-	for _, f := range frames(w.sent) {
+	for _, f := range parseFrames(w.sent) {
 		if words := strings.SplitN(f.subject, ".", 5); len(words) == 5 && strings.HasPrefix(f.subject, wire.APIPrefix) {
 			asked[f.reply] = wire.Verb(words[4])
 		}
 	}
-	for _, f := range frames(w.received) {
+	for _, f := range parseFrames(w.received) {
 		verb, is := asked[f.subject]
 		if !is || f.body == "" { // no responders
 			continue
@@ -241,7 +242,7 @@ func TestFixtureValidatesSchemas(t *testing.T) {
 	if checked := r.checkLogSchema(); checked < 10 {
 		t.Errorf("%d events were checked", checked)
 	}
-	for _, f := range frames(w.received) {
+	for _, f := range parseFrames(w.received) {
 		if strings.Contains(f.body, `"state":"settled"`) {
 			w.received = bytes.Replace(w.received, []byte(`"state":"settled"`), []byte(`"state":"setting"`), 1)
 		}
@@ -258,5 +259,5 @@ type failureRecorder struct {
 	failed bool
 }
 
-func (s *failureRecorder) Helper()               {}
-func (s *failureRecorder) Errorf(string, ...any) { s.failed = true }
+func (f *failureRecorder) Helper()               {}
+func (f *failureRecorder) Errorf(string, ...any) { f.failed = true }

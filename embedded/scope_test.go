@@ -47,7 +47,7 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 	s.setHandler(nil)
 	wantUnknown(t, lost, events.ReasonResponseLost)
 
-	ctx, before := t.Context(), r.last()
+	ctx, before := t.Context(), r.lastSeq()
 	none := wire.Effect{EffectID: "01ARZ3NDEKTSV4RRFFQ69G5FAV", BindingDigest: held.BindingDigest}
 	for verb, ask := range map[string]func(c *client.Client, e wire.Effect, run events.RunID, task events.TaskID) (any, error){
 		"prepare in a task": func(c *client.Client, _ wire.Effect, _ events.RunID, task events.TaskID) (any, error) {
@@ -92,7 +92,7 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 		},
 	} {
 		for who, c := range map[string]*client.Client{"another producer": r.as("second"), "another tenant's": foreign("producer")} {
-			wantSameAsMissing(t, who+": "+verb, func(e wire.Effect, run events.RunID, task events.TaskID) error {
+			checkSameAsMissing(t, who+": "+verb, func(e wire.Effect, run events.RunID, task events.TaskID) error {
 				_, err := ask(c, e, run, task)
 				return err
 			}, held, none)
@@ -117,7 +117,7 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 	} {
 		o := foreign("operator")
 		for _, e := range []wire.Effect{held, lost} {
-			wantSameAsMissing(t, "another tenant's operator: "+verb, func(e wire.Effect, _ events.RunID, _ events.TaskID) error { _, err := ask(o, e); return err }, e, none)
+			checkSameAsMissing(t, "another tenant's operator: "+verb, func(e wire.Effect, _ events.RunID, _ events.TaskID) error { _, err := ask(o, e); return err }, e, none)
 		}
 	}
 	// A run belongs to one principal, even if another principal sends identical requests.
@@ -131,7 +131,7 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 		}
 	}
 
-	if last := r.last(); last != before {
+	if last := r.lastSeq(); last != before {
 		t.Fatalf("%d entries of refused requests", last-before)
 	}
 	r.checkBudget(5, 0, 5)
@@ -140,12 +140,12 @@ func TestOtherUsersObjectsAreHidden(t *testing.T) {
 	}
 	wantSettled(t, r.awaitOutcome(held.EffectID), events.OutcomeSucceeded)
 	wantSettled(t, r.reconcile(lost.EffectID), events.OutcomeSucceeded)
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 }
 
-// wantSameAsMissing checks that a request for another user's object is refused exactly like a
+// checkSameAsMissing checks that a request for another user's object is refused exactly like a
 // request for a missing object.
-func wantSameAsMissing(t testing.TB, what string, ask func(wire.Effect, events.RunID, events.TaskID) error, theirs, none wire.Effect) {
+func checkSameAsMissing(t testing.TB, what string, ask func(wire.Effect, events.RunID, events.TaskID) error, theirs, none wire.Effect) {
 	t.Helper()
 	var got, want *wire.Error
 	if !errors.As(ask(theirs, "r", "shop"), &got) || !errors.As(ask(none, "none", "none"), &want) {
@@ -207,7 +207,7 @@ func TestPrepareFloodIsLimitedByQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.checkBudget(0, 5*during.Load(), 0)
-	s.wantSends(t, int(during.Load()))
+	s.checkSends(t, int(during.Load()))
 	if n := countEvents(readAll(t, r.log()), events.TypePrepared, ""); n != quota+int(during.Load())+1 {
 		t.Errorf("%d effects in the log", n)
 	}

@@ -140,52 +140,52 @@ func TestCredentialsNeverLeak(t *testing.T) {
 
 // submitTo submits a letter using one of the authContract operations. Only the protected operation
 // receives the text that must stay hidden.
-func (h *leakRig) submitTo(operation, causal string) wire.Effect {
-	h.Helper()
+func (lr *leakRig) submitTo(operation, causal string) wire.Effect {
+	lr.Helper()
 	text := map[string]string{"plain": "public", "protected": secretText}[operation]
-	e, err := h.trySubmit(wire.PrepareRequest{TaskID: "shop", Operation: events.OperationName(operation),
+	e, err := lr.trySubmit(wire.PrepareRequest{TaskID: "shop", Operation: events.OperationName(operation),
 		Payload: events.CanonicalOf(map[string]string{"to": "x", "text": text}), SealedContext: sealed(operation, causal)}, wire.WaitTerminal)
 	if err != nil {
-		h.Fatal(err)
+		lr.Fatal(err)
 	}
-	h.recordEffect(e)
+	lr.recordEffect(e)
 	return e
 }
 
 // recordEffect records a reply about an effect, whose decrypted result may contain the protected
 // text.
-func (h *leakRig) recordEffect(e wire.Effect) {
+func (lr *leakRig) recordEffect(e wire.Effect) {
 	e.Result = bytes.ReplaceAll(e.Result, []byte(secretText), nil)
-	h.record(e, nil)
+	lr.record(e, nil)
 }
 
 // echoEveryOutcome sends effects that succeed, fail and stay unknown, and records their results,
 // histories and kept responses.
-func (h *leakRig) echoEveryOutcome(s *service, operation string) {
-	h.Helper()
+func (lr *leakRig) echoEveryOutcome(s *service, operation string) {
+	lr.Helper()
 	s.setQueryHandler(echoCredentials(http.StatusCreated))
 	for _, status := range []int{http.StatusCreated, http.StatusPaymentRequired, http.StatusUnauthorized} {
 		s.setHandler(echoCredentials(status))
-		e := h.submitTo(operation, fmt.Sprint(status))
+		e := lr.submitTo(operation, fmt.Sprint(status))
 		var kept wire.Response
-		eventually(h, "the response is kept", func() bool {
+		eventually(lr, "the response is kept", func() bool {
 			var err error
-			if kept, err = h.as("producer").Response(h.Context(), wire.ResponseRequest{EffectID: e.EffectID}); err != nil && codeOf(err) != wire.NoResponse {
-				h.Fatal(err)
+			if kept, err = lr.as("producer").Response(lr.Context(), wire.ResponseRequest{EffectID: e.EffectID}); err != nil && codeOf(err) != wire.NoResponse {
+				lr.Fatal(err)
 			}
 			return err == nil
 		})
-		if h.record(kept, nil); kept.Status != int64(status) || !strings.Contains(kept.Body, echoedMarker) {
-			h.Errorf("%s, status %d: kept %+v", operation, status, kept)
+		if lr.record(kept, nil); kept.Status != int64(status) || !strings.Contains(kept.Body, echoedMarker) {
+			lr.Errorf("%s, status %d: kept %+v", operation, status, kept)
 		}
 		if status == http.StatusUnauthorized {
-			wantUnknown(h, e, events.ReasonUnclassified)
-			h.recordEffect(h.reconcile(e.EffectID))
+			wantUnknown(lr, e, events.ReasonUnclassified)
+			lr.recordEffect(lr.reconcile(e.EffectID))
 		}
-		e = h.get(e.EffectID)
-		if h.recordEffect(e); !bytes.Contains(e.Result, []byte(echoedMarker)) {
-			h.Errorf("%s, status %d: no result: %s", operation, status, show(e))
+		e = lr.get(e.EffectID)
+		if lr.recordEffect(e); !bytes.Contains(e.Result, []byte(echoedMarker)) {
+			lr.Errorf("%s, status %d: no result: %s", operation, status, show(e))
 		}
-		h.record(client.Call[wire.HistoryRequest, wire.History](h.Context(), h.as("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID}))
+		lr.record(client.Call[wire.HistoryRequest, wire.History](lr.Context(), lr.as("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: e.EffectID}))
 	}
 }

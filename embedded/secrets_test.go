@@ -99,14 +99,14 @@ type leakRig struct {
 }
 
 // record records a reply.
-func (h *leakRig) record(answer any, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.replies.Write(events.CanonicalOf(answer))
-	fmt.Fprintln(&h.replies, err)
+func (lr *leakRig) record(answer any, err error) {
+	lr.mu.Lock()
+	defer lr.mu.Unlock()
+	lr.replies.Write(events.CanonicalOf(answer))
+	fmt.Fprintln(&lr.replies, err)
 }
 
-func (h *leakRig) request(operation, causal string) wire.SubmitRequest {
+func (lr *leakRig) request(operation, causal string) wire.SubmitRequest {
 	payload := `{"to":"` + causal + `","text":"` + secretText + `"}`
 	if !strings.Contains(operation, "-") {
 		payload = `{"to":"` + causal + `","text":"` + secretText + `","card":` + secretCard + `}`
@@ -116,18 +116,18 @@ func (h *leakRig) request(operation, causal string) wire.SubmitRequest {
 }
 
 // submit submits an effect, and checks its outcome.
-func (h *leakRig) submit(operation, causal string, want wire.State, outcome events.Outcome) wire.Effect {
-	h.Helper()
-	e, err := h.p.as(h, h.rig, "producer").Submit(h.Context(), h.request(operation, causal))
-	h.record(e, err)
+func (lr *leakRig) submit(operation, causal string, want wire.State, outcome events.Outcome) wire.Effect {
+	lr.Helper()
+	e, err := lr.p.as(lr, lr.rig, "producer").Submit(lr.Context(), lr.request(operation, causal))
+	lr.record(e, err)
 	if err != nil || e.State != want || e.Outcome != outcome {
-		h.Errorf("%s %s: %v %s", operation, causal, err, show(e))
+		lr.Errorf("%s %s: %v %s", operation, causal, err, show(e))
 	}
 	return e
 }
 
-// echo returns a handler that echoes the request's credential and body.
-func echo(status int) http.HandlerFunc {
+// echoHandler returns a handler that echoes the request's credential and body.
+func echoHandler(status int) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(status)
 		fmt.Fprintf(w, "heard %s and %s", r.Header.Get("Authorization"), r.Header.Get("Test-Body"))
@@ -172,18 +172,18 @@ func TestSecretsNeverLeak(t *testing.T) {
 	// Send without the secret, with it, and with a changed secret, covering every kind of response.
 	h.submit("hush", "no-secret", wire.StateSettled, events.OutcomeNoEffect)
 	h.write("secrets/HUSH_TOKEN", secretToken+"\n")
-	s.setHandler(echo(http.StatusCreated))
+	s.setHandler(echoHandler(http.StatusCreated))
 	h.submit("hush", "done", wire.StateSettled, events.OutcomeSucceeded)
-	s.setHandler(echo(http.StatusPaymentRequired))
+	s.setHandler(echoHandler(http.StatusPaymentRequired))
 	h.submit("hush", "failed", wire.StateSettled, events.OutcomeFailed)
-	s.setHandler(echo(http.StatusUnauthorized))
+	s.setHandler(echoHandler(http.StatusUnauthorized))
 	h.submit("hush", "unclassified", wire.StateUnknown, "")
 	s.setHandler(dropConnection)
 	asked, again := h.submit("hush", "lost-asked", wire.StateUnknown, ""), h.submit("hush", "lost-again", wire.StateUnknown, "")
 	s.mu.Lock()
-	s.query = echo(http.StatusCreated)
+	s.query = echoHandler(http.StatusCreated)
 	s.mu.Unlock()
-	s.setHandler(echo(http.StatusCreated))
+	s.setHandler(echoHandler(http.StatusCreated))
 	for id, method := range map[events.EffectID]events.Method{asked.EffectID: events.MethodQuery, again.EffectID: events.MethodResubmitSameKey} {
 		e, err := operator.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: id, Method: method})
 		h.record(e, err)
@@ -272,59 +272,59 @@ func encodeRaw(r wire.SubmitRequest) []byte {
 }
 
 // searchAll searches the node's files, output and replies for the secret values.
-func (h *leakRig) searchAll() {
-	h.Helper()
-	canonical, err := events.Canonicalize(h.request("hush-exec", "done").Payload)
+func (lr *leakRig) searchAll() {
+	lr.Helper()
+	canonical, err := events.Canonicalize(lr.request("hush-exec", "done").Payload)
 	if err != nil {
-		h.Fatal(err)
+		lr.Fatal(err)
 	}
-	h.search(h.p.stderr.Bytes(), append(encodedForms(secretToken, otherSecretToken, secretText, secretCard), string(events.DigestBytes(canonical))))
+	lr.search(lr.p.stderr.Bytes(), append(encodedForms(secretToken, otherSecretToken, secretText, secretCard), string(events.DigestBytes(canonical))))
 }
 
 // search fails the test if one of the strings is in the recorded replies, in the output of the
 // stopped node, or in its files, streams or projection.
-func (h *leakRig) search(output []byte, never []string) {
-	h.Helper()
-	if err := os.RemoveAll(filepath.Join(h.dir, "secrets")); err != nil {
-		h.Fatal(err)
+func (lr *leakRig) search(output []byte, never []string) {
+	lr.Helper()
+	if err := os.RemoveAll(filepath.Join(lr.dir, "secrets")); err != nil {
+		lr.Fatal(err)
 	}
 	search := func(where string, b []byte) {
 		for _, text := range never {
 			if i := bytes.Index(b, []byte(text)); i >= 0 {
-				h.Errorf("%s has %q: … %q …", where, text, b[max(0, i-80):min(len(b), i+80)])
+				lr.Errorf("%s has %q: … %q …", where, text, b[max(0, i-80):min(len(b), i+80)])
 			}
 		}
 	}
-	search("the replies", []byte(h.replies.String()))
+	search("the replies", []byte(lr.replies.String()))
 	search("the node's output", output)
 	for _, text := range never {
-		if found := filesContaining(h, h.dir, text); found != nil {
-			h.Errorf("%q can be read in %v", text, found)
+		if found := filesContaining(lr, lr.dir, text); found != nil {
+			lr.Errorf("%q can be read in %v", text, found)
 		}
 	}
-	h.withStore(func(js jetstream.JetStream) {
-		names := js.StreamNames(h.Context())
+	lr.withStore(func(js jetstream.JetStream) {
+		names := js.StreamNames(lr.Context())
 		for name := range names.Name() {
-			stream, err := js.Stream(h.Context(), name)
+			stream, err := js.Stream(lr.Context(), name)
 			if err != nil {
-				h.Fatal(err)
+				lr.Fatal(err)
 			}
 			state := stream.CachedInfo().State
 			for seq := state.FirstSeq; seq <= state.LastSeq && state.Msgs > 0; seq++ {
-				if m, err := stream.GetMsg(h.Context(), seq); err == nil {
+				if m, err := stream.GetMsg(lr.Context(), seq); err == nil {
 					search("stream "+name, fmt.Append(nil, m.Subject, m.Header, string(m.Data)))
 				}
 			}
 		}
 	})
-	db, err := pebble.Open(h.home().ProjectionDir(), &pebble.Options{ReadOnly: true, Logger: discardLogger{}})
+	db, err := pebble.Open(lr.home().ProjectionDir(), &pebble.Options{ReadOnly: true, Logger: discardLogger{}})
 	if err != nil {
-		h.Fatal(err)
+		lr.Fatal(err)
 	}
 	defer db.Close()
 	records, err := db.NewIter(nil)
 	if err != nil {
-		h.Fatal(err)
+		lr.Fatal(err)
 	}
 	defer records.Close()
 	n := 0
@@ -333,7 +333,7 @@ func (h *leakRig) search(output []byte, never []string) {
 		search("the projection", append(bytes.Clone(records.Key()), records.Value()...))
 	}
 	if n == 0 {
-		h.Error("the projection is empty")
+		lr.Error("the projection is empty")
 	}
 }
 

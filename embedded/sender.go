@@ -81,7 +81,7 @@ func (s *sender) reconcile(ctx context.Context) { s.reconciler.Run(ctx, time.Sec
 // that node may have crashed. It also ends the claims of standbys that have restarted.
 func (s *sender) dispatchUnclaimed(ctx context.Context) {
 	for wait.For(ctx, time.Second) {
-		_ = s.endOrphans(ctx) // the next round retries
+		_ = s.endOrphanedClaims(ctx) // the next round retries
 		s.effects.LookAfter(s.ledger.Instant().Add(-unclaimedTimeout))
 	}
 }
@@ -93,7 +93,7 @@ func (s *sender) dispatch(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	deliveries, err := s.deliveries(ctx)
+	deliveries, err := s.openDeliveries(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
 			s.ledger.Distrust("the dispatch consumer cannot be opened: " + err.Error())
@@ -106,8 +106,8 @@ func (s *sender) dispatch(ctx context.Context) {
 	}
 }
 
-// deliveries opens the dispatch consumer, and retries for as long as the log is unavailable.
-func (s *sender) deliveries(ctx context.Context) (eventlog.Deliveries, error) {
+// openDeliveries opens the dispatch consumer, and retries for as long as the log is unavailable.
+func (s *sender) openDeliveries(ctx context.Context) (eventlog.Deliveries, error) {
 	for {
 		d, err := s.log.Deliveries(ctx, "dispatch", max(1, s.ledger.State().Seq()))
 		if err == nil || ctx.Err() != nil || !errors.Is(err, eventlog.ErrUnavailable) {
@@ -123,7 +123,7 @@ func (s *sender) Recover(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		err := s.effects.Replay(ctx)
 		if err == nil {
-			err = s.endOrphans(ctx)
+			err = s.endOrphanedClaims(ctx)
 		}
 		if err == nil {
 			return true
@@ -138,8 +138,8 @@ func (s *sender) Recover(ctx context.Context) bool {
 	return false
 }
 
-// endOrphans ends the claims and attempts of processes that are proven to have exited.
-func (s *sender) endOrphans(ctx context.Context) error {
+// endOrphanedClaims ends the claims and attempts of processes that are proven to have exited.
+func (s *sender) endOrphanedClaims(ctx context.Context) error {
 	for _, id := range s.ledger.State().Orphans() {
 		if err := s.ledger.DoSystem(ctx, aggregate.Orphaned{EffectID: id}); err != nil {
 			return err

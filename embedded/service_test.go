@@ -135,8 +135,8 @@ func (s *service) holdResponses() (arrived chan string, unblock chan struct{}) {
 	return arrived, unblock
 }
 
-// total returns the number of sends, and the keys that were sent more than once.
-func (s *service) total() (n int, twice []string) {
+// sendStats returns the number of sends, and the keys that were sent more than once.
+func (s *service) sendStats() (n int, twice []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, count := range s.requests {
@@ -148,8 +148,8 @@ func (s *service) total() (n int, twice []string) {
 	return n, twice
 }
 
-// charged returns the total amount that was charged.
-func (s *service) charged() (total int64) {
+// totalCharged returns the total amount that was charged.
+func (s *service) totalCharged() (total int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, amount := range s.amounts {
@@ -158,10 +158,10 @@ func (s *service) charged() (total int64) {
 	return total
 }
 
-// wantSends checks the number of sends, and that no key was sent twice.
-func (s *service) wantSends(t testing.TB, want int) {
+// checkSends checks the number of sends, and that no key was sent twice.
+func (s *service) checkSends(t testing.TB, want int) {
 	t.Helper()
-	if n, twice := s.total(); n != want || len(twice) > 0 {
+	if n, twice := s.sendStats(); n != want || len(twice) > 0 {
 		t.Fatalf("%d sends at the service, want %d; more than once: %v", n, want, twice)
 	}
 }

@@ -82,7 +82,7 @@ func TestSettledByOperator(t *testing.T) {
 			}
 			_, err := r.settle(e.EffectID, other, policy.Signed{})
 			wantRefusal(t, err, wire.IllegalTransition)
-			s.wantSends(t, 1)
+			s.checkSends(t, 1)
 			foldAndCheck(t, readAll(t, r.log()))
 		})
 	}
@@ -183,7 +183,7 @@ func TestAcknowledgeKeepsStateAndReservation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.wantSends(t, 2)
+	s.checkSends(t, 2)
 }
 
 // A user cannot reconcile, settle or acknowledge their own effect, even after becoming an operator.
@@ -198,18 +198,18 @@ func TestCannotSettleOwnEffect(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.addUserAndReload("producer", events.RoleOperator)
-	p, before := r.newClient("producer"), r.last()
+	p, before := r.newClient("producer"), r.lastSeq()
 	_, err := p.Settle(t.Context(), wire.SettleRequest{EffectID: e.EffectID, Outcome: events.OutcomeSucceeded, Evidence: evidence})
 	wantRefusal(t, err, wire.Forbidden)
 	_, err = p.Acknowledge(t.Context(), wire.EffectReasonRequest{EffectID: e.EffectID, Reason: "mine"})
 	wantRefusal(t, err, wire.Forbidden)
 	_, err = p.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID})
 	wantRefusal(t, err, wire.Forbidden)
-	if last := r.last(); last != before {
+	if last := r.lastSeq(); last != before {
 		t.Errorf("%d entries of refused requests", last-before)
 	}
 	wantUnknown(t, r.get(e.EffectID), events.ReasonResponseLost)
 	// a different operator may reconcile it
 	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }

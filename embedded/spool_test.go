@@ -58,48 +58,48 @@ func newSpoolRig(t testing.TB, s *service, shortTimeout bool) *spoolRig {
 }
 
 // start starts an incarnation with a writer, a spool and a dispatcher.
-func (b *spoolRig) start() {
-	b.Helper()
+func (sr *spoolRig) start() {
+	sr.Helper()
 	clock := func() ledger.Reading {
 		r := systemClock()
-		r.Wall = r.Wall.Add(time.Duration(b.ahead.Load()))
+		r.Wall = r.Wall.Add(time.Duration(sr.ahead.Load()))
 		return r
 	}
 	commit := waitTimeout
-	if b.shortTimeout {
+	if sr.shortTimeout {
 		commit = 50 * time.Millisecond
 	}
-	l, stopWriting := startStoppableWriter(b, ledger.Config{Read: clock, CommitTimeout: commit}, b.log)
-	b.Ledger = l
+	l, stopWriting := startStoppableWriter(sr, ledger.Config{Read: clock, CommitTimeout: commit}, sr.log)
+	sr.Ledger = l
 	self := events.Dispatcher{Node: "test", Incarnation: newIncarnation()}
-	b.do(events.SystemActor, aggregate.OpenLedger{LedgerID: l.State().Head().LedgerID, Writer: self.Incarnation, Node: self.Node, Fingerprint: events.ZeroDigest})
+	sr.do(events.SystemActor, aggregate.OpenLedger{LedgerID: l.State().Head().LedgerID, Writer: self.Incarnation, Node: self.Node, Fingerprint: events.ZeroDigest})
 	var err error
-	if b.spool, err = spool.Open(vfs.Default, b.dir, 1<<20); err != nil {
-		b.Fatal(err)
+	if sr.spool, err = spool.Open(vfs.Default, sr.dir, 1<<20); err != nil {
+		sr.Fatal(err)
 	}
 	d := dispatcher.New(dispatcher.Config{Self: self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 10 * time.Millisecond, Logger: logger(),
-		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, lostClaimCounter{l, &b.lost}, noAnchor{}, b.spool)
-	eventually(b, "the spool is replayed", func() bool { return d.Replay(b.Context()) == nil })
+		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, lostClaimCounter{l, &sr.lost}, noAnchor{}, sr.spool)
+	eventually(sr, "the spool is replayed", func() bool { return d.Replay(sr.Context()) == nil })
 	for _, id := range l.State().Orphans() {
-		b.do(events.SystemActor, aggregate.Orphaned{EffectID: id})
+		sr.do(events.SystemActor, aggregate.Orphaned{EffectID: id})
 	}
-	deliveries, err := b.log.Deliveries(b.Context(), "dispatch", 1)
+	deliveries, err := sr.log.Deliveries(sr.Context(), "dispatch", 1)
 	if err != nil {
-		b.Fatal(err)
+		sr.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- d.Run(ctx, deliveries) }()
-	b.stop = func() {
+	sr.stop = func() {
 		cancel()
 		if err := <-done; err != nil {
-			b.Error(err)
+			sr.Error(err)
 		}
 		deliveries.Stop()
 		stopWriting()
-		b.stop = func() {}
+		sr.stop = func() {}
 	}
-	b.Cleanup(func() { b.stop() })
+	sr.Cleanup(func() { sr.stop() })
 }
 
 // lostClaimCounter is a writer that counts the claims that fail without a decision.
@@ -118,9 +118,9 @@ func (c lostClaimCounter) Do(ctx context.Context, who events.Actor, command aggr
 
 // injectFault calls f before storing each entry that has an event of type typ. If f is nil, it
 // removes the fault.
-func (b *spoolRig) injectFault(typ events.Type, f func() error) {
+func (sr *spoolRig) injectFault(typ events.Type, f func() error) {
 	if f == nil {
-		b.fault.Store(nil)
+		sr.fault.Store(nil)
 		return
 	}
 	g := func(e events.Stored) error {
@@ -129,40 +129,40 @@ func (b *spoolRig) injectFault(typ events.Type, f func() error) {
 		}
 		return nil
 	}
-	b.fault.Store(&g)
+	sr.fault.Store(&g)
 }
 
-func (b *spoolRig) submit(causal string) events.EffectID {
-	b.Helper()
-	return b.do(producer.Actor(), prepare(b, producer, charge("r", causal, 5), true)).EffectID
+func (sr *spoolRig) submit(causal string) events.EffectID {
+	sr.Helper()
+	return sr.do(producer.Actor(), prepare(sr, producer, charge("r", causal, 5), true)).EffectID
 }
 
 // do submits a command that must be accepted. It retries only if shortTimeout is set, because the
 // commit timeout can then expire on a slow machine.
-func (b *spoolRig) do(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
-	b.Helper()
-	eventually(b, "the writer replies", func() bool {
+func (sr *spoolRig) do(who events.Actor, c aggregate.Command) (o ledger.Outcome) {
+	sr.Helper()
+	eventually(sr, "the writer replies", func() bool {
 		var err error
-		o, err = b.Do(b.Context(), who, c)
-		if code := codeOf(err); err != nil && (!b.shortTimeout || code != wire.LedgerUnavailable && code != wire.CommitUnknown) {
-			b.Fatal(err)
+		o, err = sr.Do(sr.Context(), who, c)
+		if code := codeOf(err); err != nil && (!sr.shortTimeout || code != wire.LedgerUnavailable && code != wire.CommitUnknown) {
+			sr.Fatal(err)
 		}
 		return err == nil
 	})
 	if o.Refusal != nil {
-		b.Fatal(o.Refusal)
+		sr.Fatal(o.Refusal)
 	}
 	return o
 }
 
 // submitUntilSent submits effects until one reaches the service. An effect whose claim times out is
 // never sent.
-func (b *spoolRig) submitUntilSent(arrived <-chan string) events.EffectID {
-	b.Helper()
+func (sr *spoolRig) submitUntilSent(arrived <-chan string) events.EffectID {
+	sr.Helper()
 	var id events.EffectID
-	eventually(b, "a send arrives", func() bool {
-		if id == "" || b.State().Effect(id).State.Terminal() {
-			id = b.submit(string(newIncarnation()))
+	eventually(sr, "a send arrives", func() bool {
+		if id == "" || sr.State().Effect(id).State.Terminal() {
+			id = sr.submit(string(newIncarnation()))
 		}
 		select {
 		case <-arrived:
@@ -175,10 +175,10 @@ func (b *spoolRig) submitUntilSent(arrived <-chan string) events.EffectID {
 }
 
 // awaitTerminal waits until an effect is terminal.
-func (b *spoolRig) awaitTerminal(id events.EffectID) *aggregate.Effect {
-	b.Helper()
-	eventually(b, "it settles", func() bool { return b.State().Effect(id).State.Terminal() })
-	return b.State().Effect(id)
+func (sr *spoolRig) awaitTerminal(id events.EffectID) *aggregate.Effect {
+	sr.Helper()
+	eventually(sr, "it settles", func() bool { return sr.State().Effect(id).State.Terminal() })
+	return sr.State().Effect(id)
 }
 
 // A result that the log rejects waits in the spool, and is later appended and marked as spooled.
@@ -196,7 +196,7 @@ func TestResultIsSpooled(t *testing.T) {
 		t.Fatalf("%+v", e.Settled)
 	}
 	eventually(t, "the spool is empty", func() bool { return b.spool.Len() == 0 })
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 	foldAndCheck(t, readAll(t, b.log))
 }
 
@@ -222,7 +222,7 @@ func TestResultIsReplayed(t *testing.T) {
 	if b.spool.Len() != 0 {
 		t.Fatal("the spool is not empty")
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 	foldAndCheck(t, readAll(t, b.log))
 }
 
@@ -244,7 +244,7 @@ func TestResultIsRecordedOnce(t *testing.T) {
 	if n := countEvents(entries, events.TypeSettled, id); n != 1 || countEvents(entries, events.TypeContradicted, id) != 0 {
 		t.Fatal(n)
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 	foldAndCheck(t, entries)
 }
 
@@ -272,7 +272,7 @@ func TestTimedOutClaimIsNotSent(t *testing.T) {
 	if e.Settled.Outcome != events.OutcomeNoEffect || e.Settled.Reason != events.ReasonNotSent {
 		t.Fatalf("%+v", e.Settled)
 	}
-	s.wantSends(t, 0)
+	s.checkSends(t, 0)
 	if a := b.State().Task("main", "shop").Accounts["usd_cents"]; a.Reserved != 0 || a.Spent != 0 {
 		t.Fatalf("%+v", a)
 	}
@@ -297,7 +297,7 @@ func TestResultOutlastsClockStep(t *testing.T) {
 		t.Fatalf("%+v", e.Settled)
 	}
 	eventually(t, "the spool is empty", func() bool { return b.spool.Len() == 0 })
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // A spooled result whose claim is not in the log is still evidence. It is kept, and does not block
@@ -336,11 +336,11 @@ func TestResultWithoutClaimIsKept(t *testing.T) {
 		}
 		b.stop()
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
-// spooled returns the number of results in the node's spool.
-func (r *rig) spooled() int {
+// spooledCount returns the number of results in the node's spool.
+func (r *rig) spooledCount() int {
 	r.Helper()
 	slots, err := os.ReadFile(filepath.Join(r.dir, "spool", "slots"))
 	if err != nil {
@@ -365,9 +365,9 @@ func TestLogOutageDuringSend(t *testing.T) {
 	receive(t, "the send arrives", arrived)
 	x.stop()
 	close(unblock)
-	eventually(t, "the result is spooled", func() bool { return r.spooled() == 1 })
+	eventually(t, "the result is spooled", func() bool { return r.spooledCount() == 1 })
 	r.stop()
-	if r.spooled() != 1 {
+	if r.spooledCount() != 1 {
 		t.Fatal("the stop lost the result")
 	}
 	x.start()
@@ -377,8 +377,8 @@ func TestLogOutageDuringSend(t *testing.T) {
 	if !settled.AuditIncomplete || settled.Late {
 		t.Fatal(show(settled))
 	}
-	eventually(t, "the spool is empty", func() bool { return r.spooled() == 0 })
+	eventually(t, "the spool is empty", func() bool { return r.spooledCount() == 0 })
 	r.checkBudget(0, 5, 0)
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 	foldAndCheck(t, readAll(t, r.log()))
 }

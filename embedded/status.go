@@ -62,7 +62,7 @@ func (n *Node) Standing() projector.Standing {
 	s.Feed.Reason = v.FeedReason()
 	var others []nodeReport
 	if n.peers != nil {
-		others = n.peers.current(context.Background())
+		others = n.peers.refreshReports(context.Background())
 	}
 	troubles, warnings := findingLines(&v, func(f monitor.Finding) bool { return !f.Dedicated && (!f.Local || len(others) == 0) })
 	if len(others) > 0 {
@@ -115,7 +115,7 @@ func (n *Node) listNodes(next endpoint.Serve) endpoint.Serve {
 
 // nodes returns the status of every node that reports its health or is recorded in the log.
 func (n *Node) nodes() (all []wire.NodeStatus) {
-	reports := append(n.peers.known(), n.report())
+	reports := append(n.peers.knownReports(), n.report())
 	slices.SortFunc(reports, compareReports)
 	for _, r := range reports {
 		all = append(all, wire.NodeStatus{Node: r.Node, Reporting: true, Program: r.Program, Leader: r.Leader, Ready: r.Ready})

@@ -54,10 +54,10 @@ type storeHealth struct {
 	responded   atomic.Int64           // monotonic time of the log's last response
 }
 
-func (h *storeHealth) noteResponse() { h.responded.Store(int64(time.Since(processStart))) }
+func (h *storeHealth) recordResponse() { h.responded.Store(int64(time.Since(processStart))) }
 
-// silence returns the time since the log last responded.
-func (h *storeHealth) silence() time.Duration {
+// sinceLastResponse returns the time since the log last responded.
+func (h *storeHealth) sinceLastResponse() time.Duration {
 	return time.Since(processStart) - time.Duration(h.responded.Load())
 }
 

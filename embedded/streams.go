@@ -66,7 +66,7 @@ func (q *queue) HasDenials() bool { return q.denials.Off() == "" }
 
 // run decides queued requests until ctx is canceled.
 func (q *queue) run(ctx context.Context) {
-	q.submitRestored(ctx)
+	q.submitRestoredRequests(ctx)
 	q.intake.Run(ctx)
 }
 

@@ -40,5 +40,5 @@ func TestLimitUnderConcurrentRequests(t *testing.T) {
 	if err := requests.Wait(); err != nil || admitted.Load() != 10 {
 		t.Fatalf("%d requests were admitted, %v", admitted.Load(), err)
 	}
-	s.wantSends(t, 10)
+	s.checkSends(t, 10)
 }

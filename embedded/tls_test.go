@@ -86,7 +86,7 @@ func TestTLS(t *testing.T) {
 			t.Errorf("a connection without TLS is served: %s", text)
 		}
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }
 
 // A reload switches to a renewed certificate without closing connections. An unreadable certificate

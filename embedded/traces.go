@@ -19,13 +19,13 @@ import (
 
 // trace wraps a command in a span of the caller's trace. The log records each effect's trace
 // context, so that all later spans of the effect join the same trace, on any node and at any time.
-func (q *requests) trace(next endpoint.Serve) endpoint.Serve {
+func (rs *requests) trace(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		parent := tracecontext.Value(r.Header, tracecontext.Header)
-		if parent != "" && q.ledger.State().Format() < 2 && (r.Verb == wire.EffectSubmit || r.Verb == wire.EffectPrepare) {
-			q.noteTraceparent(r, parent)
+		if parent != "" && rs.ledger.State().Format() < 2 && (r.Verb == wire.EffectSubmit || r.Verb == wire.EffectPrepare) {
+			rs.noteTraceparent(r, parent)
 		}
-		ctx, span := q.tracer.Start(tracecontext.Extract(ctx, r.Header), string(r.Verb), trace.WithSpanKind(trace.SpanKindServer))
+		ctx, span := rs.tracer.Start(tracecontext.Extract(ctx, r.Header), string(r.Verb), trace.WithSpanKind(trace.SpanKindServer))
 		defer span.End()
 		reply, refusal := next(ctx, r)
 		if span.IsRecording() {
@@ -37,13 +37,13 @@ func (q *requests) trace(next endpoint.Serve) endpoint.Serve {
 
 // noteTraceparent passes an effect's trace context to the feed, because a format 1 log does not
 // store trace contexts.
-func (q *requests) noteTraceparent(r endpoint.Request, parent string) {
+func (rs *requests) noteTraceparent(r endpoint.Request, parent string) {
 	var asked struct {
 		RunID    events.RunID    `json:"run_id"`
 		CausalID events.CausalID `json:"causal_id"`
 	}
 	if json.Unmarshal(r.Body, &asked) == nil && len(asked.RunID) <= events.MaxID && len(asked.CausalID) <= events.MaxID {
-		q.traces.Note(r.Tenant, asked.RunID, asked.CausalID, parent)
+		rs.traces.Note(r.Tenant, asked.RunID, asked.CausalID, parent)
 	}
 }
 

@@ -15,12 +15,12 @@ import (
 )
 
 // stream returns the log's JetStream stream.
-func (x *externalServer) stream() (jetstream.JetStream, jetstream.Stream) {
-	x.Helper()
-	js := x.connect()
-	stream, err := js.Stream(x.Context(), wire.LogStream)
+func (es *externalServer) stream() (jetstream.JetStream, jetstream.Stream) {
+	es.Helper()
+	js := es.connect()
+	stream, err := js.Stream(es.Context(), wire.LogStream)
 	if err != nil {
-		x.Fatal(err)
+		es.Fatal(err)
 	}
 	return js, stream
 }
@@ -84,7 +84,7 @@ func TestDamageWhileRunning(t *testing.T) {
 			t.Log(status.Reason)
 			wantSettled(t, r.get(before.EffectID), events.OutcomeSucceeded)
 			close(unblock)
-			eventually(t, "the result is spooled", func() bool { return r.spooled() == 1 })
+			eventually(t, "the result is spooled", func() bool { return r.spooledCount() == 1 })
 			if e := r.get(held.EffectID); e.State != wire.StateDispatched {
 				t.Fatal(show(e))
 			}
@@ -93,7 +93,7 @@ func TestDamageWhileRunning(t *testing.T) {
 			if ready := r.node.Ready(); ready.Trusted {
 				t.Fatal("trusted again after a restart")
 			}
-			s.wantSends(t, 2)
+			s.checkSends(t, 2)
 		})
 	}
 }
@@ -117,7 +117,7 @@ func TestRemovedDirectoryStopsWrites(t *testing.T) {
 			}
 			_, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "c", 5)})
 			wantRefusal(t, err, wire.LedgerUntrusted)
-			s.wantSends(t, 0)
+			s.checkSends(t, 0)
 			r.closeClients()
 			_ = r.node.Stop(t.Context()) // Stop fails because of the missing files
 			r.node = nil
@@ -161,6 +161,6 @@ func TestNodeFollowsAnotherWriter(t *testing.T) {
 		wantSettled(t, ours, events.OutcomeSucceeded)
 		wantSettled(t, r.submit("r", "own-"+causal), events.OutcomeSucceeded)
 	}
-	s.wantSends(t, 6)
+	s.checkSends(t, 6)
 	foldAndCheck(t, readAll(t, r.log()))
 }

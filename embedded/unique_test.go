@@ -45,5 +45,5 @@ func TestConcurrentDuplicates(t *testing.T) {
 	if e, err := submit(producers[1], "later"); !isDuplicate(err) {
 		t.Errorf("after the takeover: %s, %v", show(e), err)
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 }

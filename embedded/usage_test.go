@@ -18,7 +18,7 @@ func TestUsage(t *testing.T) {
 	for _, causal := range []string{"1", "2"} {
 		wantSettled(t, r.submit("r", causal), events.OutcomeSucceeded)
 	}
-	last := r.last()
+	last := r.lastSeq()
 	eventually(t, "the projection has caught up", func() bool { return r.status().Seq >= last })
 	var u wire.UsageReply
 	var used wire.Usage

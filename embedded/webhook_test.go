@@ -69,7 +69,7 @@ func TestWebhookSettlesUnknownEffect(t *testing.T) {
 	r.start()
 	r.openTask("shop", 10_000)
 	e := r.submit("run", "lost")
-	key, last := string(e.IdempotencyKey), r.last()
+	key, last := string(e.IdempotencyKey), r.lastSeq()
 	unsent, err := r.as("producer").Prepare(t.Context(), charge("run", "unsent", 1))
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func TestWebhookSettlesUnknownEffect(t *testing.T) {
 	if status, _ := post(t, r.node.Ready().APIURL+"/hooks/other", "", "{}"); status != 404 {
 		t.Errorf("a webhook for another operation got %d", status)
 	}
-	if r.last() != last+1 {
+	if r.lastSeq() != last+1 {
 		t.Fatal("a webhook that proves nothing was recorded")
 	}
 
@@ -102,7 +102,7 @@ func TestWebhookSettlesUnknownEffect(t *testing.T) {
 	if e = r.get(e.EffectID); e.Outcome != events.OutcomeFailed || len(e.Contradicted) != 1 {
 		t.Fatal(show(e))
 	}
-	s.wantSends(t, 1)
+	s.checkSends(t, 1)
 	r.stop()
 	checkProjection(t, r)
 }

@@ -30,20 +30,20 @@ type fakeClock struct {
 
 func newFakeClock() *fakeClock { return &fakeClock{wall: events.InstantOf(time.Now())} }
 
-func (h *fakeClock) read() ledger.Reading {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return ledger.Reading{Wall: h.wall, Mono: h.mono}
+func (c *fakeClock) read() ledger.Reading {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return ledger.Reading{Wall: c.wall, Mono: c.mono}
 }
 
 // advance advances both clocks, and step moves only the wall clock.
-func (h *fakeClock) advance(d time.Duration) { h.move(d, d) }
-func (h *fakeClock) step(d time.Duration)    { h.move(d, 0) }
+func (c *fakeClock) advance(d time.Duration) { c.move(d, d) }
+func (c *fakeClock) step(d time.Duration)    { c.move(d, 0) }
 
-func (h *fakeClock) move(wall, mono time.Duration) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.wall, h.mono = h.wall.Add(wall), h.mono+mono
+func (c *fakeClock) move(wall, mono time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.wall, c.mono = c.wall.Add(wall), c.mono+mono
 }
 
 func newIncarnation() events.Incarnation {
@@ -154,7 +154,7 @@ func newWaitSignalContext(ctx context.Context, notified *sync.WaitGroup) waitSig
 	return waitSignalContext{ctx, new(sync.Once), notified}
 }
 
-func (q waitSignalContext) Done() <-chan struct{} {
-	q.once.Do(q.waiting.Done)
-	return q.Context.Done()
+func (c waitSignalContext) Done() <-chan struct{} {
+	c.once.Do(c.waiting.Done)
+	return c.Context.Done()
 }

@@ -94,16 +94,16 @@ func (p *Prometheus) query(expression string) (names []string, ok bool) {
 // Fires waits until exactly the wanted alerts are firing.
 func (p *Prometheus) Fires(when string, want ...string) {
 	p.Helper()
-	p.until(when, `ALERTS{alertstate="firing"}`, func(got []string) bool { return slices.Equal(got, want) }, want)
+	p.waitUntil(when, `ALERTS{alertstate="firing"}`, func(got []string) bool { return slices.Equal(got, want) }, want)
 }
 
 // Fired waits until the alert has fired at least once, however briefly.
 func (p *Prometheus) Fired(when, want string) {
 	p.Helper()
-	p.until(when, `count_over_time(ALERTS{alertstate="firing"}[5m])`, func(got []string) bool { return slices.Contains(got, want) }, []string{want})
+	p.waitUntil(when, `count_over_time(ALERTS{alertstate="firing"}[5m])`, func(got []string) bool { return slices.Contains(got, want) }, []string{want})
 }
 
-func (p *Prometheus) until(when, expression string, is func([]string) bool, want []string) {
+func (p *Prometheus) waitUntil(when, expression string, is func([]string) bool, want []string) {
 	p.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
 		got, ok := p.query(expression)

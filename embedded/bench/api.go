@@ -36,7 +36,7 @@ func RunAPI(ctx context.Context, o Options) (APIResult, error) {
 	var result APIResult
 	for _, n := range b.InFlight {
 		var byHTTP, byNATS tally
-		err := alternate(func() error { return b.apiRound(ctx, true, n, &byHTTP) }, func() error { return b.apiRound(ctx, false, n, &byNATS) })
+		err := alternate(func() error { return b.runAPIRound(ctx, true, n, &byHTTP) }, func() error { return b.runAPIRound(ctx, false, n, &byNATS) })
 		if err != nil {
 			return APIResult{}, fmt.Errorf("bench: %w", err)
 		}
@@ -47,16 +47,16 @@ func RunAPI(ctx context.Context, o Options) (APIResult, error) {
 			HTTPSettledMS: quantilesOf(byHTTP.settled.latencies),
 			NATSSettledMS: quantilesOf(byNATS.settled.latencies),
 		}
-		row.Ratio = quotient(row.HTTPPerS, row.NATSPerS, 3)
+		row.Ratio = roundedRatio(row.HTTPPerS, row.NATSPerS, 3)
 		result.Rows = append(result.Rows, row)
 	}
 	return result, nil
 }
 
-func (b *bench) apiRound(ctx context.Context, byHTTP bool, n int, sum *tally) error {
-	b.step("%d in flight: %s", n, map[bool]string{true: "HTTP", false: "NATS"}[byHTTP])
+func (b *bench) runAPIRound(ctx context.Context, byHTTP bool, n int, sum *tally) error {
+	b.reportStep("%d in flight: %s", n, map[bool]string{true: "HTTP", false: "NATS"}[byHTTP])
 	return b.withScratchDir(func(dir string) error {
-		r, err := openRealAs(ctx, dir, &ledgerPipeline{service: &service{sent: b.sent}, api: "127.0.0.1:0"})
+		r, err := openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &service{sent: b.sent}, api: "127.0.0.1:0"})
 		if err != nil {
 			return err
 		}
@@ -71,8 +71,8 @@ func (b *bench) apiRound(ctx context.Context, byHTTP bool, n int, sum *tally) er
 }
 
 // switchToHTTP replaces the producer's NATS connections with clients of the HTTP API.
-func (r *ledgerPipeline) switchToHTTP(ctx context.Context) error {
-	h, err := home.Open(r.node.Ready().Data, "")
+func (lp *ledgerPipeline) switchToHTTP(ctx context.Context) error {
+	h, err := home.Open(lp.node.Ready().Data, "")
 	if err != nil {
 		return err
 	}
@@ -88,14 +88,14 @@ func (r *ledgerPipeline) switchToHTTP(ctx context.Context) error {
 	}
 	token, _, err := h.IssueToken(user, 0)
 	if err == nil {
-		err = r.node.Reload(ctx)
+		err = lp.node.Reload(ctx)
 	}
-	closeAll(r.producers)
-	r.producers = nil
-	for err == nil && len(r.producers) < connections {
+	closeAll(lp.producers)
+	lp.producers = nil
+	for err == nil && len(lp.producers) < connections {
 		var c *client.Client
-		if c, err = client.Open(ctx, client.Config{APIURL: r.node.Ready().APIURL, Token: token}); err == nil {
-			r.producers = append(r.producers, c)
+		if c, err = client.Open(ctx, client.Config{APIURL: lp.node.Ready().APIURL, Token: token}); err == nil {
+			lp.producers = append(lp.producers, c)
 		}
 	}
 	return err

@@ -41,10 +41,10 @@ type ArchiveGrowth struct {
 }
 
 const (
-	// boundedFeed is the setting that caps the feed's size, because the server also rereads the
-	// feed after a kill.
-	boundedFeed = "feed_bytes: 64MiB\n"
-	archiving   = "archive: {dir: archive, keep: 1s}\n"
+	// boundedFeedSetting is the setting that caps the feed's size, because the server also rereads
+	// the feed after a kill.
+	boundedFeedSetting = "feed_bytes: 64MiB\n"
+	archiving          = "archive: {dir: archive, keep: 1s}\n"
 )
 
 // GrowArchived grows two ledgers to o.Effects effects, one tenth at a time and in alternating
@@ -58,8 +58,8 @@ func GrowArchived(ctx context.Context, o GrowthOptions) (result ArchiveGrowth, e
 	if err != nil {
 		return result, err
 	}
-	a := &archiveRun{with: growthRun{GrowthOptions: o, data: filepath.Join(dir, "with"), settings: boundedFeed, archives: true},
-		without: growthRun{GrowthOptions: o, data: filepath.Join(dir, "without"), settings: boundedFeed}}
+	a := &archiveRun{with: growthRun{GrowthOptions: o, data: filepath.Join(dir, "with"), settings: boundedFeedSetting, archives: true},
+		without: growthRun{GrowthOptions: o, data: filepath.Join(dir, "without"), settings: boundedFeedSetting}}
 	a.out.InFlight = o.InFlight
 	if err = errors.Join(a.run(ctx), a.with.close(), a.without.close(), remove()); err != nil {
 		return result, fmt.Errorf("bench: %w", err)
@@ -78,7 +78,7 @@ func (a *archiveRun) run(ctx context.Context) error {
 	if err := errors.Join(g.open(ctx), a.without.open(ctx)); err != nil {
 		return err
 	}
-	first, second := a.growWith, a.growWithout
+	first, second := a.growArchived, a.growUnarchived
 	for n := range tenths {
 		g.Progress(fmt.Sprintf("%d effects", g.Effects/tenths*(n+1)), n, tenths+1)
 		if err := first(ctx, n); err != nil {
@@ -92,16 +92,16 @@ func (a *archiveRun) run(ctx context.Context) error {
 	g.Progress("verify", tenths, tenths+1)
 	g.node.Kill()
 	out.EffectsPerS, out.UnarchivedPerS = rate(a.archived.within, a.archived.elapsed), rate(a.unarchived.within, a.unarchived.elapsed)
-	out.Ratio = quotient(out.EffectsPerS, out.UnarchivedPerS, 3)
+	out.Ratio = roundedRatio(out.EffectsPerS, out.UnarchivedPerS, 3)
 	var sizes [3]int64
 	for i, name := range []string{"archive", "projection", "tree"} {
 		var err error
-		if sizes[i], err = sizeOf(filepath.Join(g.data, name)); err != nil {
+		if sizes[i], err = dirSize(filepath.Join(g.data, name)); err != nil {
 			return err
 		}
 	}
-	out.ArchiveBytesPerEffect = quotient(float64(sizes[0]), float64(g.settled), 1)
-	out.OtherBytesPerEffect = quotient(float64(sizes[1]+sizes[2]), float64(g.settled), 1)
+	out.ArchiveBytesPerEffect = roundedRatio(float64(sizes[0]), float64(g.settled), 1)
+	out.OtherBytesPerEffect = roundedRatio(float64(sizes[1]+sizes[2]), float64(g.settled), 1)
 	began := time.Now()
 	if output, err := exec.CommandContext(ctx, g.Program, "verify", "--data", g.data).CombinedOutput(); err != nil {
 		return fmt.Errorf("verify: %w: %s", err, output)
@@ -110,16 +110,16 @@ func (a *archiveRun) run(ctx context.Context) error {
 	return nil
 }
 
-func (a *archiveRun) growWithout(ctx context.Context, n int) error {
+func (a *archiveRun) growUnarchived(ctx context.Context, n int) error {
 	s, err := a.without.settle(ctx, fmt.Sprint("tenth-", n), a.without.Effects/tenths)
 	s.latencies = nil
 	a.unarchived.add(s)
 	return err
 }
 
-// growWith settles the nth tenth of the effects, and archives them. It kills the node after the
+// growArchived settles the nth tenth of the effects, and archives them. It kills the node after the
 // first and the last tenth, while the stream still has the newest entries.
-func (a *archiveRun) growWith(ctx context.Context, n int) error {
+func (a *archiveRun) growArchived(ctx context.Context, n int) error {
 	g := &a.with
 	stop := a.watchStream(ctx)
 	s, err := g.settle(ctx, fmt.Sprint("tenth-", n), g.Effects/tenths)
@@ -142,7 +142,7 @@ func (a *archiveRun) growWith(ctx context.Context, n int) error {
 	s.elapsed, s.latencies = s.elapsed+time.Since(began), nil
 	a.archived.add(s)
 	t.EffectsPerS = rate(s.within, s.elapsed)
-	t.DiskBytes, err = sizeOf(g.data)
+	t.DiskBytes, err = dirSize(g.data)
 	a.out.Tenths = append(a.out.Tenths, t)
 	return err
 }
@@ -151,7 +151,7 @@ func (a *archiveRun) growWith(ctx context.Context, n int) error {
 func (a *archiveRun) watchStream(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	measure := func() {
-		size, _ := sizeOf(filepath.Join(a.with.data, "nats", "jetstream", natsserver.LedgerAccount, "streams", wire.LogStream))
+		size, _ := dirSize(filepath.Join(a.with.data, "nats", "jetstream", natsserver.LedgerAccount, "streams", wire.LogStream))
 		a.out.MaxStreamBytes = max(a.out.MaxStreamBytes, size)
 	}
 	var watching sync.WaitGroup

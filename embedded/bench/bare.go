@@ -43,7 +43,7 @@ type barePipeline struct {
 	waiting map[events.EffectID]chan struct{} // effects whose request awaits a reply
 }
 
-func openBare(ctx context.Context, dir string, s effectShape) (*barePipeline, error) {
+func openBarePipeline(ctx context.Context, dir string, s effectShape) (*barePipeline, error) {
 	b := &barePipeline{shape: s, waiting: map[events.EffectID]chan struct{}{}, queue: newQueue(),
 		last: events.Stored{SHA256: events.ZeroDigest}}
 	if err := b.open(ctx, dir); err != nil {

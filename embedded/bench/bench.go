@@ -67,8 +67,8 @@ func (b *bench) run(ctx context.Context) (Result, error) {
 	return result, nil
 }
 
-// step reports progress at the start of a step.
-func (b *bench) step(format string, args ...any) {
+// reportStep reports progress at the start of a step.
+func (b *bench) reportStep(format string, args ...any) {
 	b.Progress(fmt.Sprintf(format, args...), b.done, b.all)
 	b.done++
 }
@@ -87,9 +87,9 @@ func (b *bench) withScratchDir(f func(dir string) error) error {
 // captureShape settles one effect on a real ledger and records its events as templates for the bare
 // pipeline.
 func (b *bench) captureShape(ctx context.Context) error {
-	b.step("sampling one effect")
+	b.reportStep("sampling one effect")
 	return b.withScratchDir(func(dir string) (err error) {
-		r, err := openReal(ctx, dir, b.sent)
+		r, err := openLedgerPipeline(ctx, dir, b.sent)
 		if err != nil {
 			return err
 		}
@@ -123,7 +123,7 @@ func alternate(a, b func() error) error {
 // measureRow measures both pipelines with n requests in flight.
 func (b *bench) measureRow(ctx context.Context, n int) (Row, error) {
 	var real, bare tally
-	err := alternate(func() error { return b.realRound(ctx, n, &real) }, func() error { return b.bareRound(ctx, n, &bare) })
+	err := alternate(func() error { return b.runLedgerRound(ctx, n, &real) }, func() error { return b.runBareRound(ctx, n, &bare) })
 	if err != nil {
 		return Row{}, err
 	}
@@ -133,28 +133,28 @@ func (b *bench) measureRow(ctx context.Context, n int) (Row, error) {
 		BarePerS:             rate(bare.settled.within, bare.settled.elapsed),
 		AdmittedMS:           quantilesOf(real.admitted.latencies),
 		SettledMS:            quantilesOf(real.settled.latencies),
-		EntriesPerEffect:     quotient(float64(real.used.entries), float64(real.settled.all), 4),
-		BareEntriesPerEffect: quotient(float64(bare.used.entries), float64(bare.settled.all), 4),
-		LogBytesPerEffect:    quotient(float64(real.used.bytes), float64(real.settled.all), 1),
+		EntriesPerEffect:     roundedRatio(float64(real.used.entries), float64(real.settled.all), 4),
+		BareEntriesPerEffect: roundedRatio(float64(bare.used.entries), float64(bare.settled.all), 4),
+		LogBytesPerEffect:    roundedRatio(float64(real.used.bytes), float64(real.settled.all), 1),
 	}
-	row.Ratio = quotient(row.EffectsPerS, row.BarePerS, 3)
+	row.Ratio = roundedRatio(row.EffectsPerS, row.BarePerS, 3)
 	return row, nil
 }
 
-func (b *bench) realRound(ctx context.Context, n int, t *tally) error {
-	b.step("%d in flight: effectd", n)
+func (b *bench) runLedgerRound(ctx context.Context, n int, t *tally) error {
+	b.reportStep("%d in flight: effectd", n)
 	return b.withScratchDir(func(dir string) error {
-		r, err := openReal(ctx, dir, b.sent)
+		r, err := openLedgerPipeline(ctx, dir, b.sent)
 		if err != nil {
 			return err
 		}
-		return errors.Join(b.runRealLoads(ctx, r, n, t), r.close(ctx))
+		return errors.Join(b.runLedgerLoads(ctx, r, n, t), r.close(ctx))
 	})
 }
 
-// runRealLoads runs two loads: one that waits for each effect to settle, and one that waits only
+// runLedgerLoads runs two loads: one that waits for each effect to settle, and one that waits only
 // for admission.
-func (b *bench) runRealLoads(ctx context.Context, r *ledgerPipeline, n int, t *tally) error {
+func (b *bench) runLedgerLoads(ctx context.Context, r *ledgerPipeline, n int, t *tally) error {
 	served, err := b.settle(ctx, r, n, t)
 	if err != nil {
 		return err
@@ -168,10 +168,10 @@ func (b *bench) runRealLoads(ctx context.Context, r *ledgerPipeline, n int, t *t
 	return r.checkSettled(ctx, served+admitted.all)
 }
 
-func (b *bench) bareRound(ctx context.Context, n int, t *tally) error {
-	b.step("%d in flight: bare", n)
+func (b *bench) runBareRound(ctx context.Context, n int, t *tally) error {
+	b.reportStep("%d in flight: bare", n)
 	return b.withScratchDir(func(dir string) error {
-		p, err := openBare(ctx, dir, b.shape)
+		p, err := openBarePipeline(ctx, dir, b.shape)
 		if err != nil {
 			return err
 		}
@@ -213,7 +213,7 @@ type publishResult struct {
 
 // measureRawPublish measures sequential durable publishes of 1 KiB.
 func (b *bench) measureRawPublish(ctx context.Context) (out publishResult, err error) {
-	b.step("durable publishes")
+	b.reportStep("durable publishes")
 	err = b.withScratchDir(func(dir string) error {
 		server, err := openServer(ctx, dir)
 		if err != nil {

@@ -22,12 +22,12 @@ import (
 // -cpuprofile FILE. cpu-µs/op is the CPU time of the whole process, including the producers. Unlike
 // throughput, it is meaningful on a busy machine.
 
-var inFlights = []int{1, 64, 512}
+var concurrencyLevels = []int{1, 64, 512}
 
 func BenchmarkSettled(b *testing.B) {
-	for _, n := range inFlights {
+	for _, n := range concurrencyLevels {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			r, err := openReal(b.Context(), b.TempDir(), func(events.EffectID) {})
+			r, err := openLedgerPipeline(b.Context(), b.TempDir(), func(events.EffectID) {})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -44,7 +44,7 @@ func BenchmarkTransport(b *testing.B) {
 				b.Fatal(err)
 			}
 			defer web.close()
-			r, err := openRealAs(b.Context(), b.TempDir(), &ledgerPipeline{service: &web.service, web: web})
+			r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &web.service, web: web})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -54,7 +54,7 @@ func BenchmarkTransport(b *testing.B) {
 }
 
 func BenchmarkBare(b *testing.B) {
-	r, err := openReal(b.Context(), b.TempDir(), func(events.EffectID) {})
+	r, err := openLedgerPipeline(b.Context(), b.TempDir(), func(events.EffectID) {})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -65,9 +65,9 @@ func BenchmarkBare(b *testing.B) {
 	if err := r.close(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	for _, n := range inFlights {
+	for _, n := range concurrencyLevels {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			p, err := openBare(b.Context(), b.TempDir(), s)
+			p, err := openBarePipeline(b.Context(), b.TempDir(), s)
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -141,13 +141,13 @@ func BenchmarkMetrics(b *testing.B) { compare(b, embedded.Options{NoMetrics: tru
 
 func compare(b *testing.B, without embedded.Options) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the same setting as effectd
-	for _, n := range inFlights {
+	for _, n := range concurrencyLevels {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			if b.N == 1 {
 				return // skip the calibration run
 			}
 			var rates, spents, behinds []float64
-			for pair := range pairs {
+			for pair := range roundPairs {
 				var of [2]round
 				for _, with := range [][]int{{0, 1}, {1, 0}}[pair%2] {
 					of[with] = runRound(b, n, []embedded.Options{without, {}}[with])
@@ -164,8 +164,8 @@ func compare(b *testing.B, without embedded.Options) {
 	}
 }
 
-// pairs is the number of rounds per side.
-const pairs = 21
+// roundPairs is the number of rounds per side.
+const roundPairs = 21
 
 func median(of []float64) float64 {
 	slices.Sort(of)
@@ -180,7 +180,7 @@ type round struct {
 
 // runRound measures one ledger after a warm-up.
 func runRound(b *testing.B, inFlight int, without embedded.Options) (out round) {
-	r, err := openRealAs(b.Context(), b.TempDir(), &ledgerPipeline{service: &service{sent: func(events.EffectID) {}}, without: without})
+	r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &service{sent: func(events.EffectID) {}}, without: without})
 	if err != nil {
 		b.Fatal(err)
 	}

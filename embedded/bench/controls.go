@@ -90,7 +90,7 @@ func compareControls(ctx context.Context, with, without *growthRun) (out Control
 			return out, err
 		}
 	}
-	out.Effects, out.InFlight, out.Ratio = samples[0].all, with.InFlight, quotient(out.With.EffectsPerS, out.Without.EffectsPerS, 3)
+	out.Effects, out.InFlight, out.Ratio = samples[0].all, with.InFlight, roundedRatio(out.With.EffectsPerS, out.Without.EffectsPerS, 3)
 	return out, with.checkControls(ctx)
 }
 

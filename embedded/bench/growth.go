@@ -137,11 +137,11 @@ func (g *growthRun) run(ctx context.Context) (out Growth, err error) {
 	}
 	g.node.Kill()
 	out.FreshPerS = rate(fresh.within, fresh.elapsed)
-	log, err := sizeOf(filepath.Join(g.data, "nats", "jetstream", natsserver.LedgerAccount, "streams", wire.LogStream))
+	log, err := dirSize(filepath.Join(g.data, "nats", "jetstream", natsserver.LedgerAccount, "streams", wire.LogStream))
 	if err != nil {
 		return out, err
 	}
-	out.LogBytesPerEffect = quotient(float64(log), float64(g.sends.Load()), 1)
+	out.LogBytesPerEffect = roundedRatio(float64(log), float64(g.sends.Load()), 1)
 	err = g.restart(ctx, &out)
 	return out, err
 }
@@ -248,7 +248,7 @@ func (g *growthRun) grow(ctx context.Context, n int, fresh *sample) (t Tenth, er
 	if t.ResidentBytes, err = g.node.Resident(); err != nil {
 		return t, err
 	}
-	t.DiskBytes, err = sizeOf(g.data)
+	t.DiskBytes, err = dirSize(g.data)
 	return t, err
 }
 
@@ -315,9 +315,9 @@ func readIndexFiles(store string) (map[string][]byte, error) {
 	})
 }
 
-func milliseconds(d time.Duration) float64 { return rounded(d.Seconds()*1000, 0) }
+func milliseconds(d time.Duration) float64 { return roundToDigits(d.Seconds()*1000, 0) }
 
-func sizeOf(dir string) (sum int64, err error) {
+func dirSize(dir string) (sum int64, err error) {
 	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
 			var info fs.FileInfo

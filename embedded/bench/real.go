@@ -48,27 +48,27 @@ type ledgerPipeline struct {
 	without   embedded.Options // only NoFeed and NoMetrics are used
 }
 
-// openReal creates a ledger in an empty directory and starts its node.
-func openReal(ctx context.Context, dir string, sent func(events.EffectID)) (*ledgerPipeline, error) {
-	return openRealAs(ctx, dir, &ledgerPipeline{service: &service{sent: sent}})
+// openLedgerPipeline creates a ledger in an empty directory and starts its node.
+func openLedgerPipeline(ctx context.Context, dir string, sent func(events.EffectID)) (*ledgerPipeline, error) {
+	return openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &service{sent: sent}})
 }
 
-func openRealAs(ctx context.Context, dir string, r *ledgerPipeline) (*ledgerPipeline, error) {
+func openCustomLedgerPipeline(ctx context.Context, dir string, r *ledgerPipeline) (*ledgerPipeline, error) {
 	if err := r.open(ctx, filepath.Join(dir, "data")); err != nil {
 		return nil, errors.Join(fmt.Errorf("scratch ledger: %w", err), r.close(ctx))
 	}
 	return r, nil
 }
 
-func (r *ledgerPipeline) open(ctx context.Context, data string) error {
+func (lp *ledgerPipeline) open(ctx context.Context, data string) error {
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: data}); err != nil {
 		return err
 	}
-	operationFile, adapter := contract, dispatcher.Adapter(r.service)
-	if r.web != nil {
+	operationFile, adapter := contract, dispatcher.Adapter(lp.service)
+	if lp.web != nil {
 		sender := dispatcher.NewHTTP(time.Now)
-		sender.RootCAs = r.web.roots
-		operationFile, adapter = r.web.contract, sender
+		sender.RootCAs = lp.web.roots
+		operationFile, adapter = lp.web.contract, sender
 	}
 	for name, text := range map[string]string{"effectd.yaml": settings, "operations/charge.yaml": operationFile} {
 		if err := os.WriteFile(filepath.Join(data, name), []byte(text), 0o600); err != nil {
@@ -76,24 +76,24 @@ func (r *ledgerPipeline) open(ctx context.Context, data string) error {
 		}
 	}
 	var err error
-	r.node, err = embedded.Start(ctx, embedded.Options{Data: data, Listen: "127.0.0.1:0", API: r.api, ShutdownBudget: stopTimeout, NoFeed: r.without.NoFeed, NoMetrics: r.without.NoMetrics,
+	lp.node, err = embedded.Start(ctx, embedded.Options{Data: data, Listen: "127.0.0.1:0", API: lp.api, ShutdownBudget: stopTimeout, NoFeed: lp.without.NoFeed, NoMetrics: lp.without.NoMetrics,
 		Adapters: map[string]dispatcher.Adapter{operation.KindHTTP: adapter}})
 	if err != nil {
 		return err
 	}
-	return r.connect(ctx, data, r.node.Ready().NATSURL)
+	return lp.connect(ctx, data, lp.node.Ready().NATSURL)
 }
 
 // connect connects the clients and opens the task that funds the effects.
-func (r *ledgerPipeline) connect(ctx context.Context, data, url string) (err error) {
+func (lp *ledgerPipeline) connect(ctx context.Context, data, url string) (err error) {
 	seed := func(who events.Principal) string { return filepath.Join(data, "keys", string(who)+".nk") }
-	if r.operator, err = client.Dial(url, seed(operator), home.DefaultTenant, operator); err != nil {
+	if lp.operator, err = client.Dial(url, seed(operator), home.DefaultTenant, operator); err != nil {
 		return err
 	}
-	if r.producers, err = dialProducers(url, seed(producer)); err != nil {
+	if lp.producers, err = dialProducers(url, seed(producer)); err != nil {
 		return err
 	}
-	_, err = r.operator.TaskOpen(ctx, wire.TaskOpenRequest{TaskID: taskID, Limits: r.limits, Budgets: events.Amounts{"usd_cents": events.MaxAmount, "effects": events.MaxAmount},
+	_, err = lp.operator.TaskOpen(ctx, wire.TaskOpenRequest{TaskID: taskID, Limits: lp.limits, Budgets: events.Amounts{"usd_cents": events.MaxAmount, "effects": events.MaxAmount},
 		Holders: []events.Actor{events.ActorOf(home.DefaultTenant, producer)}, ExpiresAt: events.InstantOf(time.Now().Add(24 * time.Hour)).String()})
 	return err
 }
@@ -121,22 +121,22 @@ func closeAll(clients []*client.Client) {
 // logUsage is the size of the log.
 type logUsage struct{ entries, bytes int64 }
 
-func (r *ledgerPipeline) clients() []*client.Client { return r.producers }
+func (lp *ledgerPipeline) clients() []*client.Client { return lp.producers }
 
-func (r *ledgerPipeline) usage(ctx context.Context) (logUsage, error) {
-	s, err := r.operator.Status(ctx)
+func (lp *ledgerPipeline) usage(ctx context.Context) (logUsage, error) {
+	s, err := lp.operator.Status(ctx)
 	return logUsage{entries: int64(s.Seq), bytes: s.Usage.LogBytes}, err
 }
 
 // checkSettled waits until the ledger has exactly the given number of effects, all settled. It then
 // verifies that each was sent once (B2).
-func (r *ledgerPipeline) checkSettled(ctx context.Context, effects int) error {
+func (lp *ledgerPipeline) checkSettled(ctx context.Context, effects int) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	for {
-		s, err := r.operator.Status(ctx)
+		s, err := lp.operator.Status(ctx)
 		if err != nil {
 			return err
 		}
@@ -149,21 +149,21 @@ func (r *ledgerPipeline) checkSettled(ctx context.Context, effects int) error {
 			return fmt.Errorf("%d of %d effects are settled: %w", s.Effects[wire.StateSettled], effects, context.Cause(ctx))
 		}
 	}
-	if sends := r.service.sends.Load(); sends != int64(effects) {
+	if sends := lp.service.sends.Load(); sends != int64(effects) {
 		return fmt.Errorf("%d effects were sent %d times", effects, sends)
 	}
 	return nil
 }
 
-func (r *ledgerPipeline) close(ctx context.Context) error {
-	closeAll(r.producers)
-	if r.operator != nil {
-		r.operator.Close()
+func (lp *ledgerPipeline) close(ctx context.Context) error {
+	closeAll(lp.producers)
+	if lp.operator != nil {
+		lp.operator.Close()
 	}
-	if r.node == nil {
+	if lp.node == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
-	return r.node.Stop(ctx)
+	return lp.node.Stop(ctx)
 }

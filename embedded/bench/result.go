@@ -41,7 +41,7 @@ func quantilesOf(latencies []time.Duration) Quantiles {
 	slices.Sort(latencies)
 	at := func(q float64) float64 {
 		rank := int(math.Ceil(q * float64(len(latencies))))
-		return rounded(latencies[rank-1].Seconds()*1000, 3)
+		return roundToDigits(latencies[rank-1].Seconds()*1000, 3)
 	}
 	return Quantiles{P50: at(0.50), P99: at(0.99)}
 }
@@ -51,17 +51,17 @@ func rate(n int, elapsed time.Duration) float64 {
 	if elapsed <= 0 {
 		return 0
 	}
-	return rounded(float64(n)/elapsed.Seconds(), 1)
+	return roundToDigits(float64(n)/elapsed.Seconds(), 1)
 }
 
-func quotient(a, b float64, digits int) float64 {
+func roundedRatio(a, b float64, digits int) float64 {
 	if b == 0 {
 		return 0
 	}
-	return rounded(a/b, digits)
+	return roundToDigits(a/b, digits)
 }
 
-func rounded(v float64, digits int) float64 {
+func roundToDigits(v float64, digits int) float64 {
 	scale := math.Pow10(digits)
 	return math.Round(v*scale) / scale
 }

@@ -45,8 +45,8 @@ func captureShape(ctx context.Context, r *ledgerPipeline) (effectShape, error) {
 }
 
 // entriesOf reads an effect's events from the log, grouped by entry.
-func (r *ledgerPipeline) entriesOf(ctx context.Context, id events.EffectID) (found [][]events.Event, err error) {
-	ready := r.node.Ready()
+func (lp *ledgerPipeline) entriesOf(ctx context.Context, id events.EffectID) (found [][]events.Event, err error) {
+	ready := lp.node.Ready()
 	auditor, err := client.Dial(ready.NATSURL, filepath.Join(ready.Data, "keys", "auditor.nk"), home.DefaultTenant, "auditor")
 	if err != nil {
 		return nil, err

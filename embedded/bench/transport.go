@@ -47,8 +47,8 @@ func RunTransport(ctx context.Context, o Options, t Transport) (TransportResult,
 	result := TransportResult{Transport: t}
 	for _, n := range b.InFlight {
 		var measured, plain transportTally
-		err := alternate(func() error { return b.transportRound(ctx, t, n, &measured) },
-			func() error { return b.transportRound(ctx, plainHTTP, n, &plain) })
+		err := alternate(func() error { return b.runTransportRound(ctx, t, n, &measured) },
+			func() error { return b.runTransportRound(ctx, plainHTTP, n, &plain) })
 		if err != nil {
 			return TransportResult{}, fmt.Errorf("bench: %w", err)
 		}
@@ -58,10 +58,10 @@ func RunTransport(ctx context.Context, o Options, t Transport) (TransportResult,
 			EffectsPerS:             rate(measured.settled.within, measured.settled.elapsed),
 			PlainHTTPPerS:           rate(plain.settled.within, plain.settled.elapsed),
 			SettledMS:               quantilesOf(measured.settled.latencies),
-			ConnectionsPerEffect:    quotient(float64(measured.connections), effects, 3),
-			FullHandshakesPerEffect: quotient(float64(measured.fullHandshakes), effects, 3),
+			ConnectionsPerEffect:    roundedRatio(float64(measured.connections), effects, 3),
+			FullHandshakesPerEffect: roundedRatio(float64(measured.fullHandshakes), effects, 3),
 		}
-		row.Ratio = quotient(row.EffectsPerS, row.PlainHTTPPerS, 3)
+		row.Ratio = roundedRatio(row.EffectsPerS, row.PlainHTTPPerS, 3)
 		result.Rows = append(result.Rows, row)
 	}
 	return result, nil
@@ -73,15 +73,15 @@ type transportTally struct {
 	connections, fullHandshakes int64
 }
 
-func (b *bench) transportRound(ctx context.Context, t Transport, n int, sum *transportTally) error {
-	b.step("%d in flight: %s, keep-alive %t", n, t.Service, t.KeepAlive)
+func (b *bench) runTransportRound(ctx context.Context, t Transport, n int, sum *transportTally) error {
+	b.reportStep("%d in flight: %s, keep-alive %t", n, t.Service, t.KeepAlive)
 	return b.withScratchDir(func(dir string) error {
 		web, err := startWebService(t)
 		if err != nil {
 			return err
 		}
 		defer web.close()
-		r, err := openRealAs(ctx, dir, &ledgerPipeline{service: &web.service, web: web})
+		r, err := openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &web.service, web: web})
 		if err != nil {
 			return err
 		}

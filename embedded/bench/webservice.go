@@ -41,7 +41,7 @@ func startWebService(t Transport) (*webService, error) {
 		adapter += "  keep_alive: 2s\n"
 	}
 	if t.Service == "https" {
-		certificate, err := selfSigned()
+		certificate, err := newSelfSignedCert()
 		if err != nil {
 			_ = listener.Close()
 			return nil, fmt.Errorf("web service: %w", err)
@@ -73,8 +73,8 @@ func (w *webService) countHandshake(state tls.ConnectionState) error {
 
 func (w *webService) close() { _ = w.server.Close() }
 
-// selfSigned creates a P-256 certificate for 127.0.0.1.
-func selfSigned() (tls.Certificate, error) {
+// newSelfSignedCert creates a P-256 certificate for 127.0.0.1.
+func newSelfSignedCert() (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return tls.Certificate{}, err

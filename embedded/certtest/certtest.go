@@ -27,13 +27,13 @@ type Authority struct {
 func New(t testing.TB) *Authority {
 	t.Helper()
 	a := &Authority{File: filepath.Join(t.TempDir(), "ca.pem"), key: newKey(t)}
-	a.cert = &x509.Certificate{SerialNumber: serial(t), Subject: pkix.Name{CommonName: "test authority"}, NotBefore: time.Now().Add(-time.Hour),
+	a.cert = &x509.Certificate{SerialNumber: randomSerial(t), Subject: pkix.Name{CommonName: "test authority"}, NotBefore: time.Now().Add(-time.Hour),
 		NotAfter: time.Now().Add(24 * time.Hour), IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 	text, err := x509.CreateCertificate(rand.Reader, a.cert, a.cert, &a.key.PublicKey, a.key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, a.File, "CERTIFICATE", text)
+	writePEM(t, a.File, "CERTIFICATE", text)
 	return a
 }
 
@@ -42,18 +42,18 @@ func New(t testing.TB) *Authority {
 func (a *Authority) Issue(t testing.TB, dir, name string, until time.Time) {
 	t.Helper()
 	key := newKey(t)
-	text, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{SerialNumber: serial(t), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name},
+	text, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{SerialNumber: randomSerial(t), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name},
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, NotBefore: time.Now().Add(-48 * time.Hour), NotAfter: until,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}, a.cert, &key.PublicKey, a.key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, filepath.Join(dir, "server.pem"), "CERTIFICATE", text)
+	writePEM(t, filepath.Join(dir, "server.pem"), "CERTIFICATE", text)
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, filepath.Join(dir, "server.key"), "PRIVATE KEY", secret)
+	writePEM(t, filepath.Join(dir, "server.key"), "PRIVATE KEY", secret)
 }
 
 func newKey(t testing.TB) *ecdsa.PrivateKey {
@@ -65,7 +65,7 @@ func newKey(t testing.TB) *ecdsa.PrivateKey {
 	return key
 }
 
-func serial(t testing.TB) *big.Int {
+func randomSerial(t testing.TB) *big.Int {
 	t.Helper()
 	n, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 64))
 	if err != nil {
@@ -74,7 +74,7 @@ func serial(t testing.TB) *big.Int {
 	return n
 }
 
-func write(t testing.TB, file, kind string, content []byte) {
+func writePEM(t testing.TB, file, kind string, content []byte) {
 	t.Helper()
 	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: content}), 0o600); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 
 // A requestSpec describes where a contract sends its requests and how the gateway can identify
 // them.
-type send struct {
+type requestSpec struct {
 	url    *url.URL
 	method string
 	key    string         // name of the idempotency key header
@@ -23,48 +23,48 @@ type send struct {
 var errUntestable = errors.New("this contract cannot be tested")
 
 // renderSend renders the request for a payload, with placeholder secrets.
-func renderSend(c *operation.Contract, payload, precondition events.Raw) (send, error) {
+func renderSend(c *operation.Contract, payload, precondition events.Raw) (requestSpec, error) {
 	if c.Kind != operation.KindHTTP {
-		return send{}, fmt.Errorf("%w: the adapter kind is %s, but faults can only be injected into HTTP requests", errUntestable, c.Kind)
+		return requestSpec{}, fmt.Errorf("%w: the adapter kind is %s, but faults can only be injected into HTTP requests", errUntestable, c.Kind)
 	}
 	if c.KeyHeader() == "" {
-		return send{}, fmt.Errorf("%w: the contract declares no idempotency key header, which is needed to count sends", errUntestable)
+		return requestSpec{}, fmt.Errorf("%w: the contract declares no idempotency key header, which is needed to count sends", errUntestable)
 	}
 	p, err := operation.ParsePayload(payload)
 	if err == nil {
 		err = c.Validate(p)
 	}
 	if err != nil {
-		return send{}, fmt.Errorf("payload: %w", err)
+		return requestSpec{}, fmt.Errorf("payload: %w", err)
 	}
 	if err := c.CheckPrecondition(precondition); err != nil {
-		return send{}, fmt.Errorf("precondition: %w", err)
+		return requestSpec{}, fmt.Errorf("precondition: %w", err)
 	}
 	resource, err := c.Resource(p)
 	if err != nil {
-		return send{}, err
+		return requestSpec{}, err
 	}
 	bound, err := c.Bound(p)
 	if err != nil {
-		return send{}, err
+		return requestSpec{}, err
 	}
 	call, err := c.HTTPSend(operation.Input{Payload: p, Precondition: precondition, Resource: resource, EffectID: "effect", IdempotencyKey: "key",
 		Secret: func(string) (string, bool) { return "secret", true }})
 	if err != nil {
-		return send{}, err
+		return requestSpec{}, err
 	}
 	// The gateway accepts plain HTTP under a different host name and opens its own upstream
 	// connection.
 	if t := call.Transport; t != nil && (t.TLS != operation.TLS{} || t.Proxy != "" || t.Auth != nil && t.Auth.Kind == operation.AuthSigV4) {
-		return send{}, fmt.Errorf("%w: faults are injected by a gateway that cannot forward adapter.tls, adapter.proxy or aws_sigv4", errUntestable)
+		return requestSpec{}, fmt.Errorf("%w: faults are injected by a gateway that cannot forward adapter.tls, adapter.proxy or aws_sigv4", errUntestable)
 	}
 	at, err := url.Parse(call.URL)
-	return send{url: at, method: call.Method, key: c.KeyHeader(), bound: bound}, err
+	return requestSpec{url: at, method: call.Method, key: c.KeyHeader(), bound: bound}, err
 }
 
 // routeThroughGateway rewrites a contract to send its requests to the gateway instead of the
 // service.
-func routeThroughGateway(text string, s send, payload, precondition events.Raw, gateway string) (string, error) {
+func routeThroughGateway(text string, s requestSpec, payload, precondition events.Raw, gateway string) (string, error) {
 	origin := s.url.Scheme + "://" + s.url.Host
 	text = strings.ReplaceAll(text, origin, "http://"+gateway)
 	c, err := operation.Compile("the contract rewritten for the gateway", []byte(text))

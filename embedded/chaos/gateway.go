@@ -32,7 +32,7 @@ const (
 	serviceTimeout = time.Minute
 )
 
-func openGateway(s send, t *trap) (*gateway, error) {
+func openGateway(s requestSpec, t *trap) (*gateway, error) {
 	g := &gateway{origin: url.URL{Scheme: s.url.Scheme, Host: s.url.Host}, method: s.method, key: s.key, trap: t,
 		started: map[string]int{}, done: map[string]int{}}
 	g.http = &http.Client{Timeout: serviceTimeout, Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true},

@@ -29,8 +29,8 @@ func openNATSProxy(server string, t *trap) (*natsProxy, error) {
 }
 
 // serve proxies one connection in both directions.
-func (l *natsProxy) serve(node net.Conn) {
-	server, err := net.Dial("tcp", l.server)
+func (p *natsProxy) serve(node net.Conn) {
+	server, err := net.Dial("tcp", p.server)
 	if err != nil {
 		return
 	}
@@ -38,19 +38,19 @@ func (l *natsProxy) serve(node net.Conn) {
 		_ = node.Close()
 		_ = server.Close()
 	}
-	replies := replyPipe{trap: l.trap}
+	replies := replyPipe{trap: p.trap}
 	var both sync.WaitGroup
 	both.Go(func() {
 		defer end()
-		replies.pass(node, server)
+		replies.forward(node, server)
 	})
-	l.pass(server, node, &replies)
+	p.forward(server, node, &replies)
 	end()
 	both.Wait()
 }
 
-// pass forwards the node's protocol messages until either side closes or an entry is trapped.
-func (l *natsProxy) pass(server io.Writer, node io.Reader, a *replyPipe) {
+// forward forwards the node's protocol messages until either side closes or an entry is trapped.
+func (p *natsProxy) forward(server io.Writer, node io.Reader, a *replyPipe) {
 	in := bufio.NewReaderSize(node, 64<<10)
 	for {
 		head, err := in.ReadBytes('\n')
@@ -70,10 +70,10 @@ func (l *natsProxy) pass(server io.Writer, node io.Reader, a *replyPipe) {
 			}
 		}
 		for _, t := range entryTypes(words, body) {
-			if l.trap.hold(Offered(t)) {
+			if p.trap.hold(Offered(t)) {
 				return
 			}
-			if b := Stored(t); l.trap.isSetAt(b) {
+			if b := Stored(t); p.trap.isSetAt(b) {
 				a.holdAt(b)
 			}
 		}
@@ -112,24 +112,24 @@ type replyPipe struct {
 	buffered []byte
 }
 
-func (a *replyPipe) holdAt(b Boundary) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.at = b
+func (p *replyPipe) holdAt(b Boundary) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.at = b
 }
 
 // ackPrefix is the start of the log's publish acknowledgement.
 var ackPrefix = fmt.Appendf(nil, `{"stream":%q,`, wire.LogStream)
 
-func (a *replyPipe) pass(node io.Writer, server io.Reader) {
+func (p *replyPipe) forward(node io.Writer, server io.Reader) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := server.Read(buf)
-		if at := a.buffer(buf[:n]); at == "" {
+		if at := p.buffer(buf[:n]); at == "" {
 			if _, err := node.Write(buf[:n]); err != nil {
 				return
 			}
-		} else if bytes.Contains(a.buffered, ackPrefix) && a.trap.hold(at) {
+		} else if bytes.Contains(p.buffered, ackPrefix) && p.trap.hold(at) {
 			return
 		}
 		if err != nil {
@@ -139,11 +139,11 @@ func (a *replyPipe) pass(node io.Writer, server io.Reader) {
 }
 
 // buffer appends part to the buffer if a boundary is set, and returns the boundary.
-func (a *replyPipe) buffer(part []byte) (at Boundary) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.at != "" {
-		a.buffered = append(a.buffered, part...)
+func (p *replyPipe) buffer(part []byte) (at Boundary) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.at != "" {
+		p.buffered = append(p.buffered, part...)
 	}
-	return a.at
+	return p.at
 }

@@ -62,8 +62,8 @@ const (
 	callTimeout = 10 * time.Second
 	// trialTimeout limits one trial. An effect that has not finished by then counts as lost.
 	trialTimeout = 2 * time.Minute
-	// retryAfter is the delay before a call is retried.
-	retryAfter = 50 * time.Millisecond
+	// retryDelay is the delay before a call is retried.
+	retryDelay = 50 * time.Millisecond
 	// reachTimeout is how long a trial waits for traffic to reach the boundary after the client
 	// call has returned.
 	reachTimeout = 20 * time.Second

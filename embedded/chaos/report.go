@@ -111,13 +111,13 @@ type Report struct {
 // builtInServiceName is the report's name for the built-in service.
 const builtInServiceName = "built in"
 
-func (w *harness) report(began time.Time) Report {
+func (hn *harness) newReport(began time.Time) Report {
 	service := builtInServiceName
-	if w.service == nil {
-		service = w.gateway.origin.String()
+	if hn.service == nil {
+		service = hn.gateway.origin.String()
 	}
-	return Report{Format: ReportFormat, Version: w.opts.Version, Operation: w.contract.Name, ContractDigest: w.contract.Digest,
-		Service: service, BeganAt: events.InstantOf(began), Leaked: events.Amounts{}, NotTried: untestedGuarantees(w.contract)}
+	return Report{Format: ReportFormat, Version: hn.opts.Version, Operation: hn.contract.Name, ContractDigest: hn.contract.Digest,
+		Service: service, BeganAt: events.InstantOf(began), Leaked: events.Amounts{}, NotTried: untestedGuarantees(hn.contract)}
 }
 
 // untestedGuarantees describes the contract's guarantees that a run cannot verify. A run tests how
@@ -168,9 +168,9 @@ func boolToInt(yes bool) int {
 	return 0
 }
 
-// check audits the log and compares the task's reservations with the unknown effects.
-func (w *harness) check(ctx context.Context, r *Report) error {
-	budgets, err := w.budgets(ctx)
+// auditLedger audits the log and compares the task's reservations with the unknown effects.
+func (hn *harness) auditLedger(ctx context.Context, r *Report) error {
+	budgets, err := hn.budgets(ctx)
 	if err != nil {
 		return fmt.Errorf("budgets: %w", err)
 	}
@@ -185,7 +185,7 @@ func (w *harness) check(ctx context.Context, r *Report) error {
 			r.Leaked[unit] = leaked
 		}
 	}
-	reader, err := w.dialAuditor()
+	reader, err := hn.dialAuditor()
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ func TestReportListsUntestedGuarantees(t *testing.T) {
 		rehearsal.Contracts()[2]: {"idempotency", "query", "retries"},
 	} {
 		w := &harness{contract: contract, service: &payments.Service{}}
-		signed, err := Sign(w.report(time.Unix(1, 0)), seed)
+		signed, err := Sign(w.newReport(time.Unix(1, 0)), seed)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,36 +24,36 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 	if err := w.open(ctx, o.Dir); err != nil {
 		return r, fmt.Errorf("scratch ledger: %w", err)
 	}
-	r = w.report(began)
-	all := trials(w.contract)
+	r = w.newReport(began)
+	all := trialsFor(w.contract)
 	for i, t := range all {
 		o.Progress(t.String(), i, len(all))
-		tried, err := w.try(ctx, t, i)
+		tried, err := w.runTrial(ctx, t, i)
 		if err != nil {
 			return r, fmt.Errorf("%s: %w", t, err)
 		}
 		r.add(tried)
 	}
 	o.Progress("audit", len(all), len(all))
-	err = w.check(ctx, &r)
+	err = w.auditLedger(ctx, &r)
 	r.EndedAt = events.InstantOf(o.Now())
 	return r, err
 }
 
-// try creates one effect and injects the trial's fault. It returns an error only if the harness
-// fails or ctx is canceled.
-func (w *harness) try(ctx context.Context, t trial, n int) (Tried, error) {
+// runTrial creates one effect and injects the trial's fault. It returns an error only if the
+// harness fails or ctx is canceled.
+func (hn *harness) runTrial(ctx context.Context, t trial, n int) (Tried, error) {
 	tried := Tried{Boundary: t.at, Fault: t.fault}
 	trialCtx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 	run, step := events.RunID(taskID), events.CausalID(fmt.Sprintf("trial-%d", n+1))
-	request := wire.PrepareRequest{TaskID: taskID, Operation: w.contract.Name, Payload: w.opts.Payload, Precondition: w.opts.Precondition,
+	request := wire.PrepareRequest{TaskID: taskID, Operation: hn.contract.Name, Payload: hn.opts.Payload, Precondition: hn.opts.Precondition,
 		SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}
 	if t.during != phaseSend {
-		w.gateway.dropNextResponse()
+		hn.gateway.dropNextResponse()
 	}
-	x, err := w.driveEffect(trialCtx, t, request, &tried)
-	w.trap.release() // Release any goroutine that reached the boundary late.
+	x, err := hn.driveEffect(trialCtx, t, request, &tried)
+	hn.trap.release() // Release any goroutine that reached the boundary late.
 	switch {
 	case ctx.Err() != nil:
 		return tried, context.Cause(ctx)
@@ -62,24 +62,24 @@ func (w *harness) try(ctx context.Context, t trial, n int) (Tried, error) {
 	case err != nil:
 		tried.Error = err.Error()
 	}
-	tried.judge(x, w)
+	tried.judge(x, hn)
 	return tried, nil
 }
 
 // driveEffect prepares, admits and sends an effect. If the outcome is unknown, it reconciles the
 // effect.
-func (w *harness) driveEffect(ctx context.Context, t trial, request wire.PrepareRequest, tried *Tried) (wire.Effect, error) {
-	f := &injector{harness: w, fault: t.fault}
+func (hn *harness) driveEffect(ctx context.Context, t trial, request wire.PrepareRequest, tried *Tried) (wire.Effect, error) {
+	f := &injector{harness: hn, fault: t.fault}
 	defer func() { tried.Reached = f.injected }()
 	if t.during != phaseReconcile {
-		f.reached = w.trap.set(t.at)
+		f.reached = hn.trap.set(t.at)
 	}
 	x, err := f.submit(ctx, request)
-	if err != nil || x.State != wire.StateUnknown || w.contract.Reconcile == nil || !w.contract.Reconcile.Query {
+	if err != nil || x.State != wire.StateUnknown || hn.contract.Reconcile == nil || !hn.contract.Reconcile.Query {
 		return x, err
 	}
 	if t.during == phaseReconcile {
-		f.reached = w.trap.set(t.at)
+		f.reached = hn.trap.set(t.at)
 	}
 	struck := f.injected
 	x, err = f.reconcile(ctx, x.EffectID)
@@ -91,28 +91,28 @@ func (w *harness) driveEffect(ctx context.Context, t trial, request wire.Prepare
 }
 
 // submit submits the effect and waits until it cannot progress without intervention.
-func (f *injector) submit(ctx context.Context, request wire.PrepareRequest) (x wire.Effect, err error) {
-	if err = f.retry(ctx, func(ctx context.Context) (err error) {
-		x, err = f.producer.Prepare(ctx, request)
+func (inj *injector) submit(ctx context.Context, request wire.PrepareRequest) (x wire.Effect, err error) {
+	if err = inj.retry(ctx, func(ctx context.Context) (err error) {
+		x, err = inj.producer.Prepare(ctx, request)
 		return err
 	}); err != nil {
 		return x, err
 	}
 	submit := wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: callTimeout.Milliseconds()}
-	if err = f.retry(ctx, func(ctx context.Context) (err error) {
-		x, err = f.producer.Submit(ctx, submit)
+	if err = inj.retry(ctx, func(ctx context.Context) (err error) {
+		x, err = inj.producer.Submit(ctx, submit)
 		return err
 	}); err == nil {
-		err = f.awaitBoundary(ctx)
+		err = inj.awaitBoundary(ctx)
 	}
-	return f.read(ctx, f.producer, x, err)
+	return inj.read(ctx, inj.producer, x, err)
 }
 
 // reconcile makes one reconciliation attempt and returns the effect.
-func (f *injector) reconcile(ctx context.Context, id events.EffectID) (x wire.Effect, err error) {
+func (inj *injector) reconcile(ctx context.Context, id events.EffectID) (x wire.Effect, err error) {
 	x.EffectID = id
-	if err = f.retry(ctx, func(ctx context.Context) error {
-		got, err := f.operator.Reconcile(ctx, wire.ReconcileRequest{EffectID: id, Method: events.MethodQuery})
+	if err = inj.retry(ctx, func(ctx context.Context) error {
+		got, err := inj.operator.Reconcile(ctx, wire.ReconcileRequest{EffectID: id, Method: events.MethodQuery})
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.IllegalTransition {
 			return nil // already settled by an attempt whose reply was blocked
@@ -120,18 +120,18 @@ func (f *injector) reconcile(ctx context.Context, id events.EffectID) (x wire.Ef
 		x = got
 		return err
 	}); err == nil {
-		err = f.awaitBoundary(ctx)
+		err = inj.awaitBoundary(ctx)
 	}
 	x.EffectID = id
-	return f.read(ctx, f.operator, x, err)
+	return inj.read(ctx, inj.operator, x, err)
 }
 
 // read returns the effect's current state, which may be newer than the last reply.
-func (f *injector) read(ctx context.Context, c *client.Client, x wire.Effect, err error) (wire.Effect, error) {
+func (inj *injector) read(ctx context.Context, c *client.Client, x wire.Effect, err error) (wire.Effect, error) {
 	if err != nil {
 		return x, err
 	}
-	err = f.retry(ctx, func(ctx context.Context) error {
+	err = inj.retry(ctx, func(ctx context.Context) error {
 		got, err := c.Get(ctx, wire.GetRequest{EffectID: x.EffectID})
 		if err == nil {
 			x = got
@@ -151,9 +151,9 @@ type injector struct {
 }
 
 // retry repeats call until it succeeds or fails permanently.
-func (f *injector) retry(ctx context.Context, call func(context.Context) error) error {
+func (inj *injector) retry(ctx context.Context, call func(context.Context) error) error {
 	for {
-		err := f.once(ctx, call)
+		err := inj.callOnce(ctx, call)
 		var refusal *wire.Error
 		switch {
 		case err == nil, errors.Is(err, errRestart):
@@ -162,7 +162,7 @@ func (f *injector) retry(ctx context.Context, call func(context.Context) error) 
 			return err
 		}
 		select {
-		case <-time.After(retryAfter):
+		case <-time.After(retryDelay):
 		case <-ctx.Done():
 			return errors.Join(err, context.Cause(ctx))
 		}
@@ -174,7 +174,7 @@ var transientCodes = map[wire.Code]bool{wire.CommitUnknown: true, wire.LedgerUna
 	wire.AttemptInProgress: true, wire.CapacityExhausted: true, wire.QuotaExceeded: true}
 
 // callOnce makes one call, and injects the fault if traffic reaches the boundary during the call.
-func (f *injector) once(ctx context.Context, call func(context.Context) error) error {
+func (inj *injector) callOnce(ctx context.Context, call func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout+client.Patience)
 	defer cancel()
 	answered := make(chan error, 1)
@@ -182,9 +182,9 @@ func (f *injector) once(ctx context.Context, call func(context.Context) error) e
 	select {
 	case err := <-answered:
 		return err
-	case <-f.reached:
-		err := f.inject(ctx)
-		if err != nil || f.fault == Kill { // no reply will arrive
+	case <-inj.reached:
+		err := inj.inject(ctx)
+		if err != nil || inj.fault == Kill { // no reply will arrive
 			cancel()
 		}
 		return errors.Join(err, <-answered)
@@ -192,13 +192,13 @@ func (f *injector) once(ctx context.Context, call func(context.Context) error) e
 }
 
 // awaitBoundary injects the fault if traffic reaches the boundary only after the reply.
-func (f *injector) awaitBoundary(ctx context.Context) error {
-	if f.reached == nil {
+func (inj *injector) awaitBoundary(ctx context.Context) error {
+	if inj.reached == nil {
 		return nil
 	}
 	select {
-	case <-f.reached:
-		return f.inject(ctx)
+	case <-inj.reached:
+		return inj.inject(ctx)
 	case <-time.After(reachTimeout):
 		return nil
 	}
@@ -208,23 +208,23 @@ func (f *injector) awaitBoundary(ctx context.Context) error {
 var errRestart = errors.New("cannot restart the node")
 
 // inject injects the fault while traffic is blocked at the boundary (H1).
-func (f *injector) inject(ctx context.Context) error {
-	f.injected, f.reached = true, nil
-	if f.fault == Cut {
-		f.trap.release()
+func (inj *injector) inject(ctx context.Context) error {
+	inj.injected, inj.reached = true, nil
+	if inj.fault == Cut {
+		inj.trap.release()
 		return nil
 	}
-	f.node.Kill()
-	f.trap.release()
-	if err := f.start(context.WithoutCancel(ctx)); err != nil {
+	inj.node.Kill()
+	inj.trap.release()
+	if err := inj.start(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("%w: %w", errRestart, err)
 	}
 	return nil
 }
 
 // budgets returns the task's budgets.
-func (w *harness) budgets(ctx context.Context) (map[events.Unit]wire.Budget, error) {
-	t, err := w.operator.TaskGet(ctx, wire.TaskGetRequest{TaskID: taskID})
+func (hn *harness) budgets(ctx context.Context) (map[events.Unit]wire.Budget, error) {
+	t, err := hn.operator.TaskGet(ctx, wire.TaskGetRequest{TaskID: taskID})
 	return t.Budgets, err
 }
 
@@ -232,6 +232,6 @@ func (w *harness) budgets(ctx context.Context) (map[events.Unit]wire.Budget, err
 const auditor = events.Principal(events.RoleAuditor)
 
 // dialAuditor connects as the auditor.
-func (w *harness) dialAuditor() (*client.Client, error) {
-	return client.Dial(w.server.ClientURL(), w.userKey(auditor), home.DefaultTenant, auditor)
+func (hn *harness) dialAuditor() (*client.Client, error) {
+	return client.Dial(hn.server.ClientURL(), hn.userKey(auditor), home.DefaultTenant, auditor)
 }

@@ -42,41 +42,41 @@ func listen(serve func(net.Conn)) (*tcpServer, error) {
 	return x, nil
 }
 
-func (x *tcpServer) address() string { return x.listener.Addr().String() }
+func (s *tcpServer) address() string { return s.listener.Addr().String() }
 
 // track registers conn so that [tcpServer.cut] can close it. It returns false if the server is
 // already closed.
-func (x *tcpServer) track(conn net.Conn) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.closed {
+func (s *tcpServer) track(conn net.Conn) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
 		return false
 	}
-	x.open[conn] = struct{}{}
+	s.open[conn] = struct{}{}
 	return true
 }
 
-func (x *tcpServer) untrack(conn net.Conn) {
+func (s *tcpServer) untrack(conn net.Conn) {
 	_ = conn.Close()
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	delete(x.open, conn)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.open, conn)
 }
 
 // cut closes all open connections. The server still accepts new ones.
-func (x *tcpServer) cut() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for conn := range x.open {
+func (s *tcpServer) cut() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for conn := range s.open {
 		_ = conn.Close()
 	}
 }
 
-func (x *tcpServer) close() {
-	x.mu.Lock()
-	x.closed = true
-	x.mu.Unlock()
-	_ = x.listener.Close()
-	x.cut()
-	x.serving.Wait()
+func (s *tcpServer) close() {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	_ = s.listener.Close()
+	s.cut()
+	s.serving.Wait()
 }

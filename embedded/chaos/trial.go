@@ -32,8 +32,8 @@ type trial struct {
 
 func (t trial) String() string { return string(t.fault) + " at " + string(t.at) }
 
-// trials returns all trials for a contract, in lifecycle order.
-func trials(c *operation.Contract) []trial {
+// trialsFor returns all trials for a contract, in lifecycle order.
+func trialsFor(c *operation.Contract) []trial {
 	var all []trial
 	add := func(during phase, at ...Boundary) {
 		for _, b := range at {

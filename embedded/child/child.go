@@ -78,13 +78,13 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 }
 
 // Resident returns the process's resident set size in bytes.
-func (c *Node) Resident() (int64, error) { return c.memory("VmRSS:") }
+func (n *Node) Resident() (int64, error) { return n.readMemoryStat("VmRSS:") }
 
 // Peak returns the process's peak resident set size in bytes.
-func (c *Node) Peak() (int64, error) { return c.memory("VmHWM:") }
+func (n *Node) Peak() (int64, error) { return n.readMemoryStat("VmHWM:") }
 
-func (c *Node) memory(name string) (int64, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.cmd.Process.Pid))
+func (n *Node) readMemoryStat(name string) (int64, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
 	var kib int64
 	if err == nil {
 		_, rest, _ := strings.Cut(string(text), name)
@@ -97,21 +97,21 @@ func (c *Node) memory(name string) (int64, error) {
 }
 
 // Kill sends SIGKILL and waits for the process to exit.
-func (c *Node) Kill() {
-	_ = c.cmd.Process.Kill()
-	<-c.exited
+func (n *Node) Kill() {
+	_ = n.cmd.Process.Kill()
+	<-n.exited
 }
 
 // Stop shuts the node down gracefully, and kills it if ctx is done first.
-func (c *Node) Stop(ctx context.Context) error {
-	if err := c.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
+func (n *Node) Stop(ctx context.Context) error {
+	if err := n.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("stop the node: %w", err)
 	}
 	select {
-	case <-c.exited:
+	case <-n.exited:
 		return nil
 	case <-ctx.Done():
-		c.Kill()
+		n.Kill()
 		return fmt.Errorf("stop the node: %w", context.Cause(ctx))
 	}
 }

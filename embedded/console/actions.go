@@ -89,7 +89,7 @@ func (p *page) Actions(x *wire.Effect) (all []action) {
 
 // isSupported reports whether an effect's contract allows an action.
 func (v *visit) isSupported(d *action, x *wire.Effect) bool {
-	return d.guarantee == "" || v.supports(x)[d.guarantee]
+	return d.guarantee == "" || v.contractGuarantees(x)[d.guarantee]
 }
 
 // Limits on a bulk action.

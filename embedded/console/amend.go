@@ -76,7 +76,7 @@ func (v *visit) amend() {
 			body.Form = v.r.PostForm
 		}
 	}
-	v.render(v.w, status, "amend", &page{Title: "Amend " + plain(t.TaskID), Here: "/tasks", visit: v, Body: body})
+	v.render(v.w, status, "amend", &page{Title: "Amend " + escapeForDisplay(t.TaskID), Here: "/tasks", visit: v, Body: body})
 }
 
 // submitAmendment submits the differences between the posted form and t as an amendment.

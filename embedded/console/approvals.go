@@ -43,17 +43,17 @@ type inbox struct {
 }
 
 // First returns the 1-based number of the page's first effect.
-func (b inbox) First() int { return b.Before + 1 }
+func (in inbox) First() int { return in.Before + 1 }
 
 // Last returns the 1-based number of the page's last effect.
-func (b inbox) Last() int { return b.Before + len(b.Items) }
+func (in inbox) Last() int { return in.Before + len(in.Items) }
 
 // Cursor returns the effect after which the next page starts, or "" on the last page.
-func (b inbox) Cursor() events.EffectID {
-	if len(b.Items) == 0 || b.Last() == b.Count {
+func (in inbox) Cursor() events.EffectID {
+	if len(in.Items) == 0 || in.Last() == in.Count {
 		return ""
 	}
-	return b.Items[len(b.Items)-1].EffectID
+	return in.Items[len(in.Items)-1].EffectID
 }
 
 // isApprover reports whether the user can approve effects on this page.
@@ -96,7 +96,7 @@ func (v *visit) inbox(after events.EffectID, limit int) (b inbox) {
 func (v *visit) approvals() {
 	body := v.inbox(events.EffectID(v.r.URL.Query().Get("cursor")), events.MaxBatch)
 	if v.isApprover() {
-		v.describe(body.Items)
+		v.addDetails(body.Items)
 		for _, a := range body.Items {
 			v.forecastShortfalls([]*approval{a})
 		}
@@ -104,11 +104,11 @@ func (v *visit) approvals() {
 	v.show("approvals", page{Title: "Approvals", Here: "/approvals", Live: true, Body: body})
 }
 
-// maxDenials is the number of recent denials to search.
-const maxDenials = 500
+// maxDenialsSearched is the number of recent denials to search.
+const maxDenialsSearched = 500
 
 // addDetails fills in each approval's payload rows and the latest denial of the same payload.
-func (v *visit) describe(all []*approval) {
+func (v *visit) addDetails(all []*approval) {
 	if len(all) == 0 {
 		return
 	}
@@ -123,7 +123,7 @@ func (v *visit) describe(all []*approval) {
 	r.Reason = events.ReasonApprovalDenied
 	newest := map[string]*wire.Effect{}
 	// The error is ignored, because a user who may not list denials can still decide.
-	denied, _ := v.latestEffects(r, maxDenials)
+	denied, _ := v.latestEffects(r, maxDenialsSearched)
 	for _, x := range denied {
 		if key := payload(x.EffectID); key != "" && newest[key] == nil {
 			newest[key] = x

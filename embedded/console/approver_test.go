@@ -53,7 +53,7 @@ func TestApproverSeesExposedFields(t *testing.T) {
 func TestDeviceKeepsOnePasskeyPerLedger(t *testing.T) {
 	tiertest.System(t)
 	first, second := newFixture(t), newFixture(t)
-	c := chromium(first)
+	c := openChromium(first)
 	c.addAuthenticator()
 	register := func(w *fixture) {
 		c.fixture = w

@@ -19,9 +19,9 @@ import (
 )
 
 // burst submits payments 64 at a time, and returns the throughput and the CPU time per payment.
-func (w *fixture) burst(run string, most int, d time.Duration) (rate float64, each time.Duration) {
-	w.Helper()
-	spent := w.cpuTime()
+func (f *fixture) burst(run string, most int, d time.Duration) (rate float64, each time.Duration) {
+	f.Helper()
+	spent := f.cpuTime()
 	var count atomic.Int64
 	var all sync.WaitGroup
 	began := time.Now()
@@ -29,10 +29,10 @@ func (w *fixture) burst(run string, most int, d time.Duration) (rate float64, ea
 		all.Go(func() {
 			for i := 0; time.Since(began) < d && count.Load() < int64(most); i++ {
 				r, step := events.RunID(fmt.Sprint(run, began.UnixNano())), events.CausalID(fmt.Sprint(worker, "-", i))
-				_, err := w.as("producer").Submit(w.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "charge",
+				_, err := f.as("producer").Submit(f.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "charge",
 					Payload: events.CanonicalOf(map[string]any{"account": "a", "amount": 1}), SealedContext: wire.SealedContext{RunID: &r, CausalID: &step}}, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 				if err != nil {
-					w.Error(err)
+					f.Error(err)
 					return
 				}
 				count.Add(1)
@@ -40,15 +40,15 @@ func (w *fixture) burst(run string, most int, d time.Duration) (rate float64, ea
 		})
 	}
 	all.Wait()
-	return float64(count.Load()) / time.Since(began).Seconds(), (w.cpuTime() - spent) / time.Duration(max(1, count.Load()))
+	return float64(count.Load()) / time.Since(began).Seconds(), (f.cpuTime() - spent) / time.Duration(max(1, count.Load()))
 }
 
 // cpuTime returns the CPU time that this process has used.
-func (w *fixture) cpuTime() time.Duration {
-	w.Helper()
+func (f *fixture) cpuTime() time.Duration {
+	f.Helper()
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
@@ -83,7 +83,7 @@ func BenchmarkPages(b *testing.B) {
 	for _, page := range []struct{ name, who, path string }{
 		{"needs", "operator", "/"}, {"effects", "operator", "/effects"}, {"filtered", "operator", "/effects?state=settled&resource=nobody"},
 		{"spend", "operator", "/spend"}, {"search", "operator", "/effects?search=nobody"},
-		{"subtree", "operator", "/effects?task=company"}, {"effect", "operator", "/effects/" + string(w.unknown())},
+		{"subtree", "operator", "/effects?task=company"}, {"effect", "operator", "/effects/" + string(w.unknownEffectID())},
 		{"approvals", "operator", "/approvals"}, {"tasks", "operator", "/tasks"}, {"task", "operator", "/task?id=company"},
 		{"operations", "operator", "/operations"}, {"operation", "operator", "/operations/op00"}, {"pause", "operator", "/pause?scope=tenant:"},
 		{"approver", "approver", "/"}, {"inbox", "approver", "/approvals"}, {"sign", "approver", "/approvals/sign?" + batch.Encode()},

@@ -24,8 +24,8 @@ type window struct {
 	ctx context.Context
 }
 
-// chromium opens a window with no session.
-func chromium(w *fixture, more ...chromedp.ExecAllocatorOption) *window {
+// openChromium opens a window with no session.
+func openChromium(w *fixture, more ...chromedp.ExecAllocatorOption) *window {
 	w.Helper()
 	program, err := exec.LookPath("chromium")
 	if err != nil {
@@ -51,22 +51,22 @@ func chromium(w *fixture, more ...chromedp.ExecAllocatorOption) *window {
 }
 
 // run runs actions in order.
-func (b *window) run(actions ...chromedp.Action[chromedp.Void]) {
-	b.Helper()
+func (w *window) run(actions ...chromedp.Action[chromedp.Void]) {
+	w.Helper()
 	for _, a := range actions {
-		err := chromedp.Do(b.ctx, a)
+		err := chromedp.Do(w.ctx, a)
 		// Retry if the DOM was just replaced.
 		for err != nil && strings.Contains(err.Error(), "Could not find node") {
-			err = chromedp.Do(b.ctx, a)
+			err = chromedp.Do(w.ctx, a)
 		}
 		if err == nil {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(b.ctx), 5*time.Second)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), 5*time.Second)
 		defer cancel()
 		where, _ := chromedp.Run(ctx, chromedp.Location())
 		text, _ := chromedp.Run(ctx, chromedp.Evaluate[string]("document.body.innerText"))
-		b.Fatalf("%v\nat %s:\n%s", err, where, text)
+		w.Fatalf("%v\nat %s:\n%s", err, where, text)
 	}
 }
 
@@ -86,75 +86,75 @@ const visibleTextJS = `document.readyState === "complete" && performance.getEntr
 	!window.left && !document.querySelector("meta[http-equiv=refresh]") ? document.body.innerText : ""`
 
 // waitForText waits until text is visible, and returns all visible text.
-func (b *window) waitForText(text string) string {
-	b.Helper()
+func (w *window) waitForText(text string) string {
+	w.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
 		// The evaluation fails while the browser is navigating.
-		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](visibleTextJS))
+		seen, err := chromedp.Run(w.ctx, chromedp.Evaluate[string](visibleTextJS))
 		if err == nil && seen != "" && strings.Contains(seen, text) {
 			return seen
 		}
 		if time.Now().After(deadline) {
-			b.Fatalf("the page does not contain %q: %v\n%s", text, err, seen)
+			w.Fatalf("the page does not contain %q: %v\n%s", text, err, seen)
 		}
 	}
 }
 
 // navigate runs an action that loads another page, and waits for that page. A click returns while
 // the old page is still shown, and the old page may have the same text and buttons.
-func (b *window) navigate(by chromedp.Action[chromedp.Void]) {
-	b.Helper()
-	b.run(chromedp.Evaluate[chromedp.Void]("void (window.left = true)"), by)
-	b.waitForText("")
+func (w *window) navigate(by chromedp.Action[chromedp.Void]) {
+	w.Helper()
+	w.run(chromedp.Evaluate[chromedp.Void]("void (window.left = true)"), by)
+	w.waitForText("")
 }
 
 // click clicks a link or a submit button and waits for the next page.
-func (b *window) click(selector string) {
-	b.Helper()
-	b.navigate(chromedp.Click(selector))
+func (w *window) click(selector string) {
+	w.Helper()
+	w.navigate(chromedp.Click(selector))
 }
 
-func (b *window) visit(path string) {
-	b.Helper()
-	b.navigate(chromedp.Navigate(b.url + path))
+func (w *window) visit(path string) {
+	w.Helper()
+	w.navigate(chromedp.Navigate(w.url + path))
 }
 
 // signIn opens a user's sign-in link and confirms it.
-func (b *window) signIn(who string) {
-	b.Helper()
-	b.navigate(chromedp.Navigate(b.link(who)))
-	b.click("main button.primary")
-	b.run(chromedp.WaitVisible(".top nav"))
+func (w *window) signIn(who string) {
+	w.Helper()
+	w.navigate(chromedp.Navigate(w.link(who)))
+	w.click("main button.primary")
+	w.run(chromedp.WaitVisible(".top nav"))
 }
 
 // setViewport sets the window's width and color scheme.
-func (b *window) setViewport(width int64, dark bool) {
-	b.Helper()
+func (w *window) setViewport(width int64, dark bool) {
+	w.Helper()
 	scheme := "light"
 	if dark {
 		scheme = "dark"
 	}
-	_, err := chromedp.Call(b.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
+	_, err := chromedp.Call(w.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
 	if err != nil {
-		b.Fatal(err)
+		w.Fatal(err)
 	}
 	options := []chromedp.EmulateViewportOption{}
 	if width < 500 {
 		options = append(options, chromedp.EmulateMobile)
 	}
-	b.run(chromedp.EmulateViewport(width, 800, options...))
+	w.run(chromedp.EmulateViewport(width, 800, options...))
 }
 
 // screenshot saves the whole page or the viewport, reduced to its 256 most frequent colors.
-func (b *window) screenshot(file string, whole bool) {
-	b.Helper()
+func (w *window) screenshot(file string, whole bool) {
+	w.Helper()
 	take := chromedp.CaptureScreenshot()
 	if whole {
 		take = chromedp.FullScreenshot(100)
 	}
-	shot, err := png.Decode(bytes.NewReader(find(b, take)))
+	shot, err := png.Decode(bytes.NewReader(find(w, take)))
 	if err != nil {
-		b.Fatal(err)
+		w.Fatal(err)
 	}
 	counts := map[color.Color]int{}
 	for y := range shot.Bounds().Dy() {
@@ -162,7 +162,7 @@ func (b *window) screenshot(file string, whole bool) {
 			counts[shot.At(x, y)]++
 		}
 	}
-	colours := slices.SortedFunc(maps.Keys(counts), func(a, b color.Color) int { return counts[b] - counts[a] })
+	colours := slices.SortedFunc(maps.Keys(counts), func(a, w color.Color) int { return counts[w] - counts[a] })
 	small := image.NewPaletted(shot.Bounds(), colours[:min(256, len(colours))])
 	draw.Draw(small, small.Bounds(), shot, image.Point{}, draw.Src)
 	var out bytes.Buffer
@@ -171,6 +171,6 @@ func (b *window) screenshot(file string, whole bool) {
 		err = os.WriteFile(file, out.Bytes(), 0o644)
 	}
 	if err != nil {
-		b.Fatal(err)
+		w.Fatal(err)
 	}
 }

@@ -44,7 +44,7 @@ func budgetsOf(t *wire.Task) (all []budget) {
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
 		all = append(all, budget{t.TaskID, u, t.Budgets[u]})
 	}
-	slices.SortStableFunc(all, func(a, b budget) int { return compareTrueFirst(a.Unit != countOfEffects, b.Unit != countOfEffects) })
+	slices.SortStableFunc(all, func(a, b budget) int { return compareTrueFirst(a.Unit != effectCountUnit, b.Unit != effectCountUnit) })
 	return all
 }
 

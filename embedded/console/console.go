@@ -68,7 +68,7 @@ type Console struct {
 	logger    *slog.Logger
 	sessions  *sessions
 	history   *history
-	followers followers
+	followers liveTracker
 	pages     map[string]*template.Template
 	handler   http.Handler
 	ctx       context.Context // canceled by Close
@@ -97,14 +97,14 @@ func New(c Config) (*Console, error) {
 		return nil, err
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET /static/", static())
-	mux.HandleFunc("POST /sign-in/challenges", s.challenge)
-	mux.HandleFunc("POST /sign-in/links", s.link)
+	mux.Handle("GET /static/", staticHandler())
+	mux.HandleFunc("POST /sign-in/challenges", s.serveChallenge)
+	mux.HandleFunc("POST /sign-in/links", s.serveLink)
 	mux.HandleFunc("GET /sign-in/{link}", s.offerSignIn)
 	mux.HandleFunc("POST /sign-in/{link}", s.signIn)
 	mux.HandleFunc("POST /sign-in/passkeys/challenges", s.passkeyChallenge)
 	mux.HandleFunc("POST /sign-in/passkeys", s.signInWithPasskey)
-	mux.HandleFunc("GET /invitations/{link}", s.invited)
+	mux.HandleFunc("GET /invitations/{link}", s.serveInvitation)
 	mux.HandleFunc("POST /invitations/{link}", s.register)
 	for pattern, show := range map[string]func(*visit){
 		"GET /{$}":                     (*visit).needs,
@@ -141,7 +141,7 @@ func New(c Config) (*Console, error) {
 }
 
 // Close disconnects live pages and stops all replays of the log.
-func (s *Console) Close() { s.cancel() }
+func (c *Console) Close() { c.cancel() }
 
 // ServeHTTP implements [http.Handler].
-func (s *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }
+func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) { c.handler.ServeHTTP(w, r) }

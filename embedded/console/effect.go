@@ -61,8 +61,8 @@ func (v *visit) effect() {
 		v.refuse(refusal)
 		return
 	}
-	body := effectPage{Effect: x, Supports: v.supports(x), Pending: pending}
-	body.Missing = v.timeline(&body)
+	body := effectPage{Effect: x, Supports: v.contractGuarantees(x), Pending: pending}
+	body.Missing = v.loadTimeline(&body)
 	body.Fields = v.payloadRows(x, body.Payload())
 	if x.Evidence != nil && x.Evidence.Status != 0 && x.Outcome != events.OutcomeSucceeded {
 		body.Response = v.response(id)
@@ -92,8 +92,8 @@ type contractVersion struct {
 	version int64
 }
 
-// supports returns the guarantees of x's contract.
-func (v *visit) supports(x *wire.Effect) map[string]bool {
+// contractGuarantees returns the guarantees of x's contract.
+func (v *visit) contractGuarantees(x *wire.Effect) map[string]bool {
 	key := contractVersion{x.Operation, x.Version}
 	if _, cached := v.supported[key]; !cached {
 		if o := v.state().Operation(x.Operation, x.Version); o != nil {
@@ -103,8 +103,8 @@ func (v *visit) supports(x *wire.Effect) map[string]bool {
 	return v.supported[key]
 }
 
-// timeline reads the effect's events into p, and extracts the request and the authorization.
-func (v *visit) timeline(p *effectPage) *wire.Error {
+// loadTimeline reads the effect's events into p, and extracts the request and the authorization.
+func (v *visit) loadTimeline(p *effectPage) *wire.Error {
 	for r := (wire.HistoryRequest{EffectID: p.EffectID}); ; {
 		history, refusal := call[*wire.History](v, wire.EffectHistory, r)
 		if refusal != nil {

@@ -33,14 +33,14 @@ func withParcels(url string) func(*fixture) {
 }
 
 // sendParcel submits a parcel with the retry flag, always under the same step name.
-func (w *fixture) sendParcel(wait string) wire.Effect {
-	w.Helper()
+func (f *fixture) sendParcel(wait string) wire.Effect {
+	f.Helper()
 	run, step := events.RunID("parcels"), events.CausalID("one")
-	x, err := w.as("producer").Submit(w.Context(), wire.SubmitRequest{Retry: true, Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),
+	x, err := f.as("producer").Submit(f.Context(), wire.SubmitRequest{Retry: true, Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),
 		PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "parcel", Payload: events.Raw(`{}`),
 			SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}})
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 	return x
 }

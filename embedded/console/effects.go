@@ -36,11 +36,11 @@ func parseFilter(q url.Values) wire.ListRequest {
 }
 
 // BulkActions returns the available bulk actions. They require a list that is filtered by state.
-func (b effectsPage) BulkActions(p *page) []action {
-	if b.Filter.State == "" || len(b.Items) == 0 {
+func (e effectsPage) BulkActions(p *page) []action {
+	if e.Filter.State == "" || len(e.Items) == 0 {
 		return nil
 	}
-	return p.Actions(&wire.Effect{State: wire.State(b.Filter.State)})
+	return p.Actions(&wire.Effect{State: wire.State(e.Filter.State)})
 }
 
 // effects lists effects, newest first.

@@ -34,7 +34,7 @@ func rowsOf(document events.Raw) []row {
 	dec := jsontext.NewDecoder(bytes.NewReader(document))
 	rows, err := appendRows(nil, dec, "")
 	if err != nil {
-		return []row{{Label: "value", Value: pretty(document), IsJSON: true}}
+		return []row{{Label: "value", Value: prettyJSON(document), IsJSON: true}}
 	}
 	return rows
 }
@@ -49,7 +49,7 @@ func appendRows(rows []row, dec *jsontext.Decoder, path string) ([]row, error) {
 		value, err := dec.ReadValue()
 		if kind == '"' && len(value) > len(`""`) {
 			text, err := jsontext.AppendUnquote(nil, value)
-			return append(rows, row{Label: label, Value: lines(string(text))}), err
+			return append(rows, row{Label: label, Value: escapeKeepingNewlines(string(text))}), err
 		}
 		return append(rows, row{Label: label, Value: policy.Legible(string(value)), IsJSON: true}), err
 	}
@@ -65,7 +65,7 @@ func appendRows(rows []row, dec *jsontext.Decoder, path string) ([]row, error) {
 			if key, err = dec.ReadToken(); err != nil {
 				return nil, err
 			}
-			child = memberPath(path, key.String())
+			child = fieldPath(path, key.String())
 		}
 		if rows, err = appendRows(rows, dec, child); err != nil {
 			return nil, err
@@ -80,7 +80,7 @@ func appendRows(rows []row, dec *jsontext.Decoder, path string) ([]row, error) {
 
 // fieldPath returns the path of a field in an object. The key is quoted if it could be mistaken for
 // a path.
-func memberPath(parent, key string) string {
+func fieldPath(parent, key string) string {
 	if key == "" || bytes.ContainsAny([]byte(key), `.["`) {
 		key = strconv.Quote(key)
 	}

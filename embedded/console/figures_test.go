@@ -61,9 +61,9 @@ func newLargeFixture(t testing.TB, size, pending int) *fixture {
 			w.write("operations/"+name+".yaml", fmt.Sprintf(mixedContract, name, service.URL))
 		}
 	})
-	w.open("company", 1e12)
-	w.openUnder("company", "team", 1e11)
-	w.openUnder("team", "job", 1e10)
+	w.openTask("company", 1e12)
+	w.openSubtask("company", "team", 1e11)
+	w.openSubtask("team", "job", 1e10)
 	const workers = 32
 	var all sync.WaitGroup
 	for worker := range workers {
@@ -109,19 +109,19 @@ type loggedEffect struct {
 }
 
 // events yields the events of the log, as an auditor reads it.
-func (w *fixture) events(yield func(*events.Event) bool) {
-	js, err := jetstream.New(w.as("auditor").Conn())
+func (f *fixture) events(yield func(*events.Event) bool) {
+	js, err := jetstream.New(f.as("auditor").Conn())
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
-	log, err := eventlog.Attach(w.Context(), js, eventlog.Config{})
+	log, err := eventlog.Attach(f.Context(), js, eventlog.Config{})
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 	for next := uint64(1); ; {
-		entries, err := log.Read(w.Context(), next, 0)
+		entries, err := log.Read(f.Context(), next, 0)
 		if err != nil {
-			w.Fatal(err)
+			f.Fatal(err)
 		}
 		if len(entries) == 0 {
 			return
@@ -139,9 +139,9 @@ func (w *fixture) events(yield func(*events.Event) bool) {
 
 // loggedEffects folds the log independently of the ledger's implementation. Effects are ordered by
 // descending ID, as in the console's lists.
-func (w *fixture) loggedEffects() (all []*loggedEffect) {
+func (f *fixture) loggedEffects() (all []*loggedEffect) {
 	byID := map[events.EffectID]*loggedEffect{}
-	for ev := range w.events {
+	for ev := range f.events {
 		e := byID[ev.EffectID]
 		switch d := ev.Data.(type) {
 		case events.Prepared:
@@ -185,8 +185,8 @@ func textOf(page string) string {
 
 // assertText checks that a page's text contains a phrase. If `from` is not empty, it searches only
 // the HTML between that string and the end of the enclosing list item or section.
-func (w *fixture) assertText(page, from, format string, args ...any) {
-	w.Helper()
+func (f *fixture) assertText(page, from, format string, args ...any) {
+	f.Helper()
 	if from != "" {
 		_, page, _ = strings.Cut(page, from)
 		end := "</li>"
@@ -196,7 +196,7 @@ func (w *fixture) assertText(page, from, format string, args ...any) {
 		page, _, _ = strings.Cut(page, end)
 	}
 	if want, text := fmt.Sprintf(format, args...), textOf(page); !strings.Contains(text, want) {
-		w.Errorf("want %q after %q in:\n%.3000s", want, from, text)
+		f.Errorf("want %q after %q in:\n%.3000s", want, from, text)
 	}
 }
 
@@ -211,25 +211,25 @@ func (b *browser) page(path string) string {
 }
 
 // checkFigures compares the figures on the pages of a large fixture with the log (C10).
-func (w *fixture) checkFigures() {
-	all, operator, approver := w.loggedEffects(), w.signedIn("operator"), w.signedIn("approver")
+func (f *fixture) checkFigures() {
+	all, operator, approver := f.loggedEffects(), f.signedIn("operator"), f.signedIn("approver")
 	home, operations, tasks := operator.page("/"), operator.page("/operations"), operator.page("/tasks")
 
 	n, usd := countAndTotal(all, func(e *loggedEffect) bool { return e.state == wire.StateUnknown })
-	w.assertText(home, "", "%s reserved by %d unknown effects", usd, n)
+	f.assertText(home, "", "%s reserved by %d unknown effects", usd, n)
 	n, usd = countAndTotal(all, func(e *loggedEffect) bool { return e.state == wire.StatePrepared })
-	w.assertText(home, "", "%d effects await approval, %s", n, usd)
-	w.assertText(approver.page("/"), "", "%d effects await your approval, %s", n, usd)
-	w.assertText(operator.page("/approvals"), "", "%s in %d effects that await approval", usd, n)
+	f.assertText(home, "", "%d effects await approval, %s", n, usd)
+	f.assertText(approver.page("/"), "", "%d effects await your approval, %s", n, usd)
+	f.assertText(operator.page("/approvals"), "", "%s in %d effects that await approval", usd, n)
 	listed := 0
 	for next := []string{"", "/approvals"}; next != nil; {
 		page := approver.page(next[1])
-		w.assertText(page, "", "%s in %d effects that await your approval", usd, n)
+		f.assertText(page, "", "%s in %d effects that await your approval", usd, n)
 		listed += strings.Count(page, `name="effect"`)
 		next = regexp.MustCompile(`rel="next" href="([^"]*)"`).FindStringSubmatch(page)
 	}
 	if listed != n {
-		w.Errorf("the inbox lists %d of %d effects", listed, n)
+		f.Errorf("the inbox lists %d of %d effects", listed, n)
 	}
 
 	for i := range operationCount {
@@ -237,23 +237,23 @@ func (w *fixture) checkFigures() {
 		own := slices.DeleteFunc(slices.Clone(all), func(e *loggedEffect) bool { return e.operation != name })
 		succeeded := func(e *loggedEffect) bool { return e.outcome == events.OutcomeSucceeded }
 		good, _ := countAndTotal(own[:min(len(own), 25)], succeeded)
-		w.assertText(operations, "<b>"+string(name), "%d on record. %d of the last %d succeeded", len(own), good, min(len(own), 25))
+		f.assertText(operations, "<b>"+string(name), "%d on record. %d of the last %d succeeded", len(own), good, min(len(own), 25))
 		causes := map[string]bool{}
 		for _, e := range own {
 			if e.state == wire.StateUnknown && !causes[e.cause] {
 				causes[e.cause] = true
 				n, usd := countAndTotal(own, func(o *loggedEffect) bool { return o.state == e.state && o.cause == e.cause })
-				w.assertText(home, `id="incident-`+string(name), "%d unknown, %s: %s", n, usd, e.cause)
+				f.assertText(home, `id="incident-`+string(name), "%d unknown, %s: %s", n, usd, e.cause)
 			}
 		}
 		if i == 0 {
 			page := operator.page("/operations/op00")
 			good, _ = countAndTotal(own[:min(len(own), 500)], succeeded)
 			unknown, _ := countAndTotal(own, func(e *loggedEffect) bool { return e.state == wire.StateUnknown })
-			w.assertText(page, "", "The last %d of %d effects", min(len(own), 500), len(own))
-			w.assertText(page, "", " %d succeeded", good)
-			w.assertText(page, "", "Unknown%d in all", unknown)
-			w.assertText(operations, "<b>op00", "?%d unknown", unknown)
+			f.assertText(page, "", "The last %d of %d effects", min(len(own), 500), len(own))
+			f.assertText(page, "", " %d succeeded", good)
+			f.assertText(page, "", "Unknown%d in all", unknown)
+			f.assertText(operations, "<b>op00", "?%d unknown", unknown)
 		}
 	}
 
@@ -264,16 +264,16 @@ func (w *fixture) checkFigures() {
 		_, spent := countAndTotal(all, in(wire.StateSettled))
 		_, held := countAndTotal(all, in(wire.StateUnknown))
 		for from, page := range map[string]string{"<b>" + task: tasks, `id="budgets"`: operator.page("/task?id=" + task)} {
-			w.assertText(page, from, "%s spent", spent)
-			w.assertText(page, from, "%s reserved", held)
+			f.assertText(page, from, "%s spent", spent)
+			f.assertText(page, from, "%s reserved", held)
 		}
 		year := time.Now().Year()
 		spend := operator.page(fmt.Sprintf("/spend?from=%d-01-01&to=%d-12-31&task=%s", year-1, year+1, task))
-		w.assertText(spend, `class="totals"`, "%s spent · %s held, all unknown", spent, held)
+		f.assertText(spend, `class="totals"`, "%s spent · %s held, all unknown", spent, held)
 	}
 	// The root task has no effects of its own.
 	if n := strings.Count(operator.page("/effects?task=company"), `<tr id=`); n != 50 {
-		w.Errorf("the first page of the root task lists %d effects", n)
+		f.Errorf("the first page of the root task lists %d effects", n)
 	}
 }
 

@@ -120,67 +120,67 @@ func newFixture(t testing.TB, edits ...func(*fixture)) *fixture {
 	if w.url = w.node.Ready().ConsoleURL; w.url == "" {
 		t.Fatal("the node reports no console URL")
 	}
-	w.open("shop", 1_000_000)
+	w.openTask("shop", 1_000_000)
 	w.producer = w.as("producer")
 	return w
 }
 
-func (w *fixture) write(name, text string) {
-	w.Helper()
-	file := filepath.Join(w.dir, name)
+func (f *fixture) write(name, text string) {
+	f.Helper()
+	file := filepath.Join(f.dir, name)
 	err := os.MkdirAll(filepath.Dir(file), 0o700)
 	if err == nil {
 		err = os.WriteFile(file, []byte(text), 0o600)
 	}
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 }
 
-func (w *fixture) key(who string) string { return filepath.Join(w.dir, "keys", who+".nk") }
+func (f *fixture) key(who string) string { return filepath.Join(f.dir, "keys", who+".nk") }
 
 // as returns a client for a user of the main tenant.
-func (w *fixture) as(who string) *client.Client {
-	w.Helper()
-	if w.users[who] == nil {
-		c, err := client.Dial(w.node.Ready().NATSURL, w.key(who), "main", events.Principal(who), func(o *nats.Options) error { o.TLSConfig = w.trust; return nil })
+func (f *fixture) as(who string) *client.Client {
+	f.Helper()
+	if f.users[who] == nil {
+		c, err := client.Dial(f.node.Ready().NATSURL, f.key(who), "main", events.Principal(who), func(o *nats.Options) error { o.TLSConfig = f.trust; return nil })
 		if err != nil {
-			w.Fatal(err)
+			f.Fatal(err)
 		}
-		w.users[who] = c
+		f.users[who] = c
 	}
-	return w.users[who]
+	return f.users[who]
 }
 
-func (w *fixture) open(task events.TaskID, cents int64) {
-	w.Helper()
-	_, err := w.as("operator").TaskOpen(w.Context(), wire.TaskOpenRequest{TaskID: task, Budgets: events.Amounts{"usd_cents": cents, "notes": 10, "effects": 1_000_000}, Holders: []events.Actor{"main/producer"}, ExpiresInMS: (24 * time.Hour).Milliseconds()})
+func (f *fixture) openTask(task events.TaskID, cents int64) {
+	f.Helper()
+	_, err := f.as("operator").TaskOpen(f.Context(), wire.TaskOpenRequest{TaskID: task, Budgets: events.Amounts{"usd_cents": cents, "notes": 10, "effects": 1_000_000}, Holders: []events.Actor{"main/producer"}, ExpiresInMS: (24 * time.Hour).Milliseconds()})
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 }
 
-// openUnder opens a subtask.
-func (w *fixture) openUnder(parent, task events.TaskID, cents int64) {
-	w.Helper()
-	_, err := w.as("operator").TaskOpen(w.Context(), wire.TaskOpenRequest{TaskID: task, Parent: parent, Budgets: events.Amounts{"usd_cents": cents, "effects": 1_000_000},
+// openSubtask opens a subtask.
+func (f *fixture) openSubtask(parent, task events.TaskID, cents int64) {
+	f.Helper()
+	_, err := f.as("operator").TaskOpen(f.Context(), wire.TaskOpenRequest{TaskID: task, Parent: parent, Budgets: events.Amounts{"usd_cents": cents, "effects": 1_000_000},
 		Holders: []events.Actor{"main/producer"}, ExpiresInMS: (20 * time.Hour).Milliseconds()})
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 }
 
-func (w *fixture) pause(scope wire.PauseScope) {
-	w.Helper()
-	if _, err := w.as("operator").Pause(w.Context(), wire.PauseRequest{PauseScope: scope, Reason: "planned maintenance"}); err != nil {
-		w.Fatal(err)
+func (f *fixture) pause(scope wire.PauseScope) {
+	f.Helper()
+	if _, err := f.as("operator").Pause(f.Context(), wire.PauseRequest{PauseScope: scope, Reason: "planned maintenance"}); err != nil {
+		f.Fatal(err)
 	}
 }
 
 // submit submits an effect of any operation, and returns it even if it was refused.
-func (w *fixture) submit(task events.TaskID, operation events.OperationName, step string, payload map[string]any, wait string) (wire.Effect, error) {
+func (f *fixture) submit(task events.TaskID, operation events.OperationName, step string, payload map[string]any, wait string) (wire.Effect, error) {
 	run, causal := events.RunID("run-"+step[len(step)-1:]), events.CausalID(step)
-	x, err := w.producer.Submit(w.Context(), wire.SubmitRequest{Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),
+	x, err := f.producer.Submit(f.Context(), wire.SubmitRequest{Wait: wait, TimeoutMS: waitTimeout.Milliseconds(),
 		PrepareRequest: wire.PrepareRequest{TaskID: task, Operation: operation, Payload: events.CanonicalOf(payload),
 			SealedContext: wire.SealedContext{RunID: &run, CausalID: &causal}}})
 	if refusal := (*wire.Error)(nil); errors.As(err, &refusal) && refusal.Effect != nil {
@@ -190,57 +190,57 @@ func (w *fixture) submit(task events.TaskID, operation events.OperationName, ste
 }
 
 // pay submits a charge. It waits until the effect is terminal, unless the charge needs approval.
-func (w *fixture) pay(task events.TaskID, run, step, account string, cents int) wire.Effect {
-	w.Helper()
+func (f *fixture) pay(task events.TaskID, run, step, account string, cents int) wire.Effect {
+	f.Helper()
 	r, s := events.RunID(run), events.CausalID(step)
 	ask := wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: task, Operation: "charge",
 		Payload: events.CanonicalOf(map[string]any{"account": account, "amount": cents}), SealedContext: wire.SealedContext{RunID: &r, CausalID: &s}}, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
 	if cents > 5000 {
 		ask.Wait = wire.WaitNone
 	}
-	x, err := w.as("producer").Submit(w.Context(), ask)
+	x, err := f.as("producer").Submit(f.Context(), ask)
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 	return x
 }
 
 // note submits an effect that writes text to a file.
-func (w *fixture) note(text string) wire.Effect {
-	w.Helper()
+func (f *fixture) note(text string) wire.Effect {
+	f.Helper()
 	run, step := events.RunID("notes"), events.CausalID("one")
-	x, err := w.as("producer").Submit(w.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "note",
+	x, err := f.as("producer").Submit(f.Context(), wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "note",
 		Payload: events.CanonicalOf(map[string]string{"text": text}), SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || x.Outcome != events.OutcomeSucceeded {
-		w.Fatal(x.State, x.Outcome, err)
+		f.Fatal(x.State, x.Outcome, err)
 	}
 	return x
 }
 
 // payUnknown submits a charge whose response is dropped.
-func (w *fixture) payUnknown(run, step, account string, cents int) wire.Effect {
-	w.Helper()
-	w.service.LoseNext()
-	x := w.pay("shop", run, step, account, cents)
+func (f *fixture) payUnknown(run, step, account string, cents int) wire.Effect {
+	f.Helper()
+	f.service.LoseNext()
+	x := f.pay("shop", run, step, account, cents)
 	if x.State != wire.StateUnknown {
-		w.Fatalf("want an unknown effect: %s", events.CanonicalOf(x))
+		f.Fatalf("want an unknown effect: %s", events.CanonicalOf(x))
 	}
 	return x
 }
 
 // link returns a sign-in link for a user.
-func (w *fixture) link(who string) string {
-	w.Helper()
-	at, err := console.Link(w.Context(), &http.Client{Transport: w.transport()}, w.url, events.ActorOf("main", events.Principal(who)), w.signer(who))
+func (f *fixture) link(who string) string {
+	f.Helper()
+	at, err := console.Link(f.Context(), &http.Client{Transport: f.transport()}, f.url, events.ActorOf("main", events.Principal(who)), f.signer(who))
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 	return at
 }
 
-func (w *fixture) signer(who string) func(string) (policy.Signed, error) {
+func (f *fixture) signer(who string) func(string) (policy.Signed, error) {
 	return func(text string) (policy.Signed, error) {
-		seed, err := os.ReadFile(w.key(who))
+		seed, err := os.ReadFile(f.key(who))
 		if err != nil {
 			return policy.Signed{}, err
 		}
@@ -249,12 +249,12 @@ func (w *fixture) signer(who string) func(string) (policy.Signed, error) {
 }
 
 // transport returns an HTTP transport that resolves the console's name and trusts its certificate.
-func (w *fixture) transport() http.RoundTripper {
-	if w.dialAddr == nil {
+func (f *fixture) transport() http.RoundTripper {
+	if f.dialAddr == nil {
 		return http.DefaultTransport
 	}
-	return &http.Transport{DisableKeepAlives: true, TLSClientConfig: w.trust, DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, w.dialAddr())
+	return &http.Transport{DisableKeepAlives: true, TLSClientConfig: f.trust, DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, f.dialAddr())
 	}}
 }
 
@@ -266,11 +266,11 @@ type browser struct {
 }
 
 // signedIn returns a browser that is signed in as a user.
-func (w *fixture) signedIn(who string) *browser {
-	w.Helper()
-	b := &browser{fixture: w}
-	if status, text := b.post(strings.TrimPrefix(w.link(who), w.url), nil); status != http.StatusSeeOther {
-		w.Fatalf("sign in as %s: %d\n%s", who, status, text)
+func (f *fixture) signedIn(who string) *browser {
+	f.Helper()
+	b := &browser{fixture: f}
+	if status, text := b.post(strings.TrimPrefix(f.link(who), f.url), nil); status != http.StatusSeeOther {
+		f.Fatalf("sign in as %s: %d\n%s", who, status, text)
 	}
 	return b
 }
@@ -345,7 +345,7 @@ func newBusyFixture(t testing.TB) *fixture {
 	for i := range 60 {
 		w.pay("shop", "orders-"+fmt.Sprint(i/10), fmt.Sprint("order-", i), people[i%len(people)], 250+37*i)
 	}
-	w.open("returns", 9000)
+	w.openTask("returns", 9000)
 	w.pay("returns", "refunds", "r-1", "hana", 4900)
 	w.pay("returns", "refunds", "r-2", "ivan", 3300)
 	w.payUnknown("night", "invoice-7", "mallory", 3450)
@@ -356,12 +356,12 @@ func newBusyFixture(t testing.TB) *fixture {
 	return w
 }
 
-// unknown returns the ID of an unknown effect.
-func (w *fixture) unknown() events.EffectID {
-	w.Helper()
-	list, err := w.as("operator").List(w.Context(), wire.ListRequest{State: string(wire.StateUnknown)})
+// unknownEffectID returns the ID of an unknown effect.
+func (f *fixture) unknownEffectID() events.EffectID {
+	f.Helper()
+	list, err := f.as("operator").List(f.Context(), wire.ListRequest{State: string(wire.StateUnknown)})
 	if err != nil || len(list.Items) == 0 {
-		w.Fatal("no unknown effect: ", err)
+		f.Fatal("no unknown effect: ", err)
 	}
 	return list.Items[0].EffectID
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A counter identifies a budget or a limit whose usage the forecast tracks.
-type counter struct {
+// A forecastCounter identifies a budget or a limit whose usage the forecast tracks.
+type forecastCounter struct {
 	task    events.TaskID
 	limit   events.TaskLimit // only Unit is set for a budget
 	subject string           // the resource or principal, if the limit is counted per subject
@@ -20,7 +20,7 @@ type counter struct {
 // common ancestor. The result is only a warning, because other effects can reserve or release
 // budget at any time.
 func (v *visit) forecastShortfalls(all []*approval) {
-	taken, keys := map[counter]int64{}, map[string]bool{}
+	taken, keys := map[forecastCounter]int64{}, map[string]bool{}
 	for _, a := range all {
 		key := string(a.Operation) + " " + a.Pending.BusinessKey
 		if d := a.Pending.Duplicate; d != nil && !d.Approvable {
@@ -31,7 +31,7 @@ func (v *visit) forecastShortfalls(all []*approval) {
 			a.Shortfall = "duplicates another effect in this batch"
 			continue
 		}
-		var after map[counter]int64
+		var after map[forecastCounter]int64
 		if after, a.Shortfall = v.reserve(a, taken); a.Shortfall == "" && v.isAdmittedOnApproval(a) {
 			maps.Copy(taken, after)
 			keys[key] = true
@@ -49,18 +49,18 @@ func (v *visit) isAdmittedOnApproval(a *approval) bool {
 // reserve simulates the admission of an effect, given the amounts in `taken` that earlier effects
 // have used. It returns the new values of the affected counters, or the reason why the effect would
 // not be admitted.
-func (v *visit) reserve(a *approval, taken map[counter]int64) (after map[counter]int64, shortfall string) {
-	after = map[counter]int64{}
-	add := func(c counter, n int64) int64 {
+func (v *visit) reserve(a *approval, taken map[forecastCounter]int64) (after map[forecastCounter]int64, shortfall string) {
+	after = map[forecastCounter]int64{}
+	add := func(c forecastCounter, n int64) int64 {
 		after[c] = taken[c] + n
 		return after[c]
 	}
 	need := addAmounts(nil, a.MaxCost)
-	need[countOfEffects] = 1
+	need[effectCountUnit] = 1
 	for _, t := range v.ancestry(a.TaskID) {
 		for unit, n := range need {
 			account := t.Accounts[unit]
-			reserved := account.Reserved + add(counter{task: t.ID, limit: events.TaskLimit{Unit: unit}}, n)
+			reserved := account.Reserved + add(forecastCounter{task: t.ID, limit: events.TaskLimit{Unit: unit}}, n)
 			if reserved+account.Spent > account.Max {
 				return nil, "exceeds the budget"
 			}
@@ -71,7 +71,7 @@ func (v *visit) reserve(a *approval, taken map[counter]int64) (after map[counter
 		for _, l := range v.state().LimitStatuses(t, v.now(), aggregate.LimitScope{Resource: a.Resource, Principal: a.Principal}) {
 			subject := map[events.LimitScope]string{events.PerResource: operation.NormalizeKey(a.Resource), events.PerPrincipal: string(a.Principal)}[l.Per]
 			n := need[l.Unit]
-			if n > 0 && l.LimitUse != nil && l.Used+add(counter{t.ID, l.TaskLimit, subject}, n) > l.Max && !a.Pending.Lifts.OrZero().HasLimit(t.ID, l.TaskLimit) {
+			if n > 0 && l.LimitUse != nil && l.Used+add(forecastCounter{t.ID, l.TaskLimit, subject}, n) > l.Max && !a.Pending.Lifts.OrZero().HasLimit(t.ID, l.TaskLimit) {
 				shortfall = "exceeds a limit"
 				if l.IsSoft() && l.Used+n <= l.Max {
 					shortfall = "exceeds a soft limit when combined with the other effects, and must be approved separately after them"

@@ -20,27 +20,27 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// countOfEffects is the budget unit that counts effects. Every effect is charged in this unit.
-const countOfEffects = aggregate.UnitEffects
+// effectCountUnit is the budget unit that counts effects. Every effect is charged in this unit.
+const effectCountUnit = aggregate.UnitEffects
 
 // templateFuncs are the functions available to templates.
 var templateFuncs = template.FuncMap{
 	"clock":    func(at events.Instant) template.HTML { return timeElement(at, at.Time().Format("15:04:05 UTC")) },
 	"badge":    badgeOf,
 	"exact":    words.Amounts,
-	"plain":    plain,
+	"plain":    escapeForDisplay,
 	"rows":     rowsOf,
 	"count":    func(n int, one, many string) string { return words.Count(n, one, many) },
-	"excerpt":  func(s string) string { return lines(truncate(s, 400)) },
-	"short":    func(s any) string { return truncate(plain(s), 120) },
-	"pretty":   pretty,
-	"lines":    lines,
+	"excerpt":  func(s string) string { return escapeKeepingNewlines(truncate(s, 400)) },
+	"short":    func(s any) string { return truncate(escapeForDisplay(s), 120) },
+	"pretty":   prettyJSON,
+	"lines":    escapeKeepingNewlines,
 	"evidence": func(e *events.Evidence) string { return policy.Legible(words.Evidence(e)) },
 	"why":      explainUnknown,
 	"refusal":  explainRefusal,
 	"sentence": refusalSentence,
 	"detail":   refusalDetail,
-	"heldBy":   heldBy,
+	"heldBy":   explainHold,
 	"length":   func(d time.Duration) string { return words.Duration(d) },
 	"holds":    displayCost,
 	"moment": func(at events.Instant) template.HTML {
@@ -56,14 +56,14 @@ var templateFuncs = template.FuncMap{
 // amountFuncs returns the template functions that format amounts.
 func amountFuncs(units words.Units) template.FuncMap {
 	return template.FuncMap{
-		"money":  func(a events.Amounts) string { return money(units, a) },
+		"money":  func(a events.Amounts) string { return formatAmounts(units, a) },
 		"amount": units.Format,
 	}
 }
 
-// plain converts a value to a string, and escapes any characters that could alter how it is
-// displayed.
-func plain(s any) string { return policy.Legible(fmt.Sprint(s)) }
+// escapeForDisplay converts a value to a string, and escapes any characters that could alter how it
+// is displayed.
+func escapeForDisplay(s any) string { return policy.Legible(fmt.Sprint(s)) }
 
 // underscoresToSpaces returns an identifier with spaces instead of underscores.
 func underscoresToSpaces(s any) string { return strings.ReplaceAll(fmt.Sprint(s), "_", " ") }
@@ -168,11 +168,11 @@ func explainRefusal(x *wire.Effect) string {
 	if detail := refusalDetail(x); detail != "" {
 		text += ": " + strings.TrimSuffix(detail, ".")
 	}
-	return plain(strings.ToUpper(text[:1]) + text[1:])
+	return escapeForDisplay(strings.ToUpper(text[:1]) + text[1:])
 }
 
-// heldBy explains why an admitted effect has not been sent yet.
-func heldBy(by wire.HeldBy) string {
+// explainHold explains why an admitted effect has not been sent yet.
+func explainHold(by wire.HeldBy) string {
 	switch by {
 	case wire.HeldByRate:
 		return "The operation has reached its rate limit."
@@ -188,12 +188,12 @@ func heldBy(by wire.HeldBy) string {
 	return strings.ReplaceAll(string(by), "_", " ")
 }
 
-// money formats amounts for display, such as "USD 12.50, 3 calls". It includes the effect count
-// only if that is the only unit.
-func money(units words.Units, a events.Amounts) string {
+// formatAmounts formats amounts for display, such as "USD 12.50, 3 calls". It includes the effect
+// count only if that is the only unit.
+func formatAmounts(units words.Units, a events.Amounts) string {
 	var parts []string
 	for _, u := range slices.Sorted(maps.Keys(a)) {
-		if u != countOfEffects || len(a) == 1 {
+		if u != effectCountUnit || len(a) == 1 {
 			parts = append(parts, units.Format(u, a[u]))
 		}
 	}
@@ -245,8 +245,8 @@ func timeElement(at events.Instant, words string) template.HTML {
 	return template.HTML(`<time datetime="` + at.Time().Format(time.RFC3339Nano) + `" title="` + exact + `">` + template.HTMLEscapeString(words) + `</time>`) //nolint:gosec // it holds no text of others
 }
 
-// pretty indents JSON and escapes characters that could alter how it is displayed.
-func pretty(raw events.Raw) string {
+// prettyJSON indents JSON and escapes characters that could alter how it is displayed.
+func prettyJSON(raw events.Raw) string {
 	if len(raw) == 0 {
 		return ""
 	}
@@ -254,11 +254,12 @@ func pretty(raw events.Raw) string {
 	if err := v.Indent(jsontext.WithIndent("  ")); err != nil {
 		return policy.Legible(string(raw))
 	}
-	return lines(string(v))
+	return escapeKeepingNewlines(string(v))
 }
 
-// lines escapes characters that could alter how text is displayed, but keeps line breaks.
-func lines(text string) string {
+// escapeKeepingNewlines escapes characters that could alter how text is displayed, but keeps line
+// breaks.
+func escapeKeepingNewlines(text string) string {
 	all := strings.Split(text, "\n")
 	for i, line := range all {
 		all[i] = policy.Legible(line)

@@ -13,7 +13,7 @@ const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 
 
 // guard sets the security headers. It rejects unknown host names, to prevent DNS rebinding, and
 // cross-site requests that change state.
-func (s *Console) guard(next http.Handler) http.Handler {
+func (c *Console) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", contentSecurityPolicy)
@@ -22,7 +22,7 @@ func (s *Console) guard(next http.Handler) http.Handler {
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
 		h.Set("Cache-Control", "no-store")
-		if why, status := s.checkRequest(r); why != "" {
+		if why, status := c.checkRequest(r); why != "" {
 			http.Error(w, why, status)
 			return
 		}
@@ -31,15 +31,15 @@ func (s *Console) guard(next http.Handler) http.Handler {
 }
 
 // checkRequest returns the reason and status for rejecting r, or "" if r is acceptable.
-func (s *Console) checkRequest(r *http.Request) (why string, status int) {
+func (c *Console) checkRequest(r *http.Request) (why string, status int) {
 	changes := r.Method != http.MethodGet && r.Method != http.MethodHead
-	switch here := s.origin(r); {
-	case !s.isOwnHost(r.Host):
+	switch here := c.origin(r); {
+	case !c.isOwnHost(r.Host):
 		return "unknown host name for this console: open it as localhost or by a name in its certificate; if it is behind a " +
 			"proxy, set console.url in effectd.yaml to the proxy's URL", http.StatusMisdirectedRequest
-	case !changes || s.hasValidOrigin(r):
+	case !changes || c.hasValidOrigin(r):
 		return "", 0
-	case s.public != "" && s.public == r.Header.Get("Origin") && s.public != here:
+	case c.public != "" && c.public == r.Header.Get("Origin") && c.public != here:
 		return "the proxy in front of this console rewrote the Host header, so nothing was changed; configure the proxy to " +
 			"forward it (nginx: proxy_set_header Host $http_host)", http.StatusForbidden
 	default:
@@ -49,23 +49,23 @@ func (s *Console) checkRequest(r *http.Request) (why string, status int) {
 
 // isOwnHost reports whether host is one of the console's names. It ignores the port, which a tunnel
 // may change.
-func (s *Console) isOwnHost(host string) bool {
+func (c *Console) isOwnHost(host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
 	}
 	host = strings.ToLower(strings.Trim(host, "[]"))
 	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback() || slices.Contains(s.hosts, host)
+	return host == "localhost" || ip != nil && ip.IsLoopback() || slices.Contains(c.hosts, host)
 }
 
 // hasValidOrigin reports whether a POST came from a console page, according to the browser's Origin
 // header. For sign-in link requests the rule is reversed: they must not come from a browser.
-func (s *Console) hasValidOrigin(r *http.Request) bool {
+func (c *Console) hasValidOrigin(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
 	if isLinkRequest(r) {
 		return origin == "" && r.Header.Get("Sec-Fetch-Site") == ""
 	}
-	return origin == s.origin(r)
+	return origin == c.origin(r)
 }
 
 // isLinkRequest reports whether r targets an endpoint that only `effectd console` uses.

@@ -194,7 +194,7 @@ func (v *visit) loadPast() bool {
 	if at == "" || v.r.Method != http.MethodGet {
 		return true
 	}
-	if !v.readsLog() {
+	if !v.canReadLog() {
 		v.refuse(logForbiddenError())
 		return false
 	}
@@ -207,7 +207,7 @@ func (v *visit) loadPast() bool {
 	if exact != at { // pin the time, so that a reload shows the same state
 		q := v.r.URL.Query()
 		q.Set("at", exact)
-		v.redirect(samePage(v.r, q.Encode()))
+		v.redirect(samePageURL(v.r, q.Encode()))
 		return false
 	}
 	m := v.history.moment(at, func(m *moment) { m.point = point })
@@ -255,12 +255,12 @@ var (
 
 // internalLinkPattern matches a page's internal links. User-supplied text cannot match, because
 // quotes in such text are escaped.
-var links = regexp.MustCompile(`(<a [^>]*?href="/[^"?]*)(\?)?([^"]*")`)
+var internalLinkPattern = regexp.MustCompile(`(<a [^>]*?href="/[^"?]*)(\?)?([^"]*")`)
 
 // pinLinks adds the "at" parameter to a page's internal links.
 func pinLinks(text []byte, at string) []byte {
-	return links.ReplaceAllFunc(text, func(link []byte) []byte {
-		parts := links.FindSubmatch(link)
+	return internalLinkPattern.ReplaceAllFunc(text, func(link []byte) []byte {
+		parts := internalLinkPattern.FindSubmatch(link)
 		out := append(slices.Clone(parts[1]), "?at="+url.QueryEscape(at)...)
 		if len(parts[2]) > 0 {
 			out = append(out, "&amp;"...)

@@ -46,9 +46,9 @@ type brokenStore struct {
 
 var errBrokenStore = errors.New("the temporary directory was deleted")
 
-func (l brokenStore) At() (uint64, events.Digest)          { return l.of.Seq, l.of.SHA256 }
-func (l brokenStore) Record(aggregate.Key) ([]byte, error) { return nil, errBrokenStore }
-func (l brokenStore) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
+func (s brokenStore) At() (uint64, events.Digest)          { return s.of.Seq, s.of.SHA256 }
+func (s brokenStore) Record(aggregate.Key) ([]byte, error) { return nil, errBrokenStore }
+func (s brokenStore) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) {
 	return nil, errBrokenStore
 }
 
@@ -66,7 +66,7 @@ func TestPastPageFailsOnUnreadableStore(t *testing.T) {
 	defer s.Close()
 	who := endpoint.Caller{Tenant: "main", Principal: "auditor"}
 	user, _ := w.State.User(rehearsal.Auditor.Actor())
-	link, _ := s.sessions.offer(who, user.PublicKey)
+	link, _ := s.sessions.newOffer(who, user.PublicKey)
 	secret, _ := s.sessions.begin(link, "")
 	get := func() *httptest.ResponseRecorder {
 		r := httptest.NewRequest(http.MethodGet, "http://localhost/effects?at=2026-01-01T00:00:01Z", nil)
@@ -108,7 +108,7 @@ func TestPageIsFresh(t *testing.T) {
 	}
 	defer s.Close()
 	user, _ := w.State.User(rehearsal.Auditor.Actor())
-	link, _ := s.sessions.offer(endpoint.Caller{Tenant: "main", Principal: "auditor"}, user.PublicKey)
+	link, _ := s.sessions.newOffer(endpoint.Caller{Tenant: "main", Principal: "auditor"}, user.PublicKey)
 	secret, _ := s.sessions.begin(link, "")
 	_, _, revision := w.State.Policy()
 	w.Do(aggregate.ChangePolicy{Text: "permit (principal, action, resource); // just now", Replaces: revision})

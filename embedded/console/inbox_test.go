@@ -40,9 +40,9 @@ type approver struct {
 	device *rehearsal.Device
 }
 
-func (w *fixture) approver(name string) approver {
-	a := approver{&browser{fixture: w}, rehearsal.NewDevice(name, w.url)}
-	a.register(a.device, w.invite(name))
+func (f *fixture) approver(name string) approver {
+	a := approver{&browser{fixture: f}, rehearsal.NewDevice(name, f.url)}
+	a.register(a.device, f.invite(name))
 	return a
 }
 
@@ -69,11 +69,11 @@ func (a approver) sign(page string) string {
 }
 
 // awaitTerminal waits until an effect has an outcome, or its admission is refused.
-func (w *fixture) awaitTerminal(x wire.Effect) wire.Effect {
-	w.Helper()
-	x, err := w.as("operator").Get(w.Context(), wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
+func (f *fixture) awaitTerminal(x wire.Effect) wire.Effect {
+	f.Helper()
+	x, err := f.as("operator").Get(f.Context(), wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 	return x
 }
@@ -84,10 +84,10 @@ func TestApprovalBeyondBudget(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	a := w.approver("approver")
-	w.open("trip", 15_000)
+	w.openTask("trip", 15_000)
 	var all []wire.Effect
 	for _, name := range []events.TaskID{"a", "b", "c"} {
-		w.openUnder("trip", name, 8000)
+		w.openSubtask("trip", name, 8000)
 		all = append(all, w.pay(name, "r", string(name), string(name), 7000))
 	}
 	if text := textOf(a.review(all[:2]...)); strings.Contains(text, "not be sent") || strings.Contains(text, "exceed") {
@@ -111,7 +111,7 @@ func TestExpiredApprovedEffectStaysListed(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) { w.config += "permit_ttl: 1s\n" })
 	a := w.approver("approver")
-	w.open("small", 100)
+	w.openTask("small", 100)
 	x := w.pay("small", "r", "1", "alice", 7000)
 	if text := textOf(a.sign(a.review(x))); !strings.Contains(text, "Result: not sent: budget") {
 		t.Errorf("the result is:\n%s", text)
@@ -247,7 +247,7 @@ func TestApproveFromNotificationInBrowser(t *testing.T) {
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { links <- r.Header.Get("Click") }))
 	t.Cleanup(receiver.Close)
 	w := newFixture(t, func(w *fixture) { w.config += "notify: {url: " + receiver.URL + ", format: ntfy, on: approval}\n" })
-	b := chromium(w)
+	b := openChromium(w)
 	b.addAuthenticator()
 	b.setViewport(390, false)
 	b.visit(w.invite("approver"))

@@ -20,16 +20,16 @@ type incident struct {
 	Operation events.OperationName
 	Failing   *monitor.Failure // set if the latest sends have all failed
 	Stalled   []wire.Held      // admitted effects that are waiting for the service
-	Unknown   group
-	Causes    []*cause // largest first
+	Unknown   effectGroup
+	Causes    []*unknownCause // largest first
 }
 
 // IsOngoing reports whether the service is still failing.
 func (i *incident) IsOngoing() bool { return i.Failing != nil || len(i.Stalled) > 0 }
 
-// A cause groups an operation's unknown effects that have the same reason and status.
-type cause struct {
-	group
+// An unknownCause groups an operation's unknown effects that have the same reason and status.
+type unknownCause struct {
+	effectGroup
 	Reason events.Reason
 	Status int64 // 0 if there was no response
 	Latest *wire.Effect
@@ -42,7 +42,7 @@ type cause struct {
 }
 
 // StatusText returns the status code, followed by its name if it is an HTTP error code.
-func (c *cause) StatusText() string {
+func (c *unknownCause) StatusText() string {
 	text := strconv.FormatInt(c.Status, 10)
 	if c.Status >= 400 { // lower numbers can be exit codes
 		text += " " + http.StatusText(int(c.Status))
@@ -66,7 +66,7 @@ func (v *visit) failing() (all []monitor.Failure) {
 		return nil
 	}
 	for _, f := range v.health().Failing {
-		if !v.seesAllOf(f.Operation) {
+		if !v.canSeeAllEffectsOf(f.Operation) {
 			f = monitor.Failure{Operation: f.Operation}
 		}
 		all = append(all, f)
@@ -74,8 +74,9 @@ func (v *visit) failing() (all []monitor.Failure) {
 	return all
 }
 
-// seesAllOf reports whether the user may see every effect of an operation, in every tenant.
-func (v *visit) seesAllOf(name events.OperationName) bool {
+// canSeeAllEffectsOf reports whether the user may see every effect of an operation, in every
+// tenant.
+func (v *visit) canSeeAllEffectsOf(name events.OperationName) bool {
 	s := v.state()
 	seesAll := v.may(wire.EffectList) && v.user.Role != events.RoleProducer
 	s.EachTotal(func(t *aggregate.Total) bool {
@@ -87,12 +88,12 @@ func (v *visit) seesAllOf(name events.OperationName) bool {
 	})
 }
 
-// maxResponses limits the number of stored responses that are read to render one page.
-const maxResponses = 20
+// maxResponsesPerPage limits the number of stored responses that are read to render one page.
+const maxResponsesPerPage = 20
 
 // incidents returns the operations that need attention, and the total of their unknown effects.
 // Ongoing outages come first, and then the operations with the most unknown effects.
-func (v *visit) incidents(failing []monitor.Failure) (all []*incident, unknown group) {
+func (v *visit) incidents(failing []monitor.Failure) (all []*incident, unknown effectGroup) {
 	byName := map[events.OperationName]*incident{}
 	of := func(name events.OperationName) *incident {
 		if byName[name] == nil {
@@ -109,16 +110,16 @@ func (v *visit) incidents(failing []monitor.Failure) (all []*incident, unknown g
 	}
 	v.eachOpen(wire.StateUnknown, func(x *wire.Effect) {
 		unknown.add(x)
-		of(x.Operation).add(x, v.supports(x))
+		of(x.Operation).add(x, v.contractGuarantees(x))
 	})
 	all = slices.SortedFunc(maps.Values(byName), func(a, b *incident) int {
 		return cmp.Or(compareTrueFirst(a.IsOngoing(), b.IsOngoing()), b.Unknown.Count-a.Unknown.Count, cmp.Compare(a.Operation, b.Operation))
 	})
 	reads := 0
 	for _, i := range all {
-		slices.SortStableFunc(i.Causes, func(a, b *cause) int { return b.Count - a.Count })
+		slices.SortStableFunc(i.Causes, func(a, b *unknownCause) int { return b.Count - a.Count })
 		for _, c := range i.Causes {
-			if c.Status != 0 && reads < maxResponses {
+			if c.Status != 0 && reads < maxResponsesPerPage {
 				reads++
 				c.Response = v.response(c.Latest.EffectID)
 			}
@@ -140,9 +141,9 @@ func compareTrueFirst(a, b bool) int {
 // add adds an unknown effect to the incident. Effects must be added from oldest to newest.
 func (i *incident) add(x *wire.Effect, supports map[string]bool) {
 	i.Unknown.add(x)
-	n := slices.IndexFunc(i.Causes, func(c *cause) bool { return c.Reason == x.Unknown.Reason && c.Status == statusOf(x) })
+	n := slices.IndexFunc(i.Causes, func(c *unknownCause) bool { return c.Reason == x.Unknown.Reason && c.Status == statusOf(x) })
 	if n < 0 {
-		n, i.Causes = len(i.Causes), append(i.Causes, &cause{Reason: x.Unknown.Reason, Status: statusOf(x)})
+		n, i.Causes = len(i.Causes), append(i.Causes, &unknownCause{Reason: x.Unknown.Reason, Status: statusOf(x)})
 	}
 	c := i.Causes[n]
 	c.add(x)

@@ -50,7 +50,7 @@ func TestBulkQuerySkipsUnqueryable(t *testing.T) {
 func TestPauseAndResume(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	w.openUnder("shop", "till", 1000)
+	w.openSubtask("shop", "till", 1000)
 	b, auditor := w.signedIn("operator"), w.signedIn("auditor")
 	request := func(as *browser, do, scope string) int {
 		status, _ := as.post("/pause", url.Values{"token": {as.token()}, "do": {do}, "scope": {scope}, "reason": {"stocktaking"}})
@@ -92,7 +92,7 @@ func TestOutageInBrowser(t *testing.T) {
 	for i := range 18 {
 		w.payUnknown("night", fmt.Sprint(i), "alice", 100)
 	}
-	b := chromium(w)
+	b := openChromium(w)
 	b.signIn("operator")
 	if first := find(b, chromedp.Evaluate[string](`document.querySelector("main h2").innerText`)); first != "charge is failing" {
 		t.Errorf("the first card is %q", first)

@@ -39,7 +39,7 @@ type signInStatement struct {
 const signInPurpose = "sign in to the console"
 
 // linkResponse is the response to a signed signInStatement.
-type link struct {
+type linkResponse struct {
 	Path string `json:"path"`
 }
 
@@ -58,7 +58,7 @@ func Link(ctx context.Context, c *http.Client, console string, user events.Actor
 	if err != nil {
 		return "", err
 	}
-	issued, err := post[link](ctx, c, console+linkPath, events.CanonicalOf(signed))
+	issued, err := post[linkResponse](ctx, c, console+linkPath, events.CanonicalOf(signed))
 	return console + issued.Path, err
 }
 
@@ -85,9 +85,9 @@ func post[Reply any](ctx context.Context, c *http.Client, to string, body []byte
 	return reply, nil
 }
 
-// challenge issues a sign-in challenge.
-func (s *Console) challenge(w http.ResponseWriter, _ *http.Request) {
-	text, ok := s.sessions.challenge()
+// serveChallenge issues a sign-in challenge.
+func (c *Console) serveChallenge(w http.ResponseWriter, _ *http.Request) {
+	text, ok := c.sessions.newChallenge()
 	if !ok {
 		http.Error(w, "too many pending sign-in requests; try again in 30 seconds", http.StatusTooManyRequests)
 		return
@@ -95,8 +95,8 @@ func (s *Console) challenge(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, text)
 }
 
-// link issues a sign-in link in exchange for a challenge signed with a user's key.
-func (s *Console) link(w http.ResponseWriter, r *http.Request) {
+// serveLink issues a sign-in link in exchange for a challenge signed with a user's key.
+func (c *Console) serveLink(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 16<<10))
 	var signed policy.Signed
 	var statement signInStatement
@@ -111,21 +111,21 @@ func (s *Console) link(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	tenant, principal, _ := strings.Cut(string(statement.User), "/")
-	user, known := s.node.State().User(statement.User)
+	user, known := c.node.State().User(statement.User)
 	switch {
 	case statement.Console != r.Host:
 		http.Error(w, "the sign-in request was signed for a different console", http.StatusForbidden)
-	case !s.sessions.consumeChallenge(statement.Challenge):
+	case !c.sessions.consumeChallenge(statement.Challenge):
 		http.Error(w, "the sign-in challenge has expired or was already used; try again", http.StatusForbidden)
-	case !known || user.Expired(s.node.Now()) || !isSignedBy(signed, user.PublicKey):
+	case !known || user.Expired(c.node.Now()) || !isSignedBy(signed, user.PublicKey):
 		http.Error(w, "this key is not valid for user "+string(statement.User), http.StatusForbidden)
 	default:
-		secret, ok := s.sessions.offer(endpoint.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(principal)}, user.PublicKey)
+		secret, ok := c.sessions.newOffer(endpoint.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(principal)}, user.PublicKey)
 		if !ok {
 			http.Error(w, "too many unused sign-in links; try again in a minute", http.StatusTooManyRequests)
 			return
 		}
-		writeJSON(w, link{Path: "/sign-in/" + secret})
+		writeJSON(w, linkResponse{Path: "/sign-in/" + secret})
 	}
 }
 

@@ -15,9 +15,9 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-// followers tracks the open live pages and limits their combined CPU usage. The refresh interval
+// liveTracker tracks the open live pages and limits their combined CPU usage. The refresh interval
 // grows with the number of pages and the cost of rendering them.
-type followers struct {
+type liveTracker struct {
 	mu   sync.Mutex
 	open int
 	cost time.Duration // moving average of the render time
@@ -37,14 +37,14 @@ const (
 	pollInterval      = 200 * time.Millisecond
 )
 
-func (f *followers) join(n int) {
+func (f *liveTracker) join(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.open += n
 }
 
 // recordCost adds a render time to the moving average.
-func (f *followers) recordCost(d time.Duration) {
+func (f *liveTracker) recordCost(d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.cost == 0 {
@@ -55,7 +55,7 @@ func (f *followers) recordCost(d time.Duration) {
 
 // refreshInterval returns how long a page waits between refreshes. The interval is jittered so that
 // pages do not all refresh at once.
-func (f *followers) refreshInterval() time.Duration {
+func (f *liveTracker) refreshInterval() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	cost := f.cost
@@ -101,7 +101,7 @@ func (v *visit) live() {
 			send("event: alive\ndata\n\n")
 		}
 	})
-	current := markOf(v.node.State(), id)
+	current := pageVersionOf(v.node.State(), id)
 	after, err := strconv.ParseUint(v.r.URL.Query().Get("after"), 10, 64)
 	// Detect changes that happened while the page was loading or disconnected (C9).
 	missed := err == nil && after < current.seq
@@ -112,21 +112,21 @@ func (v *visit) live() {
 		}
 		// Capture the version before notifying the page, so that the refreshed page is at least as
 		// new as that version.
-		current = markOf(v.node.State(), id)
+		current = pageVersionOf(v.node.State(), id)
 		send("data: %d\n\n", current.seq)
 	}
 }
 
 // A pageVersion is a lower bound on the ledger state that a page reflects.
-type mark struct {
+type pageVersion struct {
 	seq uint64
 	// effectSize is the total size of the effect's events, so it grows with each new event. It is 0
 	// if the effect does not exist.
 	effectSize int64
 }
 
-func markOf(s *aggregate.State, id events.EffectID) mark {
-	m := mark{seq: s.Seq()}
+func pageVersionOf(s *aggregate.State, id events.EffectID) pageVersion {
+	m := pageVersion{seq: s.Seq()}
 	if e := s.Effect(id); e != nil {
 		m.effectSize = e.Size
 	}
@@ -135,12 +135,12 @@ func markOf(s *aggregate.State, id events.EffectID) mark {
 
 // waitForChange blocks until the page is stale or maxRefreshInterval has passed. It returns false
 // if the stream should close.
-func (v *visit) waitForChange(ctx context.Context, id events.EffectID, current mark) bool {
+func (v *visit) waitForChange(ctx context.Context, id events.EffectID, current pageVersion) bool {
 	ctx, cancel := context.WithTimeout(ctx, maxRefreshInterval)
 	defer cancel()
 	for now := current; ; wait.For(ctx, pollInterval) {
 		err := v.node.Await(ctx, now.seq+1)
-		now = markOf(v.node.State(), id)
+		now = pageVersionOf(v.node.State(), id)
 		switch {
 		case ctx.Err() != nil:
 			return errors.Is(ctx.Err(), context.DeadlineExceeded)

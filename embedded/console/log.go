@@ -32,8 +32,8 @@ type logEvent struct {
 // entriesPerPage is the number of entries per page.
 const entriesPerPage = 40
 
-// readsLog reports whether the user may read the whole log. The same rule applies over NATS.
-func (v *visit) readsLog() bool { return v.user.Role == events.RoleAuditor && v.user.ReadsLog() }
+// canReadLog reports whether the user may read the whole log. The same rule applies over NATS.
+func (v *visit) canReadLog() bool { return v.user.Role == events.RoleAuditor && v.user.ReadsLog() }
 
 // logForbiddenError returns the error for a user who may not read the log.
 func logForbiddenError() *wire.Error {
@@ -43,7 +43,7 @@ func logForbiddenError() *wire.Error {
 
 // log serves one page of log entries, ending at the sequence number in the "until" parameter.
 func (v *visit) log() {
-	if !v.readsLog() {
+	if !v.canReadLog() {
 		v.refuse(logForbiddenError())
 		return
 	}

@@ -14,17 +14,17 @@ import (
 // needsPage lists everything that needs human attention.
 type needsPage struct {
 	Health       Health
-	Contradicted group
+	Contradicted effectGroup
 	Unread       error // set if the contradicted effects cannot be read
 	Pauses       []wire.Pause
 	Incidents    []*incident
-	Unknown      group
+	Unknown      effectGroup
 	Waiting      inbox
-	Unadmitted   group          // permitted effects whose admission was refused
+	Unadmitted   effectGroup    // permitted effects whose admission was refused
 	Lapsed       []*wire.Effect // the latest approved effects that expired unsent
-	Budgets      []budget       // the first maxShown low budgets
+	Budgets      []budget       // the first maxSummaryItems low budgets
 	LowBudgets   int
-	Limits       []wire.LimitStatus // the first maxShown nearly reached limits
+	Limits       []wire.LimitStatus // the first maxSummaryItems nearly reached limits
 	NearLimits   int
 }
 
@@ -51,7 +51,7 @@ const (
 func (v *visit) lapsedApprovals() []*wire.Effect {
 	all := append(v.lapsedIn(wire.StateRefused), v.lapsedIn(wire.StateSettled)...)
 	slices.SortStableFunc(all, func(a, b *wire.Effect) int { return cmp.Compare(b.ExpiresAt, a.ExpiresAt) })
-	return all[:min(len(all), maxShown)]
+	return all[:min(len(all), maxSummaryItems)]
 }
 
 // lapsedIn is like [visit.lapsedApprovals], but for a single state. Effects that expired without a
@@ -67,11 +67,11 @@ func (v *visit) lapsedIn(state wire.State) (all []*wire.Effect) {
 		}
 		recent := slices.DeleteFunc(list.Items, func(x *wire.Effect) bool { return v.now().Sub(x.ExpiresAt) >= lapsedDisplayPeriod })
 		for _, x := range recent {
-			if x.Permit != nil && x.Permit.Kind == events.AuthorizationApproval && x.LatestAttempt == "" && len(all) < maxShown {
+			if x.Permit != nil && x.Permit.Kind == events.AuthorizationApproval && x.LatestAttempt == "" && len(all) < maxSummaryItems {
 				all = append(all, x)
 			}
 		}
-		if r.Cursor = list.Cursor; r.Cursor == "" || len(recent) == 0 || len(all) == maxShown {
+		if r.Cursor = list.Cursor; r.Cursor == "" || len(recent) == 0 || len(all) == maxSummaryItems {
 			break
 		}
 	}
@@ -79,7 +79,7 @@ func (v *visit) lapsedIn(state wire.State) (all []*wire.Effect) {
 }
 
 // contradicted returns the contradicted effects that the user may see.
-func (v *visit) contradicted() (g group, err error) {
+func (v *visit) contradicted() (g effectGroup, err error) {
 	s, now := v.state().Reading(), v.now()
 	add := func(e *aggregate.Effect) bool {
 		if e != nil && len(e.Contradicted) > 0 && v.canSee(e) {
@@ -100,7 +100,7 @@ func (v *visit) contradicted() (g group, err error) {
 
 // needs serves the "Needs you" page.
 func (v *visit) needs() {
-	body := &needsPage{Pauses: v.pauses(), Waiting: v.inbox("", maxShown)}
+	body := &needsPage{Pauses: v.pauses(), Waiting: v.inbox("", maxSummaryItems)}
 	if v.past == nil { // past states lack health data and the index of expired effects
 		body.Health, body.Lapsed = v.health(), v.lapsedApprovals()
 	}
@@ -112,9 +112,9 @@ func (v *visit) needs() {
 		}
 	})
 	low := v.lowBudgets()
-	body.Budgets, body.LowBudgets = low[:min(len(low), maxShown)], len(low)
+	body.Budgets, body.LowBudgets = low[:min(len(low), maxSummaryItems)], len(low)
 	near := v.nearLimits()
-	body.Limits, body.NearLimits = near[:min(len(near), maxShown)], len(near)
+	body.Limits, body.NearLimits = near[:min(len(near), maxSummaryItems)], len(near)
 	title := "Needs you"
 	// Put the count in the title, so that it is visible in the browser tab.
 	if n := body.Contradicted.Count + body.Unknown.Count + body.Waiting.Count + body.Unadmitted.Count; n > 0 {

@@ -24,26 +24,27 @@ func (v *visit) eachOpen(in wire.State, f func(*wire.Effect)) {
 	})
 }
 
-// maxShown is the number of items that a summary lists.
-const maxShown = 5
+// maxSummaryItems is the number of items that a summary lists.
+const maxSummaryItems = 5
 
-// A group accumulates totals over any number of effects, but keeps only the first few for display.
-type group struct {
+// An effectGroup accumulates totals over any number of effects, but keeps only the first few for
+// display.
+type effectGroup struct {
 	Items []*wire.Effect
 	Count int
 	Total events.Amounts
 }
 
-func (g *group) add(x *wire.Effect) {
+func (g *effectGroup) add(x *wire.Effect) {
 	g.Count++
 	g.Total = addAmounts(g.Total, displayCost(x))
-	if len(g.Items) < maxShown {
+	if len(g.Items) < maxSummaryItems {
 		g.Items = append(g.Items, x)
 	}
 }
 
 // Unlisted returns the number of effects that are counted but not in Items.
-func (g *group) Unlisted() int { return g.Count - len(g.Items) }
+func (g *effectGroup) Unlisted() int { return g.Count - len(g.Items) }
 
 // addAmounts adds `more` to `sum`, which may be nil, and returns the result. Additions saturate
 // instead of overflowing.

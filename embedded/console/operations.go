@@ -19,7 +19,7 @@ type operationsPage struct {
 type operationRow struct {
 	wire.Operation
 	Failing *monitor.Failure
-	Recent  tally // the latest effects that the user may see
+	Recent  outcomeTally // the latest effects that the user may see
 	Unknown int
 	Pauses  []wire.Pause // the pauses that apply to the operation
 	Total   int64        // all effects on record; 0 if the user may not read the ledger's usage
@@ -36,12 +36,12 @@ func (o operationRow) Guarantees() (all []string) {
 	return all
 }
 
-// A tally counts effects by outcome.
-type tally struct {
+// An outcomeTally counts effects by outcome.
+type outcomeTally struct {
 	Good, Bad, Contradicted, Unknown, NoEffect, Open int64
 }
 
-func (t *tally) add(x *wire.Effect) {
+func (t *outcomeTally) add(x *wire.Effect) {
 	b := badgeOf(x)
 	if b == contradictedBadge {
 		t.Contradicted++
@@ -62,12 +62,12 @@ func (t *tally) add(x *wire.Effect) {
 }
 
 // All returns the total count.
-func (t tally) All() int64 {
+func (t outcomeTally) All() int64 {
 	return t.Good + t.Bad + t.Contradicted + t.Unknown + t.NoEffect + t.Open
 }
 
 // Parts returns the consecutive segments of a stacked bar of width 100.
-func (t tally) Parts() (all []part) {
+func (t outcomeTally) Parts() (all []barSegment) {
 	from := 0.0
 	for _, p := range []struct {
 		kind string
@@ -75,14 +75,14 @@ func (t tally) Parts() (all []part) {
 	}{{"good", t.Good}, {"open", t.Open}, {"over", t.NoEffect}, {"bad", t.Bad + t.Contradicted}, {"unknown", t.Unknown}} {
 		if p.n > 0 {
 			width := 100 * float64(p.n) / float64(t.All())
-			all = append(all, part{p.kind, from, width, p.n})
+			all = append(all, barSegment{p.kind, from, width, p.n})
 			from += width
 		}
 	}
 	return all
 }
 
-type part struct {
+type barSegment struct {
 	Kind        string
 	From, Width float64
 	Count       int64
@@ -137,7 +137,7 @@ func (v *visit) operations() {
 // tallyRecent fills in the Recent field of each row.
 func (v *visit) tallyRecent(rows []*operationRow) *wire.Error {
 	if v.past != nil { // a past state has no indexes, so scan it only once
-		byName := map[events.OperationName]*tally{}
+		byName := map[events.OperationName]*outcomeTally{}
 		for _, row := range rows {
 			byName[row.Name] = &row.Recent
 		}
@@ -198,15 +198,15 @@ type operationPage struct {
 // A column is one time bucket of the chart.
 type column struct {
 	X    int
-	Bars []part // stacked from the bottom, on a scale of 100
-	tally
+	Bars []barSegment // stacked from the bottom, on a scale of 100
+	outcomeTally
 }
 
 // Left returns the column's x coordinate.
 func (c column) Left() int { return 10 * c.X }
 
-// columns is the number of time buckets in the chart.
-const columns = 48
+// chartColumnCount is the number of time buckets in the chart.
+const chartColumnCount = 48
 
 // operation serves the page of one contract.
 func (v *visit) operation() {
@@ -239,7 +239,7 @@ func (p *operationPage) summarize(items []*wire.Effect, now events.Instant) {
 	}
 	p.From = items[len(items)-1].CreatedAt
 	span := max(now.Sub(p.From), time.Second)
-	p.Columns = make([]column, columns)
+	p.Columns = make([]column, chartColumnCount)
 	var durations []time.Duration
 	highest := int64(1)
 	for _, x := range items {
@@ -247,7 +247,7 @@ func (p *operationPage) summarize(items []*wire.Effect, now events.Instant) {
 		if x.State == wire.StateSettled && x.Receipt != nil {
 			durations = append(durations, x.UpdatedAt.Sub(x.Receipt.CommittedAt))
 		}
-		c := &p.Columns[max(0, min(columns-1, int(float64(columns)*float64(x.CreatedAt.Sub(p.From))/float64(span))))]
+		c := &p.Columns[max(0, min(chartColumnCount-1, int(float64(chartColumnCount)*float64(x.CreatedAt.Sub(p.From))/float64(span))))]
 		c.add(x)
 		highest = max(highest, c.All())
 	}

@@ -9,9 +9,9 @@ import (
 
 // origin returns the console's origin as the browser sees it. If a proxy terminates TLS for the
 // public name, only the configured URL shows that the scheme is https.
-func (s *Console) origin(r *http.Request) string {
-	if _, host, _ := strings.Cut(s.public, "://"); host != "" && strings.EqualFold(r.Host, host) {
-		return s.public
+func (c *Console) origin(r *http.Request) string {
+	if _, host, _ := strings.Cut(c.public, "://"); host != "" && strings.EqualFold(r.Host, host) {
+		return c.public
 	}
 	if r.TLS != nil {
 		return "https://" + r.Host
@@ -21,20 +21,20 @@ func (s *Console) origin(r *http.Request) string {
 
 // cookieName returns the name of the session cookie. Browsers share cookies between the ports of a
 // host, so the name includes the port to keep two nodes on one machine apart.
-func (s *Console) cookieName(r *http.Request) string {
+func (c *Console) cookieName(r *http.Request) string {
 	name := "effectd"
 	if _, port, err := net.SplitHostPort(r.Host); err == nil {
 		name += "-" + port
 	}
-	if s.isHTTPS(r) {
+	if c.isHTTPS(r) {
 		return "__Host-" + name
 	}
 	return name
 }
 
 // isHTTPS reports whether the browser connected over TLS.
-func (s *Console) isHTTPS(r *http.Request) bool {
-	return strings.HasPrefix(s.origin(r), "https://")
+func (c *Console) isHTTPS(r *http.Request) bool {
+	return strings.HasPrefix(c.origin(r), "https://")
 }
 
 // hostOf returns an origin's host name, which is also the WebAuthn relying party ID for passkeys on

@@ -37,8 +37,9 @@ type proxy struct {
 	rewritesHost bool     // replace the Host header with the upstream's
 }
 
-// behindProxy starts a ledger whose console is served by a proxy on a port of ledger.example.org.
-func behindProxy(t *testing.T) (*fixture, *proxy) {
+// startBehindProxy starts a ledger whose console is served by a proxy on a port of
+// ledger.example.org.
+func startBehindProxy(t *testing.T) (*fixture, *proxy) {
 	t.Helper()
 	ca, certificates := certtest.New(t), t.TempDir()
 	ca.Issue(t, certificates, publicName, time.Now().Add(time.Hour))
@@ -65,7 +66,7 @@ func behindProxy(t *testing.T) (*fixture, *proxy) {
 	if w.url != "https://"+publicName+":"+port {
 		t.Fatalf("unexpected console URL %s", w.url)
 	}
-	p.upstream = w.local()
+	p.upstream = w.localURL()
 	return w, p
 }
 
@@ -78,19 +79,19 @@ func tlsConfigTrusting(t *testing.T, ca *certtest.Authority) *tls.Config {
 	return trust
 }
 
-// local returns the console's local URL.
-func (w *fixture) local() *url.URL {
-	w.Helper()
+// localURL returns the console's local URL.
+func (f *fixture) localURL() *url.URL {
+	f.Helper()
 	var says struct {
 		URL string `json:"console_local_url"`
 	}
-	text, err := os.ReadFile(filepath.Join(w.dir, "node.json"))
+	text, err := os.ReadFile(filepath.Join(f.dir, "node.json"))
 	if err == nil {
 		err = json.Unmarshal(text, &says)
 	}
 	at, fault := url.Parse(says.URL)
 	if err != nil || fault != nil || at.Host == "" {
-		w.Fatalf("%s, %v, %v", text, err, fault)
+		f.Fatalf("%s, %v, %v", text, err, fault)
 	}
 	return at
 }
@@ -99,7 +100,7 @@ func (w *fixture) local() *url.URL {
 // origin, the console shows where the passkey was registered.
 func TestSessionsAreBoundToPublicOrigin(t *testing.T) {
 	t.Parallel()
-	w, p := behindProxy(t)
+	w, p := startBehindProxy(t)
 	b := w.signedIn("operator")
 	if c := b.cookies[0]; c.Name != "__Host-effectd-"+p.Listener.Addr().String()[len("127.0.0.1:"):] || !c.Secure || !c.HttpOnly || c.SameSite != http.SameSiteStrictMode {
 		t.Errorf("unexpected session cookie over TLS: %s", c)
@@ -115,7 +116,7 @@ func TestSessionsAreBoundToPublicOrigin(t *testing.T) {
 	checkResponse(t, "the passkey's origin", status, http.StatusOK, text, `data-passkey="sign"`)
 
 	// The passkey does not work on the console's local origin.
-	w.url, w.dialAddr = w.local().String(), nil
+	w.url, w.dialAddr = w.localURL().String(), nil
 	status, text = w.signedIn("approver").get(sign)
 	checkResponse(t, "another origin", status, http.StatusOK, text, "Your passkey was registered on", p.Listener.Addr().String()[len("127.0.0.1"):], "effectd user invite approver")
 	if strings.Contains(text, `data-passkey="sign"`) {
@@ -126,7 +127,7 @@ func TestSessionsAreBoundToPublicOrigin(t *testing.T) {
 // If a proxy rewrites the Host header, sign-in fails with instructions for fixing the proxy.
 func TestProxyRewritingHostIsReported(t *testing.T) {
 	t.Parallel()
-	w, p := behindProxy(t)
+	w, p := startBehindProxy(t)
 	link := strings.TrimPrefix(w.link("operator"), w.url)
 	p.rewritesHost = true
 	status, text := (&browser{fixture: w}).post(link, nil)
@@ -146,12 +147,12 @@ func TestConsoleOverTLS(t *testing.T) {
 		ca.Issue(t, certificates, publicName, time.Now().Add(time.Hour))
 		w.config += "tls: {cert: \"" + filepath.Join(certificates, "server.pem") + "\", key: \"" + filepath.Join(certificates, "server.key") + "\"}\n"
 		w.options.Console = publicName + ":0"
-		w.trust, w.dialAddr = tlsConfigTrusting(t, ca), func() string { return "127.0.0.2:" + w.local().Port() }
+		w.trust, w.dialAddr = tlsConfigTrusting(t, ca), func() string { return "127.0.0.2:" + w.localURL().Port() }
 	})
 	if !strings.HasPrefix(w.url, "https://"+publicName+":") {
 		t.Fatalf("unexpected console URL %s", w.url)
 	}
-	if answer, err := http.Get("http://127.0.0.2:" + w.local().Port() + "/"); err == nil {
+	if answer, err := http.Get("http://127.0.0.2:" + w.localURL().Port() + "/"); err == nil {
 		answer.Body.Close()
 		if answer.StatusCode != http.StatusBadRequest {
 			t.Errorf("plain HTTP request was served: %s", answer.Status)
@@ -163,7 +164,7 @@ func TestConsoleOverTLS(t *testing.T) {
 // A browser registers and uses a passkey on a proxy's public origin.
 func TestPasskeyBehindProxy(t *testing.T) {
 	tiertest.System(t)
-	w, _ := behindProxy(t)
+	w, _ := startBehindProxy(t)
 	approveWithPasskey(t, w, "127.0.0.1")
 }
 
@@ -171,7 +172,7 @@ func TestPasskeyBehindProxy(t *testing.T) {
 // public name to address.
 func approveWithPasskey(t *testing.T, w *fixture, address string) {
 	t.Helper()
-	c := chromium(w, chromedp.IgnoreCertErrors, chromedp.Flag("host-resolver-rules", "MAP "+publicName+" "+address))
+	c := openChromium(w, chromedp.IgnoreCertErrors, chromedp.Flag("host-resolver-rules", "MAP "+publicName+" "+address))
 	c.addAuthenticator()
 	c.visit(w.invite("approver"))
 	c.waitForText("works only on " + w.url)
@@ -185,16 +186,16 @@ func approveWithPasskey(t *testing.T, w *fixture, address string) {
 }
 
 // addAuthenticator adds a virtual authenticator that stores passkeys and always verifies the user.
-func (b *window) addAuthenticator() {
-	b.Helper()
-	b.visit("/")
-	if _, err := chromedp.Call(b.ctx, webauthn.Enable, webauthn.EnableParams{}); err != nil {
-		b.Fatal(err)
+func (w *window) addAuthenticator() {
+	w.Helper()
+	w.visit("/")
+	if _, err := chromedp.Call(w.ctx, webauthn.Enable, webauthn.EnableParams{}); err != nil {
+		w.Fatal(err)
 	}
-	if _, err := chromedp.Call(b.ctx, webauthn.AddVirtualAuthenticator, webauthn.AddVirtualAuthenticatorParams{Options: &webauthn.VirtualAuthenticatorOptions{
+	if _, err := chromedp.Call(w.ctx, webauthn.AddVirtualAuthenticator, webauthn.AddVirtualAuthenticatorParams{Options: &webauthn.VirtualAuthenticatorOptions{
 		Protocol: webauthn.AuthenticatorProtocolCtap2, Transport: webauthn.AuthenticatorTransportInternal, HasResidentKey: true, HasUserVerification: true,
 		IsUserVerified: true, AutomaticPresenceSimulation: true}}); err != nil {
-		b.Fatal(err)
+		w.Fatal(err)
 	}
 }
 

@@ -62,10 +62,10 @@ func parsePages(units words.Units) (map[string]*template.Template, error) {
 }
 
 // render buffers a page and then writes it, so that a failure never sends a partial page.
-func (s *Console) render(w http.ResponseWriter, status int, name string, p *page) {
+func (c *Console) render(w http.ResponseWriter, status int, name string, p *page) {
 	var text bytes.Buffer
-	if err := s.pages[name].ExecuteTemplate(&text, "frame", p); err != nil {
-		s.logger.Error("cannot render console page", "page", name, "error", err)
+	if err := c.pages[name].ExecuteTemplate(&text, "frame", p); err != nil {
+		c.logger.Error("cannot render console page", "page", name, "error", err)
 		http.Error(w, "cannot render this page; see the node's log for the cause", http.StatusInternalServerError)
 		return
 	}
@@ -124,7 +124,7 @@ func (p *page) Entries() []navEntry {
 		all = append(all, navEntry{"Spend", "/spend", "s"})
 	}
 	all = append(all, navEntry{"Operations", "/operations", "o"})
-	if p.readsLog() {
+	if p.canReadLog() {
 		all = append(all, navEntry{"Policy", "/policy", "p"}, navEntry{"Log", "/log", "l"})
 	}
 	return all
@@ -155,25 +155,25 @@ func (p *page) At() string {
 func (p *page) Present() string {
 	q := p.r.URL.Query()
 	q.Del("at")
-	return samePage(p.r, q.Encode())
+	return samePageURL(p.r, q.Encode())
 }
 
 // A queryParam is the name and value of a query parameter.
-type field struct{ Name, Value string }
+type queryParam struct{ Name, Value string }
 
 // Params returns the page's query parameters, except "at" and "cursor".
-func (p *page) Params() (all []field) {
+func (p *page) Params() (all []queryParam) {
 	for name, values := range p.r.URL.Query() {
 		if name != "at" && name != "cursor" && values[0] != "" {
-			all = append(all, field{name, values[0]})
+			all = append(all, queryParam{name, values[0]})
 		}
 	}
-	slices.SortFunc(all, func(a, b field) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(all, func(a, b queryParam) int { return cmp.Compare(a.Name, b.Name) })
 	return all
 }
 
 // CanViewPast reports whether the user may view past states.
-func (p *page) CanViewPast() bool { return p.readsLog() && p.Here != "/spend" }
+func (p *page) CanViewPast() bool { return p.canReadLog() && p.Here != "/spend" }
 
 // SignedIn reports whether a user is signed in.
 func (p *page) SignedIn() bool { return p.visit != nil }
@@ -209,14 +209,14 @@ func (p *page) Health() Health { return p.health() }
 // May reports whether the page shows the present and the user's role is allowed to use verb.
 func (p *page) May(verb wire.Verb) bool { return p.past == nil && p.may(verb) }
 
-// scoped is the data for a partial template that needs both the page and one item.
-type scoped struct {
+// pageItem is the data for a partial template that needs both the page and one item.
+type pageItem struct {
 	*page
 	It any
 }
 
 // With returns the page together with an item.
-func (p *page) With(it any) scoped { return scoped{p, it} }
+func (p *page) With(it any) pageItem { return pageItem{p, it} }
 
 // To builds a URL from a path and alternating query names and values.
 func (p *page) To(to string, query ...any) string {
@@ -248,8 +248,8 @@ func (p *page) Ago(at events.Instant) template.HTML {
 	return timeElement(at, text)
 }
 
-// static serves the style sheet and the scripts.
-func static() http.Handler {
+// staticHandler serves the style sheet and the scripts.
+func staticHandler() http.Handler {
 	files := http.FileServerFS(staticFiles)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-cache")

@@ -19,26 +19,26 @@ import (
 )
 
 // invite creates a passkey invitation for a user of the main tenant.
-func (w *fixture) invite(who string) (path string) {
-	w.Helper()
-	h, err := home.Open(w.dir, "")
+func (f *fixture) invite(who string) (path string) {
+	f.Helper()
+	h, err := home.Open(f.dir, "")
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 	users, err := h.Users()
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 	for _, u := range users {
 		if string(u.Principal) == who {
 			secret, err := h.Invite(home.Invitation{User: events.ActorOf(u.Tenant, u.Principal), PublicKey: u.PublicKey, InvitedBy: "the test", Until: events.InstantOf(time.Now().Add(time.Hour))})
 			if err != nil {
-				w.Fatal(err)
+				f.Fatal(err)
 			}
 			return "/invitations/" + secret
 		}
 	}
-	w.Fatal("no user ", who)
+	f.Fatal("no user ", who)
 	return ""
 }
 
@@ -179,7 +179,7 @@ func assertApprovalInvalid(t *testing.T, name string, approve func(events.Effect
 func TestPasskeyInBrowser(t *testing.T) {
 	tiertest.System(t)
 	w := newFixture(t)
-	c := chromium(w)
+	c := openChromium(w)
 	c.addAuthenticator()
 	c.visit(w.invite("approver"))
 	c.waitForText("You were invited by the test")

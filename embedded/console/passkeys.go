@@ -49,55 +49,55 @@ type invitation struct {
 	Existing []string
 }
 
-// invited serves the registration page without consuming the invitation (C3).
-func (s *Console) invited(w http.ResponseWriter, r *http.Request) {
+// serveInvitation serves the registration page without consuming the invitation (C3).
+func (c *Console) serveInvitation(w http.ResponseWriter, r *http.Request) {
 	link := r.PathValue("link")
-	who, ok := s.node.Invited(link)
+	who, ok := c.node.Invited(link)
 	if !ok {
-		s.signedOut(w, http.StatusGone, invalidInvitationMessage)
+		c.renderSignedOut(w, http.StatusGone, invalidInvitationMessage)
 		return
 	}
-	here, state := s.origin(r), s.node.State()
+	here, state := c.origin(r), c.node.State()
 	user, _ := state.User(who.User)
 	ledger := state.Head().LedgerID
-	s.render(w, http.StatusOK, "invited", &page{Title: "Register a passkey", Body: invitation{Invited: who, Ledger: ledger, Statement: link, Link: link,
+	c.render(w, http.StatusOK, "invited", &page{Title: "Register a passkey", Body: invitation{Invited: who, Ledger: ledger, Statement: link, Link: link,
 		Origin: here, Unnamed: net.ParseIP(hostOf(here)) != nil,
 		Handle: strings.Join([]string{string(ledger), string(who.User), user.Identity(), here}, " "), Existing: passkeysForOrigin(here, state.Passkeys(user))}})
 }
 
 // register stores the invited user's passkey and signs the user in.
-func (s *Console) register(w http.ResponseWriter, r *http.Request) {
+func (c *Console) register(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	link := r.PathValue("link")
-	p, err := policy.Registered(link, parseWebAuthn(r), r.PostFormValue("public_key"), s.origin(r))
+	p, err := policy.Registered(link, parseWebAuthn(r), r.PostFormValue("public_key"), c.origin(r))
 	if err == nil {
-		err = s.node.Register(r.Context(), link, p)
+		err = c.node.Register(r.Context(), link, p)
 	}
 	if err != nil {
-		s.signedOut(w, http.StatusBadRequest, "The passkey was not registered: "+policy.Legible(err.Error()))
+		c.renderSignedOut(w, http.StatusBadRequest, "The passkey was not registered: "+policy.Legible(err.Error()))
 		return
 	}
-	s.startPasskeySession(w, r, p.ID, "/approvals")
+	c.startPasskeySession(w, r, p.ID, "/approvals")
 }
 
 // startPasskeySession starts a session for the owner of a passkey.
-func (s *Console) startPasskeySession(w http.ResponseWriter, r *http.Request, passkey, to string) {
-	user, known := s.node.State().HolderOf(passkey)
-	if !known || user.Expired(s.node.Now()) {
-		s.signedOut(w, http.StatusForbidden, "This passkey no longer belongs to a user of the ledger.")
+func (c *Console) startPasskeySession(w http.ResponseWriter, r *http.Request, passkey, to string) {
+	user, known := c.node.State().HolderOf(passkey)
+	if !known || user.Expired(c.node.Now()) {
+		c.renderSignedOut(w, http.StatusForbidden, "This passkey no longer belongs to a user of the ledger.")
 		return
 	}
-	link, ok := s.sessions.offer(endpoint.Caller{Tenant: user.Tenant, Principal: user.Principal}, passkey)
+	link, ok := c.sessions.newOffer(endpoint.Caller{Tenant: user.Tenant, Principal: user.Principal}, passkey)
 	if !ok {
-		s.signedOut(w, http.StatusTooManyRequests, "Too many sign-ins are in progress. Try again in a minute.")
+		c.renderSignedOut(w, http.StatusTooManyRequests, "Too many sign-ins are in progress. Try again in a minute.")
 		return
 	}
-	s.begin(w, r, link, to)
+	c.begin(w, r, link, to)
 }
 
 // passkeyChallenge issues a sign-in statement for a passkey to sign.
-func (s *Console) passkeyChallenge(w http.ResponseWriter, r *http.Request) {
-	challenge, ok := s.sessions.challenge()
+func (c *Console) passkeyChallenge(w http.ResponseWriter, r *http.Request) {
+	challenge, ok := c.sessions.newChallenge()
 	if !ok {
 		http.Error(w, "too many pending sign-in requests; try again in 30 seconds", http.StatusTooManyRequests)
 		return
@@ -106,32 +106,32 @@ func (s *Console) passkeyChallenge(w http.ResponseWriter, r *http.Request) {
 }
 
 // signInWithPasskey verifies a signed statement from passkeyChallenge and starts a session.
-func (s *Console) signInWithPasskey(w http.ResponseWriter, r *http.Request) {
+func (c *Console) signInWithPasskey(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	text, signed := r.PostFormValue("statement"), parseWebAuthn(r)
 	var statement signInStatement
 	err := json.Unmarshal([]byte(text), &statement, json.RejectUnknownMembers(true))
-	if err != nil || statement.V != 1 || statement.Purpose != signInPurpose || statement.Console != r.Host || !s.sessions.consumeChallenge(statement.Challenge) {
-		s.signedOut(w, http.StatusForbidden, "The sign-in request has expired or was signed for another site. Sign in again.")
+	if err != nil || statement.V != 1 || statement.Purpose != signInPurpose || statement.Console != r.Host || !c.sessions.consumeChallenge(statement.Challenge) {
+		c.renderSignedOut(w, http.StatusForbidden, "The sign-in request has expired or was signed for another site. Sign in again.")
 		return
 	}
-	state := s.node.State() // use one snapshot, because the passkey may be removed concurrently
+	state := c.node.State() // use one snapshot, because the passkey may be removed concurrently
 	user, known := state.HolderOf(signed.CredentialID)
 	if !known {
-		s.signedOut(w, http.StatusForbidden, "This passkey is not registered with the ledger. Ask the ledger's owner for an invitation.")
+		c.renderSignedOut(w, http.StatusForbidden, "This passkey is not registered with the ledger. Ask the ledger's owner for an invitation.")
 		return
 	}
 	passkeys := state.Passkeys(user)
 	i := slices.IndexFunc(passkeys, func(p events.Passkey) bool { return p.ID == signed.CredentialID })
-	if at := passkeys[i].Origin; at != s.origin(r) {
-		s.signedOut(w, http.StatusForbidden, "This passkey was registered on "+at+" and works only there. Sign in there or, if the console has moved, ask the ledger's owner for a new invitation.")
+	if at := passkeys[i].Origin; at != c.origin(r) {
+		c.renderSignedOut(w, http.StatusForbidden, "This passkey was registered on "+at+" and works only there. Sign in there or, if the console has moved, ask the ledger's owner for a new invitation.")
 		return
 	}
 	if err := policy.VerifyPasskey(text, signed, passkeys[i]); err != nil {
-		s.signedOut(w, http.StatusForbidden, "Sign-in failed: "+policy.Legible(err.Error()))
+		c.renderSignedOut(w, http.StatusForbidden, "Sign-in failed: "+policy.Legible(err.Error()))
 		return
 	}
-	s.startPasskeySession(w, r, signed.CredentialID, s.takeReturnPath(w, r))
+	c.startPasskeySession(w, r, signed.CredentialID, c.takeReturnPath(w, r))
 }
 
 // parseWebAuthn reads the WebAuthn fields from a form.
@@ -141,8 +141,8 @@ func parseWebAuthn(r *http.Request) events.WebAuthn {
 }
 
 // hasKey reports whether u still has the public key or passkey that opened a session.
-func (s *Console) hasKey(u events.User, key string) bool {
-	return u.PublicKey == key || slices.ContainsFunc(s.node.State().Passkeys(u), func(p events.Passkey) bool { return p.ID == key })
+func (c *Console) hasKey(u events.User, key string) bool {
+	return u.PublicKey == key || slices.ContainsFunc(c.node.State().Passkeys(u), func(p events.Passkey) bool { return p.ID == key })
 }
 
 // Passkeys returns the IDs of the user's passkeys for this origin.

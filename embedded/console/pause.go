@@ -13,7 +13,7 @@ type pausePage struct {
 	Scope   wire.PauseScope
 	Choices []wire.PauseScope // set if the URL has no scope
 	Pause   *wire.Pause       // the pause to lift
-	Waiting group             // admitted effects in the scope
+	Waiting effectGroup       // admitted effects in the scope
 }
 
 // scopeParam encodes a scope for use in URLs and forms, for example as "operation:charge".
@@ -70,7 +70,7 @@ func (p *page) Pauses() []wire.Pause { return p.pauses() }
 // CanPause reports whether the user may pause an operation or a task, and that exact scope is not
 // already paused.
 func (p *page) CanPause(kind string, name any) bool {
-	scope, _ := parseScope(kind + ":" + plain(name))
+	scope, _ := parseScope(kind + ":" + escapeForDisplay(name))
 	return p.May(wire.LedgerPause) && p.pauseOf(scope) == nil
 }
 
@@ -150,6 +150,6 @@ func (v *visit) pause() {
 	case verb == wire.LedgerResume && len(reply.Pauses) > 0:
 		text += " Other pauses are still in force."
 	}
-	v.session.setNotice(&notice{Good: true, Text: plain(text)})
+	v.session.setNotice(&notice{Good: true, Text: escapeForDisplay(text)})
 	v.redirect("/")
 }

@@ -62,7 +62,7 @@ func takePictures(t *testing.T, dir string) {
 	if wanted == nil {
 		wanted = pictures
 	}
-	b := chromium(startDemo(t))
+	b := openChromium(startDemo(t))
 	b.addAuthenticator()
 	b.visit(b.invite("approver"))
 	b.click(`form[data-passkey] button:enabled`)

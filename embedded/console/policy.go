@@ -40,7 +40,7 @@ func (p policyPage) Shown() []wire.Otherwise {
 // policy shows the current policy. On POST, it tests a candidate policy against every logged
 // effect.
 func (v *visit) policy() {
-	if !v.readsLog() {
+	if !v.canReadLog() {
 		v.refuse(logForbiddenError())
 		return
 	}

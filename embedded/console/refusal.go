@@ -36,5 +36,5 @@ func refusalSentence(e *wire.Error) string {
 	case 'a' <= text[0] && text[0] <= 'z' && !strings.HasPrefix(text, "effectd"):
 		text = strings.ToUpper(text[:1]) + text[1:]
 	}
-	return plain(text)
+	return escapeForDisplay(text)
 }

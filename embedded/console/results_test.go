@@ -13,11 +13,11 @@ func TestContradictedEffect(t *testing.T) {
 	t.Parallel()
 	x := &wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect,
 		Contradicted: []events.Contradicted{{Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"usd_cents": 700}}}}
-	if got := money(nil, displayCost(x)); got != "USD 7.00" {
+	if got := formatAmounts(nil, displayCost(x)); got != "USD 7.00" {
 		t.Errorf("the cost is %s", got)
 	}
-	var counts tally
-	if counts.add(x); counts != (tally{Contradicted: 1}) || counts.All() != 1 {
+	var counts outcomeTally
+	if counts.add(x); counts != (outcomeTally{Contradicted: 1}) || counts.All() != 1 {
 		t.Errorf("the tally is %+v", counts)
 	}
 	if got := verdictOf(wire.EffectReconcile, x, nil); got != (verdict{Words: "contradicted"}) {

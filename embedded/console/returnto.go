@@ -14,7 +14,7 @@ import (
 // returnTTL is the lifetime of the cookie that stores the return path.
 const returnTTL = 10 * time.Minute
 
-func (s *Console) returnCookie(r *http.Request) string { return s.cookieName(r) + "-next" }
+func (c *Console) returnCookie(r *http.Request) string { return c.cookieName(r) + "-next" }
 
 // isPageRequest reports whether r comes from a user navigating to a page, as opposed to a
 // background request by the browser or a script.
@@ -24,20 +24,20 @@ func isPageRequest(r *http.Request) bool {
 }
 
 // askToSignIn renders the sign-in page for a request without a session.
-func (s *Console) askToSignIn(w http.ResponseWriter, r *http.Request) {
+func (c *Console) askToSignIn(w http.ResponseWriter, r *http.Request) {
 	body := signedOutPage{}
 	if isPageRequest(r) && r.URL.RequestURI() != "/" {
 		body.Next = localPath(r.URL.RequestURI())
-		s.setNamedCookie(w, r, s.returnCookie(r), url.QueryEscape(body.Next), returnTTL)
+		c.setNamedCookie(w, r, c.returnCookie(r), url.QueryEscape(body.Next), returnTTL)
 	}
-	s.render(w, http.StatusUnauthorized, "signedout", &page{Title: "Sign in", Body: body})
+	c.render(w, http.StatusUnauthorized, "signedout", &page{Title: "Sign in", Body: body})
 }
 
 // takeReturnPath returns the page to open after signing in, and deletes the cookie.
-func (s *Console) takeReturnPath(w http.ResponseWriter, r *http.Request) string {
+func (c *Console) takeReturnPath(w http.ResponseWriter, r *http.Request) string {
 	next := r.PostFormValue("next")
-	if cookie, err := r.Cookie(s.returnCookie(r)); err == nil {
-		s.setNamedCookie(w, r, cookie.Name, "", -time.Second)
+	if cookie, err := r.Cookie(c.returnCookie(r)); err == nil {
+		c.setNamedCookie(w, r, cookie.Name, "", -time.Second)
 		if next == "" {
 			next, _ = url.QueryUnescape(cookie.Value) // empty if it is invalid
 		}
@@ -45,10 +45,10 @@ func (s *Console) takeReturnPath(w http.ResponseWriter, r *http.Request) string 
 	return localPath(next)
 }
 
-// samePage returns the URL of the requested page with a different query string. It guards against a
-// decoded path that starts with two slashes, which a browser would interpret as a link to another
-// site.
-func samePage(r *http.Request, query string) string {
+// samePageURL returns the URL of the requested page with a different query string. It guards
+// against a decoded path that starts with two slashes, which a browser would interpret as a link to
+// another site.
+func samePageURL(r *http.Request, query string) string {
 	return localPath((&url.URL{Path: r.URL.Path, RawQuery: query}).String())
 }
 

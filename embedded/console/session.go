@@ -59,8 +59,8 @@ func (s *session) hasToken(token string) bool {
 	return subtle.ConstantTimeCompare([]byte(s.token), []byte(token)) == 1
 }
 
-// An offer is an unused sign-in link.
-type offer struct {
+// A signInOffer is an unused sign-in link.
+type signInOffer struct {
 	who   endpoint.Caller
 	key   string
 	until time.Time
@@ -71,13 +71,13 @@ type sessions struct {
 	now func() time.Time
 
 	mu         sync.Mutex
-	open       map[string]*session  // keyed by cookie value
-	offers     map[string]offer     // keyed by link secret
-	challenges map[string]time.Time // expiry time of each unused challenge
+	open       map[string]*session    // keyed by cookie value
+	offers     map[string]signInOffer // keyed by link secret
+	challenges map[string]time.Time   // expiry time of each unused challenge
 }
 
 func newSessions(now func() time.Time) *sessions {
-	return &sessions{now: now, open: map[string]*session{}, offers: map[string]offer{}, challenges: map[string]time.Time{}}
+	return &sessions{now: now, open: map[string]*session{}, offers: map[string]signInOffer{}, challenges: map[string]time.Time{}}
 }
 
 // putWithRandomSecret stores v under a new random secret. It fails if the map is full of unexpired
@@ -98,8 +98,8 @@ func putWithRandomSecret[T any](all map[string]T, v T, expired func(T) bool) (se
 	return secret, true
 }
 
-// challenge creates a single-use challenge.
-func (s *sessions) challenge() (string, bool) {
+// newChallenge creates a single-use challenge.
+func (s *sessions) newChallenge() (string, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
@@ -115,16 +115,16 @@ func (s *sessions) consumeChallenge(challenge string) bool {
 	return known && !s.now().After(until)
 }
 
-// offer creates a sign-in link for a user.
-func (s *sessions) offer(who endpoint.Caller, key string) (link string, ok bool) {
+// newOffer creates a sign-in link for a user.
+func (s *sessions) newOffer(who endpoint.Caller, key string) (link string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	return putWithRandomSecret(s.offers, offer{who, key, now.Add(linkTTL)}, func(o offer) bool { return now.After(o.until) })
+	return putWithRandomSecret(s.offers, signInOffer{who, key, now.Add(linkTTL)}, func(o signInOffer) bool { return now.After(o.until) })
 }
 
 // peekOffer looks up a sign-in link without consuming it (C3).
-func (s *sessions) peekOffer(link string) (offer, bool) {
+func (s *sessions) peekOffer(link string) (signInOffer, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o, known := s.offers[link]

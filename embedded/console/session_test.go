@@ -12,7 +12,7 @@ func TestLinksAndSessionsExpire(t *testing.T) {
 	now := time.Now()
 	s := newSessions(func() time.Time { return now })
 	who := endpoint.Caller{Tenant: "main", Principal: "operator"}
-	late, _ := s.offer(who, "key")
+	late, _ := s.newOffer(who, "key")
 	now = now.Add(time.Minute + 1)
 	if _, ok := s.peekOffer(late); ok {
 		t.Error("a link older than a minute is offered")
@@ -20,7 +20,7 @@ func TestLinksAndSessionsExpire(t *testing.T) {
 	if _, ok := s.begin(late, ""); ok {
 		t.Error("a link older than a minute signs in")
 	}
-	link, _ := s.offer(who, "key")
+	link, _ := s.newOffer(who, "key")
 	now = now.Add(time.Minute)
 	secret, ok := s.begin(link, "")
 	if !ok {
@@ -34,7 +34,7 @@ func TestLinksAndSessionsExpire(t *testing.T) {
 	if s.lookup(secret) != nil {
 		t.Error("a session outlives twelve hours")
 	}
-	challenge, _ := s.challenge()
+	challenge, _ := s.newChallenge()
 	if now = now.Add(time.Minute); s.consumeChallenge(challenge) {
 		t.Error("the challenge did not expire")
 	}

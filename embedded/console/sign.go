@@ -64,7 +64,7 @@ func (v *visit) sign() {
 			return
 		}
 	}
-	v.describe(body.Items)
+	v.addDetails(body.Items)
 	if !body.Deny {
 		v.forecastShortfalls(body.Items)
 	}
@@ -178,8 +178,8 @@ func (p signPage) Total() (sum events.Amounts) {
 }
 
 // Uncovered returns the effects that would fail admission even if they were approved.
-func (p signPage) Uncovered() *group {
-	g := &group{}
+func (p signPage) Uncovered() *effectGroup {
+	g := &effectGroup{}
 	for _, a := range p.Items {
 		if a.Shortfall != "" {
 			g.add(a.Effect)

@@ -17,46 +17,46 @@ type signInPage struct {
 }
 
 // offerSignIn shows which user a link would sign in.
-func (s *Console) offerSignIn(w http.ResponseWriter, r *http.Request) {
+func (c *Console) offerSignIn(w http.ResponseWriter, r *http.Request) {
 	link := r.PathValue("link")
-	o, ok := s.sessions.peekOffer(link)
+	o, ok := c.sessions.peekOffer(link)
 	if !ok {
-		s.signedOut(w, http.StatusGone, "This link was already used or is more than a minute old.")
+		c.renderSignedOut(w, http.StatusGone, "This link was already used or is more than a minute old.")
 		return
 	}
 	name := events.ActorOf(o.who.Tenant, o.who.Principal)
-	user, _ := s.node.State().User(name)
-	s.render(w, http.StatusOK, "signin", &page{Title: "Sign in", Body: signInPage{User: name, Role: user.Role, Ledger: s.node.State().Head().LedgerID, Link: link}})
+	user, _ := c.node.State().User(name)
+	c.render(w, http.StatusOK, "signin", &page{Title: "Sign in", Body: signInPage{User: name, Role: user.Role, Ledger: c.node.State().Head().LedgerID, Link: link}})
 }
 
 // signIn starts a session from a link.
-func (s *Console) signIn(w http.ResponseWriter, r *http.Request) {
+func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
-	s.begin(w, r, r.PathValue("link"), s.takeReturnPath(w, r))
+	c.begin(w, r, r.PathValue("link"), c.takeReturnPath(w, r))
 }
 
 // begin consumes a sign-in link, sets the session cookie and redirects to the given path.
-func (s *Console) begin(w http.ResponseWriter, r *http.Request, link, to string) {
+func (c *Console) begin(w http.ResponseWriter, r *http.Request, link, to string) {
 	before := ""
-	if cookie, err := r.Cookie(s.cookieName(r)); err == nil {
+	if cookie, err := r.Cookie(c.cookieName(r)); err == nil {
 		before = cookie.Value
 	}
-	secret, ok := s.sessions.begin(link, before)
+	secret, ok := c.sessions.begin(link, before)
 	if !ok {
-		s.signedOut(w, http.StatusGone, "This link was already used or is more than a minute old.")
+		c.renderSignedOut(w, http.StatusGone, "This link was already used or is more than a minute old.")
 		return
 	}
-	s.setCookie(w, r, secret, sessionTTL)
+	c.setCookie(w, r, secret, sessionTTL)
 	http.Redirect(w, r, to, http.StatusSeeOther)
 }
 
 // setCookie sets the session cookie. A negative lifetime deletes it.
-func (s *Console) setCookie(w http.ResponseWriter, r *http.Request, secret string, life time.Duration) {
-	s.setNamedCookie(w, r, s.cookieName(r), secret, life)
+func (c *Console) setCookie(w http.ResponseWriter, r *http.Request, secret string, life time.Duration) {
+	c.setNamedCookie(w, r, c.cookieName(r), secret, life)
 }
 
-func (s *Console) setNamedCookie(w http.ResponseWriter, r *http.Request, name, value string, life time.Duration) {
-	http.SetCookie(w, &http.Cookie{Name: name, Value: value, Path: "/", HttpOnly: true, Secure: s.isHTTPS(r), SameSite: http.SameSiteStrictMode, MaxAge: int(life.Seconds())})
+func (c *Console) setNamedCookie(w http.ResponseWriter, r *http.Request, name, value string, life time.Duration) {
+	http.SetCookie(w, &http.Cookie{Name: name, Value: value, Path: "/", HttpOnly: true, Secure: c.isHTTPS(r), SameSite: http.SameSiteStrictMode, MaxAge: int(life.Seconds())})
 }
 
 // switchUser switches to another user who is signed in with the same browser.
@@ -86,9 +86,9 @@ type signedOutPage struct {
 	Next  string // the page to open afterwards
 }
 
-// signedOut renders the sign-in instructions, with an optional error message.
-func (s *Console) signedOut(w http.ResponseWriter, status int, why string) {
-	s.render(w, status, "signedout", &page{Title: "Sign in", Body: signedOutPage{Error: why}})
+// renderSignedOut renders the sign-in instructions, with an optional error message.
+func (c *Console) renderSignedOut(w http.ResponseWriter, status int, why string) {
+	c.render(w, status, "signedout", &page{Title: "Sign in", Body: signedOutPage{Error: why}})
 }
 
 // isCrossSiteNavigation reports whether r resulted from following a link on another site. The
@@ -99,6 +99,6 @@ func isCrossSiteNavigation(r *http.Request) bool {
 }
 
 // reloadSameSite makes the browser request the same page again from the console's origin.
-func (s *Console) reloadSameSite(w http.ResponseWriter, r *http.Request) {
-	s.render(w, http.StatusOK, "reload", &page{Title: "One moment", Body: samePage(r, r.URL.RawQuery)})
+func (c *Console) reloadSameSite(w http.ResponseWriter, r *http.Request) {
+	c.render(w, http.StatusOK, "reload", &page{Title: "One moment", Body: samePageURL(r, r.URL.RawQuery)})
 }

@@ -118,8 +118,8 @@ func (p *spendPage) request(by ...wire.Dimension) wire.ReportRequest {
 	return wire.ReportRequest{Since: p.From(), Until: p.to.AddDate(0, 0, 1).Format(time.DateOnly), TaskID: p.Task, By: by}
 }
 
-// wholeReport returns all pages of a report.
-func (v *visit) wholeReport(r wire.ReportRequest) (whole wire.Report, refusal *wire.Error) {
+// readFullReport returns all pages of a report.
+func (v *visit) readFullReport(r wire.ReportRequest) (whole wire.Report, refusal *wire.Error) {
 	whole, _ = wire.ReadWholeReport(r, func(r wire.ReportRequest) (wire.Report, error) {
 		var page *wire.Report
 		if page, refusal = call[*wire.Report](v, wire.LedgerReport, r); refusal != nil {
@@ -143,7 +143,7 @@ func (v *visit) spend() {
 }
 
 func (v *visit) loadSpending(p *spendPage) *wire.Error {
-	report, refusal := v.wholeReport(p.request(p.Step(), wire.ByOperation))
+	report, refusal := v.readFullReport(p.request(p.Step(), wire.ByOperation))
 	if refusal != nil {
 		return refusal
 	}
@@ -182,7 +182,7 @@ func (v *visit) unitRank(u events.Unit) int {
 	switch _, isCurrency := v.units.Currency(u); {
 	case isCurrency:
 		return 0
-	case u == countOfEffects:
+	case u == effectCountUnit:
 		return 2
 	}
 	return 1
@@ -249,7 +249,7 @@ func (v *visit) exportSpending() {
 	}
 	var report wire.Report
 	if p.Refusal == nil {
-		report, p.Refusal = v.wholeReport(p.request(by...))
+		report, p.Refusal = v.readFullReport(p.request(by...))
 	}
 	if p.Refusal != nil {
 		v.refuse(p.Refusal)

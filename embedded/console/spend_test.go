@@ -175,7 +175,7 @@ func TestSpendPage(t *testing.T) {
 func TestExportSpendingInBrowser(t *testing.T) {
 	tiertest.System(t)
 	w, january := newSpendingFixture(t)
-	b, downloads := chromium(w), t.TempDir()
+	b, downloads := openChromium(w), t.TempDir()
 	if _, err := chromedp.Call(b.ctx, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: downloads}); err != nil {
 		t.Fatal(err)
 	}

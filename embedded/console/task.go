@@ -27,7 +27,7 @@ func (v *visit) task() {
 	body.Budgets = budgetsOf(t)
 	below, refusal := v.taskList(wire.TaskListRequest{Under: id, Limit: 100})
 	if refusal == nil {
-		body.Effects, refusal = v.latestEffects(wire.ListRequest{TaskID: id, Subtasks: true}, 2*maxShown)
+		body.Effects, refusal = v.latestEffects(wire.ListRequest{TaskID: id, Subtasks: true}, 2*maxSummaryItems)
 	}
 	if refusal != nil {
 		v.refuse(refusal)
@@ -39,5 +39,5 @@ func (v *visit) task() {
 		}
 	}
 	body.MoreChildren = below.Cursor != ""
-	v.show("task", page{Title: "Task " + plain(id), Here: "/tasks", Live: true, Body: body})
+	v.show("task", page{Title: "Task " + escapeForDisplay(id), Here: "/tasks", Live: true, Body: body})
 }

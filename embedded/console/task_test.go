@@ -108,7 +108,7 @@ func TestSeveralApproversAndRefusal(t *testing.T) {
 		w.addApprover("second")
 	})
 	first, second := w.approver("approver"), w.approver("second")
-	w.open("small", 7000)
+	w.openTask("small", 7000)
 	x, other := w.pay("small", "r", "1", "alice", 6000), w.pay("small", "r", "2", "bob", 6000)
 	if text := textOf(first.review(x, other)); strings.Contains(text, "not be sent") {
 		t.Errorf("a first signature takes no budget, but the page warns:\n%s", text)
@@ -136,12 +136,12 @@ func TestTaskIncludesDescendants(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	b := w.signedIn("operator")
-	w.open("other", 100)
-	w.openUnder("shop", "a/../b", 100)
+	w.openTask("other", 100)
+	w.openSubtask("shop", "a/../b", 100)
 	inside, outside := w.pay("a/../b", "r", "1", "alice", 1).EffectID, w.pay("other", "r", "2", "bob", 1).EffectID
 	for _, siblings := range []int{0, 70} {
 		for i := range siblings {
-			w.openUnder("shop", events.TaskID(fmt.Sprint("till-", i)), 100)
+			w.openSubtask("shop", events.TaskID(fmt.Sprint("till-", i)), 100)
 		}
 		for _, path := range []string{"/effects?task=shop", "/task?id=shop", "/task?id=a%2F..%2Fb"} {
 			b.assertPage(path, string(inside), "!"+string(outside))
@@ -178,13 +178,13 @@ func TestProducerSeesNoOperatorData(t *testing.T) {
 }
 
 // addApprover adds an approver before the node starts.
-func (w *fixture) addApprover(name events.Principal) {
-	w.Helper()
-	h, err := home.Open(w.dir, "")
+func (f *fixture) addApprover(name events.Principal) {
+	f.Helper()
+	h, err := home.Open(f.dir, "")
 	if err == nil {
 		_, _, err = h.AddUser(home.NewUser{Principal: name, Role: events.RoleApprover})
 	}
 	if err != nil {
-		w.Fatal(err)
+		f.Fatal(err)
 	}
 }

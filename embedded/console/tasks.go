@@ -28,7 +28,7 @@ type taskRow struct {
 // exhausted or is the task's only budget.
 func (v *visit) taskRow(t *wire.Task, depth int) taskRow {
 	budgets := slices.DeleteFunc(budgetsOf(t), func(b budget) bool {
-		return b.Unit == countOfEffects && len(t.Budgets) > 1 && b.Percent() < budgetWarnPercent
+		return b.Unit == effectCountUnit && len(t.Budgets) > 1 && b.Percent() < budgetWarnPercent
 	})
 	return taskRow{Task: t, Depth: min(depth, maxIndent), Budgets: budgets, Finished: v.hasEnded(t.TaskID), Expired: t.ExpiresAt <= v.now(),
 		Paused: len(v.pausesCovering(wire.PauseScope{TaskID: t.TaskID})) > 0}
@@ -46,7 +46,7 @@ func (v *visit) tasks() {
 		v.refuse(refusal)
 		return
 	}
-	body := tasksPage{Rows: v.tree(list.Items), Under: r.Under}
+	body := tasksPage{Rows: v.buildTaskTree(list.Items), Under: r.Under}
 	if list.Cursor != "" {
 		q.Set("cursor", list.Cursor)
 		body.Older = "/tasks?" + q.Encode()
@@ -54,9 +54,9 @@ func (v *visit) tasks() {
 	v.show("tasks", page{Title: "Tasks", Here: "/tasks", Live: true, Body: body})
 }
 
-// tree orders tasks depth-first, with open tasks first. A task whose parent is not in the list
-// becomes a root.
-func (v *visit) tree(tasks []*wire.Task) (rows []taskRow) {
+// buildTaskTree orders tasks depth-first, with open tasks first. A task whose parent is not in the
+// list becomes a root.
+func (v *visit) buildTaskTree(tasks []*wire.Task) (rows []taskRow) {
 	children, present := map[events.TaskID][]*wire.Task{}, map[events.TaskID]bool{}
 	for _, t := range tasks {
 		present[t.TaskID] = true

@@ -28,21 +28,21 @@ type visit struct {
 	past    *moment // past state to show, or nil for the present
 
 	health    func() Health                       // computed at most once
-	supported map[contractVersion]map[string]bool // cache of [visit.supports]
+	supported map[contractVersion]map[string]bool // cache of [visit.contractGuarantees]
 }
 
 // maxFormBytes limits the size of a form.
 const maxFormBytes = 1 << 20
 
 // requireSession wraps a page handler with the session and CSRF checks.
-func (s *Console) requireSession(show func(*visit)) http.Handler {
+func (c *Console) requireSession(show func(*visit)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		v := s.visit(w, r)
+		v := c.visit(w, r)
 		switch {
 		case v == nil && isCrossSiteNavigation(r):
-			s.reloadSameSite(w, r)
+			c.reloadSameSite(w, r)
 		case v == nil:
-			s.askToSignIn(w, r)
+			c.askToSignIn(w, r)
 		case r.Method == http.MethodPost && !v.hasValidToken():
 			v.refuse(wire.NewError(wire.Forbidden, "this form belongs to a session that has ended; reload the page"))
 		case v.loadPast():
@@ -53,24 +53,24 @@ func (s *Console) requireSession(show func(*visit)) http.Handler {
 
 // visit authenticates a request, and returns nil if it has no valid session. A session ends when
 // its user or the key that opened it is removed (C4).
-func (s *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
-	cookie, err := r.Cookie(s.cookieName(r))
+func (c *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
+	cookie, err := r.Cookie(c.cookieName(r))
 	if err != nil {
 		return nil
 	}
-	open := s.sessions.lookup(cookie.Value)
+	open := c.sessions.lookup(cookie.Value)
 	if open == nil {
 		return nil
 	}
-	s.node.Fresh(r.Context()) // C8
-	state := s.node.State()
+	c.node.Fresh(r.Context()) // C8
+	state := c.node.State()
 	user, known := state.User(events.ActorOf(open.who.Tenant, open.who.Principal))
-	if !known || !s.hasKey(user, open.key) || user.Expired(s.node.Now()) {
-		s.sessions.end(cookie.Value)
+	if !known || !c.hasKey(user, open.key) || user.Expired(c.node.Now()) {
+		c.sessions.end(cookie.Value)
 		return nil
 	}
-	return &visit{Console: s, w: w, r: r, session: open, who: open.who, user: user, began: time.Now(), seq: state.Seq(),
-		health: sync.OnceValue(s.node.Health), supported: map[contractVersion]map[string]bool{}}
+	return &visit{Console: c, w: w, r: r, session: open, who: open.who, user: user, began: time.Now(), seq: state.Seq(),
+		health: sync.OnceValue(c.node.Health), supported: map[contractVersion]map[string]bool{}}
 }
 
 // hasValidToken reports whether the form has this session's CSRF token (C2).

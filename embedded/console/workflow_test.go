@@ -20,7 +20,7 @@ import (
 func TestOperatorWorkflowInBrowser(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
-	b := chromium(w)
+	b := openChromium(w)
 	b.signIn("operator")
 
 	b.waitForText("USD 35.70 reserved by 2 unknown effects")
@@ -34,7 +34,7 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.waitForText("reconciled")
 
 	// A live page shows changes made elsewhere without a full reload.
-	unknown := w.unknown()
+	unknown := w.unknownEffectID()
 	b.visit("/effects/" + string(unknown))
 	b.waitForText("live updates on")
 	b.run(chromedp.Evaluate[chromedp.Void]("void (window.mark = 'the same page')"))
@@ -90,11 +90,11 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 func TestPagesAreAccessible(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
-	b := chromium(w)
+	b := openChromium(w)
 	// If axe is missing, the test is skipped at the end.
 	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js")
 	w.payUnknown("r", "long", strings.Repeat("A long name without a gap", 40), 10)
-	w.open("small", 100)
+	w.openTask("small", 100)
 	batch := "/approvals/sign?effect=" + string(w.pay("small", "r", "a", "alice", 6000).EffectID) + "&effect=" + string(w.pay("shop", "r", "b", "bob", 6000).EffectID)
 	(&browser{fixture: w}).register(rehearsal.NewDevice("phone", w.url), w.invite("approver"))
 	w.signedIn("operator").amend("shop", "new.max", "2000", "new.unit", "usd_cents", "new.window", "24h")
@@ -124,7 +124,7 @@ func TestPagesAreAccessible(t *testing.T) {
 	for _, user := range [][]string{
 		{"approver", "/", "/approvals", batch, w.invite("approver")},
 		{"auditor", "/log", "/policy", "/?at=1s"},
-		{"operator", "/effects", "/effects?state=unknown", "/effects/" + string(w.unknown()), "/approvals", "/tasks", "/task?id=shop",
+		{"operator", "/effects", "/effects?state=unknown", "/effects/" + string(w.unknownEffectID()), "/approvals", "/tasks", "/task?id=shop",
 			"/task/amend?id=shop", "/operations", "/operations/charge", "/pause", "/spend", "/effects?search=mallory", "/nowhere", "/"},
 	} {
 		b.signIn(user[0])
@@ -146,7 +146,7 @@ func TestPagesAreAccessible(t *testing.T) {
 func TestPagesWorkWithoutJavaScript(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
-	b := chromium(w)
+	b := openChromium(w)
 	if _, err := chromedp.Call(b.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestPagesWorkWithoutJavaScript(t *testing.T) {
 func TestConsoleIsUsableByKeyboard(t *testing.T) {
 	tiertest.System(t)
 	w := newBusyFixture(t)
-	b := chromium(w)
+	b := openChromium(w)
 	b.signIn("operator")
 	b.waitForText("live updates on")
 	press := func(keys ...string) {
@@ -222,7 +222,7 @@ func TestUserInputIsEscaped(t *testing.T) {
 	if tiertest.Pick(true, false, false) {
 		return // the rest needs a browser
 	}
-	c := chromium(w)
+	c := openChromium(w)
 	c.signIn("operator")
 	c.visit("/effects/" + string(x.EffectID))
 	if title := find(c, chromedp.Title()); !strings.HasSuffix(title, "effectd") || strings.HasPrefix(title, "owned") {

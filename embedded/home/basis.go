@@ -73,11 +73,11 @@ func (h *Home) Rebase(change func(*Basis)) error {
 		return err
 	}
 	defer unlock()
-	return h.rebase(change)
+	return h.rebaseLocked(change)
 }
 
-// rebase is like [Home.Rebase], but the caller must hold the keys lock.
-func (h *Home) rebase(change func(*Basis)) error {
+// rebaseLocked is like [Home.Rebase], but the caller must hold the keys lock.
+func (h *Home) rebaseLocked(change func(*Basis)) error {
 	before, err := h.Basis()
 	if err != nil {
 		return err

@@ -147,12 +147,12 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 		})
 	}
 	if o.Joins == "" {
-		steps = append(steps, h.makePayloadKey, func() error { return writeOnce(h.PolicyFile(), o.Policy) })
+		steps = append(steps, h.makePayloadKey, func() error { return writeIfMissing(h.PolicyFile(), o.Policy) })
 	}
 	return append(steps,
 		func() error { return h.Rebase(func(b *Basis) { b.Inherited = &[]events.Digest{} }) },
 		// This file must be written last, because OpenBegun relies on that order.
-		func() error { return writeOnce(h.ConfigFile(), o.Settings) },
+		func() error { return writeIfMissing(h.ConfigFile(), o.Settings) },
 		func() error { return establish(h) },
 		h.recordInitialPlace,
 		func() error { return h.writeIdentity(h.identityFile()) },
@@ -180,8 +180,8 @@ func (o InitOptions) initialRoles() []events.Role {
 	return initialRoles
 }
 
-// writeOnce creates a file unless it exists, so that the owner's edits are kept.
-func writeOnce(path, text string) error {
+// writeIfMissing creates a file unless it exists, so that the owner's edits are kept.
+func writeIfMissing(path, text string) error {
 	if exists(path) {
 		return nil
 	}

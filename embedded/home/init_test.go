@@ -100,8 +100,8 @@ func TestInitKeepsOperations(t *testing.T) {
 	}
 }
 
-// contents returns the files under dir that a repeated init must not change.
-func contents(t *testing.T, dir string) map[string]string {
+// readFileContents returns the files under dir that a repeated init must not change.
+func readFileContents(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
 	for name := range fileModes(t, dir) {
@@ -131,7 +131,7 @@ func TestInitResumesAfterEveryStep(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		before := contents(t, dir)
+		before := readFileContents(t, dir)
 		_, openErr := Open(dir, "")
 		begun, begunErr := OpenBegun(dir)
 		if begunErr == nil {
@@ -168,7 +168,7 @@ func TestInitResumesAfterEveryStep(t *testing.T) {
 		if users, err := got.Users(); err != nil || len(users) != 5 {
 			t.Errorf("cut %d: users %v %v", cut, users, err)
 		}
-		after := contents(t, dir)
+		after := readFileContents(t, dir)
 		for name, text := range before {
 			if name != "init-unfinished" && after[name] != text {
 				t.Errorf("cut %d: %s was %q, is %q", cut, name, text, after[name])

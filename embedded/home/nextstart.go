@@ -2,9 +2,9 @@ package home
 
 import "reflect"
 
-// loggedSettings are the settings that take effect when they are loaded into the log, not at
+// settingsLoadedIntoLog are the settings that take effect when they are loaded into the log, not at
 // startup.
-var loggedSettings = map[string]bool{"limits": true, "permit_ttl": true}
+var settingsLoadedIntoLog = map[string]bool{"limits": true, "permit_ttl": true}
 
 // FromNextStart compares the running configuration with the one in the file, and returns the
 // changed keys that take effect only after a restart.
@@ -12,7 +12,7 @@ func (c Config) FromNextStart(file Config) (keys []string) {
 	before, now := reflect.ValueOf(c), reflect.ValueOf(file)
 	for i := range before.NumField() {
 		key := before.Type().Field(i).Tag.Get("yaml")
-		if key != "" && !loggedSettings[key] && !reflect.DeepEqual(before.Field(i).Interface(), now.Field(i).Interface()) {
+		if key != "" && !settingsLoadedIntoLog[key] && !reflect.DeepEqual(before.Field(i).Interface(), now.Field(i).Interface()) {
 			keys = append(keys, key)
 		}
 	}

@@ -17,7 +17,7 @@ var (
 // checkIntegers rejects ambiguous numbers such as 20.000, 20,000 and 020000. No setting in
 // effectd.yaml is fractional.
 func checkIntegers(file string, text []byte) error {
-	plain, err := plainText(file, text)
+	plain, err := decodeText(file, text)
 	if err != nil {
 		return err
 	}

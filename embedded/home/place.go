@@ -85,7 +85,7 @@ func (h *Home) Place(c Config) (was, is Place, difference string, err error) {
 	// The `place` name is the same in the source and the destination of a move, so check for the
 	// tombstone too.
 	if difference == "" && exists(movedFile(h.dir)) {
-		difference = was.unnamed().difference(is.unnamed())
+		difference = was.withoutName().difference(is.withoutName())
 	}
 	return was, is, difference, nil
 }
@@ -117,9 +117,9 @@ func (p Place) difference(is Place) string {
 		// The files are the originals, and the owner has only added a `place` name.
 		return ""
 	case p.Machine != is.Machine && (p.Machine != "" && is.Machine != "" || p.Born == 0):
-		return "the data directory was on another machine: " + p.unnamed().String()
-	case p.Path != is.Path && !sameFile(p.Path, is.Path):
-		return "the data directory was at " + p.unnamed().String() + " and is now at " + is.unnamed().String()
+		return "the data directory was on another machine: " + p.withoutName().String()
+	case p.Path != is.Path && !isSameDir(p.Path, is.Path):
+		return "the data directory was at " + p.withoutName().String() + " and is now at " + is.withoutName().String()
 	case is.Born != 0 && p.wasCopied(is):
 		return "the data directory is a copy, such as a restored backup"
 	}
@@ -144,13 +144,13 @@ func (p Place) Namable(is Place) bool {
 	return p.Name == "" && p.difference(is) == ""
 }
 
-func (p Place) unnamed() Place {
+func (p Place) withoutName() Place {
 	p.Name = ""
 	return p
 }
 
-// sameFile reports whether two paths refer to the same directory, as with a bind mount.
-func sameFile(a, b string) bool {
+// isSameDir reports whether two paths refer to the same directory, as with a bind mount.
+func isSameDir(a, b string) bool {
 	x, err := os.Stat(a)
 	if err != nil {
 		return false

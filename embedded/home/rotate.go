@@ -72,7 +72,7 @@ func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string
 			return nil, err
 		}
 	}
-	if err := h.rebase(func(b *Basis) {
+	if err := h.rebaseLocked(func(b *Basis) {
 		if b.Rotated == nil {
 			b.Rotated = map[string]string{}
 		}

@@ -15,11 +15,11 @@ func ReadText(file string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return plainText(file, saved)
+	return decodeText(file, saved)
 }
 
-// plainText is like [ReadText] for content that has already been read.
-func plainText(file string, saved []byte) ([]byte, error) {
+// decodeText is like [ReadText] for content that has already been read.
+func decodeText(file string, saved []byte) ([]byte, error) {
 	text, err := events.PlainText(saved)
 	var notUTF8 *events.NotUTF8Error
 	if errors.As(err, &notUTF8) {

@@ -25,7 +25,7 @@ type UnitConfig struct {
 
 const maxExponent = 18
 
-var currencyCode = regexp.MustCompile(`^[A-Z][A-Z0-9]{1,11}$`)
+var currencyCodePattern = regexp.MustCompile(`^[A-Z][A-Z0-9]{1,11}$`)
 
 func (c *UnitsConfig) validate() (errs []error) {
 	if c == nil {
@@ -35,7 +35,7 @@ func (c *UnitsConfig) validate() (errs []error) {
 		switch u := (*c)[name]; {
 		case !events.ValidToken(name):
 			errs = append(errs, fmt.Errorf("units: %q is not a valid unit; use 1 to 64 characters from a-z 0-9 - _", name))
-		case !currencyCode.MatchString(u.Currency):
+		case !currencyCodePattern.MatchString(u.Currency):
 			errs = append(errs, fmt.Errorf("units.%s.currency: must be an uppercase currency code, as in {currency: JPY, exponent: 0}", name))
 		case u.Exponent != nil && (*u.Exponent < 0 || *u.Exponent > maxExponent):
 			errs = append(errs, fmt.Errorf("units.%s.exponent: must be between 0 and %d", name, maxExponent))

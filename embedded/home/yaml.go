@@ -25,7 +25,7 @@ func ParseYAML(file string, text []byte, into any) error {
 }
 
 func parseYAML(file string, text []byte, into any, refuseAmbiguous bool) error {
-	text, err := plainText(file, text)
+	text, err := decodeText(file, text)
 	if err != nil {
 		return err
 	}

@@ -52,33 +52,33 @@ type aliasCounter struct {
 }
 
 // Visit implements [ast.Visitor].
-func (r *aliasCounter) Visit(n ast.Node) ast.Visitor {
-	if r.problem != "" {
+func (c *aliasCounter) Visit(n ast.Node) ast.Visitor {
+	if c.problem != "" {
 		return nil
 	}
 	switch n := n.(type) {
 	case *ast.AnchorNode:
-		name, before := n.Name.GetToken().Value, r.total
-		r.open[name] = true
-		ast.Walk(r, n.Value)
-		r.open[name] = false
-		r.sizes[name] = r.total - before
+		name, before := n.Name.GetToken().Value, c.total
+		c.open[name] = true
+		ast.Walk(c, n.Value)
+		c.open[name] = false
+		c.sizes[name] = c.total - before
 		return nil
 	case *ast.AliasNode:
 		name := n.Value.GetToken().Value
-		r.total += r.sizes[name]
-		r.repeated += r.sizes[name]
+		c.total += c.sizes[name]
+		c.repeated += c.sizes[name]
 		switch {
-		case r.open[name]:
-			r.at, r.problem = n, "the alias refers to an anchor that contains it"
-		case r.repeated > maxAliasExpansion:
-			r.at, r.problem = n, fmt.Sprintf("aliases expand to more than %d bytes; use fewer or smaller aliases", maxAliasExpansion)
+		case c.open[name]:
+			c.at, c.problem = n, "the alias refers to an anchor that contains it"
+		case c.repeated > maxAliasExpansion:
+			c.at, c.problem = n, fmt.Sprintf("aliases expand to more than %d bytes; use fewer or smaller aliases", maxAliasExpansion)
 		}
 		return nil
 	}
-	r.total += 8 // overhead of an empty value
+	c.total += 8 // overhead of an empty value
 	if t := n.GetToken(); t != nil {
-		r.total += len(t.Value)
+		c.total += len(t.Value)
 	}
-	return r
+	return c
 }

@@ -127,9 +127,9 @@ func (l Layout) members() (all []member, err error) {
 	return all, nil
 }
 
-// requirements returns a configuration comment that lists the settings that an existing server must
-// have.
-func (l Layout) requirements() string {
+// requirementsComment returns a configuration comment that lists the settings that an existing
+// server must have.
+func (l Layout) requirementsComment() string {
 	domain := ""
 	if l.Accounts.Domain != "" {
 		domain = fmt.Sprintf(", domain: %q", l.Accounts.Domain)
@@ -146,5 +146,5 @@ func AccountsConfig(l Layout) (string, error) {
 	}
 	return "# effectd's NATS accounts. Include this file inside your accounts block: accounts { include effectd.conf }\n" +
 		"# No other account may have either name, because the later definition would replace the earlier one.\n" +
-		l.requirements() + l.accountsText(members), nil
+		l.requirementsComment() + l.accountsText(members), nil
 }

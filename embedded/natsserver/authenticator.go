@@ -17,7 +17,7 @@ import (
 // authenticator checks every connection against a key table that is replaced atomically (N1, N7).
 // It is needed because the server's built-in user reload races with traffic.
 type authenticator struct {
-	table      atomic.Pointer[table]
+	table      atomic.Pointer[keyTable]
 	loaded     chan struct{} // closed once the user list has been loaded
 	markLoaded func()
 
@@ -49,7 +49,7 @@ func (a *authenticator) find(key string) *identity {
 }
 
 // A keyTable maps public keys to identities. It is immutable once published.
-type table map[string]*identity // keyed by public key
+type keyTable map[string]*identity // keyed by public key
 
 type identity struct {
 	key         nkeys.KeyPair // public key only
@@ -100,11 +100,11 @@ func (id *identity) verify(nonce []byte, sig string) bool {
 }
 
 // set publishes a new table and returns the previous table, or nil on the first call.
-func (a *authenticator) set(users []events.User) (before table, err error) {
+func (a *authenticator) set(users []events.User) (before keyTable, err error) {
 	if err := CheckUsers(users); err != nil {
 		return nil, err
 	}
-	next := make(table, len(users)+len(a.services))
+	next := make(keyTable, len(users)+len(a.services))
 	for _, u := range users {
 		if err := a.add(next, u, u.PublicKey, u.ExpiresAt); err != nil {
 			return nil, err
@@ -130,7 +130,7 @@ func (a *authenticator) set(users []events.User) (before table, err error) {
 }
 
 // add authorizes one of a user's keys until the given time.
-func (a *authenticator) add(to table, u events.User, public string, until events.Instant) error {
+func (a *authenticator) add(to keyTable, u events.User, public string, until events.Instant) error {
 	if a.services[public] != nil {
 		return fmt.Errorf("users: %s/%s: public_key is reserved for the ledger itself", u.Tenant, u.Principal)
 	}

@@ -10,12 +10,12 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// cacheExpire is how long a stream caches an idle block. With the server's default of ten seconds,
-// each stream with a reader caches ten seconds of writes, which is more memory than the rest of a
-// busy node uses.
-const cacheExpire = 500 * time.Millisecond
+// blockCacheExpiry is how long a stream caches an idle block. With the server's default of ten
+// seconds, each stream with a reader caches ten seconds of writes, which is more memory than the
+// rest of a busy node uses.
+const blockCacheExpiry = 500 * time.Millisecond
 
-var errNoSettings = errors.New("cannot access the file store settings in this version of the NATS server")
+var errNoFileStoreSettings = errors.New("cannot access the file store settings in this version of the NATS server")
 
 // BoundCaches shortens the block cache expiry of all existing streams. It runs automatically at
 // startup, and must be called again after a stream is created.
@@ -24,7 +24,7 @@ func (s *Server) BoundCaches() {
 	if running == nil {
 		return
 	}
-	if err := eachStore(running, func(c *server.FileStoreConfig) { c.CacheExpire = cacheExpire }); err != nil {
+	if err := eachStore(running, func(c *server.FileStoreConfig) { c.CacheExpire = blockCacheExpiry }); err != nil {
 		s.log.Warn("cannot limit the NATS server's caches; the server will use more memory under load", "reason", err)
 	}
 }
@@ -67,7 +67,7 @@ func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 	for _, stream := range streams {
 		has, ok := stream.(interface{ Store() server.StreamStore })
 		if !ok {
-			return errNoSettings
+			return errNoFileStoreSettings
 		}
 		if store := has.Store(); store != nil && store.Type() == server.FileStorage {
 			var config *server.FileStoreConfig
@@ -80,7 +80,7 @@ func eachStore(running *server.Server, f func(*server.FileStoreConfig)) error {
 		}
 	}
 	if !found {
-		return errNoSettings
+		return errNoFileStoreSettings
 	}
 	return nil
 }

@@ -32,9 +32,9 @@ func TestBoundCaches(t *testing.T) {
 	}
 	keeps("server default", 10*time.Second)
 	s.BoundCaches()
-	keeps("bounded", cacheExpire)
+	keeps("bounded", blockCacheExpiry)
 	if err := s.Reopen(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	keeps("after a restart", cacheExpire)
+	keeps("after a restart", blockCacheExpiry)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func frames(t *testing.T, s *Server, svc Service) *Frames {
+func openFrames(t *testing.T, s *Server, svc Service) *Frames {
 	t.Helper()
 	f, err := s.Frames(svc)
 	if err != nil {
@@ -38,7 +38,7 @@ func TestFrames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := frames(t, s, Ledger)
+	f := openFrames(t, s, Ledger)
 	if _, err := fmt.Fprintf(f, "PUB %[1]s 3\r\none\r\nHPUB %[1]s 18 21\r\nNATS/1.0\r\na: b\r\n\r\ntwo\r\n", inbox); err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestFrames(t *testing.T) {
 
 // N2: frames are subject to the service's permissions, and a violation closes the connection.
 func TestFramesEnforcePermissions(t *testing.T) {
-	f := frames(t, startServer(t), Answer)
+	f := openFrames(t, startServer(t), Answer)
 	if _, err := fmt.Fprintf(f, "PUB %s 0\r\n\r\n", wire.LogSubject); err != nil {
 		t.Fatal(err)
 	}

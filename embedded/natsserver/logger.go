@@ -8,20 +8,20 @@ import (
 	"sync/atomic"
 )
 
-// serverLog forwards the server's log messages to slog. The server's own logger exits the process
-// on a fatal error, whereas serverLog saves the error for [Start] to return.
-type serverLog struct {
+// serverLogger forwards the server's log messages to slog. The server's own logger exits the
+// process on a fatal error, whereas serverLogger saves the error for [Start] to return.
+type serverLogger struct {
 	log   *slog.Logger
 	fatal atomic.Pointer[error]
 	stuck atomic.Bool // see [Server.Stuck]
 }
 
-func (l *serverLog) Noticef(format string, v ...any) { l.write(slog.LevelDebug, format, v) }
-func (l *serverLog) Debugf(format string, v ...any)  { l.write(slog.LevelDebug, format, v) }
-func (l *serverLog) Warnf(format string, v ...any)   { l.write(slog.LevelWarn, format, v) }
+func (l *serverLogger) Noticef(format string, v ...any) { l.write(slog.LevelDebug, format, v) }
+func (l *serverLogger) Debugf(format string, v ...any)  { l.write(slog.LevelDebug, format, v) }
+func (l *serverLogger) Warnf(format string, v ...any)   { l.write(slog.LevelWarn, format, v) }
 
 // Errorf logs an error. Permission violations are client errors, so they are logged as warnings.
-func (l *serverLog) Errorf(format string, v ...any) {
+func (l *serverLogger) Errorf(format string, v ...any) {
 	level := slog.LevelError
 	if strings.Contains(strings.ToLower(format), "critical write error") || strings.Contains(format, "will be DISABLED") {
 		l.stuck.Store(true)
@@ -33,21 +33,21 @@ func (l *serverLog) Errorf(format string, v ...any) {
 }
 
 // Tracef discards traces, because they contain payloads.
-func (l *serverLog) Tracef(string, ...any) {}
+func (l *serverLogger) Tracef(string, ...any) {}
 
-func (l *serverLog) Fatalf(format string, v ...any) {
+func (l *serverLogger) Fatalf(format string, v ...any) {
 	err := fmt.Errorf(format, v...)
 	l.fatal.CompareAndSwap(nil, &err)
 	l.write(slog.LevelError, format, v)
 }
 
-func (l *serverLog) write(level slog.Level, format string, v []any) {
+func (l *serverLogger) write(level slog.Level, format string, v []any) {
 	if l.log.Enabled(context.Background(), level) {
 		l.log.Log(context.Background(), level, "nats server: "+fmt.Sprintf(format, v...))
 	}
 }
 
-func (l *serverLog) err() error {
+func (l *serverLogger) err() error {
 	if p := l.fatal.Load(); p != nil {
 		return *p
 	}

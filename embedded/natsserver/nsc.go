@@ -43,7 +43,7 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 		b.WriteString("\n")
 	}
 	b.WriteString("#!/bin/sh\n# Creates effectd's accounts and users under the current nsc operator. Run it again after a change.\n")
-	b.WriteString(l.requirements())
+	b.WriteString(l.requirementsComment())
 	controlLine := 0
 	for _, m := range members {
 		controlLine = max(controlLine, connectSize(m.permissions))

@@ -81,7 +81,7 @@ type Server struct {
 	authenticator *authenticator
 	keys          map[Service]nkeys.KeyPair
 	log           *slog.Logger
-	serverLog     *serverLog
+	serverLog     *serverLogger
 	port          int // port at the last Reopen; guarded by authenticator.mu
 }
 
@@ -92,7 +92,7 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 		return nil, err
 	}
 	o = o.withDefaults()
-	s := &Server{opts: o, authenticator: newAuthenticator(o.UsersLater), log: o.Logger, serverLog: &serverLog{log: o.Logger}}
+	s := &Server{opts: o, authenticator: newAuthenticator(o.UsersLater), log: o.Logger, serverLog: &serverLogger{log: o.Logger}}
 	if err := s.run(ctx, o.Port, o.Users); err != nil {
 		return nil, err
 	}

@@ -297,7 +297,7 @@ func TestStartFailureReturnsCause(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
-	cert, pool := selfSigned(t)
+	cert, pool := newSelfSignedCert(t)
 	p := newTestUser(t, "main", "p", events.RoleProducer)
 	s, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Users: userList(p), Logger: discardLogger(), TLS: &tls.Config{Certificates: []tls.Certificate{cert}}})
 	if err != nil {
@@ -315,7 +315,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-func selfSigned(t *testing.T) (tls.Certificate, *x509.CertPool) {
+func newSelfSignedCert(t *testing.T) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -74,14 +74,14 @@ func inCluster(t *testing.T, seed uint64, test func(*cluster)) {
 	})
 }
 
-// note adds a line to the trace that is printed if the test fails.
-func (c *cluster) note(format string, args ...any) {
+// addTrace adds a line to the trace that is printed if the test fails.
+func (c *cluster) addTrace(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.noteLocked(format, args...)
+	c.addTraceLocked(format, args...)
 }
 
-func (c *cluster) noteLocked(format string, args ...any) {
+func (c *cluster) addTraceLocked(format string, args ...any) {
 	c.trace = append(c.trace, fmt.Sprintf("%8.3fs ", time.Since(c.began).Seconds())+fmt.Sprintf(format, args...))
 }
 
@@ -94,7 +94,7 @@ func (c *cluster) checkEntry(entry events.Stored) error {
 	}
 	c.lastEntry = entry.Seq
 	if opened, ok := entry.Events[0].Data.(events.LedgerOpened); ok && !opened.Standby {
-		c.noteLocked("%s takes over", opened.Writer)
+		c.addTraceLocked("%s takes over", opened.Writer)
 		justified := c.leader == "" || c.leader == opened.Writer || time.Now().Before(c.replaceBy[c.leader])
 		if !justified && !c.anyTakeOver && c.invited != opened.Writer {
 			c.t.Errorf("%s deposed the healthy leader %s at %s", opened.Writer, c.leader, time.Since(c.began))
@@ -131,7 +131,7 @@ func (c *cluster) newProcess(node string) (p *process, start func()) {
 	origin := baseLedger().At.Add(c.randomDuration(0, 200*time.Millisecond))
 	c.nodes[node] = p
 	return p, func() {
-		c.note("%s starts", p.self.Incarnation)
+		c.addTrace("%s starts", p.self.Incarnation)
 		err := p.start(baseLedger().State, func() ledger.Reading {
 			return ledger.Reading{Wall: origin.Add(time.Since(c.began)), Mono: time.Since(c.began)}
 		}, c.timers)
@@ -158,14 +158,14 @@ func (c *cluster) startAll(nodes ...string) (all []*process) {
 }
 
 func (c *cluster) kill(p *process) {
-	c.note("%s is killed", p.self.Incarnation)
+	c.addTrace("%s is killed", p.self.Incarnation)
 	c.allowTakeOver(p, time.Hour)
 	delete(c.nodes, p.self.Node)
 	p.kill()
 }
 
 func (c *cluster) stop(p *process) {
-	c.note("%s stops", p.self.Incarnation)
+	c.addTrace("%s stops", p.self.Incarnation)
 	c.allowTakeOver(p, time.Hour)
 	delete(c.nodes, p.self.Node)
 	p.stop()
@@ -173,7 +173,7 @@ func (c *cluster) stop(p *process) {
 
 // takeOver makes p the leader, as an operator would.
 func (c *cluster) takeOver(p *process) {
-	c.note("%s is told to take over", p.self.Incarnation)
+	c.addTrace("%s is told to take over", p.self.Incarnation)
 	c.mu.Lock()
 	c.invited = p.self.Incarnation
 	c.mu.Unlock()
@@ -192,7 +192,7 @@ func (c *cluster) partition(p *process, d time.Duration) {
 // isolate enables a fault on p for the duration d, and returns immediately. A takeover is justified
 // only if the fault lasts for three probes, and only until the last of those probes has timed out.
 func (c *cluster) isolate(p *process, name string, fault *bool, d time.Duration) {
-	c.note("%s is %s for %s", p.self.Incarnation, name, d)
+	c.addTrace("%s is %s for %s", p.self.Incarnation, name, d)
 	if probe := c.timers.withDefaults().ProbeTimeout; d >= (maxMissedProbes-1)*probe {
 		c.allowTakeOver(p, d+probe+100*time.Millisecond)
 	}
@@ -200,7 +200,7 @@ func (c *cluster) isolate(p *process, name string, fault *bool, d time.Duration)
 }
 
 func (c *cluster) stallLog(d time.Duration) {
-	c.note("the log is down for %s", d)
+	c.addTrace("the log is down for %s", d)
 	c.setFor(&c.net.logDown, d)
 }
 

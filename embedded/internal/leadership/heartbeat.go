@@ -16,9 +16,9 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// leaveGrace is how long a stopping node waits for its in-flight requests. It does not scale with
-// the other timeouts, because any long poll would delay shutdown by the full grace period.
-const leaveGrace = time.Second
+// leaveGracePeriod is how long a stopping node waits for its in-flight requests. It does not scale
+// with the other timeouts, because any long poll would delay shutdown by the full grace period.
+const leaveGracePeriod = time.Second
 
 // Listen subscribes to messages from the other nodes for as long as the connection is open. Call
 // Listen only if the log is shared, and then run [Member.Heartbeats].
@@ -99,7 +99,7 @@ func (m *Member) Leave() {
 	// If this heartbeat is lost, the other nodes detect the departure by timeout.
 	_ = m.roster.SendHeartbeat(m.sendHeartbeat)
 	if len(m.roster.Successors()) > 0 {
-		waitUntil(context.Background(), leaveGrace, func() bool { return m.roster.Busy() == 0 })
+		waitUntil(context.Background(), leaveGracePeriod, func() bool { return m.roster.Busy() == 0 })
 	}
 }
 

@@ -67,7 +67,7 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 // stepDown makes this node a standby. In-flight sends and requests continue.
 func (m *Member) stepDown() {
 	m.roster.SetLeader(m.leader().Incarnation)
-	m.noteLeaderHeard()
+	m.recordLeaderContact()
 	m.ledger.takenOver.Store(false)
 	remote := m.newRemote(m.ledger.State().Branch())
 	m.ledger.useRemote(remote)

@@ -48,7 +48,7 @@ func New(ctx context.Context, cfg Config, authority *Authority, distrust error) 
 	cfg = cfg.withDefaults()
 	m := &Member{cfg: cfg, ledger: authority, takeOvers: make(chan *wire.HandOver), handingOver: make(chan struct{}, 1)}
 	m.roster = roster.New(cfg.Self.Incarnation, cfg.Timers.LeaderTimeout, cfg.Clock.Now, m.afterStall)
-	m.noteLeaderHeard()
+	m.recordLeaderContact()
 	state := cfg.Projection.State().Branch()
 	if distrust == nil && m.isShared() && m.findLeader(ctx) {
 		authority.remote.Store(m.newRemote(state))
@@ -113,7 +113,7 @@ func (m *Member) IsLeaderless() bool {
 	return m.cfg.Clock.Now().Sub(*m.leaderHeard.Load()) > m.cfg.Timers.scale(5*time.Second)
 }
 
-func (m *Member) noteLeaderHeard() {
+func (m *Member) recordLeaderContact() {
 	now := m.cfg.Clock.Now()
 	m.leaderHeard.Store(&now)
 }

@@ -83,7 +83,7 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) bool {
 	if reply.isTwinOf(m.cfg.Self) {
 		m.twin.Store(true)
 	}
-	m.noteLeaderHeard()
+	m.recordLeaderContact()
 	switch reply.phase {
 	case phaseStarting: // not receiving requests yet, so do not assign any to this leader
 	case phaseServing:

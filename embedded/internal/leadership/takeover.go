@@ -51,9 +51,9 @@ func (l *fencedLog) Append(ctx context.Context, entry events.Stored) error {
 	return l.Log.Append(ctx, entry)
 }
 
-// open brings a running writer up to date with the log and records this node as the leader. It
-// returns errOvertaken if `replaces` is set and that node is no longer the leader.
-func (m *Member) open(ctx context.Context, log *fencedLog, replaces *aggregate.Life, upgrade bool) error {
+// openLedger brings a running writer up to date with the log and records this node as the leader.
+// It returns errOvertaken if `replaces` is set and that node is no longer the leader.
+func (m *Member) openLedger(ctx context.Context, log *fencedLog, replaces *aggregate.Life, upgrade bool) error {
 	log.replaces.Store(replaces)
 	defer log.replaces.Store(nil)
 	err := log.writer.CatchUp(ctx)
@@ -79,12 +79,12 @@ func (m *Member) open(ctx context.Context, log *fencedLog, replaces *aggregate.L
 	return err
 }
 
-// openFirst opens the ledger with the writer that New created. It returns false and a nil error if
-// the log or the clock is not trusted.
-func (m *Member) openFirst(ctx context.Context, replaces *aggregate.Life) (opened bool, err error) {
+// openWithFirstWriter opens the ledger with the writer that New created. It returns false and a nil
+// error if the log or the clock is not trusted.
+func (m *Member) openWithFirstWriter(ctx context.Context, replaces *aggregate.Life) (opened bool, err error) {
 	// With several nodes an operator chooses when to upgrade, because nodes that still run an
 	// earlier version cannot read the new format.
-	err = m.open(ctx, m.firstLog, replaces, !m.isShared())
+	err = m.openLedger(ctx, m.firstLog, replaces, !m.isShared())
 	switch {
 	case errors.Is(err, eventlog.ErrUntrusted):
 		return false, nil
@@ -104,7 +104,7 @@ func (m *Member) takeOverAtStart(ctx context.Context) error {
 		probed := m.ledger.State().Head().Writer()
 		replaces = &probed
 	}
-	opened, err := m.openFirst(ctx, replaces)
+	opened, err := m.openWithFirstWriter(ctx, replaces)
 	if errors.Is(err, errOvertaken) {
 		m.stepDown()
 		return nil
@@ -127,7 +127,7 @@ func (m *Member) completeTakeOver(ctx context.Context) bool {
 		if _, trusted := m.ledger.Now(); !trusted {
 			continue
 		}
-		if opened, err := m.openFirst(ctx, nil); err != nil {
+		if opened, err := m.openWithFirstWriter(ctx, nil); err != nil {
 			m.cfg.Logger.Error("cannot become the leader", "error", err)
 		} else if opened {
 			m.cfg.Rules.LoadLate(ctx)
@@ -142,7 +142,7 @@ func (m *Member) completeTakeOver(ctx context.Context) bool {
 func (m *Member) becomeLeader(ctx context.Context, t takeOver) {
 	log := m.newWriter(m.ledger.State().Branch())
 	stopWriter := spawn(log.writer.Run)
-	if err := m.open(ctx, log, t.silent, false); err != nil {
+	if err := m.openLedger(ctx, log, t.silent, false); err != nil {
 		m.cfg.Logger.Warn("cannot become the leader; this node remains a standby", "error", err)
 		stopWriter()
 		m.newestLeader = log.writer.State().Head().Writer()

@@ -93,11 +93,11 @@ func (m *Monitor) Appended(took time.Duration) { m.appends.Observe(took.Seconds(
 // Entry updates the metrics with the next log entry.
 func (m *Monitor) Entry(e *events.Stored) {
 	for i := range e.Events {
-		m.event(&e.Events[i])
+		m.observeEvent(&e.Events[i])
 	}
 }
 
-func (m *Monitor) event(ev *events.Event) {
+func (m *Monitor) observeEvent(ev *events.Event) {
 	switch d := ev.Data.(type) {
 	case events.Dispatched:
 		m.mu.Lock()

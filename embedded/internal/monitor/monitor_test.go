@@ -36,27 +36,27 @@ func newMonitoredLedger(t *testing.T) *monitoredLedger {
 	return w
 }
 
-func (w *monitoredLedger) apply(c aggregate.Command) events.EffectID {
-	w.Helper()
-	d := w.Do(c)
+func (l *monitoredLedger) apply(c aggregate.Command) events.EffectID {
+	l.Helper()
+	d := l.Do(c)
 	if d.Refusal != nil {
-		w.Fatalf("%T: %v", c, d.Refusal)
+		l.Fatalf("%T: %v", c, d.Refusal)
 	}
-	for ; w.seen < len(w.Entries); w.seen++ {
-		w.Entry(&w.Entries[w.seen])
+	for ; l.seen < len(l.Entries); l.seen++ {
+		l.Entry(&l.Entries[l.seen])
 	}
 	return d.EffectID
 }
 
 // send simulates a two-second send with the given outcome and HTTP status.
-func (w *monitoredLedger) send(causal events.CausalID, o events.Outcome, status int64) {
-	w.Helper()
-	id := w.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", causal))
-	w.apply(w.Claim(id))
-	w.Tick(2 * time.Second)
-	report := w.Report(id, o, nil)
+func (l *monitoredLedger) send(causal events.CausalID, o events.Outcome, status int64) {
+	l.Helper()
+	id := l.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", causal))
+	l.apply(l.Claim(id))
+	l.Tick(2 * time.Second)
+	report := l.Report(id, o, nil)
 	report.Result.Evidence.Status = status
-	w.apply(report)
+	l.apply(report)
 }
 
 // The scraped metrics reflect the log.
@@ -98,12 +98,12 @@ func TestMetrics(t *testing.T) {
 }
 
 // scrape reads every series.
-func (w *monitoredLedger) scrape() map[string]string {
-	w.Helper()
+func (l *monitoredLedger) scrape() map[string]string {
+	l.Helper()
 	r := httptest.NewRecorder()
-	w.Handler().ServeHTTP(r, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	l.Handler().ServeHTTP(r, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	if r.Code != http.StatusOK {
-		w.Fatalf("%d: %s", r.Code, r.Body)
+		l.Fatalf("%d: %s", r.Code, r.Body)
 	}
 	all := map[string]string{}
 	for line := range strings.Lines(r.Body.String()) {

@@ -15,7 +15,7 @@ import (
 
 // checkProblem checks that exactly one problem is reported and contains text. If text is empty, it
 // checks that there are no problems.
-func wantProblem(t *testing.T, got []monitor.Problem, text string) {
+func checkProblem(t *testing.T, got []monitor.Problem, text string) {
 	t.Helper()
 	if text == "" && len(got) > 0 || text != "" && (len(got) != 1 || !strings.Contains(got[0].Message, text)) {
 		t.Errorf("got problems %+v, want %q", got, text)
@@ -26,12 +26,12 @@ func TestProblemIsReportedAfterItsGracePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p monitor.Problems
 		p.Raise(monitor.Problem{Check: "a", Message: "first", After: time.Minute})
-		wantProblem(t, p.Current(), "")
+		checkProblem(t, p.Current(), "")
 		time.Sleep(time.Minute)
 		p.Raise(monitor.Problem{Check: "a", Message: "second", After: time.Minute})
-		wantProblem(t, p.Current(), "second")
+		checkProblem(t, p.Current(), "second")
 		p.Clear("a")
-		wantProblem(t, p.Current(), "")
+		checkProblem(t, p.Current(), "")
 	})
 }
 
@@ -39,14 +39,14 @@ func TestFailedAndHangingAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a monitor.Appends
 		a.Begin()
-		wantProblem(t, a.Problems(6), "")
+		checkProblem(t, a.Problems(6), "")
 		time.Sleep(6 * time.Second)
-		wantProblem(t, a.Problems(6), "not been acknowledged for 6s")
+		checkProblem(t, a.Problems(6), "not been acknowledged for 6s")
 		a.End(7, errors.New("an unlisted cause"))
-		wantProblem(t, a.Problems(6), "an unlisted cause")
-		wantProblem(t, a.Problems(7), "")
+		checkProblem(t, a.Problems(6), "an unlisted cause")
+		checkProblem(t, a.Problems(7), "")
 		a.End(7, nil)
-		wantProblem(t, a.Problems(6), "")
+		checkProblem(t, a.Problems(6), "")
 	})
 }
 
@@ -60,28 +60,28 @@ func TestRefusalsBecomeProblems(t *testing.T) {
 		}
 		refuse(wire.UnknownEffect, 10)
 		refuse(wire.LedgerUnavailable, 2)
-		wantProblem(t, r.Problems(), "")
+		checkProblem(t, r.Problems(), "")
 		refuse(wire.CommitUnknown, 1)
 		r.Replied(wire.LedgerStatus, nil)
-		wantProblem(t, r.Problems(), "an unlisted cause")
+		checkProblem(t, r.Problems(), "an unlisted cause")
 		r.Replied(wire.EffectGet, nil)
-		wantProblem(t, r.Problems(), "")
+		checkProblem(t, r.Problems(), "")
 
 		full := wire.NewError(wire.CapacityExhausted, "no space for payloads")
 		r.Full("charge", full)
 		r.Accepted("email")
-		wantProblem(t, r.Problems(), "no space for payloads")
+		checkProblem(t, r.Problems(), "no space for payloads")
 		r.Accepted("charge")
-		wantProblem(t, r.Problems(), "")
+		checkProblem(t, r.Problems(), "")
 
 		r.Explain()
 		r.Full("charge", full)
-		wantProblem(t, r.Problems(), "")
+		checkProblem(t, r.Problems(), "")
 		time.Sleep(time.Minute)
 		r.Full("charge", full)
-		wantProblem(t, r.Problems(), "capacity_exhausted")
+		checkProblem(t, r.Problems(), "capacity_exhausted")
 		time.Sleep(5 * time.Minute)
-		wantProblem(t, r.Problems(), "")
+		checkProblem(t, r.Problems(), "")
 	})
 }
 
@@ -99,13 +99,13 @@ func TestReplicasReportsLaggingServer(t *testing.T) {
 			return nil
 		}
 		for last := uint64(100); last <= 500; last += 100 { // a busy follower
-			wantProblem(t, observe(last, jetstream.PeerInfo{Lag: 3}), "")
+			checkProblem(t, observe(last, jetstream.PeerInfo{Lag: 3}), "")
 		}
-		wantProblem(t, observe(600, jetstream.PeerInfo{Lag: 103}), "")
-		wantProblem(t, observe(700, jetstream.PeerInfo{Lag: 203}), "2 of 3 log replicas are up to date: the NATS server c has not caught up")
-		wantProblem(t, observe(700, jetstream.PeerInfo{Current: true}), "")
-		wantProblem(t, observe(700, jetstream.PeerInfo{Offline: true}), "server c is offline")
-		wantProblem(t, observe(700, jetstream.PeerInfo{Active: time.Minute}), "server c is offline")
+		checkProblem(t, observe(600, jetstream.PeerInfo{Lag: 103}), "")
+		checkProblem(t, observe(700, jetstream.PeerInfo{Lag: 203}), "2 of 3 log replicas are up to date: the NATS server c has not caught up")
+		checkProblem(t, observe(700, jetstream.PeerInfo{Current: true}), "")
+		checkProblem(t, observe(700, jetstream.PeerInfo{Offline: true}), "server c is offline")
+		checkProblem(t, observe(700, jetstream.PeerInfo{Active: time.Minute}), "server c is offline")
 	})
 }
 

@@ -19,11 +19,11 @@ const (
 // Replicas detects servers whose replica of a stream is out of date. The zero value is ready for
 // use.
 type Replicas struct {
-	behind map[string]backlog
+	behind map[string]replicaLag
 }
 
-// backlog records that a server is missing entry seq, and when that was first observed.
-type backlog struct {
+// replicaLag records that a server is missing entry seq, and when that was first observed.
+type replicaLag struct {
 	seq   uint64
 	since time.Time
 }
@@ -35,7 +35,7 @@ func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 		return Problem{}, false // only the stream's leader knows its followers
 	}
 	var problems []string
-	behind, last := map[string]backlog{}, info.State.LastSeq
+	behind, last := map[string]replicaLag{}, info.State.LastSeq
 	for _, server := range info.Cluster.Replicas {
 		if server.Offline || server.Active > maxReplicaSilence {
 			problems = append(problems, "the NATS server "+server.Name+" is offline")
@@ -48,7 +48,7 @@ func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 		// entry.
 		b, known := r.behind[server.Name]
 		if !known || server.Lag > 0 && last >= b.seq+server.Lag {
-			b = backlog{last, time.Now()}
+			b = replicaLag{last, time.Now()}
 		}
 		behind[server.Name] = b
 		if time.Since(b.since) >= maxReplicaLag {

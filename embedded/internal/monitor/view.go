@@ -99,15 +99,15 @@ var (
 )
 
 // Describe implements [prometheus.Collector].
-func (s viewCollector) Describe(out chan<- *prometheus.Desc) {
+func (c viewCollector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range descriptions {
 		out <- d
 	}
 }
 
 // Collect implements [prometheus.Collector].
-func (s viewCollector) Collect(out chan<- prometheus.Metric) {
-	v := s.view()
+func (c viewCollector) Collect(out chan<- prometheus.Metric) {
+	v := c.view()
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}

@@ -59,10 +59,10 @@ func (b *burst) isDue() bool {
 type outbox struct {
 	// noticeFor returns the notice for a delivery, or how long to wait before retrying. It returns
 	// neither if the effect no longer needs attention.
-	about  func(delivery) (*Notice, time.Duration)
-	post   func(context.Context, *Notice) error
-	link   func(path string) string
-	bursts map[string]*burst
+	noticeFor func(delivery) (*Notice, time.Duration)
+	post      func(context.Context, *Notice) error
+	link      func(path string) string
+	bursts    map[string]*burst
 }
 
 // add posts the notice for a delivery, or keeps the delivery for a summary.
@@ -93,7 +93,7 @@ func (o *outbox) add(ctx context.Context, p pendingDelivery) error {
 // noticeOf returns the notice for a delivery. If no notice is due, it postpones or acknowledges the
 // delivery.
 func (o *outbox) noticeOf(p pendingDelivery) (*Notice, error) {
-	switch notice, after := o.about(p.delivery); {
+	switch notice, after := o.noticeFor(p.delivery); {
 	case after > 0:
 		return nil, p.NakWithDelay(after)
 	case notice == nil:

@@ -31,7 +31,7 @@ func TestBurstIsSummarized(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var posted []*Notice
 			out := &outbox{bursts: map[string]*burst{}, link: func(path string) string { return path },
-				about: func(d delivery) (*Notice, time.Duration) {
+				noticeFor: func(d delivery) (*Notice, time.Duration) {
 					return &Notice{On: home.NotifyUnknown, Operation: "charge", EffectID: events.EffectID(d.Data())}, 0
 				},
 				post: func(_ context.Context, n *Notice) error {

@@ -41,8 +41,8 @@ func readNotifiedAt(file string) (notifiedAt, error) {
 	return t, err
 }
 
-func (t notifiedAt) write(file string) error {
-	text, err := json.Marshal(t, json.Deterministic(true))
+func (n notifiedAt) write(file string) error {
+	text, err := json.Marshal(n, json.Deterministic(true))
 	if err != nil {
 		return err
 	}

@@ -91,11 +91,11 @@ func (n *Notifier) Effects(ctx context.Context) {
 	}
 	slices.Sort(subjects)
 	defer func() { // the next leader posts the remaining notifications
-		n.to.forget()
+		n.to.resetFailures()
 		n.Problems.Clear(checkReceiver)
 		n.Problems.Clear(checkFeed)
 	}()
-	out := &outbox{about: n.noticeForDelivery, post: n.post, link: n.Link, bursts: map[string]*burst{}}
+	out := &outbox{noticeFor: n.noticeForDelivery, post: n.post, link: n.Link, bursts: map[string]*burst{}}
 	// Record the starting point now, so that no events are skipped if the feed does not exist yet.
 	n.firstEvent = n.State().Head().Events + 1
 	for ctx.Err() == nil {

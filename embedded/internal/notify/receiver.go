@@ -58,8 +58,8 @@ func (r *receiver) failure() error {
 	return r.cause
 }
 
-// forget resets the failure count but keeps the backoff.
-func (r *receiver) forget() {
+// resetFailures resets the failure count but keeps the backoff.
+func (r *receiver) resetFailures() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.failures, r.cause = 0, nil
@@ -74,7 +74,7 @@ func (r *receiver) post(ctx context.Context, n *Notice) error {
 	}
 	retryAfter, err := r.send(ctx, n)
 	if err == nil {
-		r.forget()
+		r.resetFailures()
 	} else if ctx.Err() == nil {
 		r.mu.Lock()
 		defer r.mu.Unlock()

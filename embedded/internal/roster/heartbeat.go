@@ -38,7 +38,7 @@ func (r *Roster) Tick() {
 		if q.Command && q.duty == Serve {
 			q.duty = Unknown // Q3
 		}
-		q.assignee, q.assignedAt, q.taken = r.pick(id, q.assignee), now, false
+		q.assignee, q.assignedAt, q.taken = r.pickNode(id, q.assignee), now, false
 		if q.assignee == r.self {
 			mine = append(mine, r.claim(q))
 		}
@@ -53,7 +53,7 @@ func (r *Roster) Tick() {
 }
 
 // claim assigns a buffered request to this node.
-func (r *Roster) claim(q *request) assignment {
+func (r *Roster) claim(q *bufferedRequest) assignment {
 	delete(r.kept, q.ID)
 	r.take(q.ID)
 	return assignment{q.Act, q.duty}
@@ -257,7 +257,7 @@ func (r *Roster) CancelCede() {
 	r.mu.Lock()
 	to := r.successor
 	r.successor = ""
-	mine := r.inherit(to)
+	mine := r.takeOverCommands(to)
 	r.mu.Unlock()
 	runAssignments(mine)
 }
@@ -268,14 +268,14 @@ func (r *Roster) TakeOver(from events.Incarnation, taken []ID) {
 	r.mu.Lock()
 	r.leader, r.successor, r.heir = r.self, "", ""
 	r.markTaken(from, taken)
-	mine := r.inherit(from)
+	mine := r.takeOverCommands(from)
 	r.mu.Unlock()
 	runAssignments(mine)
 }
 
 // takeOverCommands claims the commands that were assigned to another node, but that the other node
 // has not taken.
-func (r *Roster) inherit(from events.Incarnation) []assignment {
+func (r *Roster) takeOverCommands(from events.Incarnation) []assignment {
 	var mine []assignment
 	for _, q := range r.kept {
 		if q.Command && q.duty == Serve && q.assignee == from && !q.taken {

@@ -29,7 +29,7 @@ func IDOf(reply string) ID { return ID(digest(reply) >> 11) }
 func digest(s string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(s))
-	return mix(h.Sum64())
+	return mix64(h.Sum64())
 }
 
 // A Request is one request that a node has received. Act is called at most once, with no lock held.
@@ -73,7 +73,7 @@ type Roster struct {
 	successor     events.Incarnation // the node that this node, as the leader, is handing over to
 	heir          events.Incarnation // the node that another leader is handing over to
 	nodes         map[events.Incarnation]node
-	kept          map[ID]*request
+	kept          map[ID]*bufferedRequest
 	takenByOthers map[ID]time.Time // requests that others have taken, and when they reported it
 	own           map[ID]struct{}  // requests that this node has taken and not replied to
 	nextBeat      wire.NodeBeat    // the next heartbeat
@@ -89,7 +89,7 @@ type node struct {
 
 // A bufferedRequest is a request that is assigned to another node, and is kept in case that node
 // fails.
-type request struct {
+type bufferedRequest struct {
 	Request
 	duty       Duty
 	assignee   events.Incarnation
@@ -101,7 +101,7 @@ type request struct {
 // been silent for the given time. The `woken` callback is called after this process has stalled,
 // and must call [Roster.Awake] once the requests that arrived during the stall have been read.
 func New(self events.Incarnation, silence time.Duration, now func() time.Time, woken func()) *Roster {
-	return &Roster{self: self, timers: newTimers(silence), now: now, onStallEnd: woken, absent: true, nodes: map[events.Incarnation]node{}, kept: map[ID]*request{},
+	return &Roster{self: self, timers: newTimers(silence), now: now, onStallEnd: woken, absent: true, nodes: map[events.Incarnation]node{}, kept: map[ID]*bufferedRequest{},
 		takenByOthers: map[ID]time.Time{}, own: map[ID]struct{}{}, nextBeat: wire.NodeBeat{Incarnation: self}}
 }
 
@@ -122,7 +122,7 @@ func (r *Roster) Receive(q Request) {
 		return
 	}
 	if len(r.kept) < maxBufferedRequests {
-		r.kept[q.ID] = &request{Request: q, duty: duty, assignee: by, assignedAt: r.now()}
+		r.kept[q.ID] = &bufferedRequest{Request: q, duty: duty, assignee: by, assignedAt: r.now()}
 	}
 	r.mu.Unlock()
 }
@@ -132,7 +132,7 @@ func (r *Roster) Receive(q Request) {
 func (r *Roster) assign(q Request) (events.Incarnation, Duty) {
 	switch {
 	case !q.Command:
-		return r.pick(q.ID, ""), Serve
+		return r.pickNode(q.ID, ""), Serve
 	case r.successor != "":
 		return r.successor, Serve
 	case r.leader == r.self && r.draining && len(r.nodes) > 0: // Q4
@@ -146,9 +146,9 @@ func (r *Roster) assign(q Request) (events.Incarnation, Duty) {
 	}
 	// A silent leader may still receive the request, and another standby may have just taken over.
 	if r.leader != "" && r.leader != r.gone && !r.vacant || r.hasPeers() {
-		return r.pick(q.ID, ""), Unknown
+		return r.pickNode(q.ID, ""), Unknown
 	}
-	return r.pick(q.ID, ""), Refuse
+	return r.pickNode(q.ID, ""), Refuse
 }
 
 // take records that this node will reply to a request.
@@ -188,13 +188,13 @@ func (r *Roster) hasPeers() bool {
 	return false
 }
 
-// pick chooses a live node by rendezvous hashing, avoiding the excluded node if possible. All nodes
-// make the same choice, and requests are spread evenly.
-func (r *Roster) pick(id ID, exclude events.Incarnation) events.Incarnation {
+// pickNode chooses a live node by rendezvous hashing, avoiding the excluded node if possible. All
+// nodes make the same choice, and requests are spread evenly.
+func (r *Roster) pickNode(id ID, exclude events.Incarnation) events.Incarnation {
 	var best events.Incarnation
 	var maxWeight uint64
 	consider := func(i events.Incarnation) {
-		if weight := mix(digest(string(i)) ^ uint64(id)); best == "" || weight > maxWeight {
+		if weight := mix64(digest(string(i)) ^ uint64(id)); best == "" || weight > maxWeight {
 			best, maxWeight = i, weight
 		}
 	}
@@ -209,8 +209,8 @@ func (r *Roster) pick(id ID, exclude events.Incarnation) events.Incarnation {
 	return best
 }
 
-// mix is the splitmix64 finalizer.
-func mix(x uint64) uint64 {
+// mix64 is the splitmix64 finalizer.
+func mix64(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31

@@ -32,19 +32,19 @@ func newCluster(t *testing.T, names ...events.Incarnation) *cluster {
 }
 
 // advance moves the clock forward and exchanges heartbeats.
-func (w *cluster) advance(d time.Duration) {
-	w.Helper()
+func (c *cluster) advance(d time.Duration) {
+	c.Helper()
 	const step = 100 * time.Millisecond
 	for ; d > 0; d -= step {
-		w.time = w.time.Add(step)
-		for name, r := range w.nodes {
-			if w.stalled[name] {
+		c.time = c.time.Add(step)
+		for name, r := range c.nodes {
+			if c.stalled[name] {
 				continue
 			}
 			r.Tick()
 			_ = r.SendHeartbeat(func(b wire.NodeBeat) error {
-				for to, other := range w.nodes {
-					if !w.stalled[to] {
+				for to, other := range c.nodes {
+					if !c.stalled[to] {
 						other.RecordHeartbeat(b)
 					}
 				}
@@ -55,32 +55,32 @@ func (w *cluster) advance(d time.Duration) {
 }
 
 // deliver delivers a request to every node that is not stalled or excluded.
-func (w *cluster) deliver(reply string, command bool, but ...events.Incarnation) ID {
+func (c *cluster) deliver(reply string, command bool, but ...events.Incarnation) ID {
 	id := IDOf(reply)
-	for name, r := range w.nodes {
-		if w.stalled[name] || len(but) > 0 && but[0] == name {
+	for name, r := range c.nodes {
+		if c.stalled[name] || len(but) > 0 && but[0] == name {
 			continue
 		}
-		r.Receive(w.request(name, id, command))
+		r.Receive(c.request(name, id, command))
 	}
 	return id
 }
 
-func (w *cluster) request(name events.Incarnation, id ID, command bool) Request {
+func (c *cluster) request(name events.Incarnation, id ID, command bool) Request {
 	return Request{ID: id, Command: command, Act: func(d Duty) {
-		w.mu.Lock()
-		w.acts[id] = append(w.acts[id], fmt.Sprint(name, d))
-		w.mu.Unlock()
-		w.nodes[name].Answered(id)
+		c.mu.Lock()
+		c.acts[id] = append(c.acts[id], fmt.Sprint(name, d))
+		c.mu.Unlock()
+		c.nodes[name].Answered(id)
 	}}
 }
 
-func (w *cluster) assertActs(id ID, want ...string) {
-	w.Helper()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if got := w.acts[id]; fmt.Sprint(got) != fmt.Sprint(want) {
-		w.Errorf("got actions %v, want %v", got, want)
+func (c *cluster) assertActs(id ID, want ...string) {
+	c.Helper()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if got := c.acts[id]; fmt.Sprint(got) != fmt.Sprint(want) {
+		c.Errorf("got actions %v, want %v", got, want)
 	}
 }
 

@@ -28,8 +28,8 @@ func (s *Syncer) authorize(ctx context.Context) error {
 	return nil
 }
 
-// authorizeLogged acquires the lock and calls [Syncer.authorize].
-func (s *Syncer) authorizeLogged(ctx context.Context) error {
+// authorizeUsersInLog acquires the lock and calls [Syncer.authorize].
+func (s *Syncer) authorizeUsersInLog(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.authorize(ctx)
@@ -58,7 +58,7 @@ func (s *Syncer) AuthorizeUnchanged() error {
 func (s *Syncer) FollowUsers(ctx context.Context) {
 	for known := int64(-1); ctx.Err() == nil; {
 		if now := s.cfg.Ledger.State().AccessRevision(); now != known {
-			if err := s.authorizeLogged(ctx); err == nil {
+			if err := s.authorizeUsersInLog(ctx); err == nil {
 				known = now
 			} else if ctx.Err() == nil {
 				s.cfg.Logger.Warn("cannot authorize the changed users yet; retrying", "error", err)

@@ -14,9 +14,9 @@ import (
 	"github.com/effectd/effectd/projector/heads"
 )
 
-// ownerMetadata is the metadata key that stores the identity of a consumer's user. A later user
+// ownerMetadataKey is the metadata key that stores the identity of a consumer's user. A later user
 // with the same name gets a new consumer, instead of resuming at the previous user's position.
-const ownerMetadata = "effectd-user"
+const ownerMetadataKey = "effectd-user"
 
 // syncConsumers creates the durable consumers through which users read streams, and deletes those
 // of removed users. Users may not create consumers themselves. Auditors read the log, the feed and
@@ -27,7 +27,7 @@ func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 	for _, u := range users {
 		var owner map[string]string
 		if s.cfg.Ledger.State().Format() >= 2 {
-			owner = map[string]string{ownerMetadata: u.Identity()}
+			owner = map[string]string{ownerMetadataKey: u.Identity()}
 		}
 		if u.Role == events.RoleAuditor {
 			own := jetstream.ConsumerConfig{Durable: natsserver.AuditConsumer(u.Tenant, u.Principal), Metadata: owner}
@@ -60,11 +60,12 @@ func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 	return setConsumers(ctx, js, wire.DenialStream, natsserver.DenialConsumers, denials)
 }
 
-// deleteFormerUserConsumer deletes a consumer if it belongs to a previous user with the same name.
-func deleteFormerUserConsumer(ctx context.Context, js jetstream.JetStream, stream string, want jetstream.ConsumerConfig) error {
+// deletePreviousUserConsumer deletes a consumer if it belongs to a previous user with the same
+// name.
+func deletePreviousUserConsumer(ctx context.Context, js jetstream.JetStream, stream string, want jetstream.ConsumerConfig) error {
 	known, err := js.Consumer(ctx, stream, want.Durable)
 	if err == nil {
-		if owner := known.CachedInfo().Config.Metadata[ownerMetadata]; owner == "" || owner == want.Metadata[ownerMetadata] {
+		if owner := known.CachedInfo().Config.Metadata[ownerMetadataKey]; owner == "" || owner == want.Metadata[ownerMetadataKey] {
 			return nil
 		}
 		err = js.DeleteConsumer(ctx, stream, want.Durable)
@@ -104,7 +105,7 @@ func setConsumers(ctx context.Context, js jetstream.JetStream, stream, prefix st
 	kept := map[string]bool{}
 	for _, c := range want {
 		c.AckPolicy, c.MaxDeliver, c.MaxAckPending = jetstream.AckExplicitPolicy, -1, 1024
-		if err := deleteFormerUserConsumer(ctx, js, stream, c); err != nil {
+		if err := deletePreviousUserConsumer(ctx, js, stream, c); err != nil {
 			return err
 		}
 		if _, err := js.CreateOrUpdateConsumer(ctx, stream, c); err != nil {

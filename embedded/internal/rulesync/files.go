@@ -42,16 +42,16 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 		err = s.checkOperatorRemains(p.users)
 	}
 	add(err)
-	p.contracts, err = LoadContracts(s.cfg.Home, s.registered)
+	p.contracts, err = LoadContracts(s.cfg.Home, s.registeredDigest)
 	known := s.policyOperations(p.contracts)
 	if err != nil {
 		known = nil // The set of operations that the policy may refer to is unknown.
 	} else {
-		err = CheckVersions(p.contracts, s.registered)
+		err = CheckVersions(p.contracts, s.registeredDigest)
 	}
 	add(err)
 	add(s.checkContracts(p.contracts))
-	p.retired, err = LoadRetired(s.cfg.Home, p.contracts, s.registered)
+	p.retired, err = LoadRetired(s.cfg.Home, p.contracts, s.registeredDigest)
 	add(err)
 	p.policy, err = loadPolicy(s.cfg.Home.PolicyFile(), known)
 	add(err)
@@ -71,7 +71,7 @@ func (s *Syncer) checkContracts(contracts []*operation.Contract) error {
 	var errs []error
 	for _, c := range contracts {
 		warnings := c.Warnings()
-		if invalid := c.CheckSecrets(s.cfg.Secret); s.registered(c.Name, c.Version) != "" {
+		if invalid := c.CheckSecrets(s.cfg.Secret); s.registeredDigest(c.Name, c.Version) != "" {
 			warnings = slices.Concat(warnings, []operation.Fault(invalid))
 		} else if len(invalid) > 0 {
 			errs = append(errs, invalid)
@@ -111,8 +111,8 @@ func (s *Syncer) checkOperatorRemains(users []events.User) error {
 	return nil
 }
 
-// registered implements [Registry] with the operations in the log.
-func (s *Syncer) registered(name events.OperationName, version int64) events.Digest {
+// registeredDigest implements [Registry] with the operations in the log.
+func (s *Syncer) registeredDigest(name events.OperationName, version int64) events.Digest {
 	if known := s.cfg.Ledger.State().Operation(name, version); known != nil {
 		return known.Contract.Digest
 	}

@@ -131,7 +131,7 @@ func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract) 
 	var all errgroup.Group
 	all.SetLimit(maxRegistrations)
 	for _, c := range contracts {
-		if s.registered(c.Name, c.Version) == c.Digest {
+		if s.registeredDigest(c.Name, c.Version) == c.Digest {
 			continue
 		}
 		all.Go(func() error {

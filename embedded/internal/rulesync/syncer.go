@@ -132,7 +132,7 @@ func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	err := s.load(ctx)
 	unloadable := errors.Is(err, home.ErrTableTooLong) || errors.Is(err, events.ErrNewer)
 	if errors.Is(err, ErrOutdated) || unloadable && s.cfg.Ledger.State().AccessRevision() > 0 {
-		s.noteRefusal(err)
+		s.recordRefusal(err)
 		err = s.authorize(ctx)
 	}
 	if errors.Is(err, errNoConsumers) { // for example, while the NATS servers elect a leader
@@ -153,7 +153,7 @@ func (s *Syncer) LoadLate(ctx context.Context) {
 		return
 	}
 	s.announceStart(err)
-	if err := s.authorizeLogged(ctx); err != nil {
+	if err := s.authorizeUsersInLog(ctx); err != nil {
 		s.cfg.Logger.Error("cannot authorize the users in the log", "error", err)
 	}
 }
@@ -186,15 +186,15 @@ func (s *Syncer) announceStart(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
-		s.noteRefusal(err)
+		s.recordRefusal(err)
 	}
 	if err := s.cfg.Announce(s.result); err != nil {
 		s.cfg.Logger.Warn("cannot write the configuration load status to node.json", "error", err)
 	}
 }
 
-// noteRefusal records why the files were not loaded. The caller must hold s.mu.
-func (s *Syncer) noteRefusal(err error) {
+// recordRefusal records why the files were not loaded. The caller must hold s.mu.
+func (s *Syncer) recordRefusal(err error) {
 	s.cfg.Logger.Error("the configuration files were not loaded; the rules in the log remain in force", "error", err)
 	s.result.Refused = err.Error()
 }

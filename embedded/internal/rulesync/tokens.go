@@ -27,7 +27,7 @@ func (s *Syncer) revokeTokens(ctx context.Context) error {
 		} else if err := s.submit(ctx, aggregate.RemoveToken{User: t.User, ID: t.ID}); err != nil {
 			return err
 		}
-		s.noteTokenResult(c, refusal)
+		s.recordTokenResult(c, refusal)
 		_, err := s.cfg.Home.DequeueToken(c)
 		return err
 	})
@@ -48,7 +48,7 @@ func (s *Syncer) addTokens(ctx context.Context) error {
 		} else if err := s.submit(ctx, aggregate.AddToken{Token: c.Token, UserID: c.UserID}); err != nil && !errors.As(err, &refusal) {
 			refusal = wire.NewError(wire.CommitUnknown, err.Error())
 		}
-		s.noteTokenResult(c, refusal)
+		s.recordTokenResult(c, refusal)
 		return nil
 	})
 }
@@ -64,9 +64,9 @@ func (s *Syncer) forEachTokenChange(remove bool, apply func(wire.TokenChange) er
 	return err
 }
 
-// noteTokenResult logs the result of a token change, and records the result for the CLI command
+// recordTokenResult logs the result of a token change, and records the result for the CLI command
 // that is waiting for it.
-func (s *Syncer) noteTokenResult(c wire.TokenChange, refusal *wire.Error) {
+func (s *Syncer) recordTokenResult(c wire.TokenChange, refusal *wire.Error) {
 	log := s.cfg.Logger.With("user", c.Token.User, "id", c.Token.ID)
 	switch {
 	case refusal != nil && c.Remove:

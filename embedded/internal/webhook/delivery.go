@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// sendGrace is how long a webhook waits if it arrives before the response to the corresponding
-	// send. Waiting is worthwhile, because most services redeliver a webhook only after several
-	// minutes.
-	sendGrace    = time.Second
-	pollInterval = 20 * time.Millisecond
+	// sendGracePeriod is how long a webhook waits if it arrives before the response to the
+	// corresponding send. Waiting is worthwhile, because most services redeliver a webhook only
+	// after several minutes.
+	sendGracePeriod = time.Second
+	pollInterval    = 20 * time.Millisecond
 )
 
 // A delivery is a webhook whose signature has been verified.
@@ -68,7 +68,7 @@ func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effe
 	if err != nil {
 		return nil, nil, err
 	}
-	e, c, err := h.find(state, d)
+	e, c, err := h.findEffect(state, d)
 	var running []events.EffectID
 	switch {
 	case err != nil:
@@ -80,14 +80,14 @@ func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effe
 	if len(running) == 0 {
 		return e, c, err
 	}
-	grace, cancel := context.WithTimeout(ctx, sendGrace)
+	grace, cancel := context.WithTimeout(ctx, sendGracePeriod)
 	defer cancel()
 	for isAnyRunning(h.cfg.Ledger.State(), running) && wait.For(grace, pollInterval) {
 	}
 	if state, err = h.cfg.Current(ctx); err != nil {
 		return nil, nil, err
 	}
-	if e, c, err = h.find(state, d); err == nil && e == nil && isAnyRunning(state, running) {
+	if e, c, err = h.findEffect(state, d); err == nil && e == nil && isAnyRunning(state, running) {
 		err = errors.New("no effect has this provider reference yet, but a send that may return the reference is still in flight")
 	}
 	return e, c, err
@@ -124,9 +124,9 @@ func isAnyRunning(s *aggregate.State, ids []events.EffectID) bool {
 	return slices.ContainsFunc(ids, func(id events.EffectID) bool { return isRunning(s.Effect(id)) }) || s.Unread() != nil
 }
 
-// find returns the effect that the delivery identifies under the rules of that effect's contract
-// version (K2). It fails if this node cannot check the signature for that version.
-func (h *Handler) find(s *aggregate.State, d *delivery) (*aggregate.Effect, *operation.Contract, error) {
+// findEffect returns the effect that the delivery identifies under the rules of that effect's
+// contract version (K2). It fails if this node cannot check the signature for that version.
+func (h *Handler) findEffect(s *aggregate.State, d *delivery) (*aggregate.Effect, *operation.Contract, error) {
 	s = s.Reading()
 	var unverifiable error
 	for _, c := range d.verified {
