@@ -38,8 +38,8 @@ func (e *Effect) applyAdmissionRefused(d events.AdmissionRefused, at events.Inst
 	e.NotAdmitted = &NotAdmitted{AdmissionRefused: d, At: at, Times: times}
 }
 
-// admitErrorView returns the reason why an effect was not admitted, or nil if it was admitted or
-// admission was never refused.
+// admitErrorView returns the reason why an effect was not admitted. It returns nil if the effect
+// was admitted or its admission was never refused.
 func (e *Effect) admitErrorView(shown wire.State) *wire.AdmitError {
 	if shown != wire.StatePermitted && shown != wire.StateRefused {
 		return nil
@@ -50,7 +50,7 @@ func (e *Effect) admitErrorView(shown wire.State) *wire.AdmitError {
 	return e.AdmitError
 }
 
-// prefixField prefixes a message with the name of its field.
+// prefixField prefixes an error message with the name of the request field that caused the error.
 func prefixField(field, message string) string {
 	if field == "" {
 		return message

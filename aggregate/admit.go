@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxUncheckedLines is the most lines that a reservation may have before its encoded size is
-// checked against the record limit. An ordinary task tree needs no more.
+// maxUncheckedLines is the maximum number of lines that a reservation can have without its encoded
+// size being checked against the record limit. A typical task tree stays within this number.
 const maxUncheckedLines = 6
 
 // decide consumes the permit of a prepared effect (SPEC 7).
@@ -60,9 +60,9 @@ func (t *draft) recordLapse(e *Effect) *Effect {
 	return e
 }
 
-// admit checks a permitted effect at ledger time and emits the event that consumes its permit. If
-// there is not enough budget or capacity, the effect stays permitted. If the effect is no longer
-// authorized, it is refused.
+// admit checks a permitted effect at ledger time and emits the event that consumes the permit. If
+// there is not enough budget or capacity, the effect stays permitted. An effect that is no longer
+// authorized is refused.
 func (t *draft) admit(e *Effect) *wire.Error {
 	if reason := t.s.endReason(e, t.in.At); reason != "" {
 		t.end(e, events.SystemActor, reason)
@@ -74,9 +74,9 @@ func (t *draft) admit(e *Effect) *wire.Error {
 	return t.consumePermit(e)
 }
 
-// consumePermit admits an authorized effect if its run, the budgets and the limits allow it.
-// Otherwise it records the refusal. An unapproved duplicate is ended, because an effect gets only
-// one permit and this permit does not allow a duplicate.
+// consumePermit admits an authorized effect if its run, the budgets and the limits allow the
+// admission, and otherwise records the refusal. It ends an unapproved duplicate, because the
+// effect's only permit does not allow duplication.
 func (t *draft) consumePermit(e *Effect) *wire.Error {
 	if t.s.isUnapprovedDuplicate(e, t.in.At) {
 		t.end(e, events.SystemActor, events.ReasonDuplicate)
@@ -123,8 +123,8 @@ func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Er
 	return admitted, nil
 }
 
-// endReason returns the reason why an unclaimed effect has lost its authority, or "" if it has not.
-// This is the check of SPEC 7 without the budget.
+// endReason returns the reason why an unclaimed effect is no longer authorized, or "" if the effect
+// is still authorized. It performs the checks of SPEC 7, except for the budget check.
 func (s *State) endReason(e *Effect, at events.Instant) events.Reason {
 	if reason := s.lapseReason(e, at); reason != "" {
 		return reason
@@ -176,8 +176,8 @@ func (s *State) lapseReason(e *Effect, at events.Instant) events.Reason {
 	return s.closeReason(e, at)
 }
 
-// closeReason returns the reason why the effect's task, operation or run no longer authorizes it,
-// or "". It ignores the effect's own expiry.
+// closeReason returns the reason why the effect's task, operation or run no longer authorizes the
+// effect, or "" if all three still do. It ignores the effect's own expiry.
 func (s *State) closeReason(e *Effect, at events.Instant) events.Reason {
 	chain := s.ancestry(e.Tenant, e.TaskID())
 	if len(chain) == 0 || !chain[0].Holds(e.Actor()) || isRemovedAfter(chain, e.Actor(), e.PreparedIn) {

@@ -15,8 +15,8 @@ type AmendTask struct {
 	Caller
 	Request   wire.TaskAmendRequest
 	ExpiresAt events.Instant // zero if the request keeps the expiry
-	// Location is the time zone of the request or, if it has none, of the task. It is nil if the
-	// task has none either.
+	// Location is the time zone specified in the request, falling back to the task's time zone. It
+	// is nil if neither is set.
 	Location *time.Location
 }
 
@@ -33,7 +33,7 @@ type Amendments struct {
 	Removed map[events.Actor]events.Position `json:"removed,omitempty"`
 }
 
-// Revision returns 1 plus the number of the task's amendments.
+// Revision returns the task's revision, which starts at 1 and increases with each amendment.
 func (t *Task) Revision() int64 {
 	if t.Amended == nil {
 		return 1
@@ -86,7 +86,7 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// checkProducer checks that a producer may amend the first task of a chain.
+// checkProducer checks that the calling producer may amend chain[0], the target task.
 func (c AmendTask) checkProducer(t *draft, chain []*Task) *wire.Error {
 	switch task := chain[0]; {
 	case len(chain) == 1 || !t.s.isOpener(task, c.Actor()):
@@ -140,7 +140,7 @@ func sameZone(a, b *events.Zone, at events.Instant) bool {
 	return a.String() == b.String() && x[0].Seconds == y[0].Seconds && slices.Equal(x[1:], y[1:])
 }
 
-// check checks the new terms against the task's accounts and its parent.
+// check validates the new terms against the task's accounts and the parent task.
 func (c AmendTask) check(t *draft, user events.User, chain []*Task, d *events.TaskAmended) *wire.Error {
 	if refusal := checkHolderTenants(c.Tenant, d.Holders); refusal != nil {
 		return refusal
@@ -160,7 +160,7 @@ func (c AmendTask) check(t *draft, user events.User, chain []*Task, d *events.Ta
 	return t.checkWithinParent(user, chain[1], d.Budgets, d.Holders)
 }
 
-// amendTask folds an amendment.
+// amendTask applies a TaskAmended event to the state.
 func (s *State) amendTask(ev *events.Event, pos events.Position, d events.TaskAmended) {
 	var added []Limit
 	s.changeTask(ev.Tenant, ev.TaskID, func(t *Task) {
@@ -226,7 +226,7 @@ func (t *Task) original() events.TaskOpened {
 		Limits: t.limitTerms(), Parent: t.Parent, Require: t.Require, Zone: t.Zone}
 }
 
-// grantedAt returns the position at which a holder was given the task.
+// grantedAt returns the log position at which the named user became a holder of the task.
 func (t *Task) grantedAt(name events.Actor) events.Position {
 	if t.Amended != nil {
 		if pos, ok := t.Amended.Granted[name]; ok {

@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide records an approval of a waiting effect, and issues the permit once the effect has all the
-// approvals that it needs. The signature must cover exactly the effect's binding.
+// decide records an approval of a waiting effect, and issues the permit once all required approvals
+// are present. The signature must cover exactly the effect's binding.
 func (c Approve) decide(t *draft) *wire.Error {
 	e, user, refusal := t.approvableEffect(c.Caller, c.EffectID)
 	if refusal != nil {
@@ -56,8 +56,9 @@ func (c Approve) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// admitError returns the reason why an approval fails to admit its effect, or nil. Log format 1
-// does not record the reason, so it is recomputed from the state whenever the permit is folded.
+// admitError returns the reason why an approved effect cannot be admitted, or nil if it can. Log
+// format 1 does not record the reason, so the reason is recomputed whenever the permit is applied
+// to the state.
 func (s *State) admitError(e *Effect) *wire.AdmitError {
 	if e.Permit.Authorization.Kind != events.AuthorizationApproval || e.Prepared.OnPermit != events.OnPermitAdmit {
 		return nil

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// RecordArchived records the next segment of the archive. It is a no-op if that segment is already
-// the newest.
+// RecordArchived is the command that records a new archive segment. It is a no-op if the segment is
+// already recorded as the newest.
 type RecordArchived struct{ Segment events.Archived }
 
 // ArchiveUnsupported returns the error for archiving a log older than format 3.

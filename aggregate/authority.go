@@ -5,8 +5,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Authority tells an executor whether the effect that it is working on is still authorized. Unless
-// the caller presents the claim's nonce, it reports that the effect does not exist.
+// Authority reports whether the effect that an executor is working on is still authorized. If the
+// request does not contain the claim's nonce, the effect is reported as nonexistent.
 func (s *State) Authority(t events.Tenant, o events.OperationName, r wire.AuthorityRequest, at events.Instant) (*wire.Authority, *wire.Error) {
 	e := s.Effect(r.EffectID)
 	if e == nil || e.Claim == nil || e.Tenant != t || e.Operation() != o || DigestNonce(r.Claim) != e.Claim.NonceSHA256 {

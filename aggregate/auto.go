@@ -7,9 +7,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// autoAttemptDelays are the delays before the automatic reconciliation attempts, each measured from
-// the previous attempt or the end of the settling window. There are fewer than [MaxAttempts], so
-// that some attempts remain for operators.
+// autoAttemptDelays are the delays before the automatic reconciliation attempts. Each delay is
+// measured from the previous attempt or the end of the settling window. The list is shorter than
+// [MaxAttempts], so that some attempts remain for operators.
 var autoAttemptDelays = [...]time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, 30 * time.Minute}
 
 // MaxAutoAttempts is the maximum number of automatic reconciliation attempts for an effect.
@@ -33,8 +33,8 @@ func (c AutoAttempt) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// NextAuto returns the effect with the earliest automatic attempt, and the time at which it is due.
-// It returns zero values if none is scheduled.
+// NextAuto returns the effect whose automatic reconciliation attempt is due next, and the due time.
+// It returns zero values if no attempt is scheduled.
 func (s *State) NextAuto() (events.EffectID, events.Instant) {
 	_, id, _ := s.auto.Min()
 	return id, earliestInIndex(s.auto)

@@ -8,13 +8,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The ledger pauses an operation in a tenant after as many consecutive unknown outcomes as the
-// contract's pause_after_unknown specifies. Only the first result of each send counts. A later
-// reconciliation does not reset the count, because it does not show that new sends would work.
+// The ledger pauses a tenant's operation when the number of consecutive unknown outcomes reaches
+// the contract's pause_after_unknown. Only the first result of each send counts. A later
+// reconciliation does not reset the count, because reconciling an old send does not show that new
+// sends would work.
 
 func unknownsKey(t events.Tenant, o events.OperationName) string { return string(t) + "/" + string(o) }
 
-// pauseThreshold returns the pause_after_unknown of the effect's version, or 0 if it sets none.
+// pauseThreshold returns the pause_after_unknown setting of the effect's contract, or 0 if unset.
 func (s *State) pauseThreshold(e *Effect) int64 {
 	if op := s.contract(&e.Prepared.Binding); op != nil {
 		return op.Contract.PauseAfterUnknown

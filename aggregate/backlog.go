@@ -2,12 +2,12 @@ package aggregate
 
 import "github.com/effectd/effectd/events"
 
-// smallBacklog is the largest number of unsettled effects that a principal may have and still use
-// the capacity that [State.BacklogReserve] keeps free.
+// smallBacklog is the maximum number of unsettled effects at which a principal may still use the
+// reserved capacity; see [State.BacklogReserve].
 const smallBacklog = 32
 
-// countBacklog updates the principal's count of unsettled effects when one of its effects changes.
-// Either record may be nil.
+// countBacklog updates a principal's count of unsettled effects when an effect changes. Either
+// before or after may be nil.
 func (s *State) countBacklog(before, after *Effect) {
 	wasOpen, isOpen := before.beforeAdmission() || before.holdsReservation(), after.beforeAdmission() || after.holdsReservation()
 	if wasOpen == isOpen {

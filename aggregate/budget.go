@@ -12,9 +12,9 @@ import (
 )
 
 // reserve computes an effect's reservation in its task and every ancestor, or returns an error for
-// the first shortfall. It checks the tasks from the effect's own task up to the root, and the units
-// in name order. For each unit, it checks the budget before the exposure cap. See [draft.admission]
-// before rewording its errors.
+// the first shortfall. Tasks are checked from the effect's own task up to the root, and units in
+// name order. For each unit, the budget is checked before the exposure cap. See [draft.admission]
+// before rewording the error messages.
 func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wire.Error) {
 	lines := linesInChainOrder(e, chain)
 	for i, task := range chain {
@@ -70,7 +70,7 @@ func (t *Task) budgetExceededError(u events.Unit, want int64) *wire.Error {
 	return wire.FieldError(wire.BudgetExceeded, string(u), text)
 }
 
-// describeUnits lists the first few units that the task has budgets for, for use in a message.
+// describeUnits lists the task's first few budget units, for use in a message.
 func (t *Task) describeUnits() string {
 	const most = 8
 	var names []string
@@ -84,7 +84,8 @@ func (t *Task) describeUnits() string {
 	return strings.Join(names, ", ")
 }
 
-// requiredAmounts returns the amounts that admitting an effect reserves in each task of its chain.
+// requiredAmounts returns the amounts to reserve in the effect's task and in each ancestor when the
+// effect is admitted.
 func requiredAmounts(e *Effect) events.Amounts {
 	amounts := maps.Clone(e.Prepared.Binding.MaxCost)
 	if amounts == nil {
@@ -153,7 +154,7 @@ func (s *State) addReserved(tenant events.Tenant, lines []events.ReservationLine
 	s.eachLine(tenant, lines, func(a *Account, amount int64) { a.Reserved += sign * amount })
 }
 
-// addUnknown marks a reservation as held by an unknown effect, or unmarks it if sign is -1.
+// addUnknown adds a reservation to the accounts' Unknown amounts, or subtracts it if sign is -1.
 func (s *State) addUnknown(tenant events.Tenant, lines []events.ReservationLine, sign int64) {
 	s.eachLine(tenant, lines, func(a *Account, amount int64) { a.Unknown += sign * amount })
 }

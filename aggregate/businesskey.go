@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A businessKey is the record of one business key in a tenant and operation (A11). It contains
-// everything that a decision needs, so it outlives the collection of its effects.
+// A businessKey is the record of one business key within a tenant and operation (A11). The record
+// is self-contained, so it remains usable after the key's effects are garbage-collected.
 type businessKey struct {
 	// Holders are the effects with this key that may have happened, in the order in which they
 	// acquired the key. A key has several holders only after an approved duplicate, a contradiction
@@ -38,7 +38,7 @@ func (h keyHolder) holdsAt(at events.Instant) bool { return h.Until == 0 || at <
 // duplicate, or was approved as a deliberate duplicate.
 type Duplicate struct {
 	Of events.EffectID `json:"of"`
-	// SameProducer reports that the producer of the later effect may see the earlier effect.
+	// SameProducer reports whether the producer of the later effect may read the earlier effect.
 	SameProducer bool `json:"same_producer,omitzero"`
 }
 
@@ -118,8 +118,8 @@ func (s *State) foldBusinessKey(e *Effect, ev *events.Event, pos events.Position
 	}
 }
 
-// noteDuplicate records in e which effect it duplicates. That is the key holder with the id
-// `named`, or the first holder if `named` is empty.
+// recordDuplicate records in e the effect that e duplicates: the key holder whose id is `named`, or
+// the first holder if `named` is empty.
 func (s *State) noteDuplicate(e *Effect, named events.EffectID, at events.Instant) {
 	for _, h := range s.otherHolders(e, at) {
 		if named == "" || h.EffectID == named {
@@ -129,8 +129,9 @@ func (s *State) noteDuplicate(e *Effect, named events.EffectID, at events.Instan
 	}
 }
 
-// updateHolder updates whether e holds its business key. `contradicted` is the event's position if
-// the event is a contradiction, and zero otherwise.
+// updateHolder adds e to the holders of its business key, or removes e from them, according to e's
+// state. `contradicted` is the event's position if the event is a contradiction, and zero
+// otherwise.
 func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.Position) {
 	id, next := e.keyRecordID(), &businessKey{changed: s.head.Last.Seq}
 	if old := findRecord(s, s.keys, KindBusinessKey, id); old != nil {
@@ -177,7 +178,7 @@ func (s *State) evictKeys(seq uint64) {
 	s.keys = kept
 }
 
-// keyRetention returns how long e holds its business key after it succeeds. Zero means forever.
+// keyRetention returns how long e keeps its business key after succeeding. Zero means forever.
 func (s *State) keyRetention(e *Effect) time.Duration {
 	if op := s.contract(&e.Prepared.Binding); op != nil && op.Contract.Unique != nil {
 		return op.Contract.Unique.Within
@@ -185,7 +186,8 @@ func (s *State) keyRetention(e *Effect) time.Duration {
 	return 0
 }
 
-// releasesKey reports whether e provably had no effect, or failed at zero cost.
+// releasesKey reports whether e releases its business key, which is the case if e provably had no
+// effect or failed at zero cost.
 func (e *Effect) releasesKey() bool {
 	switch {
 	case e.Settled == nil || len(e.Contradicted) > 0:
@@ -197,8 +199,8 @@ func (e *Effect) releasesKey() bool {
 	return d.Outcome == events.OutcomeNoEffect || d.Outcome == events.OutcomeFailed && !d.CostInvalid && isZero(d.Cost)
 }
 
-// hasSuccess reports whether e has a final outcome, and that outcome or a contradiction is a
-// success.
+// hasSuccess reports whether e has a final outcome and succeeded according to either that outcome
+// or contradicting evidence.
 func (e *Effect) hasSuccess() bool {
 	switch {
 	case e.Settled == nil || e.Accepted():
@@ -211,9 +213,9 @@ func (e *Effect) hasSuccess() bool {
 	return e.Settled.Outcome == events.OutcomeSucceeded
 }
 
-// failedAtZeroCost reports whether an accepted job failed without any cost, which releases its
-// business key. For a unit that the result does not measure, it uses the amount that was charged
-// when the job was accepted.
+// failedAtZeroCost reports whether an accepted job failed without any cost. Such a failure releases
+// the business key. If the result has no measurement for a unit, the amount charged at acceptance
+// is used.
 func (e *Effect) failedAtZeroCost(r Result) bool {
 	if e.BusinessKey() == "" || r.Outcome != events.OutcomeFailed || r.CostInvalid {
 		return false
@@ -233,9 +235,9 @@ func isZero(cost events.Amounts) bool {
 	return true
 }
 
-// DuplicateOf returns the id of the effect that e duplicates, or "" if there is none or the caller
-// may not see it. If e is waiting for approval, the result is the current holder of e's business
-// key.
+// DuplicateOf returns the id of the effect that e duplicates, or "" if there is no such effect or
+// the caller may not read it. If e is waiting for approval, the result is the current holder of e's
+// business key.
 func (s *State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID {
 	d := s.duplicate(e, at)
 	switch {

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Bytes that the live state reserves for the largest events that an effect may still need (A9). Log
-// format 1 reserves nothing.
+// These constants are the numbers of bytes that the live state reserves for an effect's future
+// events, assuming the maximum size of each event (A9). Log format 1 reserves nothing.
 const (
 	endBytes        = 4 << 10                 // a refusal before admission, with its reason
 	claimBytes      = 2 << 10                 // a claim
@@ -61,8 +61,8 @@ func (e *Effect) resultSpace() int64 {
 	return events.MaxResult + memberBytes
 }
 
-// Held returns the bytes that count against the live-bytes limit, which are the records plus the
-// space reserved for unfinished effects.
+// Held returns the number of bytes that count against the live-bytes limit: the size of the records
+// plus the space reserved for unfinished effects.
 func (s *State) Held() int64 {
 	if s.Format() < 2 {
 		return s.head.LiveBytes
@@ -81,7 +81,7 @@ func (s *State) maxHeld(c Command) int64 {
 	switch c.(type) {
 	case Prepare, Admit, Approve:
 		return limit - limit/16
-	case Sweep, Orphaned, ReadBarrier, Collect, LoseTrack: // these only end existing work
+	case Sweep, Orphaned, ReadBarrier, Collect, LoseTrack: // these commands only end existing work
 		return math.MaxInt64
 	case Report, EndAttempt, ReportWebhook: // a service's response is never dropped (SPEC 5)
 		return math.MaxInt64
@@ -135,11 +135,10 @@ func (s *State) fork() State {
 	return before
 }
 
-// bounded returns a copy of r without the parts that the log must not or cannot store for the
-// effect.
+// bounded returns a copy of r without the parts that cannot or must not be logged for the effect.
 func (s *State) bounded(e *Effect, r Result) Result {
 	result, sealed := r.Evidence.Result, r.Evidence.ResultSealed
-	r.Evidence.Result, r.Evidence.ResultSealed = nil, "" // these have separate limits
+	r.Evidence.Result, r.Evidence.ResultSealed = nil, "" // the result fields have separate limits
 	if r = r.bounded(); s.Format() >= 2 {
 		r = r.trimmedTo(maxSettledProof)
 	}
@@ -153,7 +152,7 @@ func (s *State) bounded(e *Effect, r Result) Result {
 	return r
 }
 
-// trimInconclusive trims a result for storage in an event that settles nothing.
+// trimInconclusive trims an inconclusive result so that it fits in the event that records it.
 func (s *State) trimInconclusive(r Result) Result {
 	if s.Format() < 2 {
 		return r
@@ -162,9 +161,9 @@ func (s *State) trimInconclusive(r Result) Result {
 	return r.trimmedTo(maxUnknownProof)
 }
 
-// trimPolicyErrors drops the last policy errors of a refusal until its event fits into endBytes.
+// trimPolicyErrors drops policy errors from the end of a refusal until the event fits in endBytes.
 func trimPolicyErrors(d events.Refused) events.Refused {
-	// the rest of the event, without the ids that are reserved separately
+	// size of the rest of the event, excluding the ids, whose space is reserved separately
 	const envelopeBytes = 1 << 10
 	for d.Errors != nil && encodedSize(&d) > endBytes-envelopeBytes {
 		kept := (*d.Errors)[:len(*d.Errors)-1]

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide grants the exclusive right to send. It repeats every admission check except the budget,
-// which is already reserved.
+// decide grants the exclusive right to send the effect. It repeats every admission check except the
+// budget check, because the budget is already reserved.
 func (c ClaimEffect) decide(t *draft) *wire.Error {
 	e := t.s.Effect(c.EffectID)
 	if e == nil || e.Admission == nil || e.IntentSHA256() != c.IntentSHA256 {
@@ -51,7 +51,7 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// decide settles an effect that was found unsendable before any claim.
+// decide settles an effect that was found to be unsendable before it was claimed.
 func (c Abandon) decide(t *draft) *wire.Error {
 	e := t.s.Effect(c.EffectID)
 	if e == nil || e.Admission == nil || e.IntentSHA256() != c.IntentSHA256 {
@@ -107,9 +107,9 @@ const maxConfirmDelay = 5 * time.Second
 // wasStoredLate reports whether a spooled result that is already in the log was stored late.
 //
 // The entry's timestamp does not reveal the delay, because an entry that was decided just before an
-// outage keeps its timestamp even if it is stored after the outage. If the dispatcher is still
-// running, a report from its spool shows that the dispatcher has been waiting until now. If the
-// dispatcher has restarted, it may merely have failed to delete the spooled copy.
+// outage keeps that timestamp even if the entry is stored after the outage. A spooled report from a
+// dispatcher that is still running shows that the dispatcher has been waiting until now. A
+// dispatcher that has restarted may merely have failed to delete the spooled copy.
 func (t *draft) wasStoredLate(e *Effect, r Result) bool {
 	return t.s.Format() >= 3 && !t.s.incarnationEnded(e.Claim.Dispatcher) && t.in.At.Sub(r.Evidence.At) >= maxConfirmDelay
 }
@@ -140,8 +140,8 @@ type settleOptions struct {
 	signed          *events.Settled // the operator's statement, signature and public key
 }
 
-// prove settles an effect with typed evidence. The first settlement wins. Later evidence changes
-// nothing if it agrees, and is recorded as a contradiction if it does not.
+// prove settles an effect with typed evidence. The first settlement wins. Later evidence is ignored
+// if it agrees with the settlement, and is otherwise recorded as a contradiction.
 func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleOptions) {
 	if e.State == wire.StateSettled {
 		t.contradict(e, actor, r)
@@ -168,8 +168,8 @@ func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleOptions)
 	t.d.Repeat = false
 }
 
-// contradict records evidence that disagrees with the settled outcome. Any additional cost that it
-// proves is charged as overrun.
+// recordContradiction records evidence that disagrees with the settled outcome. Any additional cost
+// that the evidence proves is charged as overrun.
 func (t *draft) contradict(e *Effect, actor events.Actor, r Result) {
 	if e.isConsistentWith(r) || t.s.isRead(e) { // a late response to a read does not show a change
 		return
@@ -195,7 +195,7 @@ func (t *draft) contradict(e *Effect, actor events.Actor, r Result) {
 	t.endUnclaimedAttempt(e)
 }
 
-// spent returns the total that a settled effect has cost its tasks so far.
+// spent returns the total amounts charged so far for a settled effect.
 func (e *Effect) spent() events.Amounts {
 	total := events.Amounts{}
 	maps.Copy(total, spentAmounts(e.Settled.Outcome, e.Settled.Cost))
@@ -212,8 +212,8 @@ func (e *Effect) spent() events.Amounts {
 	return total
 }
 
-// sameEvidence reports whether a and b are equal. It ignores the time of an operator's evidence,
-// which is only the time of submission.
+// sameEvidence reports whether a and b are equal. The timestamp of operator evidence is ignored,
+// because it is only the submission time.
 func sameEvidence(a, b events.Evidence) bool {
 	if a.Source == sourceOperator && b.Source == sourceOperator {
 		a.At, b.At = 0, 0
@@ -221,7 +221,7 @@ func sameEvidence(a, b events.Evidence) bool {
 	return events.DigestOf(a) == events.DigestOf(b)
 }
 
-// markLost makes an effect unknown because its dispatcher will not report in time.
+// markLost marks an effect as unknown because its dispatcher will not report a result in time.
 func (t *draft) markLost(e *Effect) {
 	ended := t.s.incarnationEnded(e.Claim.Dispatcher)
 	detail := "no report by the deadline"
@@ -244,8 +244,8 @@ func (s *State) incarnationEnded(d events.Dispatcher) bool {
 	return ended
 }
 
-// endedAt returns the time by which an incarnation had provably exited, and false if the log does
-// not prove that it has.
+// endedAt returns the time by which an incarnation had provably exited. It returns false if the log
+// contains no proof of the exit.
 func (s *State) endedAt(d events.Dispatcher) (events.Instant, bool) {
 	now, known := s.head.Nodes[d.Node]
 	return now.Since, known && now.Incarnation != d.Incarnation

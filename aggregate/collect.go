@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// MaxCollected is the maximum number of records that one decision removes. It keeps the decision
-// fast and its event small.
+// MaxCollected is the maximum number of records that one decision removes. The limit keeps the
+// decision fast and the resulting event small.
 const MaxCollected = 256
 
 // decide removes terminal records whose horizon has passed, oldest horizon first. Open and unknown
@@ -35,10 +35,10 @@ func (c Collect) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// horizon returns the time after which nothing can refer to a terminal record, because its binding
-// and task have expired and the service has forgotten its idempotency key. It returns zero for a
-// non-terminal record. It uses the expiry that the task had when the effect was prepared, so that
-// amending the task does not invalidate the horizon index.
+// horizon returns the time after which nothing can refer to a terminal record, because the binding
+// and task have expired and the service has discarded the idempotency key. It returns zero for a
+// non-terminal record. The computation uses the task's expiry as of the effect's preparation, so
+// that amending the task does not invalidate the horizon index.
 func (s *State) horizon(e *Effect) events.Instant {
 	if e == nil || !e.isFinished() {
 		return 0
@@ -94,7 +94,7 @@ func (s *State) NextCollectable() events.Instant {
 	return 0
 }
 
-// Collectable counts the terminal records whose horizon has passed at an instant.
+// Collectable returns the number of terminal records whose horizon has passed at the given time.
 func (s *State) Collectable(at events.Instant) (n int64) { return s.CollectableAt(at)[0] }
 
 // CollectableAt returns [State.Collectable] for each of the given instants, which must be in
@@ -116,9 +116,9 @@ func (s *State) CollectableAt(at ...events.Instant) []int64 {
 	return n
 }
 
-// Crowded reports whether at least three quarters of the record limit or the byte limit are used.
-// The ledger collects records automatically only while it is crowded, so that they stay available
-// for inspection as long as possible.
+// Crowded reports whether at least three quarters of the record limit or the byte limit is used.
+// Automatic garbage collection runs only while the ledger is crowded, so that records stay
+// available for inspection as long as possible.
 func (s *State) Crowded() bool {
 	l := s.head.Limits
 	return isCrowded(s.records, l.EffectRecords) || isCrowded(s.Held(), l.LiveBytes)

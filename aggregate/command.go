@@ -29,7 +29,7 @@ func (c Caller) Actor() events.Actor { return events.ActorOf(c.Tenant, c.Princip
 
 // Commands issued by the ledger or its owner.
 type (
-	// OpenLedger creates the ledger, or records that a writer takes over.
+	// OpenLedger creates the ledger, or records that a new writer has taken over.
 	OpenLedger struct {
 		LedgerID    events.LedgerID
 		Writer      events.Incarnation // this incarnation of the node
@@ -42,28 +42,29 @@ type (
 		// can then no longer read the log. A new log always starts in the newest format.
 		Upgrade bool
 	}
-	// EnterStandby records a standby's incarnation. Its process holds the lock on the node's data
-	// directory, which proves that earlier incarnations have exited.
+	// EnterStandby records a standby's incarnation. Because the standby's process holds the lock on
+	// the node's data directory, the record proves that earlier incarnations have exited.
 	EnterStandby struct {
 		Node        string
 		Incarnation events.Incarnation
 		Program     string
 	}
-	// RegisterOperation registers a contract version. Contract must be compiled from its Text.
+	// RegisterOperation registers a contract version. Contract must have been compiled from
+	// Contract.Text.
 	RegisterOperation struct{ Contract *operation.Contract }
 	// RetireOperation stops a version from accepting new effects.
 	RetireOperation struct {
 		Name    events.OperationName
 		Version int64
 	}
-	// ChangePolicy replaces the owner's policy. An identical text is a no-op.
+	// ChangePolicy replaces the owner's policy. It is a no-op if the text is unchanged.
 	ChangePolicy struct {
 		Text string
 		// Replaces is the policy revision that Text is based on. The command is refused if the
 		// current revision is different. Zero disables the check.
 		Replaces int64
 	}
-	// ChangeAccess replaces the user list. An identical list is a no-op.
+	// ChangeAccess replaces the user list. It is a no-op if the list is unchanged.
 	ChangeAccess struct {
 		Users    []events.User
 		Replaces int64 // see [ChangePolicy.Replaces]
@@ -82,8 +83,8 @@ type (
 		User events.Actor
 		ID   string
 	}
-	// ConfirmPlace records the owner's confirmation that the ledger may resume writing after it was
-	// copied, moved or restored.
+	// ConfirmPlace records the owner's confirmation that a copied, moved or restored ledger may
+	// resume writing.
 	ConfirmPlace struct {
 		Place          events.PlaceConfirmed
 		HistoryMissing bool
@@ -92,14 +93,14 @@ type (
 	// LoseTrack marks up to Limit effects as unknown because another copy of the ledger may have
 	// sent them.
 	LoseTrack struct{ Limit int }
-	// ChangeLimits replaces the ledger's limits. Identical limits are a no-op.
+	// ChangeLimits replaces the ledger's limits. It is a no-op if the limits are unchanged.
 	ChangeLimits struct {
 		Limits   events.Limits
 		Replaces int64 // see [ChangePolicy.Replaces]
 	}
-	// Sweep records expiries, lost dispatchers and interrupted attempts that are due at ledger
-	// time. With Recheck, it also ends effects that a rule change has invalidated. It changes at
-	// most Limit effects and examines a bounded number.
+	// Sweep records the expiries, lost dispatchers and interrupted attempts that are due at ledger
+	// time. If Recheck is set, it also ends effects that a rule change has invalidated. A sweep
+	// changes at most Limit effects, and examines only a bounded number of effects.
 	Sweep struct {
 		Limit   int
 		Recheck bool
@@ -124,13 +125,15 @@ type (
 		ExpiresAt events.Instant
 		Location  *time.Location // the request's time zone; nil if it has none
 	}
-	// CloseTask ends the authority of a task and its descendants.
+	// CloseTask closes a task, so that neither the task nor its descendants authorize any more
+	// effects.
 	CloseTask struct {
 		Caller
 		TaskID events.TaskID
 		Reason string
 	}
-	// Prepare binds one effect. If Admit is set, the effect is admitted as soon as it is permitted.
+	// Prepare creates an effect and its binding. If Admit is set, the effect is admitted as soon as
+	// it is permitted.
 	Prepare struct {
 		Caller
 		Request       wire.PrepareRequest // Payload and Precondition in canonical form
@@ -144,8 +147,8 @@ type (
 		Admit         bool
 		Traceparent   string // the request's span; may be empty
 		Tracestate    string // accompanies Traceparent
-		// Retry requests a new attempt of the step. It applies only if the latest attempt is
-		// retryable.
+		// Retry requests a new attempt of the step. The flag is ignored unless the latest attempt
+		// is retryable.
 		Retry bool
 		// Decided reports that this request has already been processed, so it must not create
 		// another attempt.
@@ -159,7 +162,7 @@ type (
 		Caller
 		Request wire.AdmitRequest
 	}
-	// Withdraw ends the caller's own effect before it is claimed.
+	// Withdraw cancels one of the caller's own effects that has not been claimed yet.
 	Withdraw struct {
 		Caller
 		EffectID events.EffectID
@@ -179,7 +182,7 @@ type (
 		Signed   policy.Signed
 		Reason   string // free text, not covered by the signature
 	}
-	// Revoke ends any effect of the caller's tenant before it is claimed.
+	// Revoke cancels any effect in the caller's tenant that has not been claimed yet.
 	Revoke struct {
 		Caller
 		EffectID events.EffectID
@@ -195,9 +198,9 @@ type (
 		// CredentialSHA256 is the fingerprint of the credential a resubmission would use.
 		CredentialSHA256 events.Digest
 	}
-	// SettleByOperator records an operator's outcome for an unknown effect. Evidence.Named is the
-	// operator's complete evidence document in canonical form. A signed statement contains its
-	// digest.
+	// SettleByOperator records the outcome that an operator provides for an unknown effect.
+	// Evidence.Named is the operator's complete evidence document in canonical form. A signed
+	// statement contains the digest of that document.
 	SettleByOperator struct {
 		Caller
 		EffectID events.EffectID
@@ -205,7 +208,8 @@ type (
 		Evidence events.Evidence
 		Signed   *policy.Signed
 	}
-	// Acknowledge accepts the risk of an unknown effect. It proves nothing about the outcome.
+	// Acknowledge records that an operator accepts the risk of an unknown effect. An
+	// acknowledgement proves nothing about the outcome.
 	Acknowledge struct {
 		Caller
 		EffectID events.EffectID
@@ -255,11 +259,11 @@ type (
 	EndAttempt struct {
 		EffectID  events.EffectID
 		AttemptID events.AttemptID
-		// NotFound reports that the service has no record of the effect. That settles the effect
-		// only under the conditions of SPEC 9.
+		// NotFound reports that the service has no record of the effect. Such a result settles the
+		// effect only under the conditions of SPEC 9.
 		NotFound bool
 		// Unanswered reports that the service gave no usable response, so the attempt does not
-		// count.
+		// count toward [MaxAttempts].
 		Unanswered bool
 		Result     Result
 	}

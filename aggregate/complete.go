@@ -19,12 +19,12 @@ func (e *Effect) Accepted() bool {
 	return e != nil && e.State == wire.StateSettled && e.Settled.Means == events.MeansAccepted && e.Completion == nil
 }
 
-// isCompletable reports whether evidence may still complete an effect. Log format 1 has no event
-// for a completion.
+// isCompletable reports whether the final result of an accepted job can still be recorded for the
+// effect. Log format 1 has no completion event.
 func (s *State) isCompletable(e *Effect) bool { return e.Accepted() && s.Format() >= 2 }
 
-// isFinal reports whether a result gives the final outcome of an accepted job. A result that only
-// repeats the acceptance does not.
+// isFinal reports whether r contains the final outcome of an accepted job, rather than only
+// confirming that the job was accepted.
 func (r Result) isFinal() bool {
 	return r.Outcome != events.OutcomeUnknown && r.Means != events.MeansAccepted
 }
@@ -88,7 +88,7 @@ func (e *Effect) countedAttempts() (n int) {
 // effect's record keeps. The log contains all of them.
 const maxUnansweredAttempts = 8
 
-// endAttempt folds the end of an attempt.
+// endAttempt applies a ReconcileEnded event to the effect.
 func (s *State) endAttempt(e *Effect, d events.ReconcileEnded) {
 	e.Attempts = slices.Clone(e.Attempts)
 	i := slices.IndexFunc(e.Attempts, func(a Attempt) bool { return a.AttemptID == d.AttemptID })

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A Limit is one of a task's limits. Its ID identifies the counters that track its usage. An
-// amendment keeps the ID if it changes only the maximum. IDs are never reused, so a new limit
+// A Limit is one of a task's usage limits. ID identifies the counters that track the usage. The ID
+// is preserved when an amendment changes only the maximum. IDs are never reused, so a new limit
 // starts with empty counters.
 type Limit struct {
 	events.TaskLimit
@@ -74,8 +74,8 @@ func (c *counter) used(at events.Instant) int64 {
 }
 
 // fallsTo returns the time at which the usage drops to the given amount or below, assuming that no
-// effect is admitted or settled before then. It returns zero if the unsettled effects alone hold
-// more than that amount.
+// effect is admitted or settled before then. It returns zero if the amount held by unsettled
+// effects already exceeds the given amount.
 func (c *counter) fallsTo(amount int64, at events.Instant) events.Instant {
 	if amount -= c.Held; amount < 0 {
 		return 0
@@ -126,7 +126,7 @@ func (s *State) changeCounter(key string, f func(*counter)) {
 	s.touch(KindCounter, key)
 }
 
-// maxAmount returns the amount of a unit that admitting the effect reserves.
+// maxAmount returns the amount that is reserved in the given unit when the effect is admitted.
 func (e *Effect) maxAmount(u events.Unit) int64 {
 	if u == UnitEffects {
 		return 1
@@ -134,7 +134,7 @@ func (e *Effect) maxAmount(u events.Unit) int64 {
 	return e.Prepared.Binding.MaxCost[u]
 }
 
-// heldAmount returns the amount of a unit that the effect holds until it is settled.
+// heldAmount returns the amount that stays reserved in the given unit until the effect is settled.
 func (e *Effect) heldAmount(u events.Unit) int64 {
 	if !e.holdsReservation() || len(e.reservation()) == 0 {
 		return 0
@@ -142,9 +142,9 @@ func (e *Effect) heldAmount(u events.Unit) int64 {
 	return e.maxAmount(u)
 }
 
-// admittedAt returns the time at which limits count the effect's cost, which is normally the time
-// of its admission. If only another copy of the ledger may have admitted the effect, it returns the
-// time at which the outcome became unknown.
+// admittedAt returns the time at which the effect's cost counts against limits, which is normally
+// the admission time. For an effect that can only have been admitted by another copy of the ledger,
+// it returns the time at which the outcome became unknown.
 func (e *Effect) admittedAt() events.Instant {
 	switch {
 	case e.Admission != nil:

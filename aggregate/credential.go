@@ -5,10 +5,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Credential identifies the secrets that a send would present to the service. It is a keyed
-// fingerprint and never contains the secrets. The permit records the fingerprint, so that an effect
-// permitted for one account is not sent with another account's token. The rules request it through
-// [Decision.Credential] after the effect has passed all other checks.
+// Credential is a keyed fingerprint of the secrets that are presented to the service. It never
+// contains the secrets themselves. The permit records the fingerprint, so that an effect permitted
+// for one account is not sent with another account's token. [State.Decide] requests the fingerprint
+// through [Decision.Credential] after the effect has passed all other checks.
 type Credential struct {
 	By     events.Digest // digest of the contract that lists the secrets
 	SHA256 events.Digest // empty if this node has no fingerprint key
@@ -24,7 +24,7 @@ func (t *draft) requestCredential(given Credential, contract *operation.Contract
 	return true
 }
 
-// boundCredential returns the fingerprint that a permit records, or "".
+// boundCredential returns the credential fingerprint to record in a permit, or "" if there is none.
 func (t *draft) boundCredential(given Credential, contract *operation.Contract) events.Digest {
 	if t.s.Format() < 2 || given.By != contract.Digest {
 		return ""
@@ -32,8 +32,8 @@ func (t *draft) boundCredential(given Credential, contract *operation.Contract) 
 	return given.SHA256
 }
 
-// hasOtherCredential reports whether a claim would use different secrets than the permit was issued
-// for.
+// hasDifferentCredential reports whether the claim's credential differs from the credential
+// recorded in the permit.
 func (e *Effect) hasOtherCredential(claimed events.Digest) bool {
 	return e.Permit.CredentialSHA256 != "" && e.Permit.CredentialSHA256 != claimed
 }

@@ -22,22 +22,22 @@ type Input struct {
 	Buffer *[]byte
 }
 
-// Decision is the result of a command. It can have both Events and a Refusal, because a refused
-// request can end an effect.
+// Decision is the result of a command. It can have both Events and a Refusal, because refusing a
+// request sometimes also ends an effect.
 type Decision struct {
 	Events  []events.Event
 	Encoded [][]byte // canonical form of each event
 	Refusal *wire.Error
-	// These ids identify the object that the reply describes. Look it up in the state after the
-	// events are applied.
+	// These ids identify the object that the reply describes. Look the object up in the state after
+	// the events are applied.
 	EffectID  events.EffectID
 	AttemptID events.AttemptID
 	TaskID    events.TaskID
 	RunID     events.RunID
-	// Collected is set if the request repeats an earlier one whose effect has been
-	// garbage-collected. It is the record that remains of that effect.
+	// Collected is set if the request repeats an earlier request whose effect has been
+	// garbage-collected. It contains the record that was retained for that effect.
 	Collected *Causal
-	// Repeat reports that the request created nothing.
+	// Repeat reports that the request repeated an earlier one and created nothing new.
 	Repeat bool
 	// Frozen reports that the request is a repeat whose context differs from the sealed context.
 	// Such a request does not advance the effect, so the caller has nothing to wait for.
@@ -48,8 +48,8 @@ type Decision struct {
 	// SealAs is the digest under which the payload must be stored. It is set for a retry, which
 	// shares the sealed payload of the first attempt.
 	SealAs events.Digest
-	// References are the values from referenced effects that the expressions of the Preview
-	// contract read.
+	// References contains the values that the Preview contract's expressions read from referenced
+	// effects.
 	References events.References
 	// Preview, if set, asks the caller to fetch this contract's preview into [Prepare.Reading] and
 	// resubmit the command. Nothing was decided.
@@ -88,7 +88,7 @@ type draft struct {
 	in Input
 	d  Decision
 
-	verdict *verdict // for the effect that this decision prepares, if any
+	verdict *verdict // the policy verdict for the effect being prepared, if any
 }
 
 // id returns the next unused id.
@@ -117,7 +117,8 @@ func (t *draft) emit(about subject, data events.Data) {
 	t.push(t.encodeEvent(about, data))
 }
 
-// encodedEvent is an event with its canonical form, not yet part of the decision.
+// An encodedEvent is an event and its canonical encoding. It has not been added to the decision
+// yet.
 type encodedEvent struct {
 	event   events.Event
 	encoded []byte
@@ -175,8 +176,8 @@ func (t *draft) emitFor(e *Effect, actor events.Actor, data events.Data) *Effect
 	return t.s.Effect(e.ID)
 }
 
-// user returns the caller's entry in the user list. It refuses a caller that is unknown, has
-// expired or has none of the roles.
+// user returns the caller's entry in the user list. It returns an error if the caller is unknown,
+// has expired or has none of the given roles.
 func (t *draft) user(c Caller, roles ...events.Role) (events.User, *wire.Error) {
 	u, ok := t.s.User(c.Actor())
 	if !ok {
@@ -213,7 +214,7 @@ func (t *draft) tenantEffect(c Caller, id events.EffectID) (*Effect, *wire.Error
 	return e, nil
 }
 
-// MaxReason is the maximum length in bytes of a reason that a principal gives.
+// MaxReason is the maximum length in bytes of a user-supplied reason.
 const MaxReason = 1024
 
 func checkReason(reason string) *wire.Error {

@@ -2,8 +2,9 @@ package aggregate
 
 import "github.com/effectd/effectd/events"
 
-// missingEvidence returns the name of an evidence field that the contract requires for a successful
-// outcome but that is absent. It returns "" if nothing is missing or the outcome is not a success.
+// missingEvidence returns the name of a missing evidence field that the contract requires before an
+// effect counts as successful. It returns "" if no field is missing or the outcome is not a
+// success.
 func (s *State) missingEvidence(e *Effect, o events.Outcome, m events.Means, named events.Raw) string {
 	op := s.contract(&e.Prepared.Binding)
 	if o != events.OutcomeSucceeded || op == nil {

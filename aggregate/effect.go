@@ -37,9 +37,10 @@ type Effect struct {
 
 	// PreparedIn is the position of the prepared event. It is zero before log format 3.
 	PreparedIn events.Position `json:"prepared_in,omitzero"`
-	// TaskExpiresAt is the task's expiry when the effect was prepared, if it had been amended.
+	// TaskExpiresAt is the task's expiry at the time the effect was prepared. It is set only if the
+	// task had been amended by then.
 	TaskExpiresAt events.Instant `json:"task_expires_at,omitzero"`
-	// ExpectsResult reports that the contract records results, so the ledger reserves space for the
+	// ExpectsResult is set if the contract records results. The ledger then reserves space for the
 	// effect's result.
 	ExpectsResult bool `json:"expects_result,omitzero"`
 	// FoundByReference reports that webhooks identify the effect by its provider reference.
@@ -53,7 +54,7 @@ type Effect struct {
 	Size      int64           `json:"size"`     // encoded size of all events
 }
 
-// Admission is the record that consumed the permit.
+// Admission records the consumption of an effect's permit.
 type Admission struct {
 	Position     events.Position `json:"position"`
 	IntentSHA256 events.Digest   `json:"intent_sha256"`
@@ -68,7 +69,7 @@ type Claim struct {
 	At       events.Instant  `json:"at"`
 }
 
-// Unknown records why and since when an effect's outcome is unknown.
+// Unknown records why and when an effect's outcome became unknown.
 type Unknown struct {
 	events.Unknown
 	Since events.Instant `json:"since"`
@@ -87,10 +88,10 @@ type Attempt struct {
 	Evidence *events.Evidence `json:"evidence,omitzero"`
 }
 
-// Grace is how long after a deadline the ledger still waits for the report.
+// Grace is how long the ledger keeps waiting for a report after the deadline has passed.
 const Grace = 2 * time.Second
 
-// TaskID returns the task that pays for the effect.
+// TaskID returns the id of the task to which the effect is charged.
 func (e *Effect) TaskID() events.TaskID { return e.Prepared.Binding.TaskID }
 
 // Operation returns the name of the effect's operation.
@@ -124,8 +125,8 @@ func (e *Effect) FirstCausalID() events.CausalID {
 	return e.Prepared.Context.CausalID
 }
 
-// SentAt returns the earliest time at which the request can have been sent. That is the time of
-// the claim or, if this log has no claim, the time at which the effect was prepared.
+// SentAt returns the earliest time at which the request could have been sent: the claim time or, if
+// the log contains no claim, the time at which the effect was prepared.
 func (e *Effect) SentAt() events.Instant {
 	if e.Claim != nil {
 		return e.Claim.At
@@ -147,8 +148,8 @@ func (e *Effect) ProviderRef() string {
 // SealedResult returns the encrypted result of an effect with a protected payload, or "".
 func (e *Effect) SealedResult() string { return e.resultEvidence().ResultSealed }
 
-// resultEvidence returns the evidence that contains the effect's current result. The result of a
-// completion replaces the result of the acceptance.
+// resultEvidence returns the evidence that contains the effect's current result. For a completed
+// job, the final result takes precedence over the result that was recorded at acceptance.
 func (e *Effect) resultEvidence() *events.Evidence {
 	switch {
 	case e.Completion != nil && hasResult(&e.Completion.Evidence):
@@ -196,7 +197,7 @@ func (e *Effect) beforeAdmission() bool {
 	return e != nil && (e.State == wire.StatePrepared || e.State == wire.StatePermitted)
 }
 
-// beforeClaim reports whether the effect is open and unclaimed, so that it can still be ended
+// beforeClaim reports whether the effect is open and unclaimed, and can therefore still be canceled
 // without being sent.
 func (e *Effect) beforeClaim() bool {
 	return e.beforeAdmission() || e != nil && e.State == wire.StateAdmitted
@@ -207,7 +208,7 @@ func (e *Effect) isRevocable() bool {
 	return e.beforeClaim() || e != nil && e.Running() != nil
 }
 
-// dueAt returns the time at which the ledger must sweep the effect, or zero for never.
+// dueAt returns the time at which the ledger must sweep the effect, or zero if no sweep is needed.
 func (e *Effect) dueAt() events.Instant {
 	if e == nil {
 		return 0

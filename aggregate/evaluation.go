@@ -11,8 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An evaluation caches the computations whose cost depends on the payload. Each result is stored
-// with the inputs that it read from the state, and is reused only if those inputs are unchanged.
+// An evaluation caches the results of computations that are expensive for large payloads. Each
+// result is stored with the state values that it depends on, and is reused only if those values are
+// unchanged.
 type evaluation struct {
 	contract *operation.Contract
 	invalid  *wire.Error // the error from validating the payload, if any

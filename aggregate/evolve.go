@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Apply folds the next entry into the state. The caller must have verified its sequence number and
-// hash chain.
+// Apply folds the next entry into the state. The caller must have verified the entry's sequence
+// number and hash chain.
 func (s *State) Apply(e *events.Stored) {
 	for i := range e.Events {
 		s.ApplyEvent(e, i)
@@ -30,8 +30,8 @@ func (s *State) Seal(seq uint64, sha events.Digest, at events.Instant) {
 	s.touch(KindHead, "")
 }
 
-// evolve folds one event, and never fails. An event about a nonexistent record changes nothing, and
-// verify reports it.
+// evolve folds one event into the state, and never fails. An event that refers to a nonexistent
+// record is ignored here, and is reported by `effectd verify`.
 func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.Instant, size int) {
 	s.head.Last = pos
 	s.head.Events++
@@ -237,8 +237,9 @@ func (s *State) settle(old, e *Effect, d events.Settled) {
 	s.spend(e.Tenant, e.TaskID(), spentAmounts(d.Outcome, d.Cost), d.Overrun)
 }
 
-// reservation returns the effect's reservation. It comes from the admission or, if another copy of
-// the ledger may have admitted the effect, from the unknown event.
+// reservation returns the effect's reservation lines. They come from the admission or, if another
+// copy of the ledger may have admitted the effect, from the event that marked the effect as
+// unknown.
 func (e *Effect) reservation() []events.ReservationLine {
 	switch {
 	case e.Admission != nil:

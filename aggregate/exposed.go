@@ -6,7 +6,7 @@ import (
 )
 
 // ExposedOnly reports whether the policy limits the caller to the exposed fields of an effect's
-// payload, and if so returns those fields. It does not replace [State.MaySee].
+// payload, and if so returns those fields. Callers must still check [State.MaySee].
 func (s *State) ExposedOnly(c Caller, e *Effect) (fields events.Raw, limited bool) {
 	user, _ := s.User(c.Actor())
 	op := s.contract(&e.Prepared.Binding)

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Failing describes the consecutive failed sends of an operation since its service last responded
-// as the contract expects.
+// Failing describes an operation's consecutive failed sends since the last expected response from
+// the service.
 type Failing struct {
 	Sends  int64          `json:"sends"`
 	Since  events.Instant `json:"since"`
@@ -41,8 +41,8 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 		return
 	}
 	before, known := h.Failing[ev.Operation]
-	// A response that no rule matches, such as "no such file", is expected if it settled the
-	// effect. That happens only for read-only operations.
+	// A response that matches no rule, such as "no such file", counts as expected if it settled the
+	// effect. Only read-only operations are settled by such a response.
 	isExpected := reason == events.ReasonClassified || reason == events.ReasonUnclassified && ev.Type == events.TypeSettled
 	works := isExpected && !isServiceFailure(proof.Status)
 	if works && !known {

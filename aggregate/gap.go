@@ -25,14 +25,14 @@ type Gap struct {
 	// Allowed lists the operations that accept new effects after this gap or an earlier one, even
 	// though a duplicate would go undetected.
 	Allowed []events.OperationName `json:"allowed,omitempty"`
-	// OtherKeys reports that the missing history used format 1, which derives a different
-	// idempotency key for the same request.
+	// OtherKeys is set if the missing history used log format 1, in which the same request gets a
+	// different idempotency key.
 	OtherKeys bool `json:"other_keys,omitzero"`
 	// Before is the previous gap, which still applies.
 	Before *Gap `json:"before,omitzero"`
 }
 
-// decide records the location in which the ledger resumes.
+// decide records the location from which the ledger resumes writing.
 func (c ConfirmPlace) decide(t *draft) *wire.Error {
 	h := t.s.head
 	if t.s.Format() < 2 {
@@ -77,8 +77,8 @@ func (s *State) applyRecovered(ev *events.Event, pos events.Position, d *events.
 	s.head.Gap = &next
 }
 
-// gapSince returns the gap for history that is missing since the given time. It absorbs an
-// unconfirmed previous gap, because nothing was written after that gap.
+// gapSince returns a Gap for the history that is missing since the given time. If the previous gap
+// is unconfirmed, the two are merged, because nothing was written after the previous gap.
 func (s *State) gapSince(from events.Instant) *Gap {
 	gap := &Gap{From: from, Before: s.head.Gap}
 	if last := s.head.Gap; last != nil {
@@ -133,9 +133,9 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 // effect reserves its maximum cost, even beyond the budget, because the other copy may have spent
 // that amount.
 //
-// An effect that needs an amendment reserves nothing. If it was sent, it was paid for by a budget
-// increase that is missing from this log, so holding its cost against the old budget would block
-// the task for no reason.
+// An effect that could have been admitted only after a task amendment reserves nothing. If such an
+// effect was sent, its cost was covered by a budget increase that is missing from this log, so
+// reserving the cost against the old budget would needlessly block the task.
 func (c LoseTrack) decide(t *draft) *wire.Error {
 	for _, id := range t.s.Astray(c.Limit) {
 		e := t.s.Effect(id)
@@ -166,18 +166,18 @@ func (s *State) Recognized(c *operation.Contract) events.Instant {
 	return s.head.Gap.deduplicatedUntil(c, Never)
 }
 
-// WouldRecognize returns the value of [State.Recognized] if history were missing since the given
-// time and the given operations were allowed.
+// WouldRecognize returns the value that [State.Recognized] would return if history were missing
+// since the given time and the given operations were allowed.
 func (s *State) WouldRecognize(c *operation.Contract, since events.Instant, allowed []events.OperationName) events.Instant {
 	gap := s.gapSince(since)
 	gap.Allowed = allowed
 	return gap.deduplicatedUntil(c, Never)
 }
 
-// deduplicatedUntil implements [State.Recognized]. It checks the newest gap first, because allowing
-// an operation there also covers earlier gaps. The allowance applies only to requests made after
-// the owner's confirmation: an earlier request was already queued, so another copy of the ledger
-// may have processed it.
+// deduplicatedUntil implements [State.Recognized]. It checks the newest gap first, because an
+// operation that is allowed after that gap is also allowed after earlier gaps. The exemption
+// applies only to requests made after the owner's confirmation, because an earlier request was
+// already queued and another copy of the ledger may have processed it.
 func (g *Gap) deduplicatedUntil(c *operation.Contract, requested events.Instant) events.Instant {
 	until := Never
 	for ; g != nil && (requested < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {

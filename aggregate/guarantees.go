@@ -37,7 +37,8 @@ func describeMissing(c *operation.Contract, lacks []events.Guarantee, chain []*T
 	return fmt.Sprintf("%s v%d does not guarantee %s", c.Name, c.Version, strings.Join(parts, ", "))
 }
 
-// checkRequireFormat refuses required guarantees if the log format cannot record them.
+// checkRequireFormat returns an error if the request specifies required guarantees but the log
+// format cannot record them.
 func (t *draft) checkRequireFormat(wanted []events.Guarantee) *wire.Error {
 	if len(wanted) > 0 && t.s.Format() < 2 {
 		return wire.FieldError(wire.Unsupported, "require", "needs log format 2; run effectd ledger upgrade")
@@ -45,8 +46,8 @@ func (t *draft) checkRequireFormat(wanted []events.Guarantee) *wire.Error {
 	return nil
 }
 
-// visibleGuarantees returns the contract's guarantees that are visible to the policy. In log format
-// 1, none are.
+// visibleGuarantees returns the contract's guarantees that are visible to the policy. Log format 1
+// exposes no guarantees to the policy.
 func (s *State) visibleGuarantees(c *operation.Contract) []events.Guarantee {
 	if s.Format() < 2 {
 		return nil

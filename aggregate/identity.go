@@ -8,19 +8,21 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A name can be reassigned to a different user, who does not inherit the former user's effects,
-// runs or tasks. Log format 1 does not distinguish the users of a name.
+// A user name can be reassigned to a different user, who does not inherit the previous user's
+// effects, runs or tasks. Log format 1 does not distinguish between users who have had the same
+// name.
 
-// Tenure records that a user had a name until a change of the user list reassigned or removed it.
+// Tenure records a past assignment of a name to a user, which ended when the name was reassigned or
+// removed from the user list.
 type Tenure struct {
 	UserID string          `json:"user_id"`
 	Until  events.Position `json:"until"`
 	At     events.Instant  `json:"at"` // ledger time of the change
 }
 
-// sameUser finds the name's first tenure that matches the predicate, and reports whether that
-// tenure belongs to the name's current user. If no tenure matches, the name has not been
-// reassigned, so it returns true.
+// isSameUser reports whether the first tenure of the name that matches the predicate belongs to the
+// name's current user. It returns true if no tenure matches, because the name has then not been
+// reassigned.
 func (s *State) sameUser(name events.Actor, past func(Tenure) bool) bool {
 	former := s.rules.former[name]
 	i := slices.IndexFunc(former, past)
@@ -31,8 +33,8 @@ func (s *State) sameUser(name events.Actor, past func(Tenure) bool) bool {
 	return known && u.Identity() == former[i].UserID
 }
 
-// identityPosition returns pos, or zero in log format 1, which does not distinguish the users of a
-// name.
+// identityPosition returns pos. In log format 1 it returns zero, because that format does not
+// distinguish between users who have had the same name.
 func (s *State) identityPosition(pos events.Position) events.Position {
 	if s.Format() < 2 {
 		return events.Position{}
@@ -53,7 +55,8 @@ func (s *State) isRequester(name events.Actor, at events.Instant) bool {
 	return s.sameUser(name, func(t Tenure) bool { return at <= t.At })
 }
 
-// Owned reports whether the user who prepared an effect still has the same name.
+// Owned reports whether the effect's principal name still belongs to the user who prepared the
+// effect.
 func (s *State) Owned(e *Effect) bool {
 	u, known := s.User(e.Actor())
 	if id := e.Prepared.Context.Auth.UserID; id != "" {
@@ -88,10 +91,10 @@ func (s *State) Began(r *Run, c Caller) bool {
 	return r != nil && r.Tenant == c.Tenant && r.Principal == c.Principal && s.isOwnerSince(c.Actor(), r.Opened)
 }
 
-// Whose maps every current and former key to the identity of its user.
+// Whose maps every current and retired key to the identity of the key's owner.
 func (s *State) Whose() map[string]string { return s.rules.keyOwners() }
 
-// keyOwners maps every current and former key to the identity of its user.
+// keyOwners maps every current and retired key to the identity of the key's owner.
 func (l *rules) keyOwners() map[string]string {
 	all := make(map[string]string, len(l.keys)+len(l.access.Users))
 	maps.Copy(all, l.keys)
@@ -101,12 +104,13 @@ func (l *rules) keyOwners() map[string]string {
 	return all
 }
 
-// ownsKey reports whether key is a current or former key of u.
+// ownsKey reports whether key is a current or retired key of u.
 func (l *rules) ownsKey(u events.User, key string) bool {
 	return key == u.PublicKey || key == u.Identity() || l.keys[key] == u.Identity()
 }
 
-// withTenures returns rules that record the users who lose their names under a new user list.
+// withTenures returns a copy of the rules with a [Tenure] added for each user whose name is removed
+// or reassigned by the new user list.
 func (l *rules) withTenures(d events.AccessChanged, until events.Position, at events.Instant) *rules {
 	next := map[events.Actor]string{}
 	for _, u := range d.Users {
@@ -127,7 +131,7 @@ func (l *rules) withTenures(d events.AccessChanged, until events.Position, at ev
 			n.former = map[events.Actor][]Tenure{}
 		}
 		before := n.former[name]
-		// the same user had regained the name
+		// the name had been reassigned back to the same user
 		if last := len(before) - 1; last >= 0 && before[last].UserID == u.Identity() {
 			before = before[:last]
 		}
@@ -136,9 +140,9 @@ func (l *rules) withTenures(d events.AccessChanged, until events.Position, at ev
 	return &n
 }
 
-// checkIdentities refuses a user list in which two names share one identity. It also refuses to
-// move a key to another user, who could then approve requests made with that key. In log format 1,
-// it refuses fields that the format cannot store.
+// checkIdentities rejects a user list in which two names share one identity, or in which a key has
+// moved to another user, who could then approve requests made with that key. In log format 1, it
+// also rejects fields that the format cannot store.
 func (s *State) checkIdentities(users []events.User) *wire.Error {
 	if s.Format() < 2 {
 		if slices.ContainsFunc(users, func(u events.User) bool { return u.Log != nil || u.ID != "" || u.ExpiresAt != 0 || u.FormerKey != "" }) {

@@ -8,9 +8,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// KeptResponse returns the response as it may be stored, scrubbed by [operation.Contract.Scrubber].
-// It returns false if the contract keeps no response for the outcome. If the body is truncated, a
-// tail that could be the beginning of a secret is removed.
+// KeptResponse returns the response in the form that may be stored, with secrets removed by
+// [operation.Contract.Scrubber]. It returns false if the contract does not store responses for the
+// outcome. If the body is truncated, trailing bytes that could be the start of a secret are
+// removed.
 func KeptResponse(c *operation.Contract, r operation.Response, truncated bool, outcome events.Outcome, in operation.Input) (operation.Response, bool) {
 	if c.ResponseLimit(outcome) == 0 {
 		return operation.Response{}, false

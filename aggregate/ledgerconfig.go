@@ -68,8 +68,8 @@ func (c ChangeKey) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// decide records a standby's incarnation, so that it may claim effects. It refuses the leader's
-// node name, because two processes would then be running as one node.
+// decide records a standby's incarnation, so that the standby may claim effects. It rejects a
+// standby that has the leader's node name, because two processes would then be running as one node.
 func (c EnterStandby) decide(t *draft) *wire.Error {
 	h := t.s.head
 	switch known := h.Nodes[c.Node]; {
@@ -158,11 +158,11 @@ func checkRevision(current, replaces int64, field string) *wire.Error {
 	return nil
 }
 
-// MaxRules is the maximum size in bytes of the event for a policy, a user list or a contract. The
-// entry that contains it must fit in one NATS message of 2 MiB.
+// MaxRules is the maximum size in bytes of an event that records a policy, a user list or a
+// contract. The enclosing entry must fit in one 2 MiB NATS message.
 const MaxRules = 2<<20 - 4<<10
 
-// emitRules emits a rule change, or refuses it if it exceeds [MaxRules].
+// emitRules emits a rule change event, or returns an error if the event is larger than [MaxRules].
 func (t *draft) emitRules(about subject, field string, d events.Data) *wire.Error {
 	c := t.encodeEvent(about, d)
 	if size := len(c.encoded); size > MaxRules {

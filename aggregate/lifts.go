@@ -10,12 +10,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Some of the owner's controls, such as soft limits and business keys, make an effect wait for an
+// Some of the owner's controls, such as soft limits and business keys, make an effect wait for
 // approval even if the policy allows the effect. The approver's signed statement lists the controls
-// that the approval lifts (overrides), and the permit records them. The controls are checked when
-// the effect is prepared, approved and admitted. Only the last check is atomic with the admission.
-// That check refuses an effect that violates a control which its permit does not lift, because an
-// effect gets only one permit.
+// that the approval lifts (overrides), and the permit records the same list.
+//
+// The controls are checked when the effect is prepared, approved and admitted. Only the last check
+// is atomic with the admission. If the effect then violates a control that the permit does not
+// lift, the effect is refused, because an effect never gets a second permit.
 
 // A gateResult is the result of applying the owner's controls to a new effect that the policy does
 // not deny.
@@ -24,7 +25,8 @@ type gateResult struct {
 	waits   bool          // the effect needs an approval even if the policy allows it
 }
 
-// gate applies the owner's controls to a new effect.
+// applyControls applies the owner's controls, such as soft limits and business keys, to a new
+// effect.
 func (t *draft) gate(e *Effect, producer events.User) gateResult {
 	if len(t.s.otherHolders(e, t.in.At)) == 0 {
 		return gateResult{waits: len(t.s.liftableLimits(e, t.in.At)) > 0}
@@ -60,8 +62,7 @@ func (e *Effect) lifted() events.Lifts {
 	return e.Permit.Authorization.Lifts.OrZero()
 }
 
-// isLiftable reports whether the controls that the signed statement overrides can be overridden for
-// e.
+// isLiftable reports whether every override listed in the signed statement is allowed for e.
 func (s *State) isLiftable(e *Effect, signed policy.Statement) bool {
 	if signed.Lifts == nil {
 		return true

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide opens a root task, which requires an operator, or a child of a task that the caller holds.
+// decide opens a task. Only an operator may open a root task. To open a child task, the caller must
+// hold the parent.
 func (c OpenTask) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleOperator, events.RoleProducer)
 	if refusal != nil {
@@ -78,8 +79,8 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// checkParent checks that the parent is open and that the child does not exceed its budgets or
-// holders. The child's expiry has already been capped at the parent's.
+// checkParent checks that the parent is open and that the child's budgets and holders are within
+// the parent's. The child's expiry has already been capped at the parent's expiry.
 func (c OpenTask) checkParent(t *draft, user events.User, opened *events.TaskOpened) *wire.Error {
 	if c.Request.Parent == "" {
 		return nil
@@ -121,8 +122,8 @@ func checkHolderTenants(want events.Tenant, holders []events.Actor) *wire.Error 
 	return nil
 }
 
-// capsFor returns the caps that a parent, which may be nil, imposes on a child task. For an
-// existing child, it returns the caps that applied when the child was opened, so that a repeated
+// capsFor returns the caps that the parent task imposes on a child task. The parent may be nil. For
+// an existing child, it returns the caps that applied when the child was opened, so that a repeated
 // request still matches the child.
 func capsFor(parent, child *Task) *ChildCaps {
 	switch {
@@ -161,7 +162,7 @@ func (t *Task) wasOpenedAs(o *events.TaskOpened) bool {
 }
 
 // decide closes a task and its descendants. It emits a single event, regardless of how many effects
-// are below the task.
+// belong to those tasks.
 func (c CloseTask) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleOperator, events.RoleProducer)
 	if refusal != nil {

@@ -64,8 +64,8 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 // sourceOperator is the source of evidence that an operator submits.
 const sourceOperator = "operator"
 
-// verifySignature verifies the operator's signed statement, if there is one. The outcome no_effect
-// requires a statement.
+// verifySignature verifies the operator's signed statement, if there is one. A statement is
+// required for the outcome no_effect.
 func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect, evidence events.Digest) *wire.Error {
 	if c.Signed == nil {
 		if c.Outcome == events.OutcomeNoEffect {
@@ -82,7 +82,8 @@ func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect,
 	return nil
 }
 
-// decide records that an operator accepts the risk. It settles nothing and releases no budget.
+// decide records that an operator accepts the risk of an unknown outcome. It neither settles the
+// effect nor releases any budget.
 func (c Acknowledge) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleOperator)
 	if refusal != nil {

@@ -86,8 +86,8 @@ func (c RemovePasskey) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// hasSigningKey reports whether key is a current or former key of u or, if isPasskey is set, a
-// passkey that u still has.
+// hasSigningKey reports whether key is a current or retired key of u. If isPasskey is set, it
+// instead reports whether key is one of u's registered passkeys.
 func (l *rules) hasSigningKey(u events.User, key string, isPasskey bool) bool {
 	if !isPasskey {
 		return l.ownsKey(u, key)
@@ -95,7 +95,7 @@ func (l *rules) hasSigningKey(u events.User, key string, isPasskey bool) bool {
 	return slices.ContainsFunc(l.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == key })
 }
 
-// withPasskeys returns rules in which the user has the passkeys listed in d.
+// withPasskeys returns a copy of the rules in which the user has the passkeys listed in d.
 func (l *rules) withPasskeys(d events.PasskeysChanged) *rules {
 	u, known := l.users[d.User]
 	if !known {
@@ -113,7 +113,7 @@ func (l *rules) withPasskeys(d events.PasskeysChanged) *rules {
 	return &n
 }
 
-// withoutOrphanedPasskeys returns rules without the passkeys of removed users.
+// withoutOrphanedPasskeys returns the rules without the passkeys of removed users.
 func (l *rules) withoutOrphanedPasskeys() *rules {
 	if len(l.passkeys) == 0 {
 		return l

@@ -11,11 +11,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// MaxPauses is the maximum number of pauses in a tenant. It restricts only pauses of tasks and
-// principals, so an operation or the whole tenant can always be paused.
+// MaxPauses is the maximum number of pauses in a tenant. The limit applies only when pausing a task
+// or a principal, so an operation or the whole tenant can always be paused.
 const MaxPauses = 256
 
-// Pause stops new requests, claims and resubmissions in a scope of the caller's tenant.
+// Pause is the command that blocks new requests, claims and resubmissions within a scope of the
+// caller's tenant.
 type Pause struct {
 	Caller
 	Scope  wire.PauseScope
@@ -57,7 +58,7 @@ func (c Pause) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// decide lifts a pause. It is a no-op for a scope that exists and is not paused.
+// decide lifts a pause. It is a no-op if the scope exists but is not paused.
 func (c Resume) decide(t *draft) *wire.Error {
 	key, refusal := t.pauseKey(c.Caller, c.Scope, c.Reason)
 	if refusal != nil {
@@ -70,7 +71,7 @@ func (c Resume) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// pauseKey performs the checks that a pause and a resume share, and returns their scope.
+// pauseKey validates a pause or resume request and returns the key of the requested scope.
 func (t *draft) pauseKey(c Caller, scope wire.PauseScope, reason string) (pauseKey, *wire.Error) {
 	if _, refusal := t.user(c, events.RoleOperator); refusal != nil {
 		return pauseKey{}, refusal
@@ -100,7 +101,8 @@ func (s *State) checkScopeExists(k pauseKey) *wire.Error {
 	return nil
 }
 
-// pauseOver returns a pause that covers a principal's effects of an operation in a task, or nil.
+// coveringPause returns a pause that applies to the caller, the operation or the task, or nil if
+// there is none.
 func (s *State) pauseOver(c Caller, o events.OperationName, task events.TaskID) *wire.Pause {
 	pauses := s.rules.pauses
 	if len(pauses) == 0 {
@@ -119,12 +121,13 @@ func (s *State) pauseOver(c Caller, o events.OperationName, task events.TaskID) 
 	return nil
 }
 
-// PauseOf returns a pause that covers an effect, or nil. The caller must not modify it.
+// PauseOf returns a pause that applies to the effect, or nil. The caller must not modify the
+// result.
 func (s *State) PauseOf(e *Effect) *wire.Pause {
 	return s.pauseOver(Caller{e.Tenant, e.Principal}, e.Operation(), e.TaskID())
 }
 
-// pausedError returns the refusal for a request that p covers, or nil if p is nil.
+// pausedError returns the error for a request that is blocked by p, or nil if p is nil.
 func pausedError(p *wire.Pause) *wire.Error {
 	if p == nil {
 		return nil
@@ -134,7 +137,7 @@ func pausedError(p *wire.Pause) *wire.Error {
 
 func describePause(p *wire.Pause) string { return p.Describe() + " is paused: " + p.Reason }
 
-// showPause adds the pause to the view of an admitted effect that is blocked by a pause.
+// addPauseToView sets the pause in v if the effect is admitted but blocked by a pause.
 func (s *State) showPause(e *Effect, v *wire.Effect) {
 	if e.State != wire.StateAdmitted {
 		return
@@ -208,8 +211,8 @@ func (s *State) resume(ev *events.Event, d events.Resumed) {
 	s.head.resetUnknowns(ev.Tenant, ev.Operation)
 }
 
-// withPauses returns a copy of the rules that has its own map of pauses, including the added
-// pauses.
+// withPauses returns a copy of the rules with the given pauses added. The copy does not share the
+// pause map with the original.
 func (l *rules) withPauses(added ...wire.Pause) *rules {
 	n := *l
 	n.pauses = make(map[pauseKey]*wire.Pause, len(l.pauses)+len(added))

@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Pending returns an approver's view of an effect at the given ledger time, with both statements
-// ready to sign. It returns nil unless the effect is waiting for an approval that the caller may
-// give.
+// Pending returns an approver's view of an effect at the given ledger time, including the approve
+// and deny statements to sign. It returns nil unless the effect is waiting for an approval that the
+// caller may give.
 func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	approver, known := s.User(c.Actor())
 	if e == nil || e.State != wire.StatePrepared || e.Tenant != c.Tenant || !known || e.ownedBy(approver) || s.endReason(e, at) != "" {
@@ -48,8 +48,9 @@ func exposedFields(seen policy.Context) events.Raw {
 	return events.CanonicalOf(fields)
 }
 
-// approvalReason explains why the policy requires an approval, or returns "" if it does not. It
-// uses the reasons given by the determining policies or, if they give none, their names.
+// approvalReason explains why the policy requires an approval, or returns "" if no approval is
+// required. It uses the reasons given by the determining policies, and falls back to the policies'
+// names.
 func (s *State) approvalReason(producer events.User, contract *operation.Contract, seen policy.Context) string {
 	commit, _ := s.authorize(policy.ActionCommit, producer, contract, seen)
 	if commit.Allow {
@@ -68,7 +69,7 @@ func (s *State) approvalReason(producer events.User, contract *operation.Contrac
 	return "approval may be requested under " + policyNames(approval.Determining)
 }
 
-// policyNames lists policy IDs so that they cannot be mistaken for approvers.
+// policyNames formats policy IDs so that they cannot be mistaken for approver names.
 func policyNames(ids []string) string {
 	if len(ids) == 0 {
 		return "no policy"

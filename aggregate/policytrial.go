@@ -7,8 +7,8 @@ import (
 )
 
 // JudgeBy evaluates a newly prepared effect under both the logged policy and an alternative policy.
-// Contracts and users come from the log in both cases. The last result lists the alternative's
-// policies that failed to evaluate.
+// Contracts and users come from the log in both cases. `failed` lists the errors from evaluating
+// the alternative policy.
 func (s *State) JudgeBy(e *Effect, other *policy.Policy) (logged, otherwise wire.Verdict, failed []events.PolicyError) {
 	logged, otherwise = denyVerdict(), denyVerdict()
 	user, _ := s.User(e.Actor())
@@ -39,7 +39,7 @@ func (s *State) JudgeBy(e *Effect, other *policy.Policy) (logged, otherwise wire
 	return logged, otherwise, failed
 }
 
-// Judge is [State.JudgeBy] without the policies that could not be evaluated.
+// Judge is like [State.JudgeBy], but does not return the evaluation errors.
 //
 // Deprecated: use [State.JudgeBy].
 func (s *State) Judge(e *Effect, other *policy.Policy) (logged, otherwise wire.Verdict) {

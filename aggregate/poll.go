@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Polling is the schedule by which the ledger queries an accepted job, if the contract has
-// reconcile.auto_for. An effect stays in memory and is not collected while it has a schedule.
+// Polling is the schedule on which the ledger polls an accepted job whose contract sets
+// reconcile.auto_for. An effect with a polling schedule stays in memory and is not collected.
 type Polling struct {
 	Next  events.Instant `json:"next"`
 	Until events.Instant `json:"until"`
@@ -45,5 +45,5 @@ func (p *Polling) afterPoll(at events.Instant) *Polling {
 	return &Polling{Next: min(at.Add(PollDelay(p.Polls+1)), p.Until), Until: p.Until, Polls: p.Polls + 1}
 }
 
-// isPoll reports whether the ledger itself started the attempt, to query an accepted job.
+// isPoll reports whether the attempt is an automatic query for the result of an accepted job.
 func (a Attempt) isPoll() bool { return a.Completing && a.AuthorizedBy == events.SystemActor }

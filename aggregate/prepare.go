@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide binds an effect, evaluates the policy for its permit and, if Admit is set, admits it.
+// decide creates the effect's binding and evaluates the policy to issue a permit. If Admit is set,
+// it also admits the effect.
 func (c Prepare) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleProducer)
 	if refusal != nil {
@@ -114,7 +115,7 @@ func (t *draft) heldTask(c Caller, id events.TaskID) ([]*Task, *wire.Error) {
 	return chain, t.checkTaskOpen(chain, "task_id")
 }
 
-// checkTaskOpen refuses a task if it or an ancestor is closed or expired.
+// checkTaskOpen returns an error if the task or any of its ancestors is closed or expired.
 func (t *draft) checkTaskOpen(chain []*Task, field string) *wire.Error {
 	switch t.s.taskEndReason(chain, t.in.At) {
 	case events.ReasonTaskClosed:
@@ -125,7 +126,8 @@ func (t *draft) checkTaskOpen(chain []*Task, field string) *wire.Error {
 	return nil
 }
 
-// taskEndReason returns the reason why a task no longer grants authority, or "" if it still does.
+// taskEndReason returns the reason why a task no longer authorizes effects, or "" if the task is
+// still open.
 func (s *State) taskEndReason(chain []*Task, at events.Instant) events.Reason {
 	for _, task := range chain {
 		if task.Closed != nil {
@@ -167,7 +169,7 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 			"was lost, so it may already have taken effect; check with the service, and resubmit the request only if "+
 			"it did not take effect")
 	}
-	// report an oversized payload before any other problem with it
+	// report an oversized payload before any other payload error
 	if t.exceedsRecordLimit(int64(len(r.Payload))) {
 		return nil, wire.FieldError(wire.RecordTooLarge, "payload", "exceeds the ledger's record size limit")
 	}

@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Reading is a service's preview of an effect that is about to be bound (SPEC 13). The rules
-// request it through [Decision.Preview] if the effect is otherwise allowed and will be reviewed
-// before it is committed.
+// Reading contains a service's preview of an effect that is being prepared (SPEC 13).
+// [State.Decide] requests the preview through [Decision.Preview] if the effect is otherwise allowed
+// and will be reviewed before being committed.
 type Reading struct {
 	By     events.Digest // digest of the contract that defines the preview
 	At     events.Instant
@@ -17,9 +17,9 @@ type Reading struct {
 	Failed string        // why there is no preview
 }
 
-// preview attaches the preview, or the reason why it is unavailable, to the prepared event. An
-// unavailable preview does not block the effect, because the reviewer sees the reason. If the
-// preview still has to be fetched, the method returns the contract that defines it.
+// preview attaches the preview to the prepared event or, if the preview is unavailable, the reason.
+// An unavailable preview does not block the effect, because the reviewer sees the reason. If the
+// preview has not been fetched yet, the method returns the contract that defines the preview.
 func (c Prepare) preview(t *draft, user events.User, e *Effect) *operation.Contract {
 	contract := t.s.contract(&e.Prepared.Binding).Contract
 	if contract.Preview == nil {

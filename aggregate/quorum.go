@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An Approval is one approver's recorded signature for an effect that needed further approvals at
-// the time.
+// An Approval is one approver's signature that was recorded while the effect still needed more
+// approvals.
 type Approval struct {
 	Approver        events.Actor  `json:"approver"`
 	UserID          string        `json:"user_id"`
@@ -23,7 +23,7 @@ type Approval struct {
 }
 
 // addApproval applies an Approved event to the effect. It replaces any earlier approval by the same
-// user, which must have become invalid.
+// user. A user can approve again only if the earlier approval has become invalid.
 func (e *Effect) addApproval(by events.Actor, d events.Approved) {
 	others := slices.DeleteFunc(slices.Clone(e.Approvals), func(a Approval) bool { return a.UserID == d.UserID })
 	signed, _ := policy.ParseStatement(d.Statement) // an invalid statement lifts nothing
@@ -45,8 +45,8 @@ func (s *State) quorums(e *Effect) []policy.Quorum {
 	return s.rules.policy.Quorums(commit)
 }
 
-// IgnoresQuorums reports whether the policy has @approvals or @approvers that have no effect,
-// because it was logged before format 3.
+// IgnoresQuorums reports whether the policy contains @approvals or @approvers annotations that are
+// not enforced because the policy was logged before format 3.
 func (s *State) IgnoresQuorums() bool { return s.rules.policy.HasQuorums() && !s.rules.hasQuorums }
 
 // A ballot contains an effect's quorums and its valid approvals, under the current policy and user
@@ -110,8 +110,8 @@ func (b ballot) isCompleteWith(u events.User) bool {
 }
 
 // waitsForOthers reports whether u has already approved and the effect still needs other approvers.
-// It returns false if the quorums have since been lowered so far that signing again would issue the
-// permit.
+// It returns false if the quorums have since been lowered enough that a new signature from u would
+// complete them.
 func (b ballot) waitsForOthers(u events.User) bool { return b.hasSigned(u) && !b.isCompleteWith(u) }
 
 // needed returns the total number of approvals that the effect needs, including the valid approvals
@@ -177,8 +177,8 @@ func (t *draft) recordApproval(e *Effect, c Approve, u events.User, b ballot) {
 	}
 }
 
-// showApprovals adds the users who have approved an effect, and the users who still can, to the
-// view of its permit.
+// addApprovalsToView adds to the permit view p the users who have approved the effect and the users
+// who can still approve it.
 func (s *State) showApprovals(e *Effect, p *wire.Permit, at events.Instant) {
 	var signed []events.Actor
 	switch {
@@ -206,7 +206,8 @@ func (s *State) showApprovals(e *Effect, p *wire.Permit, at events.Instant) {
 	}
 }
 
-// checkQuorums refuses a proposed policy whose @approvals or @approvers the ledger cannot enforce.
+// checkQuorums rejects a proposed policy if the ledger cannot enforce the policy's @approvals or
+// @approvers annotations.
 func (s *State) checkQuorums(p *policy.Policy) *wire.Error {
 	if p.HasQuorums() && s.Format() < 3 {
 		return wire.FieldError(wire.Unsupported, "policy", "@approvals and @approvers need log format 3; run effectd ledger upgrade")

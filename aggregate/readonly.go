@@ -2,7 +2,7 @@ package aggregate
 
 import "github.com/effectd/effectd/events"
 
-// isRead reports whether the effect's contract states that it changes nothing (SPEC 13).
+// isRead reports whether the effect's contract declares the operation read-only (SPEC 13).
 func (s *State) isRead(e *Effect) bool {
 	op := s.contract(&e.Prepared.Binding)
 	return op != nil && op.Contract.ReadOnly

@@ -23,7 +23,7 @@ const (
 // that a rule extracts from a response.
 const MaxEvidence = 8 << 10
 
-// decide authorizes one bounded attempt on an unknown effect.
+// decide authorizes one bounded reconciliation attempt for an unknown effect.
 func (c StartAttempt) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleOperator)
 	if refusal != nil {
@@ -150,7 +150,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 }
 
 // recordLateResult records the result of an attempt that was superseded or interrupted. Conclusive
-// evidence is never dropped, even if its attempt has ended.
+// evidence is never dropped, even if it arrives after the attempt has ended.
 func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
 	actor, completing := events.SystemActor, false
 	for _, a := range e.Attempts {
@@ -221,7 +221,7 @@ func (s *State) copiesEndedAt(e *Effect) (over events.Instant, known bool) {
 }
 
 // hasProgramExited reports whether the subprocess that executed the effect is known to have exited.
-// It can outlive the node that started it, so only a reported result proves that it has exited.
+// A subprocess can outlive its node, so only a reported result proves the exit.
 func hasProgramExited(e *Effect) bool {
 	return e.Unknown.SendEnded && e.Unknown.Reason != events.ReasonDispatcherLost &&
 		!slices.ContainsFunc(e.Attempts, func(a Attempt) bool { return a.Method == events.MethodResubmitSameKey })

@@ -180,7 +180,8 @@ func (s *State) rulesRecord() rulesRecord {
 	return l
 }
 
-// Load adds a stored record to a state created by [New]. Load records in the order of [Kinds].
+// Load adds a stored record to a state created by [New]. Records must be loaded in the order given
+// by [Kinds].
 func (s *State) Load(k Key, value []byte) error {
 	var err error
 	switch k.Kind {
@@ -245,8 +246,8 @@ func (s *State) loadRules(value []byte) error {
 	})
 }
 
-// compileAll compiles contracts in parallel. While the caller keeps the result alive, compiling the
-// same contract again hits the cache.
+// compileAll compiles contracts in parallel to warm the compilation cache. The cache entries remain
+// valid as long as the caller keeps the returned slice alive.
 func compileAll(all []operationRecord) []*operation.Contract {
 	out, workers := make([]*operation.Contract, len(all)), runtime.GOMAXPROCS(0)
 	var working sync.WaitGroup
@@ -291,8 +292,8 @@ func (s *State) eachRecord(f func(Key, []byte)) {
 	recordsOf(s, s.keys, KindBusinessKey, visit, f)
 }
 
-// recordsOf visits the records of a kind in id order. It calls visit with the key of each record in
-// memory, and f with the stored bytes of the others.
+// visitRecords visits the records of one kind in id order. It calls visit with the key of each
+// in-memory record, and f with the stored bytes of each evicted record.
 func recordsOf[T any](s *State, held *btree.Map[string, *T], kind Kind, visit func(Key), f func(Key, []byte)) {
 	it := held.Iter()
 	more := it.First()

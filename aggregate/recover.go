@@ -17,7 +17,7 @@ type RecoverLedger struct {
 	HistoryMissing bool
 }
 
-// decide pins the new store.
+// decide records the fingerprint of the new store, which pins the ledger to that store.
 func (c RecoverLedger) decide(t *draft) *wire.Error {
 	h := t.s.head
 	if h.LedgerID == "" || h.Fingerprint == c.Fingerprint {
@@ -31,8 +31,8 @@ func (c RecoverLedger) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// Pinned reports whether a fingerprint belongs to the ledger's current store or to a store that it
-// was recovered from.
+// Pinned reports whether a fingerprint belongs to the ledger's current store or to a store from
+// which the ledger was recovered.
 func (h Head) Pinned(store events.Digest) bool {
 	return h.Fingerprint == store || slices.Contains(h.Former, store)
 }

@@ -20,7 +20,8 @@ func (t *draft) policyRefusal(e *Effect) *events.Refusal {
 	return t.s.rules.policy.Refusal(request, e.Permit == nil || e.Permit.Authorization.Kind == events.AuthorizationApproval)
 }
 
-// refusalView returns the explanation of a refusal by the policy or an approver, or nil.
+// refusalView returns the explanation for an effect that the policy or an approver refused, or nil
+// if there is none.
 func refusalView(d *events.Refused) *events.Refusal {
 	if d.Reason == events.ReasonApprovalDenied {
 		return &events.Refusal{Policies: []string{}, Reason: d.Detail}

@@ -8,11 +8,12 @@ import (
 )
 
 // A resubmission may be the first request that reaches the service, so it must pass the same checks
-// as a claim, both when it is authorized and just before it is sent. The expiry of the permit and
-// the binding is not checked. Instead, an operator must authorize the resubmission, and the service
+// as a claim, both when it is authorized and just before it is sent. The permit and the binding are
+// allowed to have expired. Instead, an operator must authorize the resubmission, and the service
 // must still retain the idempotency key.
 
-// checkResubmitAuthority checks the authority of the effect and of the requesting operator.
+// checkResubmitAuthority checks that the effect is still authorized and that the operator may
+// resubmit it.
 func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at events.Instant) *wire.Error {
 	o := s.contract(&e.Prepared.Binding)
 	if o == nil {
@@ -57,8 +58,8 @@ func (t *draft) checkResubmittable(e *Effect, c *operation.Contract, deadline ev
 	return nil
 }
 
-// Revoked explains why the running attempt has lost its authority, or returns "" if it has not. An
-// automatic attempt is authorized by the contract and is never revoked.
+// Revoked explains why the running attempt is no longer authorized, or returns "" if the attempt is
+// still authorized. An automatic attempt is authorized by the contract and is never revoked.
 func (s *State) Revoked(e *Effect, at events.Instant) string {
 	a := e.Running()
 	if a == nil || a.AuthorizedBy == events.SystemActor {

@@ -24,8 +24,8 @@ type Result struct {
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 }
 
-// In returns the result without the fields that the given log format cannot store. Evidence that
-// processes are still running is always kept, so that an older reader rejects the result instead of
+// In returns the result without the fields that the given log format cannot store. Evidence of
+// still-running processes is always kept, so that an older reader rejects the result instead of
 // overlooking those processes.
 func (r Result) In(format int) Result {
 	if format < 2 && r.isQuiescent() {
@@ -41,8 +41,8 @@ func (r Result) In(format int) Result {
 }
 
 // isEmbeddable reports whether a result is canonical JSON that can be embedded in any message
-// without exceeding [events.MaxDepth]. Readers reject a more deeply nested message, so they would
-// lose the outcome along with the result.
+// without exceeding [events.MaxDepth]. Readers reject messages that exceed this depth, and would
+// then lose the outcome along with the result.
 func isEmbeddable(result events.Raw) bool {
 	if len(result) == 0 {
 		return true
@@ -63,8 +63,8 @@ type NotSent string
 func (e NotSent) Error() string { return string(e) }
 
 // Kept returns the part of a result that may be stored. It removes secrets and the hidden fields of
-// a protected payload. Evidence.Result may still contain hidden fields, so the caller must move it
-// into Evidence.ResultSealed.
+// a protected payload. Evidence.Result may still contain hidden fields, so the caller must move
+// that value into Evidence.ResultSealed.
 func (r Result) Kept(c *operation.Contract, p operation.Payload, secrets []string) Result {
 	r = r.Scrubbed(secrets)
 	if c.Payload == operation.PayloadProtected {

@@ -5,8 +5,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Sealed moves the rule's result into Evidence.ResultSealed if the contract protects its payload.
-// If seal is nil, such a result is dropped.
+// Sealed encrypts Evidence.Result and moves it into Evidence.ResultSealed if the contract has a
+// protected payload. If seal is nil, the value is dropped instead.
 func (r Result) Sealed(c *operation.Contract, seal func(events.Raw) string) Result {
 	if c.Payload != operation.PayloadProtected || len(r.Evidence.Result) == 0 {
 		return r

@@ -10,14 +10,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A step is the list of attempts under one causal id, starting with the first (A10).
+// A step is the list of attempts that share one causal id, oldest first (A10).
 //
-// The list is not stored. Each retry's binding links to the first attempt, and its [Causal] keeps
-// that link after collection. An attempt's causal id is used only to look up a candidate, and the
-// link confirms it.
+// The list is not stored. Instead, each retry's binding links to the first attempt, and the retry's
+// [Causal] keeps that link after collection. An attempt's causal id is used only to look up a
+// candidate, which is then confirmed by checking the link.
 type step []*Causal
 
-// AttemptName returns the causal id of attempt n of a step, for n of at least 2.
+// AttemptName returns the causal id of a step's nth attempt. n must be at least 2.
 func AttemptName(first events.CausalID, n int) events.CausalID {
 	return first + "#" + events.CausalID(strconv.Itoa(n))
 }
@@ -92,7 +92,7 @@ func (e *Effect) wasResubmitted() bool {
 	})
 }
 
-// isRetryable reports whether a retry may follow e, which is an attempt of p.
+// isRetryable reports whether attempt e of step p may be retried.
 func (s *State) isRetryable(p step, e *Effect, at events.Instant) bool {
 	if p.latest().EffectID != e.ID || len(p) == events.MaxStepAttempts || !s.endedRetryably(e, at) {
 		return false
@@ -147,8 +147,9 @@ func (s *State) attemptToRetry(c Prepare, p step, at events.Instant) *Effect {
 	return nil
 }
 
-// matches reports whether the command is a request for the given step. A retry only has to describe
-// the same action, and may specify a different task and expiry than the earlier attempts.
+// matches reports whether the command repeats the request that created the given step. A retry only
+// has to describe the same action, and may specify a different task and expiry than the earlier
+// attempts.
 func (c Prepare) matches(s *State, p step) bool {
 	if slices.ContainsFunc(p, c.hasDigestOf) {
 		return true
@@ -203,8 +204,8 @@ func (e *Effect) nextRetry() *events.Retry {
 	return next
 }
 
-// endUnclaimedAttempt is called after e was contradicted. It ends the latest attempt of the same
-// step, unless that attempt has been claimed. All other attempts have already ended.
+// endUnclaimedAttempt ends the latest attempt of e's step after e has been contradicted, unless
+// that attempt is already claimed. The step's other attempts have already ended.
 func (t *draft) endUnclaimedAttempt(e *Effect) {
 	latest := t.s.Effect(t.s.step(e.causal()).latest().EffectID)
 	if latest.beforeClaim() {
@@ -215,9 +216,9 @@ func (t *draft) endUnclaimedAttempt(e *Effect) {
 	}
 }
 
-// evidenceOwner returns the effect to which a late reconciliation result about e belongs. All
-// attempts of a step send the same key, so a result that found something under that key belongs to
-// the latest claimed attempt.
+// evidenceOwner returns the effect to which a late reconciliation result for e should be
+// attributed. All attempts of a step send the same idempotency key, so any result found under that
+// key belongs to the latest claimed attempt.
 func (s *State) evidenceOwner(e *Effect, r Result) *Effect {
 	if r.Outcome == events.OutcomeNoEffect {
 		return e

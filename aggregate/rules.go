@@ -53,7 +53,7 @@ func (s *State) Policy() (text string, digest events.Digest, revision int64) {
 	return s.rules.text, s.rules.digest, s.rules.revision
 }
 
-// Operations returns every registered version, by name, then version.
+// Operations returns every registered operation version, sorted by name and then by version.
 func (s *State) Operations() []*Operation {
 	var out []*Operation
 	for _, name := range slices.Sorted(maps.Keys(s.rules.versions)) {
@@ -93,8 +93,9 @@ func (l *rules) withUsers(d events.AccessChanged) *rules {
 	return n.withoutOrphanedPasskeys().withoutTokensOfFormerUsers(l)
 }
 
-// withPolicy returns rules with a new policy. A policy that does not parse allows nothing, because
-// the log is authoritative even if this program cannot use its contents.
+// withPolicy returns a copy of the rules with a new policy. A policy that fails to parse denies
+// everything, because the log is authoritative even if this program cannot interpret the logged
+// policy.
 func (l *rules) withPolicy(d events.PolicyChanged, enforceQuorums bool) *rules {
 	n := *l
 	n.revision, n.digest, n.text = d.Revision, d.PolicySHA256, d.Policy
@@ -103,8 +104,8 @@ func (l *rules) withPolicy(d events.PolicyChanged, enforceQuorums bool) *rules {
 	return &n
 }
 
-// withOperation returns rules with a version that was registered in the given log format. A
-// contract that does not compile is skipped, so nothing can be bound to it.
+// withOperation returns a copy of the rules that includes a contract version registered in the
+// given log format. A contract that fails to compile is skipped, so no effect can use it.
 func (l *rules) withOperation(format int, name events.OperationName, d events.OperationRegistered) *rules {
 	c, err := operation.CompileIn(format, contractName(name, d.Version), []byte(d.Contract))
 	if err != nil || c.Digest != d.Digest {
@@ -153,8 +154,9 @@ func (s *State) authorize(action string, who events.User, o *operation.Contract,
 	return s.rules.policy.DecideIn(s.Format(), r), r
 }
 
-// MayAsk reports whether the policy could let a producer commit, or request approval for, some
-// effect of an operation. If it returns false, the policy denies the operation for every payload.
+// MayAsk reports whether there may be any payload for which the policy lets the producer commit the
+// operation or request approval. If it returns false, the policy denies the operation for every
+// payload.
 func (s *State) MayAsk(who events.User, o *Operation) bool {
 	k := o.Contract
 	if s.Format() < 2 { // format 1 uses plain Cedar, which skips policies that fail to evaluate

@@ -37,8 +37,9 @@ func (s *State) hasUnclaimed(tenant events.Tenant, run events.RunID, at events.I
 	return slices.ContainsFunc(s.endings(tenant, run, at), func(e Ending) bool { return e.State == wire.StateAdmitted && e.Effects > 0 })
 }
 
-// decide records the one immutable outcome of a run. From format 3 on, the outcome "cancelled" also
-// cancels the run, so that none of its effects is claimed afterwards.
+// decide records the run's final outcome, which cannot be changed later. Since log format 3, the
+// outcome "cancelled" also cancels the run, so that none of the run's effects is claimed
+// afterwards.
 func (c FinishRun) decide(t *draft) *wire.Error {
 	run, refusal := t.ownRun(c.Caller, c.RunID)
 	if refusal != nil {
@@ -78,8 +79,8 @@ func (t *draft) ownRun(c Caller, id events.RunID) (*Run, *wire.Error) {
 	return run, nil
 }
 
-// checkRunOutcome refuses a run outcome that the log contradicts. Any other outcome is the
-// producer's choice.
+// checkRunOutcome rejects a run outcome that contradicts the log. The producer may choose any other
+// outcome.
 func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 	run := runSummary{ends: map[events.Outcome]int64{}}
 	for _, e := range t.s.endings(c.Tenant, c.RunID, t.in.At) {

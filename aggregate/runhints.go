@@ -6,8 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// runHints lets the state skip snapshot reads that would find nothing. Hints exist only for a run
-// that has been in memory since it started, and are never stored. With the zero value, every read
+// runHints lets the state skip snapshot reads that would find nothing. Hints are never stored, and
+// exist only for runs that have been in memory since they started. With the zero value, every read
 // goes to the snapshot.
 type runHints struct {
 	// unused is an inverted Bloom filter of the run's causal ids. Each id clears two bits.

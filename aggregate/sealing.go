@@ -9,16 +9,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Sealing describes a protected payload, which the rules see but do not store (SPEC 14). The rules
-// request it through [Decision.Seal] in two steps. The first computes the digests. The second
-// stores the payload durably, once everything else allows the effect.
+// Sealing describes a protected payload, which is evaluated but not written to the log (SPEC 14).
+// [State.Decide] requests the sealing through [Decision.Seal] in two steps. The first step computes
+// the digests. The second step stores the payload durably, once the effect has passed all other
+// checks.
 type Sealing struct {
 	PayloadSHA256 events.Digest // salted, so that payloads cannot be guessed from the log
 	RequestSHA256 events.Digest // digest of the request, computed with PayloadSHA256
-	// Former contains RequestSHA256 as computed with each former key. It is used to recognize a
+	// Former contains RequestSHA256 as computed with each previous key. These digests identify a
 	// repeated request after a key rotation.
 	Former []events.Digest
-	// FormerPayloads contains PayloadSHA256 as computed with each former key.
+	// FormerPayloads contains PayloadSHA256 as computed with each previous key.
 	FormerPayloads []events.Digest
 	Stored         bool // the sealed payload is durable under [wire.PayloadSubject]
 }

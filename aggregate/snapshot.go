@@ -30,13 +30,13 @@ type Row struct {
 	Value []byte
 }
 
-// Resident is the number of finished records that a state keeps in memory before it evicts them.
+// Resident is the number of finished records that a state keeps in memory before eviction starts.
 const Resident = 4096
 
-// Evict drops from memory the finished records that the snapshot contains, and reads them from the
-// snapshot afterwards. The snapshot must belong to the same log. Evict does nothing until the state
-// has grown by more than `limit` records since the last eviction. It never changes the result of a
-// read.
+// Evict drops from memory the finished records that the snapshot contains. Later reads of those
+// records go to the snapshot, which must belong to the same log. Evict does nothing until the state
+// has grown by more than `limit` records since the last eviction. Eviction never changes the result
+// of a read.
 func (s *State) Evict(to Snapshot, limit int) {
 	seq, sha256 := to.At()
 	switch {
@@ -53,7 +53,8 @@ func (s *State) Evict(to Snapshot, limit int) {
 	if s.resident()-s.floor <= limit {
 		return
 	}
-	if s.snapshot == nil { // the snapshot may still contain effects that were collected since
+	// the snapshot may still contain effects that were collected after it was taken
+	if s.snapshot == nil {
 		for _, c := range selectRecords(s.causal, func(c *Causal) bool { return c.Collected && c.changed > seq }) {
 			s.addTombstone(c.EffectID, c.State, events.Position{Seq: c.changed})
 		}
@@ -119,7 +120,7 @@ func (s *State) InMemory(id events.EffectID) bool {
 	return held
 }
 
-// Any reports whether the state has any record other than its head.
+// Any reports whether the state contains any record other than the head.
 func (s *State) Any() bool { return s.resident() > 0 || s.records > 0 || len(s.rules.users) > 0 }
 
 // loadForUpdate is like [State.Effect], but also loads an evicted effect back into memory.
@@ -149,8 +150,8 @@ func selectRecords[T any](of *btree.Map[string, *T], evict func(*T) bool) (all [
 	return all
 }
 
-// readFailure stores the first error from reading an evicted record. Such an error invalidates
-// every conclusion drawn from the record's absence.
+// readFailure stores the first error from reading an evicted record. After such an error, a record
+// that appears to be missing may in fact exist.
 type readFailure struct{ first atomic.Pointer[error] }
 
 func (u *readFailure) set(err error) { u.first.CompareAndSwap(nil, &err) }
@@ -164,15 +165,15 @@ func (s *State) Unread() error {
 	return nil
 }
 
-// Reading returns a read-only view of the state that tracks its own read errors, so that failures
-// of other readers do not affect its [State.Unread].
+// Reading returns a read-only view of the state that tracks read errors separately, so that other
+// readers' errors do not show up in the view's [State.Unread].
 func (s *State) Reading() *State {
 	r := *s
 	r.readErr = new(readFailure)
 	return &r
 }
 
-// stored reads a record from the snapshot. It returns nil if there is none.
+// readSnapshot reads a record from the snapshot. It returns nil if the record does not exist.
 func (s *State) stored(k Key) []byte {
 	if s.snapshot == nil {
 		return nil
@@ -369,7 +370,7 @@ func (s *State) loadRows(from Snapshot, kind Kind) error {
 	return s.Unread()
 }
 
-// hasAtMost reports whether a snapshot has at most limit evictable records.
+// hasAtMostRecords reports whether a snapshot has at most `limit` evictable records.
 func hasAtMost(from Snapshot, limit int) (bool, error) {
 	n := 0
 	for _, kind := range Kinds()[3:] {

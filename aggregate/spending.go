@@ -9,10 +9,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ChargedAt returns the time at which reports count an effect's cost. That is the time of its
-// admission or, if only another copy of the ledger can have admitted it, the time at which it was
-// prepared. The result is zero until the effect can incur a cost. Once it is nonzero, it never
-// changes.
+// ChargedAt returns the time to which reports attribute an effect's cost. This is the admission
+// time or, for an effect that can only have been admitted by another copy of the ledger, the
+// preparation time. The result is zero until the effect can incur a cost, and never changes
+// afterwards.
 func (e *Effect) ChargedAt() events.Instant {
 	switch {
 	case e.Admission != nil:
@@ -48,8 +48,8 @@ func (e *Effect) Spending() (all []wire.Spending) {
 }
 
 // Observable reports which effects of an operation version an operator or auditor may read
-// according to [State.MaySee]. If task is not empty, it considers only the effects of exactly that
-// task.
+// according to [State.MaySee]. If `task` is not empty, only effects that belong directly to that
+// task are considered.
 func (s *State) Observable(who events.User, name events.OperationName, version int64, task events.TaskID) policy.Coverage {
 	op := s.Operation(name, version)
 	if op == nil {

@@ -9,12 +9,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// State is the live state after entry Seq. Finished records may be stored only in a [Snapshot],
-// which does not affect any result. Any number of goroutines may read and branch a state while none
-// modifies it. Use [State.Branch] to get a state that may be modified.
+// State is the ledger's live state after entry Seq. Finished records may be evicted to a
+// [Snapshot], which is transparent to callers. A State is safe for concurrent reading and branching
+// as long as no goroutine modifies it. Use [State.Branch] to get a copy that may be modified.
 type State struct {
 	head    Head
-	rules   *rules // immutable; replaced when the log changes it
+	rules   *rules // immutable; replaced on every rule change
 	tasks   *btree.Map[string, *Task]
 	effects *btree.Map[string, *Effect]
 	causal  *btree.Map[string, *Causal]
@@ -38,8 +38,8 @@ type State struct {
 	resultSpace   int64            // bytes for the results of the effects that hold a reservation
 	touched       map[Key]struct{} // records changed since Branch
 
-	// branchMu is held while the trees are copied, because copying also writes to the original. All
-	// derived states share the lock, because [State.Reading] shares the trees.
+	// branchMu is held while the B-trees are copied, because copying a tree also writes to the
+	// original. All derived states share the lock, because [State.Reading] shares the trees.
 	branchMu *sync.Mutex
 
 	snapshot Snapshot // source of evicted records; nil if all are in memory
@@ -57,8 +57,8 @@ type Head struct {
 	Fingerprint events.Digest   `json:"fingerprint"`
 	// as observed by the leader; zero in log format 1
 	Store events.Store `json:"store,omitzero"`
-	// Former contains the fingerprints of the stores that the ledger was recovered from. They
-	// appear in the receipts of earlier admissions.
+	// Former contains the fingerprints of the previous stores from which the ledger was recovered.
+	// These fingerprints appear in the receipts of earlier admissions.
 	Former []events.Digest `json:"former,omitzero"`
 	// Upgraded is the time at which the log was upgraded from format 1, or 0.
 	Upgraded events.Instant `json:"upgraded,omitzero"`
@@ -73,7 +73,7 @@ type Head struct {
 	// LimitsRevision is the revision of the limits, starting at 1. It is 0 in log format 1.
 	LimitsRevision int64 `json:"limits_revision,omitzero"`
 	// Nodes contains the latest logged incarnation of each node. Each node runs one process at a
-	// time, so a claim by an earlier incarnation has provably ended.
+	// time, so any earlier incarnation that holds a claim has provably exited.
 	Nodes map[string]Life `json:"nodes"`
 	// Retractions counts the events that can end effects before their claim:
 	// closed tasks, cancelled runs, changed policies, retired operations, retaken business keys.
@@ -84,9 +84,10 @@ type Head struct {
 	// Unknowns maps "tenant/operation" to the number of consecutive unknown outcomes, which is
 	// compared with the contract's pause_after_unknown.
 	Unknowns map[string]int64 `json:"unknowns,omitempty"`
-	// Last is the position of the last event, which replies report.
+	// Last is the position of the last event. Replies include this position.
 	Last events.Position `json:"last"`
-	// Events is the number of events so far, which is also the feed's number for the last event.
+	// Events is the number of events so far, which equals the last event's sequence number in the
+	// feed.
 	Events uint64 `json:"events"`
 }
 
@@ -100,8 +101,8 @@ func (h Head) HeadKey() (key string) {
 	return key
 }
 
-// Writer returns the leader, which is the incarnation that most recently took over the ledger. Only
-// the log determines the leader. Nodes merely choose when to take over.
+// Writer returns the leader, which is the incarnation that most recently took over the ledger. The
+// log is the sole authority on leadership. Nodes only decide when to attempt a takeover.
 func (h Head) Writer() (last Life) {
 	for _, l := range h.Nodes {
 		if !l.Standby && l.Follows(last) {
@@ -127,15 +128,15 @@ func (l Life) Follows(other Life) bool {
 	return l.Since > other.Since || l.Since == other.Since && l.Incarnation > other.Incarnation
 }
 
-// Life is one incarnation of a node, with the time at which the log recorded it.
+// Life describes one incarnation of a node and the time at which it was recorded in the log.
 type Life struct {
 	Incarnation events.Incarnation `json:"incarnation"`
 	Since       events.Instant     `json:"since"`
 	Standby     bool               `json:"standby,omitzero"` // has not been the leader yet
 }
 
-// btreeDegree is the degree of the B-trees. It is small because a branch copies every node that it
-// changes.
+// btreeDegree is the degree of the B-trees. The degree is small because a branch copies each tree
+// node on write.
 const btreeDegree = 8
 
 // New returns the state before the first entry.
@@ -189,8 +190,8 @@ func (s *State) BranchTouched() *State {
 // Head returns the state's head.
 func (s *State) Head() Head { return s.head }
 
-// Format returns the log format that the ledger writes. It determines the events and members that
-// decisions may use, and the rules by which readers verify them.
+// Format returns the log format that the ledger writes. The format determines which events and
+// fields decisions may use, and how readers verify them.
 func (s *State) Format() int { return max(s.head.Format, 1) }
 
 // Seq returns the sequence number of the last entry applied.
@@ -281,7 +282,7 @@ func (s *State) TasksAfter(tenant events.Tenant, id events.TaskID, f func(*Task)
 	}
 }
 
-// Holding returns the number of effects that hold a reservation, which are the admitted, dispatched
+// Holding returns the number of effects that hold a reservation, that is, the admitted, dispatched
 // and unknown effects.
 func (s *State) Holding() int { return s.holding }
 
@@ -303,8 +304,8 @@ func causalKey(t events.Tenant, run events.RunID, causal events.CausalID) string
 	return string(t) + "\x00" + string(run) + "\x00" + string(causal)
 }
 
-// CausalOf returns the [Causal] of a live or collected effect, or nil. For an effect that is not
-// live, it scans all records.
+// CausalOf returns the [Causal] of a live or collected effect, or nil if there is none. Looking up
+// an effect that is not live requires a scan of all records.
 func (s *State) CausalOf(id events.EffectID) *Causal {
 	if e := s.Effect(id); e != nil {
 		return e.causal()

@@ -22,7 +22,7 @@ func earliestInIndex(index *btree.Map[string, events.EffectID]) events.Instant {
 	return instantOf(k)
 }
 
-// instantOf returns the instant in a time-index key.
+// indexKeyInstant returns the instant that is encoded in a time-index key.
 func instantOf(k string) events.Instant {
 	return events.Instant(binary.BigEndian.Uint64([]byte(k[:8])))
 }
@@ -52,8 +52,9 @@ func (s *State) isOrphaned(e *Effect) bool {
 	return false
 }
 
-// recheckScanFactor, multiplied by the sweep's limit, is the number of effects that a recheck
-// examines before it yields to other commands. Most effects are unaffected by a rule change.
+// A recheck examines at most recheckScanFactor times the sweep's limit of effects before yielding
+// to other commands. It examines more effects than it may change because a rule change leaves most
+// effects unaffected.
 const recheckScanFactor = 8
 
 // decide ends the effects and attempts that are overdue or that a rule change has invalidated.
@@ -138,7 +139,7 @@ func (c Orphaned) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// ReadBarrier is a no-op command. Its outcome contains the state at the end of the log.
+// ReadBarrier is a no-op command. Submit it to obtain the state as of the end of the log.
 type ReadBarrier struct{}
 
 func (ReadBarrier) decide(t *draft) *wire.Error {

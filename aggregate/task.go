@@ -11,13 +11,13 @@ import (
 // MaxTaskDepth is the maximum length of the chain from a task to its root, inclusive.
 const MaxTaskDepth = 16
 
-// DefaultEffects is the budget in the unit "effects" for a task that specifies none.
+// DefaultEffects is the default budget in the "effects" unit, used if a task does not specify one.
 const DefaultEffects = 1000
 
 // UnitEffects is the budget unit that counts admissions.
 const UnitEffects events.Unit = "effects"
 
-// Task is the live record of one node of a task tree.
+// Task is the live record of one task in a task tree.
 type Task struct {
 	Tenant    events.Tenant  `json:"tenant"`
 	ID        events.TaskID  `json:"id"`
@@ -36,11 +36,11 @@ type Task struct {
 	// guarantees required in this task and its descendants
 	Require []events.Guarantee `json:"require,omitempty"`
 
-	// The remaining members exist since log format 3.
+	// The remaining fields were added in log format 3.
 	Limits  []Limit      `json:"limits,omitempty"`
 	Zone    *events.Zone `json:"zone,omitzero"`
 	Amended *Amendments  `json:"amended,omitzero"`
-	// Caps is set if the parent had been amended when the task was opened.
+	// Caps is set if the parent task had already been amended when this task was opened.
 	Caps *ChildCaps `json:"caps,omitzero"`
 
 	changed uint64 // sequence number of the last change
@@ -66,7 +66,7 @@ type Account struct {
 	Overrun  int64 `json:"overrun,omitzero"`
 }
 
-// free returns the amount that can still be reserved. It can be negative after an overrun.
+// free returns the amount that can still be reserved. The result can be negative after an overrun.
 func (a Account) free() int64 { return a.Max - a.Reserved - a.Spent }
 
 // Holds reports whether a principal may use the task.

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An excess is a limit that admitting an effect would exceed.
+// An excess describes a limit that would be exceeded if an effect were admitted.
 type excess struct {
 	wire.LimitStatus
 	want int64
@@ -19,8 +19,8 @@ type excess struct {
 	fitsAt events.Instant
 }
 
-// excesses returns the limits of a task and its ancestors that admitting an effect would exceed. A
-// limit ignores effects that cannot cost anything in its unit.
+// excesses returns the limits of a task and its ancestors that would be exceeded if the effect were
+// admitted. A limit is skipped if the effect cannot incur any cost in the limit's unit.
 func (s *State) excesses(e *Effect, chain []*Task, at events.Instant) (all []excess) {
 	for _, task := range chain {
 		for i := range task.Limits {
@@ -139,8 +139,8 @@ func limitStatus(task *Task, l *Limit, c *counter, at events.Instant) wire.Limit
 	return status
 }
 
-// LimitStatuses returns the status of a task's own limits at the given time. For a limit per
-// resource or principal, the status includes the usage only if the scope specifies a resource or
+// LimitStatuses returns the status of a task's own limits at the given time. For a per-resource or
+// per-principal limit, the status includes the usage only if the scope specifies a resource or
 // principal.
 func (s *State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all []wire.LimitStatus) {
 	for i := range task.Limits {
@@ -180,7 +180,8 @@ func (t *Task) setLimits(terms []events.TaskLimit) (added []Limit) {
 	return added
 }
 
-// requireFormat3 refuses a request member that an older log cannot store.
+// requireFormat3 rejects the named request field if the log is older than format 3 and so cannot
+// store the field.
 func (t *draft) requireFormat3(field string) *wire.Error {
 	if t.s.Format() >= 3 {
 		return nil

@@ -126,8 +126,8 @@ func (l *rules) withoutTokens(match func(events.Token) bool) *rules {
 	return &n
 }
 
-// withoutTokensOfFormerUsers returns the rules without the tokens of names that have been removed
-// or reassigned since the previous rules.
+// withoutTokensOfFormerUsers returns the rules without the tokens whose user name has been removed
+// or reassigned since `before`.
 func (l *rules) withoutTokensOfFormerUsers(before *rules) *rules {
 	return l.withoutTokens(func(t events.Token) bool { return l.users[t.User].Identity() != before.users[t.User].Identity() })
 }

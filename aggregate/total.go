@@ -87,13 +87,14 @@ func (s *State) updateTotals(before, after *Effect) {
 	s.touch(KindTotal, key)
 }
 
-// EachTotal calls f for every principal and operation that has effects until f returns false.
+// EachTotal calls f for each combination of principal and operation that has effects. It stops when
+// f returns false.
 func (s *State) EachTotal(f func(*Total) bool) {
 	s.totals.Scan(func(_ string, t *Total) bool { return f(t) })
 }
 
-// EachCount calls f with the number of effects for each operation and state that has any, until f
-// returns false.
+// EachCount calls f with each nonzero effect count, by operation and state. It stops when f returns
+// false.
 func (s *State) EachCount(f func(events.OperationName, wire.State, int64) bool) {
 	sums := map[events.OperationName]*Total{}
 	var names []events.OperationName
@@ -140,7 +141,7 @@ type Tally struct {
 	changed uint64        // sequence number of the last change
 }
 
-// status returns the [Ending] under which the effect's run counts it.
+// status returns the [Ending] under which the effect is counted in its run.
 func (e *Effect) status() Ending {
 	is := Ending{State: e.State, Accepted: e.Accepted(), AuditIncomplete: e.AuditIncomplete()}
 	if e.Settled != nil {

@@ -10,9 +10,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Trace is a running digest of a state's history. It covers the previous trace and every record
-// that the last entry changed. Two folds have equal traces until they diverge, and different traces
-// from then on. Its cost depends on the size of the change, not of the state.
+// Trace is a running digest of a state's history. Each value covers the previous value and every
+// record that the last entry changed. Two replays of a log have equal traces until they diverge,
+// and different traces from then on. The cost of updating a trace depends on the size of the
+// change, not on the size of the state.
 type Trace [16]byte
 
 // Trace extends a trace with the records that changed since the state was branched or
@@ -36,8 +37,8 @@ func (s *State) Trace(before Trace) (Trace, []Key) {
 
 var sketchPool = sync.Pool{New: func() any { return new(sketch) }}
 
-// sketch is a compact encoding of a record. It contains the values that the fold computes, and
-// digests of the data copied from events. Strings are length-prefixed.
+// A sketch is a compact encoding of a record, used as input to a [Trace]. It contains the values
+// that the fold computes, and digests of the data copied from events. Strings are length-prefixed.
 type sketch []byte
 
 func (b sketch) text(s string) sketch {

@@ -6,8 +6,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// View returns the reply for an effect at the given ledger time. An effect that has expired, or
-// whose task or run was closed, appears as ended even before the log records that.
+// View returns the API representation of an effect at the given ledger time. An effect that has
+// expired, or whose task or run was closed, appears as ended even if the log has not recorded its
+// end yet.
 func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	p := e.Prepared
 	v := &wire.Effect{
@@ -65,7 +66,8 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	return v
 }
 
-// showLapse shows a lapsed effect as refused before the next sweep records that.
+// addLapseToView marks an expired or otherwise lapsed effect as refused in v, before the next sweep
+// records the refusal.
 func (s *State) showLapse(e *Effect, v *wire.Effect, at events.Instant) {
 	if !e.beforeAdmission() {
 		return
@@ -95,7 +97,7 @@ func permitView(e *Effect, v *wire.Effect) *wire.Permit {
 	return p
 }
 
-// CollectedView returns the reply for a collected effect.
+// CollectedView returns the API representation of a garbage-collected effect.
 func (s *State) CollectedView(c *Causal) *wire.Effect {
 	v := &wire.Effect{EffectID: c.EffectID, State: c.State, Outcome: c.Outcome, RunID: c.RunID, CausalID: c.CausalID,
 		Tenant: c.Tenant, Principal: c.Principal, Position: s.head.Last}
@@ -108,10 +110,11 @@ func (s *State) CollectedView(c *Causal) *wire.Effect {
 	return v
 }
 
-// TaskView returns the reply for a task at the time of the last entry.
+// TaskView returns the API representation of a task as of the last entry.
 func (s *State) TaskView(t *Task) *wire.Task { return s.TaskViewAt(t, s.head.Time, LimitScope{}) }
 
-// ScopeOf returns the default scope in which a caller sees limits. A producer sees its own usage.
+// ScopeOf returns the default scope for showing limit usage to the caller. A producer sees its own
+// usage.
 func (s *State) ScopeOf(c Caller) LimitScope {
 	if user, _ := s.User(c.Actor()); user.Role == events.RoleProducer {
 		return LimitScope{Principal: c.Principal}
@@ -119,8 +122,8 @@ func (s *State) ScopeOf(c Caller) LimitScope {
 	return LimitScope{}
 }
 
-// TaskViewAt returns the reply for a task, including the usage of its limits at the given ledger
-// time.
+// TaskViewAt returns the API representation of a task, including its limit usage at the given
+// ledger time.
 func (s *State) TaskViewAt(t *Task, at events.Instant, of LimitScope) *wire.Task {
 	v := &wire.Task{TaskID: t.ID, Parent: t.Parent, Holders: s.holders(t), ExpiresAt: t.ExpiresAt, Closed: t.Closed, Exposure: t.Exposure, Require: t.Require,
 		Budgets: map[events.Unit]wire.Budget{}, Revision: t.Revision(), Limits: s.LimitStatuses(t, at, of), Position: s.head.Last}
@@ -137,8 +140,8 @@ func (s *State) TaskViewAt(t *Task, at events.Instant, of LimitScope) *wire.Task
 	return v
 }
 
-// RunView returns the reply for a run at the given ledger time. It counts effects in the states
-// that [State.View] shows.
+// RunView returns the API representation of a run at the given ledger time. Effects are counted by
+// the state that [State.View] reports for them.
 func (s *State) RunView(r *Run, at events.Instant) *wire.Run {
 	v := &wire.Run{RunID: r.ID, Principal: r.Principal, Outcome: r.Outcome, Cancelled: r.Cancelled, Effects: map[wire.State]int64{}, Position: s.head.Last}
 	if r.Cancelled {
@@ -170,7 +173,7 @@ func addCount(in map[events.Outcome]int64, o events.Outcome, n int64) map[events
 	return in
 }
 
-// OperationView returns the reply for a contract version.
+// OperationView returns the API representation of a contract version.
 func (s *State) OperationView(o *Operation) wire.Operation {
 	v := o.View()
 	if u := o.Contract.Unique; u != nil {
@@ -196,8 +199,8 @@ func (o *Operation) View() wire.Operation {
 }
 
 // MaySee reports whether a principal may read an effect. An effect is always visible to its
-// producer. It is visible to the tenant's operators, auditors and approvers if the policy allows
-// the "observe" action. For all other callers, it must appear not to exist.
+// producer, and is visible to the tenant's operators, auditors and approvers if the policy allows
+// the "observe" action. To all other callers, the effect must appear not to exist.
 func (s *State) MaySee(c Caller, e *Effect) bool {
 	user, known := s.User(c.Actor())
 	if !known || e == nil || e.Tenant != c.Tenant {

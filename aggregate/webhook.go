@@ -33,8 +33,8 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 	switch {
 	case r.Outcome == events.OutcomeUnknown:
 	case e.State == wire.StateDispatched && !r.isFinal():
-		// Wait for the send to finish, because its response may also report the job's status, which
-		// must not count as a contradiction.
+		// Wait for the send to finish, because the service's response may also report the job's
+		// status, and that report must not count as a contradiction.
 		return wire.NewError(wire.LedgerUnavailable, "the effect is still being sent; deliver the webhook again")
 	case e.State != wire.StateSettled:
 		t.prove(e, events.SystemActor, r, settleOptions{})
@@ -52,9 +52,9 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 // history.
 func (e *Effect) MayHaveBeenSent() bool { return e.Claim != nil || e.Unknown != nil }
 
-// isOvertakenAcceptance reports whether r is the acceptance of a job whose final result is already
-// recorded, and either result arrived by webhook. Webhooks can arrive out of order, so such an
-// acceptance is not a contradiction.
+// isOvertakenAcceptance reports whether r is a late acceptance of a job whose final result is
+// already recorded, with at least one of the two delivered by webhook. Webhooks can arrive out of
+// order, so such an acceptance is not a contradiction.
 func (e *Effect) isOvertakenAcceptance(r Result) bool {
 	return r.Means == events.MeansAccepted && e.Settled.Outcome != events.OutcomeNoEffect &&
 		(r.Evidence.Source == SourceWebhook || e.Settled.Evidence.Source == SourceWebhook)
@@ -72,8 +72,8 @@ func referencePrefix(name events.OperationName, reference string) string {
 	return string(name) + "\x00" + string(events.DigestBytes([]byte(reference)))[:32]
 }
 
-// EffectsWithReference returns the effects of an operation that have a provider reference. It finds
-// only effects whose contract matches webhooks by reference.
+// EffectsWithReference returns the operation's effects that have the given provider reference. It
+// finds only effects whose contract matches webhooks by reference.
 func (s *State) EffectsWithReference(name events.OperationName, reference string) (found []*Effect) {
 	matches := func(e *Effect) bool {
 		return e != nil && e.Prepared != nil && e.FoundByReference && e.ProviderRef() == reference && e.Operation() == name

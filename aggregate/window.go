@@ -7,9 +7,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// countsUntil returns the time until which the cost of an effect counts against a limit, given the
-// time of its admission. That is the end of the calendar period or, for a rolling window, one
-// window length after the end of the admission's bucket.
+// countsUntil returns the time until which an effect's cost counts against a limit, given the
+// effect's admission time. For a calendar window, this is the end of the period. For a rolling
+// window, it is one window length after the end of the bucket that contains the admission.
 func countsUntil(w events.Window, zone *events.Zone, admitted events.Instant) events.Instant {
 	if length, rolls := w.Rolling(); rolls {
 		bucket := events.Instant(length / events.WindowBuckets)
@@ -31,8 +31,8 @@ func countsUntil(w events.Window, zone *events.Zone, admitted events.Instant) ev
 	return next.Add(-offsetOf(offsets[0]))
 }
 
-// nextWallBoundary returns the start of the next calendar period. Both times are readings of a wall
-// clock, expressed as UTC.
+// nextWallBoundary returns the start of the next calendar period. Both the argument and the result
+// are local wall-clock times represented as UTC.
 func nextWallBoundary(w events.Window, wall time.Time) events.Instant {
 	year, month, day := wall.Date()
 	hour := 0
@@ -62,8 +62,9 @@ func offsetsFrom(zone *events.Zone, at events.Instant) []events.ZoneOffset {
 	return zone.Offsets[max(later-1, 0):]
 }
 
-// zoneMargin is longer than every calendar window. A zone's offsets extend that far beyond both
-// ends of the task's lifetime, so that the first and the last window are complete.
+// zoneMargin is a duration longer than any calendar window. Time zone offsets are recorded for this
+// long before and after the task's lifetime, so that they cover the first and last windows
+// completely.
 const zoneMargin = 32 * 24 * time.Hour
 
 // zoneOf returns the offsets of a location for a task that is open between two instants.

@@ -47,8 +47,8 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	return nil
 }
 
-// end ends an unclaimed effect. Before admission the effect is refused. After admission it is
-// settled as no_effect, which releases its reservation.
+// end ends an unclaimed effect. An effect that is not yet admitted is refused. An admitted effect
+// is settled as no_effect, which releases its reservation.
 func (t *draft) end(e *Effect, actor events.Actor, reason events.Reason) *Effect {
 	return t.endWithDetail(e, actor, reason, "")
 }
@@ -73,7 +73,7 @@ func (t *draft) endWithDetail(e *Effect, actor events.Actor, reason events.Reaso
 		Evidence: events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}, Cost: events.Amounts{}})
 }
 
-// unlessSystem returns the actor, or "" if the actor is the ledger itself.
+// nonSystemActor returns a, or "" if a is the ledger itself.
 func unlessSystem(a events.Actor) events.Actor {
 	if a == events.SystemActor {
 		return ""

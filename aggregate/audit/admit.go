@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// checkAdmitted checks the digests and the reservation of an admission, and the conditions of SPEC
-// 7.
+// checkAdmitted verifies an admission's digests and reservation, and checks the admission
+// conditions in SPEC 7.
 func (a *Audit) checkAdmitted(ev *events.Event, e *effectRecord, d events.Admitted, s *eventDigests) {
 	first := !e.Admitted
 	a.checkFreshID(string(d.ReservationID), "the reservation id")
@@ -46,7 +46,7 @@ func (a *Audit) checkIntent(ev *events.Event, e *effectRecord, d events.Admitted
 		i.AuthorizationSHA256 == e.permitSums.authorization, DigestMismatch, "the intent refers to a different permit")
 }
 
-// checkAuthority checks that an effect has not lost its authority.
+// checkAuthority checks that an effect is still authorized.
 func (a *Audit) checkAuthority(e *effectRecord) {
 	reason := a.lapseReason(e)
 	a.check(ruleAuthority, reason == "", Unauthorized, "the effect was admitted after it had lost its authorization: "+string(reason))
@@ -65,8 +65,8 @@ func (a *Audit) expectedReceipt(ev *events.Event) events.Receipt {
 	return r
 }
 
-// checkDispatched checks that a claim has the receipt of its admission, and that the effect was
-// still authorized.
+// checkDispatched checks that a claim contains the effect's admission receipt, and that the effect
+// was still authorized.
 func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Dispatched) {
 	if e.Admitted {
 		a.check(ruleReceipts, d.Receipt == e.Receipt, ReceiptMismatch, "the receipt does not match the admission")

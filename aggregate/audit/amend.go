@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// checkTaskAmended checks an amendment against its actor, the task's accounts and the task's
-// parent.
+// checkTaskAmended checks that the actor may amend the task, and that the new terms are consistent
+// with the task's accounts and the parent task.
 func (a *Audit) checkTaskAmended(ev *events.Event, d events.TaskAmended) {
 	a.requireFormat3("an amendment")
 	_, chain := a.books.chain(ev.Tenant, ev.TaskID)

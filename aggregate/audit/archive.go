@@ -6,7 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// checkArchived checks that a segment continues the archive, and contains only earlier entries.
+// checkArchived checks that a segment directly follows the previous segment, and contains only
+// entries that precede the current one.
 func (a *Audit) checkArchived(ev *events.Event, d events.Archived) {
 	a.requireFormat3("archiving")
 	a.check(ruleAuthority, ev.Tenant == events.SystemTenant && ev.Actor == events.SystemActor, Unauthorized,

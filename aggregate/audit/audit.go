@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// An Audit verifies one log in order. It is not safe for concurrent use.
+// An Audit verifies the entries of one log in order. It is not safe for concurrent use.
 type Audit struct {
 	report    Report
 	state     *aggregate.State // after the last entry
@@ -48,10 +48,11 @@ func New() *Audit {
 	return a
 }
 
-// State returns the fold of all entries so far. The next entry modifies it.
+// State returns the state after all entries checked so far. Checking the next entry modifies the
+// returned state.
 func (a *Audit) State() *aggregate.State { return a.state }
 
-// Report returns the findings so far. The next entry modifies the report's State.
+// Report returns the findings so far. Checking the next entry modifies the report's State.
 func (a *Audit) Report() Report {
 	r := a.report
 	r.Rules = append([]Rule(nil), a.report.Rules...)
@@ -71,8 +72,8 @@ func (a *Audit) Report() Report {
 	return r
 }
 
-// Body checks the stored bytes of the next entry. If they cannot be decoded, it records a finding
-// and continues after them.
+// Body decodes and checks the next entry. If the bytes cannot be decoded, Body records a finding
+// and skips the entry.
 func (a *Audit) Body(body []byte) {
 	e, err := events.Open(body)
 	if err == nil {

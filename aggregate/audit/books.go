@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// books contains the accounts of every task, computed from the log independently of the fold.
+// books contains the accounts of every task. They are computed from the log independently of the
+// aggregate state, so that the two can be compared.
 type books map[taskKey]*task
 
 type taskKey struct {
@@ -73,7 +74,8 @@ func (b books) chain(tenant events.Tenant, id events.TaskID) (ids []events.TaskI
 	return ids, tasks
 }
 
-// taskEndReason returns the reason why a task grants no authority at the given time, or "".
+// taskEndReason returns the reason why a task no longer authorizes effects at the given time, or ""
+// if the task is still open.
 func taskEndReason(tasks []*task, at events.Instant) events.Reason {
 	for _, t := range tasks {
 		if t.Closed {
@@ -148,7 +150,7 @@ func (b books) add(tenant events.Tenant, lines []events.ReservationLine, f func(
 	}
 }
 
-// charge spends a cost in the task and every ancestor.
+// charge adds a cost to the spent amounts of the effect's task and every ancestor.
 func (a *Audit) charge(e *effectRecord, cost, overrun events.Amounts) {
 	a.chargeLimits(e, cost)
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)

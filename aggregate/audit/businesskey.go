@@ -78,8 +78,8 @@ func (a *Audit) isDuplicate(e *effectRecord) bool {
 	return retaken || held && !approved && !e.Admitted
 }
 
-// businessKey checks an event against the holders of the effect's business key, and then applies
-// it to them. The effect's record already reflects the event.
+// auditBusinessKey checks an event against the holders of the effect's business key, and then
+// updates the holders. The effect's record already reflects the event.
 func (a *Audit) businessKey(ev *events.Event, e *effectRecord) {
 	if d, ok := ev.Data.(events.Completed); ok && d.ZeroCost {
 		a.check(ruleBudget, e.Prepared.Binding.BusinessKey != "" && d.Outcome == events.OutcomeFailed && len(d.Cost) == 0 && !d.CostInvalid,
@@ -101,7 +101,7 @@ func (a *Audit) businessKey(ev *events.Event, e *effectRecord) {
 	}
 }
 
-// updateHold applies the rules by which an effect takes and releases its business key (SPEC 7).
+// updateHold applies the rules by which an effect acquires and releases its business key (SPEC 7).
 func (a *Audit) updateHold(ev *events.Event, e *effectRecord) {
 	name := e.keyName()
 	k := a.keys.get(name)

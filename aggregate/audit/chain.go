@@ -59,8 +59,8 @@ func (a *Audit) checkEnvelope(e *events.Stored, ev *events.Event) {
 	a.checkEventID(ev)
 }
 
-// checkEventID checks that an event id is unique. It only has to remember the ids of one
-// millisecond, because an id contains its time and time never goes backward.
+// checkEventID checks that an event id is unique. Only the ids from the current millisecond need to
+// be tracked, because each id contains a timestamp and ledger time never goes backward.
 func (a *Audit) checkEventID(ev *events.Event) {
 	id, err := ulid.ParseStrict(string(ev.ID))
 	ms := uint64(ev.Time) / 1e6

@@ -7,7 +7,7 @@ import (
 
 // This file checks the events that log format 2 added for unsent and terminal effects.
 
-// accepted reports whether the service accepted a job whose final result is not known yet.
+// isAccepted reports whether the service accepted a job whose final result is not known yet.
 func (e *effectRecord) accepted() bool {
 	return e.Settled != nil && e.Settled.Means == events.MeansAccepted && e.Completed == nil
 }
@@ -45,7 +45,8 @@ func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Compl
 	e.Completed, e.Conclusive = &d, ""
 }
 
-// checkAdmissionRefused checks that admission refusals are limited in number and not repeated.
+// checkAdmissionRefused checks that an effect's admission refusals do not exceed the limit, and
+// that a refusal does not repeat the previous one.
 func (a *Audit) checkAdmissionRefused(e *effectRecord, d events.AdmissionRefused) {
 	a.requireFormat2("a refused admission")
 	e.Refusals++

@@ -2,8 +2,8 @@ package audit
 
 import "github.com/effectd/effectd/events"
 
-// Digested is an entry with its precomputed digests. They depend on no other entry, so entries can
-// be digested concurrently.
+// Digested is an entry with its precomputed digests. The digests do not depend on other entries, so
+// entries can be digested concurrently.
 type Digested struct {
 	events.Stored
 	sha256 events.Digest  // digest of the entry's bytes
@@ -18,7 +18,7 @@ type eventDigests struct {
 	permitDigests
 }
 
-// permitDigests are the digests of a permit that its admission refers to.
+// permitDigests contains the permit and authorization digests that an admission refers to.
 type permitDigests struct{ permit, authorization events.Digest }
 
 func digestPermit(p *events.Permit) permitDigests {
@@ -26,7 +26,7 @@ func digestPermit(p *events.Permit) permitDigests {
 }
 
 // Digest prepares an entry for [Audit.Next]. The entry must come from [events.Open] or a log,
-// because its hash is not recomputed. Digest is safe for concurrent use.
+// because Digest does not recompute the entry's hash. Digest is safe for concurrent use.
 func Digest(e events.Stored) Digested {
 	d := Digested{Stored: e, sha256: e.SHA256, sums: make([]eventDigests, len(e.Events))}
 	for i := range e.Events {

@@ -28,15 +28,16 @@ func (s stage) String() string { return stageNames[s] }
 
 // effectRecord is the audit's record of one effect, kept until the effect is collected.
 type effectRecord struct {
-	ID       events.EffectID          `json:"id"`
-	Tenant   events.Tenant            `json:"tenant"`
-	Owner    int                      `json:"owner"` // user generation of the producer's name
+	ID     events.EffectID `json:"id"`
+	Tenant events.Tenant   `json:"tenant"`
+	// generation of the user who had the producer's name
+	Owner    int                      `json:"owner"`
 	Stage    stage                    `json:"stage"`
 	Prepared events.Prepared          `json:"prepared,omitzero"`
-	Since    events.Instant           `json:"since"` // when it was prepared
+	Since    events.Instant           `json:"since"` // time at which the effect was prepared
 	Permit   *events.Permit           `json:"permit,omitzero"`
 	Lines    []events.ReservationLine `json:"lines,omitempty"`
-	// the time at which limits count the effect's cost
+	// the time at which the effect's cost counts against limits
 	Reserved events.Instant `json:"reserved,omitzero"`
 
 	At events.Position `json:"at"` // position of the prepared event
@@ -107,7 +108,7 @@ func (e *effectRecord) exposed(c *contract) map[string]any {
 	return e.fields
 }
 
-// isIdle reports whether only late events can still change the effect.
+// isIdle reports whether the effect is finished, so that only a late event could still change it.
 func (e *effectRecord) isIdle() bool { return e.Stage == settled || e.Stage == refused && !e.Admitted }
 
 func (e *effectRecord) actor() events.Actor {
@@ -137,15 +138,15 @@ var transitions = map[events.Type]struct {
 	events.TypeSpooled:          {[]stage{unknown, settled}, unchanged, ""},
 }
 
-// advance moves an effect to the stage that an event leads to.
+// advance moves the effect to the stage that follows an event of type t.
 func (e *effectRecord) advance(t events.Type) {
 	if to := transitions[t].to; to != unchanged {
 		e.Stage = to
 	}
 }
 
-// hasEvent reports whether the effect already has its permit, admission, claim or settlement, as
-// selected by t.
+// hasEvent reports whether the effect already has an event of type t, which is a permit, admission,
+// claim or settlement.
 func (e *effectRecord) hasEvent(t events.Type) bool {
 	switch t {
 	case events.TypePermitted:
@@ -263,7 +264,8 @@ func (a *Audit) checkCommonFields(ev *events.Event, e *effectRecord) {
 	}
 }
 
-// checkCollected drops the collected effects, and checks that nothing can still refer to them.
+// checkCollected checks that nothing can still refer to the collected effects, and removes their
+// records.
 func (a *Audit) checkCollected(d events.Collected) {
 	for _, id := range d.Effects {
 		e := a.effects.get(string(id))
@@ -290,7 +292,8 @@ func (a *Audit) checkCollected(d events.Collected) {
 	}
 }
 
-// lapseReason returns the reason, other than the policy, why an unclaimed effect has ended, or "".
+// lapseReason returns the reason why an unclaimed effect has ended, or "" if it has not. The policy
+// is not considered.
 func (a *Audit) lapseReason(e *effectRecord) events.Reason {
 	b := &e.Prepared.Binding
 	expires := b.ExpiresAt
@@ -303,8 +306,8 @@ func (a *Audit) lapseReason(e *effectRecord) events.Reason {
 	return a.closeReason(e)
 }
 
-// closeReason returns the reason why the effect's task, operation or run no longer authorizes it,
-// or "". It ignores the effect's own expiry.
+// closeReason returns the reason why the effect's task, operation or run no longer authorizes the
+// effect, or "" if all three still do. It ignores the effect's own expiry.
 func (a *Audit) closeReason(e *effectRecord) events.Reason {
 	b := &e.Prepared.Binding
 	_, tasks := a.books.chain(e.Tenant, b.TaskID)
@@ -340,8 +343,8 @@ func (a *Audit) isApprovalRevoked(e *effectRecord) bool {
 		a.missingQuorum(e, u, e.Permit.Authorization.Lifts) != ""
 }
 
-// isDenied reports whether the logged policy no longer allows an effect, or its user has been
-// removed.
+// isDenied reports whether the logged policy no longer allows the effect, or the effect's producer
+// has been removed.
 func (a *Audit) isDenied(e *effectRecord) bool {
 	if !a.isOwned(e) || a.rules.users[e.actor()].Expired(a.now) || a.isApprovalRevoked(e) {
 		return true

@@ -7,8 +7,8 @@ import (
 
 // priorState is the ledger's state before the current event.
 type priorState struct {
-	state *aggregate.State // before the entry, or before the event
-	// names used earlier in the entry; nil unless state is from before the entry
+	state *aggregate.State // the state before the current entry or before the current event
+	// causal ids used earlier in the entry; nil unless `state` predates the entry
 	usedInEntry map[causalName]bool
 }
 
@@ -29,11 +29,12 @@ func (b *priorState) useName(t events.Tenant, r events.RunID, c events.CausalID)
 	return known
 }
 
-// minConcurrentEvents is the number of events at which an entry is folded on a separate goroutine.
+// minConcurrentEvents is the minimum number of events for an entry to be folded on a separate
+// goroutine.
 const minConcurrentEvents = 16
 
-// fold applies an entry to the state while the entry is being checked. The caller must call the
-// first returned function after checking each event, and the second after the last event.
+// fold applies an entry to the state while the entry is being checked. The caller must call `apply`
+// after checking each event, and `folded` after the last event.
 func (a *Audit) fold(e *events.Stored) (apply func(int), folded func()) {
 	concurrent := len(e.Events) >= minConcurrentEvents
 	for i := range e.Events {

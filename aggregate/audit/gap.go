@@ -16,8 +16,9 @@ func (a *Audit) markOpenAtGap() {
 	}
 }
 
-// needsAmendment reports whether another copy of the ledger could have admitted an effect only
-// after amending its task. From log format 3 on, such an effect reserves nothing after a gap.
+// needsAmendment reports whether another copy of the ledger would have had to amend the effect's
+// task before admitting the effect. Since log format 3, such an effect reserves nothing after a
+// gap.
 func (a *Audit) needsAmendment(e *effectRecord) bool {
 	if a.head.Format < 3 {
 		return false
@@ -45,7 +46,8 @@ func isGapUnknown(ev *events.Event) bool {
 }
 
 // checkUnknownReservation checks the reservation in an Unknown event. The event has a reservation
-// only if the effect was not admitted here but may have been sent by another copy of the ledger.
+// only if the effect was not admitted in this log but may have been sent by another copy of the
+// ledger.
 func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 	if d.Reason != events.ReasonHistoryMissing {
 		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the event reserves budget, but the effect's "+

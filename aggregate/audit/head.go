@@ -15,20 +15,21 @@ type expectedHead struct {
 	reached  bool
 	keepTree bool // keep updating the Merkle tree after the head is reached
 	// verified is the number of events that an earlier audit checked. A signed head within that
-	// range is compared with the digests that the earlier audit stored, unless the log turns out to
-	// be a different one.
+	// range is compared with the digests that the earlier audit stored, unless the current log
+	// differs from the log that was audited.
 	verified int64
 }
 
-// Expect makes the audit verify the log against a head that its ledger signed. Call it before the
-// first entry.
+// Expect makes the audit verify the log against a signed head. It must be called before the first
+// entry is checked.
 func (a *Audit) Expect(h checkpoint.Head) { a.want.head = h }
 
-// WillSave makes the audit retain the data that [Audit.Save] needs. Call it before the first entry.
+// WillSave makes the audit retain the data that [Audit.Save] needs. It must be called before the
+// first entry is checked.
 func (a *Audit) WillSave() { a.want.keepTree = true }
 
-// compareHead compares the log with the signed head once the log reaches it. A match proves all
-// earlier entries, even against an attacker who recomputed the chain.
+// compareHead compares the log with the signed head once the audit reaches the head's entry. A
+// match authenticates all earlier entries, even against an attacker who recomputed the hash chain.
 func (a *Audit) compareHead(e *events.Stored) {
 	s := &a.want
 	if !s.keepTree && (s.head.Size == 0 || s.reached) {
@@ -53,7 +54,7 @@ func (a *Audit) compareHead(e *events.Stored) {
 // headKey returns the store key of the [headSum] for a log with the given number of events.
 func headKey(size int64) string { return fmt.Sprintf("head %016x", size) }
 
-// headSum returns a digest of all fields of a head that describe the log.
+// headSum returns a digest of the head fields that describe the log.
 func headSum(h checkpoint.Head) []byte {
 	return []byte(events.DigestBytes(fmt.Appendf(nil, "%q %d %s %s %q %d", h.LedgerID, h.Size, h.Root, h.Position, h.Entry, h.Time)))
 }

@@ -25,7 +25,8 @@ type usage struct {
 	Costs []expiry `json:"costs,omitempty"`
 }
 
-// An expiry is a settled amount with the time at which it leaves the limit's window.
+// An expiry pairs a settled amount with the time at which the amount stops counting against the
+// limit.
 type expiry struct {
 	Amount int64          `json:"amount"`
 	Until  events.Instant `json:"until"`
@@ -84,7 +85,8 @@ func lineAmount(lines []events.ReservationLine, id events.TaskID, u events.Unit)
 	return 0
 }
 
-// usageOf returns the usage that an effect counts against. The caller may modify it.
+// usageOf returns the usage record of limit l that applies to the effect. The caller may modify the
+// record.
 func (a *Audit) usageOf(l limit, e *effectRecord) *usage {
 	name := fmt.Sprintf("%s/%d/", l.Since, l.Index)
 	switch l.Terms.Per {
@@ -149,7 +151,8 @@ func (a *Audit) holdLimits(e *effectRecord, sign int64) {
 	})
 }
 
-// chargeLimits counts a cost in the windows that contain the effect's admission.
+// chargeLimits adds a cost to each limit's usage, in the window that contains the effect's
+// admission time.
 func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
 	a.eachLimit(e, func(_ events.TaskID, t *task, l limit) {
 		amount := min(cost[l.Terms.Unit], events.MaxAmount)
@@ -165,7 +168,8 @@ func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
 	})
 }
 
-// windowEnd returns the time at which a cost that was admitted at the given time leaves the window.
+// windowEnd returns the time at which an effect's cost leaves the window, given the effect's
+// admission time.
 func windowEnd(w events.Window, offsets []events.ZoneOffset, at events.Instant) events.Instant {
 	if length, rolls := w.Rolling(); rolls {
 		width := int64(length) / events.WindowBuckets

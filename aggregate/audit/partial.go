@@ -8,9 +8,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Part makes the audit accept a log whose beginning is missing. It then checks only an entry's
-// form, chain, times, ids and self-contained digests, which need at most the previous entry. All
-// other rules have nothing to check (U4).
+// Part makes the audit accept a partial log whose first entries are missing. The audit then checks
+// only each entry's structure, hash chain, timestamps, ids and self-contained digests, because
+// these checks need at most the previous entry. All other rules report that they had nothing to
+// check (U4).
 func (a *Audit) Part() { a.isPartial = true }
 
 // checkPartialEntry checks the next entry of a partial log.

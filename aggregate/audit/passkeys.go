@@ -33,8 +33,8 @@ func (l *rules) retainPasskeys(left map[string]bool) {
 	maps.DeleteFunc(l.passkeys, func(whose string, _ []events.Passkey) bool { return !left[whose] })
 }
 
-// hasSigningKey reports whether key is a current or former key of u or, if isPasskey is set, a
-// passkey that u still has.
+// hasSigningKey reports whether key is a current or retired key of u. If isPasskey is set, it
+// instead reports whether key is one of u's registered passkeys.
 func (l *rules) hasSigningKey(u events.User, key string, isPasskey bool) bool {
 	if !isPasskey {
 		return l.keys[key] == u.Identity()

@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Passport verifies the logged history of one effect, or the receipt of its admission, using only
-// the ledger's public key. Rules that need the rest of the log, such as those for budgets and
-// policy, are reported as having nothing to check.
+// Passport verifies an effect's logged history or admission receipt, using only the ledger's public
+// key. Rules that need the rest of the log, such as the budget and policy rules, are reported as
+// having nothing to check.
 func Passport(p *wire.Passport, key checkpoint.Verifier) Report {
 	a := New()
 	// the newest format's rules cover the earlier formats
@@ -32,7 +32,7 @@ func Passport(p *wire.Passport, key checkpoint.Verifier) Report {
 		a.report.Events++
 		ev, ok := a.verifyInclusion(p, i, head)
 		switch {
-		case !ok: // the event's contents are unproven
+		case !ok: // the event's contents could not be verified
 		case p.Proof.Complete:
 			e = a.applyPassportEvent(&ev, e)
 		default:
@@ -42,7 +42,8 @@ func Passport(p *wire.Passport, key checkpoint.Verifier) Report {
 	had := e != nil && e.Admitted
 	a.check(ruleReceipts, had == (p.Proof.Receipt != nil) && (!had || *p.Proof.Receipt == e.Receipt), ReceiptMismatch, "the receipt does not match the admission")
 	if had && p.Proof.Complete {
-		a.effects.set(string(e.ID), e) // so that the report counts it if it is open
+		// store the effect so that the report includes it in the count of open effects
+		a.effects.set(string(e.ID), e)
 	}
 	return a.Report()
 }
@@ -96,7 +97,8 @@ func (a *Audit) verifyInclusion(p *wire.Passport, n int, head checkpoint.Head) (
 	return ev, a.check(rulePairs, ev.EffectID == p.Proof.EffectID, EnvelopeMismatch, "the event belongs to a different effect")
 }
 
-// checkOrder checks that the positions and leaf numbers of two events are consistent with one log.
+// checkOrder checks that the positions and leaf numbers of two events could both come from the same
+// log.
 func (a *Audit) checkOrder(before, at *wire.Included) {
 	between := at.Leaf - before.Leaf
 	ok := before.Position.Less(at.Position) && before.EntryTime <= at.EntryTime
@@ -108,7 +110,7 @@ func (a *Audit) checkOrder(before, at *wire.Included) {
 	a.check(ruleSequence, ok, SequenceGap, fmt.Sprintf("event %d cannot be at %s when event %d is at %s", at.Leaf, at.Position, before.Leaf, before.Position))
 }
 
-// checkReceiptEvent checks an admission without the effect's other events.
+// checkReceiptEvent checks an admission event in isolation, without the effect's other events.
 func (a *Audit) checkReceiptEvent(ev *events.Event) *effectRecord {
 	d, admission := ev.Data.(events.Admitted)
 	if !a.check(ruleReceipts, admission, ReceiptMismatch, "the receipt's event is not an admission") {
@@ -170,8 +172,8 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 	return e
 }
 
-// checkPassportPermit checks a permit against its effect. It verifies an approval with the key that
-// the approval specifies. Only the whole log can prove that the key is the approver's.
+// checkPassportPermit checks a permit against its effect. An approval is verified with the public
+// key given in the approval. Proving that this key belongs to the approver requires the whole log.
 func (a *Audit) checkPassportPermit(e *effectRecord, p *events.Permit) {
 	a.check(ruleDigests, p.BindingDigest == e.Prepared.BindingDigest && p.EffectID == e.ID, DigestMismatch, "the permit belongs to a different effect or binding")
 	if auth := &p.Authorization; auth.Kind == events.AuthorizationApproval {
@@ -186,7 +188,7 @@ func (a *Audit) checkPassportPermit(e *effectRecord, p *events.Permit) {
 	e.Permit = p
 }
 
-// ReadPassport parses a passport strictly. It ignores whitespace.
+// ReadPassport parses a passport strictly, except that whitespace is ignored.
 func ReadPassport(text []byte) (*wire.Passport, error) {
 	if err := events.Newer(text, events.Format); err != nil {
 		return nil, fmt.Errorf("passport: %w", err)

@@ -6,12 +6,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// pauses is the audit's record of the pauses in force. Its keys come from [scopeKey].
+// pauses is the audit's record of the active pauses. The map keys come from [scopeKey].
 type pauses struct {
 	InForce map[string]bool `json:"in_force,omitempty"`
 	// number of consecutive unknown outcomes, keyed by the operation's scope
 	Unknowns map[string]int64 `json:"unknowns,omitempty"`
-	// due is the scope that the next event must pause, or "". It is empty between entries.
+	// due is the scope that the next event must pause, or "" if no automatic pause is due. It is
+	// always empty between entries.
 	due string
 }
 
@@ -19,8 +20,8 @@ func scopeKey(tenant events.Tenant, o events.OperationName, task events.TaskID, 
 	return strings.Join([]string{string(tenant), string(o), string(task), string(p)}, "\x00")
 }
 
-// checkPaused checks that a pause was made by an operator, or by the ledger because the contract
-// required an automatic pause.
+// checkPaused checks that a pause was either requested by an operator or triggered automatically as
+// the contract requires.
 func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
 	p, key := &a.head.Pauses, a.pauseScope(ev, d.Principal)
 	a.check(ruleTransitions, !p.InForce[key], IllegalTransition, "the scope is already paused")
@@ -37,7 +38,7 @@ func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
 	p.InForce[key] = true
 }
 
-// checkResumed checks that a resume was made by an operator, and that the scope was paused.
+// checkResumed checks that a resume was requested by an operator, and that the scope was paused.
 func (a *Audit) checkResumed(ev *events.Event, d events.Resumed) {
 	p, key := &a.head.Pauses, a.pauseScope(ev, d.Principal)
 	a.check(ruleTransitions, p.InForce[key], IllegalTransition, "the resumed scope is not paused")
@@ -46,7 +47,7 @@ func (a *Audit) checkResumed(ev *events.Event, d events.Resumed) {
 	delete(p.Unknowns, key)
 }
 
-// pauseScope checks the scope of a pause or a resume, and returns its key.
+// pauseScope validates the scope of a pause or resume event, and returns the scope's key.
 func (a *Audit) pauseScope(ev *events.Event, p events.Principal) string {
 	a.requireFormat3("a pause")
 	selectors := 0
@@ -74,7 +75,7 @@ func (a *Audit) checkNotPaused(e *effectRecord, action string) {
 }
 
 // countSend updates the operation's count of consecutive unknown outcomes with the first result of
-// a send. Call it before the effect advances to its next stage.
+// a send. It must be called before the effect advances to its next stage.
 func (a *Audit) countSend(ev *events.Event, e *effectRecord) {
 	p, b := &a.head.Pauses, &e.Prepared.Binding
 	switch {

@@ -47,7 +47,8 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 	e.Permit, e.fields = &p, nil
 }
 
-// checkPermitExpiry checks a permit's expiry against all of its upper bounds (SPEC 11).
+// checkPermitExpiry checks that a permit's expiry does not exceed any of the upper bounds in SPEC
+// 11.
 func (a *Audit) checkPermitExpiry(e *effectRecord, p *events.Permit) {
 	latest := e.Prepared.Binding.ExpiresAt
 	if ttl := a.rules.limits.PermitTTLMS; ttl > 0 {
@@ -108,7 +109,7 @@ func approvalOf(p *events.Permit) policy.Signed {
 	return policy.Signed{Statement: p.Statement, Signature: p.Signature, PublicKey: p.PublicKey, WebAuthn: p.WebAuthn, Batch: p.Batch}
 }
 
-// verifyStatement checks a statement field by field, and verifies its signature with the approver's
+// verifyStatement checks a statement field by field, and verifies the signature with the approver's
 // logged key.
 func (a *Audit) verifyStatement(e *effectRecord, u events.User, s policy.Signed, decision string) {
 	signed, err := policy.Verify(s, a.signingKeys(u, s.PublicKey), a.expectedStatement(e, events.ActorOf(u.Tenant, u.Principal), decision), e.Since)
@@ -143,7 +144,7 @@ func (a *Audit) checkRefused(ev *events.Event, e *effectRecord, d events.Refused
 	}
 }
 
-// checkRefusal recomputes the policies and the reason that a refusal records.
+// checkRefusal checks the policies and the reason recorded in a refusal by recomputing them.
 func (a *Audit) checkRefusal(e *effectRecord, d events.Refused) {
 	var want *events.Refusal
 	c := a.rules.contractOf(&e.Prepared.Binding)
@@ -160,7 +161,7 @@ func (a *Audit) checkRefusal(e *effectRecord, d events.Refused) {
 	}
 }
 
-// checkEndReason checks the reason for which an effect ended before its claim.
+// checkEndReason checks the recorded reason for ending an unclaimed effect.
 func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.Reason) {
 	ok := false
 	switch reason {

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// checkPrepared checks a binding against its digests, its contract and its producer.
+// checkPrepared checks that a new effect's binding matches the recorded digests and the contract,
+// and that the producer was authorized.
 func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDigests) {
 	e := &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Owner: a.rules.generation(events.ActorOf(ev.Tenant, d.Context.Principal)), Stage: prepared, Prepared: d, Since: ev.Time,
 		Format: a.head.Format, Gaps: a.head.Gaps, At: a.at}
@@ -81,7 +82,7 @@ func (a *Audit) format1IdempotencyKey(b *events.Binding) events.IdempotencyKey {
 		"effect_id": b.EffectID, "payload_sha256": b.PayloadSHA256}))
 }
 
-// checkProducer checks that the producer was allowed to make this request at this time.
+// checkProducer checks that the producer was allowed to make the request at the time of the event.
 func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 	b := &e.Prepared.Binding
 	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the event's actor is not the producer in the context")
@@ -149,7 +150,7 @@ func (a *Audit) checkContract(e *effectRecord) {
 }
 
 // checkGuarantees checks that the contract provides the effect's required guarantees, and that
-// these include the requirements of its task and all ancestors.
+// those guarantees include everything required by the effect's task and all ancestor tasks.
 func (a *Audit) checkGuarantees(e *effectRecord, c *contract) {
 	wanted := e.Prepared.Require
 	if len(wanted) > 0 {
@@ -167,7 +168,7 @@ func (a *Audit) checkGuarantees(e *effectRecord, c *contract) {
 }
 
 // checkPreview checks that the contract declares the recorded preview, and that the policy allowed
-// the producer to fetch it. The service's response cannot be checked.
+// the producer to fetch the preview. The service's response cannot be checked.
 func (a *Audit) checkPreview(e *effectRecord, c *contract) {
 	shown, read := e.Prepared.Preview, e.Prepared.Previewed
 	if read == nil {

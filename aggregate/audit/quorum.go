@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// approval is the audit's record of an approved event.
+// approval is the audit's record of an Approved event.
 type approval struct {
 	By        events.Actor  `json:"by"`
 	UserID    string        `json:"user_id"`
@@ -18,7 +18,7 @@ type approval struct {
 	Lifts     *events.Lifts `json:"lifts,omitzero"`
 }
 
-// addApproval records an approval in place of any earlier one by the same user.
+// addApproval records an approval, replacing any earlier approval by the same user.
 func (e *effectRecord) addApproval(by events.Actor, d events.Approved) {
 	e.Approvals = append(slices.DeleteFunc(e.Approvals, func(x approval) bool { return x.UserID == d.UserID }),
 		approval{By: by, UserID: d.UserID, Key: d.PublicKey, Passkey: d.WebAuthn != nil, Statement: events.DigestBytes([]byte(d.Statement)),
@@ -65,7 +65,7 @@ func (l *rules) quorums(e *effectRecord) []policy.Quorum {
 }
 
 // checkEligible checks that an approver belongs to one of the groups whose approval the effect
-// requires, if there are any.
+// requires. The check passes if no group is required.
 func (a *Audit) checkEligible(e *effectRecord, u events.User) {
 	if quorums := a.rules.quorums(e); len(quorums) > 0 {
 		a.check(ruleAuthority, slices.ContainsFunc(quorums, func(q policy.Quorum) bool { return isMember(u, q.Group) }), Unauthorized,
@@ -91,8 +91,8 @@ func (a *Audit) signers(e *effectRecord, lifts *events.Lifts) map[string]events.
 	return all
 }
 
-// missingQuorum describes a quorum that is not met by the valid approvals plus the approval of
-// `last`, for a permit that overrides the given controls. It returns "" if every quorum is met.
+// missingQuorum describes a quorum that is still unmet after adding the approval of `last` to the
+// approvals that are valid for the given overrides. It returns "" if every quorum is met.
 func (a *Audit) missingQuorum(e *effectRecord, last events.User, lifts *events.Lifts) string {
 	quorums := a.rules.quorums(e)
 	if len(quorums) == 0 {
@@ -114,8 +114,8 @@ func (a *Audit) missingQuorum(e *effectRecord, last events.User, lifts *events.L
 	return ""
 }
 
-// checkQuorums checks that a permit by approval has enough distinct approvers. It applies when the
-// permit is issued, and again at the admission and the claim.
+// checkQuorums checks that an approval-based permit has enough distinct approvers. The check runs
+// when the permit is issued, and again at admission and at claim time.
 func (a *Audit) checkQuorums(e *effectRecord, p *events.Permit) {
 	if a.rules.hasQuorums && p != nil && e.Claim == nil && p.Authorization.Kind == events.AuthorizationApproval {
 		missing := a.missingQuorum(e, a.rules.users[p.Authorization.Approver], p.Authorization.Lifts)
@@ -138,7 +138,7 @@ func (a *Audit) checkEarlierApprovals(r ruleID, e *effectRecord, p *events.Permi
 	}
 }
 
-// checkPassportApproval verifies an approval with the key that it specifies; see
+// checkPassportApproval verifies an approval with the public key given in the approval; see
 // [Audit.checkPassportPermit].
 func (a *Audit) checkPassportApproval(ev *events.Event, e *effectRecord, d events.Approved) {
 	signed := signatureOf(d)

@@ -29,8 +29,7 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 	}
 }
 
-// checkLostSend checks that an effect which was settled because its dispatcher was lost is
-// read-only.
+// checkLostSend checks that only read-only effects are settled as a result of a lost dispatcher.
 func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 	if d.Reason == events.ReasonDispatcherLost {
 		a.check(ruleContracts, a.isRead(e) && d.Outcome == events.OutcomeNoEffect, ContractMismatch,

@@ -16,7 +16,7 @@ const (
 	UnknownVersion    Code = "unknown_version"    // unknown format version
 	SequenceGap       Code = "sequence_gap"       // an entry is missing or duplicated
 	ChainBroken       Code = "chain_broken"       // prev is not the previous entry's hash
-	ForeignLedger     Code = "foreign_ledger"     // belongs to a different ledger, or to none
+	ForeignLedger     Code = "foreign_ledger"     // the entry has a different ledger id, or none
 	TimeReversed      Code = "time_reversed"      // ledger time goes backward
 	EventIDInvalid    Code = "event_id_invalid"   // not a ULID with the event's time
 	DuplicateEventID  Code = "duplicate_event_id" //
@@ -25,9 +25,9 @@ const (
 	RevisionGap       Code = "revision_gap"       // the policy or user list skips a revision
 	RulesInvalid      Code = "law_invalid"        // an invalid contract, policy or user list
 	OperationMismatch Code = "operation_mismatch" // not the registered contract version
-	// resource, bound, schema or expiry violate the contract
+	// the resource, cost bound, payload or expiry violates the contract
 	ContractMismatch Code = "contract_mismatch"
-	Unauthorized     Code = "unauthorized" // the logged rules did not allow it
+	Unauthorized     Code = "unauthorized" // the logged rules did not allow the event
 	// a statement has a bad signature or wrong content
 	SignatureInvalid   Code = "signature_invalid"
 	ReasonUnfounded    Code = "reason_unfounded"    // the recorded end reason does not apply
@@ -52,18 +52,20 @@ const (
 	ReservationWrong  Code = "reservation_mismatch" // wrong tasks, units or amounts
 	BudgetOverdrawn   Code = "budget_overdrawn"     //
 	ExposureOverdrawn Code = "exposure_overdrawn"   //
-	LimitOverdrawn    Code = "limit_overdrawn"      // a limit over time is exceeded or malformed
-	// the charge contradicts the bound or the outcome
-	CostMismatch   Code = "cost_mismatch"
-	BooksDiffer    Code = "books_differ"    // the folded accounts differ from the log
-	CollectedEarly Code = "collected_early" // something could still refer to the record
+	LimitOverdrawn    Code = "limit_overdrawn"      // a windowed limit is exceeded or malformed
+	// the charged cost contradicts the cost bound or the outcome
+	CostMismatch Code = "cost_mismatch"
+	// the state's accounts differ from those recomputed from the log
+	BooksDiffer Code = "books_differ"
+	// a record was collected while it could still be referenced
+	CollectedEarly Code = "collected_early"
 	// another effect held the business key, and no approval allowed the duplicate
 	DuplicateBusinessKey Code = "duplicate_business_key"
 	HeadMismatch         Code = "head_mismatch" // the log does not match the signed head
 )
 
-// A Finding is one violation and its position. A finding about a whole entry has the position of
-// its first event.
+// A Finding describes one rule violation and its position in the log. A finding about a whole entry
+// uses the position of the entry's first event.
 type Finding struct {
 	Code     Code            `json:"code"`
 	Position events.Position `json:"position"`
@@ -95,10 +97,12 @@ type Report struct {
 	Events  int64    `json:"events"`
 	Rules   []Rule   `json:"rules"`
 	First   *Finding `json:"first,omitzero"` // earliest in log order
-	// Open counts the admitted effects that are not settled. That is normal for effects in flight.
+	// Open counts the admitted effects that are not settled. A nonzero count is normal while
+	// effects are in flight.
 	Open int64 `json:"open"`
-	// Protected counts the effects whose payload is outside the log. Their schema and cost bound
-	// were not rechecked, whether or not the payload was shredded.
+	// Protected counts the effects whose payload is stored outside the log. The audit does not
+	// recheck the schema and cost bound of these effects, even if the payload has not been
+	// shredded.
 	Protected int64 `json:"protected,omitzero"`
 
 	// digest of the final state; empty for a partial log
@@ -110,7 +114,7 @@ type Report struct {
 	State  *aggregate.State `json:"-"`
 }
 
-// ruleID orders the rules of a report.
+// ruleID identifies a rule and determines its position in a report.
 type ruleID int
 
 const (
@@ -176,7 +180,7 @@ var ruleTitles = [ruleCount]string{
 	ruleHead:         "the log matches the signed head",
 }
 
-// Title returns a description of the rule for people. Programs should match on Name.
+// Title returns a human-readable description of the rule. Programs should match on Name instead.
 func (r Rule) Title() string {
 	if i := slices.Index(ruleNames[:], r.Name); i >= 0 {
 		return ruleTitles[i]

@@ -59,9 +59,9 @@ func (a *Audit) checkRetryRule(e *effectRecord, d events.Settled) {
 		"the contract has no rule that allows a retry after this outcome")
 }
 
-// checkReferences checks that the payload refers only to effects of the same producer, and that the
-// binding contains exactly the values that the contract reads from them. A retry reuses the
-// previous attempt's references, which [Audit.checkRetry] checks.
+// checkReferences checks that the payload refers only to the same producer's effects, and that the
+// binding contains exactly the values that the contract reads from those effects. A retry reuses
+// the previous attempt's references, so it is checked by [Audit.checkRetry] instead.
 func (a *Audit) checkReferences(e *effectRecord, c *contract) {
 	b := &e.Prepared.Binding
 	if b.Retry != nil {
@@ -83,7 +83,8 @@ func (a *Audit) checkReferences(e *effectRecord, c *contract) {
 	}), ContractMismatch, "the binding's references do not match the effects that the payload refers to")
 }
 
-// reference returns the values of the effect that a contract reads through a payload field.
+// reference returns the values that the contract reads from e when the given payload field refers
+// to e.
 func (e *effectRecord) reference(c *operation.Contract, field string) events.Reference {
 	r := events.Reference{EffectID: e.ID}
 	if e.Settled == nil {

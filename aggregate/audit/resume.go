@@ -13,11 +13,11 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// savedFormat is the version of the saved progress. Increment it when the checks or the saved data
-// change, so that logs are verified from the start again.
+// savedFormat is the format version of a saved audit. Increment the version whenever the checks or
+// the saved data change, so that logs are verified again from the beginning.
 const savedFormat = 4
 
-// savedAudit is the part of an audit's progress that is not in its store.
+// savedAudit contains the part of an audit's progress that is not kept in the [Store].
 type savedAudit struct {
 	V      int                      `json:"v"`
 	Report Report                   `json:"report"`
@@ -35,8 +35,8 @@ type ruleChange struct {
 	Event events.Raw `json:"event"`
 }
 
-// Save returns the data that [Resume] needs, together with the audit's store, to continue after the
-// last entry. It fails if the log has a finding.
+// Save serializes the audit's progress. Together with the audit's store, the result lets [Resume]
+// continue after the last checked entry. Save fails if the audit has any findings.
 func (a *Audit) Save() ([]byte, error) {
 	switch {
 	case a.report.First != nil || a.isPartial || a.resumeSeq != 0:
@@ -57,9 +57,9 @@ func (a *Audit) Save() ([]byte, error) {
 	return text, errors.Join(err, a.Unread())
 }
 
-// Resume continues a saved audit. The given state must be the store's state after the last saved
-// entry. The caller must supply that entry again first, so that the audit can confirm that it is
-// reading the same log.
+// Resume continues a saved audit. `state` must be the stored state after the last saved entry. The
+// caller must first pass that entry to the audit again, so that the audit can confirm that the log
+// is the same.
 func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit, error) {
 	var s savedAudit
 	if err := json.Unmarshal(text, &s, json.RejectUnknownMembers(true)); err != nil {
@@ -105,14 +105,14 @@ type entryRef struct {
 	SHA256 events.Digest
 }
 
-// Knows makes a new audit report a finding unless entry seq still has the given hash. Call it
-// before the first entry.
+// Knows makes a new audit report a finding unless entry seq still has the given hash. It must be
+// called before the first entry is checked.
 func (a *Audit) Knows(seq uint64, sha256 events.Digest) { a.earlier = entryRef{seq, sha256} }
 
 const differentLogMessage = "this is not the log that was verified earlier: the entry at this position has changed"
 
-// recheckVerified reports whether an entry was verified by the saved audit, and if so checks only
-// its hashes.
+// recheckVerified reports whether the saved audit has already verified the entry. If so, only the
+// entry's hashes are checked again.
 func (a *Audit) recheckVerified(e *events.Stored) bool {
 	if e.Seq == a.earlier.Seq && e.Seq > 0 {
 		a.check(ruleChain, e.SHA256 == a.earlier.SHA256, ChainBroken, differentLogMessage)

@@ -43,8 +43,8 @@ func (a *Audit) isStepContradicted(e *effectRecord) bool {
 	return r != nil && r.Contradicted[e.firstID()]
 }
 
-// checkRetry checks a retry. It must follow the latest attempt of its step, that attempt must
-// provably have had no effect, and both must send the same request.
+// checkRetry checks that a retry follows the step's latest attempt, that the previous attempt
+// provably had no effect, and that both attempts send the same request.
 func (a *Audit) checkRetry(e *effectRecord) {
 	b, link := &e.Prepared.Binding, e.Prepared.Binding.Retry
 	if link == nil {

@@ -16,7 +16,7 @@ type rules struct {
 	limitsRevision int64 // revision of the limits
 	users          map[events.Actor]events.User
 	generations    map[events.Actor][]string // the successive users of each name; since format 2
-	// the user of each current or former key; since format 2
+	// the owner of each current or retired key; since format 2
 	keys     map[string]string
 	passkeys map[string][]events.Passkey // by user identity; since format 2
 	tokens   map[string]events.Token     // bearer tokens by id; since format 3
@@ -46,7 +46,7 @@ func newRules() rules {
 	return rules{users: map[events.Actor]events.User{}, generations: map[events.Actor][]string{}, keys: map[string]string{}, passkeys: map[string][]events.Passkey{}, tokens: map[string]events.Token{}, contracts: map[version]*contract{}, versions: map[events.OperationName]operation.Versions{}, commits: map[events.EffectID]bool{}}
 }
 
-// applyRuleChange checks and applies a rule change. Only the ledger itself may write one.
+// applyRuleChange checks and applies a rule change. Only the ledger itself may write rule changes.
 func (a *Audit) applyRuleChange(ev *events.Event) {
 	defer clear(a.rules.commits)
 	a.check(ruleAuthority, ev.Tenant == events.SystemTenant && ev.Actor == events.SystemActor, Unauthorized, "the rules were changed by an actor other "+
@@ -180,7 +180,7 @@ func (a *Audit) checkAccessChanged(d events.AccessChanged) {
 	a.rules.dropTokensOfFormerUsers(before)
 }
 
-// role checks that an actor belongs to the tenant and has one of the roles.
+// checkRole checks that an actor belongs to the tenant and has one of the given roles.
 func (a *Audit) role(actor events.Actor, tenant events.Tenant, roles ...events.Role) (events.User, bool) {
 	u, known := a.rules.users[actor]
 	ok := false

@@ -11,7 +11,8 @@ type run struct {
 	Open      map[events.EffectID]bool `json:"open,omitempty"`  // non-terminal effects
 	Ends      map[events.Outcome]int   `json:"ends,omitempty"`  // number of effects per outcome
 	Marked    int                      `json:"marked,omitzero"` // effects with a spooled result
-	// Contradicted contains the first attempt of each step that has a contradicted attempt.
+	// Contradicted is the set of steps that have a contradicted attempt, keyed by the id of each
+	// step's first attempt.
 	Contradicted map[events.EffectID]bool `json:"contradicted,omitempty"`
 }
 
@@ -63,7 +64,7 @@ func (a *Audit) runOf(e *effectRecord) *run {
 	return a.runs.get(runKey(e.Tenant, e.Prepared.Context.RunID))
 }
 
-// ownRun returns the run of an event, or nil if it does not belong to the event's actor.
+// ownRun returns the event's run, or nil if the run does not belong to the event's actor.
 func (a *Audit) ownRun(ev *events.Event, p events.Principal) *run {
 	r := a.runs.get(runKey(ev.Tenant, ev.RunID))
 	if !a.check(ruleAuthority, r != nil && r.Principal == p && ev.Actor == events.ActorOf(ev.Tenant, p) && a.rules.isCurrent(ev.Actor, r.Owner), Unauthorized,
@@ -105,8 +106,8 @@ func (a *Audit) checkRunFinished(ev *events.Event, d events.RunFinished) {
 	r.Outcome = d.Outcome
 }
 
-// checkRunOutcome checks that the log does not contradict a run's outcome. Format 1 does not
-// require this.
+// checkRunOutcome checks that a run's outcome is consistent with the log. Log format 1 is exempt
+// from this check.
 func (a *Audit) checkRunOutcome(r *run, o events.RunOutcome) {
 	switch o {
 	case events.RunSucceeded:

@@ -52,7 +52,8 @@ func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
 	a.checkCost(e, d)
 }
 
-// checkRequiredEvidence checks that a success has the evidence that the contract demands.
+// checkRequiredEvidence checks that a successful outcome includes the evidence that the contract
+// requires.
 func (a *Audit) checkRequiredEvidence(e *effectRecord, o events.Outcome, m events.Means, named events.Raw) {
 	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && o == events.OutcomeSucceeded {
 		lacks := c.Lacking(m, named)
@@ -85,7 +86,7 @@ func (a *Audit) checkCost(e *effectRecord, d events.Settled) {
 		"matching overrun")
 }
 
-// spentAmounts returns the amounts that an outcome spends, including the unit "effects".
+// spentAmounts returns the amounts charged for an outcome, including the "effects" unit.
 func spentAmounts(o events.Outcome, cost events.Amounts) events.Amounts {
 	out := events.Amounts{}
 	for u, amount := range cost {
@@ -119,7 +120,7 @@ func (a *Audit) checkOperator(ev *events.Event, e *effectRecord, action string) 
 	return u, ok && allowed
 }
 
-// checkContradicted checks a contradiction and charges its cost as overrun.
+// checkContradicted checks a contradiction and charges any additional cost as overrun.
 func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
 	if e.Settled == nil {
 		return // already reported as an illegal transition
@@ -144,8 +145,8 @@ func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
 	a.charge(e, d.Cost, d.Cost)
 }
 
-// checkAttemptStarted checks that an attempt is authorized, has a deadline and does not overlap
-// another.
+// checkAttemptStarted checks that a reconciliation attempt is authorized, has a deadline and does
+// not overlap another attempt.
 func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	a.checkFreshID(string(d.AttemptID), "attempt_id")
 	a.check(ruleTransitions, e.Stage != settled || a.head.Format >= 2 && e.accepted() && d.Method == events.MethodQuery, IllegalTransition,
@@ -196,8 +197,9 @@ func (a *Audit) checkPoll(e *effectRecord) {
 	}
 }
 
-// checkResubmission checks that a resubmission, which may be the first send, had the authority of a
-// claim. Format 1 does not require this.
+// checkResubmission checks that a resubmission met the same authorization conditions as a claim,
+// because a resubmission may be the first request to reach the service. Log format 1 is exempt from
+// this check.
 func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	if a.head.Format < 2 {
 		return

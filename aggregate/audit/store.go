@@ -8,11 +8,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Store keeps an audit's idle records outside of memory until an event refers to them again. It
-// is used by one goroutine.
+// A Store keeps an audit's idle records out of memory until an event refers to them again. The
+// audit calls the Store from a single goroutine.
 type Store interface {
-	// Relieve evicts finished records from the state, which reads them from the store from then on.
-	// It is called after every entry, and clears the state's set of touched records.
+	// Relieve moves finished records from the state to the store, and clears the state's set of
+	// touched records. The state then reads the moved records from the store. Relieve is called
+	// after every entry.
 	Relieve(*aggregate.State) error
 	// Put stores a copy of value under key. A nil value deletes the key.
 	Put(key string, value []byte) error
@@ -20,15 +21,15 @@ type Store interface {
 	Get(key string) ([]byte, error)
 }
 
-// spillStore is an audit's optional store, with its first error.
+// spillStore wraps an audit's optional [Store] and remembers the first error.
 type spillStore struct {
 	Store
 	resident int // maximum number of idle records in memory
 	err      error
 }
 
-// Keep makes the audit move idle records to a store once their number in memory exceeds `resident`.
-// Call it before the first entry.
+// Keep makes the audit move idle records to a store once more than `resident` of them are in
+// memory. It must be called before the first entry is checked.
 func (a *Audit) Keep(in Store, resident int) { a.store.Store, a.store.resident = in, resident }
 
 // Unread returns the first error from the audit's store, or nil. After an error, the findings are
@@ -55,14 +56,15 @@ type records[T any] struct {
 	store  *spillStore
 	kind   string // key prefix in the store
 	isIdle func(*T) bool
-	// compact strips redundant data from a record before it is evicted, and restore adds it back.
-	// If they are nil, records are stored whole.
+	// compact strips redundant data from a record before eviction, and restore adds the data back.
+	// If both functions are nil, records are stored whole.
 	compact  func(*T)
 	restore  func(*T) error
 	inMemory map[string]*T
 	idle     []string // candidates for eviction
-	// last is the greatest name that has been evicted. Effect ids ascend, so a greater id is known
-	// to be new without a store lookup, unless an earlier audit filled the store.
+	// last is the greatest key that has been evicted. Effect ids increase monotonically, so a
+	// greater id is known to be new without a store lookup, unless an earlier audit filled the
+	// store.
 	last    string
 	resumed bool
 }
@@ -83,8 +85,8 @@ func (r *records[T]) resume(held map[string]*T) {
 
 func (r *records[T]) set(name string, v *T) { r.inMemory[name] = v }
 
-// get returns a record from memory or the store, or nil. The caller may modify it until the end of
-// the entry.
+// get returns a record from memory or the store, or nil if there is none. The caller may modify the
+// record until the current entry has been checked.
 func (r *records[T]) get(name string) *T {
 	if v, ok := r.inMemory[name]; ok || !r.store.isUsable() || name > r.last && !r.resumed {
 		return v
@@ -139,17 +141,17 @@ func (r *records[T]) evict() {
 	r.idle = r.idle[:0]
 }
 
-// compact drops the event data of a settled effect if the state has a copy of it. It relies only on
-// data copied from the log, never on values that the fold computed. After a finding, the two copies
-// may differ, so it drops nothing.
+// compact drops a settled effect's event data if the state has a copy of that data. Only data
+// copied from the log is dropped, never values that the fold computed. After a finding, nothing is
+// dropped, because the two copies may differ.
 func (a *Audit) compact(e *effectRecord) {
 	if a.report.First == nil && e.Permit != nil && e.Claim != nil && e.Settled != nil && e.Receipt == e.Claim.Receipt {
 		e.Prepared, e.Permit, e.Claim, e.Settled, e.Receipt, e.Light = events.Prepared{}, nil, nil, nil, events.Receipt{}, true
 	}
 }
 
-// restore undoes [Audit.compact]. The effect has not changed since, because any event would have
-// restored it.
+// restore undoes [Audit.compact]. A compacted effect cannot have changed, because every event for
+// the effect restores it first.
 func (a *Audit) restore(e *effectRecord) error {
 	if !e.Light {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// checkTaskOpened checks a new task against its parent and its opener.
+// checkTaskOpened checks a new task against the parent task and the user who opened it.
 func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 	key := taskKey{ev.Tenant, ev.TaskID}
 	if !a.check(ruleUnique, a.books[key] == nil && ev.TaskID != "", DuplicateTask, "the task already exists, or has no id") {
@@ -48,7 +48,7 @@ func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 	a.books[key] = t
 }
 
-// checkChildTask checks that a task neither exceeds nor outlives its parent.
+// checkChildTask checks that a child task's budgets, holders and expiry are within the parent's.
 func (a *Audit) checkChildTask(ev *events.Event, d events.TaskOpened, opener events.User) {
 	_, tasks := a.books.chain(ev.Tenant, d.Parent)
 	if !a.check(ruleTransitions, len(tasks) > 0 && len(tasks) < aggregate.MaxTaskDepth, IllegalTransition, "the parent task does not exist, or the task "+
@@ -63,8 +63,8 @@ func (a *Audit) checkChildTask(ev *events.Event, d events.TaskOpened, opener eve
 	a.checkWithinParent(parent, opener, d.Budgets, d.Holders, d.ExpiresAt)
 }
 
-// checkWithinParent checks that the budgets and holders that a user gives to a child task do not
-// exceed those of its parent.
+// checkWithinParent checks that the budgets and holders that a user gives to a child task are
+// within the parent task's budgets and holders.
 func (a *Audit) checkWithinParent(parent *task, by events.User, budgets events.Amounts, holders []events.Actor, expires events.Instant) {
 	a.check(ruleBudget, expires <= parent.Expires, BudgetOverdrawn, "the child task expires later than its parent")
 	for unit, limit := range budgets {

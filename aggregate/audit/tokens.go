@@ -31,7 +31,7 @@ func (a *Audit) checkTokenAdded(t events.Token) {
 	a.rules.tokens[t.ID] = t
 }
 
-// checkTokenRemoved checks and records a revocation.
+// checkTokenRemoved checks and records the revocation of a bearer token.
 func (a *Audit) checkTokenRemoved(d events.TokenRemoved) {
 	a.requireFormat3("a token")
 	t, known := a.rules.tokens[d.ID]

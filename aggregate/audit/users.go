@@ -6,11 +6,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A name can belong to several users in succession, who are numbered by generation. A user does not
-// inherit anything from an earlier generation. Log format 1 does not distinguish them.
+// A name can belong to several users in succession. Each of them is identified by a generation
+// number, and inherits nothing from earlier generations. Log format 1 does not distinguish
+// generations.
 
-// generation returns the generation of the name's current user or, if it has none, of its next
-// user.
+// generation returns the generation of the name's current user. If the name is unassigned, it
+// returns the generation that the next user will have.
 func (l *rules) generation(name events.Actor) int {
 	n := len(l.generations[name])
 	if _, has := l.users[name]; has && n > 0 {
@@ -26,8 +27,8 @@ func (l *rules) isCurrent(name events.Actor, generation int) bool {
 	return l.format < 2 || has && generation < len(had) && had[generation] == u.Identity()
 }
 
-// recordNewUsers records the users who gained a name through a new user list or an upgrade to
-// format 2.
+// recordNewUsers starts a generation for each user who was assigned a name by a new user list or by
+// the upgrade to log format 2.
 func (l *rules) recordNewUsers(before map[events.Actor]events.User) {
 	if l.format < 2 {
 		return
@@ -40,7 +41,8 @@ func (l *rules) recordNewUsers(before map[events.Actor]events.User) {
 	}
 }
 
-// claimKeys records a user's keys, and reports false if one of them belonged to another user.
+// claimKeys records u as the owner of u's keys. It returns false if any of the keys belonged to
+// another user.
 func (l *rules) claimKeys(u events.User) bool {
 	if l.format < 2 {
 		return true
@@ -67,11 +69,12 @@ func (e *effectRecord) ownedBy(u events.User) bool {
 	return e.actor() == events.ActorOf(u.Tenant, u.Principal) || e.Prepared.Context.Auth.UserID == u.Identity()
 }
 
-// isOwned reports whether the user who prepared an effect still has the same name.
+// isOwned reports whether the effect's principal name still belongs to the user who prepared the
+// effect.
 func (a *Audit) isOwned(e *effectRecord) bool { return a.rules.isCurrent(e.actor(), e.Owner) }
 
-// mayUse reports whether the name's current user may use a task. If the name has had no user since
-// it became a holder, the result applies to the name's next user.
+// mayUse reports whether the name's current user may use a task. If the name has been unassigned
+// ever since it was added to the task's holders, the result applies to the name's next user.
 func (a *Audit) mayUse(t *task, name events.Actor) bool {
 	generation, named := t.Holders[name]
 	granted := cmp.Or(t.Granted[name], t.Opened)

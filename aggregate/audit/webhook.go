@@ -5,8 +5,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// checkWebhook checks evidence whose source is a webhook. The log has only the digest of the
-// request, so its signature cannot be checked.
+// checkWebhook checks evidence that arrived by webhook. The webhook's signature cannot be checked,
+// because the log contains only a digest of the request.
 func (a *Audit) checkWebhook(e *effectRecord, o events.Outcome, evidence *events.Evidence) {
 	if evidence.Source != aggregate.SourceWebhook {
 		return

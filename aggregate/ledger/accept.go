@@ -9,7 +9,8 @@ import (
 )
 
 // Accept decides a request that was queued at the given time. It returns once the decision is
-// durable, without waiting for the send. A refusal includes the effect, if there is one.
+// durable, without waiting for the send. If the request is refused, the error includes the effect,
+// if one exists.
 func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error {
 	if r.Retry { // a redelivered request could create a second attempt
 		return wire.FieldError(wire.InvalidRequest, "retry", "is not supported for queued requests; use effect.submit")

@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxBatchAge is the maximum age of a batch's ledger time when its entry is appended.
+// maxBatchAge is the maximum delay between a batch's ledger timestamp and the append of its entry.
 const maxBatchAge = 500 * time.Millisecond
 
 // maxDecideTime is the maximum time that the writer spends deciding the commands of one batch
@@ -33,8 +33,8 @@ type batch struct {
 	result chan error // receives the result of the append
 }
 
-// decide adds a command to the batch. It returns false if the command might not fit, or is slow and
-// must start a new batch.
+// decide adds a command to the batch. It returns false if the command must start a new batch,
+// because the command is slow or might not fit.
 func (l *Ledger) decide(t *batch, p *pending) bool {
 	if len(t.events) > 0 && !l.fits(t, p.command) || p.slow && len(t.commands) > 0 {
 		return false
@@ -52,7 +52,7 @@ func (l *Ledger) decide(t *batch, p *pending) bool {
 		t.bytes += len(b)
 	}
 	// Drop the encoded events of a refused command. They do not count toward the entry's size
-	// limit, so the buffer could otherwise grow without bound.
+	// limit, so keeping them would let the buffer grow without bound.
 	if len(o.Events) == 0 {
 		*t.buffer = (*t.buffer)[:used]
 	}
@@ -70,7 +70,8 @@ func (l *Ledger) decide(t *batch, p *pending) bool {
 // fits reports whether a command's events are certain to fit in the entry.
 func (l *Ledger) fits(t *batch, c aggregate.Command) bool {
 	switch c := c.(type) {
-	case aggregate.ChangeAccess, aggregate.ChangePolicy: // each may need a whole message
+	case aggregate.ChangeAccess, aggregate.ChangePolicy:
+		// either command may fill a whole NATS message
 		return false
 	case aggregate.RegisterOperation:
 		return len(t.events) < l.cfg.MaxEvents && t.bytes+2*len(c.Contract.Text) <= l.cfg.MaxBytes

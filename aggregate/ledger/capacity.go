@@ -6,11 +6,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Capacity is a measurement of the log's free bytes, with the value of [Ledger.Appended] at that
-// time.
+// Capacity is a measurement of the log's free bytes, together with the value of [Ledger.Appended]
+// at the time of the measurement.
 type Capacity struct{ Free, Appended int64 }
 
-// Bytes that the log reserves for work that it has already accepted.
+// These constants are the numbers of bytes reserved in the log for work that has already been
+// accepted.
 const (
 	entryBytes    = 1 << 10   // per entry, in addition to its events
 	endBytes      = 2 << 10   // per unclaimed effect, for its refusal and admission refusals
@@ -55,15 +56,16 @@ func maxSpace(c aggregate.Command) int64 {
 	}
 }
 
-// Kept returns the number of bytes that the log reserves for the events that a state may still
-// need.
+// Kept returns the number of bytes that are reserved in the log for the future events of work that
+// s has already accepted.
 func Kept(s *aggregate.State) int64 {
 	return int64(s.Open())*endBytes + int64(s.Holding())*admittedBytes + s.ResultSpace() + spareBytes
 }
 
-// newWorkSize returns the maximum bytes that a command writes immediately to start new work, and
-// the number of effects that it admits. Both are zero for other commands. Collection counts as new
-// work, because freeing space in the state is useless when the log is full.
+// newWorkSize returns the maximum number of bytes that a command writes immediately to start new
+// work, and the number of effects that the command admits. Both are zero for commands that start no
+// new work. Garbage collection counts as new work, because freeing space in the state is useless
+// when the log is full.
 func newWorkSize(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, effects int64) {
 	const small = 8 << 10
 	switch c := c.(type) {
@@ -84,7 +86,7 @@ func newWorkSize(s *aggregate.State, c aggregate.Command, at events.Instant) (by
 			return small + 2*int64(len(c.Signed.Statement)+len(c.Signed.Batch)), 1
 		}
 	case aggregate.StartAttempt:
-		// an attempt may exceed the number of attempts for which space is reserved
+		// this attempt may be beyond those for which space was reserved
 		if e := s.Effect(c.EffectID); e != nil && e.Tenant == c.Tenant && (e.Accepted() || len(e.Attempts) >= aggregate.MaxAttempts) {
 			return small, 0
 		}

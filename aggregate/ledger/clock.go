@@ -10,31 +10,32 @@ import (
 // Reading is one sample of the machine's clocks.
 type Reading struct {
 	Wall events.Instant // the wall clock
-	Mono time.Duration  // monotonic time since some fixed moment
+	Mono time.Duration  // monotonic time since an arbitrary origin
 }
 
 // MaxClockStep is the largest tolerated jump of the wall clock relative to the monotonic clock. It
-// also limits how far in the future the last entry may be at startup. If either bound is exceeded,
-// the ledger stops writing.
+// also limits how far in the future the last entry's timestamp may be at startup. If either bound
+// is exceeded, the ledger stops writing.
 const MaxClockStep = 5 * time.Second
 
 // A clock provides ledger time, which is max(wall clock, time of the last entry + monotonic time
-// since that entry). It ignores an untrusted wall clock. Otherwise reads could show an effect as
-// expired, and then as valid again once the clock is corrected. It is safe for concurrent use.
+// since that entry). The wall clock is ignored while it is untrusted. Otherwise, reads could show
+// an effect as expired, and then as valid again once the wall clock is corrected. A clock is safe
+// for concurrent use.
 type clock struct {
 	read func() Reading
 
 	mu   sync.Mutex
 	good Reading // the last trusted reading
-	// ahead is the time of the last entry if that was in the future at startup. It is reset once
-	// the wall clock catches up.
+	// ahead is the last entry's timestamp if that timestamp was in the future at startup. The field
+	// is reset once the wall clock catches up.
 	ahead   events.Instant
 	base    Reading // ledger time and monotonic time of the last entry
 	trusted bool
 }
 
-// newClock returns a clock that starts at the time of the last entry, which is zero for an empty
-// log.
+// newClock returns a clock that starts at `last`, the timestamp of the last entry. For an empty
+// log, `last` is zero.
 func newClock(read func() Reading, last events.Instant) *clock {
 	now := read()
 	c := &clock{read: read, good: now, base: Reading{Wall: last, Mono: now.Mono}, trusted: true}
@@ -86,7 +87,7 @@ func (c *clock) recordWrite(at events.Instant) {
 	}
 }
 
-// confirm trusts the current wall clock, without moving ledger time backward.
+// confirm marks the current wall clock as trusted, without moving ledger time backward.
 func (c *clock) confirm() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

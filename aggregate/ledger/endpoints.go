@@ -19,8 +19,8 @@ type reconciler interface {
 	Preview(ctx context.Context, c *operation.Contract, p aggregate.Prepare) aggregate.Reading
 	// Attempt carries out an authorized reconciliation attempt.
 	Attempt(ctx context.Context, id events.EffectID, attempt events.AttemptID) (*wire.Effect, error)
-	// Fingerprint returns the fingerprint of the secrets that a send under the contract would use
-	// now.
+	// Fingerprint returns the fingerprint of the secrets that are currently configured for the
+	// contract's sends.
 	Fingerprint(c *operation.Contract) events.Digest
 	// Credential returns the fingerprint of the secrets that a resubmission would use.
 	Credential(id events.EffectID) events.Digest
@@ -30,7 +30,7 @@ type reconciler interface {
 type payloadStore interface {
 	// Seal performs the next step of sealing a payload; see [aggregate.Sealing].
 	Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealing, *wire.Error)
-	// Shred overwrites an effect's payload, and reports whether it still existed.
+	// Shred overwrites an effect's payload, and reports whether the payload still existed.
 	Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error)
 }
 
@@ -43,7 +43,8 @@ type decider interface {
 	Full() string
 }
 
-// Endpoints serves the commands of principals.
+// Endpoints implements the request handlers that submit commands to the ledger on behalf of
+// principals.
 type Endpoints struct {
 	ledger     decider
 	watcher    watcher
@@ -60,7 +61,7 @@ func NewEndpoints(l decider, w watcher, a reconciler, p payloadStore, d events.D
 	return &Endpoints{ledger: l, watcher: w, attempts: a, payloads: p, dispatcher: d}
 }
 
-// Serve returns the handler for each verb of this package.
+// Serve returns the handler for each verb that this package implements.
 func (e *Endpoints) Serve() map[wire.Verb]endpoint.Serve {
 	return map[wire.Verb]endpoint.Serve{
 		wire.TaskOpen:          endpoint.Decoded(e.taskOpen),
@@ -85,8 +86,9 @@ func (e *Endpoints) Serve() map[wire.Verb]endpoint.Serve {
 	}
 }
 
-// do submits a command and waits for its outcome. It ignores cancellation, because the writer
-// replies in bounded time. A refusal by the rules includes the effect's current view.
+// do submits a command and waits for the outcome. It ignores context cancellation, because the
+// writer always replies within a bounded time. If the command is refused, the error includes the
+// effect's current view.
 func (e *Endpoints) do(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (Outcome, *wire.Error) {
 	o, err := e.ledger.Do(context.WithoutCancel(ctx), c.Actor(), cmd)
 	if err != nil {
@@ -130,7 +132,8 @@ func (o Outcome) effect() *wire.Effect {
 	return v
 }
 
-// effectReply returns the view of the outcome's effect, or an error if it cannot be read.
+// effectReply returns the view of the outcome's effect, or an error if the effect's record cannot
+// be read.
 func (o Outcome) effectReply() (*wire.Effect, *wire.Error) {
 	if v := o.effect(); v != nil {
 		return v, nil
@@ -139,7 +142,7 @@ func (o Outcome) effectReply() (*wire.Effect, *wire.Error) {
 }
 
 // unreadableOutcomeError returns the error for a decision whose record cannot be read back, for
-// example because the store has failed since.
+// example because the store failed after the decision.
 func unreadableOutcomeError() *wire.Error {
 	return wire.NewError(wire.CommitUnknown, "the request may have been committed, but its result cannot be read right now; "+
 		"retry the same request")
@@ -197,8 +200,8 @@ func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wi
 		return cmd, refusal
 	}
 	if e.ledger.State().Protects(r.Operation) {
-		// Compute the digests early to save a pass through the writer. A failure matters only if
-		// the rules request them.
+		// Compute the digests early to save a round trip through the writer. An error here matters
+		// only if the decision turns out to need the digests.
 		if s, refusal := e.payloads.Seal(ctx, cmd); refusal == nil {
 			cmd.Sealing = s
 		}
@@ -232,9 +235,10 @@ func unreadableRecordError() *wire.Error {
 	return unavailable("cannot read a record that is required for the request right now; nothing was written")
 }
 
-// bind submits a Prepare command, and resubmits it with each preview, credential or sealing step
-// that the rules request. That work runs here so that only the caller waits for it. A payload
-// stored for a request that is then refused is removed later.
+// bind submits a Prepare command, and resubmits the command after performing each preview,
+// credential or sealing step that the decision requests. These steps run outside the writer so that
+// they delay only the caller. If the request is refused after its payload was stored, the payload
+// is removed later.
 func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, *wire.Error) {
 	for {
 		o, refusal := e.do(ctx, cmd.Caller, *cmd)
@@ -260,7 +264,7 @@ func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, 
 	}
 }
 
-// credential returns the credential that a permit for the contract binds.
+// credential returns the credential fingerprint to record in a permit for the contract.
 func (e *Endpoints) credential(c *operation.Contract) aggregate.Credential {
 	if !c.ShowsSecrets() {
 		return aggregate.Credential{}

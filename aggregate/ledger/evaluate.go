@@ -14,22 +14,22 @@ const (
 	// maxEvaluationWait is how long a request may wait for its principal's earlier evaluations.
 	maxEvaluationWait = 3 * time.Second
 	// costlyEvaluation is the duration above which an evaluation counts against the principal's CPU
-	// share. An ordinary payload takes about a tenth as long.
+	// share. Evaluating a typical payload takes about a tenth of this duration.
 	costlyEvaluation = 200 * time.Microsecond
 	// contentionWindow is how long a principal counts as active after its last evaluation.
 	contentionWindow = time.Minute
 	// A principal may spend at most 1/evaluationShare of the time on costly evaluations.
 	evaluationShare = 4
-	// evaluationBurst is how far a principal may exceed its CPU share before its evaluations are
-	// delayed. This allowance prevents a delay when an ordinary evaluation is slow only because it
+	// evaluationBurst is how far a principal may exceed its CPU share before being throttled. The
+	// allowance avoids throttling when an ordinary evaluation is slow only because its goroutine
 	// was preempted.
 	evaluationBurst = 50 * time.Millisecond
 )
 
 // An evaluationLimiter lets each principal evaluate one payload at a time (W11). While another
 // principal is active, a principal may spend only a quarter of the time on costly evaluations.
-// Without that limit, a CPU-bound goroutine would delay other requests by the scheduler's time
-// slice, which is twenty times their usual latency.
+// Without that limit, a CPU-bound goroutine would delay other requests by the Go scheduler's time
+// slice, which is about twenty times the usual request latency.
 type evaluationLimiter struct {
 	turns sync.Map // maps events.Actor to *evaluationTurn
 
@@ -52,7 +52,7 @@ func (e *evaluationLimiter) recordRequest(who events.Actor, at time.Time) (conte
 
 type evaluationTurn struct {
 	sync.Mutex
-	paidAt time.Time // when the principal's costly evaluations are back within its share
+	paidAt time.Time // time at which the principal will be back within its CPU share
 }
 
 // run waits for the principal's turn and then calls evaluate. If the wait would exceed maxWait, it

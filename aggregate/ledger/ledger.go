@@ -21,8 +21,8 @@ type Config struct {
 	Read   func() Reading     // samples the machine's clocks
 	// Entropy is the source of randomness for ids. It must be cryptographically secure.
 	Entropy io.Reader
-	// Shared reports that other processes may write to the log. Before it sends a refusal, the
-	// writer then confirms that it decided on the latest state.
+	// Shared reports that other processes may write to the log. If set, the writer confirms that a
+	// refusal was based on the latest state before sending the refusal.
 	Shared bool
 	// Full returns the reason why new effects are refused, or "" if there is space. If nil, there
 	// is always space.
@@ -30,14 +30,15 @@ type Config struct {
 	// Capacity returns the latest measurement of the log's free space. If nil, the log is
 	// unbounded.
 	Capacity func() Capacity
-	// Snapshot returns the projection's snapshot for evicting records, or nil while there is none.
-	// If nil, all records stay in memory.
+	// Snapshot returns the projection snapshot to which records can be evicted, or nil if no
+	// snapshot is available yet. If the field itself is nil, all records stay in memory.
 	Snapshot func() aggregate.Snapshot
 	// MaxEvents and MaxBytes limit the size of an entry (default 256 events and 512 KiB).
 	MaxEvents, MaxBytes int
-	// CommitTimeout is how long the ledger's own commands wait for their commit (default 10 s).
+	// CommitTimeout is how long an internal command waits to be committed (default 10 s).
 	CommitTimeout time.Duration
-	// AnswerTimeout is how long a principal waits for its commit (default CommitTimeout).
+	// AnswerTimeout is how long a principal's command waits to be committed (default
+	// CommitTimeout).
 	AnswerTimeout time.Duration
 	Logger        *slog.Logger
 }
@@ -77,16 +78,16 @@ type Ledger struct {
 	adoptMu       sync.Mutex
 	stateChanged  chan struct{} // closed when a new state is published; nil if there are no waiters
 	folded        stateCache
-	appended      atomic.Int64            // bytes
+	appended      atomic.Int64            // upper bound on the bytes appended
 	pendingCount  atomic.Int64            // principals' commands awaiting a decision
 	appendStarted atomic.Pointer[Reading] // start time of the append in flight; nil if none
 }
 
-// Asking returns the number of principals' commands that are waiting for a decision.
+// Asking returns the number of commands from principals that are waiting for a decision.
 func (l *Ledger) Asking() int64 { return l.pendingCount.Load() }
 
-// New returns a writer that starts from a state folded from the log. Run catches up with the end of
-// the log.
+// New returns a writer that starts from the given state, which must have been folded from the log.
+// [Ledger.Run] applies any newer entries.
 func New(cfg Config, log appendLog, state *aggregate.State) *Ledger {
 	l := &Ledger{cfg: cfg.withDefaults(), log: log, queue: newQueue(), clock: newClock(cfg.Read, state.Head().Time)}
 	l.state.Store(state)
@@ -96,8 +97,8 @@ func New(cfg Config, log appendLog, state *aggregate.State) *Ledger {
 // Outcome is the result of a command.
 type Outcome struct {
 	aggregate.Decision // without Encoded
-	// State is a durable state that includes the decision, and possibly later ones. It must not be
-	// modified.
+	// State is a durable state that includes this decision and possibly later decisions. It must
+	// not be modified.
 	State *aggregate.State
 	// At is the ledger time of the decision.
 	At events.Instant
@@ -106,7 +107,7 @@ type Outcome struct {
 // State returns the state after the last acknowledged entry. It must not be modified.
 func (l *Ledger) State() *aggregate.State { return l.state.Load() }
 
-// publishState publishes a state unless a later one is already published, which can happen because
+// publishState publishes s unless a newer state is already published. That can happen because
 // [Ledger.CatchUp] may run concurrently with the writer (W3).
 func (l *Ledger) publishState(s *aggregate.State) {
 	l.adoptMu.Lock()
@@ -134,7 +135,8 @@ func (l *Ledger) Adopted() <-chan struct{} {
 // Now returns the ledger time, and whether the clock is trusted.
 func (l *Ledger) Now() (events.Instant, bool) { return l.clock.now() }
 
-// ConfirmClock trusts the current wall clock, after an operator has checked it.
+// ConfirmClock marks the current wall clock as trusted. Call it after an operator has verified the
+// clock.
 func (l *Ledger) ConfirmClock() { l.clock.confirm() }
 
 // Full returns the reason why new effects are refused, or "" if there is space.
@@ -208,9 +210,9 @@ func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	}
 }
 
-// queueTimeout returns how long a command may wait before it is sent to the log. A claim that waits
-// longer would leave too little time for the send, so the dispatcher retries it with a fresh
-// deadline when the log is available (W8).
+// queueTimeout returns how long a command may wait before being sent to the log. A claim that
+// waited longer would leave too little time for the send, so the claim fails and the dispatcher
+// retries it with a fresh deadline once the log is available (W8).
 func queueTimeout(c aggregate.Command, limit time.Duration) time.Duration {
 	if claim, ok := c.(aggregate.ClaimEffect); ok {
 		return time.Duration(claim.DeadlineMS) * time.Millisecond / 2
@@ -218,8 +220,8 @@ func queueTimeout(c aggregate.Command, limit time.Duration) time.Duration {
 	return limit
 }
 
-// splitError returns the writer's failures as errors, and leaves refusals by the rules in the
-// outcome.
+// splitError separates the two kinds of failure. A write failure is returned as an error, whereas a
+// refusal by the rules stays in the outcome.
 func (o Outcome) splitError() (Outcome, error) {
 	if o.State == nil {
 		return Outcome{}, o.Refusal

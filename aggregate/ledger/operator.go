@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// settle records an operator's outcome for an effect, with the complete evidence document.
+// settle records the outcome that an operator provides for an effect, together with the complete
+// evidence document.
 func (e *Endpoints) settle(ctx context.Context, c aggregate.Caller, r wire.SettleRequest) (any, *wire.Error) {
 	evidence, refusal := evidenceOf(r.Evidence)
 	if refusal != nil {
@@ -43,7 +44,7 @@ func evidenceOf(document events.Raw) (events.Evidence, *wire.Error) {
 	return events.Evidence{Named: document, Reference: fields.Reference}, nil
 }
 
-// acknowledge accepts the risk of an unknown effect.
+// acknowledge records that an operator accepts the risk of an unknown effect.
 func (e *Endpoints) acknowledge(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
 	if r.Reason == "" {
 		return nil, wire.FieldError(wire.InvalidRequest, "reason", "is required; explain why the risk is accepted")

@@ -15,7 +15,8 @@ func (e *Endpoints) resume(ctx context.Context, c aggregate.Caller, r wire.Pause
 	return e.changePauses(ctx, c, aggregate.Resume{Caller: c, Scope: r.PauseScope, Reason: r.Reason})
 }
 
-// changePauses submits a pause or a resume, and replies with the pauses that are then in force.
+// changePauses submits a pause or resume command, and replies with the resulting list of active
+// pauses.
 func (e *Endpoints) changePauses(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (any, *wire.Error) {
 	o, refusal := e.do(ctx, c, cmd)
 	if refusal != nil {

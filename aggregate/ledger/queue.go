@@ -14,7 +14,8 @@ type pending struct {
 	command aggregate.Command
 	reply   chan Outcome // buffered, so the writer never blocks on a caller
 	state   pendingState // guarded by the queue's mutex
-	slow    bool         // deciding it has taken longer than maxDecideTime; used only by the writer
+	// deciding the command took longer than maxDecideTime; used only by the writer
+	slow bool
 }
 
 type pendingState int
@@ -22,17 +23,18 @@ type pendingState int
 const (
 	waiting   pendingState = iota
 	taken                  // part of an entry that was sent to the log
-	abandoned              // the caller stopped waiting, so it will never be sent
+	abandoned              // the caller stopped waiting, so the command will never be sent
 )
 
-// queue serves commands round-robin by principal. The ledger's own commands have priority. They
-// cannot starve the others, because each ends or advances work that was already admitted.
+// queue serves commands round-robin by principal. Internal commands have priority, but cannot
+// starve the principals' commands, because each internal command only ends or advances work that
+// was already admitted.
 type queue struct {
 	mu          sync.Mutex
-	ready       chan struct{} // holds a token while commands wait
+	ready       chan struct{} // contains a token while the queue is not empty
 	system      []*pending
 	byPrincipal map[events.Actor][]*pending
-	turns       []events.Actor // principals with waiting commands, next first
+	turns       []events.Actor // principals with waiting commands, in the order they will be served
 	closed      bool
 }
 
@@ -77,8 +79,8 @@ func (q *queue) next() *pending {
 	}
 }
 
-// take marks commands as sent to the log. If any caller has stopped waiting, it marks none and
-// returns false.
+// take marks a batch of commands as sent to the log. If any caller has stopped waiting, take leaves
+// all commands unmarked and returns false.
 func (q *queue) take(batch []*pending) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -142,7 +144,7 @@ func (q *queue) wait(ctx context.Context) error {
 	}
 }
 
-// close refuses further commands and returns the queued ones.
+// close makes the queue reject new commands, and returns the commands that are still queued.
 func (q *queue) close() []*pending {
 	q.mu.Lock()
 	q.closed = true

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/tracecontext"
 )
 
-// Span attributes. None contains a payload value, a resource or a secret.
+// Span attribute keys. No attribute contains a payload value, a resource or a secret.
 const (
 	AttributeEffect    = attribute.Key("effectd.effect_id")
 	AttributeOperation = attribute.Key("effectd.operation")
@@ -20,9 +20,9 @@ const (
 	AttributeReason    = attribute.Key("effectd.reason")
 )
 
-// StartSpan starts a span for an effect in the trace of the request that prepared the effect. If
-// the span in ctx belongs to another trace, such as an approver's, the new span links to it. An
-// effect without a trace gets no spans.
+// StartSpan starts a span for an effect, within the trace of the request that prepared the effect.
+// If the span in ctx belongs to another trace, such as an approver's, the new span links to that
+// span. No span is recorded for an effect that has no trace.
 func StartSpan(ctx context.Context, t trace.Tracer, name string, e *aggregate.Effect, began time.Time, options ...trace.SpanStartOption) (context.Context, trace.Span) {
 	caller := trace.SpanContextFromContext(ctx)
 	effect := tracecontext.WithState(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), e.Prepared.Traceparent, e.Prepared.Tracestate)

@@ -24,9 +24,10 @@ func (f *stateCache) keep(sum events.Digest, s *aggregate.State) {
 	f.next = (f.next + 1) % len(f.latest)
 }
 
-// Folded returns the state after the entry with the given digest, with the entry's changes marked
-// as touched. It lets the local projection skip folding an entry that it finds in the log. The
-// caller owns the state. Folded returns nil if the state is not cached or was already taken.
+// Folded returns the cached state after the entry with the given digest, with the entry's changes
+// marked as touched. The local projection uses this state to avoid folding the entry again. The
+// caller takes ownership of the state. Folded returns nil if the state is not cached or was already
+// taken.
 func (l *Ledger) Folded(sum events.Digest) *aggregate.State {
 	l.folded.mu.Lock()
 	defer l.folded.mu.Unlock()

@@ -13,9 +13,9 @@ type watcher interface {
 	Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error)
 }
 
-// submit prepares and admits an effect, and replies when it reaches the state that the caller is
-// waiting for. An approval admits a submitted effect automatically. An effect that was first only
-// prepared is admitted here.
+// submit prepares and admits an effect, and replies when the effect reaches the state that the
+// caller is waiting for. A submitted effect is admitted automatically on approval. An effect that
+// was created by an earlier prepare request is admitted explicitly here.
 func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest) (any, *wire.Error) {
 	cmd, refusal := e.prepareCommand(ctx, c, r, true)
 	if refusal != nil {
@@ -34,7 +34,8 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 	}
 	awaited := wire.Awaited(r.Wait)
 	v, refusal = e.await(ctx, v, func(v *wire.Effect) bool { return awaited(v) || v.State == wire.StatePermitted })
-	if refusal == nil && !awaited(v) { // originally only prepared, and approved since
+	// the effect was created by a prepare request and has since been approved
+	if refusal == nil && !awaited(v) {
 		if o, refusal = e.bind(ctx, &cmd); refusal == nil {
 			v, refusal = o.effectReply()
 		}
@@ -67,7 +68,7 @@ func (e *Endpoints) await(ctx context.Context, v *wire.Effect, done func(*wire.E
 }
 
 // refusalOf returns the error for a submitted effect that was refused. It returns nil for a
-// collected effect, whose reason is no longer known.
+// garbage-collected effect, because the refusal reason is no longer known.
 func refusalOf(v *wire.Effect) *wire.Error {
 	if v.State != wire.StateRefused || v.Reason == "" {
 		return nil

@@ -12,8 +12,8 @@ import (
 // never delays other commands.
 const sweepLimit = 32
 
-// Sweep periodically records expiries, lost dispatchers, interrupted attempts and lost authority,
-// until ctx is canceled.
+// Sweep periodically records expiries, lost dispatchers, interrupted attempts and effects that are
+// no longer authorized. It runs until ctx is canceled.
 func (l *Ledger) Sweep(ctx context.Context, every time.Duration) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -31,8 +31,8 @@ func (l *Ledger) Sweep(ctx context.Context, every time.Duration) error {
 	}
 }
 
-// collectOnce collects one batch of records if the state is crowded, and reports whether there may
-// be more.
+// collectOnce garbage-collects one batch of records if the state is near its capacity. It reports
+// whether more records may be collectable.
 func (l *Ledger) collectOnce(ctx context.Context) bool {
 	state := l.State()
 	now, trusted := l.Now()

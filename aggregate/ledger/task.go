@@ -31,7 +31,7 @@ func (e *Endpoints) taskAmend(ctx context.Context, c aggregate.Caller, r wire.Ta
 	}
 	zone := r.Timezone
 	if t := e.ledger.State().Reading().Task(c.Tenant, r.TaskID); zone == "" && t != nil && t.Zone != nil {
-		zone = t.Zone.Name // a later expiry needs more of the zone's offsets
+		zone = t.Zone.Name // extending the expiry requires the zone's offsets for the longer period
 	}
 	location, refusal := loadLocation(zone)
 	if refusal != nil {
@@ -59,7 +59,7 @@ func (e *Endpoints) taskClose(ctx context.Context, c aggregate.Caller, r wire.Ta
 	return e.task(ctx, c, aggregate.CloseTask{Caller: c, TaskID: r.TaskID, Reason: r.Reason})
 }
 
-// task submits a command and replies with its task.
+// doAndReplyWithTask submits a command and replies with the affected task.
 func (e *Endpoints) task(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (any, *wire.Error) {
 	o, refusal := e.do(ctx, c, cmd)
 	if refusal != nil {

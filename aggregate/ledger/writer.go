@@ -26,13 +26,14 @@ func (l *Ledger) Run(ctx context.Context) error {
 	return nil
 }
 
-// writeLoop is the state of [Ledger.Run]. While one entry is in flight, the next batch is decided
-// on its resulting state, so that it can be appended immediately afterwards.
+// writeLoop contains the state of [Ledger.Run]. While one entry is in flight, the next batch is
+// decided against the state that the entry will produce, so that the batch can be appended as soon
+// as the entry is acknowledged.
 type writeLoop struct {
 	*Ledger
 	inFlight *batch     // being appended; nil if none
 	open     *batch     // being filled, based on the state after inFlight; nil if none
-	requeued []*pending // to be decided again, before the queued commands
+	requeued []*pending // commands to decide again, ahead of the queued commands
 	buffer   []byte     // encoded events of the open batch; sealing copies them
 
 	// lastSize is the size of the previous batch, used to preallocate the next.
@@ -41,7 +42,7 @@ type writeLoop struct {
 	appending workers.Workers
 }
 
-// step handles the next event of the loop. It returns false when ctx is canceled.
+// step runs one iteration of the write loop. It returns false when ctx is canceled.
 func (w *writeLoop) step(ctx context.Context) bool {
 	if w.inFlight != nil {
 		// Fill only half of the batch until the append finishes, so that later callers get a turn.
@@ -93,8 +94,8 @@ func (w *writeLoop) fill(limit int) {
 	}
 }
 
-// refuseUnreadable refuses a command for which a stored record could not be read. It discards the
-// batch and requeues the other commands.
+// refuseUnreadable refuses a command because a stored record could not be read. It discards the
+// open batch and requeues the batch's other commands.
 func (w *writeLoop) refuseUnreadable(p *pending, err error) {
 	w.cfg.Logger.Warn("refusing a command because a stored record cannot be read", "error", err)
 	failAll([]*pending{p}, unreadableRecordError())
@@ -218,8 +219,8 @@ func (w *writeLoop) stop() {
 	failAll(slices.Concat(left, w.queue.close()), unavailable("the node is stopping"))
 }
 
-// confirmLatestState checks that a batch without events was decided on the latest state, with no
-// newer entry in the log.
+// confirmLatestState checks that the log has no entry newer than `base`, the state against which a
+// batch without events was decided.
 func (l *Ledger) confirmLatestState(ctx context.Context, base *aggregate.State) error {
 	if !l.cfg.Shared {
 		return nil
@@ -231,7 +232,7 @@ func (l *Ledger) confirmLatestState(ctx context.Context, base *aggregate.State) 
 	return err
 }
 
-// fail replies with an error to a batch whose entry was not acknowledged.
+// fail sends an error reply to every command in a batch whose entry was not acknowledged.
 func (l *Ledger) fail(batch []*pending, err error) {
 	var refusal *wire.Error
 	switch {

@@ -17,9 +17,9 @@ import (
 type Exec struct {
 	Argv   []string // literal arguments; Argv[0] is absolute, and the payload goes to stdin
 	SHA256 events.Digest
-	// Guarantees is the contract's explanation of why the program's report of success proves
-	// completion. If it is empty, a success only counts as accepted, because a program that merely
-	// echoes its input also exits with status 0.
+	// Guarantees is the contract author's explanation of why a success reported by the program
+	// proves completion. If Guarantees is empty, a success counts only as accepted, because a
+	// program that merely echoes its input also exits with status 0.
 	Guarantees string
 	// SecretsInEnv is true if the program receives the declared secrets as environment variables.
 	SecretsInEnv bool
@@ -38,8 +38,8 @@ type Idempotency struct {
 	form               *keyForm // how the key is formatted for the service; nil leaves it unchanged
 }
 
-// MismatchHarmless reports whether the service does nothing when a known key arrives with a
-// different payload.
+// MismatchHarmless reports whether the service performs no action when a known idempotency key
+// arrives with a different payload.
 func (i *Idempotency) MismatchHarmless() bool { return i.MismatchRejected || i.MismatchReplayed }
 
 // expression compiles a CEL expression written as a string, a bare number or a boolean.
@@ -134,7 +134,8 @@ func (c *compiler) exec(n *node) *Exec {
 	return out
 }
 
-// checkEnvNames refuses secrets that would replace a variable that the dispatcher sets.
+// checkEnvNames rejects secret names that would override an environment variable set by the
+// dispatcher.
 func (c *compiler) checkEnvNames(secrets *node) {
 	if secrets == nil {
 		return
@@ -223,7 +224,7 @@ func (c *compiler) fileWrite(n *node, l *language, exposes []string) *fileWrite 
 
 const defaultMode = 0o644
 
-// isLocalPath reports whether p stays inside any root directory that it is joined to.
+// isLocalPath reports whether p, when joined to a root directory, stays inside that directory.
 func isLocalPath(p string) bool {
 	for segment := range strings.SplitSeq(p, "/") {
 		if segment == "" || segment == "." || segment == ".." || len(segment) > 255 {

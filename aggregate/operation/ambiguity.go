@@ -10,13 +10,13 @@ import (
 var (
 	leadingZero = regexp.MustCompile(`^[+-]?0[0-9_]`)
 	// thousandsPattern matches numbers that appear to use a dot as a thousands separator, such as
-	// 20.000 and 1.500. It does not match 1.125, because that is the only way to write this
-	// fraction.
+	// 20.000 and 1.500. It requires a trailing zero, because a number such as 1.125 cannot be
+	// written in any other way.
 	thousandsPattern = regexp.MustCompile(`^[+-]?[1-9][0-9]{0,2}\.[0-9]{2}0$`)
 )
 
-// Ambiguity explains why YAML may read a scalar differently from the person who wrote it, or
-// returns "". The readers of all configuration files use it.
+// Ambiguity explains why YAML may parse a scalar differently than the author intended. It returns
+// "" if the scalar is unambiguous. All configuration file parsers use this check.
 func Ambiguity(t *token.Token) string {
 	switch t.Type {
 	case token.IntegerType, token.OctetIntegerType, token.FloatType:

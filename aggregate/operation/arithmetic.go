@@ -16,9 +16,9 @@ import (
 )
 
 // JSON has a single number type, but CEL has int and double and cannot mix them in arithmetic. This
-// file adds mixed arithmetic and makes it decimal, so that 19.99 * 100 is 1999. In log format 1,
-// operations that standard CEL supports keep their original results, so arithmetic on two doubles
-// is binary floating point.
+// file adds mixed-type operators and evaluates them in decimal, so that 19.99 * 100 is 1999. In log
+// format 1, operations that standard CEL supports keep their original results, so arithmetic on two
+// doubles uses binary floating point.
 
 // An operator is an arithmetic operator of the CEL standard library. It specifies the trait that
 // the left operand must have, and provides implementations for same-typed, floating-point and exact

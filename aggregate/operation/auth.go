@@ -26,7 +26,7 @@ const (
 	ClientAuthBody  = "body"  // as client_id and client_secret in the form
 )
 
-// Auth describes how a request is authenticated. Only the fields of its Kind are set.
+// Auth describes how a request is authenticated. Only the fields that apply to Kind are set.
 type Auth struct {
 	Kind string
 
@@ -60,7 +60,8 @@ type Auth struct {
 	SessionToken    string // name of a secret; optional
 }
 
-// An Identity is a user name or client ID. The file either gives it literally or names a secret.
+// An Identity is a user name or client ID, given in the contract either as a literal or as the name
+// of a secret.
 type Identity struct {
 	Literal string
 	Secret  string
@@ -169,8 +170,8 @@ func (c *compiler) oauth(out *Auth, n *node, l *language) {
 // oauthScope matches a scope-token of RFC 6749, section 3.3.
 var oauthScope = regexp.MustCompile(`^[!#-\[\]-~]+$`)
 
-// identity parses a user name or client ID. If the value is the name of a declared secret, it
-// refers to that secret. Otherwise it is a literal.
+// identity parses a user name or client ID. A value that matches the name of a declared secret
+// refers to that secret. Any other value is a literal.
 func (c *compiler) identity(n *node, l *language) Identity {
 	value := c.literal(n)
 	if slices.Contains(l.secrets, value) {

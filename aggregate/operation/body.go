@@ -16,7 +16,8 @@ const (
 	encodingRaw  = "raw"
 )
 
-// defaultContentTypes apply if the headers of a request have no Content-Type.
+// defaultContentTypes maps each encoding to the Content-Type used if the request headers do not
+// specify one.
 var defaultContentTypes = map[string]string{
 	encodingJSON: "application/json",
 	encodingForm: "application/x-www-form-urlencoded",
@@ -30,14 +31,15 @@ var bodyKinds = map[string][]types.Kind{
 	encodingRaw:  {types.StringKind, types.BytesKind},
 }
 
-// noBody is the value of the `body` key for a request without a body. It is not a valid expression.
+// noBody is the value of the `body` key for a request without a body. The value is not a valid
+// expression, so it cannot be mistaken for one.
 const noBody = "none"
 
 // maxBody limits the size of a body, in bytes.
 const maxBody = 4 << 20
 
-// body parses the body of r and its encoding. If the file has no body and sendsPayload is true,
-// the payload is the body.
+// body parses the request body and encoding into r. If the contract specifies no body and
+// sendsPayload is true, the payload is sent as the body.
 func (c *compiler) body(r *request, s section, l *language, vars varSet, sendsPayload bool) {
 	body := s.get("body")
 	r.encoding = encodingJSON
@@ -81,7 +83,7 @@ func (c *compiler) checkContentType(headers *node) {
 	}
 }
 
-// renderBody returns nil for a request without a body.
+// renderBody renders the request body. It returns nil for a request without a body.
 func (r *request) renderBody(v *scope) ([]byte, error) {
 	if r.body == nil {
 		switch {

@@ -7,8 +7,8 @@ import (
 	"weak"
 )
 
-// Compiled contracts are cached for as long as they are referenced, because every fold of the log
-// needs the same contracts and the operation files are proposed again at each start.
+// Compiled contracts are cached for as long as they are referenced, because every replay of the log
+// needs the same contracts, and the operation files are compiled again at every startup.
 
 // contractCache indexes contracts by source and log format.
 var contractCache sync.Map // maps cacheKey to cacheEntry
@@ -40,7 +40,7 @@ func loadCached(format int, file string, source []byte, proposed bool) *Contract
 	return &named
 }
 
-// storeCached adds c to the cache until it is garbage-collected.
+// storeCached adds c to the cache. The cache entry is dropped when c is garbage-collected.
 func storeCached(format int, c *Contract, proposed bool) {
 	key := cacheKey{format, sha256.Sum256([]byte(c.Text))}
 	k := cacheEntry{weak.Make(c), proposed}

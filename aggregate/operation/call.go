@@ -79,7 +79,8 @@ func (c *Contract) HTTPQuery(in Input) (Call, error) {
 	return call, nil
 }
 
-// build renders a request. Its errors wrap [ErrUnsendable] and start with the contract key.
+// build renders a request. Errors wrap [ErrUnsendable] and are prefixed with the contract key that
+// failed.
 func (r *request) build(v *scope) (Call, error) {
 	for _, name := range r.secrets {
 		if v.Secret == nil {

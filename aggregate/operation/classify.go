@@ -22,8 +22,8 @@ type Response struct {
 	Tokens []string
 }
 
-// A Verdict is the conclusion that the first matching rule draws from a response. If no rule
-// matches, the verdict proves nothing and only its diagnostic fields may be set.
+// A Verdict is the classification of a response by the first matching rule. If no rule matches, the
+// verdict is inconclusive and only the diagnostic fields may be set.
 type Verdict struct {
 	Rule        string // name of the rule, such as "outcomes[0]"
 	Outcome     events.Outcome
@@ -31,22 +31,23 @@ type Verdict struct {
 	NotFound    bool // the service has no record of the effect; Outcome is then empty
 	ProviderRef string
 	Cost        events.Amounts // measured cost of each unit that has a valid value
-	CostInvalid bool           // some reported cost is not an integer in range
+	CostInvalid bool           // a reported cost is not an integer or is out of range
 	// values that the rule extracted, such as provider_ref and cost; nil if there are none
 	Named events.Raw
 	// Nameless is the name of the first rule whose condition was true but that could not extract a
 	// required value.
 	Nameless string
-	Lacks    string // why that rule failed, such as an invalid provider_ref
+	Lacks    string // why the rule in Nameless failed, such as an invalid provider_ref
 	// the rules expect JSON or XML, but a successful response could not be parsed
 	Garbled bool
 	// Retry is true if the rule sets `retry: true`. The outcome is then no_effect.
 	Retry bool
-	// Result is the scrubbed value of the rule's result, as canonical JSON of at most
-	// [events.MaxResult] bytes. It is nil if the rule has none, if the value is null, or if
-	// ResultError is set.
+	// Result is the scrubbed value of the rule's result expression, as canonical JSON of at most
+	// [events.MaxResult] bytes. It is nil if the rule has no result expression, if the value is
+	// null, or if ResultError is set.
 	Result events.Raw
-	// ResultError explains why the rule's result is missing. It never affects the outcome.
+	// ResultError explains why the rule's result is missing. A missing result never affects the
+	// outcome.
 	ResultError string
 	// Incomplete explains why the result is inconclusive when a query did not find the effect
 	// (O13).
@@ -55,7 +56,7 @@ type Verdict struct {
 
 func (r Response) isSuccess() bool { return r.Status >= 200 && r.Status < 300 }
 
-// NoMatch explains why the rules prove nothing.
+// NoMatch explains why no rule matched the response.
 func (v Verdict) NoMatch() string {
 	if v.Incomplete != "" {
 		return v.Incomplete
@@ -78,8 +79,8 @@ func (c *Contract) ClassifyResubmit(r Response, in Input) (Verdict, bool) {
 	return c.match(c.resubmitRules, c.responseScope(r, in))
 }
 
-// ClassifyQuery classifies a single response to the reconciling query. It does not conclude that
-// the effect is absent if more pages remain. Use [Contract.RunQuery] to read them.
+// ClassifyQuery classifies a single response to the reconciliation query. It does not conclude that
+// the effect is absent if more pages remain. Use [Contract.RunQuery] to read all pages.
 func (c *Contract) ClassifyQuery(r Response, in Input) (Verdict, bool) {
 	if c.Reconcile == nil {
 		return Verdict{}, false
@@ -121,8 +122,9 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 	return Verdict{Nameless: nameless, Lacks: lacks, Garbled: v.response.garbled}, false
 }
 
-// read returns false if the rule does not match or cannot be evaluated (O6). Cost and result are
-// not part of the match, because an invalid value does not change the outcome.
+// read evaluates the rule against a response. It returns false if the rule does not match or cannot
+// be evaluated (O6). The cost and result expressions do not affect matching, because an invalid
+// cost or result must not change the outcome.
 func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool) {
 	match, err := r.when.eval(v)
 	if errors.As(err, new(interpreter.EvalCancelledError)) {
@@ -198,8 +200,8 @@ func (r *rule) readResult(v *scope, scrubber func(limit int) *Scrubber) (result 
 type responseVars struct {
 	Response
 	json, xml parsedBody
-	// garbled is true if a rule read a successful response as JSON or XML, and its body is
-	// something else, such as a proxy's error page.
+	// garbled is true if a rule tried to parse a successful response as JSON or XML, but the body
+	// was something else, such as a proxy's error page.
 	garbled bool
 	// aborted is the name of a rule whose condition exceeded the cost or memory limit (O9).
 	aborted string

@@ -40,8 +40,9 @@ const (
 	maxUnits       = 16
 )
 
-// adapterBuild is the version of this package's rendering and classification. Every binding
-// includes it, so it must change whenever the same input would produce a different request.
+// adapterBuild is the version of this package's rendering and classification logic. Every binding
+// includes the version, so it must be changed whenever the same input would produce a different
+// request.
 const adapterBuild = "1"
 
 // A Contract is one compiled version of an operation. It is immutable and safe for concurrent use.
@@ -54,7 +55,7 @@ type Contract struct {
 	Text        string        // source text
 	// path that the source was read from; not part of the contract's identity
 	File string
-	// log format at registration, which determines how the source is interpreted
+	// log format at registration time; determines how the source is interpreted
 	Format int
 
 	Expires     time.Duration // maximum lifetime of a binding
@@ -79,7 +80,7 @@ type Contract struct {
 	Cleanup []string      // conditions that must be true for a completed success
 	Input   events.Raw    // JSON Schema of the payload
 
-	// ReadOnly is the owner's statement that the operation changes nothing.
+	// ReadOnly is true if the contract declares that the operation has no side effects.
 	ReadOnly bool
 
 	MCP          *MCP
@@ -129,7 +130,7 @@ func (c *Contract) Exposed(p Payload) map[string]any {
 	return out
 }
 
-// Lacks reports whether the schema forbids the field in every payload.
+// Lacks reports whether the schema forbids the field, so that no valid payload can contain it.
 func (c *Contract) Lacks(field string) bool {
 	_, named := c.fields.types[field]
 	return c.fields.closed && !named
@@ -153,7 +154,7 @@ func (all Versions) Lack(field string) bool {
 	return !slices.ContainsFunc(all, func(c *Contract) bool { return !c.Lacks(field) })
 }
 
-// Free reports whether no version has a cost in the unit.
+// Free reports whether every version is free of cost in the given unit.
 func (all Versions) Free(unit string) bool {
 	return !slices.ContainsFunc(all, func(c *Contract) bool { return slices.Contains(c.Units, events.Unit(unit)) })
 }
@@ -161,11 +162,11 @@ func (all Versions) Free(unit string) bool {
 // Requires reports whether the schema requires the field in every payload.
 func (c *Contract) Requires(field string) bool { return slices.Contains(c.fields.required, field) }
 
-// TypeOf returns the schema type of a field, or "" if the schema specifies no type or several.
+// TypeOf returns the schema type of a field, or "" unless the schema specifies exactly one type.
 func (c *Contract) TypeOf(field string) string { return c.fields.types[field] }
 
-// ExposedOf returns the exposed fields of a prepared effect. For a protected payload, it uses the
-// fields stored in the log. It returns nil if they cannot be parsed.
+// ExposedOf returns the exposed fields of a prepared effect. For a protected payload, the fields
+// come from the log. The result is nil if the fields cannot be parsed.
 func (c *Contract) ExposedOf(p *events.Prepared) map[string]any {
 	kept := p.Payload
 	if p.PayloadRef != "" {
@@ -197,14 +198,14 @@ func (c *Contract) MinFormat() int {
 	return c.Format
 }
 
-// Compile compiles a contract by the rules of the newest log format. The error is of type [Faults],
-// and its entries use file as the file name.
+// Compile compiles a contract under the rules of the newest log format. Errors are of type
+// [Faults], with `file` as the file name.
 func Compile(file string, source []byte) (*Contract, error) {
 	return CompileIn(events.NewestLogFormat, file, source)
 }
 
-// CompileIn compiles a contract that was registered while the log had the given format. A
-// registered contract permanently keeps the meaning that it had in that format.
+// CompileIn compiles a contract that was registered in the given log format. A registered contract
+// is always interpreted under the rules of that format.
 func CompileIn(format int, file string, source []byte) (*Contract, error) {
 	if c := loadCached(format, file, source, false); c != nil {
 		return c, nil
@@ -318,8 +319,8 @@ var secretName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 
 func segmentEscape(string) func(string) (string, error) { return escapeSegment }
 
-// checkExposes rejects an exposed field that no payload can have, because a misspelled name would
-// hide the real field from policy.
+// checkExposes rejects an exposed field that the schema does not allow, because a misspelled name
+// would hide the real field from the policy.
 func (c *compiler) checkExposes(exposes, input *node) {
 	declared := schemaFieldsOf(input)
 	if exposes == nil || !declared.closed {
@@ -332,10 +333,10 @@ func (c *compiler) checkExposes(exposes, input *node) {
 	}
 }
 
-// schemaFields summarizes the top-level payload members that a schema declares.
+// schemaFields summarizes the top-level payload fields that a schema declares.
 type schemaFields struct {
-	closed   bool              // no other members are allowed
-	types    map[string]string // schema type by member name
+	closed   bool              // no other fields are allowed
+	types    map[string]string // schema type by field name
 	required []string
 }
 
@@ -362,8 +363,8 @@ func schemaFieldsOf(input *node) schemaFields {
 	return out
 }
 
-// target compiles a template that identifies the target of an effect. Every payload field that it
-// uses must be exposed (O4).
+// target compiles a template that identifies the target of an effect. Every payload field used in
+// the template must be exposed (O4).
 func (c *compiler) target(n *node, l *language, s varSet, exposes []string, escape func(string) func(string) (string, error)) *template {
 	if n == nil {
 		return nil
@@ -380,7 +381,7 @@ func (c *compiler) target(n *node, l *language, s varSet, exposes []string, esca
 	return t
 }
 
-// Resource returns the target of the effect.
+// Resource renders the resource that an effect with the given payload acts on.
 func (c *Contract) Resource(p Payload) (string, error) {
 	out, err := c.resource.render(c.scope(Input{Payload: p}), &segmentChecker{})
 	if err != nil {

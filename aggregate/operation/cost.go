@@ -20,8 +20,8 @@ type costTerm struct {
 	source  string // as written in the contract
 }
 
-// EffectsUnit counts admissions. Every effect costs exactly one, and a contract cannot override
-// that.
+// EffectsUnit is the cost unit that counts admissions. Every effect costs exactly 1 in this unit,
+// and a contract cannot override that cost.
 const EffectsUnit events.Unit = "effects"
 
 // costTerms compiles a mapping of units to expressions, sorted by unit.

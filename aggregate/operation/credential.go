@@ -15,7 +15,8 @@ import (
 // ShowsSecrets reports whether a send passes any secret to the service.
 func (c *Contract) ShowsSecrets() bool { return len(c.sentSecrets()) > 0 }
 
-// sentSecrets returns the names of the secrets that a send uses. A permit binds exactly these.
+// sentSecrets returns the names of the secrets that a send uses. A permit's credential fingerprint
+// covers exactly these secrets.
 func (c *Contract) sentSecrets() []string {
 	switch {
 	case c.send != nil:
@@ -52,7 +53,7 @@ func secretEnv(names []string, secret func(name string) (string, bool)) (env []s
 	return env, nil
 }
 
-// AsksWithSecrets reports whether the reconciling query passes any secret to the service.
+// AsksWithSecrets reports whether the reconciliation query passes any secret to the service.
 func (c *Contract) AsksWithSecrets() bool {
 	return c.Reconcile != nil && c.Reconcile.query != nil && len(c.Reconcile.query.secrets) > 0
 }
@@ -78,8 +79,8 @@ func (c *Contract) Fingerprint(key []byte, secret func(name string) (string, boo
 }
 
 // Credential returns the digest that claims in log format 1 store instead of a
-// [Contract.Fingerprint]. It is unkeyed and covers all declared secrets. A missing secret counts as
-// empty.
+// [Contract.Fingerprint]. The digest is unkeyed and covers all declared secrets. A missing secret
+// is treated as empty.
 func (c *Contract) Credential(secret func(name string) (string, bool)) events.Digest {
 	if len(c.Secrets) == 0 {
 		return ""
@@ -94,8 +95,8 @@ func (c *Contract) Credential(secret func(name string) (string, bool)) events.Di
 	}{events.Format, values})
 }
 
-// Held is a snapshot of a contract's secrets. The secrets are read only once, so that a request
-// sends the same values that were checked against its fingerprint.
+// Held is a snapshot of a contract's secrets. The secrets are read only once, so that the values
+// sent in a request are the same values that were checked against the fingerprint.
 type Held map[string]string
 
 // Hold returns a snapshot of the declared secrets. It omits secrets that have no value.

@@ -36,8 +36,8 @@ func coerceNumbers(v any, schemas ...*jsonschema.Schema) any {
 	return v
 }
 
-// appliedSchemas returns the given schemas and every schema that they apply to the same value. It
-// tolerates reference cycles.
+// appliedSchemas returns the given schemas together with all subschemas that apply to the same
+// value. It tolerates reference cycles.
 func appliedSchemas(schemas []*jsonschema.Schema) (all []*jsonschema.Schema) {
 	known := map[*jsonschema.Schema]bool{nil: true}
 	for next := slices.Clone(schemas); len(next) > 0; {
@@ -56,7 +56,8 @@ func appliedSchemas(schemas []*jsonschema.Schema) (all []*jsonschema.Schema) {
 	return all
 }
 
-// hasNumberType reports whether some schema has the type "number" and none requires an integer.
+// hasNumberType reports whether at least one schema has the type "number" and none requires an
+// integer.
 func hasNumberType(schemas []*jsonschema.Schema) (number bool) {
 	for _, s := range schemas {
 		if s.Types == nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Limits of a contract's source.
+// Size limits for a contract's source.
 const (
 	maxSourceSize = 48 << 10 // bytes; the source is stored in a single log entry
 	maxDepth      = 48       // nesting of mappings and lists
@@ -39,8 +39,8 @@ var shapeNames = [...]string{null: "nothing", text: "a string", integer: "an int
 
 func (s shape) String() string { return shapeNames[s] }
 
-// A node is a value in the document, with its position. A mapping has the position of its key, so
-// errors about missing members point there.
+// A node is a value in the YAML document, together with its source position. A mapping uses the
+// position of its key, so that errors about missing fields point at the key.
 type node struct {
 	shape        shape
 	line, column int
@@ -127,8 +127,8 @@ func (c *compiler) parse(source []byte) *node {
 	return c.document(file)
 }
 
-// Unquoted adds a hint to an error message of the YAML library. It recognizes tabs, Markdown code
-// fences, and unquoted values that contain YAML syntax, as expressions often do.
+// Unquoted adds a hint to an error message from the YAML library. It recognizes tabs, Markdown code
+// fences, and unquoted values that contain YAML syntax, which is common in expressions.
 func Unquoted(message string) string {
 	switch {
 	case strings.Contains(message, "'\t'"), strings.Contains(message, "tab character"):
@@ -249,8 +249,9 @@ func joinKey(key, name string) string {
 	return key + "." + name
 }
 
-// checkAmbiguity rejects an ambiguous scalar in a new contract. Registered contracts are exempt,
-// because their meaning must not change. File modes are also exempt, because they are always octal.
+// checkAmbiguity rejects an ambiguous YAML scalar in a new contract. Registered contracts are
+// exempt, because their meaning must not change. File modes are also exempt, because they are
+// always octal.
 func (c *compiler) checkAmbiguity(key string, n ast.Node) {
 	if !c.proposed || key == "adapter.mode" || n.GetToken() == nil {
 		return
@@ -300,7 +301,7 @@ func hasSmartQuotes(value string) bool {
 	return strings.ContainsRune("“”„‘’", first) && strings.ContainsRune("“”‘’", last)
 }
 
-// markInvalid reports an error for n and suppresses any further errors about it.
+// markInvalid reports an error for n and suppresses any further errors for the same node.
 func (c *compiler) markInvalid(n *node, message string) {
 	c.errorf(n, "%s", message)
 	n.invalid = true

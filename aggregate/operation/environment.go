@@ -11,9 +11,9 @@ import (
 	"cel.dev/cel-go/ext"
 )
 
-// CEL environments differ between contracts only in the names of secrets. Building one takes longer
-// than compiling all of a contract's expressions and uses as much memory, so each environment is
-// built once per process.
+// CEL environments differ between contracts only in the names of secrets. Building an environment
+// takes longer than compiling all of a contract's expressions and uses as much memory, so each
+// environment is built only once per process.
 
 // environments caches a *cel.Env for each [envKey].
 var environments sync.Map
@@ -28,7 +28,8 @@ type envKey struct {
 var timeZoneFunctions = []string{"getFullYear", "getMonth", "getDayOfYear", "getDate", "getDayOfMonth", "getDayOfWeek",
 	"getHours", "getMinutes", "getSeconds", "getMilliseconds"}
 
-// libraries has the functions and expression limits for each log format, starting at format 1.
+// libraries contains the base CEL environment, with its functions and expression limits, for each
+// log format starting at format 1.
 var libraries = [...]func() *cel.Env{
 	sync.OnceValue(func() *cel.Env { return newBaseEnv(1) }),
 	sync.OnceValue(func() *cel.Env { return newBaseEnv(2) }),
@@ -96,7 +97,7 @@ func environment(s varSet, format int) *cel.Env {
 		declare(varResponse, "response.xml", cel.DynType)
 		declare(varResponse, "response.links", cel.MapType(cel.StringType, cel.StringType))
 	}
-	// an error page or an empty body does not prove that a member is absent
+	// an error page or an empty body does not prove that a field is absent
 	if key.format >= 2 && s&(varResponse|varRequest) != 0 {
 		opts = append(opts, cel.EnableErrorOnBadPresenceTest(true))
 	}

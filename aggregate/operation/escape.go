@@ -49,8 +49,9 @@ func escapeSegment(s string) (string, error) {
 	return out.String(), nil
 }
 
-// isDeceptive reports whether escapeSegment encodes r. It uses a fixed list instead of Go's Unicode
-// tables, because every reader of the log must render the same resource (O1).
+// isDeceptive reports whether r could mislead a reader and must therefore be encoded by
+// escapeSegment. It uses a fixed list instead of Go's Unicode tables, because every reader of the
+// log must render the same resource (O1).
 func isDeceptive(r rune) bool {
 	switch {
 	case r == '/', r == '%':
@@ -66,8 +67,8 @@ func isDeceptive(r rune) bool {
 	}
 }
 
-// A segmentChecker verifies, while a path is rendered, that no segment with a substituted value is
-// empty, "." or "..". A nil segmentChecker checks nothing.
+// A segmentChecker verifies during path rendering that no segment with a substituted value is
+// empty, "." or "..". A nil segmentChecker performs no checks.
 type segmentChecker struct {
 	isURL    bool // a "?" ends the path
 	start    int  // offset of the current segment

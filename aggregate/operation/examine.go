@@ -20,7 +20,7 @@ type Doubt struct {
 	Key          string // same form as in [Fault]
 	Says         string
 	Next         string // suggested fix
-	// Warning is true if the problem causes a refusal before anything is sent, or if it depends on
+	// Warning is true if the problem only causes a refusal before anything is sent, or depends on
 	// the service's response.
 	Warning bool
 }
@@ -33,13 +33,14 @@ type Examination struct {
 	Doubts   []Doubt  // in source order
 }
 
-// An examiner evaluates a contract's expressions on sample payloads that satisfy its schema, and
-// its rules on sample responses built from the members that they read.
+// An examiner tests a contract on generated samples. It evaluates the expressions on payloads that
+// satisfy the schema, and the rules on responses that contain the fields that the rules read.
 type examiner struct {
 	*Contract
 	root *node
 	out  Examination
-	// precondition has every member that the contract reads. It is nil if none was found.
+	// precondition is a sample precondition with every field that the contract reads. It is nil if
+	// no valid sample was found.
 	precondition events.Raw
 }
 
@@ -82,13 +83,14 @@ func Examine(c *Contract) Examination {
 	return x.out
 }
 
-// reportDoubt records a problem at a contract key, unless an equally or more severe problem is
-// already recorded there.
+// reportDoubt records a problem at a contract key, unless that key already has a problem of equal
+// or higher severity.
 func (x *examiner) reportDoubt(key, message, next string, warning bool) {
 	if slices.ContainsFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key && (!d.Warning || warning) }) {
 		return
 	}
-	// The result of another effect has no schema, so a failure with the sample proves nothing.
+	// A referenced effect's result has no schema, so a failure with the sample result does not
+	// indicate a bug in the contract.
 	if n := x.find(key); n != nil && strings.HasPrefix(message, "cannot be evaluated") && readsResult.MatchString(n.text) {
 		return
 	}
@@ -162,8 +164,8 @@ func (x *examiner) checkTarget(s sample) {
 	}
 }
 
-// reportRenderError records a rendering error. It distinguishes an expression that fails from a
-// value that is deliberately rejected because it is invalid in its position.
+// reportRenderError records a rendering error. It distinguishes between an expression that failed
+// to evaluate and a value that was deliberately rejected as invalid in its position.
 func (x *examiner) reportRenderError(key string, err error, s sample) {
 	if errors.Is(err, errExpression) || errors.Is(err, errBody) {
 		x.reportDoubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
@@ -177,16 +179,16 @@ func (x *examiner) reportRenderError(key string, err error, s sample) {
 		"that callers get the error earlier", true)
 }
 
-// input returns the expression input of an imaginary effect with the sample payload.
+// input returns the expression input for a hypothetical effect with the sample payload.
 func (x *examiner) input(s sample) Input {
 	resource, _ := x.Resource(s.Payload)
 	return Input{Payload: s.Payload, Precondition: x.precondition, Resource: resource, EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K5M", IdempotencyKey: events.IdempotencyKey("ek_" + events.ZeroDigest),
 		ProviderRef: "ref-1", SentAt: time.Unix(1_700_000_000, 0), Secret: func(string) (string, bool) { return "secret", true }}
 }
 
-// choosePrecondition returns a valid sample precondition with every member that the contract reads.
-// Preconditions have no schema, so it prefers placeholder values with which the requests can be
-// built.
+// choosePrecondition returns a valid sample precondition with every field that the contract reads.
+// Preconditions have no schema, so placeholder values are chosen, where possible, such that the
+// requests can be built.
 func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
 	if x.Precondition == nil {
 		return nil
@@ -206,7 +208,8 @@ func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
 	return chosen
 }
 
-// buildErrors builds the send, the query and the preview, and returns the errors by key.
+// buildErrors builds the send, query and preview requests, and returns the errors indexed by
+// contract key.
 func (x *examiner) buildErrors(in Input) map[string]error {
 	_, send := x.HTTPSend(in)
 	_, write := x.FileWrite(in)
@@ -223,8 +226,8 @@ func (x *examiner) buildErrors(in Input) map[string]error {
 	return out
 }
 
-// checkRequests builds the requests with the sample precondition, and without a precondition if
-// that is allowed.
+// checkRequests builds the requests with the sample precondition. If the precondition is optional,
+// the requests are also built without one.
 func (x *examiner) checkRequests(s sample) {
 	in, p := x.input(s), x.Precondition
 	if p != nil && p.Required && in.Precondition == nil {
@@ -258,7 +261,7 @@ func readsOf(sources ...string) *readSet {
 	return r
 }
 
-// checkRules evaluates each rule on sample responses that contain the members that it reads.
+// checkRules evaluates each rule on sample responses that contain the fields that the rule reads.
 func (x *examiner) checkRules(key string, rules []rule, samples []sample) {
 	for i := range rules {
 		r := &rules[i]
@@ -308,8 +311,9 @@ func (r *rule) terms() map[string]*program {
 	return out
 }
 
-// checkExpression checks one expression of a rule. For every sample payload, it must evaluate on at
-// least one sample response. It must also accept both integers and fractions.
+// checkExpression checks one expression of a rule. For every sample payload, the expression must
+// evaluate successfully on at least one sample response. The expression must also accept both
+// integers and fractions.
 func (x *examiner) checkExpression(key string, p *program, responses []Response, samples []sample) {
 	fails := func(s sample, a Response) bool { _, err := p.eval(x.scopeFor(s, a)); return err != nil }
 	good := slices.IndexFunc(responses, func(a Response) bool { return !fails(samples[0], a) })
@@ -337,8 +341,8 @@ func (x *examiner) checkExpression(key string, p *program, responses []Response,
 	}
 }
 
-// reportUnmatched records a rule that matched no sample response. It is a doubt only if the
-// condition failed on every response.
+// reportUnmatched records a rule that matched no sample response. The rule is reported as a [Doubt]
+// only if its condition failed to evaluate on every response.
 func (x *examiner) reportUnmatched(r *rule, responses []Response, s sample) {
 	for _, a := range responses {
 		if _, err := r.when.eval(x.scopeFor(s, a)); err == nil {
@@ -354,8 +358,8 @@ func (x *examiner) scopeFor(s sample, a Response) *scope {
 	return x.responseScope(a, x.input(s))
 }
 
-// withSampleReferences adds a provider reference and a result for each effect that p refers to. The
-// result has every member that an expression reads.
+// withSampleReferences adds a sample provider reference and result for each effect that p refers
+// to. The sample result contains every field that an expression reads.
 func (c *Contract) withSampleReferences(p Payload) Payload {
 	values := events.References{}
 	for _, r := range c.References(c.Exposed(p)) {

@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Limits of one expression and of one evaluation (O7).
+// Limits that apply to each expression and each evaluation (O7).
 const (
 	maxExpression       = 4096    // code points
 	maxNesting          = 64      // nesting depth
@@ -65,7 +65,7 @@ type language struct {
 	refs          []string       // payload fields that refer to effects
 	referenceUses []referenceUse // collected from all expressions compiled so far
 	// sampled lists the expressions that use the `precondition` or `references` variable. Sample
-	// values for those variables are derived from them.
+	// values for both variables are derived from these expressions.
 	sampled []string
 }
 
@@ -82,8 +82,8 @@ type program struct {
 	convert, convertDeep bool
 }
 
-// check parses and type-checks an expression. The program that it returns describes the expression
-// but cannot be evaluated yet.
+// check parses and type-checks an expression. The returned program describes the expression but
+// cannot be evaluated yet.
 func (l *language) check(source string, s varSet) (*program, *cel.Ast, *cel.Env, error) {
 	if by := findFalseLineBreak(source); by != "" && l.proposed {
 		return nil, nil, nil, errors.New(falseLineBreakMessage(by))
@@ -112,8 +112,8 @@ func (l *language) check(source string, s varSet) (*program, *cel.Ast, *cel.Env,
 	return p, checked, e, issueError(issues)
 }
 
-// compile checks an expression against the variables it may use and the kinds of result it may
-// have. The error is addressed to the author of the file.
+// compile compiles an expression, and checks that it uses only the variables in s and returns one
+// of the given result kinds. Error messages are written for the contract's author.
 func (l *language) compile(source string, s varSet, results ...types.Kind) (*program, error) {
 	p, checked, e, err := l.check(source, s)
 	if err != nil {
@@ -147,8 +147,8 @@ func (l *language) compile(source string, s varSet, results ...types.Kind) (*pro
 	return p, nil
 }
 
-// findFalseLineBreak returns a description of the first character in a CEL comment that looks like
-// a line break but does not end the comment, or "".
+// findFalseLineBreak describes the first character in a CEL comment that looks like a line break
+// but does not end the comment. It returns "" if there is no such character.
 func findFalseLineBreak(source string) (by string) {
 	for i := 0; i < len(source); i++ {
 		if c := source[i]; c == '"' || c == '\'' {

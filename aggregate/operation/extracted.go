@@ -13,12 +13,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Size limits for values that evidence retains from a response, in bytes.
+// Size limits, in bytes, for the response values that are stored as evidence.
 const (
 	maxProviderRefLen = 512     // provider reference
 	maxInvalidCostLen = 128     // text of an invalid cost
 	maxExtractedBytes = 8 << 10 // all extracted values, encoded
-	minSecretLen      = 4       // shorter secrets are not scrubbed, because they occur everywhere
+	// shorter secrets are not scrubbed, because they would match too much unrelated text
+	minSecretLen = 4
 )
 
 // extractedValues collects the values that a rule extracts from a response.
@@ -84,7 +85,8 @@ func providerRefOf(v ref.Val, scrub func(string) string) (string, error) {
 	return scrub(out), nil
 }
 
-// isRecordable reports whether s contains a letter or digit and is short enough for evidence.
+// isRecordable reports whether s contains a letter or digit and is short enough to store as
+// evidence.
 func isRecordable(s string) bool {
 	isAlphanumeric := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsNumber(r) }
 	return len(s) <= maxProviderRefLen && utf8.ValidString(s) && strings.ContainsFunc(s, isAlphanumeric)

@@ -43,8 +43,8 @@ type compiler struct {
 	decimals bool // the schema uses the type "number"
 	required requirements
 	refs     []*node // `format` keywords with the value "effect-ref"
-	// acceptedOnly is true for kind exec without adapter.guarantees. The program's output then
-	// cannot prove that the effect is completed.
+	// acceptedOnly is true for an exec adapter without adapter.guarantees. The output of such a
+	// program cannot prove that the effect has completed.
 	acceptedOnly bool
 	inputSchema  *node
 	send         *request // the adapter's request, once it is parsed

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Write is a fully rendered atomic conditional write of kind file.
+// A Write is a fully rendered atomic conditional write, performed by the file adapter.
 type Write struct {
 	Root     string // clean absolute path
 	Path     string // clean slash-separated path relative to Root
@@ -17,7 +17,7 @@ type Write struct {
 	Expected events.Digest // SHA-256 of the file to replace; if empty, the file must not exist
 }
 
-// FileWrite builds the write that performs an effect of kind file. Rendering errors wrap
+// FileWrite builds the [Write] for an effect that uses the file adapter. Rendering errors wrap
 // [ErrUnsendable].
 func (c *Contract) FileWrite(in Input) (Write, error) {
 	if c.file == nil {

@@ -21,8 +21,8 @@ var (
 	errFormBrackets = errors.New("a nested form field has an empty name, or a name that contains a bracket")
 )
 
-// encodeForm encodes a JSON object as application/x-www-form-urlencoded, with members in the order
-// of their names. Null values, empty lists and empty maps produce no parameter.
+// encodeForm encodes a JSON object as application/x-www-form-urlencoded, with fields sorted by
+// name. Null values, empty lists and empty maps produce no parameter.
 func encodeForm(value any, repeatLists bool) ([]byte, error) {
 	members, ok := value.(map[string]any)
 	if !ok {
@@ -64,7 +64,7 @@ func (f *formEncoder) add(name string, value any, inList bool) error {
 	if len(f.out) > 0 {
 		f.out = append(f.out, '&')
 	}
-	// Check as the body grows, because a long name is repeated for every item below it.
+	// Check the size as the body grows, because a long name is repeated for every nested item.
 	if f.out = append(f.out, name+"="+url.QueryEscape(text)...); len(f.out) > maxBody {
 		return errBodyTooLong
 	}
@@ -92,8 +92,8 @@ func (f *formEncoder) addMap(name string, members map[string]any, inList bool) e
 		return errRepeatedMap
 	}
 	for _, member := range slices.Sorted(maps.Keys(members)) {
-		// Services decode a parameter name before they split it at brackets, so escaping a bracket
-		// would not help (O3).
+		// Services decode a parameter name before splitting it at brackets, so escaping the
+		// brackets would not help (O3).
 		if member == "" || strings.ContainsAny(member, "[]") {
 			return errFormBrackets
 		}
@@ -104,8 +104,8 @@ func (f *formEncoder) addMap(name string, members map[string]any, inList bool) e
 	return nil
 }
 
-// checkForm reports a body that cannot be form-encoded, if that is evident from the expression and
-// the payload schema. encodeForm rejects the remaining cases when the request is rendered.
+// checkForm reports an error if the body expression and the payload schema show that the body
+// cannot be form-encoded. encodeForm catches the remaining cases when the request is rendered.
 func (c *compiler) checkForm(r *request, at *node, l *language, vars varSet) {
 	source := "payload"
 	if r.body != nil {
@@ -182,7 +182,8 @@ func (f formChecker) schema(n *node, inList bool) error {
 	return err
 }
 
-// schemaOf returns the schema of an expression that selects a part of the payload, or else nil.
+// schemaOf returns the schema for the part of the payload that e selects, or nil if e does not
+// select from the payload.
 func (f formChecker) schemaOf(e ast.Expr) *node {
 	if e.Kind() == ast.IdentKind && identifier(e) == "payload" {
 		return f.input

@@ -27,7 +27,7 @@ func (c *Contract) Supports() map[string]bool {
 	}
 }
 
-// Classifies reports whether the contract can derive an outcome from a send.
+// Classifies reports whether the contract can derive an outcome from the result of a send.
 func (c *Contract) Classifies() bool { return c.Kind == KindFile || len(c.outcomes) > 0 }
 
 // canProveCompletion reports whether some response can prove that the effect is completed.
@@ -39,7 +39,7 @@ func (c *Contract) canProveCompletion() bool {
 // never nil.
 func (c *Contract) Guarantees() []events.Guarantee { return c.guarantees }
 
-// Withholds returns the wanted guarantees that the contract does not provide.
+// Withholds returns the guarantees in `wanted` that the contract does not provide.
 func (c *Contract) Withholds(wanted []events.Guarantee) (out []events.Guarantee) {
 	for _, g := range wanted {
 		if !slices.Contains(c.guarantees, g) {

@@ -6,13 +6,13 @@ import (
 	"strconv"
 )
 
-// minHiddenDigits is the minimum length of a number that is scrubbed. Shorter numbers occur
-// everywhere.
+// minHiddenDigits is the minimum number of digits for a number to be scrubbed. Shorter numbers
+// would match too much unrelated text.
 const minHiddenDigits = 8
 
 // Hidden returns the values of the payload's unexposed fields, as they might appear in a response.
-// The longest comes first, because one value may contain another. Strings shorter than four bytes
-// and short numbers are omitted.
+// The values are sorted longest first, because one value may contain another. Strings shorter than
+// four bytes and short numbers are omitted.
 func (c *Contract) Hidden(p Payload) []string {
 	var out []string
 	if fields, ok := p.value.(map[string]any); ok {

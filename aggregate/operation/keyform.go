@@ -13,7 +13,8 @@ import (
 // full key, and the contract specifies the form that the service receives. Keys stay distinct in
 // every form, because each form retains at least 122 bits of the key's digest.
 
-// keyForms maps each placeholder of idempotency.format to a function of the key's 64 hex digits.
+// keyForms maps each idempotency.format placeholder to a function that formats the key's 64 hex
+// digits.
 var keyForms = map[string]func(hex string) string{
 	"key":   func(hex string) string { return "ek_" + hex },
 	"hex32": func(hex string) string { return hex[:32] },
@@ -80,8 +81,9 @@ func (c *compiler) keyForm(n *node) *keyForm {
 const keyHeader = "Idempotency-Key"
 
 // KeyHeader returns the header that carries the idempotency key. The key is sent even if the
-// contract declares no idempotency, because the service may still deduplicate by it or log it. The
-// result is empty if the contract sets that header itself or was registered in log format 1.
+// contract does not declare idempotency, because the service may still log the key or use it for
+// deduplication. The result is empty if the contract sets the header itself or was registered in
+// log format 1.
 func (c *Contract) KeyHeader() string {
 	switch {
 	case c.Idempotency != nil:
@@ -92,7 +94,8 @@ func (c *Contract) KeyHeader() string {
 	return keyHeader
 }
 
-// KeyIn reports whether text, such as a line from a service's log, contains the key in any form.
+// KeyIn reports whether text, such as a line from a service's log, contains the idempotency key in
+// any supported format.
 func KeyIn(text string, key events.IdempotencyKey) bool {
 	hex, ok := strings.CutPrefix(string(key), "ek_")
 	return ok && isDigest(hex) && (strings.Contains(text, hex[:32]) || strings.Contains(text, formatUUIDv8(hex)) || strings.Contains(text, formatUUIDv4(hex)))
@@ -103,7 +106,8 @@ const keyPrefixLen = 12
 
 var uuidPrefix = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[48]`)
 
-// KeyHeads returns the prefix of each key that may occur in text in any form.
+// KeyHeads finds possible idempotency keys in text, in any supported format, and returns the prefix
+// of each.
 func KeyHeads(text string) (out []events.IdempotencyKey) {
 	for i := 0; i+32 <= len(text); i++ {
 		hex := text[i : i+32]

@@ -13,7 +13,7 @@ import (
 var validatedFormats = []string{"date", "date-time", "duration", effectRef, "email", "hostname", "ipv4", "ipv6", "iri", "iri-reference", "json-pointer",
 	"regex", "relative-json-pointer", "time", "uri", "uri-reference", "uri-template", "uuid"}
 
-// checkedValues lists, for each keyword, the values that are validated.
+// checkedValues maps each schema keyword to the keyword values that the validator enforces.
 var checkedValues = map[string][]string{
 	"format": validatedFormats, "contentEncoding": {"base64"}, "contentMediaType": {"application/json"},
 }
@@ -36,7 +36,7 @@ var keywordTypes = func() map[string][]string {
 }()
 
 // companionKeywords maps each keyword to the sibling keywords that it depends on. A keyword has no
-// effect unless at least one of them is present.
+// effect unless at least one of its companions is present.
 var companionKeywords = map[string][]string{
 	"if": {"then", "else"}, "then": {"if"}, "else": {"if"}, "minContains": {"contains"}, "maxContains": {"contains"},
 	"contentSchema": {"contentMediaType"},

@@ -15,8 +15,9 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 )
 
-// format3Library returns the syntax and functions that expressions have since log format 3. The
-// version of the optional library is fixed, so that an upgrade of CEL changes no contract (O11).
+// format3Library returns the CEL syntax extensions and functions that were added in log format 3.
+// The version of CEL's optional-types library is pinned, so that upgrading CEL does not change the
+// meaning of any contract (O11).
 func format3Library() []cel.EnvOption {
 	unary := func(id string, from, to *cel.Type, f func(ref.Val) ref.Val) cel.FunctionOpt {
 		return cel.Overload(id, []*cel.Type{from}, to, cel.UnaryBinding(f))
@@ -39,7 +40,7 @@ func format3Library() []cel.EnvOption {
 	}
 }
 
-// bytesOf returns the content of a string or of bytes.
+// bytesOf returns the contents of a CEL string or bytes value.
 func bytesOf(v ref.Val) ([]byte, bool) {
 	switch v := v.(type) {
 	case types.String:
@@ -81,7 +82,7 @@ func xmlChildren(element, name ref.Val) ref.Val {
 }
 
 // allowNull rewrites `c ? "text" : null` and `o.orValue(null)` to use dyn(null). CEL's type checker
-// would reject these expressions, but contracts need null to omit a form member or to indicate the
+// would reject these expressions, but contracts need null to omit a form field or to indicate the
 // last page.
 func allowNull(tree *ast.AST) {
 	factory, id := ast.NewExprFactory(), ast.MaxID(tree)

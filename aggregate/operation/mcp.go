@@ -12,12 +12,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// KindMCP is the adapter kind that calls a tool of an MCP server. It exists since log format 3.
+// KindMCP is the adapter kind that calls a tool on an MCP server. It was added in log format 3.
 const KindMCP = "mcp"
 
-// ToolChanged is the prefix of the detail text for an effect that was not sent because the server's
-// tool differs from the tool in the contract. A single such effect makes its operation count as
-// failing.
+// ToolChanged prefixes the detail text of an effect that was not sent because the server's tool no
+// longer matches the contract. One such effect is enough to mark the operation as failing.
 const ToolChanged = "the MCP tool has changed: "
 
 // MCP identifies the tool that an operation of kind mcp calls.
@@ -34,18 +33,18 @@ type MCP struct {
 	SecretsInEnv bool     // the server receives the declared secrets as environment variables
 
 	endpoint  *request // nil for a stdio server
-	arguments *program // if nil, the payload is the arguments
+	arguments *program // if nil, the payload is passed as the arguments
 }
 
 // A ToolCall is a fully rendered call of an MCP tool. It may contain secrets.
 type ToolCall struct {
 	Arguments events.Raw // a JSON object
-	Endpoint  *Call      // the request to a server with a URL, without a body; nil otherwise
+	Endpoint  *Call      // the HTTP request, without a body; nil for a stdio server
 	SecretEnv []string   // the NAME=value pairs of the secrets that a stdio server receives
 }
 
-// mcp parses the adapter of kind mcp. The address and the headers cannot depend on the effect,
-// because the effects of an operation share a session.
+// mcp parses an adapter of kind mcp. The server address and the headers cannot depend on the
+// effect, because all effects of an operation share one MCP session.
 func (c *compiler) mcp(n *node, top section, l *language) *MCP {
 	keys := []string{"kind", "tool", "schema_sha256", "body"}
 	out := &MCP{}
@@ -136,7 +135,7 @@ func (m *MCP) secrets(declared []string) (names []string) {
 	return slices.Compact(names)
 }
 
-// ToolCall builds the call that performs an effect of kind mcp. Rendering errors wrap
+// ToolCall builds the tool call for an effect that uses the MCP adapter. Rendering errors wrap
 // [ErrUnsendable].
 func (c *Contract) ToolCall(in Input) (ToolCall, error) {
 	m := c.MCP

@@ -7,14 +7,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Nested returns the position at which a YAML source first exceeds the given nesting depth, if it
-// does. Call it before parsing, because the parser's time and memory are quadratic in the depth.
+// Nested reports whether a YAML source exceeds the given nesting depth, and returns the first
+// position that does. Call Nested before parsing, because the parser's time and memory usage are
+// quadratic in the depth.
 func Nested(source string, levels int) (line, column int, deeper bool) {
 	return findExcessNesting(lexer.Tokenize(source), levels)
 }
 
 // Comments finds a YAML comment that continues past a character that editors display as a line
-// break. It returns the line and a description of the character, or 0 and "".
+// break. It returns the line number and a description of the character, or 0 and "" if there is no
+// such comment.
 func Comments(source string) (line int, by string) {
 	return findFalseCommentBreak(lexer.Tokenize(source))
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // orderedMapAdapter converts native JSON values to CEL values whose maps iterate in key order. Go's
-// map order is random, and a decision must not depend on it (O7).
+// map iteration order is random, and decisions must be deterministic (O7).
 type orderedMapAdapter struct{}
 
 func (a orderedMapAdapter) NativeToValue(value any) ref.Val {
@@ -26,7 +26,8 @@ func (a orderedMapAdapter) NativeToValue(value any) ref.Val {
 	}
 }
 
-// An orderedMap iterates in key order. It hides the underlying map's Fold method, which does not.
+// An orderedMap is a CEL map that iterates in key order. It hides the underlying map's Fold method,
+// which iterates in random order.
 type orderedMap struct{ traits.Mapper }
 
 func (o orderedMap) Iterator() traits.Iterator {

@@ -15,8 +15,8 @@ type Rate struct {
 
 var rateUnits = map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour}
 
-// Interval returns the time between two evenly spaced sends, rounded up. It is zero without a
-// limit.
+// Interval returns the time between two evenly spaced sends, rounded up. It returns zero if there
+// is no rate limit.
 func (r Rate) Interval() time.Duration {
 	if r.Count == 0 {
 		return 0
@@ -55,17 +55,18 @@ func (c *compiler) pacing(out *Contract, s section) {
 	}
 }
 
-// HonorsRetryAfter reports whether a Retry-After header delays the later sends of the operation.
+// HonorsRetryAfter reports whether a Retry-After header delays the operation's subsequent sends.
 func (c *Contract) HonorsRetryAfter() bool { return c.Rate.Count > 0 || c.WaitsIfUnreachable }
 
 // MaxRetryAfter is the longest delay that a service can request.
 const MaxRetryAfter = 10 * time.Minute
 
-// RetryAfter returns the delay that a 429 or 503 response requests, at most [MaxRetryAfter]. It
-// returns zero for another status, and for a header that is missing, malformed or in the past.
+// RetryAfter returns the delay that a 429 or 503 response requests, capped at [MaxRetryAfter]. It
+// returns zero for any other status, and if the Retry-After header is missing, malformed or in the
+// past.
 //
-// A date is measured from the response's Date header if there is one, because the service's clock
-// may differ from now.
+// A date is interpreted relative to the response's Date header, if present, because the service's
+// clock may differ from the local clock.
 func (r Response) RetryAfter(now time.Time) time.Duration {
 	value := strings.TrimSpace(r.Headers["retry-after"])
 	if r.Status != 429 && r.Status != 503 {
@@ -88,7 +89,7 @@ func (r Response) RetryAfter(now time.Time) time.Duration {
 // delaySeconds also matches a fraction, which RFC 9110 does not allow but Shopify sends.
 var delaySeconds = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?$`)
 
-// parseHTTPDate parses the three formats of RFC 9110, section 5.6.7.
+// parseHTTPDate parses a date in any of the three formats defined in RFC 9110, section 5.6.7.
 func parseHTTPDate(value string) (time.Time, bool) {
 	for _, layout := range []string{"Mon, 02 Jan 2006 15:04:05 GMT", "Monday, 02-Jan-06 15:04:05 GMT", time.ANSIC} {
 		if t, err := time.Parse(layout, value); err == nil {

@@ -19,14 +19,14 @@ const MaxPages = 20
 type Finding struct {
 	Response Response // the last page that was read
 	Verdict  Verdict
-	Matched  bool // whether Verdict proves anything
+	Matched  bool // whether Verdict is conclusive
 	Pages    int  // the number of pages that were read
 }
 
-// RunQuery sends the reconciling query using the given function, and follows reconcile.query.next
-// until a rule finds the effect or no pages remain. It concludes that the effect is absent only if
-// every page shows that (O13). Errors from [Contract.HTTPQuery] and from sending are returned
-// unchanged.
+// RunQuery sends the reconciliation query using the given function, and follows
+// reconcile.query.next until a rule finds the effect or no pages remain. It concludes that the
+// effect is absent only if every page shows the effect to be absent (O13). Errors from
+// [Contract.HTTPQuery] and from `send` are returned unchanged.
 func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Finding, error) {
 	call, err := c.HTTPQuery(in)
 	if err != nil {
@@ -46,7 +46,7 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		if f.Matched && !f.Verdict.claimsAbsence() {
 			return f, nil
 		}
-		// A 404 for a later page is about the cursor, not about the effect.
+		// A 404 for a later page means that the cursor is invalid, not that the effect is absent.
 		if !f.Matched || f.Pages > 1 && !response.isSuccess() {
 			inconclusivePages = append(inconclusivePages, f)
 		}
@@ -68,7 +68,7 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 	}
 }
 
-// describeUncertainPage explains that the page in f may contain the effect.
+// describeUncertainPage returns a message explaining that the page in f may contain the effect.
 func (f Finding) describeUncertainPage() string {
 	doubt := fmt.Sprintf("page %d (status %d) does not show that the effect is absent", f.Pages, f.Response.Status)
 	if f.Verdict.Nameless != "" || f.Verdict.Incomplete != "" {
@@ -106,8 +106,8 @@ func (c *Contract) showsAbsenceAsLastPage(page Response, last *scope) bool {
 	return ok && verdict.claimsAbsence()
 }
 
-// copyScalar copies the member at path between two parsed bodies. It never replaces a list or a
-// map.
+// copyScalar copies the field at `path` from one parsed body to another. It never overwrites a list
+// or a map.
 func copyScalar(to, from any, path []string) {
 	target, ok := to.(map[string]any)
 	if !ok {
@@ -134,8 +134,8 @@ func copyEntry[V any](to, from map[string]V, key string) {
 	}
 }
 
-// inconclusive clears the verdict and records the reason. No reason is recorded for a single page
-// that matched no rule.
+// inconclusive returns f with the verdict cleared and the reason recorded. No reason is recorded if
+// the query had a single page that matched no rule.
 func (f Finding) inconclusive(reason string) Finding {
 	if f.Matched || f.Pages > 1 {
 		f.Verdict, f.Matched = Verdict{Incomplete: reason}, false
@@ -143,8 +143,9 @@ func (f Finding) inconclusive(reason string) Finding {
 	return f
 }
 
-// claimsAbsence reports whether the verdict may be based on the effect not being found. That is not
-// the case for a no_effect rule with a provider_ref, which has found the service's record.
+// claimsAbsence reports whether the verdict may be based on the effect not being found. A no_effect
+// rule with a provider_ref does not claim absence, because such a rule has found the service's
+// record.
 func (v Verdict) claimsAbsence() bool {
 	return v.NotFound || v.Outcome == events.OutcomeNoEffect && v.ProviderRef == ""
 }
@@ -186,8 +187,8 @@ func (c *Contract) nextPage(current string, v *scope) (string, error) {
 	return next.String(), nil
 }
 
-// parseLinks returns the targets of a Link header (RFC 8288) by lower-case relation type. If a type
-// occurs twice, the first link counts.
+// parseLinks returns the targets of a Link header (RFC 8288), keyed by lower-case relation type. If
+// a type occurs more than once, the first link wins.
 func parseLinks(header string) map[string]string {
 	links := map[string]string{}
 	for _, link := range splitUnquoted(header, ',') {

@@ -9,8 +9,8 @@ import (
 )
 
 // params parses adapter.params, a map that is form-encoded into the URL's query string. Unlike a
-// URL template, the map can omit a parameter. The parameters are part of the URL, so O4 applies to
-// them.
+// URL template, the map can omit a parameter. The parameters are part of the URL, so they must not
+// contain secrets or unexposed fields (O4).
 func (c *compiler) params(r *request, n *node, l *language, exposes []string) {
 	if r.params = c.expression(n, l, contentVars, types.MapKind); r.params == nil {
 		return
@@ -19,7 +19,7 @@ func (c *compiler) params(r *request, n *node, l *language, exposes []string) {
 	c.checkForm(&request{body: r.params, repeatLists: r.repeatLists}, n, l, contentVars)
 }
 
-// checkExposed reports the payload fields that an expression uses and that are not exposed (O4).
+// checkExposed reports an error for each unexposed payload field that an expression uses (O4).
 func (c *compiler) checkExposed(n *node, p *program, exposes []string) {
 	if p.usesWholePayload {
 		c.errorf(n, "cannot use the whole payload here; select each field, as in payload.account")

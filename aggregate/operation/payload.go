@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Payload is a canonical JSON value that is decoded once for the schema, expressions and policy.
-// It is immutable and may be shared.
+// A Payload is a canonical JSON value that is decoded once and then shared by schema validation,
+// expressions and the policy. It is immutable.
 type Payload struct {
 	raw   events.Raw
 	value any // nil, bool, int64, float64, string, []any or map[string]any
@@ -110,8 +110,8 @@ func parseNumber(s string) (any, error) {
 	return strconv.ParseFloat(s, 64)
 }
 
-// parseAnyNumber also parses the non-canonical numbers that a response may contain. They become
-// doubles, which are infinite on overflow.
+// parseAnyNumber is like parseNumber, but also accepts the non-canonical numbers that a response
+// may contain. Those are parsed as float64, and overflow to infinity.
 func parseAnyNumber(s string) (any, error) {
 	if v, err := parseNumber(s); err == nil {
 		return v, nil
@@ -127,7 +127,8 @@ func parseAnyNumber(s string) (any, error) {
 // tolerated, so that the rest of the body can still prove an outcome. It returns false if body is
 // not JSON.
 func decodeLenient(body []byte) (any, bool) {
-	body = bytes.TrimPrefix(body, []byte("\uFEFF")) // RFC 8259 lets a reader ignore it
+	// RFC 8259 allows parsers to ignore a byte order mark
+	body = bytes.TrimPrefix(body, []byte("\uFEFF"))
 	dec := decoders.Get().(*jsontext.Decoder)
 	defer decoders.Put(dec)
 	dec.Reset(bytes.NewReader(body), jsontext.AllowInvalidUTF8(true))

@@ -13,7 +13,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Precondition describes how the state that the producer saw is passed to the service.
+// Precondition describes how to send the service the resource state that the producer last
+// observed, such as an ETag.
 type Precondition struct {
 	Header   string        // for kind http; empty if the body or the URL carries the precondition
 	Validity time.Duration // limits the lifetime of a binding with a precondition; 0 for no limit
@@ -44,14 +45,15 @@ func (c *compiler) precondition(kind string, n *node, l *language, send *request
 	return out
 }
 
-// CheckPrecondition reports whether a new request may carry this precondition, or none. The error
-// wraps [ErrPrecondition] or [ErrNoPrecondition].
+// CheckPrecondition checks that the contract accepts `raw` as the precondition of a new request. An
+// empty `raw` means that the request has no precondition. The error wraps [ErrPrecondition] or
+// [ErrNoPrecondition].
 func (c *Contract) CheckPrecondition(raw events.Raw) error {
 	return c.CheckPreconditionIn(events.NewestLogFormat, raw)
 }
 
-// CheckPreconditionIn is like [Contract.CheckPrecondition] for a request that a log of the given
-// format has recorded. Logs before format 3 may contain blank and wildcard preconditions.
+// CheckPreconditionIn is like [Contract.CheckPrecondition] for a request that is already recorded
+// in a log of the given format. Logs before format 3 may contain blank and wildcard preconditions.
 func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	state, err := c.precondition(raw)
 	if err != nil || c.Precondition == nil {
@@ -74,8 +76,8 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	if err := p.checkValue("the precondition's value", state); err != nil || c.send == nil || p.Header != "" {
 		return err
 	}
-	// Without a header, the service compares the members that the request includes. These may
-	// differ from the members that the `from` expression reads.
+	// Without a precondition header, the service compares the fields that the request includes,
+	// which may differ from the fields that the `from` expression reads.
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if text, ok := members[name].(string); ok && c.send.reads("precondition", name) {
 			if err := p.checkValue("the precondition's field "+name, text); err != nil {
@@ -95,7 +97,8 @@ func (e incompleteError) Error() string {
 
 func (incompleteError) Unwrap() error { return ErrNoPrecondition }
 
-// checkValue checks a string that the service may compare. The label identifies it in errors.
+// checkValue validates a precondition string that the service may compare. The label identifies the
+// string in errors.
 func (p *Precondition) checkValue(label, value string) error {
 	tags := entityTags(value)
 	// "If-None-Match: *" is allowed, because it forbids changing an existing resource instead of
@@ -110,9 +113,9 @@ func (p *Precondition) checkValue(label, value string) error {
 	return nil
 }
 
-// neededMembers returns the members of the precondition that are always required to build the
-// request. A member is not required if it is used only conditionally, tested with `has()` or
-// selected with `.?`.
+// requiredFields returns the precondition fields that are always needed to build the request. A
+// field is not required if it is used only conditionally, tested with `has()` or selected with
+// `.?`.
 func (c *Contract) neededMembers() (names []string) {
 	if c.send == nil {
 		return nil
@@ -138,7 +141,8 @@ func entityTags(list string) (tags []string) {
 	return tags
 }
 
-// precondition returns the text to pass on, or "" if the request has no precondition.
+// precondition returns the precondition text to send to the service, or "" if the request has no
+// precondition.
 func (c *Contract) precondition(raw events.Raw) (string, error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return "", nil
@@ -163,9 +167,9 @@ func (c *Contract) precondition(raw events.Raw) (string, error) {
 	return state, nil
 }
 
-// SamplePrecondition returns a precondition with every member that an expression reads. A member
-// that is compared with a constant gets that constant, and the others get the given placeholder.
-// The result is nil if the contract accepts no precondition.
+// SamplePrecondition returns a precondition with every field that an expression reads. A field that
+// is compared with a constant is set to that constant, and all other fields are set to `filler`.
+// The result is nil if the contract does not accept a precondition.
 func (c *Contract) SamplePrecondition(filler string) events.Raw {
 	return c.samplePrecondition(filler)
 }

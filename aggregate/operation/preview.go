@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Preview is a read-only request whose result is shown before commitment (SPEC 13). Guarantees
-// and CheckedAgain are prose for the people who approve the effect.
+// A Preview is a read-only request whose result is shown before the effect is committed (SPEC 13).
+// Guarantees and CheckedAgain are human-readable notes for approvers.
 type Preview struct {
 	Guarantees   string
 	CheckedAgain string
@@ -19,7 +19,7 @@ type Preview struct {
 	show  *program
 }
 
-// Limits of a preview, which delays the request for an effect.
+// Limits for previews. They are small because the producer's request waits for the preview.
 const (
 	defaultPreviewTimeout = 2 * time.Second
 	maxPreviewTimeout     = 10 * time.Second
@@ -32,8 +32,8 @@ func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
 		return nil
 	}
 	vars, methods := previewVars, []string{"GET", "HEAD"}
-	// Earlier versions accepted previews that a new contract may not declare. They still compile,
-	// but a POST is never sent.
+	// Earlier versions accepted previews that are invalid in a new contract. Such previews still
+	// compile, but a POST preview is never sent.
 	if !c.proposed {
 		vars |= varBinding // there is no binding yet, so these variables are empty
 		methods = append(methods, "POST")
@@ -51,7 +51,7 @@ func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
 	return out
 }
 
-// explanation parses a prose value that is stored with every effect.
+// explanation parses a human-readable string that is stored with every effect.
 func (c *compiler) explanation(n *node) string {
 	text := c.str(n)
 	if c.proposed && len(text) > maxExplanation {
@@ -60,7 +60,8 @@ func (c *compiler) explanation(n *node) string {
 	return text
 }
 
-// HTTPPreview builds the preview request. The input has no binding yet.
+// HTTPPreview builds the preview request. The input contains no binding values, because the preview
+// runs before the binding is created.
 func (c *Contract) HTTPPreview(in Input) (Call, error) {
 	if c.Preview == nil {
 		return Call{}, fmt.Errorf("preview: %w", ErrUnsupported)

@@ -2,7 +2,7 @@ package operation
 
 import "slices"
 
-// readOnly parses read_only, the owner's statement that the operation changes nothing.
+// readOnly parses the read_only setting, which declares that the operation has no side effects.
 func (c *compiler) readOnly(out *Contract, s section) {
 	n := s.get("read_only")
 	if out.ReadOnly = c.boolean(n); !out.ReadOnly {

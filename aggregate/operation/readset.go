@@ -9,15 +9,16 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// A response has no schema, so its shape is inferred from the members that the rules read.
+// A response has no schema, so its shape is inferred from the fields that the rules read.
 
-// A readSet records the paths that expressions read and the values that they compare them with.
+// A readSet records the paths that expressions read, and the values with which those paths are
+// compared.
 type readSet struct {
-	paths    [][]any // each path is a list of member names and indexes
+	paths    [][]any // each path is a list of field names and indexes
 	equals   map[string][]any
 	loopVars map[string][]any // path that each comprehension variable refers to
 	known    map[string]any   // values of variables, such as idempotency_key
-	hints    map[string]any   // by path: a value of the type that an operator needs
+	hints    map[string]any   // for each path, a value of the type that the operator requires
 	absent   map[string]bool  // paths that occur in !has(…)
 }
 
@@ -144,7 +145,7 @@ func (r *readSet) recordComparison(call ast.CallExpr) {
 	}
 }
 
-// hint records the operand values with which a call can be evaluated and is true.
+// hint records operand values for which the call evaluates to true without an error.
 func (r *readSet) hint(call ast.CallExpr) {
 	note := func(e ast.Expr, value any) {
 		if p := r.path(e); p != nil && !isPresenceTest(e) {
@@ -190,7 +191,8 @@ func isConcatenation(e ast.Expr) bool {
 	return e.AsCall().FunctionName() == operators.Add && slices.ContainsFunc(e.AsCall().Args(), isConcatenation)
 }
 
-// constant returns the value of a literal or of a scalar in a known variable, or nothing.
+// constant returns the value of a literal or of a scalar in a known variable. It returns nil for
+// any other expression.
 func (r *readSet) constant(e ast.Expr) []any {
 	var value any = r.known
 	for _, step := range r.path(e) {
@@ -222,7 +224,8 @@ func keyOf(path []any) string {
 }
 
 // sampleValue builds a JSON value that contains every recorded path under the given prefix. A path
-// that is compared with a constant gets that constant, and any other path gets the filler value.
+// that is compared with a constant is set to that constant, and any other path is set to the filler
+// value.
 func (r *readSet) sampleValue(filler any, below ...any) any {
 	var root any
 	for _, p := range r.paths {
@@ -243,7 +246,8 @@ func (r *readSet) sampleValue(filler any, below ...any) any {
 	return root
 }
 
-// setPath stores value at path and returns the updated root. It only overwrites nil or filler.
+// setPath stores value at path and returns the updated root. It overwrites only nil and filler
+// values.
 func setPath(at any, path []any, value, filler any) any {
 	if len(path) == 0 {
 		if at != nil && at != filler {

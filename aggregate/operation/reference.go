@@ -13,7 +13,7 @@ import (
 
 // effectRef is the schema format of a payload field that refers to another effect, such as the
 // charge that a refund reverses. The ledger resolves the reference for the caller, so the field
-// must be an exposed top-level field that policy and approvers can see.
+// must be top-level and exposed to the policy and approvers.
 const effectRef = "effect-ref"
 
 // A Reference is a payload field that refers to an effect.

@@ -8,10 +8,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// WithReferences returns p together with the values that expressions read as references.MEMBER. An
-// empty value is absent, so reading it is an error. Every function that evaluates an expression,
-// including [Contract.Resource] and [Contract.Bound], takes the values from the payload that it is
-// given.
+// WithReferences returns a copy of p that carries the values that expressions read as
+// references.MEMBER. An empty value is treated as absent, so reading it is an error. All functions
+// that evaluate expressions, including [Contract.Resource] and [Contract.Bound], take these values
+// from their payload argument.
 func (p Payload) WithReferences(values events.References) Payload {
 	p.references = make(map[string]any, len(values))
 	for field, r := range values {
@@ -30,7 +30,7 @@ func (p Payload) WithReferences(values events.References) Payload {
 // A referenceUse records that some expression reads references.FIELD.MEMBER.
 type referenceUse struct {
 	field, member string
-	guarded       bool // the expression handles an absent member
+	guarded       bool // the expression handles the case that the value is absent
 }
 
 // ReadsReferences reports whether any expression uses the `references` variable.
@@ -49,7 +49,8 @@ func (c *Contract) ReadsReference(field string) (providerRef, result bool) {
 }
 
 // CheckReferences returns an error if a referenced effect is missing a value that the contract
-// needs. A value is optional if an expression tests for it with `has()` or selects it with `.?`.
+// needs. A value is optional if an expression tests for the value with `has()` or selects it with
+// `.?`.
 func (c *Contract) CheckReferences(p Payload) error {
 	fields, _ := p.value.(map[string]any)
 	for _, use := range c.referenceUses {
@@ -67,7 +68,7 @@ func (c *Contract) CheckReferences(p Payload) error {
 
 var referenceMembers = []string{"provider_ref", "result"}
 
-// noteReferences validates and records an expression's uses of the `references` variable.
+// recordReferenceUses validates and records an expression's uses of the `references` variable.
 func (l *language) noteReferences(uses []variableUse) error {
 	for _, use := range uses {
 		switch path := use.path; {

@@ -9,10 +9,10 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// A request is a compiled HTTP request of a contract.
+// A request is a compiled HTTP request template from a contract.
 type request struct {
 	method       string
-	scheme, host string // literal; a rendered URL must have exactly these
+	scheme, host string // literals that every rendered URL must match exactly
 	url          *template
 	// query parameters added to the URL; set only for the adapter's request, and may be nil
 	params      *program
@@ -32,7 +32,7 @@ type header struct {
 	value *template
 }
 
-// format3RequestKeys are the keys that every request has since log format 3.
+// format3RequestKeys are the request settings that were added in log format 3.
 var format3RequestKeys = append([]string{"encoding", "form_lists"}, transportKeys...)
 
 // httpSend parses the adapter of kind http.
@@ -71,7 +71,8 @@ func (c *compiler) httpRead(n *node, l *language, vars varSet, exposes []string,
 // isSafeMethod reports whether the method is read-only (RFC 9110, section 9.2.1).
 func isSafeMethod(method string) bool { return method == "GET" || method == "HEAD" }
 
-// request parses the URL, headers and transport into a request whose body has already been parsed.
+// request parses the URL, headers and transport settings into `out`, whose body has already been
+// parsed.
 func (c *compiler) request(out *request, s section, l *language, vars varSet, exposes []string, taken *headerNames) {
 	inURL, inContent := vars, vars|varSecrets
 	if c.format < 3 {
@@ -107,7 +108,8 @@ func (r *request) hasHeader(name string) bool {
 	return slices.ContainsFunc(r.headers, func(h header) bool { return strings.EqualFold(h.name, name) })
 }
 
-// requests returns whichever of the send, query and preview requests the contract declares.
+// requests returns the contract's send, query and preview requests, omitting those that are not
+// declared.
 func (c *Contract) requests() []*request {
 	all := []*request{c.send}
 	if c.Reconcile != nil {
@@ -206,7 +208,8 @@ func (h *headerNames) add(name string) (added bool) {
 	return true
 }
 
-// hopHeaders are reserved for the connection or the adapter.
+// hopHeaders lists the headers that a contract may not set, because they are reserved for the
+// connection or the adapter.
 var hopHeaders = []string{"host", "content-length", "transfer-encoding", "connection", "keep-alive", "te", "trailer", "upgrade", "expect"}
 
 func (c *compiler) headerName(n *node, taken *headerNames) string {
@@ -223,7 +226,7 @@ func (c *compiler) headerName(n *node, taken *headerNames) string {
 	return name
 }
 
-// isToken reports whether s is a token of RFC 9110, section 5.6.2.
+// isToken reports whether s is a token as defined in RFC 9110, section 5.6.2.
 func isToken(s string) bool {
 	for i := range len(s) {
 		if !isWordChar(s[i]) && strings.IndexByte("!#$%&'*+-.^`|~", s[i]) < 0 {

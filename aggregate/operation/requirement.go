@@ -11,8 +11,8 @@ import (
 )
 
 // A contract can require more than a reported success: values that must be recorded (audit) and
-// conditions that must be true (cleanup). Evidence without them proves nothing, regardless of its
-// source.
+// conditions that must be true (cleanup). Evidence that does not meet these requirements is
+// inconclusive, regardless of its source.
 
 // requirements lists the names in a contract's audit and cleanup sections.
 type requirements struct{ audit, cleanup []string }
@@ -23,7 +23,8 @@ type requirement struct {
 	program *program
 }
 
-// maxRequirements limits the length of each list, so that all values fit into the evidence.
+// maxRequirements limits the length of the audit and cleanup lists, so that all values fit in the
+// evidence.
 const maxRequirements = 8
 
 func (c *compiler) parseRequirements(out *Contract, s section) {
@@ -72,7 +73,7 @@ func (c *compiler) ruleRequirements(r *rule, s section, l *language, vars varSet
 }
 
 // extractRequired evaluates the rule's audit and cleanup expressions and collects their values. It
-// returns a description of the first unmet requirement, or "".
+// returns a description of the first unmet requirement, or "" if all are met.
 func (r *rule) extractRequired(v *scope, named *extractedValues, scrub func(string) string) (lacks string) {
 	for _, d := range r.audit {
 		value, err := d.program.eval(v)

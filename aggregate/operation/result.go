@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The result types that each kind of expression may have. Dynamic results are checked at
-// evaluation.
+// These variables list the result types allowed for each kind of expression. Dynamically typed
+// results are checked during evaluation.
 var (
 	boolKinds   = []types.Kind{types.BoolKind}
 	amountKinds = []types.Kind{types.IntKind, types.UintKind, types.DoubleKind}

@@ -6,7 +6,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Defaults and limits for kept responses.
+// Defaults and limits for stored responses.
 const (
 	DefaultResponseKeep = 7 * 24 * time.Hour
 
@@ -28,8 +28,8 @@ func (c *compiler) responseRetention(out *Contract, s section) {
 	}
 }
 
-// ResponseLimit returns how many bytes of a response body to store for the given outcome. Pass an
-// empty outcome if it is unknown. Zero means that the response is not stored at all.
+// ResponseLimit returns how many bytes of a response body to store for the given outcome. Pass ""
+// if the outcome is unknown. A result of zero means that the response is not stored at all.
 func (c *Contract) ResponseLimit(outcome events.Outcome) int {
 	switch {
 	case c.ReturnResponse:

@@ -11,15 +11,15 @@ import (
 // and previous values is tried.
 const maxRotatingSecrets = 10
 
-// HoldBound returns the secret values that match the fingerprint in a permit or a claim. It tries
-// each secret's current value and its previous value, which it looks up as NAME.previous or
-// NAME_PREVIOUS. Secrets that the fingerprint does not cover keep their current values, as do all
-// secrets if the fingerprint is empty.
+// HoldBound returns the secret values that match the fingerprint in a permit or a claim. For each
+// secret, it tries the current value and the previous value, which is looked up as NAME.previous or
+// NAME_PREVIOUS. Secrets that the fingerprint does not cover keep their current values. If the
+// fingerprint is empty, all secrets keep their current values.
 //
 // If no combination matches, HoldBound returns the current values and false.
 //
 // NAME_PREVIOUS is not treated as a previous value if it is itself a declared secret. The optional
-// `declared` callback reports whether another contract declares it.
+// `declared` callback reports whether another contract declares a given name.
 func (c *Contract) HoldBound(key []byte, bound events.Digest, secret func(name string) (string, bool), declared func(name string) bool) (Held, bool) {
 	matches := func(h Held) bool { return c.Fingerprint(key, h.Value) == bound || c.Credential(h.Value) == bound }
 	current := c.Hold(secret)

@@ -152,7 +152,8 @@ func (c *compiler) reconcile(out *Contract, n *node, l *language) {
 	out.Reconcile = r
 }
 
-// checkNeedsQuery reports the settings that require reconcile.query if it is missing.
+// checkNeedsQuery reports an error for each setting that requires reconcile.query when no query is
+// declared.
 func (c *compiler) checkNeedsQuery(s section, r *Reconcile) {
 	if r.query != nil {
 		return
@@ -217,7 +218,7 @@ func (c *Contract) RuleRetries(name string) bool {
 	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.name == name && r.retry })
 }
 
-// HasResult reports whether any rule has a result.
+// HasResult reports whether any rule has a result expression.
 func (c *Contract) HasResult() bool {
 	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.result != nil })
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// This file contains the warnings of [Examine] about rules that may record a false outcome.
+// This file implements the [Examine] warnings about rules that may record a false outcome.
 
 // checkAmbiguousStatuses warns about a rule that concludes no_effect from a status that a service
 // may also return during or after the action.
@@ -27,8 +27,9 @@ func (x *examiner) checkAmbiguousStatuses(s sample) {
 	}
 }
 
-// checkRepeatedMethod warns about no_effect on 404 for a method that HTTP lets a proxy repeat. A
-// rule that also requires a particular body is assumed to interpret the 404 correctly.
+// checkRepeatedMethod warns about a rule that concludes no_effect from a 404 if the HTTP method is
+// idempotent, because a proxy may repeat such a request. A rule that also requires a particular
+// body is assumed to interpret the 404 correctly.
 func (x *examiner) checkRepeatedMethod(s sample) {
 	if x.send == nil || !slices.Contains([]string{"GET", "PUT", "DELETE"}, x.send.method) {
 		return
@@ -43,7 +44,8 @@ func (x *examiner) checkRepeatedMethod(s sample) {
 	}
 }
 
-// noEffectRule returns the name of the rule that concludes no_effect from a status alone, or "".
+// noEffectRule returns the name of the rule that concludes no_effect from the status code alone, or
+// "" if there is none.
 func (x *examiner) noEffectRule(status int64, s sample) string {
 	if x.Kind != KindHTTP {
 		return ""
@@ -73,8 +75,8 @@ func (x *examiner) checkListRule(r *rule) {
 			x.add(r.name+"."+key, "reads a list item by index, which may not be the item that the \"when\" condition matched", next, true)
 		}
 	}
-	// A provider_ref that selects the effect's item is a condition too, because the rule does not
-	// match without it (O9).
+	// A provider_ref that selects the effect's item also acts as a condition, because the rule does
+	// not match without a provider reference (O9).
 	if when.any && !identifiesEffect(r.when) && !identifiesEffect(r.providerRef) {
 		x.add(r.name+".when", "derives the outcome from a list without comparing idempotency_key, effect_id or provider_ref, "+
 			"so it may match another effect's item if the service ignores the filter", next, true)
@@ -88,12 +90,12 @@ func identifiesEffect(p *program) bool {
 // A listUse describes how an expression uses the lists in a response.
 type listUse struct {
 	any      bool
-	searched bool // by a macro such as exists or filter
-	indexed  bool // by position, without filtering first
+	searched bool // the list is searched by a macro such as exists or filter
+	indexed  bool // the list is indexed by position, without being filtered first
 }
 
-// listUseOf analyzes the expression in n. If scalar is not nil, it is an expression whose value is
-// known not to be a list.
+// analyzeListUse determines how the expression in n uses lists. If `scalar` is not nil, it is an
+// expression whose value is known not to be a list.
 func listUseOf(n, scalar *node) (use listUse) {
 	tree := parseExpression(n)
 	if tree == nil {

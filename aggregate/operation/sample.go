@@ -13,21 +13,23 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A sample is a payload that satisfies the schema, with a description of how it differs from the
-// baseline.
+// A sample is a generated payload that satisfies the schema, with a description of how the payload
+// differs from the baseline sample.
 type sample struct {
 	Payload
 	variation string // such as "amount 20.5"; empty for the baseline
 }
 
-// Limits on the number of samples and on the number of candidates that are generated to find them.
+// Limits on the number of samples, and on the number of candidate payloads generated while
+// searching for valid samples.
 const (
 	maxSamples    = 400
 	maxCandidates = 4000
 )
 
-// samples returns payloads that satisfy the schema. The first is a baseline, and each of the others
-// differs from it in one value. The result is nil if no valid baseline was found.
+// samples returns payloads that satisfy the schema. The first payload is the baseline, and each of
+// the others differs from the baseline in one value. The result is nil if no valid baseline was
+// found.
 func (c *Contract) samples() []sample {
 	var baseline any
 	var out []sample
@@ -76,13 +78,13 @@ type sampleBuilder struct {
 	size *int
 }
 
-// Limits of one sample, for schemas that allow or require unbounded values.
+// Size limits for one sample. They apply to schemas that allow or require unbounded values.
 const (
 	maxSampleSize   = 5000
 	maxSampleString = 1 << 20 // bytes
 )
 
-// maxSampleDepth is the depth to which optional members are generated.
+// maxSampleDepth is the maximum depth at which optional fields are generated.
 const maxSampleDepth = 4
 
 // expand returns all the schemas that a value must satisfy at once.
@@ -103,7 +105,7 @@ func (m sampleBuilder) expand(schemas ...*jsonschema.Schema) (all []*jsonschema.
 	return all
 }
 
-// baseline returns a value that has every member that the schemas declare.
+// baseline returns a value that contains every field that the schemas declare.
 func (m sampleBuilder) baseline(depth int, schemas ...*jsonschema.Schema) any {
 	if *m.size++; *m.size > maxSampleSize || depth >= events.MaxDepth {
 		return nil
@@ -185,7 +187,8 @@ func kindOf(all []*jsonschema.Schema) string {
 	return "string"
 }
 
-// numbersOf returns the numbers to try: an integer, a fraction, zero and the bounds.
+// candidateNumbers returns the numbers to try as sample values: an integer, a fraction, zero and
+// the schema's bounds.
 func numbersOf(all []*jsonschema.Schema) []any {
 	out := []any{json.Number("20"), json.Number("20.5"), json.Number("0")}
 	for _, s := range all {
@@ -230,7 +233,8 @@ var formatSamples = map[string]string{
 	"uri": "https://a.example/", "uri-reference": "/a", "uri-template": "/{a}", "uuid": "2eb8aa08-aa98-41ea-b4aa-73b441d16380",
 }
 
-// textsOf returns the strings to try: a typical string, the empty string and the longest.
+// candidateStrings returns the strings to try as sample values: a typical string, the empty string
+// and the longest allowed string.
 func textsOf(all []*jsonschema.Schema) []any {
 	typical, longest := "x1", 0
 	for _, s := range all {

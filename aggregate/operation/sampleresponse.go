@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// placeholderValues are the values to try for response members whose type is unknown. The integer
-// and the fraction come first.
+// placeholderValues are the values to try for response fields of unknown type. The integer and the
+// fraction come first.
 var placeholderValues = []any{json.Number("20"), json.Number("20.5"), "x1", true, emptyList{}}
 
 // emptyList encodes as an empty search result. Unlike a slice, it is comparable.
@@ -21,7 +21,7 @@ func (emptyList) MarshalJSON() ([]byte, error) { return []byte("[]"), nil }
 
 func (emptyList) String() string { return "[]" }
 
-// sampleResponses builds responses that contain the members that a rule reads.
+// sampleResponses builds responses that contain the fields that a rule reads.
 func (x *examiner) sampleResponses(rule *node, s sample) (out []Response) {
 	var sources []string
 	var collect func(n *node)
@@ -78,7 +78,8 @@ func (x *examiner) sampleResponses(rule *node, s sample) (out []Response) {
 	return out
 }
 
-// appendXML appends the elements that [parseXML] would convert to the given members.
+// appendXML encodes `members` as XML elements and appends them to out. It is the inverse of
+// [parseXML].
 func appendXML(out []byte, members map[string]any) []byte {
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if strings.HasPrefix(name, "@") || name == "#text" {

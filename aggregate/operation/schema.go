@@ -16,10 +16,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// schemaDialect is the one JSON Schema version that contracts use.
+// schemaDialect is the only JSON Schema version that contracts may use.
 const schemaDialect = "https://json-schema.org/draft/2020-12/schema"
 
-// A keyword classifies a schema keyword by the subschemas in its value.
+// A keywordKind classifies a schema keyword by the subschemas that its value contains.
 type keyword uint8
 
 const (
@@ -114,8 +114,8 @@ func (noLoader) Load(string) (any, error) {
 	return nil, errors.New("a $ref points outside the contract")
 }
 
-// keywords walks a schema and reports the keywords that JSON Schema would ignore and the references
-// that it would fetch.
+// keywords walks a schema and reports an error for each keyword that JSON Schema would ignore and
+// for each external reference.
 func (c *compiler) keywords(n *node) {
 	if n.shape == boolean {
 		return
@@ -208,8 +208,8 @@ func (n *node) descend(path []string) *node {
 	return n
 }
 
-// A Violation identifies a payload field that violates the schema, and the reason. It never
-// includes the value (O8).
+// A Violation identifies a payload field that violates the schema, and gives the reason. It never
+// includes the field's value (O8).
 type Violation struct {
 	Field   string // JSON pointer below "payload", such as "payload/amount"
 	Message string
@@ -223,7 +223,8 @@ func (c *Contract) Validate(p Payload) error {
 }
 
 // ValidateLogged is like [Contract.Validate], but without a complexity limit. Use it for a payload
-// that is already in the log, because the version that accepted it may have had a different limit.
+// that is already in the log, because the effectd version that accepted the payload may have had a
+// different limit.
 func (c *Contract) ValidateLogged(p Payload) error {
 	return c.validate(p, math.MaxInt64, math.MaxInt)
 }
@@ -248,9 +249,9 @@ func (c *Contract) validate(p Payload, steps int64, depth int) error {
 	return &first
 }
 
-// violation converts a validation error. For a protected payload, it includes only names that occur
-// in the schema, because the sender chooses other member names and they may be as sensitive as
-// values.
+// violation converts a validation error to a [Violation]. For a protected payload, the result
+// includes only field names that occur in the schema, because other names are chosen by the sender
+// and may be as sensitive as values.
 func (c *Contract) violation(e *jsonschema.ValidationError) Violation {
 	path, message := e.InstanceLocation, describeViolation(e)
 	if c.Payload == PayloadProtected {
@@ -274,7 +275,8 @@ func leafErrors(e *jsonschema.ValidationError, out []*jsonschema.ValidationError
 	return out
 }
 
-// maxPointerLen limits the length of a reported field, because the sender chooses member names.
+// maxPointerLen limits the length of a reported field path, because the sender chooses the field
+// names.
 const maxPointerLen = 256
 
 func jsonPointer(path []string) string {

@@ -12,8 +12,8 @@ import (
 )
 
 // A subschema is a node of a compiled schema, prepared for a [validation]. The schema library
-// checks the keywords that have no subschemas, and the validation itself evaluates the keywords
-// that do.
+// checks the keywords without subschemas, and the validation evaluates the keywords with
+// subschemas.
 type subschema struct {
 	*jsonschema.Schema
 	assertions *jsonschema.Schema // a copy without the keywords that apply other schemas
@@ -37,7 +37,7 @@ type schemaResource struct {
 	anchors  map[string]*jsonschema.Schema // by $dynamicAnchor
 }
 
-// A schemaGraph contains every schema that a payload can reach. It is immutable.
+// A schemaGraph contains every subschema that is reachable from the root schema. It is immutable.
 type schemaGraph struct {
 	root      *jsonschema.Schema
 	nodes     map[*jsonschema.Schema]*subschema
@@ -67,8 +67,9 @@ func newSchemaGraph(jc *jsonschema.Compiler, location string, doc any) (*schemaG
 
 var pointerEscaper = strings.NewReplacer("~", "~0", "/", "~1")
 
-// findResources records the resources and dynamic anchors in doc, which the library keeps private.
-// It skips a schema that does not compile, because the root cannot reach it.
+// findResources records the resources and dynamic anchors in doc, because the schema library does
+// not expose them. A schema that fails to compile is skipped, because such a schema is unreachable
+// from the root.
 func (g *schemaGraph) findResources(jc *jsonschema.Compiler, location string, doc any, in *schemaResource) {
 	members, _ := doc.(map[string]any)
 	if _, hasID := members["$id"]; hasID || in == nil {
@@ -102,7 +103,7 @@ func (g *schemaGraph) findResources(jc *jsonschema.Compiler, location string, do
 	}
 }
 
-// add records one use of s. On the first use, it adds s and the schemas that s applies.
+// add records one use of s. On the first use, it also adds s and its subschemas to the graph.
 func (g *schemaGraph) add(s *jsonschema.Schema) {
 	if s == nil {
 		return
@@ -145,7 +146,7 @@ func (g *schemaGraph) add(s *jsonschema.Schema) {
 	}
 }
 
-// assertionsOf returns a copy of s that applies no other schema.
+// assertionsOf returns a copy of s without the keywords that apply subschemas.
 func assertionsOf(s *jsonschema.Schema) *jsonschema.Schema {
 	a := *s
 	a.Ref, a.DynamicRef, a.Not, a.If, a.Then, a.Else = nil, nil, nil, nil, nil, nil
@@ -175,7 +176,7 @@ func programSize(expression string) int64 {
 }
 
 // anchoredSize is like programSize for the parts of an expression that follow ^. As long as a part
-// can start at only one offset, a repeated character such as [a-z]{1,255} has few active
+// can start at only one offset, a repeated character class such as [a-z]{1,255} has few active
 // instructions, regardless of the repeat count.
 func anchoredSize(parts []*syntax.Regexp) (size int64) {
 	oneOffset := true

@@ -17,22 +17,23 @@ type Input struct {
 	EffectID       events.EffectID
 	IdempotencyKey events.IdempotencyKey
 	ProviderRef    string // from an earlier response; empty if unknown
-	// Secret returns the value of a declared secret. It is called to build a header or body and to
-	// scrub a response. If it is nil, no secret has a value.
+	// Secret returns the value of a declared secret. The function is called when building a header
+	// or body and when scrubbing a response. If Secret is nil, all secrets are unset.
 	Secret func(name string) (string, bool)
-	// SentAt is the time of the claim, which queries read as sent_at. If it is zero, an expression
-	// that reads it fails.
+	// SentAt is the claim time, which queries read as sent_at. If SentAt is zero, any expression
+	// that reads sent_at fails.
 	SentAt time.Time
 }
 
-// A scope resolves the variables of one evaluation. The compiler has already checked which of them
-// the expression may use.
+// A scope resolves the variables for one evaluation. The compiler has already checked that the
+// expression uses only permitted variables.
 type scope struct {
 	Input
 	payload      any // with numbers converted for expressions
 	precondition any
 	response     *responseVars
-	byRef, byKey bool // whether an expression read provider_ref, or the effect's key or ID
+	// byRef is set if an expression read provider_ref, and byKey if one read the effect's key or ID
+	byRef, byKey bool
 }
 
 var _ cel.Activation = (*scope)(nil)

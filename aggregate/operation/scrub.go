@@ -12,13 +12,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Scrubber removes secrets from text before it is stored or shown (O12).
+// A Scrubber removes secrets from text before the text is stored or shown (O12).
 //
 // It finds secrets in plain text and in base64 (standard or URL-safe, at any offset of a longer
 // encoded string), under up to two layers of URL, JSON or XML escaping or line wrapping. Values
-// shorter than four bytes are ignored, because they occur everywhere.
+// shorter than four bytes are ignored, because they would match too much unrelated text.
 //
-// The zero Scrubber changes nothing. After the last secret is added, it is safe for concurrent use.
+// The zero Scrubber changes nothing. A Scrubber is safe for concurrent use once all secrets have
+// been added.
 type Scrubber struct {
 	needles map[string]needle
 	// maps the first minSecretLen bytes of each needle to the needle lengths, longest first
@@ -35,15 +36,15 @@ type needle struct {
 	before, after bool
 }
 
-// Scrubber returns a scrubber for the contract's secrets, for tokens and, if the payload is
-// protected, for its hidden fields.
+// Scrubber returns a scrubber for the contract's secrets and the given tokens. If the payload is
+// protected, the scrubber also covers the payload's hidden fields.
 func (c *Contract) Scrubber(in Input, tokens ...string) *Scrubber {
 	return c.scrubberWithin(0, in, tokens)
 }
 
-// scrubberWithin returns a scrubber for strings of at most limit bytes, or of any length if limit
-// is 0. It omits secrets that are too long to occur in such strings, which saves a send from
-// indexing long PEM secrets.
+// scrubberWithin returns a scrubber for strings of at most `limit` bytes, or of any length if
+// `limit` is 0. Secrets that are too long to occur in such strings are omitted, which avoids
+// indexing long PEM secrets on every send.
 func (c *Contract) scrubberWithin(limit int, in Input, tokens []string) *Scrubber {
 	s := &Scrubber{limit: limit}
 	if in.Secret != nil {
@@ -72,14 +73,14 @@ func (c *Contract) Scrub(text string, secret func(name string) (string, bool)) s
 	return c.Scrubber(Input{Secret: secret}).Text(text)
 }
 
-// Add adds values that are replaced with "[secret]", such as OAuth tokens.
+// Add registers values, such as OAuth tokens, to be replaced with "[secret]".
 func (s *Scrubber) Add(values ...string) {
 	for _, value := range values {
 		s.add(value, "[secret]")
 	}
 }
 
-// AddNamed adds a value that is replaced with "[secret NAME]".
+// AddNamed registers a value to be replaced with "[secret NAME]".
 func (s *Scrubber) AddNamed(name, value string) { s.add(value, "[secret "+name+"]") }
 
 var urlSafe = strings.NewReplacer("+", "-", "/", "_")
@@ -112,9 +113,9 @@ func (s *Scrubber) add(value, placeholder string) {
 	}
 }
 
-// maxNeedleLen limits the length of a needle, and so the work at each position of a text. The limit
-// is needed because producers choose the hidden fields of a payload. A longer value is split into
-// overlapping needles, whose matches are merged.
+// maxNeedleLen limits the length of a needle, which bounds the work done at each position in the
+// text. The limit is needed because producers control the hidden fields of a payload. A longer
+// value is split into overlapping needles, whose matches are merged.
 const maxNeedleLen = 128
 
 func (s *Scrubber) addNeedle(text string, n needle) {
@@ -150,7 +151,7 @@ type match struct {
 	placeholder string
 }
 
-// maxEncodingLayers is the number of nested encodings that a Scrubber undoes.
+// maxEncodingLayers is the maximum number of nested encodings that a Scrubber decodes.
 const maxEncodingLayers = 2
 
 // find returns the matches in text and in its decoded forms, up to the given number of layers.
@@ -208,8 +209,8 @@ func (s *Scrubber) findLiteral(text string) (matches []match) {
 
 func isBase64(c byte) bool { return isWordChar(c) || c == '+' || c == '/' || c == '-' }
 
-// Text returns text with a placeholder for each secret. Scrub before you truncate, because a short
-// part of a secret is not recognized.
+// Text returns text with each secret replaced by a placeholder. Scrub text before truncating it,
+// because a short fragment of a secret is not recognized.
 func (s *Scrubber) Text(text string) string {
 	if len(s.needles) == 0 {
 		return text
@@ -239,9 +240,8 @@ func (s *Scrubber) Text(text string) string {
 	return out.String()
 }
 
-// JSON scrubs the strings, member names and numbers of a canonical JSON value, and returns
-// canonical JSON. A number that contains a secret becomes a string. Invalid input is treated as a
-// string.
+// JSON scrubs the strings, field names and numbers in a canonical JSON value, and returns canonical
+// JSON. A number that contains a secret becomes a string. Invalid input is treated as a string.
 func (s *Scrubber) JSON(raw events.Raw) events.Raw {
 	if len(raw) == 0 || len(s.needles) == 0 {
 		return raw
@@ -289,9 +289,9 @@ func (s *Scrubber) Response(r Response) Response {
 	return out
 }
 
-// isCredentialHeader reports whether a header may carry a credential that effectd does not know,
-// such as a new session. It covers Set-Cookie, WWW-Authenticate and X-Amz-Security-Token, but not
-// the counters of rate limits, such as X-RateLimit-Remaining-Tokens.
+// isCredentialHeader reports whether a header may carry a credential that is unknown to effectd,
+// such as a new session token. It matches Set-Cookie, WWW-Authenticate and X-Amz-Security-Token,
+// but not rate limit counters such as X-RateLimit-Remaining-Tokens.
 func isCredentialHeader(name string) bool {
 	name = strings.ToLower(name)
 	return strings.HasSuffix(name, "token") || strings.HasSuffix(name, "-auth") ||

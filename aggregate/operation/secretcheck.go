@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// A secretCheck validates the value of a secret. Its error completes the sentence "secret NAME …"
-// and never quotes the value. The callback looks up related secrets.
+// A secretCheck validates a secret's value. The error message completes the sentence "secret NAME
+// …" and never quotes the value. The `secret` callback looks up related secrets.
 type secretCheck func(value string, secret func(name string) (string, bool)) error
 
 // A secretUse is a setting that needs a secret in a particular form.
@@ -22,9 +22,9 @@ type secretUse struct {
 }
 
 // CheckSecrets validates the secrets that the `auth`, `tls` and `proxy_auth` settings refer to. For
-// example, certificates and keys must parse, and a key must match its certificate. Each error has
-// the position of its setting. A secret without a value is skipped, because another node may have
-// it. The result is nil if there are no errors.
+// example, certificates and keys must parse, and a key must match its certificate. Each error
+// includes the position of the setting. An unset secret is skipped, because it may be set on
+// another node. The result is nil if there are no errors.
 func (c *Contract) CheckSecrets(secret func(name string) (string, bool)) Faults {
 	report := compiler{file: c.File}
 	for _, use := range c.secretUses {
@@ -58,13 +58,13 @@ func checkCertificates(value string, _ func(string) (string, bool)) error {
 	return nil
 }
 
-// checkKeyOf returns a check for the private key of the certificate in the named secret.
+// privateKeyCheck returns a check that a private key matches the certificate in the named secret.
 func checkKeyOf(certName string) secretCheck {
 	return func(value string, secret func(string) (string, bool)) error {
 		if _, err := parsePrivateKey(value); err != nil {
 			return err
 		}
-		// A missing or unreadable certificate is not an error in the key.
+		// A missing or unreadable certificate is not reported as a problem with the key.
 		if cert, ok := secret(certName); ok && checkCertificates(cert, nil) == nil {
 			if _, err := tls.X509KeyPair([]byte(cert), []byte(value)); err != nil {
 				return fmt.Errorf("is not the private key of the first certificate in %s", certName)

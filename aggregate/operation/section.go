@@ -30,7 +30,8 @@ func (c *compiler) section(n *node, keys ...string) section {
 	return section{n, c}
 }
 
-// withFormat2Keys adds the keys that exist since log format 2.
+// withFormat2Keys adds the keys that were introduced in log format 2, if the contract's format
+// supports them.
 func (c *compiler) withFormat2Keys(keys []string, since2 ...string) []string {
 	if c.format < 2 {
 		return keys
@@ -38,7 +39,8 @@ func (c *compiler) withFormat2Keys(keys []string, since2 ...string) []string {
 	return append(keys, since2...)
 }
 
-// withFormat3Keys adds the keys that exist since log format 3.
+// withFormat3Keys adds the keys that were introduced in log format 3, if the contract's format
+// supports them.
 func (c *compiler) withFormat3Keys(keys []string, added ...string) []string {
 	if c.format < 3 {
 		return keys
@@ -130,7 +132,7 @@ func (c *compiler) token(n *node) string {
 	return s
 }
 
-// oneOf parses a string that must be one of words.
+// oneOf parses a string that must be one of the given words.
 func (c *compiler) oneOf(n *node, words ...string) string {
 	s := c.str(n)
 	if s != "" && !slices.Contains(words, s) {
@@ -140,7 +142,7 @@ func (c *compiler) oneOf(n *node, words ...string) string {
 	return s
 }
 
-// list returns the items of a list of at most limit items.
+// list returns the items of a list, which may have at most `limit` items.
 func (c *compiler) list(n *node, limit int) []*node {
 	if n == nil {
 		return nil
@@ -156,7 +158,7 @@ func (c *compiler) list(n *node, limit int) []*node {
 	return n.items
 }
 
-// names parses a list of distinct strings that satisfy valid.
+// names parses a list of distinct strings, each of which must satisfy the `valid` predicate.
 func (c *compiler) names(n *node, limit int, valid func(string) bool, want string) []string {
 	var out []string
 	for _, item := range c.list(n, limit) {
@@ -174,7 +176,7 @@ func (c *compiler) names(n *node, limit int, valid func(string) bool, want strin
 	return out
 }
 
-// mapFields returns the fields of a mapping of at most limit fields.
+// mapFields returns the fields of a mapping, which may have at most `limit` fields.
 func (c *compiler) mapFields(n *node, limit int) []field {
 	if n == nil {
 		return nil

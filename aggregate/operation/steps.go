@@ -11,7 +11,8 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// ErrTooComplex is returned when validating a payload exceeds its limit. The payload may be valid.
+// ErrTooComplex is returned when validating a payload exceeds the complexity limit. The payload is
+// not necessarily invalid.
 var ErrTooComplex = errors.New("the payload is too complex to validate; send fewer or shorter values, or nest them less deeply")
 
 // Validation is metered in steps (O15). A step is roughly 100 ns of work, but the count depends
@@ -28,7 +29,7 @@ const (
 	matchPerStep  = 8  // regular expression instructions multiplied by input bytes, per step
 )
 
-// fixedSteps returns the cost of visiting s with any value.
+// fixedSteps returns the part of the cost of visiting s that does not depend on the value.
 func fixedSteps(s *jsonschema.Schema) int64 {
 	names := len(s.Required) + len(s.DependentSchemas)
 	for _, required := range s.DependentRequired {
@@ -37,7 +38,7 @@ func fixedSteps(s *jsonschema.Schema) int64 {
 	return visitSteps + int64(names)/2
 }
 
-// assertionSteps returns an upper estimate of the cost of checking s.assertions against v.
+// assertionSteps returns an upper bound on the cost of checking s.assertions against v.
 func (s *subschema) assertionSteps(v *instance) int64 {
 	steps := s.steps
 	if s.Const != nil {
@@ -74,8 +75,9 @@ func (s *subschema) assertionSteps(v *instance) int64 {
 	return steps
 }
 
-// regexpSteps estimates the cost of compiling a regular expression from a payload. Repetitions,
-// Unicode classes and case-insensitive ranges expand to far more than their text.
+// regexpSteps estimates the cost of compiling a regular expression that is part of a payload.
+// Repetitions, Unicode classes and case-insensitive ranges compile to far more instructions than
+// their source length suggests.
 func regexpSteps(expression string) int64 {
 	count := func(part string) int64 { return int64(strings.Count(expression, part)) }
 	steps := 20*int64(len(expression)) + 2000*(count(`\p`)+count(`\P`))
@@ -91,7 +93,7 @@ func regexpSteps(expression string) int64 {
 	return steps
 }
 
-// expandedSize returns the size of a regular expression with its repetitions written out.
+// expandedSize returns the size of a regular expression after all repetitions are expanded.
 func expandedSize(re *syntax.Regexp) int64 {
 	size := 1 + int64(len(re.Rune))
 	if re.Op == syntax.OpCharClass {
@@ -117,7 +119,8 @@ func weightOf(v any) int64 {
 	case float64:
 		_, exponent := math.Frexp(v)
 		weight = 2*numberSteps + int64(max(exponent, -exponent))/8
-	case json.Number: // from JSON inside a string, where digits and exponent have no limit
+	case json.Number:
+		// comes from JSON embedded in a string, so the digits and the exponent are unbounded
 		digits := int64(len(v))
 		if i := strings.IndexAny(string(v), "eE"); i >= 0 {
 			exponent, _ := strconv.ParseInt(string(v[i+1:]), 10, 24) // saturates

@@ -15,7 +15,7 @@ type piece struct {
 var (
 	errUnclosedExpression = errors.New("${ has no closing }")
 	errExpression         = errors.New("an expression cannot be computed") // for a template
-	// for a key whose whole value is an expression
+	// used instead of errExpression when a key's whole value is an expression
 	errBody = errors.New("cannot be computed")
 )
 
@@ -102,7 +102,7 @@ func isWordChar(c byte) bool {
 	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
-// stringLength returns the length of the CEL string literal at the start of s, or −1.
+// stringLiteralLen returns the length of the CEL string literal at the start of s, or −1.
 func stringLength(s string, raw bool) int {
 	quote := s[:1]
 	if strings.HasPrefix(s, strings.Repeat(quote, 3)) {
@@ -133,7 +133,7 @@ type part struct {
 }
 
 // templateAt compiles a template that may use the variables in s. The literal text before each
-// expression determines how its value is escaped.
+// expression determines how the expression's value is escaped.
 func (c *compiler) templateAt(n *node, l *language, s varSet, escape func(before string) func(string) (string, error)) *template {
 	source := c.str(n)
 	if source == "" {

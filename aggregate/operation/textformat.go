@@ -29,8 +29,9 @@ var formatSyntax = map[string]string{
 	"uri-template":  `^([{}` + iriCharacters + `]` + percentEscape,
 }
 
-// textFormats returns the formats that replace the library's. A contract that was registered before
-// log format 3 accepts the same payloads as it did then.
+// textFormats returns the strict formats that override the schema library's built-in formats.
+// Contracts registered before log format 3 keep the built-in formats, so that they accept the same
+// payloads as before.
 func (c *compiler) textFormats() []*jsonschema.Format {
 	if c.format < 3 {
 		return nil
@@ -53,7 +54,8 @@ var strictFormats = sync.OnceValue(func() (formats []*jsonschema.Format) {
 	return formats
 })
 
-// libraryFormat returns a built-in format, which the library exports only as a part of a schema.
+// libraryFormat returns one of the schema library's built-in formats. The library exposes formats
+// only through compiled schemas.
 func libraryFormat(name string) *jsonschema.Format {
 	const url = "urn:effectd:format"
 	jc := jsonschema.NewCompiler()

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Transport describes how a request reaches its service and authenticates to it. It holds the
-// names of secrets, never their values. It is shared between calls, so do not modify it.
+// Transport describes how a request connects and authenticates to a service. It contains the names
+// of secrets, never their values. A Transport is shared between calls and must not be modified.
 type Transport struct {
 	Auth      *Auth // nil if the request has no authentication other than its headers
 	TLS       TLS
@@ -18,12 +18,13 @@ type Transport struct {
 	KeepAlive time.Duration // how long an idle connection may be reused; zero for reads
 }
 
-// TLS names the secrets that hold PEM material. Cert and Key are both set or both empty.
+// TLS contains the names of the secrets that store PEM certificates and keys. Cert and Key are
+// either both set or both empty.
 type TLS struct {
 	CA, Cert, Key string
 }
 
-// Secrets returns the sorted names of all secrets that t uses. A nil t uses none.
+// Secrets returns the sorted names of all secrets that t uses. It returns nil if t is nil.
 func (t *Transport) Secrets() []string {
 	if t == nil {
 		return nil
@@ -46,8 +47,8 @@ const settingDisabled = "none"
 
 const maxKeepAlive = 10 * time.Minute
 
-// transport parses the transport settings of a request. If the request has the same origin as its
-// parent, it inherits each setting that it does not declare. The result is nil if there are no
+// transport parses a request's transport settings. A request with the same origin as `parent`
+// inherits every setting that the request does not declare. The result is nil if there are no
 // settings.
 func (c *compiler) transport(s section, r, parent *request, l *language) *Transport {
 	if c.format < 3 {
@@ -139,7 +140,7 @@ func (c *compiler) proxy(n *node) string {
 	return ""
 }
 
-// origin returns scheme://host:port in a form that can be compared.
+// origin returns the normalized scheme://host:port, so that origins can be compared as strings.
 func origin(scheme, host string) string {
 	u := url.URL{Host: strings.ToLower(host)}
 	if u.Port() == "" {
@@ -153,8 +154,9 @@ func (r *request) origin() string { return origin(r.scheme, r.host) }
 // upperCaseName matches the conventional spelling of a secret's name.
 var upperCaseName = regexp.MustCompile(`^[A-Z][A-Z0-9_]*$`)
 
-// secret parses the name of a declared secret. If check is not nil, [Contract.CheckSecrets] calls
-// it with the value. An error never repeats the text, because it may be a pasted credential (O8).
+// secret parses the name of a declared secret. If `check` is not nil, [Contract.CheckSecrets] later
+// calls it with the secret's value. Error messages never quote the node's text, because the author
+// may have pasted a credential instead of a name (O8).
 func (c *compiler) secret(n *node, l *language, check secretCheck) string {
 	name := c.str(n)
 	if name == "" {

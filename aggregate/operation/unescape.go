@@ -8,8 +8,8 @@ import (
 	"unicode/utf16"
 )
 
-// An escaping is an encoding that a [Scrubber] undoes. Its decoder accepts any text, and leaves
-// everything except valid escape sequences unchanged.
+// An escaping is an escape syntax that a [Scrubber] decodes. The decoder accepts any text, and
+// changes only valid escape sequences.
 type escaping struct {
 	starts string // the bytes that can start an escape sequence
 	// unescape decodes the sequence at the start of s. It returns size 0 if there is none.
@@ -23,13 +23,14 @@ var escapings = []escaping{
 	{"\r\n", func(string) (string, int) { return "", 1 }}, // base64 is often wrapped
 }
 
-// A decodedText can map its offsets back to the text that it was decoded from.
+// A decodedText is decoded text together with a mapping from its offsets to offsets in the source
+// text.
 type decodedText struct {
 	text   string
 	shifts []shift // ascending
 }
 
-// A shift records corresponding offsets just after an escape sequence.
+// A shift pairs the decoded offset and the source offset just after an escape sequence.
 type shift struct{ decoded, source int32 }
 
 // source returns the offset in the source text that corresponds to an offset in d.text.

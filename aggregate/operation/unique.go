@@ -18,7 +18,7 @@ import (
 // action, such as paying one invoice (SPEC 7).
 type Unique struct {
 	Key string // source of the key's template
-	// Within is how long a successful effect holds the key. If it is zero, the key is held forever.
+	// Within is how long a successful effect holds the key. Zero means forever.
 	Within time.Duration
 	// Approval is true if a duplicate waits for an approval, and false if a duplicate is refused.
 	Approval bool
@@ -65,8 +65,9 @@ func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
 	return u
 }
 
-// escapeSeparator returns the escape function for a value that ends at separator and is followed by
-// another value. Without it, the values ("a/b", "c") and ("a", "b/c") would have the same key.
+// escapeSeparator returns the escape function for a value that is followed by `separator` and
+// another value. Without escaping, the values ("a/b", "c") and ("a", "b/c") would produce the same
+// key.
 func escapeSeparator(separator byte) func(string) (string, error) {
 	if separator >= utf8.RuneSelf || separator == '%' || separator != '_' && isWordChar(separator) {
 		return normalizeKeyValue
@@ -78,8 +79,8 @@ func escapeSeparator(separator byte) func(string) (string, error) {
 	}
 }
 
-// BusinessKey returns the normalized business key of a payload, or "" if the contract declares
-// none. It reads only exposed fields. An error never contains a payload value.
+// BusinessKey returns a payload's normalized business key, or "" if the contract does not declare a
+// business key. It reads only exposed fields. Errors never contain payload values.
 func (c *Contract) BusinessKey(p Payload) (string, error) {
 	if c.Unique == nil {
 		return "", nil
@@ -110,8 +111,8 @@ func NormalizeKey(text string) string {
 	return strings.TrimSpace(norm.NFKC.String(strings.Map(foldCherokee, folded)))
 }
 
-// foldCherokee maps Cherokee letters to upper case, which is their folded form in Unicode. Package
-// cases swaps their case instead.
+// foldCherokee maps Cherokee letters to upper case, which is their case-folded form in Unicode.
+// This works around the `cases` package, which swaps their case instead.
 func foldCherokee(r rune) rune {
 	if unicode.Is(unicode.Cherokee, r) {
 		return unicode.ToUpper(r)
@@ -120,7 +121,7 @@ func foldCherokee(r rune) rune {
 }
 
 // normalizeKeyValue is like [normalizeKeyPart] for the value of an expression. It also rejects an
-// empty value, which identifies no action.
+// empty value, because an empty value cannot identify an action.
 func normalizeKeyValue(value string) (string, error) {
 	value, err := normalizeKeyPart(value)
 	if err == nil && value == "" {
@@ -142,7 +143,8 @@ func normalizeKeyPart(text string) (string, error) {
 	return text, nil
 }
 
-// UniquePosition returns the line and column of unique.key, or of the document if it has none.
+// UniquePosition returns the line and column of unique.key, or the start of the document if the
+// contract has no such key.
 func (c *Contract) UniquePosition() (line, column int) {
 	if c.Unique == nil {
 		return 1, 1

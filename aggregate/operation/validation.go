@@ -31,14 +31,14 @@ type application struct {
 type instance struct {
 	value  any
 	parent *instance
-	name   string // member name, if the parent is an object
+	name   string // field name, if the parent is an object
 	index  int    // item index, if the parent is an array
 
 	children []instance // members sorted by name, or items; computed lazily by expand
 	cost     int64      // computed lazily by weight
 }
 
-// expand returns the members or items of v.
+// expand returns the fields or items of v.
 func (v *instance) expand() []instance {
 	if v.children != nil {
 		return v.children
@@ -65,7 +65,8 @@ func (v *instance) weight() int64 {
 	return v.cost
 }
 
-// derived returns an instance for a member's name or a string's content, at the location of v.
+// derived returns an instance for a value derived from v, such as a field name or a string's
+// decoded content. The instance has the same location as v.
 func (v *instance) derived(value any) *instance {
 	return &instance{value: value, parent: v.parent, name: v.name, index: v.index}
 }
@@ -82,8 +83,8 @@ func (v *instance) path() (path []string) {
 	return path
 }
 
-// A dynamicScope lists the resources with dynamic anchors that were entered, innermost first.
-// Equal scopes are the same pointer.
+// A dynamicScope lists the schema resources with dynamic anchors that the validation has entered,
+// innermost first. Scopes are interned, so they can be compared by pointer.
 type dynamicScope struct {
 	resource *schemaResource
 	outer    *dynamicScope
@@ -105,7 +106,8 @@ func (d *dynamicScope) enter(r *schemaResource) *dynamicScope {
 	return d.inner[r]
 }
 
-// resolve returns the target of a $dynamicRef, which is the outermost schema with its anchor.
+// resolve returns the target of a $dynamicRef, which is the outermost schema that declares the
+// referenced anchor.
 func (d *dynamicScope) resolve(ref *jsonschema.DynamicRef) *jsonschema.Schema {
 	target := ref.Ref
 	if ref.Anchor == "" || target.DynamicAnchor != ref.Anchor {
@@ -150,7 +152,7 @@ func (f *schemaResult) errors(limit int) (all []*jsonschema.ValidationError) {
 	return all
 }
 
-// validate applies the root schema to value. It returns nil if that exceeds a limit.
+// validate applies the root schema to value. It returns nil if the step or depth limit is exceeded.
 func (g *schemaGraph) validate(value any, steps int64, depth int) *schemaResult {
 	x := &validation{graph: g, left: steps, depthLeft: depth}
 	f := x.apply(g.root, &instance{value: value}, &dynamicScope{})
@@ -205,7 +207,7 @@ func (x *validation) apply(schema *jsonschema.Schema, v *instance, scope *dynami
 	return f
 }
 
-// A visit is one application while it is evaluated.
+// A visit is the in-progress evaluation of one schema against one value.
 type visit struct {
 	*validation
 	application
@@ -272,7 +274,7 @@ func (t visit) fail(k jsonschema.ErrorKind) {
 	t.violations = append(t.violations, k)
 }
 
-// require makes the failure of a subschema a failure of this schema.
+// require marks the current schema as failed if the subschema result f is a failure.
 func (t visit) require(f *schemaResult) {
 	if !f.isValid() {
 		t.causes = append(t.causes, f)
@@ -290,8 +292,8 @@ func (t visit) checkChild(s *jsonschema.Schema, children []instance, i int) {
 	t.markEvaluated(i)
 }
 
-// applyInPlace applies a subschema to the same value. If the subschema matches, the children that
-// it evaluated count as evaluated here too.
+// applyInPlace applies a subschema to the current value. If the subschema matches, the children
+// that the subschema evaluated also count as evaluated by the current schema.
 func (t visit) applyInPlace(s *jsonschema.Schema) *schemaResult {
 	f := t.apply(s, t.schemaResult.value, t.scope)
 	if f.isValid() && t.spend(int64(len(f.evaluated))/32) {
@@ -383,7 +385,7 @@ func (t visit) checkItems(items []instance) {
 }
 
 // checkContent applies contentSchema. It skips content that cannot be decoded, because
-// checkAssertions has already reported that.
+// checkAssertions has already reported the decoding error.
 func (t visit) checkContent(text string) {
 	s := t.schema
 	if s.ContentSchema == nil || s.ContentMediaType == nil || !t.spend(int64(len(text))) {
@@ -435,7 +437,8 @@ func (t visit) checkInPlace() {
 	}
 }
 
-// countMatches applies alternatives until enough of them match. If none does, the schema fails.
+// countMatches applies the alternatives until `enough` of them match, and returns the number of
+// matches. If none matches, the current schema fails.
 func (t visit) countMatches(alternatives []*jsonschema.Schema, enough int) (matched int) {
 	var failed []*schemaResult
 	for _, s := range alternatives {

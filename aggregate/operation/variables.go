@@ -10,9 +10,9 @@ import (
 
 // A variableUse is one place where an expression reads a variable, such as payload.items.
 type variableUse struct {
-	path        []string // the variable, then the member names that are selected from it
-	optional    bool     // the last member is selected with .? or [?]
-	tested      bool     // the last member is only the argument of has()
+	path        []string // the variable name, followed by the selected field names
+	optional    bool     // the last field is selected with .? or [?]
+	tested      bool     // the last field is used only as the argument of has()
 	conditional bool     // the use is evaluated only for some inputs
 }
 
@@ -42,7 +42,7 @@ func variableUses(tree *ast.AST) (uses []variableUse) {
 }
 
 // referenceDepth is the length of the path references.MEMBER.result. The flags of a variableUse
-// describe at most that much of its path.
+// apply only to the first referenceDepth elements of its path.
 const referenceDepth = 3
 
 // isConditional reports whether e is in a branch, a loop body, a fallback or an operand of && or
@@ -103,8 +103,8 @@ func selection(e ast.Expr) (operand ast.Expr, name string, optional bool) {
 	return nil, "", false
 }
 
-// reads reports whether the expression uses the variable or member at the given path. A nil program
-// reads nothing.
+// reads reports whether the expression uses the variable or field at the given path. It returns
+// false for a nil program.
 func (p *program) reads(path ...string) bool {
 	if p == nil {
 		return false
@@ -117,12 +117,13 @@ func (p *program) reads(path ...string) bool {
 	return false
 }
 
-// reads reports whether any expression in the template uses the variable or member.
+// reads reports whether any expression in the template uses the variable or field at the given
+// path.
 func (t *template) reads(path ...string) bool {
 	return t != nil && slices.ContainsFunc(t.parts, func(p part) bool { return p.program.reads(path...) })
 }
 
-// reads reports whether the URL, a header or the body uses the variable or member.
+// reads reports whether the URL, a header or the body uses the variable or field at the given path.
 func (r *request) reads(path ...string) bool {
 	return r.url.reads(path...) || r.params.reads(path...) || r.body.reads(path...) ||
 		slices.ContainsFunc(r.headers, func(h header) bool { return h.value.reads(path...) })

@@ -10,7 +10,7 @@ import (
 )
 
 // describeViolation describes how a value violates a schema. The description includes the schema's
-// requirement and member names, but never the value.
+// requirement and field names, but never the value.
 func describeViolation(e *jsonschema.ValidationError) string {
 	switch k := e.ErrorKind.(type) {
 	case *kind.Required:

@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// warn records a setting that is valid but probably does not do what its author expects.
+// warn records a warning about a setting that is valid but probably does not do what the author
+// expects.
 func (c *compiler) warn(n *node, message, next string) {
 	c.warnings = append(c.warnings, Doubt{Line: n.line, Column: n.column, Key: n.key, Says: message, Next: next, Warning: true})
 }
 
-// Warnings returns the warnings to show when the file is loaded, in the order of the text. They do
-// not prevent loading. [Examine] reports them too.
+// Warnings returns the warnings to show when the file is loaded, in source order. Warnings do not
+// prevent loading, and are also reported by [Examine].
 func (c *Contract) Warnings() []Fault {
 	report := compiler{file: c.File}
 	for _, w := range c.warnings {

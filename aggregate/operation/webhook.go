@@ -16,14 +16,14 @@ const (
 	SchemeHMAC     = "hmac_sha256"
 )
 
-// A Webhook describes the requests by which a service reports outcomes.
+// A Webhook describes the callback requests through which a service reports outcomes.
 type Webhook struct {
 	Verify WebhookSignature
-	// ByReference is true if a request identifies its effect by the provider reference, and false
-	// if it does so by the idempotency key.
+	// ByReference is true if a webhook request identifies the effect by provider reference, and
+	// false if the request uses the idempotency key.
 	ByReference bool
 
-	subject *program // the key or the reference
+	subject *program // extracts the idempotency key or provider reference from a request
 	rules   []rule
 }
 
@@ -35,7 +35,7 @@ type WebhookSignature struct {
 	Header, Prefix, Encoding string
 }
 
-// Key returns the HMAC key for a value of the signing secret.
+// Key derives the HMAC key from the signing secret's value.
 func (s WebhookSignature) Key(secret string) ([]byte, error) {
 	if s.Scheme != SchemeStandard {
 		if secret == "" {
@@ -101,7 +101,7 @@ func (c *compiler) webhookSignature(n *node, l *language) (out WebhookSignature)
 	return out
 }
 
-// checkWebhookRule rejects the conclusions that a webhook cannot prove.
+// checkWebhookRule rejects a rule whose outcome a webhook cannot prove.
 func (c *compiler) checkWebhookRule(r *rule, s section) {
 	final := c.boolean(s.get("final"))
 	switch {
@@ -116,12 +116,12 @@ func (c *compiler) checkWebhookRule(r *rule, s section) {
 	}
 }
 
-// A WebhookRequest is the content of a webhook. Its body is parsed at most once. It is not safe for
-// concurrent use.
+// A WebhookRequest contains the headers and body of an incoming webhook. The body is parsed at most
+// once. A WebhookRequest is not safe for concurrent use.
 type WebhookRequest struct{ vars responseVars }
 
-// NewWebhookRequest returns a request with the given body. The names of the headers must be in
-// lower case.
+// NewWebhookRequest returns a request with the given headers and body. Header names must be lower
+// case.
 func NewWebhookRequest(headers map[string]string, body []byte) *WebhookRequest {
 	return &WebhookRequest{responseVars{Response: Response{Headers: headers, Body: body}}}
 }
@@ -148,7 +148,7 @@ func (c *Contract) ClassifyWebhook(r *WebhookRequest, in Input) (Verdict, bool) 
 	return c.match(c.Webhook.rules, v)
 }
 
-// Proves reports whether a rule of the webhook has the outcome. w may be nil.
+// Proves reports whether any webhook rule produces the given outcome. The receiver may be nil.
 func (w *Webhook) Proves(o events.Outcome) bool {
 	return w != nil && slices.ContainsFunc(w.rules, func(r rule) bool { return r.outcome == o })
 }

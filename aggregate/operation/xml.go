@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Limits of response.xml (O7).
+// Limits on parsing response.xml (O7).
 const (
 	maxXMLDepth = 64
 	maxXMLNodes = 100_000 // elements and attributes

@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// knownAnnotations lists the annotations that have a meaning, each with the number of edits within
-// which another name counts as its misspelling.
+// knownAnnotations lists the supported annotations, each with the maximum edit distance at which
+// another name is treated as a misspelling.
 var knownAnnotations = []struct {
 	name  string
 	edits int
 }{{"approvals", 2}, {"approvers", 2}, {"reason", 1}, {"shows", 1}, {"id", 0}}
 
-// Misspellings returns a fault for each annotation whose name is close to a known one. Such an
-// annotation has no effect, although its author probably relies on it. [Parse] accepts it, because
-// a log may already contain it.
+// Misspellings returns a fault for each annotation whose name resembles a known annotation. A
+// misspelled annotation has no effect, although the author probably relies on it. [Parse] accepts
+// misspellings, because a logged policy may already contain them.
 func (p *Policy) Misspellings() (faults Faults) {
 	for _, n := range p.policies {
 		for _, name := range slices.Sorted(maps.Keys(n.policy.Annotations())) {

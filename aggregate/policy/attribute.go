@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The request attributes that a proposed policy may use. Any other attribute is an error, because a
-// policy that uses it would never match. That is especially dangerous for a `forbid`.
+// These are the request attributes that a proposed policy may use. Any other attribute is an error,
+// because a policy that reads an unknown attribute would never match, which is especially dangerous
+// for a `forbid`.
 
 var (
 	contextNames = []string{"target", "task", "version", "max_cost", "auth", "subject", "payload", "supports"}
@@ -123,8 +124,9 @@ func (v *nameChecker) checkAccess(p policySpan, n ast.StrOpNode) {
 	v.faults.add(line, "unknown attribute %s of %s; %s", name, owner, hint)
 }
 
-// attributesOf returns the attributes that a path can have. It returns false if they cannot be
-// determined: inside a payload field, or for `payload` and `max_cost` when no operations exist.
+// attributesOf returns the attributes that the value at a path can have. It returns false if the
+// attributes cannot be determined, which is the case inside a payload field, and for `payload` and
+// `max_cost` when no operations exist.
 func (v *nameChecker) attributesOf(of []string) (names []string, decidable bool) {
 	if of[0] != "context" {
 		return nil, true
@@ -161,7 +163,7 @@ func union(operations []Operation, of func(Operation) []string) []string {
 	return slices.Compact(out)
 }
 
-// pathOf returns a variable and the attribute names that n selects from it.
+// pathOf returns the attribute path that n selects, starting with the variable name.
 func pathOf(n ast.IsNode) ([]string, bool) {
 	switch n := n.(type) {
 	case ast.NodeTypeVariable:

@@ -11,7 +11,7 @@ import (
 // BatchVersion is the version of a [Batch]. A statement about a single effect has version 1.
 const BatchVersion = 2
 
-// A Batch lets an approver sign for several effects at once. Each effect has a separate
+// A Batch lets an approver cover several effects with one signature. Each effect has a separate
 // [Statement], which the batch references by digest.
 type Batch struct {
 	V          int             `json:"v"`
@@ -23,7 +23,7 @@ type Batch struct {
 	Statements []events.Digest `json:"statements"`
 }
 
-// Text returns the canonical text, which is signed and which [ParseBatch] parses.
+// Text returns the canonical text to sign. [ParseBatch] is its inverse.
 func (b Batch) Text() string { return string(events.CanonicalOf(b)) }
 
 // ParseBatch parses a batch. It accepts only the exact output of [Batch.Text].
@@ -35,8 +35,8 @@ func ParseBatch(text string) (Batch, error) {
 	return b, err
 }
 
-// check verifies that the batch matches the expected statement for one of its effects, and that it
-// lists the digest of the given text. IssuedAt is checked as in [Statement.Check].
+// check verifies that the batch is consistent with `want`, the expected statement for one effect,
+// and that the batch lists the digest of `text`. IssuedAt is checked as in [Statement.Check].
 func (b Batch) check(text string, want Statement, since events.Instant) error {
 	var d mismatches
 	d.field("v", b.V == BatchVersion)
@@ -57,7 +57,7 @@ func (b Batch) check(text string, want Statement, since events.Instant) error {
 	return nil
 }
 
-// isValidNonce reports whether nonce has the form of 32 bytes in hexadecimal or base64url.
+// isValidNonce reports whether nonce is 32 bytes encoded in hexadecimal or base64url.
 func isValidNonce(nonce string) bool {
 	for _, c := range []byte(nonce) {
 		if (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && c != '-' && c != '_' {

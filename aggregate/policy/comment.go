@@ -6,8 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// findFalseLineBreak finds a comment that continues past a character that editors display as a line
-// break but Cedar does not treat as one. The policy on the next line would be commented out.
+// findFalseLineBreak finds a comment that contains a character that editors display as a line break
+// but that does not end a Cedar comment. A policy that appears to be on the next line would then be
+// commented out.
 func findFalseLineBreak(text string) (line int, by string) {
 	for i := 0; i < len(text); {
 		switch {

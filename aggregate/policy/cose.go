@@ -28,8 +28,8 @@ const (
 	cborMap      = 5
 )
 
-// isCOSEKey reports whether data begins with the COSE encoding of the key. WebAuthn allows no
-// optional parameters in that encoding, but extensions may follow it.
+// isCOSEKey reports whether data begins with the COSE encoding of the key. WebAuthn does not allow
+// optional parameters in the encoded key, but extension data may follow the key.
 func isCOSEKey(data []byte, key crypto.PublicKey) bool {
 	var want map[int64]any
 	switch k := key.(type) {
@@ -52,8 +52,8 @@ func isCOSEKey(data []byte, key crypto.PublicKey) bool {
 	return ok && maps.Equal(got, want)
 }
 
-// parseCOSE parses a CBOR map from integers to integers and byte strings, which it returns as int64
-// and string.
+// parseCOSE parses a CBOR map with integer keys. Integer values are returned as int64, and byte
+// strings as string.
 func parseCOSE(b *bytes.Buffer) (map[int64]any, bool) {
 	major, size, ok := cborHead(b)
 	if !ok || major != cborMap {

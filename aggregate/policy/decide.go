@@ -22,18 +22,19 @@ type Request struct {
 // Context contains the attributes that a policy can read from the `context` variable.
 type Context struct {
 	Target  string         // the effect's resource
-	Task    events.TaskID  // the task that pays for the effect
+	Task    events.TaskID  // the task to which the effect is charged
 	Version int64          // the operation's version
 	MaxCost events.Amounts // the amounts to reserve
 	Auth    events.Auth
 	Subject string         // the party on whose behalf the producer claims to act; may be empty
 	Payload map[string]any // the exposed fields, as JSON values
-	// Exposed computes the exposed fields lazily, because few decisions need them. If it is nil,
-	// Payload is used.
+	// Exposed computes the exposed fields lazily, because few decisions need them. If Exposed is
+	// nil, Payload is used instead.
 	Exposed func() map[string]any
-	// Lacks reports whether every version of the operation forbids a payload field, and Free
-	// reports whether no version has a cost in a unit. They determine which policies are meant for
-	// other operations (P3). A nil Lacks is always false, and a nil Free is always true.
+	// Lacks reports whether every version of the operation forbids a payload field. Free reports
+	// whether every version is free of cost in a unit. The evaluator uses both to recognize
+	// policies that are meant for other operations (P3). If nil, Lacks defaults to false and Free
+	// to true.
 	Lacks, Free func(name string) bool
 	// Supports lists the contract's guarantees in a fixed order. It is nil in log format 1, where
 	// policies cannot read it.
@@ -98,8 +99,8 @@ func (p *Policy) DecideIn(format int, r Request) Decision {
 	return p.Decide(r)
 }
 
-// Failures returns the policies that cannot be evaluated for committing or approving a prepared
-// effect, in the form that the log stores.
+// Failures returns the evaluation errors that occur when deciding whether to commit or approve a
+// prepared effect, in the form stored in the log.
 func (p *Policy) Failures(r Request) []events.PolicyError {
 	var all []events.PolicyError
 	for _, step := range p.Steps(r) {
@@ -127,8 +128,9 @@ func Loggable(errors []events.PolicyError) []events.PolicyError {
 	return out
 }
 
-// appliesTo reports whether a policy applies. A `forbid` applies if it matches either the literal
-// or the normalized strings. A `permit` applies only if it matches both (P8).
+// appliesTo reports whether a policy applies to the request. A `forbid` applies if it matches with
+// either the literal or the normalized strings. A `permit` applies only if it matches with both
+// (P8).
 func (n *namedPolicy) appliesTo(r *requestViews, forbid bool) (applies bool, f *evalError) {
 	decided := false
 	r.each(func(q *requestEnv) bool {
@@ -167,7 +169,8 @@ func (p *Policy) DecideAsCedar(r Request) Decision {
 	return out
 }
 
-// principalEntity is the only entity of a request that has parents.
+// principalEntity is the entity store for a request. It contains only the principal, because no
+// other entity has parents.
 type principalEntity struct{ types.Entity }
 
 // Get implements [cedar.EntityGetter].

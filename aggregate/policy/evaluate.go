@@ -24,8 +24,8 @@ type evaluation struct {
 // request (P6).
 type evalError struct {
 	message string
-	// foreign is true if the condition reads an attribute that the operation cannot have, which
-	// means that the policy is meant for other operations.
+	// foreign is true if the condition reads an attribute that the operation cannot have. Such a
+	// policy is meant for other operations.
 	foreign bool
 	// open is true if the result depends on a part of the request that is not known yet (see
 	// possible.go).
@@ -34,8 +34,8 @@ type evalError struct {
 
 func newEvalError(words ...string) *evalError { return &evalError{message: strings.Join(words, "")} }
 
-// moreSevere returns the more significant of two errors. Errors with `open` set rank highest, and
-// errors with `foreign` set rank lowest. In a tie, the first error wins.
+// moreSevere returns the more severe of two errors. Errors with `open` set rank highest, and errors
+// with `foreign` set rank lowest. In a tie, the first error wins.
 func moreSevere(a, b *evalError) *evalError {
 	if a == nil || b != nil && (a.foreign || b.open) {
 		return b
@@ -143,7 +143,7 @@ func (x *evaluation) value(n ast.IsNode) (types.Value, *evalError) {
 	}
 }
 
-// binary evaluates an operator that needs both of its operands.
+// binary evaluates a binary operator that does not short-circuit.
 func (x *evaluation) binary(n ast.IsNode) (types.Value, *evalError) {
 	sides, operator := operands(n)
 	if operator == "" {

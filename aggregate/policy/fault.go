@@ -15,7 +15,7 @@ type Fault struct {
 // Faults is the error type for an invalid policy file. It lists every error in source order.
 type Faults []Fault
 
-// Error returns one line for each error.
+// Error returns the errors, one per line.
 func (f Faults) Error() string {
 	return f.join(func(line int) string {
 		if line == 0 {

@@ -15,9 +15,9 @@ const (
 	CoversAll
 )
 
-// Coverage decides r for all effects of one operation version or, if r specifies a task, for that
-// task's effects of the version. It ignores the other members of r's context. A policy that reads
-// none of those members has the same result for every effect in the group.
+// Coverage evaluates r for a group of effects: all effects of one operation version, restricted to
+// one task if r specifies a task. The other fields of r's context are ignored. A policy that reads
+// none of those fields has the same result for every effect in the group.
 func (p *Policy) Coverage(r Request) Coverage {
 	if p == nil {
 		return CoversNone
@@ -50,8 +50,8 @@ func (p *Policy) Coverage(r Request) Coverage {
 	return CoversNone
 }
 
-// takeVaryingReads reports whether a context member that varies within a group has been read since
-// the previous call. q may be nil.
+// takeVaryingReads reports whether a context field that varies within a group has been read since
+// the previous call. The receiver may be nil.
 func (q *requestEnv) takeVaryingReads() bool {
 	if q == nil {
 		return false

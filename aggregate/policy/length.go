@@ -2,8 +2,8 @@ package policy
 
 import "strings"
 
-// findLongStatement returns the first line of a policy that is longer than maxStatementText, or 0
-// if there is none. Comments and white space do not count.
+// findLongStatement returns the starting line of the first policy that is longer than
+// maxStatementText, or 0 if there is none. Comments and white space do not count toward the length.
 func findLongStatement(text string) (line int) {
 	start, size := 0, 0
 	for i := 0; i < len(text); {

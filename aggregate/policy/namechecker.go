@@ -13,7 +13,7 @@ import (
 
 var roles = []string{string(events.RoleProducer), string(events.RoleApprover), string(events.RoleOperator), string(events.RoleAuditor), string(events.RoleExecutor)}
 
-// A nameChecker verifies that the names in policies exist (P4).
+// A nameChecker verifies that every name used in a policy refers to something that exists (P4).
 type nameChecker struct {
 	text string
 	// nil for a policy from the log, whose operations and attributes are not checked
@@ -21,7 +21,7 @@ type nameChecker struct {
 	faults     Faults
 }
 
-// A policySpan is a policy and the offset at which its source ends.
+// A policySpan pairs a policy with the end offset of the policy's source text.
 type policySpan struct {
 	*cedar.Policy
 	end int
@@ -126,8 +126,8 @@ func (v *nameChecker) checkEntity(p policySpan, uid types.EntityUID) {
 	}
 }
 
-// lineOf tries the given words in order, and returns the line of the first one that occurs in the
-// policy. If none occurs, it returns the policy's first line.
+// lineOf searches the policy for each of the given words in turn, and returns the line of the first
+// match. If no word occurs, it returns the policy's first line.
 func (v *nameChecker) lineOf(p policySpan, words ...string) int {
 	begin := p.Position()
 	if begin.Offset > p.end || p.end > len(v.text) {

@@ -23,8 +23,8 @@ func isPrintableASCII(s string) bool {
 }
 
 // Legible escapes s for display to an approver. It writes \u{…} for invisible characters, unusual
-// spaces, unassigned code points and sequences that are not in Unicode's composed form (NFC).
-// Different strings then look different, except for homoglyphs from other scripts.
+// spaces, unassigned code points and sequences that are not in Unicode's composed form (NFC). As a
+// result, distinct strings are visually distinct, except for homoglyphs from other scripts.
 func Legible(s string) string {
 	if isPrintableASCII(s) {
 		return s
@@ -86,8 +86,8 @@ func normalizeFragment(s string) string {
 	}, s))
 }
 
-// normalizeTarget normalizes a resource, in which misleading characters are percent-encoded (see
-// operation.Contract.Resource).
+// normalizeTarget is like [normalizeText] for a resource name, in which misleading characters are
+// percent-encoded (see operation.Contract.Resource).
 func normalizeTarget(s string) string {
 	var out strings.Builder
 	for i := 0; i < len(s); {

@@ -7,11 +7,13 @@ import (
 	"github.com/cedar-policy/cedar-go/types"
 )
 
-// JSON has one type for 20000 and 20000.5, so policies compare numbers by value, regardless of
-// type. Each value has a single representation, so equality, sets and records need no special
-// cases: a Long if it is an integer, a Decimal if it fits, and otherwise a [bigNumber].
+// JSON uses the same type for 20000 and 20000.5, so policies compare numbers by value, regardless
+// of their Cedar type. Each value has a single representation: a Long for an integer, a Decimal for
+// a fraction that fits, and otherwise a [bigNumber]. Equality, sets and records therefore need no
+// special cases.
 
-// A bigNumber is a number that no Cedar type can represent. String functions see its text.
+// A bigNumber is a number that no Cedar type can represent. String functions operate on its decimal
+// representation.
 type bigNumber struct {
 	text
 	exact *big.Rat // nil for a string that is used as a lookup key in a set of numbers
@@ -80,7 +82,7 @@ func numberFrom(r *big.Rat) (types.Value, bool) {
 	return bigNumber{text(exact), r}, len(exact) <= maxDigits
 }
 
-// maxDigits limits the result of arithmetic, in characters.
+// maxDigits is the maximum length of an arithmetic result, in characters.
 const maxDigits = 64
 
 // orderedValue is implemented by Cedar's ordered types.

@@ -24,8 +24,8 @@ func (x *evaluation) variable(name string) types.Value {
 	}
 }
 
-// member reads an attribute, and fails if it is absent. The error is marked foreign if the
-// operation can never have the attribute.
+// member reads an attribute, and fails if the attribute is absent. The error has `foreign` set if
+// the operation can never have the attribute.
 func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *evalError) {
 	if isContext(n.Arg) {
 		v, ok := x.requestEnv.member(n.Value)
@@ -58,7 +58,7 @@ func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *evalError) {
 	return nil, &evalError{message: strings.Join(path, ".") + " is absent", foreign: foreign}
 }
 
-// isForeign reports whether no request for the operation can have the member.
+// isForeign reports whether the named attribute can never occur in a request for the operation.
 func (x *evaluation) isForeign(of, name string) bool {
 	switch {
 	case x.singleOperation:
@@ -119,7 +119,8 @@ func (x *evaluation) is(n ast.NodeTypeIs) (types.Value, *evalError) {
 	return types.Boolean(uid.Type == n.EntityType), f
 }
 
-// in tests whether an entity or one of its parents matches. Only the principal has parents.
+// in evaluates Cedar's `in` operator, which tests an entity and its parents. Only the principal has
+// parents.
 func (x *evaluation) in(n ast.BinaryNode) (types.Value, *evalError) {
 	uid, f := x.entity(n.Left)
 	if f != nil {
@@ -228,7 +229,8 @@ func setContains(set types.Set, item types.Value) bool {
 // decimalComparisons maps Cedar's decimal methods to operators, so that they work on any number.
 var decimalComparisons = map[types.Path]string{"lessThan": "<", "lessThanOrEqual": "<=", "greaterThan": ">", "greaterThanOrEqual": ">="}
 
-// call evaluates an extension function, using Cedar for all but the comparisons.
+// call evaluates an extension function. Decimal comparisons are evaluated here, and all other
+// functions are delegated to Cedar.
 func (x *evaluation) call(n ast.NodeTypeExtensionCall) (types.Value, *evalError) {
 	args, f := x.values(n.Args)
 	if f != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Limits on the size of a WebAuthn field, in bytes, and on RSA keys, in bits.
+// Size limits for WebAuthn fields (in bytes) and RSA keys (in bits).
 const (
 	maxWebAuthn = 4 << 10
 	minRSA      = 2048
@@ -33,7 +33,8 @@ const (
 	minAuthDataSize = flagsOffset + 1 + 4
 )
 
-// errBase64URL is returned for a member that is not encoded as browsers encode it.
+// errBase64URL is returned for a field that is not in the unpadded base64url encoding that browsers
+// use.
 var errBase64URL = errors.New("must be base64url without padding, as returned by PublicKeyCredential.toJSON")
 
 // CheckPasskey returns an error if a passkey is malformed or uses an algorithm other than ES256,
@@ -50,7 +51,7 @@ func CheckPasskey(p events.Passkey) error {
 	return err
 }
 
-// hostOf returns the host of an origin. An origin must not have a path.
+// originHost returns the host of an origin. It fails if the origin has a path.
 func hostOf(origin string) (string, error) {
 	at, err := url.Parse(origin)
 	if err != nil || at.Host == "" || at.Scheme+"://"+at.Host != origin || at.Scheme != "https" && at.Scheme != "http" {
@@ -88,8 +89,8 @@ func parsePasskeyKey(text string) (crypto.PublicKey, error) {
 	return nil, unknown
 }
 
-// VerifyPasskey verifies that a passkey signed text on its registered origin, and that the device
-// verified the user (WebAuthn, section 7.2). It depends only on its arguments.
+// VerifyPasskey verifies that a passkey signed text on the passkey's registered origin, and that
+// the device verified the user (WebAuthn, section 7.2). The result depends only on the arguments.
 func VerifyPasskey(text string, w events.WebAuthn, p events.Passkey) error {
 	if w.CredentialID != p.ID {
 		return errors.New("webauthn.credential_id: not one of the signer's passkeys")
@@ -145,7 +146,8 @@ func checkClientData(client []byte, wantType, text, origin string) error {
 	return nil
 }
 
-// Challenge returns the WebAuthn challenge for text, which is its SHA-256 in base64url.
+// Challenge returns the WebAuthn challenge for text, which is the base64url-encoded SHA-256 of the
+// text.
 func Challenge(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return base64.RawURLEncoding.EncodeToString(sum[:])

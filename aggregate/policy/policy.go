@@ -39,12 +39,13 @@ const (
 	typeAction    = "Action"
 )
 
-// Limits of a policy file, in bytes.
+// Size limits for a policy file, in bytes.
 const (
 	maxPolicyBytes = 1 << 20 // the source is stored in a single log entry
-	// maxStatementText limits one permit or forbid, which also bounds the parser's recursion.
+	// maxStatementText limits the size of one `permit` or `forbid` statement, which also bounds the
+	// parser's recursion depth.
 	maxStatementText = 48 << 10
-	// MaxTextBeforeFormat3 is the longest policy that readers of log formats 1 and 2 accept.
+	// MaxTextBeforeFormat3 is the maximum policy size that readers of log formats 1 and 2 accept.
 	MaxTextBeforeFormat3 = 48 << 10
 )
 
@@ -52,14 +53,15 @@ const (
 // allows nothing.
 type Policy struct {
 	policies        sortedPolicies
-	hasUnnormalized bool // it contains strings that normalization changes (P8)
-	readsGuarantees bool // it reads context.supports
+	hasUnnormalized bool // the policy contains strings that are not normalized (P8)
+	readsGuarantees bool // the policy reads context.supports
 
 	quorums      map[string]Quorum // by policy ID
 	quorumFaults Faults
 }
 
-// sortedPolicies lists policies by ID, because Cedar's policy set iterates in random order.
+// sortedPolicies is a list of policies sorted by ID. It is needed because Cedar's policy set
+// iterates in random order.
 type sortedPolicies []namedPolicy
 
 type namedPolicy struct {
@@ -86,9 +88,10 @@ type Operation struct {
 	Units   []events.Unit // cost units
 }
 
-// Parse parses a policy file. The error is of type [Faults]. If operations is nil, the source comes
-// from the log and is not checked against any operations, so that every reader gets the same
-// result. Otherwise it is a proposal, and every name in it must exist (P4).
+// Parse parses a policy file. The error is of type [Faults]. If `operations` is nil, the source is
+// treated as a logged policy and is not checked against any operations, so that every reader gets
+// the same result. Otherwise the source is a proposed policy, and every name that it uses must
+// exist (P4).
 func Parse(text []byte, operations []Operation) (*Policy, error) {
 	if len(text) > maxPolicyBytes {
 		return nil, Faults{{Says: fmt.Sprintf("the policy file is longer than %d bytes (1 MiB); combine similar policies", maxPolicyBytes)}}
@@ -105,8 +108,8 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		return nil, faults
 	}
 	if len(list) == 0 && operations != nil {
-		// An editor may briefly empty the file while saving, and that must not cancel pending
-		// effects.
+		// An editor may briefly leave the file empty while saving. Accepting an empty policy would
+		// cancel the pending effects.
 		return nil, Faults{{Says: "the file contains no policy; to deny everything, write an explicit \"forbid\" policy"}}
 	}
 	out := &Policy{policies: make(sortedPolicies, len(list))}
@@ -148,7 +151,7 @@ func (p *Policy) Line(id string) int {
 }
 
 // ReadsGuarantees reports whether any policy reads context.supports. That attribute does not exist
-// in log format 1, so Cedar would skip such a policy, even a `forbid`.
+// in log format 1, where Cedar would skip such a policy, even a `forbid`.
 func (p *Policy) ReadsGuarantees() bool { return p.readsGuarantees }
 
 // Len returns the number of policies.
@@ -162,8 +165,8 @@ func endOf(list cedar.PolicyList, i, length int) int {
 	return length
 }
 
-// unexpectedToken matches Cedar's error for a missing token, which includes the token that it
-// found.
+// unexpectedToken matches Cedar's error message for a missing token, and captures the token that
+// was found instead.
 var unexpectedToken = regexp.MustCompile(`(?s)^(\d+) ".*": (?:exact )?got (.*) want (\S+)$`)
 
 // rewordMissingToken rewrites Cedar's error for a missing token. It returns other messages

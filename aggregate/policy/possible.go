@@ -17,8 +17,8 @@ func newUndecidedError() *evalError {
 }
 
 // Possible reports whether the policy might allow some request for an operation. It ignores the
-// target, task, payload and subject of r, and uses only the unit names of its cost. The result is
-// conservative: if it is false, every such request is denied.
+// target, task, payload and subject of r, and uses only the unit names of r's cost. The analysis is
+// conservative: a false result guarantees that every such request is denied.
 func (p *Policy) Possible(r Request) bool {
 	if p == nil {
 		return false

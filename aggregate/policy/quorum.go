@@ -11,12 +11,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// MaxApprovals is the largest value of @approvals.
+// MaxApprovals is the maximum allowed value of @approvals.
 const MaxApprovals = 16
 
-// A Quorum is the requirement that a `forbid` policy declares with @approvals and @approvers. An
-// effect that matches the policy is permitted only after Count distinct members of Group have
-// approved it.
+// A Quorum is the approval requirement that a `forbid` policy declares with @approvals and
+// @approvers. An effect that matches the policy is permitted only after approval by Count distinct
+// members of Group.
 type Quorum struct {
 	Policy string // ID of the `forbid` policy
 	Count  int
@@ -31,8 +31,8 @@ func (q Quorum) Includes(u events.User) bool {
 // HasQuorums reports whether any policy has @approvals or @approvers, valid or not.
 func (p *Policy) HasQuorums() bool { return p != nil && len(p.quorums)+len(p.quorumFaults) > 0 }
 
-// CheckQuorums returns [Faults] for the invalid uses of @approvals and @approvers, or nil. [Parse]
-// accepts them, because they were ordinary annotations before log format 3.
+// CheckQuorums returns [Faults] for any invalid uses of @approvals and @approvers, or nil. [Parse]
+// accepts invalid uses, because these annotations had no special meaning before log format 3.
 func (p *Policy) CheckQuorums() error {
 	if p == nil || len(p.quorumFaults) == 0 {
 		return nil
@@ -54,7 +54,8 @@ func (p *Policy) Quorums(commit Decision) (all []Quorum) {
 	return all
 }
 
-// UnmetQuorums returns a fault for each quorum for which no tenant has enough approvers in users.
+// UnmetQuorums returns a fault for each quorum that no tenant has enough approvers to meet, given
+// the user list.
 func (p *Policy) UnmetQuorums(users []events.User) (faults Faults) {
 	for _, n := range p.policies {
 		q, isQuorum := p.quorums[string(n.id)]

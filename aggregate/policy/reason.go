@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Reason joins the @reason annotations of the policies with the given IDs, in that order. It
-// returns "" if none of them has one.
+// Reason joins the @reason annotations of the policies with the given IDs, in the order given. It
+// returns "" if none of the policies has a reason.
 func (p *Policy) Reason(ids []string) string {
 	var texts []string
 	for _, id := range ids {
@@ -25,10 +25,10 @@ func (p *Policy) Reason(ids []string) string {
 // that the refusal fits into the space that the ledger reserves for an effect's final event.
 const maxRefusalBytes = 1024
 
-// Refusal returns the `forbid` policies that refuse an effect, with their reasons, in the form that
-// the log stores. It returns nil if there are none. Set approvable to false if an approval is no
-// longer possible, as for an effect that the policy has already permitted. Refusal ignores
-// r.Action.
+// Refusal returns the `forbid` policies that refuse an effect, with their reasons, in the form
+// stored in the log. It returns nil if there are none. Set `approvable` to false if an approval is
+// no longer possible, for example because the policy has already permitted the effect. Refusal
+// ignores r.Action.
 func (p *Policy) Refusal(r Request, approvable bool) *events.Refusal {
 	var ids []string
 	for _, step := range p.Steps(r) {
@@ -54,7 +54,7 @@ func (p *Policy) Refusal(r Request, approvable bool) *events.Refusal {
 	return out
 }
 
-// truncateEncoded is like [truncate], but the limit applies to the text as escaped in JSON.
+// truncateEncoded is like [truncate], but the limit applies to the JSON-escaped text.
 func truncateEncoded(text string, limit int) string {
 	size := 0
 	for i, r := range text {
@@ -78,7 +78,7 @@ func encodedLength(text string) int {
 	return length
 }
 
-// truncate shortens text to limit bytes and an ellipsis.
+// truncate shortens text that is longer than `limit` bytes, and appends an ellipsis.
 func truncate(text string, limit int) string {
 	if len(text) <= limit {
 		return text

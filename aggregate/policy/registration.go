@@ -7,16 +7,17 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Layout of the new credential in authenticator data. It follows the counter and the AAGUID.
+// Layout of the credential data in authenticator data. The credential follows the signature counter
+// and the AAGUID.
 const (
 	hasCredential    = 0x40
 	idLengthOffset   = minAuthDataSize + 16
 	credentialOffset = idLengthOffset + 2
 )
 
-// Registered validates a passkey registration for origin whose challenge is the SHA-256 of text
-// (WebAuthn, section 7.1), and returns the new passkey. It checks neither attestation nor the
-// signature in w.
+// Registered validates a passkey registration and returns the new passkey (WebAuthn, section 7.1).
+// The registration must be for `origin`, and its challenge must be the SHA-256 of `text`. Neither
+// the attestation nor the signature in w is checked.
 func Registered(text string, w events.WebAuthn, publicKey, origin string) (events.Passkey, error) {
 	host, err := hostOf(origin)
 	if err != nil {
@@ -40,12 +41,12 @@ func Registered(text string, w events.WebAuthn, publicKey, origin string) (event
 	if err := checkAuthenticator(data, host); err != nil {
 		return p, err
 	}
-	id, _ := fromBase64URL(p.ID) // CheckPasskey has validated it
+	id, _ := fromBase64URL(p.ID) // CheckPasskey has already validated the ID
 	if data[flagsOffset]&hasCredential == 0 || len(data) < credentialOffset+len(id) || int(binary.BigEndian.Uint16(data[idLengthOffset:])) != len(id) ||
 		string(data[credentialOffset:credentialOffset+len(id)]) != string(id) {
 		return p, errors.New("webauthn.authenticator_data: does not contain the credential specified by credential_id")
 	}
-	key, _ := parsePasskeyKey(p.PublicKey) // CheckPasskey has parsed it
+	key, _ := parsePasskeyKey(p.PublicKey) // CheckPasskey has already validated the key
 	if !isCOSEKey(data[credentialOffset+len(id):], key) {
 		return p, errors.New("public_key: does not match the key in webauthn.authenticator_data")
 	}

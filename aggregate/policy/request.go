@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// JSON encodes the request for the log, in Cedar's JSON form and canonically. It includes the
-// principal's parents, so that the decision can be repeated.
+// JSON encodes the request for the log, as canonical JSON in Cedar's request format. The encoding
+// includes the principal's parents, so that the decision can be reproduced.
 func (r Request) JSON() events.Raw {
 	costs := r.Context.MaxCost
 	if costs == nil {
@@ -21,7 +21,7 @@ func (r Request) JSON() events.Raw {
 		Resource:  entity{typeOperation, string(r.Operation)},
 		Context: loggedContext{
 			Target: r.Context.Target, Task: r.Context.Task, Version: r.Context.Version, MaxCost: costs, Subject: r.Context.Subject,
-			// the only members that a policy can read
+			// the only fields that a policy can read
 			Auth:    events.Auth{Source: r.Context.Auth.Source, Strength: r.Context.Auth.Strength},
 			Payload: toCedarObject(r.Context.Fields()), Supports: r.Context.Supports,
 		},

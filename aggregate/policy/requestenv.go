@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// requestViews contains a request with its literal strings. If normalization changes any string in
-// the policy or the request, it also contains a normalized copy.
+// requestViews contains up to two views of a request. The first view has the literal strings. The
+// second view has normalized strings, and exists only if normalization changes a string in the
+// policy or the request.
 type requestViews struct {
 	literal, folded *requestEnv
 	hasUnnormalized bool // the policy contains a string that normalization changes
@@ -32,20 +33,20 @@ func (r *requestViews) each(f func(*requestEnv) bool) {
 	}
 }
 
-// A requestEnv exposes a request to conditions.
+// A requestEnv is the environment through which policy conditions read a request.
 type requestEnv struct {
 	request                        *Request
 	conv                           *converter
 	principal                      principalEntity
 	principalUID, action, resource types.Value
-	// no request for the operation can have this payload field
+	// reports whether the operation can never have the payload field
 	lacks func(field string) bool
-	// the operation never has a cost in this unit
+	// reports whether the operation never has a cost in the unit
 	free   func(unit string) bool
 	folded bool // strings are normalized (P8)
 	// nil until a condition reads the whole context, which is rare
 	context types.Value
-	// cache of context members; nil for an absent member
+	// cache of context fields; nil for an absent field
 	cache map[types.String]types.Value
 }
 
@@ -67,8 +68,8 @@ func (q *requestEnv) fullContext() types.Value {
 	return q.context
 }
 
-// member returns one member of the context, or false if it is absent. Members are converted lazily,
-// because most conditions read only one or two.
+// member returns one field of the context, or false if the field is absent. Fields are converted
+// lazily, because most conditions read only one or two.
 func (q *requestEnv) member(name types.String) (types.Value, bool) {
 	if all, ok := q.context.(types.Record); ok {
 		return all.Get(name)
@@ -83,7 +84,7 @@ func (q *requestEnv) member(name types.String) (types.Value, bool) {
 	return v, v != nil
 }
 
-// contextMembers lists the members of the context.
+// contextFields lists the fields of the context record.
 var contextMembers = [...]types.String{"target", "task", "version", "max_cost", "auth", "payload", "supports", "subject"}
 
 func (as *converter) context(c *Context) types.Record {
@@ -96,7 +97,7 @@ func (as *converter) context(c *Context) types.Record {
 	return types.NewRecord(all)
 }
 
-// member converts one member of the context. It returns nil if the member is absent.
+// member converts one field of the context. It returns nil if the field is absent.
 func (as *converter) member(c *Context, name types.String) types.Value {
 	switch name {
 	case "target":
@@ -139,10 +140,11 @@ func (as *converter) target(s string) types.String {
 	return seen
 }
 
-// A converter converts request values to Cedar values, and normalizes strings if folded is set.
+// A converter converts request values to Cedar values. If `folded` is set, it also normalizes
+// strings.
 type converter struct {
 	folded  bool
-	differs bool // normalization changes some string that was converted
+	differs bool // at least one converted string is not normalized
 }
 
 func (as *converter) text(s string) types.String {
@@ -193,7 +195,7 @@ func (as *converter) record(m map[string]any) types.Record {
 	return types.NewRecord(out)
 }
 
-// numberOfFloat returns the number that the shortest decimal representation of f denotes.
+// numberFromFloat converts f to a Cedar number, using the shortest decimal representation of f.
 func numberOfFloat(f float64) (types.Value, bool) {
 	if math.IsNaN(f) || math.IsInf(f, 0) {
 		return nil, false

@@ -13,13 +13,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Signed is a statement with its signature, as it appears in a request.
+// Signed is a statement together with its signature, in the form used in requests.
 type Signed struct {
 	Statement string // canonical text
 	Signature string // Ed25519 signature of the text, in base64
 	PublicKey string // the user's nkey ("U…"), or the public key of the passkey that signed
 
-	// WebAuthn is set instead of Signature if a passkey signed.
+	// WebAuthn is set instead of Signature if the statement was signed with a passkey.
 	WebAuthn *events.WebAuthn `json:",omitzero"`
 	// Batch is the batch statement that the passkey signed instead of Statement, if any.
 	Batch string `json:",omitzero"`
@@ -46,7 +46,7 @@ func Sign(seed []byte, text string) (Signed, error) {
 	return Signed{Statement: text, Signature: base64.StdEncoding.EncodeToString(signature), PublicKey: public}, nil
 }
 
-// Keys are the signing keys that the log has registered for a user.
+// Keys contains the signing keys that are registered for a user in the log.
 type Keys struct {
 	Public   string           // the nkey
 	Passkeys []events.Passkey // always empty in log format 1
@@ -61,8 +61,8 @@ func (k Keys) passkey(id string) (events.Passkey, bool) {
 	return k.Passkeys[i], true
 }
 
-// By returns s as the log stores it. A request contains only the ID of the passkey that signed, so
-// By adds its public key.
+// By returns s in the form stored in the log. A request identifies the signing passkey only by ID,
+// so By adds the passkey's public key from k.
 func (s Signed) By(k Keys) Signed {
 	if s.WebAuthn != nil {
 		p, _ := k.passkey(s.WebAuthn.CredentialID)
@@ -71,8 +71,8 @@ func (s Signed) By(k Keys) Signed {
 	return s
 }
 
-// Named returns the keys that the signature itself specifies. Only the log can confirm who owns
-// them.
+// Named returns the keys that are embedded in s. Ownership of these keys can be confirmed only from
+// the log.
 func (s Signed) Named() Keys {
 	if s.WebAuthn == nil {
 		return Keys{Public: s.PublicKey}
@@ -129,8 +129,9 @@ func VerifySettlement(s Signed, keys Keys, want Settlement) (Settlement, error) 
 	return got, nil
 }
 
-// checkNonce requires a nonce in a statement that a passkey signs, so that the challenge is
-// unpredictable. Other statements must not have one, because earlier versions cannot parse it.
+// checkNonce requires a nonce in a statement that is signed with a passkey, so that the challenge
+// is unpredictable. Other statements must not have a nonce, because earlier versions cannot parse
+// that field.
 func (s Signed) checkNonce(nonce string) error {
 	switch {
 	case s.WebAuthn == nil && nonce != "":

@@ -10,11 +10,12 @@ import (
 // by the sum of its items, so an array such as [[1,9],[2,8],…] takes quadratic time.
 const maxComparisons = 500_000
 
-// ErrTooComplex is returned for exposed fields that would make every decision about them slow.
+// ErrTooComplex is returned if a payload's exposed fields are so complex that every policy decision
+// about the payload would be slow.
 var ErrTooComplex = errors.New("the exposed fields are too complex for the policy; send fewer array items")
 
-// CheckFields returns [ErrTooComplex] if building the sets in the exposed fields of a payload
-// exceeds a fixed number of comparisons. The result depends only on the fields.
+// CheckFields returns [ErrTooComplex] if converting a payload's exposed arrays to Cedar sets
+// requires more than a fixed number of comparisons. The result depends only on the fields.
 func CheckFields(fields map[string]any) error {
 	if !hasArray(fields) {
 		return nil
@@ -47,7 +48,8 @@ type comparisonMeter struct {
 	left int
 }
 
-// value returns the Cedar value of v, or nil if it has none, and the number of values in v.
+// value converts v to a Cedar value, and also returns the number of values that v contains. The
+// Cedar value is nil if v cannot be converted.
 func (m *comparisonMeter) value(v any) (types.Value, int) {
 	size := 1
 	switch v := v.(type) {

@@ -31,7 +31,7 @@ type Statement struct {
 	IssuedAt      events.Instant       `json:"issued_at"`
 	// the controls that an approval overrides; since log format 3
 	Lifts *events.Lifts `json:"lifts,omitzero"`
-	// 32 random bytes; only if a passkey signs
+	// 32 random bytes; set only when signing with a passkey
 	Nonce string `json:"nonce,omitzero"`
 }
 
@@ -48,7 +48,7 @@ type Settlement struct {
 	Nonce          string          `json:"nonce,omitzero"` // as in [Statement]
 }
 
-// Text returns the canonical text, which is signed and which [ParseStatement] parses.
+// Text returns the canonical text to sign. [ParseStatement] is its inverse.
 func (s Statement) Text() string {
 	if s.MaxCost == nil {
 		s.MaxCost = events.Amounts{}
@@ -59,7 +59,7 @@ func (s Statement) Text() string {
 // SHA256 returns the digest of the canonical text.
 func (s Statement) SHA256() events.Digest { return events.DigestBytes([]byte(s.Text())) }
 
-// Text returns the canonical text, which is signed and which [ParseSettlement] parses.
+// Text returns the canonical text to sign. [ParseSettlement] is its inverse.
 func (s Settlement) Text() string { return string(events.CanonicalOf(s)) }
 
 // SHA256 returns the digest of the canonical text.
@@ -88,8 +88,7 @@ var errNotCanonical = errors.New("the statement is not in canonical form")
 // maxStatement is the maximum size of a statement, in bytes.
 const maxStatement = 16 << 10
 
-// parse decodes text and rejects unknown members. The caller must check that text is canonical
-// (P5).
+// parse decodes text and rejects unknown fields. The caller must check that text is canonical (P5).
 func parse[S any](text string) (S, error) {
 	var s S
 	if len(text) > maxStatement {

@@ -1,13 +1,14 @@
 package policy
 
-// A Step is the decision for one action.
+// A Step is the policy's decision for one action.
 type Step struct {
 	Action string
 	Decision
 }
 
-// Steps evaluates the actions for a prepared effect in order: commit and, if that is denied,
-// request_approval (SPEC 11). It ignores r.Action. The last step determines the result.
+// Steps evaluates the policy for a prepared effect: first the action "commit" and, if that is
+// denied, the action "request_approval" (SPEC 11). It ignores r.Action. The last step determines
+// the result.
 func (p *Policy) Steps(r Request) []Step {
 	var out []Step
 	for _, action := range []string{ActionCommit, ActionRequestApproval} {

@@ -27,7 +27,8 @@ func readsSupports(tree *ast.Policy) (reads bool) {
 	return reads
 }
 
-// checkGuarantee rejects a test for an unknown guarantee, because no contract could provide it.
+// checkGuarantee rejects a condition that tests for an unknown guarantee, because no contract could
+// satisfy the condition.
 func (v *nameChecker) checkGuarantee(p policySpan, n ast.IsNode) {
 	sides, operator := operands(n)
 	if !strings.HasPrefix(operator, "contains") || !isContextSupports(sides.Left) {

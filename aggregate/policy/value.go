@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Cedar has no null and no floating point. Null members are omitted. A fraction becomes a decimal
-// if it has at most four digits after the point, and a string otherwise.
+// Cedar has neither null nor floating point. Null fields are omitted. A fraction becomes a decimal
+// if it has at most four decimal places, and a string otherwise.
 
 // valueOf converts a JSON value to a Cedar value. It returns false for null and for non-JSON
 // values.
@@ -62,6 +62,6 @@ func numberOf(f float64) (types.Value, bool) {
 	return types.String(events.CanonicalOf(f)), true
 }
 
-// decimalText returns the shortest representation of f without an exponent. It is a valid Cedar
-// decimal if it has one to four digits after the point.
+// decimalText returns the shortest representation of f without an exponent. The result is a valid
+// Cedar decimal if it has one to four decimal places.
 func decimalText(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }

@@ -16,9 +16,9 @@ type Payload interface {
 	TypeOf(field string) string // JSON Schema type; empty if there is none or more than one
 }
 
-// Warnings returns the places where a valid policy may not do what its author intends: strings with
-// invisible or decomposed characters, conditions that cannot be evaluated for some requests, and
-// comparisons that are never true. payloads[i] describes operations[i].
+// Warnings reports constructs in a valid policy that may not do what the author intends: strings
+// with invisible or decomposed characters, conditions that cannot be evaluated for some requests,
+// and comparisons that are never true. payloads[i] describes operations[i].
 func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 	var out Faults
 	for _, n := range p.policies {
@@ -79,7 +79,7 @@ func isSingleOperation(scope ast.IsScopeNode) bool {
 }
 
 // unsafeReads describes the payload fields that a policy reads without a `has` test, and the
-// non-numeric fields that it compares as numbers.
+// non-numeric fields that the policy compares as numbers.
 func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field string) bool) []string {
 	var tested, out []string
 	each := func(f func(ast.IsNode)) {
@@ -120,7 +120,7 @@ func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field 
 	return out
 }
 
-// typeMismatches describes the payload fields that a policy compares with a constant of another
+// typeMismatches describes the payload fields that a policy compares with a constant of a different
 // type.
 func typeMismatches(tree *ast.Policy, payload Payload) (out []string) {
 	compare := func(a, b ast.IsNode) {

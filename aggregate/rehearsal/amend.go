@@ -12,7 +12,7 @@ import (
 // minutes after [Start].
 var Zones = map[string]*time.Location{"UTC": time.UTC, "Odd": time.FixedZone("Odd", -20*60), "East": time.FixedZone("East", 5*3600+45*60)}
 
-// Amend converts a request into a command, as an endpoint does for a task without a time zone.
+// Amend converts a request into a command, as the endpoint would for a task without a time zone.
 func Amend(c aggregate.Caller, r wire.TaskAmendRequest) aggregate.AmendTask {
 	cmd := aggregate.AmendTask{Caller: c, Request: r, Location: Zones[r.Timezone]}
 	if r.ExpiresAt != "" {
@@ -24,7 +24,7 @@ func Amend(c aggregate.Caller, r wire.TaskAmendRequest) aggregate.AmendTask {
 	return cmd
 }
 
-// Amending returns a random amendment, which may be invalid.
+// Amending returns a random AmendTask command, which may be invalid.
 func (w *Walker) Amending() aggregate.Command {
 	r := wire.TaskAmendRequest{TaskID: []events.TaskID{"t", "t", "t", "child", "child", "grandchild", w.briefTask()}[w.Pick(7)]}
 	task, who := w.State.Task("main", r.TaskID), w.pickOperator()
@@ -63,8 +63,8 @@ func (w *Walker) Amending() aggregate.Command {
 	return cmd
 }
 
-// limits returns a random variation of a task's limits, which keeps most of them and adds or
-// changes one.
+// limits returns a random variation of a task's limits, in which most limits are kept and one is
+// added or changed.
 func (w *Walker) limits(task *aggregate.Task) *[]events.TaskLimit {
 	l := events.TaskLimit{Unit: "usd_cents", Max: []int64{100, 205, 1000, 6000}[w.Pick(4)],
 		Window: []events.Window{"3s", "90s", "10m", events.WindowHour, events.WindowDay}[w.Pick(5)],

@@ -21,12 +21,12 @@ permit(principal in Role::"producer", action in [Action::"commit", Action::"requ
 forbid(principal, action == Action::"commit", resource == Operation::"bill") when { context.max_cost.usd_cents > 100 };
 `
 
-// BillWithin is how long a successful effect of version 1 or 2 of [Bill] holds its business key.
+// BillWithin is how long a successful effect holds its business key in versions 1 and 2 of [Bill].
 const BillWithin = 2 * time.Minute
 
 // Bill returns a version of the operation "bill", which is like [RetryingCharge] but uses the
-// account as its business key. Version 1 refuses duplicates, and version 2 requires an approval for
-// them. Version 3 refuses duplicates, and its successful effects hold their keys forever.
+// account as the business key. Version 1 refuses duplicates. Version 2 requires an approval for
+// duplicates. Version 3 refuses duplicates and never releases the key of a successful effect.
 func Bill(version int64) *operation.Contract {
 	unique := map[int64]string{1: ", within: 2m", 2: ", within: 2m, duplicate: approval"}[version]
 	text := strings.Replace(RetryingCharge().Text, "name: charge\nversion: 3\n", fmt.Sprintf("name: bill\nversion: %d\n", version), 1)

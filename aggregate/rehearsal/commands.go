@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// OpenTask returns a command that opens a task for one day.
+// OpenTask returns a command that opens a task that expires after one day.
 func (w *World) OpenTask(c aggregate.Caller, id, parent events.TaskID, budgets events.Amounts, holders ...aggregate.Caller) aggregate.OpenTask {
 	cmd := aggregate.OpenTask{Caller: c, ExpiresAt: Start.Add(24 * time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: id, Parent: parent, Budgets: budgets}}
@@ -80,8 +80,8 @@ func (w *World) Admit(c aggregate.Caller, id events.EffectID) aggregate.Admit {
 	return aggregate.Admit{Caller: c, Request: r}
 }
 
-// statement builds an approval statement from the specification, independently of the code that
-// verifies it.
+// statement builds an approval statement as the specification describes it, independently of the
+// verification code.
 func (w *World) statement(c aggregate.Caller, id events.EffectID, decision string) map[string]any {
 	text := map[string]any{"v": 1, "ledger_id": LedgerID, "effect_id": id, "decision": decision, "approver": c.Actor(), "issued_at": w.At}
 	if e := w.State.Effect(id); e != nil {
@@ -95,7 +95,8 @@ func (w *World) statement(c aggregate.Caller, id events.EffectID, decision strin
 	return text
 }
 
-// Signed returns a signed statement about an effect. It applies changes before signing.
+// Signed returns a signed statement about an effect. The `changes` functions modify the statement
+// before it is signed.
 func (w *World) Signed(c aggregate.Caller, id events.EffectID, decision string, changes ...func(map[string]any)) policy.Signed {
 	statement := w.statement(c, id, decision)
 	for _, change := range changes {
@@ -116,7 +117,7 @@ func (w *World) Deny(c aggregate.Caller, id events.EffectID) aggregate.Deny {
 	return aggregate.Deny{Caller: c, EffectID: id, Signed: w.Signed(c, id, "deny")}
 }
 
-// Nonce returns the nonce of the claim on an effect.
+// Nonce returns the claim nonce that tests use for an effect.
 func Nonce(id events.EffectID) string { return "nonce of " + string(id) }
 
 // intent returns the intent digest of an effect, or "".
@@ -143,7 +144,8 @@ func (w *World) Abandon(id events.EffectID) aggregate.Abandon {
 	return aggregate.Abandon{EffectID: id, IntentSHA256: w.intent(id), Detail: "a secret is missing"}
 }
 
-// Report returns a report of the claimed send. An empty outcome means a timeout.
+// Report returns a command that reports the result of a claimed send. An empty outcome simulates a
+// timeout.
 func (w *World) Report(id events.EffectID, o events.Outcome, cost events.Amounts) aggregate.Report {
 	r := aggregate.Result{Outcome: o, Reason: events.ReasonClassified, Cost: cost, Evidence: events.Evidence{Source: "adapter", At: w.At, Status: 200}}
 	if o == events.OutcomeUnknown {

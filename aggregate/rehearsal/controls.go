@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The approvers that [Committee] adds. Ann and Ben are in the group finance, Cal is in legal, and
-// Dee is in both.
+// These are the approvers in [Committee]. Ann and Ben are in the group "finance", Cal is in
+// "legal", and Dee is in both.
 var (
 	Ann = aggregate.Caller{Tenant: "main", Principal: "ann"}
 	Ben = aggregate.Caller{Tenant: "main", Principal: "ben"}
@@ -19,7 +19,7 @@ var (
 	Dee = aggregate.Caller{Tenant: "main", Principal: "dee"}
 )
 
-// Committee returns the entries of Ann, Ben, Cal and Dee for a user list.
+// Committee returns the user list entries for Ann, Ben, Cal and Dee.
 func Committee() []events.User {
 	row := func(c aggregate.Caller, groups ...string) events.User {
 		public, _ := Key(c).PublicKey()
@@ -53,7 +53,7 @@ func (w *World) AddControls() *World {
 	return w
 }
 
-// annsPhone is Ann's device, which is registered and removed from time to time.
+// annsPhone is Ann's passkey device, which the walker occasionally registers and removes.
 var annsPhone = NewDevice("ann's phone", "https://ledger.example.org")
 
 // withControls returns either c or a random command that exercises pauses or multiple approvers. If
@@ -109,7 +109,8 @@ func (w *Walker) pauseScope() wire.PauseScope {
 		{Principal: "other"}, {Operation: "none"}}[w.Pick(8)]
 }
 
-// renamedAnn is the name under which Ann occasionally appears, with the same identity.
+// renamedAnn is a second name for Ann's identity. The walker occasionally uses it to simulate a
+// rename.
 var renamedAnn = aggregate.Caller{Tenant: "main", Principal: "anne"}
 
 // committee returns the [Committee]. Occasionally one member is removed from a group, deleted or

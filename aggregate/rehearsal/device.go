@@ -56,14 +56,15 @@ func (d *Device) Passkey() events.Passkey {
 	return events.Passkey{ID: d.ID, Origin: d.Origin, PublicKey: encodeBase64(der), RPID: d.host()}
 }
 
-// Said contains the client data and authenticator data of a signature.
+// Said contains the client data and authenticator data that a [Device] signs.
 type Said struct {
 	Type, Challenge, Origin, Host string
 	CrossOrigin                   bool
 	Flags                         byte
 }
 
-// Sign signs text. The assertion is valid unless a change function modifies it.
+// Sign returns a WebAuthn assertion for text. The assertion is valid unless a `change` function
+// modifies it.
 func (d *Device) Sign(text string, change ...func(*Said)) *events.WebAuthn {
 	s := Said{Type: "webauthn.get", Challenge: policy.Challenge(text), Origin: d.Origin, Host: d.host(), Flags: 0x1d}
 	for _, f := range change {
@@ -93,8 +94,8 @@ func (w *World) AddPasskey(c aggregate.Caller, d *Device) aggregate.AddPasskey {
 	return aggregate.AddPasskey{User: c.Actor(), UserID: u.Identity(), Passkey: d.Passkey()}
 }
 
-// SignedBy returns a statement about an effect, signed by a device. It applies changes before
-// signing.
+// SignedBy returns a statement about an effect, signed by a device. The `changes` functions modify
+// the statement before it is signed.
 func (w *World) SignedBy(d *Device, c aggregate.Caller, id events.EffectID, decision string, changes ...func(map[string]any)) policy.Signed {
 	statement := w.statement(c, id, decision)
 	statement["nonce"] = StatementNonce(string(id) + decision)

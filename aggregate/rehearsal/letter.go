@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// letter has a protected payload. It is not among the [Contracts].
+// letter is the source of a contract with a protected payload. It is not included in [Contracts].
 const letter = `name: letter
 version: 1
 input:

@@ -6,7 +6,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// transfer previews a balance. It is not among the [Contracts].
+// transfer is the source of a contract whose preview shows an account balance. It is not included
+// in [Contracts].
 const transfer = `name: transfer
 version: 1
 input: {type: object, properties: {from: {type: string}}}
@@ -31,7 +32,8 @@ func TransferWorld(policy string) *World {
 	return w
 }
 
-// Reading returns the result that an endpoint would supply for a requested preview.
+// Reading returns the preview result that an endpoint would supply when decision d requests a
+// preview.
 func (w *World) Reading(d aggregate.Decision, shown string) aggregate.Reading {
 	return aggregate.Reading{By: d.Preview.Digest, At: w.At, Shown: events.Raw(shown), SHA256: events.DigestBytes([]byte(shown))}
 }

@@ -35,7 +35,7 @@ func (w *World) RateLimited(id events.EffectID) aggregate.Report {
 	return cmd
 }
 
-// Retry returns a request that retries the step of an effect under the given task.
+// Retry returns a command that retries e's step under the given task.
 func Retry(e *aggregate.Effect, task events.TaskID) aggregate.Prepare {
 	b := &e.Prepared.Binding
 	cmd := PrepareAs(aggregate.Caller{Tenant: e.Tenant, Principal: e.Principal}, wire.PrepareRequest{
@@ -45,8 +45,8 @@ func Retry(e *aggregate.Effect, task events.TaskID) aggregate.Prepare {
 	return cmd
 }
 
-// Restore discards all but the first n entries, as restoring a backup does. It then confirms that
-// history is missing, and marks the open effects as unknown.
+// Restore simulates restoring a backup by discarding all but the first n entries. It then confirms
+// that history is missing, and marks the open effects as unknown.
 func (w *World) Restore(n int) {
 	w.State, w.Entries = aggregate.New(), slices.Clip(w.Entries[:n])
 	for i := range w.Entries {
@@ -60,8 +60,8 @@ func (w *World) Restore(n int) {
 	}
 }
 
-// Retrying returns a command that advances a step with retries or a polled job: a retry, a claim,
-// a result that allows a retry, or late evidence.
+// Retrying returns a random command that exercises retries or job polling: a retry, a claim, a
+// result that allows a retry, or late evidence.
 func (w *Walker) Retrying() aggregate.Command {
 	if w.State.Operation("charge", 3) == nil && w.State.Format() >= 3 && w.Pick(2) == 0 {
 		return aggregate.RegisterOperation{Contract: RetryingCharge()}
@@ -96,7 +96,7 @@ func (w *Walker) Retrying() aggregate.Command {
 	return Retry(e, e.TaskID())
 }
 
-// pickRetryable usually returns an effect that is retryable, if there is one.
+// pickRetryable picks a random effect, with a strong preference for retryable effects.
 func (w *Walker) pickRetryable() events.EffectID {
 	var all []events.EffectID
 	w.State.EachEffect(func(e *aggregate.Effect) bool {

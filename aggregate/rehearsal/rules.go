@@ -17,12 +17,13 @@ var (
 	Approver = aggregate.Caller{Tenant: "main", Principal: "approver"}
 	Operator = aggregate.Caller{Tenant: "main", Principal: "operator"}
 	Auditor  = aggregate.Caller{Tenant: "main", Principal: "auditor"}
-	Stranger = aggregate.Caller{Tenant: "side", Principal: "producer"} // of another tenant
+	// a producer in another tenant
+	Stranger = aggregate.Caller{Tenant: "side", Principal: "producer"}
 	Foreman  = aggregate.Caller{Tenant: "side", Principal: "operator"}
 )
 
-// Policy is the policy of a new world. The operations "charge" and "note" need no approval, "wire"
-// needs one, and the account "forbidden" is denied.
+// Policy is the policy of a new world. The operations "charge" and "note" do not require approval,
+// "wire" requires approval, and the account "forbidden" is denied.
 const Policy = `
 permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"charge");
 permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"note");
@@ -41,7 +42,7 @@ const DenyAll = `permit(principal in Role::"operator", action, resource);`
 const ApproveAll = DenyAll + `
 permit(principal in Role::"producer", action == Action::"request_approval", resource);`
 
-// charge costs money, and supports queries and resubmission.
+// charge is the source of a contract that costs money and supports queries and resubmission.
 const charge = `name: charge
 version: %d
 description: Charge a card account.
@@ -74,7 +75,7 @@ reconcile:
   auto: true
 `
 
-// note is free and declares no reconciliation.
+// note is the source of a contract that has no cost and does not support reconciliation.
 const note = `name: note
 version: 1
 description: Post a note.
@@ -86,7 +87,8 @@ outcomes:
   - {when: response.status == 200, outcome: succeeded}
 `
 
-// wireTransfer needs approval, and "not found" is inconclusive for it.
+// wireTransfer is the source of a contract that requires approval and treats "not found" as
+// inconclusive.
 const wireTransfer = `name: wire
 version: 1
 description: Wire money.
@@ -154,7 +156,7 @@ func Key(c aggregate.Caller) nkeys.KeyPair {
 	return pair
 }
 
-// sign returns a principal's base64 signature of text, and the public key.
+// sign returns a principal's base64-encoded signature of text, and the principal's public key.
 func sign(c aggregate.Caller, text string) (signature, public string) {
 	pair := Key(c)
 	raw, err := pair.Sign([]byte(text))

@@ -9,10 +9,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Walker issues random commands in a world. It uses few distinct names, so that commands interact.
+// Walker issues random commands against a [World]. It draws names from a small set, so that the
+// commands interact with each other.
 type Walker struct {
 	*World
-	Pick func(n int) int // uniform in 0 ≤ x < n
+	Pick func(n int) int // returns a uniformly random integer in [0, n)
 	// Calm omits the commands that end most effects, such as denying policies, removed users and
 	// closed root tasks. Effects then reach later states more often.
 	Calm bool
@@ -47,7 +48,8 @@ func (w *Walker) Step() (commands []aggregate.Command, decisions []aggregate.Dec
 	return commands, w.Batch(commands...)
 }
 
-// advanceClock advances time, usually by a little and sometimes exactly to the next due time.
+// advanceClock advances ledger time, usually by a small amount and sometimes exactly to the next
+// due time.
 func (w *Walker) advanceClock() {
 	switch w.Pick(40) {
 	case 0, 1, 2:
@@ -112,12 +114,14 @@ func (w *Walker) taskID() events.TaskID {
 	return []events.TaskID{"t", "t", "t", "t", "t", "t", "t", "t", "child", "child", "grandchild", "side"}[w.Pick(12)]
 }
 
-// briefTask returns the id of a short-lived task, whose effects are collected during a walk.
+// briefTask returns the id of a short-lived task, which expires early enough for its effects to be
+// collected during a walk.
 func (w *Walker) briefTask() events.TaskID {
 	return events.TaskID(fmt.Sprintf("brief-%d", len(w.Entries)/32))
 }
 
-// runID returns one of four run ids. The set shifts over time, because runs finish.
+// runID returns one of four current run ids. The four ids change over time, because finished runs
+// accept no new effects.
 func (w *Walker) runID() events.RunID {
 	return events.RunID(fmt.Sprintf("run-%d", w.Pick(4)+len(w.Entries)/16))
 }
@@ -183,7 +187,7 @@ func (w *Walker) admit() aggregate.Command {
 	return cmd
 }
 
-// phone is the approver's device, which is registered from time to time.
+// phone is the approver's passkey device, which the walker occasionally registers.
 var phone = NewDevice("phone", "https://ledger.example.org")
 
 func (w *Walker) decideApproval() aggregate.Command {
@@ -220,7 +224,7 @@ func (w *Walker) outcome() events.Outcome {
 		events.OutcomePartial, events.OutcomeNoEffect}[w.Pick(6)]
 }
 
-// measured returns a random reported cost. It may be absent, below or above the bound, or in
+// measured returns a random reported cost. The cost may be absent, below or above the bound, or in
 // another unit.
 func (w *Walker) measured() events.Amounts {
 	unit := []events.Unit{"usd_cents", "usd_cents", "bytes", "effects"}[w.Pick(4)]
@@ -327,7 +331,7 @@ func (w *Walker) collect() aggregate.Command {
 	return cmd
 }
 
-// ledger returns a random command of the ledger or its owner.
+// ledger returns a random internal or administrative command.
 func (w *Walker) ledger() aggregate.Command {
 	switch w.Pick(12) {
 	case 10:
@@ -369,8 +373,8 @@ func (w *Walker) ledger() aggregate.Command {
 	return w.sweep()
 }
 
-// users returns the user list. Occasionally the producer is removed, has a new key or is a
-// different user.
+// users returns the user list. Occasionally the producer is removed, given a new key or replaced by
+// a different user with the same name.
 func (w *Walker) users() []events.User {
 	users := Users()
 	if w.Calm {

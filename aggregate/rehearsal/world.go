@@ -12,7 +12,7 @@ import (
 // LedgerID is the ledger id of every world.
 const LedgerID events.LedgerID = "01K0000000000000000000LEDG"
 
-// Node is the node of every world.
+// Node is the node name used in every world.
 const Node = "node-1"
 
 // Fingerprint is the store fingerprint of every world.
@@ -39,8 +39,9 @@ var Limits = events.Limits{Profile: "local", EffectRecords: 10_000, LiveBytes: 6
 // Empty returns a world without any entries.
 func Empty() *World { return &World{State: aggregate.New(), At: Start} }
 
-// New returns a world with an open ledger, its rules and a root task "t". [Producer] and [Other]
-// hold the task, which has 10,000 usd_cents and 20 wires and expires after one day.
+// New returns a world with an open ledger, the default rules and a root task "t". The task is held
+// by [Producer] and [Other], has a budget of 10,000 usd_cents and 20 wires, and expires after one
+// day.
 func New() *World { return NewLimited(Limits) }
 
 // NewLimited is like [New], with the given limits.
@@ -60,7 +61,7 @@ func NewInFormat(format int) *World {
 	opened := w.State.Branch().Decide(w.open(Limits), w.input(0)).Events[0]
 	data := opened.Data.(events.LedgerOpened)
 	if data.Format = format; format == 1 {
-		data.Format = 0 // the first format has no such member
+		data.Format = 0 // log format 1 has no format field
 	}
 	opened.Data = data
 	first := events.Seal(events.Entry{V: format, LedgerID: LedgerID, Seq: 1, Prev: events.ZeroDigest, Time: w.At, Writer: w.Life, Events: []events.Event{opened}})
@@ -135,10 +136,11 @@ func (w *World) Batch(commands ...aggregate.Command) []aggregate.Decision {
 	return decisions
 }
 
-// secret is the fingerprint of every credential in the world.
+// secret is the fingerprint used for every credential in a world.
 var secret = events.DigestBytes([]byte("credential"))
 
-// WithCredential sets the credential that a command's permit binds, as an endpoint does.
+// WithCredential sets the credential to record in the permit that the command issues, as an
+// endpoint would.
 func WithCredential(c aggregate.Command, bound aggregate.Credential) aggregate.Command {
 	switch c := c.(type) {
 	case aggregate.Prepare:

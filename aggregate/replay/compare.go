@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Compare returns the changes between two moments, filtered by a [Part]. If the filter specifies an
-// effect or task, it must exist at the later moment.
+// Compare returns the changes between two moments, filtered by a [Part]. An effect or task
+// specified in the filter must exist at the later moment.
 func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	is, refusal := to.Show(part)
 	if refusal != nil {
@@ -29,7 +29,7 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	d.Effects = diffLists(derefAll(was.Effects), derefAll(is.Effects), func(x *wire.Effect) events.EffectID { return x.EffectID },
 		clearVolatile)
 	for i := range d.Effects {
-		if c := &d.Effects[i]; c.Is == nil { // it was collected
+		if c := &d.Effects[i]; c.Is == nil { // the effect was garbage-collected
 			c.Is, _ = to.Named(c.Was.Tenant, c.Was.RunID, c.Was.CausalID)
 		}
 	}
@@ -51,8 +51,9 @@ func instance(r *wire.Replay) wire.Instance {
 	return wire.Instance{Position: r.Position, Time: r.Time, Digest: r.Digest}
 }
 
-// diffLists returns the differences between two lists, in the order of the newer list and followed
-// by the removed items. The optional callback clears the fields that the comparison must ignore.
+// diffLists returns the differences between two lists. Added and changed items come first, in the
+// order of the newer list, followed by the removed items. The optional `blank` callback clears the
+// fields that the comparison must ignore.
 func diffLists[T any, K comparable](was, is []T, key func(*T) K, blank func(*T)) []wire.Change[T] {
 	before := make(map[K]*T, len(was))
 	for i := range was {

@@ -7,32 +7,32 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Moment is the state at a point. It must not be modified.
+// Moment is the ledger's state at a [Point] in the log. It must not be modified.
 type Moment struct {
 	State *aggregate.State
-	// Time is the ledger time at which the state is shown. It is the point's time if the point has
-	// one, and otherwise the time of the last entry.
+	// Time is the ledger time at which the state is shown. For a [Point] given as a time, Time is
+	// that time. Otherwise it is the time of the last entry.
 	Time events.Instant
 }
 
 // Position returns the position of the last event folded.
 func (m Moment) Position() events.Position { return m.State.Head().Last }
 
-// Fold reads a log from its first entry and keeps the state at each of its points.
+// Fold replays a log from the first entry and captures the state at each requested [Point].
 type Fold struct {
 	state     *aggregate.State
 	time      events.Instant // time of the last folded event
 	points    []Point
 	moments   []Moment // one per point; State is nil until the point is reached
 	remaining int
-	// Relieve evicts finished records from the state and clears its set of touched records. It is
-	// called after every entry. If nil, all records stay in memory.
+	// Relieve, if not nil, is called after every entry to evict finished records from the state and
+	// clear the state's set of touched records. If Relieve is nil, all records stay in memory.
 	Relieve func(*aggregate.State) error
 	onEvent func(*aggregate.State, *events.Event) // called after each event is folded
 }
 
-// New returns a Fold that captures the state at each of the points. Without points, it folds
-// nothing.
+// New returns a Fold that captures the state at each of the given points. A Fold without points is
+// done immediately.
 func New(points ...Point) *Fold {
 	f := &Fold{state: aggregate.New(), points: points, moments: make([]Moment, len(points)), remaining: len(points)}
 	for i, p := range points {
@@ -98,7 +98,7 @@ func (f *Fold) checkPointsInRange(e *events.Stored) error {
 	return nil
 }
 
-// BeyondError is returned for a point that the log does not contain.
+// BeyondError is returned for a [Point] that is beyond the end of an entry or of the log.
 type BeyondError struct{ text string }
 
 func (b *BeyondError) Error() string { return b.text }
@@ -112,8 +112,9 @@ func (f *Fold) captureMoment(i int) {
 	f.remaining--
 }
 
-// Moments returns the states at the points, in the order given to [New]. Call it at the end of the
-// log or when [Fold.Done] is true. It returns a *[BeyondError] if a position was not reached.
+// Moments returns the captured states, in the order in which the points were passed to [New]. Call
+// Moments at the end of the log or when [Fold.Done] is true. It returns a *[BeyondError] if a
+// position was not reached.
 func (f *Fold) Moments() ([]Moment, error) {
 	for i, p := range f.points {
 		if f.moments[i].State == nil && p.kind == position {

@@ -6,7 +6,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Part is a filter on the contents of a moment. The zero Part selects everything.
+// Part is a filter on the contents of a [Moment]. The zero Part selects everything.
 type Part struct {
 	Tenant    events.Tenant
 	Task      events.TaskID // includes descendants
@@ -19,7 +19,7 @@ type Part struct {
 	wire.EffectFilter
 }
 
-// includesEffect reports whether an effect is in the part, ignoring its state.
+// includesEffect reports whether an effect matches the filter, ignoring the State field.
 func (p Part) includesEffect(s *aggregate.State, e *aggregate.Effect) bool {
 	switch {
 	case p.Tenant != "" && e.Tenant != p.Tenant,
@@ -35,8 +35,8 @@ func (p Part) includesEffect(s *aggregate.State, e *aggregate.Effect) bool {
 	return t != nil && s.Under(t, p.Task)
 }
 
-// includesTask reports whether a task is in the part. If the part selects a single effect, it
-// includes only that effect's task and the task's ancestors.
+// includesTask reports whether a task matches the filter. If the filter selects a single effect,
+// only that effect's task and the task's ancestors match.
 func (p Part) includesTask(s *aggregate.State, t *aggregate.Task) bool {
 	switch {
 	case p.Tenant != "" && t.Tenant != p.Tenant, p.Task != "" && !s.Under(t, p.Task):

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Point is where a fold stops, which is after an event, after an entry or at a time. The zero Point
-// is the end of the log.
+// A Point is a location in the log at which replay stops: after an event, after an entry or at a
+// given time. The zero Point is the end of the log.
 type Point struct {
 	kind  kind
 	seq   uint64 // 0 means before the first entry
@@ -68,11 +68,12 @@ func (p Point) String() string {
 	return events.Position{Seq: p.seq, Index: p.index}.String()
 }
 
-// Entry returns the sequence number of the point's entry, or 0 if the point is a time or the end.
+// Entry returns the sequence number of the point's entry, or 0 if the point is a time or the end of
+// the log.
 func (p Point) Entry() uint64 { return p.seq }
 
-// Compare returns -1 if the entry is before the point, 0 if it is at or contains the point, and 1
-// if it is after the point. Every entry is before the end.
+// Compare returns -1 if the entry is before the point, 0 if the entry is at or contains the point,
+// and 1 if the entry is after the point. It always returns -1 if the point is the end of the log.
 func (p Point) Compare(e *events.Stored) int {
 	switch p.kind {
 	case instant:
@@ -83,8 +84,8 @@ func (p Point) Compare(e *events.Stored) int {
 	return -1
 }
 
-// within returns the number of the entry's events up to the point, and reports whether the point is
-// reached after those events.
+// eventsUpTo returns the number of events in e that precede the point, and reports whether the
+// point is reached after those events.
 func (p Point) within(e *events.Stored) (n int, reached bool) {
 	all := len(e.Events)
 	switch {

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Show returns the ledger's contents at the moment, in the format of its replies. It fails if the
-// part specifies an effect or task that did not exist.
+// Show returns the ledger's contents as of m, in the same format as the API replies. It fails if
+// the filter specifies an effect or task that did not exist at that point.
 func (m Moment) Show(part Part) (*wire.Replay, *wire.Error) {
 	out := m.show(part)
 	switch {
@@ -70,8 +70,8 @@ func (m Moment) Tasks(tenant events.Tenant, under events.TaskID) (*wire.List[*wi
 	return out, nil
 }
 
-// effects returns the effects of a part, newest first. If the part specifies a collected effect, it
-// returns that effect's remaining record.
+// effects returns the effects that match the filter, newest first. If the filter specifies a
+// garbage-collected effect, the result is the record that was retained for that effect.
 func (m Moment) effects(part Part) []*wire.Effect {
 	var out []*wire.Effect
 	m.State.EachEffect(func(e *aggregate.Effect) bool {
@@ -91,8 +91,8 @@ func (m Moment) effects(part Part) []*wire.Effect {
 	return out
 }
 
-// runs returns the runs of a part. If the part specifies a task or an effect, it returns only the
-// runs of the given effects.
+// runs returns the runs that match the filter. If the filter specifies a task or an effect, only
+// the runs of the given effects are returned.
 func (m Moment) runs(part Part, effects []*wire.Effect) []wire.TenantRun {
 	type name struct {
 		tenant events.Tenant
@@ -112,7 +112,7 @@ func (m Moment) runs(part Part, effects []*wire.Effect) []wire.TenantRun {
 	return out
 }
 
-// Effect returns a live or collected effect at the moment.
+// Effect returns a live or garbage-collected effect as of m.
 func (m Moment) Effect(id events.EffectID) (*wire.Effect, *wire.Error) {
 	if e := m.State.Effect(id); e != nil {
 		return m.State.View(e, m.Time), nil
@@ -123,7 +123,7 @@ func (m Moment) Effect(id events.EffectID) (*wire.Effect, *wire.Error) {
 	return nil, wire.NoSuchEffect()
 }
 
-// Named returns the effect that a run and a causal id identify at the moment.
+// Named returns the effect with the given run id and causal id, as of m.
 func (m Moment) Named(tenant events.Tenant, run events.RunID, causal events.CausalID) (*wire.Effect, *wire.Error) {
 	if c := m.State.Causal(tenant, run, causal); c != nil {
 		return m.Effect(c.EffectID)
@@ -131,7 +131,8 @@ func (m Moment) Named(tenant events.Tenant, run events.RunID, causal events.Caus
 	return nil, wire.NoSuchEffect()
 }
 
-// Find returns the effect that a request identifies at the moment, by any of its identifiers.
+// Find returns the effect that a request identifies, as of m. The request may use any kind of
+// effect identifier.
 func (m Moment) Find(tenant events.Tenant, r wire.GetRequest) (*wire.Effect, *wire.Error) {
 	switch {
 	case r.EffectID != "":
@@ -152,8 +153,8 @@ func (m Moment) Find(tenant events.Tenant, r wire.GetRequest) (*wire.Effect, *wi
 	return m.Effect(id)
 }
 
-// List returns a page of the part's effects, newest first, starting after cursor. A limit of 0
-// means no limit.
+// List returns a page of the effects that match the filter, newest first, starting after `cursor`.
+// A limit of 0 means no limit.
 func (m Moment) List(part Part, cursor events.EffectID, limit int) *wire.List[*wire.Effect] {
 	out := &wire.List[*wire.Effect]{Position: m.Position()}
 	for _, x := range m.effects(part) {

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Trial evaluates a log's effects under a different policy, each at the moment when it was
-// prepared.
+// Trial is a dry run of a different policy against a log. Each effect is evaluated against the
+// state at the time it was prepared.
 type Trial struct {
 	Fold  *Fold
 	part  Part

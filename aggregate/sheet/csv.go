@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// A file is a CSV file under construction. It does not use encoding/csv, which has no option to
+// A csvWriter builds a CSV file in memory. It does not use encoding/csv, which has no option to
 // quote all text cells (S1).
 type file struct {
 	bytes []byte
@@ -65,8 +65,8 @@ func quote(text string) string {
 	return b.String()
 }
 
-// isFormula reports whether a spreadsheet may evaluate text. Some ignore leading spaces, and some
-// accept the full-width operators.
+// isFormula reports whether a spreadsheet may evaluate text as a formula. Some spreadsheets ignore
+// leading spaces, and some accept full-width operators.
 func isFormula(text string) bool {
 	text = strings.TrimLeftFunc(text, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) })
 	first, _ := utf8.DecodeRuneInString(text)

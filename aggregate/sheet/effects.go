@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Effects collects effects for an export with one row for each effect. The columns depend on the
-// units of all effects. The zero value is an empty export.
+// Effects builds a CSV export with one row per effect. The columns depend on the cost units of all
+// added effects. The zero value is an empty export.
 type Effects struct {
 	rows  []effectRow
 	units map[events.Unit]bool

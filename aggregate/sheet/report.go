@@ -5,8 +5,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Report returns the rows of a report that is grouped by the given dimensions. The amounts are in
-// their unit and, if the unit has a currency, also in that currency.
+// Report encodes a report as CSV, grouped by the given dimensions. Each amount is given in its cost
+// unit and, if the unit has a currency, also in that currency.
 func Report(r *wire.Report, by []wire.Dimension) []byte {
 	var f file
 	for _, d := range by {

@@ -12,12 +12,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// AfterFailingSends is the advice that ends the report of an operation whose sends keep failing.
+// AfterFailingSends is the advice appended to the report about an operation whose sends keep
+// failing.
 const AfterFailingSends = "the service may have recovered since, because this report clears only with the next successful send, " +
 	"or an hour after the last send; once the service works, repeat the steps that ended as no_effect with effectd submit --retry, " +
 	"and resolve the unknown effects with effectd reconcile --all"
 
-// State describes an effect's state and the reason for it.
+// State describes an effect's state, including the reason for that state.
 func State(x *wire.Effect) string {
 	switch x.State {
 	case wire.StatePrepared:

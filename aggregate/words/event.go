@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Event summarizes an event's data, without its type.
+// Event summarizes an event's data. The summary does not include the event type.
 func Event(ev *events.Event) string {
 	switch d := ev.Data.(type) {
 	case events.Prepared:
@@ -148,7 +148,8 @@ func describeAuthorization(a events.Authorization) string {
 	return "by " + string(a.Approver)
 }
 
-// OwnLines returns the amounts that a reservation holds in one task, excluding its ancestors.
+// OwnLines returns the amounts that a reservation holds in the given task, excluding the amounts
+// held in ancestor tasks.
 func OwnLines(task events.TaskID, lines []events.ReservationLine) events.Amounts {
 	out := events.Amounts{}
 	for _, l := range lines {

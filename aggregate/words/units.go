@@ -11,18 +11,19 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Currency specifies how to display a unit. An amount n is worth n / 10^Exponent of the currency.
+// A Currency specifies how to display a cost unit as money. An amount n equals n / 10^Exponent in
+// the currency.
 type Currency struct {
 	Code     string
 	Exponent int
 }
 
-// Units maps units to their declared currencies. The nil map is valid and declares none.
+// Units maps cost units to their declared currencies. A nil map is valid.
 type Units map[events.Unit]Currency
 
-// Currency returns the currency in which a unit is displayed. If the unit is not declared, the
-// currency is inferred only for the cents of an ISO 4217 currency with two decimals, such as
-// usd_cents.
+// Currency returns the currency in which a unit is displayed. For an undeclared unit, a currency is
+// inferred only if the unit denotes the cents of an ISO 4217 currency with two decimal places, such
+// as usd_cents.
 func (u Units) Currency(unit events.Unit) (Currency, bool) {
 	if c, declared := u[unit]; declared {
 		return c, true
@@ -40,8 +41,8 @@ func (u Units) Currency(unit events.Unit) (Currency, bool) {
 	return Currency{iso.String(), 2}, true
 }
 
-// Format returns an amount for people to read, such as "USD 1 250.00" or "3 emails". A unit without
-// a [Units.Currency] is displayed as it is stored.
+// Format returns a human-readable amount, such as "USD 1 250.00" or "3 emails". An amount whose
+// unit has no [Units.Currency] is displayed without conversion.
 func (u Units) Format(unit events.Unit, n int64) string {
 	c, known := u.Currency(unit)
 	if !known {
@@ -61,8 +62,8 @@ func (u Units) Format(unit events.Unit, n int64) string {
 	return c.Code + " " + number
 }
 
-// Decimal returns the number that [Units.Format] displays in a form that programs can parse, such
-// as "-1250.00". It is exact for every n.
+// Decimal returns a machine-readable form of the number that [Units.Format] displays, such as
+// "-1250.00". The result is exact for every n.
 func (u Units) Decimal(unit events.Unit, n int64) string {
 	c, _ := u.Currency(unit)
 	digits, negative := strings.CutPrefix(Number(n), "-")
@@ -97,7 +98,8 @@ func (u Units) Parse(unit events.Unit, text string) (int64, error) {
 // "emails" or "notes".
 var regularPlural = regexp.MustCompile(`[aeiou][a-z]*([^aeiosu_]|[^hisxz_]e)s$`)
 
-// singular returns the singular of a regular plural, and any other name unchanged.
+// singular returns the singular form of a regular plural noun. Any other name is returned
+// unchanged.
 func singular(name string) string {
 	if regularPlural.MatchString(name) {
 		return name[:len(name)-1]

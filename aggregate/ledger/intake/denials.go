@@ -23,7 +23,8 @@ import (
 
 const (
 	maxQueuedDenials = 1024 // endpoint denials waiting to be stored
-	// denialInterval is the delay between writes, each of which costs an fsync on the log's disk.
+	// denialInterval is the delay between writes. Each write costs an fsync on the disk that stores
+	// the log.
 	denialInterval = 10 * time.Millisecond
 )
 
@@ -47,16 +48,16 @@ func (d *Denials) Off() string { return d.stream.Off() }
 // Dropped returns the number of endpoint denials that could not be stored.
 func (d *Denials) Dropped() uint64 { return d.dropped.Load() }
 
-// authorityCodes are the denials that operators and auditors should see, because they concern
-// identity, authority or other users' objects.
+// authorityCodes are the error codes of denials that concern identity, authorization or other
+// users' objects. Operators and auditors should see these denials.
 var authorityCodes = []wire.Code{wire.Forbidden, wire.PolicyDenied, wire.SelfApproval, wire.ApprovalInvalid, wire.EffectContextMismatch,
 	wire.BindingMismatch, wire.UnknownEffect, wire.UnknownTask, wire.UnknownRun}
 
-// capacityCodes are the denials caused by insufficient budget or capacity. They explain why an
-// effect expired or was never created.
+// capacityCodes are the error codes of denials caused by insufficient budget or capacity. These
+// denials explain why an effect expired or was never created.
 var capacityCodes = []wire.Code{wire.BudgetExceeded, wire.ExposureExceeded, wire.LimitExceeded, wire.CapacityExhausted, wire.QuotaExceeded}
 
-// shouldRecord reports whether a denial should be stored. Repeated requests for the same effect are
+// shouldRecord reports whether a denial should be stored. Repeated denials for the same effect are
 // recorded only once.
 func shouldRecord(refusal *wire.Error) bool {
 	if slices.Contains(capacityCodes, refusal.Code) {
@@ -101,7 +102,8 @@ func (a requestIDs) copyTo(d *wire.Denial) {
 	}
 }
 
-// isLogged reports whether the denial ended an effect, which the log then records as refused.
+// isLogged reports whether the denial ended an effect, in which case the log already records the
+// refusal.
 func isLogged(refusal *wire.Error) bool {
 	return refusal.Effect != nil && refusal.Effect.State == wire.StateRefused
 }
@@ -136,13 +138,13 @@ func (d *Denials) Run(ctx context.Context) {
 	}
 }
 
-// put stores a denial and returns when it is durable.
+// put stores a denial and blocks until the write is durable.
 func (d *Denials) put(ctx context.Context, n wire.Denial) error {
 	if off := d.Off(); off != "" {
 		return errors.New(off)
 	}
-	// Allow invalid UTF-8 from the request, because a denial that cannot be encoded would block its
-	// principal's queue permanently.
+	// Allow invalid UTF-8 from the request, because a denial that cannot be encoded would
+	// permanently block the principal's queue.
 	body, err := json.Marshal(n, jsontext.AllowInvalidUTF8(true))
 	if err != nil {
 		return fmt.Errorf("denial: %w", err)

@@ -17,7 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ledger decides a submitted effect, and returns when the decision is durable.
+// ledger is the interface through which the intake submits requests. Accept blocks until the
+// decision is durable.
 type ledger interface {
 	Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error
 	// Protects reports whether requests for an operation may contain protected payloads. If o is
@@ -47,7 +48,7 @@ func New(ctx context.Context, js jetstream.JetStream, c Config, l ledger, d *Den
 		stream: beside.Attach(ctx, js, c.RequestStream(), log)}
 }
 
-// Off returns the reason why the queue is not being processed, or "" if it is.
+// Off returns the reason why queue processing is disabled, or "" if it is enabled.
 func (i *Intake) Off() string {
 	if off := i.denials.Off(); off != "" {
 		return off
@@ -64,26 +65,28 @@ func (i *Intake) Waiting(ctx context.Context) (uint64, error) {
 	return stream.CachedInfo().State.Msgs, nil
 }
 
-// These constants control how the intake polls the stream. It polls because the alternatives do not
-// work: a plain subscription would keep producers from noticing that the stream is missing, and a
-// server allows only 1,000 consumers.
+// These constants control how the intake polls the stream. Polling is the only option, because a
+// plain subscription would keep producers from noticing that the stream is missing, and a server
+// allows only 1,000 consumers.
 const (
 	minPoll = 5 * time.Millisecond // after a new request
 	maxPoll = 100 * time.Millisecond
 	// pollPerWorker is added to the poll interval for each principal with waiting requests, because
-	// every poll lists all of them.
+	// every poll lists all such principals.
 	pollPerWorker = 50 * time.Microsecond
-	// listEvery is the number of idle polls after which the stream's subjects are listed anyway.
-	// This finds a request that a worker missed because its server was lagging.
+	// listEvery is the number of idle polls after which the stream's subjects are listed even
+	// without new messages. The listing finds any request that a worker missed because the NATS
+	// server was lagging.
 	listEvery = 20
 )
 
-// removalGrace is how long a stopping intake keeps removing the requests that it has decided.
+// removalGrace is how long the intake keeps removing decided requests from the queue during
+// shutdown.
 const removalGrace = time.Second
 
-// Run processes requests until ctx is canceled, and returns once no request is being decided. It
-// starts a worker only for principals with waiting requests (I9), including former producers, whose
-// requests are denied.
+// Run processes requests until ctx is canceled, and then waits for the decisions in progress to
+// finish. It starts a worker only for each principal with waiting requests (I9). That includes
+// users who are no longer producers, so that their requests are denied.
 func (i *Intake) Run(ctx context.Context) {
 	for n := 0; i.Off() != ""; n++ {
 		if backoff(ctx, n) != nil {
@@ -127,8 +130,8 @@ func (i *Intake) Run(ctx context.Context) {
 	}
 }
 
-// hasRequestAfter reports whether the stream may have a request after seq. It returns false only if
-// there is definitely none.
+// hasRequestAfter reports whether the stream may contain a request after seq. False positives are
+// possible, but false negatives are not.
 func (i *Intake) hasRequestAfter(ctx context.Context, seq uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
@@ -182,7 +185,7 @@ func (s *workerPool) start(ctx, removal context.Context, stream jetstream.Stream
 	})
 }
 
-// finish reports whether the worker for c may exit, and if so removes it from the pool.
+// finish reports whether the worker for c may exit, and if so removes the worker from the pool.
 func (s *workerPool) finish(c aggregate.Caller) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

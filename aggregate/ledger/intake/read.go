@@ -22,8 +22,8 @@ const (
 	maxScanned  = 4096 // messages scanned per page, including other tenants'
 )
 
-// Read returns a page of a tenant's denials, newest first. A short or empty page may still have a
-// cursor.
+// Read returns a page of a tenant's denials, newest first. Even a short or empty page may have a
+// cursor to the next page.
 func (d *Denials) Read(ctx context.Context, t events.Tenant, r wire.DenialListRequest) (wire.List[wire.Denial], error) {
 	page := wire.List[wire.Denial]{Items: []wire.Denial{}}
 	if off := d.Off(); off != "" {

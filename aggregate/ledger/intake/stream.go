@@ -19,9 +19,10 @@ type Config struct {
 }
 
 const (
-	envelopeBytes  = 16 << 10 // size of a request without its payload
-	queueShares    = 4        // a principal can fill at most 1/queueShares of the queue
-	denialsPerCode = 20_000   // per tenant and code, so that a flood of one kind evicts no others
+	envelopeBytes = 16 << 10 // allowance for the parts of a request other than the payload
+	queueShares   = 4        // a principal can fill at most 1/queueShares of the queue
+	// per tenant and error code, so that a flood of one code does not evict other denials
+	denialsPerCode = 20_000
 	apiTimeout     = 5 * time.Second
 )
 
@@ -38,8 +39,9 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// RequestStream returns the configuration of the work queue. Each principal has a lower limit than
-// the whole queue. A full queue rejects new requests and never drops old ones.
+// RequestStream returns the configuration of the work queue. A per-principal limit prevents one
+// principal from filling the whole queue. A full queue rejects new requests and never drops old
+// ones.
 func (c Config) RequestStream() jetstream.StreamConfig {
 	c = c.withDefaults()
 	largest := c.RecordBytes + envelopeBytes
@@ -67,8 +69,9 @@ func (c Config) DenialStream() jetstream.StreamConfig {
 	}
 }
 
-// Create creates both streams. Only `init` may call it, because a stream with unreadable data
-// appears to be missing, and recreating it would delete the queued requests.
+// Create creates the request and denial streams. Only `effectd init` may call Create, because a
+// stream with unreadable data appears to be missing, and recreating such a stream would delete the
+// queued requests.
 func Create(ctx context.Context, js jetstream.JetStream, c Config) error {
 	for _, s := range []jetstream.StreamConfig{c.RequestStream(), c.DenialStream()} {
 		if _, err := js.CreateStream(ctx, s); err != nil {

@@ -25,7 +25,7 @@ type worker struct {
 }
 
 // drain decides requests until none is waiting or ctx is canceled. It removes decided requests
-// using the second context, which outlives ctx.
+// using the `removal` context, which outlives ctx.
 func (l *worker) drain(ctx, removal context.Context) {
 	for failures := 0; ; {
 		switch found, err := l.processNext(ctx, removal); {
@@ -43,8 +43,9 @@ func (l *worker) drain(ctx, removal context.Context) {
 	}
 }
 
-// processNext decides the principal's oldest request and then removes it (I1). It blocks while the
-// ledger cannot accept the request, so that no later one overtakes it (I4).
+// processNext decides the principal's oldest request and then removes it from the queue (I1). The
+// call blocks while the ledger cannot accept the request, so that later requests stay in order
+// (I4).
 func (l *worker) processNext(ctx, removal context.Context) (found bool, err error) {
 	var m *jetstream.RawStreamMsg
 	err = l.call(ctx, func(ctx context.Context) (err error) {
@@ -62,7 +63,8 @@ func (l *worker) processNext(ctx, removal context.Context) (found bool, err erro
 	if err != nil {
 		return true, err
 	}
-	// Retry only the removal. If the request were decided again, a denied one could be accepted.
+	// Retry only the removal. Deciding the request again could accept a request that was already
+	// denied.
 	for n := 0; ; n++ {
 		err := l.call(removal, func(ctx context.Context) error { return l.remove(ctx, m.Sequence, op) })
 		if err == nil || l.isGone(ctx, m.Sequence) {
@@ -78,7 +80,7 @@ func (l *worker) processNext(ctx, removal context.Context) (found bool, err erro
 	}
 }
 
-// isGone reports whether the stream no longer has a request.
+// isGone reports whether the request with the given sequence number is no longer in the stream.
 func (l *worker) isGone(ctx context.Context, seq uint64) bool {
 	return errors.Is(l.call(ctx, func(ctx context.Context) error {
 		_, err := beside.AtLeader(ctx, l.js, wire.RequestStream, beside.Request{Seq: seq})
@@ -86,7 +88,7 @@ func (l *worker) isGone(ctx context.Context, seq uint64) bool {
 	}), jetstream.ErrMsgNotFound)
 }
 
-// call runs f with a timeout, when fewer than maxCalls other calls are running.
+// call waits until fewer than maxCalls calls are running, and then runs f with a timeout.
 func (l *worker) call(ctx context.Context, f func(context.Context) error) error {
 	select {
 	case l.calls <- struct{}{}:
@@ -99,8 +101,9 @@ func (l *worker) call(ctx context.Context, f func(context.Context) error) error 
 	return f(ctx)
 }
 
-// decide retries a request until it is accepted or its denial is stored. It returns the request's
-// operation, or "" after a denial, because the operation of a denied request may be misspelled.
+// decide retries a request until the request is accepted or a denial is stored. It returns the
+// request's operation name, or "" after a denial, because a denied request may have a misspelled
+// operation name.
 func (l *worker) decide(ctx context.Context, header nats.Header, body []byte, at events.Instant, seq uint64) (events.OperationName, error) {
 	for n := 0; ; n++ {
 		request, refusal := wire.Decode[wire.SubmitRequest](body)
@@ -140,8 +143,8 @@ func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header
 	return err
 }
 
-// remove deletes a request from the queue. If the request may contain a protected payload, it is
-// also overwritten, because a deleted message stays in the stream's file for a while (I8).
+// remove deletes a request from the queue. A request that may contain a protected payload is also
+// overwritten, because a deleted message stays in the stream's file for a while (I8).
 func (l *worker) remove(ctx context.Context, seq uint64, o events.OperationName) error {
 	if l.ledger.Protects(o) {
 		err := l.requests.SecureDeleteMsg(ctx, seq)
@@ -153,7 +156,7 @@ func (l *worker) remove(ctx context.Context, seq uint64, o events.OperationName)
 	return l.requests.DeleteMsg(ctx, seq)
 }
 
-// denial builds the record of a refused request, with only its valid ids.
+// denial builds the denial record for a refused request, omitting any invalid ids.
 func (l *worker) denial(refusal *wire.Error, r wire.SubmitRequest, seq uint64) wire.Denial {
 	d := l.denials.newDenial(l.caller, wire.EffectSubmit, refusal)
 	d.RequestSeq = seq
@@ -173,7 +176,8 @@ func isTransient(c wire.Code) bool {
 	return false
 }
 
-// backoff sleeps after failure n, from 50 ms to 5 s. It returns an error if ctx is canceled.
+// backoff sleeps after the nth failure, for a delay that grows from 50 ms to 5 s. It returns an
+// error if ctx is canceled.
 func backoff(ctx context.Context, n int) error {
 	if !wait.For(ctx, min(5*time.Second, 50*time.Millisecond<<min(n, 10))) {
 		return context.Cause(ctx)

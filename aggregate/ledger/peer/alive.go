@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ErrNobody is returned when no process replies as the leader.
+// ErrNobody is returned when no leader responds to a probe.
 var ErrNobody = errors.New("no ledger leader is responding")
 
 // Alive replies to liveness probes as the leader until ctx is canceled.

@@ -14,7 +14,7 @@ import (
 // digestHistory is the number of recent entries whose digests the fold keeps.
 const digestHistory = 4096
 
-// fold is this process's local fold of the log.
+// A fold maintains this process's local copy of the ledger state by applying log entries.
 type fold struct {
 	snapshot func() aggregate.Snapshot
 
@@ -43,7 +43,8 @@ func (f *fold) current() *aggregate.State {
 	return f.state
 }
 
-// retryDelay is the delay before an entry is applied again after a stored record could not be read.
+// retryDelay is how long to wait before reapplying an entry that failed because a stored record
+// could not be read.
 const retryDelay = 100 * time.Millisecond
 
 // apply folds the next entry. It must be called from one goroutine.
@@ -91,7 +92,7 @@ func (f *fold) next(e *events.Stored) (*aggregate.State, error) {
 	if at, _ := stored.At(); at < e.Seq {
 		return nil, err
 	}
-	// the previous snapshot was closed, and this one is ahead
+	// the previous snapshot was closed, and the new snapshot is ahead of the state
 	return aggregate.Restore(stored, aggregate.Resident)
 }
 

@@ -20,8 +20,9 @@ import (
 
 // Config configures a [Remote]. Zero values select the defaults.
 type Config struct {
-	// Timeout limits how long a request waits for its decision to appear in the local fold (default
-	// 15 s). It is longer than the writer's timeout, so that the writer's reply arrives first.
+	// Timeout limits how long a request waits for its decision to appear in the local state
+	// (default 15 s). The default exceeds the writer's timeout, so that the writer's reply arrives
+	// first.
 	Timeout time.Duration
 	// Snapshot has the same meaning as in [ledger.Config].
 	Snapshot func() aggregate.Snapshot
@@ -49,8 +50,8 @@ type tailer interface {
 	Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error
 }
 
-// Remote is a client of the leader for a dispatcher in another process. It is safe for concurrent
-// use, but Run must be called only once.
+// Remote is the client through which a dispatcher in another process sends commands to the leader.
+// It is safe for concurrent use, but Run must be called only once.
 type Remote struct {
 	cfg      Config
 	conn     requester
@@ -79,7 +80,7 @@ func (r *Remote) Run(ctx context.Context) error {
 	return fmt.Errorf("peer: %w", err)
 }
 
-// State returns the local fold of the log. It must not be modified.
+// State returns the local copy of the ledger state. The result must not be modified.
 func (r *Remote) State() *aggregate.State { return r.fold.current() }
 
 // Distrust permanently stops all requests. Only the first reason is kept.
@@ -138,9 +139,10 @@ func (r *Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	return ledger.Outcome{}, wire.NewError(wire.Unsupported, "a peer cannot forward this command")
 }
 
-// claim reports a claim as won only if the local fold shows it with this nonce (R3). The fold alone
-// is sufficient proof, so the claim succeeds even if the leader exits before replying. Once another
-// leader has opened the ledger, the old leader can no longer decide the claim.
+// claim requests a claim, and reports it as won only if the local state contains the claim with the
+// request's nonce (R3). The local state is sufficient proof, so the claim succeeds even if the
+// leader exits before replying. Once a new leader has opened the ledger, the old leader can no
+// longer decide the claim.
 func (r *Remote) claim(ctx context.Context, id events.LedgerID, c aggregate.ClaimEffect) (ledger.Outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(c.DeadlineMS)*time.Millisecond)
 	defer cancel()
@@ -200,7 +202,7 @@ func isClaimLogged(s *aggregate.State, c aggregate.ClaimEffect) bool {
 	return e != nil && e.Claim != nil && e.Claim.NonceSHA256 == c.NonceSHA256
 }
 
-// isClaimActive reports whether the claim is logged and has not been given up.
+// isClaimActive reports whether the claim is logged and the ledger is still waiting for its result.
 func isClaimActive(s *aggregate.State, c aggregate.ClaimEffect) bool {
 	return isClaimLogged(s, c) && s.Effect(c.EffectID).State == wire.StateDispatched
 }
@@ -231,8 +233,8 @@ func (r *Remote) request(ctx context.Context, subject string, body []byte) (ledg
 		Repeat: reply.Repeat, Claimed: reply.Claimed}}, nil
 }
 
-// parseReply decodes the leader's reply. It returns the leader's error, or commit_unknown if the
-// reply proves no decision (R4).
+// parseReply decodes the leader's reply. It returns the leader's error if there is one, or
+// commit_unknown if the reply does not prove that a decision was made (R4).
 func parseReply(m *nats.Msg) (wire.DecisionReply, error) {
 	if m.Header.Get(wire.HeaderError) == "" {
 		reply, fault := wire.Decode[wire.DecisionReply](m.Data)

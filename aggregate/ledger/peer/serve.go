@@ -29,9 +29,9 @@ type decider interface {
 	State() *aggregate.State
 }
 
-// Serve handles peer requests until ctx is canceled or the writer distrusts the log. It returns
-// after replying to all accepted requests. conn must be the connection that writes the log, which
-// users cannot reach.
+// Serve handles peer requests until ctx is canceled or the log becomes untrusted. It returns after
+// replying to all accepted requests. conn must be the ledger's internal connection for writing the
+// log, so that users cannot reach the handlers.
 func Serve(ctx context.Context, conn *nats.Conn, l decider, log *slog.Logger) error {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
@@ -146,7 +146,7 @@ func (s *server) refuse(m *nats.Msg, e *wire.Error) {
 	}})
 }
 
-// send sends a reply. The peer retries if it is lost.
+// send sends a reply. If the reply is lost, the peer retries the request.
 func (s *server) send(m, answer *nats.Msg) {
 	if err := m.RespondMsg(answer); err != nil {
 		s.log.Warn("cannot send a reply to a peer", "error", err)

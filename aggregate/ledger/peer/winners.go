@@ -15,10 +15,11 @@ type wonClaims struct {
 	next   int
 }
 
-// maxWonClaims exceeds the number of claims that a process can have in flight.
+// maxWonClaims is the number of nonces that wonClaims remembers. It exceeds the number of claims
+// that a process can have in flight.
 const maxWonClaims = 1 << 13
 
-// addIfNew records a nonce, and reports whether it is new.
+// addIfNew records a nonce, and reports whether the nonce was not already recorded.
 func (w *wonClaims) addIfNew(nonce events.Digest) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Key encrypts and decrypts a ledger's payloads, and computes their digests.
+// Key encrypts and decrypts a ledger's payloads, and computes payload digests.
 type Key struct {
 	pair   nkeys.KeyPair
 	public string
@@ -22,9 +22,9 @@ type Key struct {
 	former *Key // the previous key, or nil
 }
 
-// ParseKey parses the seed of a curve key, followed by the seeds of former keys, one per line and
-// newest first. Data sealed with a former key can still be opened. The caller should wipe text
-// afterwards.
+// ParseKey parses a list of curve key seeds, one per line: the current key, followed by the
+// previous keys, newest first. Data sealed with a previous key can still be opened. The caller
+// should wipe text afterwards.
 func ParseKey(text []byte) (*Key, error) {
 	var first, last *Key
 	for line := range bytes.Lines(text) {
@@ -83,7 +83,7 @@ func (k *Key) digest(c aggregate.Caller, run events.RunID, causal events.CausalI
 
 func (k *Key) seal(payload events.Raw) ([]byte, error) { return k.pair.Seal(payload, k.public) }
 
-// open decrypts data that was sealed with this key or a former key.
+// open decrypts data that was sealed with the current key or a previous key.
 func (k *Key) open(sealed []byte) (payload events.Raw, err error) {
 	err = errNoSeed
 	for ; k != nil && err != nil; k = k.former {
@@ -92,7 +92,7 @@ func (k *Key) open(sealed []byte) (payload events.Raw, err error) {
 	return payload, err
 }
 
-// hasPublicKey reports whether the given public key is the current one or a former one.
+// hasPublicKey reports whether the given public key belongs to the current key or a previous key.
 func (k *Key) hasPublicKey(public string) bool {
 	for ; k != nil; k = k.former {
 		if k.public == public {

@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	// maxHeaders limits the total size of the headers of a kept response.
+	// maxHeaders limits the total header size of a stored response.
 	maxHeaders = 16 << 10
-	// maxEscapedBody leaves space for the rest of a reply in a NATS message of 2 MiB.
+	// maxEscapedBody limits the size of the JSON-escaped body, so that the whole reply fits in a 2
+	// MiB NATS message.
 	maxEscapedBody = 1792 << 10
 )
 
@@ -27,7 +28,7 @@ type response struct {
 	Truncated bool              `json:"truncated"`
 }
 
-// A storedResponse is the plaintext of one message in the stream of responses.
+// A storedResponse is the plaintext of one message in the response stream.
 type storedResponse struct {
 	Response response `json:"response"`
 	// Returned reports whether the producer of the effect may read the response.
@@ -37,8 +38,8 @@ type storedResponse struct {
 	EffectID events.EffectID `json:"effect_id"`
 }
 
-// truncated returns a copy of r with at most limit bytes of its body and maxHeaders bytes of
-// headers.
+// truncated returns a copy of r with the body cut to `limit` bytes and the headers cut to
+// maxHeaders bytes.
 func (r response) truncated(limit int) response {
 	out := response{Status: r.Status, Headers: map[string]string{}, Truncated: r.Truncated || len(r.Body) > limit}
 	out.Body = bytes.Clone(r.Body[:min(len(r.Body), limit)])
@@ -68,7 +69,7 @@ func trimPartialRune(body []byte) []byte {
 	return body
 }
 
-// reply returns the reply to effect.response. The body is base64 if it is not text, or if JSON
+// reply builds the effect.response reply. The body is base64-encoded if it is not text, or if JSON
 // escaping would make the reply too large for one NATS message.
 func (k storedResponse) reply() *wire.Response {
 	r := k.Response
@@ -79,7 +80,7 @@ func (k storedResponse) reply() *wire.Response {
 	return reply
 }
 
-// escapedLen returns the length of text in a JSON string.
+// escapedLen returns the length of text after JSON escaping.
 func escapedLen(text []byte) int {
 	n := len(text)
 	for _, c := range text {

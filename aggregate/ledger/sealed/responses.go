@@ -18,14 +18,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// errNoResponse is returned when no response is kept for an effect.
+// errNoResponse is returned when no response is stored for an effect.
 var errNoResponse = errors.New("no response is stored")
 
 const (
 	defaultResponseBytes = 256 << 20
 
 	// maxPendingBytes limits the memory used by responses that are waiting to be written. Each
-	// response counts as its body size plus maxHeaders, so their number is limited too.
+	// response counts as its body size plus maxHeaders, so the number of pending responses is
+	// bounded too.
 	maxPendingBytes = 64 << 20
 
 	// Shredding leaves an empty message as a tombstone, which outlasts every write in flight (S8).
@@ -33,13 +34,13 @@ const (
 	tombstoneTTL = 6 * writeTimeout
 )
 
-// Responses stores the responses of services in the stream EFFECT_RESPONSES, one subject for each
-// effect. It is safe for concurrent use.
+// Responses stores service responses in the EFFECT_RESPONSES stream, with one subject per effect.
+// It is safe for concurrent use.
 type Responses struct {
 	store *Store
 
 	streamMu sync.Mutex
-	stream   jetstream.Stream // nil until the first write, and after a failed one
+	stream   jetstream.Stream // nil before the first write and after a failed write
 
 	mu sync.Mutex
 	// closed when the effect's last write has finished
@@ -49,9 +50,9 @@ type Responses struct {
 	writers      sync.WaitGroup
 }
 
-// responseSubject returns the subject for an effect's responses. It shares the prefix of the
-// payload subjects, so existing permissions on an external server cover it. It has one more token
-// than a payload subject.
+// responseSubject returns the subject for an effect's responses. The subject has the same prefix as
+// the payload subjects, so existing permissions on an external server also apply to it. An extra
+// token distinguishes it from a payload subject.
 func responseSubject(tenant events.Tenant, id events.EffectID) string {
 	return wire.PayloadPrefix + string(tenant) + ".response." + string(id)
 }
@@ -112,7 +113,7 @@ func (r *Responses) Close() {
 	r.writers.Wait()
 }
 
-// write appends a response to its subject, unless the subject ends with a tombstone.
+// write appends a response to the subject, unless the subject's last message is a tombstone.
 func (r *Responses) write(ctx context.Context, subject string, kept storedResponse, keep time.Duration) error {
 	at, err := r.store.attach(ctx)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 )
 
 // ResultSealer returns a function that encrypts a result of the protected effect e, so that the
-// result can be written to the log (S6). The function does no I/O. The errors are those of
-// [Store.Open].
+// result can be written to the log (S6). The returned function does no I/O. ResultSealer returns
+// the same errors as [Store.Open].
 func (s *Store) ResultSealer(ctx context.Context, e *aggregate.Effect) (func(events.Raw) string, error) {
 	p, err := s.unseal(ctx, e)
 	if err != nil {
@@ -61,10 +61,10 @@ func (s *Store) OpenResult(ctx context.Context, e *aggregate.Effect, sealed stri
 	return result, nil
 }
 
-// resultCipher derives the key for an effect's results from the stored ciphertext of its payload.
-// That ciphertext starts with a random nonce and exists nowhere else in the ledger. Once the
-// ciphertext is overwritten, the key cannot be derived again, even with the payload key and a
-// correctly guessed payload.
+// resultCipher derives the key for an effect's results from the payload's stored ciphertext. The
+// ciphertext starts with a random nonce and exists nowhere else in the ledger. Once the ciphertext
+// is overwritten, the result key cannot be derived again, even with the payload key and a correctly
+// guessed payload.
 func (p unsealedPayload) resultCipher() (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, p.ciphertext, p.key.salt, "effectd result", 32)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// A Reader serves sealed results and kept responses to the users who may read them: operators and
-// the producer of the effect. Approvers and auditors may not.
+// A Reader serves an effect's sealed results and stored responses to operators and to the effect's
+// producer. Approvers and auditors cannot read this data.
 type Reader struct {
 	Store *Store
 	State func() *aggregate.State // at least as new as the state that replies are built from
@@ -22,13 +22,13 @@ type Reader struct {
 
 const (
 	// maxResponseWriteLag is how long after an effect's last event another node may still be
-	// storing its response.
+	// storing the service's response.
 	maxResponseWriteLag = 2 * time.Second
-	// resultTimeout limits how long opening a result can delay a reply.
+	// resultTimeout limits how long decrypting a result can delay a reply.
 	resultTimeout = 2 * time.Second
 )
 
-// role returns the role of the caller, and whether that role may read sealed data.
+// role returns the caller's role, and reports whether that role may read sealed data.
 func (r Reader) role(c endpoint.Caller) (events.Role, bool) {
 	user, _ := r.State().User(events.ActorOf(c.Tenant, c.Principal))
 	return user.Role, user.Role == events.RoleOperator || user.Role == events.RoleProducer

@@ -19,9 +19,9 @@ import (
 // has long since completed or been abandoned.
 const orphanAge = time.Hour
 
-// Shred overwrites an effect's stored responses and its protected payload, if any. It reports
-// whether there was anything to overwrite. The caller must check that the effect no longer needs
-// its payload (S5).
+// Shred overwrites an effect's stored responses and protected payload, if any. It reports whether
+// there was anything to overwrite. The caller must first check that the payload is no longer needed
+// (S5).
 func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
@@ -51,8 +51,8 @@ func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor,
 }
 
 // Tidy removes the payloads of effects that finished at least `keep` ago, of collected effects, and
-// of requests that never produced an event. The `now` callback must return a state that includes
-// every entry that is in the log when it is called.
+// of requests that never produced an event. The `now` callback must return a state that is up to
+// date with the log at the time of the call.
 func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.Context) (*aggregate.State, events.Instant, error)) (gone int, err error) {
 	at, err := s.attach(ctx)
 	if err != nil {
@@ -97,8 +97,8 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 	return gone, nil
 }
 
-// orphanGuard tracks unreferenced payloads that a repeated request has found and may soon refer to.
-// The next round of [Store.Tidy] skips them.
+// orphanGuard tracks unreferenced payloads that a repeated request is about to reuse. The next
+// round of [Store.Tidy] skips these payloads.
 type orphanGuard struct {
 	mu          sync.Mutex
 	now, before map[string]bool

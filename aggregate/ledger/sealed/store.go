@@ -43,15 +43,15 @@ type attachment struct {
 	key    *Key
 }
 
-// New returns a ledger's store. It looks up the stream and loads the key on demand, until both
-// succeed.
+// New returns a ledger's payload store. The stream lookup and the key loading happen on first use,
+// and are retried on later calls until both succeed.
 func New(js jetstream.JetStream, c Config, load func() (*Key, error), log *slog.Logger) *Store {
 	s := &Store{js: js, config: c, load: load, log: log}
 	s.responses = &Responses{store: s}
 	return s
 }
 
-// Responses returns the kept responses, which are sealed with the same key as the payloads.
+// Responses returns the response store, which uses the same encryption key as the payloads.
 func (s *Store) Responses() *Responses { return s.responses }
 
 // attach finds the stream and loads the key. [ErrAway] is transient. Any other error explains why
@@ -76,7 +76,7 @@ func (s *Store) attach(ctx context.Context) (*attachment, error) {
 	if by := stream.CachedInfo().Config.Metadata[payloadKeyMetadata]; by != "" && !key.hasPublicKey(by) {
 		return nil, errors.New("the payload key does not match the key that this ledger's payloads were sealed with")
 	} else if by != "" && by != key.public {
-		// record the new key, so that other nodes notice if they do not have it
+		// record the new public key, so that other nodes can detect that their key is outdated
 		config := stream.CachedInfo().Config
 		config.Metadata = maps.Clone(config.Metadata)
 		config.Metadata[payloadKeyMetadata] = key.public
@@ -128,7 +128,7 @@ func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealin
 	return next, refusal
 }
 
-// put stores a payload, and returns when it is durable (S1).
+// put stores a payload and blocks until the write is durable (S1).
 func (s *Store) put(ctx context.Context, at *attachment, subject string, payload events.Raw) *wire.Error {
 	body, err := at.key.seal(payload)
 	if err != nil {
@@ -177,8 +177,8 @@ func isStorageFull(err error) bool {
 	return false
 }
 
-// Open returns the payload of an effect, from the log or from the stream. After [ErrAway] the
-// caller may retry. Any other error explains why the effect can never be sent.
+// Open returns an effect's payload from the log or the payload stream. If the error is [ErrAway],
+// the caller may retry. Any other error means that the effect can never be sent.
 func (s *Store) Open(ctx context.Context, e *aggregate.Effect) (operation.Payload, error) {
 	if e.Prepared.PayloadRef == "" {
 		return e.PlainPayload()
@@ -194,7 +194,7 @@ func (s *Store) Open(ctx context.Context, e *aggregate.Effect) (operation.Payloa
 	return payload, nil
 }
 
-// unsealedPayload is a stored payload that matches the binding of its effect.
+// unsealedPayload is a decrypted payload that has been verified against the effect's binding.
 type unsealedPayload struct {
 	plaintext  events.Raw
 	ciphertext []byte
@@ -235,8 +235,9 @@ func (s *Store) decrypt(ctx context.Context, at *attachment, e *aggregate.Effect
 	return unsealedPayload{plaintext: raw, ciphertext: ciphertext, key: key}, nil
 }
 
-// openWithCurrentKeys decrypts a message and returns the keys that it used. If the loaded keys
-// fail, it reloads them once, because another node may have sealed the message with a newer key.
+// openWithCurrentKeys decrypts a message and also returns the keys that were used. If decryption
+// fails, the keys are reloaded once, because another node may have sealed the message with a newer
+// key.
 func (s *Store) openWithCurrentKeys(ctx context.Context, at *attachment, ciphertext []byte) (events.Raw, *Key, error) {
 	if raw, err := at.key.open(ciphertext); err == nil {
 		return raw, at.key, nil
@@ -250,7 +251,7 @@ func (s *Store) openWithCurrentKeys(ctx context.Context, at *attachment, ciphert
 	return raw, at.key, err
 }
 
-// read returns the message stored under a reference, according to the stream's leader.
+// read fetches the message on the given subject from the stream's leader.
 func (a *attachment) read(ctx context.Context, subject string) (*jetstream.RawStreamMsg, error) {
 	return a.find(ctx, subject, 1)
 }
@@ -270,7 +271,7 @@ func (a *attachment) find(ctx context.Context, subject string, replicas int) (*j
 
 var errGone = errors.New("the protected payload is gone: it was shredded or lost")
 
-// Usage returns the stream's size, and the reason if protected payloads are unavailable.
+// Usage returns the stream's size and, if protected payloads are unavailable, the reason.
 func (s *Store) Usage(ctx context.Context) wire.Payloads {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()

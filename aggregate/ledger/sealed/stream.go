@@ -16,8 +16,8 @@ type Config struct {
 	Bytes    int64 // total size of sealed payloads (default 1 GiB)
 	Replicas int   // default 1
 
-	// ResponseBytes limits the size of all kept responses (default 256 MiB). If it is
-	// beside.AsItIs, an existing stream keeps its limit.
+	// ResponseBytes limits the total size of stored responses (default 256 MiB). The value
+	// [beside.AsItIs] leaves an existing stream's limit unchanged.
 	ResponseBytes int64
 	// ResponseKeep is how long a response is kept if its operation does not set response_keep
 	// (default 7 days).
@@ -27,8 +27,8 @@ type Config struct {
 // payloadKeyMetadata is the stream metadata entry that contains the public payload key.
 const payloadKeyMetadata = "effectd_payload_key"
 
-// Stream returns the configuration of the payload stream, which stores each payload once and
-// rejects new ones when it is full.
+// Stream returns the configuration of the payload stream. The stream stores each payload once, and
+// rejects new payloads when full.
 func (c Config) Stream(public string) jetstream.StreamConfig {
 	c.Bytes = cmp.Or(c.Bytes, 1<<30)
 	return jetstream.StreamConfig{
@@ -40,7 +40,7 @@ func (c Config) Stream(public string) jetstream.StreamConfig {
 	}
 }
 
-// Create creates the stream. Only `init` may call it.
+// Create creates the payload stream. Only `effectd init` may call Create.
 func Create(ctx context.Context, js jetstream.JetStream, c Config, k *Key) error {
 	if _, err := js.CreateStream(ctx, c.Stream(k.public)); err != nil {
 		return fmt.Errorf("create %s: %w", wire.PayloadStream, err)
