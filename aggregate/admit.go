@@ -20,7 +20,7 @@ func (c Admit) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	t.d.Repeat = true
-	waiting := e.beforeAdmission()
+	waiting := e.isBeforeAdmission()
 	if !sealedEqual(&e.Prepared.Context, c.Request.SealedContext) {
 		if waiting {
 			t.end(e, events.SystemActor, events.ReasonContextMismatch)
@@ -51,7 +51,7 @@ func (c Admit) decide(t *draft) *wire.Error {
 // recordLapse ends an effect that has expired or whose task, operation or run was closed. Reads
 // already show such an effect as ended, so a command must not end it for a different reason.
 func (t *draft) recordLapse(e *Effect) *Effect {
-	if !e.beforeAdmission() {
+	if !e.isBeforeAdmission() {
 		return e
 	}
 	if reason := t.s.lapseReason(e, t.in.At); reason != "" {
@@ -107,7 +107,7 @@ func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Er
 	if refusal := t.checkLimits(e, chain); refusal != nil {
 		return admitted, refusal
 	}
-	reservation := events.Reservation{ReservationID: events.ReservationID(t.id()), Lines: lines}
+	reservation := events.Reservation{ReservationID: events.ReservationID(t.nextID()), Lines: lines}
 	admitted = events.Admitted{
 		PermitID: e.Permit.ID,
 		Intent: events.Intent{V: events.Format, BindingDigest: e.Prepared.BindingDigest, PermitSHA256: e.PermitSHA256,
@@ -132,7 +132,7 @@ func (s *State) endReason(e *Effect, at events.Instant) events.Reason {
 	if s.isForbidden(e, at) || s.isApprovalRevoked(e, at) {
 		return events.ReasonPolicyDenied
 	}
-	if s.isKeyRetaken(e, at) {
+	if s.isKeyReacquired(e, at) {
 		return events.ReasonDuplicate
 	}
 	return ""

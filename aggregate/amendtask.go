@@ -126,7 +126,7 @@ func (c AmendTask) changes(t *draft, chain []*Task) (d events.TaskAmended, chang
 		d.ExpiresAt = expires
 	}
 	if c.Location != nil && (r.Timezone != "" || d.ExpiresAt != 0) {
-		if zone := zoneOf(c.Location, t.in.At, expires); !sameZone(zone, task.Zone, t.in.At) {
+		if zone := zoneOffsets(c.Location, t.in.At, expires); !sameZone(zone, task.Zone, t.in.At) {
 			d.Zone = zone
 		}
 	}

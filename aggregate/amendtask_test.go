@@ -11,7 +11,7 @@ import (
 )
 
 func TestAmendBudget(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	s.pay("t", 6000)
 	mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 3000))
 	short := s.submit(rehearsal.Producer, "t", "a", 2000)
@@ -35,7 +35,7 @@ func TestAmendBudget(t *testing.T) {
 // If the budget is topped up after the permit has expired, retrying the same step pays exactly
 // once.
 func TestRetryAfterLateTopUpPaysOnce(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	step := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":12000}`, "run", "bill")
 	wantRefusal(t, s.Do(step), wire.BudgetExceeded)
 	s.Tick(time.Hour)
@@ -48,7 +48,7 @@ func TestRetryAfterLateTopUpPaysOnce(t *testing.T) {
 }
 
 func TestAmendRequiresAuthority(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usd(100), rehearsal.Producer, rehearsal.Other)))
 	set := func(who aggregate.Caller, task events.TaskID, cents int64) aggregate.Decision {
 		return s.amend(who, wire.TaskAmendRequest{TaskID: task, Budgets: usd(cents)})
@@ -65,10 +65,10 @@ func TestAmendRequiresAuthority(t *testing.T) {
 	wantRefusal(t, set(rehearsal.Operator, "child", 200), wire.TaskClosed)
 }
 
-// Repeating the original request to open a task is recognized as a repeat, even after the task and
-// its parent have been amended.
+// A repeated request to open a task is still recognized as a repeat after the task and its parent
+// have been amended.
 func TestOpenIsRepeatedAfterAmendments(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	opens := []aggregate.OpenTask{s.OpenTask(rehearsal.Operator, "root", "", events.Amounts{"usd_cents": 100, "effects": 5}, rehearsal.Producer)}
 	mustSucceed(t, s.Do(opens[0]))
 	for i, id := range []events.TaskID{"first", "second"} {
@@ -91,7 +91,7 @@ func TestOpenIsRepeatedAfterAmendments(t *testing.T) {
 }
 
 func TestAmendExpiry(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	s.pay("t", 1)
 	expire := func(in time.Duration) aggregate.Decision {
 		return s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", ExpiresAt: s.At.Add(in).String()})
@@ -104,9 +104,9 @@ func TestAmendExpiry(t *testing.T) {
 		t.Error("the amendment extended an effect that was already bound")
 	}
 
-	// The index of open tasks has the new expiry, so a restart loads the task.
+	// The open-task index contains the new expiry, so the task is loaded after a restart.
 	stored := map[aggregate.Key]string{}
-	store(s.State, keysOf(s.State), stored)
+	storeRecords(s.State, keysOf(s.State), stored)
 	back, err := aggregate.Restore(snapshotOf(s.State, stored), 0)
 	if err != nil {
 		t.Fatal(err)
@@ -128,10 +128,10 @@ func TestAmendExpiry(t *testing.T) {
 	wantRefusal(t, expire(time.Hour), wire.Expired)
 }
 
-// A holder who is removed from a task can no longer use its child tasks. The holder's ended effects
-// stay ended even if the holder is added again.
+// A holder who is removed from a task can no longer use the task's children. Effects that were
+// ended by the removal stay ended even if the holder is added again.
 func TestRemovedHolderLosesAuthority(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	hold := func(who aggregate.Caller, task events.TaskID, holders ...events.Actor) aggregate.Decision {
 		return s.amend(who, wire.TaskAmendRequest{TaskID: task, Holders: holders})
 	}
@@ -152,9 +152,10 @@ func TestRemovedHolderLosesAuthority(t *testing.T) {
 	s.pay("child", 1)
 }
 
-// A producer may delegate to a holder whose user does not exist yet, and the audit accepts that.
+// A producer may delegate a task to a user who does not exist yet, and the audit accepts the
+// delegation.
 func TestHolderMayPrecedeItsUser(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	future := aggregate.Caller{Tenant: "main", Principal: "future"}
 	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Operator, "root", "", usd(100), rehearsal.Producer, future)))
 	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "root", usd(100), rehearsal.Producer, future)))

@@ -13,7 +13,7 @@ func (c Approve) decide(t *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	c.Signed = c.Signed.By(t.keys(user, c.Signed))
+	c.Signed = c.Signed.By(t.signingKeys(user, c.Signed))
 	statement, refusal := t.verifyStatement(c.Caller, user, e, c.Signed, policy.DecisionApprove)
 	if refusal != nil {
 		return refusal
@@ -98,7 +98,7 @@ func (c Deny) decide(t *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	c.Signed = c.Signed.By(t.keys(user, c.Signed))
+	c.Signed = c.Signed.By(t.signingKeys(user, c.Signed))
 	if _, err := t.verifyStatement(c.Caller, user, e, c.Signed, policy.DecisionDeny); err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (t *draft) approvableEffect(c Caller, id events.EffectID) (*Effect, events.
 // verifyStatement checks a signed decision against the effect, field by field. The statement must
 // not predate the effect.
 func (t *draft) verifyStatement(c Caller, user events.User, e *Effect, signed policy.Signed, decision string) (policy.Statement, *wire.Error) {
-	got, err := policy.Verify(signed, t.keys(user, signed), t.s.statementAbout(e, decision, c.Actor(), t.in.At), e.CreatedAt)
+	got, err := policy.Verify(signed, t.signingKeys(user, signed), t.s.approvalStatement(e, decision, c.Actor(), t.in.At), e.CreatedAt)
 	if err != nil {
 		return got, wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
@@ -167,8 +167,8 @@ func (t *draft) verifyStatement(c Caller, user events.User, e *Effect, signed po
 	return got, nil
 }
 
-// statementAbout builds the statement that an approver signs.
-func (s *State) statementAbout(e *Effect, decision string, approver events.Actor, issued events.Instant) policy.Statement {
+// approvalStatement builds the statement that an approver signs.
+func (s *State) approvalStatement(e *Effect, decision string, approver events.Actor, issued events.Instant) policy.Statement {
 	b := &e.Prepared.Binding
 	return policy.Statement{V: events.Format, LedgerID: s.head.LedgerID, EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest,
 		Operation: b.Operation, Resource: b.Resource, MaxCost: b.MaxCost, ExpiresAt: b.ExpiresAt, Decision: decision, Approver: approver, IssuedAt: issued}

@@ -30,6 +30,6 @@ func (c RecordArchived) decide(t *draft) *wire.Error {
 		return wire.NewError(wire.IllegalTransition, fmt.Sprintf("cannot record entries %d to %d as archived: the archive ends at "+
 			"entry %d, and the log at entry %d", s.First, s.Last, newest.Last, t.s.head.Seq))
 	}
-	t.emit(system, s)
+	t.emit(systemSubject, s)
 	return nil
 }

@@ -20,8 +20,8 @@ func unknownCharge(t *testing.T, w *rehearsal.World, causal string) events.Effec
 	return id
 }
 
-// autoAttempt starts the next automatic attempt, and checks that it cannot start a nanosecond
-// early.
+// autoAttempt starts the next automatic attempt at its due time, after checking that the attempt is
+// refused one nanosecond earlier.
 func autoAttempt(t *testing.T, w *rehearsal.World, id events.EffectID) aggregate.Decision {
 	t.Helper()
 	next, due := w.State.NextAuto()
@@ -41,7 +41,8 @@ func autoAttempt(t *testing.T, w *rehearsal.World, id events.EffectID) aggregate
 	return d
 }
 
-// Automatic attempts back off and stop at their limit, which leaves some attempts for operators.
+// Automatic attempts back off and stop after MaxAutoAttempts, which leaves some attempts for
+// operators.
 func TestAutoAttemptsBackOff(t *testing.T) {
 	w := rehearsal.New()
 	id := unknownCharge(t, w, "1")
@@ -85,7 +86,8 @@ func TestAutoAttemptSettles(t *testing.T) {
 	}
 }
 
-// The schedule survives a restart, and nothing is scheduled unless the contract allows it.
+// The schedule of automatic attempts survives a restart. No attempt is scheduled unless the
+// contract allows automatic attempts.
 func TestAutoAttemptsNeedContractAndSurviveRestart(t *testing.T) {
 	w := rehearsal.New()
 	id := unknownCharge(t, w, "1")

@@ -9,7 +9,7 @@ const smallBacklog = 32
 // countBacklog updates a principal's count of unsettled effects when an effect changes. Either
 // before or after may be nil.
 func (s *State) countBacklog(before, after *Effect) {
-	wasOpen, isOpen := before.beforeAdmission() || before.holdsReservation(), after.beforeAdmission() || after.holdsReservation()
+	wasOpen, isOpen := before.isBeforeAdmission() || before.holdsReservation(), after.isBeforeAdmission() || after.holdsReservation()
 	if wasOpen == isOpen {
 		return
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// BenchmarkEffectLifecycle measures the cost of the rules for one effect. The submit, the claim and
-// the report each get a separate entry.
+// BenchmarkEffectLifecycle measures the time to decide all commands for one effect. The submit, the
+// claim and the report each get a separate entry.
 func BenchmarkEffectLifecycle(b *testing.B) {
 	b.ReportAllocs()
 	limits := rehearsal.Limits
@@ -33,8 +33,8 @@ func BenchmarkEffectLifecycle(b *testing.B) {
 	}
 }
 
-// BenchmarkLoadOperations loads rules with many contracts, as every startup does. It reports the
-// time per contract relative to one compilation.
+// BenchmarkLoadOperations loads rules with many contracts, as a node does at startup. It reports
+// the load time per contract, relative to the time of a single compilation.
 func BenchmarkLoadOperations(b *testing.B) {
 	const contracts = 200
 	text := func(i int) string {

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A branch is unaffected by changes to its origin, even while it is being read.
+// A branch is unaffected by changes to the original state, even while the branch is being read.
 func TestBranchIsIsolatedFromOrigin(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 3)).IntN
@@ -34,8 +34,8 @@ func TestBranchIsIsolatedFromOrigin(t *testing.T) {
 	}
 }
 
-// The writer and a node that changes its role may branch a published state concurrently. This test
-// relies on the race detector.
+// The writer and a role change on the same node may branch a published state concurrently. This
+// test relies on the race detector.
 func TestConcurrentBranchesOfSharedState(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 3)).IntN
@@ -65,7 +65,8 @@ func TestConcurrentBranchesOfSharedState(t *testing.T) {
 	}
 }
 
-// Decisions that share a buffer produce the same encodings, and do not overwrite each other.
+// Sharing a buffer does not change the encoded events, and decisions do not overwrite each other's
+// events.
 func TestDecisionsShareABuffer(t *testing.T) {
 	w := rehearsal.New()
 	plain, buffered, buffer := w.State.Branch(), w.State.Branch(), make([]byte, 0, 16)

@@ -78,10 +78,10 @@ func (s *State) isUnapprovedDuplicate(e *Effect, at events.Instant) bool {
 	return len(others) > 0 && !slices.ContainsFunc(others, func(h keyHolder) bool { return h.EffectID == e.lifted().DuplicateOf })
 }
 
-// isKeyRetaken reports whether another effect has reacquired e's business key through a
+// isKeyReacquired reports whether another effect has reacquired e's business key through a
 // contradiction since e was prepared. In that case, e's producer and approvers acted without
 // knowing the contradicting evidence.
-func (s *State) isKeyRetaken(e *Effect, at events.Instant) bool {
+func (s *State) isKeyReacquired(e *Effect, at events.Instant) bool {
 	return slices.ContainsFunc(s.otherHolders(e, at), func(h keyHolder) bool { return e.PreparedIn.Less(h.Contradicted) })
 }
 
@@ -94,15 +94,15 @@ func (s *State) foldBusinessKey(e *Effect, ev *events.Event, pos events.Position
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		if named := e.lifted().DuplicateOf; named != "" {
-			s.noteDuplicate(e, named, ev.Time)
+			s.recordDuplicate(e, named, ev.Time)
 		}
 	case events.Refused:
 		if d.Reason == events.ReasonDuplicate {
-			s.noteDuplicate(e, "", ev.Time)
+			s.recordDuplicate(e, "", ev.Time)
 		}
 	case events.Settled:
 		if d.Reason == events.ReasonDuplicate {
-			s.noteDuplicate(e, "", ev.Time)
+			s.recordDuplicate(e, "", ev.Time)
 		}
 		s.updateHolder(e, ev.Time, events.Position{})
 	case events.Unknown:
@@ -120,7 +120,7 @@ func (s *State) foldBusinessKey(e *Effect, ev *events.Event, pos events.Position
 
 // recordDuplicate records in e the effect that e duplicates: the key holder whose id is `named`, or
 // the first holder if `named` is empty.
-func (s *State) noteDuplicate(e *Effect, named events.EffectID, at events.Instant) {
+func (s *State) recordDuplicate(e *Effect, named events.EffectID, at events.Instant) {
 	for _, h := range s.otherHolders(e, at) {
 		if named == "" || h.EffectID == named {
 			e.Duplicate = &Duplicate{Of: h.EffectID, SameProducer: h.Principal == e.Principal && h.UserID == e.Prepared.Context.Auth.UserID}
@@ -258,7 +258,7 @@ func (s *State) duplicate(e *Effect, at events.Instant) *Duplicate {
 		return e.Duplicate
 	}
 	waiting := *e
-	s.noteDuplicate(&waiting, "", at)
+	s.recordDuplicate(&waiting, "", at)
 	return waiting.Duplicate
 }
 

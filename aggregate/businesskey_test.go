@@ -20,7 +20,8 @@ const (
 	permanentBill
 )
 
-// billWorld is a world with the operation "bill". All of its requests are for the same account.
+// billWorld is a world with the operation "bill". All requests in the world use the same account,
+// and thus the same business key.
 type billWorld struct {
 	retryWorld
 	steps int
@@ -35,7 +36,7 @@ func newBillWorld(t *testing.T) *billWorld {
 	return w
 }
 
-// bill returns a submit under a new run and step.
+// bill returns a submit command with a new run and step.
 func (w *billWorld) bill(c aggregate.Caller, version int64, amount int) aggregate.Prepare {
 	w.steps++
 	name := fmt.Sprint("step-", w.steps)
@@ -218,7 +219,7 @@ func TestKeySurvivesCollectionAndEviction(t *testing.T) {
 	w.must(aggregate.Collect{Limit: 10})
 	w.openTask("later", time.Hour)
 	stored := map[aggregate.Key]string{}
-	store(w.State, keysOf(w.State), stored)
+	storeRecords(w.State, keysOf(w.State), stored)
 	snapshot := snapshotOf(w.State, stored)
 	w.State.Evict(snapshot, 0)
 

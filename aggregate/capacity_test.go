@@ -22,7 +22,7 @@ func tightLimits() events.Limits {
 	return l
 }
 
-// withMaxEvidence pads a result with the most evidence that is kept without trimming.
+// withMaxEvidence pads a result's evidence to the largest size that is stored without trimming.
 func withMaxEvidence(r aggregate.Result) aggregate.Result {
 	long := strings.Repeat("x", 8<<10)
 	r.Evidence.Detail, r.Evidence.Rule = long[:1000], long[:700]
@@ -49,7 +49,7 @@ func TestLiveBytesStayWithinLimit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := tightLimits()
 		w := rehearsal.Walker{World: rehearsal.NewLimited(limits), Calm: true}
-		w.Pick = picks(t)
+		w.Pick = uniformPicker(t)
 		for range 50 + w.Pick(250) {
 			c := w.Random()
 			switch x := c.(type) {
@@ -71,7 +71,7 @@ func TestLiveBytesStayWithinLimit(t *testing.T) {
 			}
 		}
 		most := max(limits.LiveBytes, w.State.Held())
-		fill(t, w.World)
+		fillLedger(t, w.World)
 		settleAll(t, w.World)
 		checkWithinLimit(t, w.State, most)
 	})
@@ -80,8 +80,8 @@ func TestLiveBytesStayWithinLimit(t *testing.T) {
 	}
 }
 
-// fill admits effects until the ledger is full.
-func fill(t rapid.TB, w *rehearsal.World) (admitted []events.EffectID) {
+// fillLedger admits effects until the ledger is full.
+func fillLedger(t rapid.TB, w *rehearsal.World) (admitted []events.EffectID) {
 	for i := 0; ; i++ {
 		d := w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{}`, "filling", events.CausalID(fmt.Sprint(i))))
 		if d.Refusal != nil {
@@ -94,8 +94,8 @@ func fill(t rapid.TB, w *rehearsal.World) (admitted []events.EffectID) {
 	}
 }
 
-// settleAll claims every effect that holds a reservation, makes it unknown and then settles it,
-// with long evidence.
+// settleAll claims every effect that holds a reservation, marks it as unknown, and then settles it
+// with large evidence.
 func settleAll(t *rapid.T, w *rehearsal.World) {
 	each := func(do func(events.EffectID) aggregate.Command, states ...wire.State) {
 		var all []events.EffectID
@@ -123,8 +123,8 @@ func settleAll(t *rapid.T, w *rehearsal.World) {
 	each(reports(events.OutcomeSucceeded), wire.StateUnknown)
 }
 
-// A full ledger refuses new effects and admissions, records the reason, and accepts them again
-// after other effects have finished.
+// A full ledger refuses new effects and admissions and records the reason. It accepts new work
+// again after other effects have finished.
 func TestFullLedgerRefusesNewWork(t *testing.T) {
 	limits := tightLimits()
 	w := rehearsal.NewLimited(limits)
@@ -132,7 +132,7 @@ func TestFullLedgerRefusesNewWork(t *testing.T) {
 	for _, causal := range []string{"a", "b", "c"} {
 		held = append(held, mustSucceed(t, w.Do(note(causal, 0))).EffectID)
 	}
-	admitted := fill(t, w)
+	admitted := fillLedger(t, w)
 	for len(held) > 0 {
 		d := w.Do(w.Admit(rehearsal.Producer, held[0]))
 		if d.Refusal != nil {
@@ -173,8 +173,8 @@ func TestOversizedEvidenceIsTrimmed(t *testing.T) {
 	}
 }
 
-// A service's result is recorded even if the ledger is over its limit, for example because the
-// owner has lowered it.
+// A service's result is recorded even if the ledger is over its size limit, for example because the
+// owner has lowered the limit.
 func TestResultsAreRecordedOverTheLimit(t *testing.T) {
 	w := rehearsal.New()
 	over := func() {

@@ -32,7 +32,7 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
 		return refusal
 	}
-	if e.hasOtherCredential(c.CredentialSHA256) {
+	if e.hasDifferentCredential(c.CredentialSHA256) {
 		t.endWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "a secret of the operation changed after the permit "+
 			"was issued; a new request is permitted with the new secret")
 		return nil
@@ -86,9 +86,9 @@ func (c Report) decide(t *draft) *wire.Error {
 	known := e.hasEvidence(c.Result.Evidence) || e.hasEvidence(passing)
 	switch {
 	case c.Result.Outcome != events.OutcomeUnknown:
-		t.prove(e, events.SystemActor, c.Result, settleOptions{late: e.State == wire.StateUnknown, auditIncomplete: c.AuditIncomplete})
-	case e.State == wire.StateDispatched && t.s.isRead(e):
-		t.endRead(e, c.Result.Reason, passing, c.AuditIncomplete)
+		t.settleWithEvidence(e, events.SystemActor, c.Result, settleOptions{late: e.State == wire.StateUnknown, auditIncomplete: c.AuditIncomplete})
+	case e.State == wire.StateDispatched && t.s.isReadOnly(e):
+		t.settleReadOnly(e, c.Result.Reason, passing, c.AuditIncomplete)
 	case e.State == wire.StateDispatched:
 		t.markUnknown(e, events.Unknown{Reason: c.Result.Reason, Evidence: &passing, SendEnded: over,
 			AuditIncomplete: c.AuditIncomplete})
@@ -140,18 +140,19 @@ type settleOptions struct {
 	signed          *events.Settled // the operator's statement, signature and public key
 }
 
-// prove settles an effect with typed evidence. The first settlement wins. Later evidence is ignored
-// if it agrees with the settlement, and is otherwise recorded as a contradiction.
-func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleOptions) {
+// settleWithEvidence settles an effect with typed evidence. The first settlement wins. Later
+// evidence is ignored if it agrees with the settlement, and is otherwise recorded as a
+// contradiction.
+func (t *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as settleOptions) {
 	if e.State == wire.StateSettled {
-		t.contradict(e, actor, r)
+		t.recordContradiction(e, actor, r)
 		return
 	}
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
 		e = t.emitFor(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
 	cost, overrun, invalid := chargedCost(e, r)
-	if r.Outcome == events.OutcomeNoEffect && e.Claim != nil && t.s.isRead(e) {
+	if r.Outcome == events.OutcomeNoEffect && e.Claim != nil && t.s.isReadOnly(e) {
 		// charge a failed read too, so that the budget limits the number of reads
 		cost[UnitEffects] = 1
 	}
@@ -170,8 +171,9 @@ func (t *draft) prove(e *Effect, actor events.Actor, r Result, as settleOptions)
 
 // recordContradiction records evidence that disagrees with the settled outcome. Any additional cost
 // that the evidence proves is charged as overrun.
-func (t *draft) contradict(e *Effect, actor events.Actor, r Result) {
-	if e.isConsistentWith(r) || t.s.isRead(e) { // a late response to a read does not show a change
+func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
+	// a late response to a read does not show a change
+	if e.isConsistentWith(r) || t.s.isReadOnly(e) {
 		return
 	}
 	for _, c := range e.Contradicted {
@@ -229,8 +231,8 @@ func (t *draft) markLost(e *Effect) {
 		detail = "the claiming process has ended"
 	}
 	evidence := events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}
-	if t.s.isRead(e) {
-		t.endRead(e, events.ReasonDispatcherLost, evidence, false)
+	if t.s.isReadOnly(e) {
+		t.settleReadOnly(e, events.ReasonDispatcherLost, evidence, false)
 		return
 	}
 	t.markUnknown(e, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended, Evidence: &evidence})

@@ -14,7 +14,7 @@ const MaxCollected = 256
 // decide removes terminal records whose horizon has passed, oldest horizon first. Open and unknown
 // effects have no horizon.
 func (c Collect) decide(t *draft) *wire.Error {
-	about := system
+	about := systemSubject
 	if c.Caller != (Caller{}) {
 		if _, refusal := t.user(c.Caller, events.RoleOperator); refusal != nil {
 			return refusal
@@ -89,7 +89,7 @@ func (s *State) byHorizon() iter.Seq2[string, events.EffectID] {
 // NextCollectable returns the earliest horizon of any terminal record, or zero if there is none.
 func (s *State) NextCollectable() events.Instant {
 	for k := range s.byHorizon() {
-		return instantOf(k)
+		return indexKeyInstant(k)
 	}
 	return 0
 }
@@ -106,7 +106,7 @@ func (s *State) CollectableAt(at ...events.Instant) []int64 {
 		if k >= last {
 			break
 		}
-		horizon := instantOf(k)
+		horizon := indexKeyInstant(k)
 		for i := range at {
 			if horizon < at[i] {
 				n[i]++

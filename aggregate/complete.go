@@ -35,7 +35,7 @@ func (e *Effect) isConsistentWith(r Result) bool {
 	if e.Completion != nil && r.isFinal() {
 		return r.Outcome == e.Completion.Outcome
 	}
-	return r.Outcome == e.Settled.Outcome || e.isOvertakenAcceptance(r)
+	return r.Outcome == e.Settled.Outcome || e.isLateAcceptance(r)
 }
 
 // complete records the final result of an accepted job, unless one is already recorded. The

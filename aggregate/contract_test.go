@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// parcelContract returns a version of the operation note whose payload and cost are interpreted
-// differently by different log formats.
+// parcelContract returns a version of the operation "note" whose payload and cost are interpreted
+// differently in different log formats.
 func parcelContract(version string) *operation.Contract {
 	return rehearsal.Contract(strings.NewReplacer("VERSION", version).Replace(`name: note
 version: VERSION
@@ -31,7 +31,7 @@ func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 	w := rehearsal.NewInFormat1()
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: parcelContract("2")}))
 	// This contract needs a later log format.
-	unread := rehearsal.Contract(strings.Replace(demandingContract, "version: 2", "version: 9", 1))
+	unread := rehearsal.Contract(strings.Replace(evidenceContract, "version: 2", "version: 9", 1))
 	if d := w.Do(aggregate.RegisterOperation{Contract: unread}); d.Refusal == nil || d.Refusal.Code != wire.Unsupported || !strings.Contains(d.Refusal.Message, "audit: unknown key") {
 		t.Errorf("%v", d.Refusal)
 	}
@@ -74,7 +74,7 @@ func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 	}
 }
 
-const demandingContract = `name: note
+const evidenceContract = `name: note
 version: 2
 input: {type: object}
 resource: notes
@@ -87,11 +87,11 @@ outcomes:
   - {when: response.status == 200, outcome: succeeded, audit: {receipt: response.json.id}, cleanup: {hold: response.json.over}}
 `
 
-// A success from any source is recorded only with the evidence that its contract demands, and
-// verify detects a log that violates this.
+// A success from any source is recorded only if it has the evidence that the contract requires. The
+// audit detects a log that violates this rule.
 func TestSuccessRequiresDemandedEvidence(t *testing.T) {
 	w := rehearsal.New()
-	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(demandingContract)}))
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(evidenceContract)}))
 	wantRefusal(t, w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "0")), wire.PreconditionRequired)
 	sent := func(causal events.CausalID) events.EffectID {
 		cmd := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "t", Operation: "note", Payload: events.Raw(`{}`),
@@ -141,7 +141,8 @@ func TestSuccessRequiresDemandedEvidence(t *testing.T) {
 	}
 }
 
-// withoutEvidence returns an entry with text removed from the evidence of its settlements.
+// withoutEvidence returns a copy of the entry in which `text` is removed from the evidence of every
+// settlement.
 func withoutEvidence(s events.Stored, text string) events.Stored {
 	s.Events = append([]events.Event(nil), s.Events...)
 	for i := range s.Events {

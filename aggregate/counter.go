@@ -73,10 +73,10 @@ func (c *counter) used(at events.Instant) int64 {
 	return clampAmount(sum)
 }
 
-// fallsTo returns the time at which the usage drops to the given amount or below, assuming that no
-// effect is admitted or settled before then. It returns zero if the amount held by unsettled
-// effects already exceeds the given amount.
-func (c *counter) fallsTo(amount int64, at events.Instant) events.Instant {
+// usageFallsTo returns the time at which the usage drops to the given amount or below, assuming
+// that no effect is admitted or settled before then. It returns zero if the amount held by
+// unsettled effects already exceeds the given amount.
+func (c *counter) usageFallsTo(amount int64, at events.Instant) events.Instant {
 	if amount -= c.Held; amount < 0 {
 		return 0
 	}

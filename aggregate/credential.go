@@ -34,6 +34,6 @@ func (t *draft) boundCredential(given Credential, contract *operation.Contract) 
 
 // hasDifferentCredential reports whether the claim's credential differs from the credential
 // recorded in the permit.
-func (e *Effect) hasOtherCredential(claimed events.Digest) bool {
+func (e *Effect) hasDifferentCredential(claimed events.Digest) bool {
 	return e.Permit.CredentialSHA256 != "" && e.Permit.CredentialSHA256 != claimed
 }

@@ -91,8 +91,8 @@ type draft struct {
 	verdict *verdict // the policy verdict for the effect being prepared, if any
 }
 
-// id returns the next unused id.
-func (t *draft) id() string {
+// nextID returns the next unused id.
+func (t *draft) nextID() string {
 	for i := len(t.d.ID) - 1; i >= 6; i-- { // the 80 bits after the timestamp
 		t.d.ID[i]++
 		if t.d.ID[i] != 0 {
@@ -127,7 +127,7 @@ type encodedEvent struct {
 // encodeEvent encodes an event, so that its size can be checked before it is emitted.
 func (t *draft) encodeEvent(about subject, data events.Data) encodedEvent {
 	ev := t.event(about, data)
-	ev.ID = events.EventID(t.id())
+	ev.ID = events.EventID(t.nextID())
 	if t.in.Buffer == nil {
 		return encodedEvent{ev, events.CanonicalOf(&ev)}
 	}

@@ -192,20 +192,20 @@ func (e *Effect) holdsReservation() bool {
 	return e != nil && (e.State == wire.StateAdmitted || e.State == wire.StateDispatched || e.State == wire.StateUnknown)
 }
 
-// beforeAdmission reports whether the effect is prepared or permitted.
-func (e *Effect) beforeAdmission() bool {
+// isBeforeAdmission reports whether the effect is prepared or permitted.
+func (e *Effect) isBeforeAdmission() bool {
 	return e != nil && (e.State == wire.StatePrepared || e.State == wire.StatePermitted)
 }
 
-// beforeClaim reports whether the effect is open and unclaimed, and can therefore still be canceled
-// without being sent.
-func (e *Effect) beforeClaim() bool {
-	return e.beforeAdmission() || e != nil && e.State == wire.StateAdmitted
+// isBeforeClaim reports whether the effect is open and unclaimed, and can therefore still be
+// canceled without being sent.
+func (e *Effect) isBeforeClaim() bool {
+	return e.isBeforeAdmission() || e != nil && e.State == wire.StateAdmitted
 }
 
 // isRevocable reports whether a rule change can end the effect or its running attempt.
 func (e *Effect) isRevocable() bool {
-	return e.beforeClaim() || e != nil && e.Running() != nil
+	return e.isBeforeClaim() || e != nil && e.Running() != nil
 }
 
 // dueAt returns the time at which the ledger must sweep the effect, or zero if no sweep is needed.

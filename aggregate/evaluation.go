@@ -65,7 +65,7 @@ func (s *State) Evaluate(c Prepare) Prepare {
 		t.s = s.Reading()
 	}
 	var refusal *wire.Error
-	if x.references, refusal = t.references(c, contract); refusal != nil {
+	if x.references, refusal = t.resolveReferences(c, contract); refusal != nil {
 		return c
 	}
 	if x.terms = c.computeTerms(contract, x.references); x.terms.refusal != nil {

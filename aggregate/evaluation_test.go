@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A command that was evaluated in advance gets the same decision as one that was not, even if the
-// state changes after the evaluation.
+// Evaluating a command in advance does not change the decision, even if the state changes after the
+// evaluation.
 func TestEvaluationChangesNoDecision(t *testing.T) {
 	stricter := rehearsal.Contract(strings.Replace(rehearsal.Charge(2).Text, "{type: integer}", "{type: integer, maximum: 1}", 1))
 	for name, change := range map[string]aggregate.Command{
@@ -36,7 +36,7 @@ func TestEvaluationChangesNoDecision(t *testing.T) {
 	}
 }
 
-// The decision of an evaluated command does not read the parsed payload again.
+// Deciding a pre-evaluated command does not read the parsed payload again.
 func TestEvaluationIsNotRepeated(t *testing.T) {
 	w := rehearsal.New()
 	cmd := w.State.Evaluate(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"forbidden","amount":5}`, "r", "c"))

@@ -156,7 +156,7 @@ func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared
 		run.hints.markUsed(d.Context.CausalID, pos.Seq)
 		s.runs.Set(runKey(run.Tenant, run.ID), &run)
 	}
-	s.replace(nil, e, size)
+	s.replaceEffect(nil, e, size)
 }
 
 // changeEffect folds an event about an existing effect.
@@ -221,7 +221,7 @@ func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime ev
 	}
 	s.foldBusinessKey(&e, ev, pos)
 	s.countEvent(old, &e, ev.Data)
-	s.replace(old, &e, size)
+	s.replaceEffect(old, &e, size)
 }
 
 // settle releases the whole reservation and charges the cost.
@@ -258,8 +258,8 @@ func (s *State) receipt(ev *events.Event, pos events.Position, committed events.
 	return r
 }
 
-// replace stores the new record of an effect and updates every index.
-func (s *State) replace(old, e *Effect, size int) {
+// replaceEffect stores the new record of an effect and updates every index.
+func (s *State) replaceEffect(old, e *Effect, size int) {
 	e.Size += int64(size)
 	s.head.LiveBytes += int64(size)
 	s.effects.Set(string(e.ID), e)
@@ -291,7 +291,7 @@ func (s *State) reindex(before, after *Effect) {
 		s.resultSpace += after.resultSpace()
 	}
 	s.countBacklog(before, after)
-	if from, to := before.beforeAdmission(), after.beforeAdmission(); from && !to {
+	if from, to := before.isBeforeAdmission(), after.isBeforeAdmission(); from && !to {
 		s.countPrepared(before, -1)
 	} else if to && !from {
 		s.countPrepared(after, +1)

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const program = `name: program
+const programContract = `name: program
 version: 1
 input: {type: object}
 resource: things
@@ -27,7 +27,7 @@ reconcile:
   resubmit_same_key: true
 `
 
-// A send has not ended while the program's child processes are running, in any log format.
+// In every log format, a send stays open while the program's child processes are running.
 func TestSurvivingProcessesKeepSendOpen(t *testing.T) {
 	for name, w := range map[string]*rehearsal.World{"format 1": rehearsal.NewInFormat1(), "format 2": rehearsal.New()} {
 		for _, over := range []bool{true, false} {
@@ -43,7 +43,8 @@ func TestSurvivingProcessesKeepSendOpen(t *testing.T) {
 	}
 }
 
-// A program can outlive its node, so "not found" is conclusive only after its exit was reported.
+// A program can outlive its node, so "not found" is conclusive only after the program's exit has
+// been reported.
 func TestProgramOutlivesItsNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(*rehearsal.World, events.EffectID)
@@ -65,7 +66,7 @@ func TestProgramOutlivesItsNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := rehearsal.New()
-			mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(program)}))
+			mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(programContract)}))
 			mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`}))
 			id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "program", `{}`, "run", "1"))).EffectID
 			mustSucceed(t, w.Do(w.Claim(id)))

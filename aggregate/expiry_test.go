@@ -22,8 +22,8 @@ func withUserExpiry(who aggregate.Caller, at events.Instant) aggregate.ChangeAcc
 	return aggregate.ChangeAccess{Users: users}
 }
 
-// After a user expires, its effects are not sent and its requests are refused, even if the expiry
-// was set after the request.
+// After a user expires, the user's effects are not sent and new requests are refused, even if the
+// expiry was set after the effects were requested.
 func TestUserExpires(t *testing.T) {
 	w := rehearsal.New()
 	early := mustSucceed(t, w.Do(charge("early"))).EffectID
@@ -79,7 +79,8 @@ func TestOperatorExpiryRevokesAttempt(t *testing.T) {
 	}
 }
 
-// The owner shortens a user's validity while the user's effect is waiting for approval.
+// A permit expires with its user, even if the owner shortens the user's validity while the effect
+// is waiting for approval.
 func TestPermitExpiresWithItsUser(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "wire", plainPayload, "run", "w"))).EffectID

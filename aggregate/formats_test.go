@@ -16,7 +16,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// releasedSchemas returns the event schemas that the release which introduced a format prints.
+// releasedSchemas returns the event schemas printed by the release that introduced the given log
+// format.
 func releasedSchemas(t *testing.T, format int) map[events.Type]*jsonschema.Schema {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", fmt.Sprintf("format%d.schemas.json", format)))
@@ -39,14 +40,14 @@ func releasedSchemas(t *testing.T, format int) map[events.Type]*jsonschema.Schem
 	return out
 }
 
-// Nodes of version 0.1.0 can run alongside newer nodes until the log is upgraded. Until then,
-// decisions must use only the events and members that those nodes know.
+// Nodes running version 0.1.0 can coexist with newer nodes until the log is upgraded. Until then,
+// decisions must use only the events and fields that version 0.1.0 understands.
 func TestFormat1StaysReadable(t *testing.T) {
 	checkFormatStaysReadable(t, 1, events.TypeLedgerRecovered)
 }
 
-// TestFormat2StaysReadable checks that a log in format 2 uses only the events and members that
-// nodes of version 0.2.0 know.
+// TestFormat2StaysReadable checks that a log in format 2 uses only the events and fields that
+// version 0.2.0 understands.
 func TestFormat2StaysReadable(t *testing.T) {
 	checkFormatStaysReadable(t, 2, events.TypeLedgerRecovered, events.TypeKeyChanged)
 }
@@ -57,7 +58,7 @@ func TestFormat2StaysReadable(t *testing.T) {
 func checkFormatStaysReadable(t *testing.T, format int, absent ...events.Type) {
 	known, seen := releasedSchemas(t, format), map[events.Type]bool{}
 	all := len(known) - len(absent)
-	want := tiertest.Pick(all-6, all, all) // the rarest types take hundreds of runs
+	want := tiertest.Pick(all-6, all, all) // the rarest event types need hundreds of runs to appear
 	walk := func(t interface{ Fatalf(string, ...any) }, pick func(int) int) {
 		w := rehearsal.Walker{World: rehearsal.NewInFormat(format)}
 		w.Pick = pick
@@ -85,7 +86,7 @@ func checkFormatStaysReadable(t *testing.T, format int, absent ...events.Type) {
 			}
 		}
 	}
-	rapid.Check(t, func(t *rapid.T) { walk(t, picks(t)) })
+	rapid.Check(t, func(t *rapid.T) { walk(t, uniformPicker(t)) })
 	// a few walks may miss the rare types
 	for seed := uint64(1); len(seen) < want && seed < 1000; seed++ {
 		random := rand.New(rand.NewPCG(seed, seed))

@@ -45,7 +45,7 @@ func (c ConfirmPlace) decide(t *draft) *wire.Error {
 	if c.HistoryMissing {
 		recovered.HistoryMissing, recovered.Since = true, c.Since
 	}
-	t.emit(system, recovered)
+	t.emit(systemSubject, recovered)
 	return nil
 }
 
@@ -90,9 +90,10 @@ func (s *State) gapSince(from events.Instant) *Gap {
 	return gap
 }
 
-// mayBeSentByCopy reports whether an open effect may have been sent by another copy of the ledger.
-func (s *State) mayBeSentByCopy(e *Effect) bool {
-	return s.head.Gap != nil && (e.beforeClaim() || e.State == wire.StateDispatched) && e.Position.Less(s.head.Gap.Position)
+// mayHaveBeenSentByCopy reports whether an open effect may have been sent by another copy of the
+// ledger.
+func (s *State) mayHaveBeenSentByCopy(e *Effect) bool {
+	return s.head.Gap != nil && (e.isBeforeClaim() || e.State == wire.StateDispatched) && e.Position.Less(s.head.Gap.Position)
 }
 
 // needsAmendment reports whether an effect would exceed a budget or exposure cap even if every
@@ -121,7 +122,7 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 		return nil
 	}
 	s.due.Scan(func(_ string, id events.EffectID) bool { // every open effect has a due time
-		if s.mayBeSentByCopy(s.Effect(id)) {
+		if s.mayHaveBeenSentByCopy(s.Effect(id)) {
 			out = append(out, id)
 		}
 		return len(out) < limit
@@ -142,7 +143,7 @@ func (c LoseTrack) decide(t *draft) *wire.Error {
 		unknown := events.Unknown{Reason: events.ReasonHistoryMissing, Evidence: &events.Evidence{Source: "ledger", At: t.in.At,
 			Detail: "the effect was open when a gap in the ledger's history began, so it may have been sent"}}
 		if e.Admission == nil {
-			unknown.Reservation = &events.Reservation{ReservationID: events.ReservationID(t.id())}
+			unknown.Reservation = &events.Reservation{ReservationID: events.ReservationID(t.nextID())}
 			if !t.s.needsAmendment(e) {
 				unknown.Reservation.Lines = reservationLines(e, t.s.ancestry(e.Tenant, e.TaskID()))
 			}

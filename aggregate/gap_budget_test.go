@@ -12,8 +12,8 @@ import (
 )
 
 // After a gap in the history, an effect that could have been admitted only through a lost amendment
-// becomes unknown, but reserves no budget. A later top-up does not cause it to be sent. Each charge
-// has a maximum cost of 100.
+// becomes unknown, but reserves no budget. A later top-up does not cause the effect to be sent.
+// Each charge has a maximum cost of 100.
 func TestGapHoldsOnlyAdmissibleEffects(t *testing.T) {
 	t.Parallel()
 	cents := func(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }

@@ -15,9 +15,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An effect that was open at a gap may have been sent by another copy of the ledger. It becomes
-// unknown, reserves its maximum cost and is never claimed. New requests are accepted only if the
-// service would deduplicate them (A9).
+// An effect that was open at a gap may have been sent by another copy of the ledger, so the effect
+// becomes unknown, reserves its maximum cost and is never claimed. New requests are accepted only
+// if the service would deduplicate them (A9).
 func TestGapMakesOpenEffectsUnknown(t *testing.T) {
 	w := rehearsal.New()
 	submit := func(operation events.OperationName, causal events.CausalID) events.EffectID {
@@ -79,7 +79,8 @@ func TestGapMakesOpenEffectsUnknown(t *testing.T) {
 	}
 }
 
-// checkAuditAndDigest checks that the audit has no findings and folds the same state as the world.
+// checkAuditAndDigest checks that the audit has no findings and computes the same state as the
+// world.
 func checkAuditAndDigest(t rapid.TB, w *rehearsal.World) {
 	t.Helper()
 	a := audit.New()
@@ -96,8 +97,8 @@ func confirmGap(since events.Instant, allow ...events.OperationName) aggregate.C
 	return aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: allow}, HistoryMissing: true, Since: since}
 }
 
-// History that went missing in format 1 used keys derived from effect ids, so the service would not
-// recognize a repeated request by its new key.
+// In log format 1, idempotency keys are derived from effect ids. After a gap in such a log, a
+// repeated request would get a new key that the service does not recognize.
 func TestGapInFormat1BlocksNewEffects(t *testing.T) {
 	w := rehearsal.NewInFormat1()
 	since := w.State.Head().Time
@@ -123,9 +124,9 @@ func TestGapInFormat1BlocksNewEffects(t *testing.T) {
 	checkAuditAndDigest(t, w)
 }
 
-// Another copy of the ledger has the same request queue and may have processed it. A request queued
-// before the gap is accepted only if the service deduplicates it, even if the owner allows the
-// operation.
+// Another copy of the ledger may have processed the same request queue. A request that was queued
+// before the gap is therefore accepted only if the service deduplicates it, even if the owner
+// allows the operation.
 func TestRequestQueuedBeforeGapNeedsDeduplication(t *testing.T) {
 	w := rehearsal.New()
 	queued := func(operation events.OperationName, causal events.CausalID, since events.Instant) aggregate.Prepare {
@@ -180,9 +181,9 @@ func TestAllowDoesNotCoverLaterGaps(t *testing.T) {
 	checkAuditAndDigest(t, w)
 }
 
-// The service eventually forgets the keys from the missing history. A new request could then
-// duplicate a lost one, so it is refused until the owner allows the operation. Effects prepared
-// earlier expire by that time.
+// The service eventually discards the idempotency keys from the missing history. A new request
+// could then duplicate a lost request, so new requests are refused until the owner allows the
+// operation. Effects that were prepared earlier expire before the keys are discarded.
 func TestGapBlocksEffectsAfterKeyRetention(t *testing.T) {
 	w := rehearsal.New()
 	since := w.State.Head().Time

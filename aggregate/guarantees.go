@@ -37,9 +37,9 @@ func describeMissing(c *operation.Contract, lacks []events.Guarantee, chain []*T
 	return fmt.Sprintf("%s v%d does not guarantee %s", c.Name, c.Version, strings.Join(parts, ", "))
 }
 
-// checkRequireFormat returns an error if the request specifies required guarantees but the log
-// format cannot record them.
-func (t *draft) checkRequireFormat(wanted []events.Guarantee) *wire.Error {
+// checkGuaranteesSupported returns an error if the request specifies required guarantees but the
+// log format cannot record them.
+func (t *draft) checkGuaranteesSupported(wanted []events.Guarantee) *wire.Error {
 	if len(wanted) > 0 && t.s.Format() < 2 {
 		return wire.FieldError(wire.Unsupported, "require", "needs log format 2; run effectd ledger upgrade")
 	}

@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// guaranteeSet is the set of guarantees that a test contract is written to provide.
+// guaranteeSet is the set of guarantees that a test contract is intended to provide.
 type guaranteeSet struct{ query, absence, key, cost bool }
 
 func (g guaranteeSet) has(x events.Guarantee) bool {
@@ -45,15 +45,15 @@ var guaranteePolicies = []string{
 	rehearsal.DenyAll,
 }
 
-// strict is a task that requires two guarantees for itself and its descendants.
-const strict events.TaskID = "strict"
+// strictTask is the id of a task that requires two guarantees for itself and its descendants.
+const strictTask events.TaskID = "strict"
 
 // TestRequiredGuarantees combines policies, tasks, requests and contracts at random, and checks
 // every admission against its contract's intended guarantees.
 func TestRequiredGuarantees(t *testing.T) {
 	admitted, withheld := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
-		w, pick := rehearsal.New(), picks(t)
+		w, pick := rehearsal.New(), uniformPicker(t)
 		some := func() (out []events.Guarantee) {
 			for _, g := range []events.Guarantee{events.GuaranteeConclusiveAbsence, events.GuaranteeFiniteCost, events.GuaranteeKeyEnforced, events.GuaranteeQuery} {
 				if pick(6) == 0 {
@@ -62,11 +62,11 @@ func TestRequiredGuarantees(t *testing.T) {
 			}
 			return out
 		}
-		contracts, tasks := map[events.OperationName]guaranteeSet{}, []events.TaskID{"t", strict}
-		wanted := map[events.TaskID][]events.Guarantee{strict: {events.GuaranteeConclusiveAbsence, events.GuaranteeQuery}}
+		contracts, tasks := map[events.OperationName]guaranteeSet{}, []events.TaskID{"t", strictTask}
+		wanted := map[events.TaskID][]events.Guarantee{strictTask: {events.GuaranteeConclusiveAbsence, events.GuaranteeQuery}}
 		required := map[events.EffectID][]events.Guarantee{}
-		open := w.OpenTask(rehearsal.Operator, strict, "", events.Amounts{}, rehearsal.Producer)
-		open.Request.Require = wanted[strict]
+		open := w.OpenTask(rehearsal.Operator, strictTask, "", events.Amounts{}, rehearsal.Producer)
+		open.Request.Require = wanted[strictTask]
 		if d := w.Do(open); d.Refusal != nil {
 			t.Fatal(d.Refusal)
 		}
@@ -127,7 +127,7 @@ func TestRequiredGuarantees(t *testing.T) {
 						t.Fatalf("%s was prepared in %s without %s", e.Operation(), e.TaskID(), want)
 					}
 				}
-				if e.Admission != nil && w.State.Under(w.State.Task("main", e.TaskID()), strict) {
+				if e.Admission != nil && w.State.Under(w.State.Task("main", e.TaskID()), strictTask) {
 					if admitted++; !g.query || !g.absence {
 						t.Fatalf("%s was admitted below a task that requires query and conclusive_absence: %+v", e.Operation(), g)
 					}
@@ -152,7 +152,7 @@ func TestRequiredGuarantees(t *testing.T) {
 // 1 refuses required guarantees.
 func TestRequiredGuaranteesAreAudited(t *testing.T) {
 	w := rehearsal.New()
-	open := w.OpenTask(rehearsal.Operator, strict, "", events.Amounts{"usd_cents": 100}, rehearsal.Producer)
+	open := w.OpenTask(rehearsal.Operator, strictTask, "", events.Amounts{"usd_cents": 100}, rehearsal.Producer)
 	open.Request.Require = []events.Guarantee{events.GuaranteeQuery}
 	mustSucceed(t, w.Do(open))
 	if again := mustSucceed(t, w.Do(open)); !again.Repeat {
@@ -161,7 +161,7 @@ func TestRequiredGuaranteesAreAudited(t *testing.T) {
 	other := open
 	other.Request.Require = nil
 	wantRefusal(t, w.Do(other), wire.TaskExists)
-	r := wire.PrepareRequest{TaskID: strict, Operation: "note", Payload: events.Raw(`{}`), SealedContext: rehearsal.Sealed("r", "1")}
+	r := wire.PrepareRequest{TaskID: strictTask, Operation: "note", Payload: events.Raw(`{}`), SealedContext: rehearsal.Sealed("r", "1")}
 	d := w.Do(rehearsal.PrepareAs(rehearsal.Producer, r))
 	if wantRefusal(t, d, wire.Unsupported); d.Refusal != nil && d.Refusal.Message != "note v1 does not guarantee query (required by task strict)" {
 		t.Error(d.Refusal)

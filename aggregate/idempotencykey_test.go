@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A ledger without a record of a request creates a new effect for it, but with the same idempotency
-// key (SPEC 3).
+// A ledger that has lost its record of a request creates a new effect for the repeated request, but
+// reuses the same idempotency key (SPEC 3).
 func TestIdempotencyKeyIsStableAcrossRestores(t *testing.T) {
 	submit := func(causal string, age time.Duration) *events.Binding {
 		w := rehearsal.New()

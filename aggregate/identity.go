@@ -23,7 +23,7 @@ type Tenure struct {
 // isSameUser reports whether the first tenure of the name that matches the predicate belongs to the
 // name's current user. It returns true if no tenure matches, because the name has then not been
 // reassigned.
-func (s *State) sameUser(name events.Actor, past func(Tenure) bool) bool {
+func (s *State) isSameUser(name events.Actor, past func(Tenure) bool) bool {
 	former := s.rules.former[name]
 	i := slices.IndexFunc(former, past)
 	if i < 0 {
@@ -46,13 +46,13 @@ func (s *State) identityPosition(pos events.Position) events.Position {
 // belongs to the name's current user. An object assigned while the name had no user belongs to the
 // next user.
 func (s *State) isOwnerSince(name events.Actor, got events.Position) bool {
-	return s.sameUser(name, func(t Tenure) bool { return got.Less(t.Until) })
+	return s.isSameUser(name, func(t Tenure) bool { return got.Less(t.Until) })
 }
 
 // isRequester reports whether a request made under a name at the given time came from the name's
 // current user.
 func (s *State) isRequester(name events.Actor, at events.Instant) bool {
-	return s.sameUser(name, func(t Tenure) bool { return at <= t.At })
+	return s.isSameUser(name, func(t Tenure) bool { return at <= t.At })
 }
 
 // Owned reports whether the effect's principal name still belongs to the user who prepared the

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// withKey returns a user list in which who has the key of another caller, and the given user_id.
+// withKey returns a user list in which the user `who` has another caller's key and the given
+// user_id.
 func withKey(who, key aggregate.Caller, id string) aggregate.ChangeAccess {
 	users := rehearsal.Users()
 	for i := range users {
@@ -33,9 +34,9 @@ var (
 	fourthKey = aggregate.Caller{Tenant: "main", Principal: "fourth-key"}
 )
 
-// userListSuccessions contains sequences of user lists. Each case also records whether the
+// userListSequences contains sequences of user lists. Each case also records whether the
 // producer's name still belongs to its original user at the end.
-var userListSuccessions = map[string]struct {
+var userListSequences = map[string]struct {
 	tables []aggregate.ChangeAccess
 	same   bool
 }{
@@ -51,10 +52,10 @@ var userListSuccessions = map[string]struct {
 		withKey(rehearsal.Producer, secondKey, "")}, false},
 }
 
-// A name's new user inherits none of the former user's tasks, runs or effects, and the audit
-// agrees.
+// When a name is reassigned, the new user inherits none of the previous user's tasks, runs or
+// effects. The audit enforces the same rule.
 func TestReassignedNameInheritsNothing(t *testing.T) {
-	for name, c := range userListSuccessions {
+	for name, c := range userListSequences {
 		t.Run(name, func(t *testing.T) {
 			w := rehearsal.New()
 			held := mustSucceed(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", "held"))).EffectID
@@ -72,7 +73,7 @@ func TestReassignedNameInheritsNothing(t *testing.T) {
 				"opens a child": w.OpenTask(rehearsal.Producer, "new", "t", nil, rehearsal.Producer),
 				"closes a task": aggregate.CloseTask{Caller: rehearsal.Producer, TaskID: "mine"},
 			} {
-				if d := w.Do(cmd); refusedWith(d) != code[c.same] {
+				if d := w.Do(cmd); refusalCode(d) != code[c.same] {
 					t.Errorf("%s: %v", what, d.Refusal)
 				}
 			}
@@ -96,8 +97,8 @@ func TestReassignedNameInheritsNothing(t *testing.T) {
 	}
 }
 
-// An approval is valid only while its signer is still an approver, so removing a user with a stolen
-// key stops the effects that it approved.
+// An approval is valid only while the signer is still an approver, so removing a user whose key was
+// stolen stops the effects approved with that key.
 func TestRemovingApproverRevokesApprovals(t *testing.T) {
 	other := rehearsal.Users()
 	for i := range other {
@@ -126,7 +127,7 @@ func TestRemovingApproverRevokesApprovals(t *testing.T) {
 			if d := mustSucceed(t, w.Do(w.Claim(id))); d.Claimed != c.stands {
 				t.Errorf("claimed: %t", d.Claimed)
 			}
-			if d := w.Do(w.Admit(rehearsal.Producer, held)); (refusedWith(d) == "") != c.stands {
+			if d := w.Do(w.Admit(rehearsal.Producer, held)); (refusalCode(d) == "") != c.stands {
 				t.Errorf("admitted: %v", d.Refusal)
 			}
 			checkAudit(t, w)
@@ -134,7 +135,7 @@ func TestRemovingApproverRevokesApprovals(t *testing.T) {
 	}
 }
 
-func refusedWith(d aggregate.Decision) wire.Code {
+func refusalCode(d aggregate.Decision) wire.Code {
 	if d.Refusal == nil {
 		return ""
 	}
@@ -152,7 +153,8 @@ func checkAudit(t *testing.T, w *rehearsal.World) {
 	}
 }
 
-// A request that was queued before its name was reassigned does not belong to the new user.
+// A request that was queued before the sender's name was reassigned is not attributed to the new
+// user.
 func TestRequestQueuedByFormerUserIsRefused(t *testing.T) {
 	w := rehearsal.New()
 	asked := w.At
@@ -163,13 +165,14 @@ func TestRequestQueuedByFormerUserIsRefused(t *testing.T) {
 	cmd := rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "1")
 	cmd.Request.TaskID = "fresh"
 	for at, code := range map[events.Instant]wire.Code{asked: wire.Forbidden, w.At: ""} {
-		if cmd.Queued = at; refusedWith(w.Do(cmd)) != code {
+		if cmd.Queued = at; refusalCode(w.Do(cmd)) != code {
 			t.Errorf("queued at %s: want %q", at, code)
 		}
 	}
 }
 
-// An attempt is revoked when its operator is removed, even if another user gets the name.
+// An attempt is revoked when its operator is removed, even if the operator's name is reassigned to
+// another user.
 func TestReplacingOperatorRevokesAttempt(t *testing.T) {
 	w := rehearsal.New()
 	id := unknownCharge(t, w, "1")
@@ -184,7 +187,8 @@ func TestReplacingOperatorRevokesAttempt(t *testing.T) {
 	}
 }
 
-// Reopening a task does not transfer it to the name's next user, and the caller gets an error.
+// Repeating the request to open a task fails if the opener's name has been reassigned, and does not
+// transfer the task to the new user.
 func TestReopeningTaskDoesNotTransferIt(t *testing.T) {
 	w := rehearsal.New()
 	open := w.OpenTask(rehearsal.Operator, "shop", "", nil, rehearsal.Producer)
@@ -214,8 +218,8 @@ func TestNamesCannotShareIdentity(t *testing.T) {
 	wantRefusal(t, w.Do(table), wire.InvalidRequest)
 }
 
-// No current or former key can move to another user, who could then approve requests made with it.
-// The audit enforces the same rule.
+// A current or retired key cannot be moved to another user, who could then approve requests made
+// with that key. The audit enforces the same rule.
 func TestKeyCannotMoveBetweenUsers(t *testing.T) {
 	first, approver := publicKey(rehearsal.Producer), publicKey(rehearsal.Approver)
 	for name, c := range map[string]struct {
@@ -258,8 +262,8 @@ func findUser(users []events.User, who aggregate.Caller) *events.User {
 	return &users[slices.IndexFunc(users, func(u events.User) bool { return events.ActorOf(u.Tenant, u.Principal) == who.Actor() })]
 }
 
-// Log format 1 records only names. After an upgrade, a name's current user keeps its effects and
-// tasks, but the next user does not inherit them.
+// Log format 1 records only user names. After an upgrade, a name's current user keeps the existing
+// effects and tasks, but a later user with the same name does not inherit them.
 func TestUserIdentityAcrossFormat1Upgrade(t *testing.T) {
 	for name, c := range map[string]struct {
 		next aggregate.ChangeAccess
@@ -292,8 +296,8 @@ func TestUserIdentityAcrossFormat1Upgrade(t *testing.T) {
 	}
 }
 
-// A user cannot approve or acknowledge an effect that it requested with the same key under another
-// name.
+// A renamed user cannot approve or acknowledge an effect that the same user requested under the
+// previous name.
 func TestRenamedUserCannotApproveOwnEffect(t *testing.T) {
 	for role, act := range map[events.Role]func(*rehearsal.World, aggregate.Caller, events.EffectID) aggregate.Command{
 		events.RoleApprover: func(w *rehearsal.World, c aggregate.Caller, id events.EffectID) aggregate.Command {
@@ -317,7 +321,8 @@ func TestRenamedUserCannotApproveOwnEffect(t *testing.T) {
 	}
 }
 
-// The opener of a child task may close it without holding it, and the audit accepts that.
+// The user who opened a child task may close it without being a holder, and the audit accepts the
+// closure.
 func TestOpenerMayCloseTask(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(w.OpenTask(rehearsal.Producer, "child", "t", nil, rehearsal.Other)))

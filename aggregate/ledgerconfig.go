@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// system is the subject of events that the ledger itself emits.
-var system = subject{tenant: events.SystemTenant, actor: events.SystemActor}
+// systemSubject is the subject of events that the ledger itself emits.
+var systemSubject = subject{tenant: events.SystemTenant, actor: events.SystemActor}
 
 // decide creates the ledger, or records that a new writer has taken over.
 func (c OpenLedger) decide(t *draft) *wire.Error {
@@ -35,7 +35,7 @@ func (c OpenLedger) decide(t *draft) *wire.Error {
 	if format >= 2 {
 		opened.Store = c.Store
 	}
-	t.emit(system, opened)
+	t.emit(systemSubject, opened)
 	return nil
 }
 
@@ -52,7 +52,7 @@ func (c ChangeLimits) decide(t *draft) *wire.Error {
 	if refusal := checkRevision(h.LimitsRevision, c.Replaces, "limits"); refusal != nil {
 		return refusal
 	}
-	t.emit(system, events.LimitsChanged{Limits: c.Limits, Revision: h.LimitsRevision + 1})
+	t.emit(systemSubject, events.LimitsChanged{Limits: c.Limits, Revision: h.LimitsRevision + 1})
 	return nil
 }
 
@@ -63,7 +63,7 @@ func (c ChangeKey) decide(t *draft) *wire.Error {
 		return wire.NewError(wire.Unsupported, "rotating a key needs log format 2; run effectd ledger upgrade")
 	}
 	if t.d.Repeat = slices.Contains(h.Keys, c.KeyChanged); !t.d.Repeat {
-		t.emit(system, c.KeyChanged)
+		t.emit(systemSubject, c.KeyChanged)
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func (c EnterStandby) decide(t *draft) *wire.Error {
 	case known.Incarnation != "" && known == h.Writer():
 		return wire.NewError(wire.NotDispatching, "the leader has the same node name, so another process is running as this node")
 	}
-	t.emit(system, events.LedgerOpened{Format: h.Format, LedgerID: h.LedgerID, Writer: c.Incarnation, Node: c.Node, Program: c.Program,
+	t.emit(systemSubject, events.LedgerOpened{Format: h.Format, LedgerID: h.LedgerID, Writer: c.Incarnation, Node: c.Node, Program: c.Program,
 		Limits: h.Limits, Standby: true, StoreFingerprint: h.Fingerprint})
 	return nil
 }
@@ -100,7 +100,7 @@ func (c RegisterOperation) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.Unsupported, "operation", fmt.Sprintf("%s needs log format %d, but the log is in format %d; run effectd ledger upgrade, or remove the setting: %v",
 			name, c.Contract.MinFormat(), t.s.Format(), err))
 	}
-	about := system
+	about := systemSubject
 	about.operation = name
 	return t.emitRules(about, "operation", events.OperationRegistered{Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
 }
@@ -116,7 +116,7 @@ func (c RetireOperation) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	}
-	about := system
+	about := systemSubject
 	about.operation = c.Name
 	t.emit(about, events.OperationRetired{Version: c.Version})
 	return nil
@@ -146,7 +146,7 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 	if refusal := checkRevision(t.s.rules.revision, c.Replaces, "policy"); refusal != nil {
 		return refusal
 	}
-	return t.emitRules(system, "policy", events.PolicyChanged{Revision: t.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
+	return t.emitRules(systemSubject, "policy", events.PolicyChanged{Revision: t.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
 }
 
 // checkRevision refuses a change that is based on a superseded revision.
@@ -195,7 +195,7 @@ func (c ChangeAccess) decide(t *draft) *wire.Error {
 	if refusal := checkRevision(t.s.rules.access.Revision, c.Replaces, "users"); refusal != nil {
 		return refusal
 	}
-	return t.emitRules(system, "users", events.AccessChanged{Revision: t.s.rules.access.Revision + 1, Users: users})
+	return t.emitRules(systemSubject, "users", events.AccessChanged{Revision: t.s.rules.access.Revision + 1, Users: users})
 }
 
 // checkUsers refuses a sorted user list that has an invalid name, an unknown role or a duplicate.

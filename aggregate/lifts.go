@@ -18,25 +18,25 @@ import (
 // is atomic with the admission. If the effect then violates a control that the permit does not
 // lift, the effect is refused, because an effect never gets a second permit.
 
-// A gateResult is the result of applying the owner's controls to a new effect that the policy does
-// not deny.
-type gateResult struct {
+// A controlsResult is the result of applying the owner's controls to a new effect that the policy
+// does not deny.
+type controlsResult struct {
 	refusal events.Reason // if set, the effect is refused for this reason
 	waits   bool          // the effect needs an approval even if the policy allows it
 }
 
 // applyControls applies the owner's controls, such as soft limits and business keys, to a new
 // effect.
-func (t *draft) gate(e *Effect, producer events.User) gateResult {
+func (t *draft) applyControls(e *Effect, producer events.User) controlsResult {
 	if len(t.s.otherHolders(e, t.in.At)) == 0 {
-		return gateResult{waits: len(t.s.liftableLimits(e, t.in.At)) > 0}
+		return controlsResult{waits: len(t.s.liftableLimits(e, t.in.At)) > 0}
 	}
 	// If the contract allows duplicates, the effect may wait for approval unless a policy
 	// explicitly forbids requesting one.
 	if asked, _ := t.s.requestApproval(e, producer); !t.s.allowsDuplicates(e) || !asked.Allow && len(asked.Determining) > 0 {
-		return gateResult{refusal: events.ReasonDuplicate}
+		return controlsResult{refusal: events.ReasonDuplicate}
 	}
-	return gateResult{waits: true}
+	return controlsResult{waits: true}
 }
 
 // requestApproval evaluates the policy for the action request_approval.

@@ -19,7 +19,8 @@ func note(causal string, size int) aggregate.Prepare {
 	return rehearsal.Prepare(rehearsal.Producer, "note", `{"text":"`+strings.Repeat("x", size)+`"}`, "run", events.CausalID(causal))
 }
 
-// reloadedWorld returns a world whose state is loaded from records that change has modified.
+// reloadedWorld returns a world whose state is loaded from w's records, after the `change` callback
+// has modified them.
 func reloadedWorld(t *testing.T, w *rehearsal.World, change func(aggregate.Key, []byte, func(aggregate.Key, []byte))) *rehearsal.World {
 	t.Helper()
 	s := aggregate.New()
@@ -45,7 +46,7 @@ func TestRecordSizeLimitIsExact(t *testing.T) {
 	wantRefusal(t, w.Do(note("3", fits+1)), wire.RecordTooLarge)
 }
 
-// The ledger keeps exactly 10,000 records.
+// The record count may reach the limit of 10,000 but not exceed it.
 func TestRecordCountLimitIsExact(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(note("1", 0))).EffectID
@@ -96,8 +97,8 @@ func TestLiveBytesLimitInFormat1(t *testing.T) {
 	wantRefusal(t, with(64<<20-size+1).Do(note("2", 0)), wire.CapacityExhausted)
 }
 
-// A change of limits must be based on the current revision. Opening the ledger changes the limits
-// only in log format 1.
+// A limits change must be based on the current revision. Only in log format 1 does opening the
+// ledger change the limits.
 func TestLimitsChangeRequiresCurrentRevision(t *testing.T) {
 	w := rehearsal.New()
 	more := rehearsal.Limits

@@ -128,7 +128,7 @@ func formatCell(d aggregate.Decision) string {
 	return b.String()
 }
 
-// TestEveryCommandInEveryState checks every cell of the matrix, and that none is missing.
+// TestEveryCommandInEveryState checks every cell of the matrix, and checks that no cell is missing.
 func TestEveryCommandInEveryState(t *testing.T) {
 	states, commands := worldsByState(), matrixCommands()
 	seen := map[string]bool{}

@@ -27,7 +27,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	if t.s.Format() >= 2 {
 		opened.ExpiresInMS = r.ExpiresInMS
 	}
-	if refusal := t.checkRequireFormat(r.Require); refusal != nil {
+	if refusal := t.checkGuaranteesSupported(r.Require); refusal != nil {
 		return refusal
 	}
 	if len(opened.Holders) == 0 {
@@ -46,7 +46,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	}
 	opened.ExpiresAt = min(opened.ExpiresAt, caps.ExpiresAt)
 	if c.Location != nil && c.Location != time.UTC {
-		opened.Zone = zoneOf(c.Location, t.in.At, opened.ExpiresAt)
+		opened.Zone = zoneOffsets(c.Location, t.in.At, opened.ExpiresAt)
 	}
 	if len(opened.Limits) > 0 || opened.Zone != nil {
 		if refusal := t.requireFormat3("limits"); refusal != nil {

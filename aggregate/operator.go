@@ -41,7 +41,7 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 			"an audit field must be a string, and a cleanup field must be true")
 	}
 	if c.Signed != nil {
-		signed := c.Signed.By(t.keys(user, *c.Signed))
+		signed := c.Signed.By(t.signingKeys(user, *c.Signed))
 		c.Signed = &signed
 	}
 	if refusal := c.verifySignature(t, user, e, evidence.SHA256); refusal != nil {
@@ -57,7 +57,7 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 		return nil
 	}
 	t.d.Repeat = true // in case the evidence against an existing completion is a duplicate
-	t.prove(e, c.Actor(), result, as)
+	t.settleWithEvidence(e, c.Actor(), result, as)
 	return nil
 }
 
@@ -73,7 +73,7 @@ func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect,
 		}
 		return nil
 	}
-	_, err := policy.VerifySettlement(*c.Signed, t.keys(user, *c.Signed), policy.Settlement{V: events.Format, LedgerID: t.s.head.LedgerID,
+	_, err := policy.VerifySettlement(*c.Signed, t.signingKeys(user, *c.Signed), policy.Settlement{V: events.Format, LedgerID: t.s.head.LedgerID,
 		EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, Outcome: c.Outcome, EvidenceSHA256: evidence,
 		Operator: c.Actor(), IssuedAt: t.in.At})
 	if err != nil {

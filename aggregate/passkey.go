@@ -15,8 +15,8 @@ const MaxPasskeys = 16
 // Passkeys returns a user's passkeys. The caller must not modify them.
 func (s *State) Passkeys(u events.User) []events.Passkey { return s.rules.passkeys[u.Identity()] }
 
-// keys returns the keys that a user may sign with.
-func (t *draft) keys(u events.User, s policy.Signed) policy.Keys {
+// signingKeys returns the keys that a user may sign with.
+func (t *draft) signingKeys(u events.User, s policy.Signed) policy.Keys {
 	return policy.Keys{Public: u.KeyNamed(s.PublicKey, t.in.At), Passkeys: t.s.Passkeys(u)}
 }
 
@@ -63,7 +63,7 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 	}
 	added := c.Passkey
 	added.AddedAt = t.in.At
-	t.emit(system, events.PasskeysChanged{User: c.User, Passkeys: append(slices.Clone(has), added)})
+	t.emit(systemSubject, events.PasskeysChanged{User: c.User, Passkeys: append(slices.Clone(has), added)})
 	return nil
 }
 
@@ -82,7 +82,7 @@ func (c RemovePasskey) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	}
-	t.emit(system, events.PasskeysChanged{User: c.User, Passkeys: left})
+	t.emit(systemSubject, events.PasskeysChanged{User: c.User, Passkeys: left})
 	return nil
 }
 

@@ -15,8 +15,8 @@ const consoleOrigin = "https://ledger.example.org"
 
 var phone = rehearsal.NewDevice("phone", consoleOrigin)
 
-// withPhone returns a world whose approver has registered a phone.
-func withPhone(t *testing.T) *rehearsal.World {
+// newWorldWithPasskey returns a world whose approver has registered a phone.
+func newWorldWithPasskey(t *testing.T) *rehearsal.World {
 	t.Helper()
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(w.AddPasskey(rehearsal.Approver, phone)))
@@ -42,7 +42,7 @@ func submitWire(t *testing.T, w *rehearsal.World, step string) events.EffectID {
 // A passkey signature approves exactly the effect that it covers, and invalid signatures are
 // refused.
 func TestApproveWithPasskey(t *testing.T) {
-	w := withPhone(t)
+	w := newWorldWithPasskey(t)
 	id, other := submitWire(t, w, "1"), submitWire(t, w, "2")
 	good := w.SignedBy(phone, rehearsal.Approver, id, "approve")
 	approve := func(of events.EffectID, s policy.Signed) aggregate.Decision {
@@ -77,7 +77,7 @@ func TestApproveWithPasskey(t *testing.T) {
 
 // A batch signature covers exactly the effects in its batch.
 func TestBatchApproval(t *testing.T) {
-	w := withPhone(t)
+	w := newWorldWithPasskey(t)
 	a, b, c := submitWire(t, w, "a"), submitWire(t, w, "b"), submitWire(t, w, "c")
 	signed := w.SignedTogether(phone, rehearsal.Approver, "approve", a, b)
 	for i, id := range []events.EffectID{a, b} {
@@ -90,9 +90,9 @@ func TestBatchApproval(t *testing.T) {
 	mustSucceed(t, w.Do(aggregate.Deny{Caller: rehearsal.Approver, EffectID: c, Signed: w.SignedTogether(phone, rehearsal.Approver, "deny", c)[0]}))
 }
 
-// A new user list keeps only the passkeys of the users who remain.
+// When the user list changes, only the passkeys of the remaining users are kept.
 func TestPasskeyLifecycle(t *testing.T) {
-	w := withPhone(t)
+	w := newWorldWithPasskey(t)
 	has := func() int {
 		u, _ := w.State.User(rehearsal.Approver.Actor())
 		return len(w.State.Passkeys(u))

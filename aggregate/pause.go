@@ -103,7 +103,7 @@ func (s *State) checkScopeExists(k pauseKey) *wire.Error {
 
 // coveringPause returns a pause that applies to the caller, the operation or the task, or nil if
 // there is none.
-func (s *State) pauseOver(c Caller, o events.OperationName, task events.TaskID) *wire.Pause {
+func (s *State) coveringPause(c Caller, o events.OperationName, task events.TaskID) *wire.Pause {
 	pauses := s.rules.pauses
 	if len(pauses) == 0 {
 		return nil
@@ -124,7 +124,7 @@ func (s *State) pauseOver(c Caller, o events.OperationName, task events.TaskID) 
 // PauseOf returns a pause that applies to the effect, or nil. The caller must not modify the
 // result.
 func (s *State) PauseOf(e *Effect) *wire.Pause {
-	return s.pauseOver(Caller{e.Tenant, e.Principal}, e.Operation(), e.TaskID())
+	return s.coveringPause(Caller{e.Tenant, e.Principal}, e.Operation(), e.TaskID())
 }
 
 // pausedError returns the error for a request that is blocked by p, or nil if p is nil.
@@ -138,7 +138,7 @@ func pausedError(p *wire.Pause) *wire.Error {
 func describePause(p *wire.Pause) string { return p.Describe() + " is paused: " + p.Reason }
 
 // addPauseToView sets the pause in v if the effect is admitted but blocked by a pause.
-func (s *State) showPause(e *Effect, v *wire.Effect) {
+func (s *State) addPauseToView(e *Effect, v *wire.Effect) {
 	if e.State != wire.StateAdmitted {
 		return
 	}

@@ -12,20 +12,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// controlled is a world with pauses and several approvers.
-type controlled struct {
+// controlsWorld is a world with pauses and multiple approvers.
+type controlsWorld struct {
 	*testing.T
 	*rehearsal.World
 	steps int
 }
 
-func newControlled(t *testing.T) *controlled {
-	return &controlled{T: t, World: rehearsal.New().AddControls()}
+func newControlsWorld(t *testing.T) *controlsWorld {
+	return &controlsWorld{T: t, World: rehearsal.New().AddControls()}
 }
 
 // want decides a command, and checks that it is refused with the given code. If code is empty, the
 // command must succeed.
-func (w *controlled) want(code wire.Code, c aggregate.Command) aggregate.Decision {
+func (w *controlsWorld) want(code wire.Code, c aggregate.Command) aggregate.Decision {
 	w.Helper()
 	d := w.Do(c)
 	if d.Refusal == nil && code != "" || d.Refusal != nil && d.Refusal.Code != code {
@@ -34,8 +34,8 @@ func (w *controlled) want(code wire.Code, c aggregate.Command) aggregate.Decisio
 	return d
 }
 
-// request returns a submit of a new step.
-func (w *controlled) request(c aggregate.Caller, o events.OperationName, task events.TaskID, account string) aggregate.Prepare {
+// request returns a submit command for a new step.
+func (w *controlsWorld) request(c aggregate.Caller, o events.OperationName, task events.TaskID, account string) aggregate.Prepare {
 	w.steps++
 	cmd := rehearsal.PrepareAs(c, wire.PrepareRequest{TaskID: task, Operation: o, Payload: events.Raw(`{"account":"` + account + `","amount":1}`),
 		SealedContext: rehearsal.Sealed(events.RunID(c.Principal), events.CausalID(fmt.Sprint(w.steps)))})
@@ -43,12 +43,12 @@ func (w *controlled) request(c aggregate.Caller, o events.OperationName, task ev
 	return cmd
 }
 
-func (w *controlled) submit(o events.OperationName, account string) events.EffectID {
+func (w *controlsWorld) submit(o events.OperationName, account string) events.EffectID {
 	w.Helper()
 	return w.want("", w.request(rehearsal.Producer, o, "t", account)).EffectID
 }
 
-func (w *controlled) send(outcome events.Outcome) events.EffectID {
+func (w *controlsWorld) send(outcome events.Outcome) events.EffectID {
 	w.Helper()
 	id := w.submit("charge", "a")
 	w.want("", w.Claim(id))
@@ -56,46 +56,46 @@ func (w *controlled) send(outcome events.Outcome) events.EffectID {
 	return id
 }
 
-func (w *controlled) view(id events.EffectID) *wire.Effect {
+func (w *controlsWorld) view(id events.EffectID) *wire.Effect {
 	return w.State.View(w.State.Effect(id), w.At)
 }
 
-func pauseOf(s wire.PauseScope) aggregate.Pause {
+func pauseCommand(s wire.PauseScope) aggregate.Pause {
 	return aggregate.Pause{Caller: rehearsal.Operator, Scope: s, Reason: "outage"}
 }
 
-func resumeOf(s wire.PauseScope) aggregate.Resume {
+func resumeCommand(s wire.PauseScope) aggregate.Resume {
 	return aggregate.Resume{Caller: rehearsal.Operator, Scope: s}
 }
 
 // A pause stops exactly the effects in its scope, until the same scope is resumed (A14).
 func TestPauseStopsOnlyEffectsInScope(t *testing.T) {
 	for _, scope := range []wire.PauseScope{{}, {Operation: "charge"}, {TaskID: "child"}, {Principal: "producer"}, {Principal: "main/producer"}} {
-		w := newControlled(t)
+		w := newControlsWorld(t)
 		w.want("", w.OpenTask(rehearsal.Operator, "child", "t", events.Amounts{"usd_cents": 100}, rehearsal.Producer))
 		w.want("", w.OpenTask(rehearsal.Producer, "grandchild", "child", events.Amounts{"usd_cents": 100}))
 		w.want("", w.OpenTask(rehearsal.Foreman, "child", "", events.Amounts{"usd_cents": 100}, rehearsal.Stranger))
 		first := w.request(rehearsal.Producer, "charge", "grandchild", "a")
 		id := w.want("", first).EffectID
-		w.want("", pauseOf(scope))
+		w.want("", pauseCommand(scope))
 
 		for _, c := range []aggregate.Command{w.Claim(id), w.request(rehearsal.Producer, "charge", "grandchild", "a")} {
 			if d := w.want(wire.Paused, c); len(d.Events) > 0 || !strings.Contains(d.Refusal.Message, "outage") {
 				t.Errorf("%+v: %T: %+v", scope, c, d)
 			}
 		}
-		if !w.want("", first).Repeat || !w.want("", pauseOf(scope)).Repeat || w.view(id).HeldBy != wire.HeldByPause {
+		if !w.want("", first).Repeat || !w.want("", pauseCommand(scope)).Repeat || w.view(id).HeldBy != wire.HeldByPause {
 			t.Errorf("%+v: a repeat changed something, or the effect is not held: %+v", scope, w.view(id))
 		}
 		w.want("", w.request(rehearsal.Stranger, "charge", "child", "a"))
 		if scope != (wire.PauseScope{}) {
 			w.want("", w.request(rehearsal.Other, "note", "t", "a"))
 		}
-		if !w.want("", resumeOf(wire.PauseScope{TaskID: "grandchild"})).Repeat {
+		if !w.want("", resumeCommand(wire.PauseScope{TaskID: "grandchild"})).Repeat {
 			t.Errorf("%+v: resuming another scope changed something", scope)
 		}
 		w.want(wire.Paused, w.Claim(id))
-		w.want("", resumeOf(scope))
+		w.want("", resumeCommand(scope))
 		if !w.want("", w.Claim(id)).Claimed {
 			t.Errorf("%+v: the effect was not claimed after the resume", scope)
 		}
@@ -103,27 +103,27 @@ func TestPauseStopsOnlyEffectsInScope(t *testing.T) {
 }
 
 func TestPauseRefusals(t *testing.T) {
-	w := newControlled(t)
+	w := newControlsWorld(t)
 	w.want(wire.Forbidden, aggregate.Pause{Caller: rehearsal.Producer, Reason: "why"})
 	w.want(wire.Forbidden, aggregate.Resume{Caller: rehearsal.Approver})
 	w.want(wire.InvalidRequest, aggregate.Pause{Caller: rehearsal.Operator, Reason: " "})
 	for scope, code := range map[wire.PauseScope]wire.Code{{Operation: "chrage"}: wire.UnknownOperation, {TaskID: "none"}: wire.UnknownTask,
 		{Principal: "approver"}: wire.InvalidRequest, {Principal: "side/producer"}: wire.InvalidRequest} {
-		w.want(code, pauseOf(scope))
-		w.want(code, resumeOf(scope))
+		w.want(code, pauseCommand(scope))
+		w.want(code, resumeCommand(scope))
 	}
 	w.World = rehearsal.NewInFormat(2)
-	w.want(wire.Unsupported, pauseOf(wire.PauseScope{}))
+	w.want(wire.Unsupported, pauseCommand(wire.PauseScope{}))
 }
 
-// During a pause, work that is in progress ends as usual, but nothing new reaches a service.
+// During a pause, in-flight work finishes as usual, but no new request reaches a service.
 func TestPauseLetsInFlightWorkFinish(t *testing.T) {
-	w := newControlled(t)
+	w := newControlsWorld(t)
 	lost, sent, admitted, waiting := w.send(events.OutcomeUnknown), w.submit("charge", "a"), w.submit("charge", "a"), w.submit("wire", "a")
 	permitted := w.want("", rehearsal.Prepare(rehearsal.Producer, "note", `{}`, "run", "held")).EffectID
 	w.want("", w.Claim(sent))
 	w.want("", w.Start(rehearsal.Operator, lost, events.MethodResubmitSameKey))
-	w.want("", pauseOf(wire.PauseScope{}))
+	w.want("", pauseCommand(wire.PauseScope{}))
 
 	if w.State.Revoked(w.State.Effect(lost), w.At) == "" {
 		t.Error("a resubmission that was started before the pause may still be sent")
@@ -146,7 +146,7 @@ func TestPauseLetsInFlightWorkFinish(t *testing.T) {
 }
 
 func TestConsecutiveUnknownsPauseOperation(t *testing.T) {
-	w := newControlled(t)
+	w := newControlsWorld(t)
 	wantPauses := func(n int) {
 		t.Helper()
 		if got := w.State.AllPauses(); len(got) != n || n == 1 && (got[0].AfterUnknown != 2 || got[0].Operation != "charge") {
@@ -162,7 +162,7 @@ func TestConsecutiveUnknownsPauseOperation(t *testing.T) {
 	wantPauses(1)
 	w.want(wire.Paused, w.request(rehearsal.Producer, "charge", "t", "a"))
 
-	w.want("", resumeOf(wire.PauseScope{Operation: "charge"}))
+	w.want("", resumeCommand(wire.PauseScope{Operation: "charge"}))
 	w.send(events.OutcomeUnknown)
 	wantPauses(0)
 	w.want("", w.Claim(w.submit("charge", "a")))

@@ -26,15 +26,15 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	producer, _ := s.User(e.Actor())
 	contract := s.contract(&e.Prepared.Binding).Contract
 	seen := s.policyContext(e, contract)
-	approval := s.statementAbout(e, policy.DecisionApprove, c.Actor(), at)
+	approval := s.approvalStatement(e, policy.DecisionApprove, c.Actor(), at)
 	approval.Lifts = s.liftsFor(e, at).OrNil()
 	p := &wire.Pending{EffectID: e.ID, Operation: e.Operation(), Resource: e.Prepared.Binding.Resource, Principal: e.Principal, Subject: e.Prepared.Context.Subject, Exposed: exposedFields(seen),
 		Approvals: approversOf(votes.approvals), Needed: votes.needed(), Quorums: votes.progress(), Signed: votes.waitsForOthers(approver),
-		References: s.referenced(e, contract, at), Preview: e.Prepared.Preview, Previewed: e.Prepared.Previewed,
+		References: s.referencedViews(e, contract, at), Preview: e.Prepared.Preview, Previewed: e.Prepared.Previewed,
 		BusinessKey: e.BusinessKey(), Duplicate: s.pendingDuplicate(c, e, at), Lifts: approval.Lifts, Limits: s.exceededLimits(e, at),
 		Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
 		Statement:     approval.Text(),
-		DenyStatement: s.statementAbout(e, policy.DecisionDeny, c.Actor(), at).Text()}
+		DenyStatement: s.approvalStatement(e, policy.DecisionDeny, c.Actor(), at).Text()}
 	reasons := slices.DeleteFunc([]string{liftReason(p), limitReason(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
 	p.Reason = cmp.Or(strings.Join(reasons, "; "), "the current policy allows this effect without approval")
 	return p

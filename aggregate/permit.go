@@ -37,7 +37,7 @@ func (t *draft) permit(e *Effect, chain []*Task, secrets Credential, a events.Au
 	if i := contract.Idempotency; i != nil && i.Retention > 0 {
 		expires = min(expires, t.in.At.Add(i.Retention))
 	}
-	return &events.Permit{V: events.Format, ID: events.PermitID(t.id()), EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, CredentialSHA256: t.boundCredential(secrets, contract),
+	return &events.Permit{V: events.Format, ID: events.PermitID(t.nextID()), EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, CredentialSHA256: t.boundCredential(secrets, contract),
 		Authorization: a, MaxCost: e.Prepared.Binding.MaxCost, ExpiresAt: expires}
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A policy file with thousands of policies is accepted, but only in a log format that older
-// versions cannot read.
+// A policy file with thousands of policies is accepted only in log format 3 or later, because older
+// versions cannot read such a large policy.
 func TestLargePolicyNeedsNewerFormat(t *testing.T) {
 	var text strings.Builder
 	for i := range 3000 {

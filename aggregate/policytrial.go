@@ -23,7 +23,7 @@ func (s *State) JudgeBy(e *Effect, other *policy.Policy) (logged, otherwise wire
 		mergeVerdict(&logged, action, decision)
 		decision = other.Decide(request)
 		// this action is evaluated only if the previous one was denied
-		if otherwise.Decision == deny {
+		if otherwise.Decision == decisionDeny {
 			failed = append(failed, decision.Failed...)
 		}
 		if mergeVerdict(&otherwise, action, decision); action == policy.ActionCommit {
@@ -47,17 +47,17 @@ func (s *State) Judge(e *Effect, other *policy.Policy) (logged, otherwise wire.V
 	return logged, otherwise
 }
 
-// deny is the decision when neither action is allowed.
-const deny = "deny"
+// decisionDeny is the decision when neither action is allowed.
+const decisionDeny = "deny"
 
-func denyVerdict() wire.Verdict { return wire.Verdict{Decision: deny, Determining: []string{}} }
+func denyVerdict() wire.Verdict { return wire.Verdict{Decision: decisionDeny, Determining: []string{}} }
 
 // mergeVerdict merges the policy's decision about one action into v. The first allowed action
 // becomes the verdict. While no action is allowed, v lists the policies that forbade the first
 // forbidden action.
 func mergeVerdict(v *wire.Verdict, action string, d policy.Decision) {
 	switch {
-	case v.Decision != deny:
+	case v.Decision != decisionDeny:
 	case d.Allow:
 		v.Decision, v.Determining = action, d.Determining
 	case len(v.Determining) == 0:

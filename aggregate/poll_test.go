@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// accepted submits the step and reports that the service accepted it as a job.
+// accepted submits the step and reports that the service accepted the request as a job.
 func (w retryWorld) accepted() events.EffectID {
 	report := w.Report(w.claimed(), events.OutcomeSucceeded, nil)
 	report.Result.Means, report.Result.ProviderRef = events.MeansAccepted, "job_7"
@@ -49,7 +49,7 @@ func TestPollingSurvivesEvictionAndEndsAtCompletion(t *testing.T) {
 	w.Tick(48 * time.Hour) // the node was down
 	w.must(aggregate.Collect{Limit: 10})
 	stored := map[aggregate.Key]string{}
-	store(w.State, keysOf(w.State), stored)
+	storeRecords(w.State, keysOf(w.State), stored)
 	snapshot := snapshotOf(w.State, stored)
 	restarted, err := aggregate.Restore(snapshot, 0)
 	if err != nil {

@@ -44,7 +44,7 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	if previous := t.s.attemptToRetry(c, attempts, t.in.At); previous != nil {
 		return c.retry(t, user, previous, len(attempts))
 	}
-	return c.repeat(t, attempts.latest())
+	return c.replyToRepeat(t, attempts.latest())
 }
 
 // create prepares a new effect, which is a step's first attempt or a retry.
@@ -56,18 +56,18 @@ func (c Prepare) create(t *draft, user events.User) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := pausedError(t.s.pauseOver(c.Caller, c.Request.Operation, c.Request.TaskID)); refusal != nil {
+	if refusal := pausedError(t.s.coveringPause(c.Caller, c.Request.Operation, c.Request.TaskID)); refusal != nil {
 		return refusal
 	}
 	prepared, refusal := c.bind(t, user, chain)
 	if refusal != nil || t.d.Seal {
 		return refusal
 	}
-	return c.record(t, user, chain, prepared)
+	return c.evaluateAndEmit(t, user, chain, prepared)
 }
 
-// repeat replies to a repeated request with the latest attempt of its step.
-func (c Prepare) repeat(t *draft, latest *Causal) *wire.Error {
+// replyToRepeat replies to a repeated request with the latest attempt of its step.
+func (c Prepare) replyToRepeat(t *draft, latest *Causal) *wire.Error {
 	t.d.EffectID, t.d.Repeat = latest.EffectID, true
 	if latest.Collected {
 		t.d.Collected = latest
@@ -175,7 +175,7 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	}
 	contract := op.Contract
 	wanted := requiredGuarantees(r.Require, chain)
-	if refusal := t.checkRequireFormat(wanted); refusal != nil {
+	if refusal := t.checkGuaranteesSupported(wanted); refusal != nil {
 		return nil, refusal
 	}
 	if lacks := contract.Withholds(wanted); len(lacks) > 0 {
@@ -192,7 +192,7 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	} else if err != nil {
 		return nil, wire.FieldError(wire.PreconditionUnsupported, "precondition", err.Error())
 	}
-	references, refusal := t.references(c, contract)
+	references, refusal := t.resolveReferences(c, contract)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -214,7 +214,7 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 		return nil, wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
 	}
 	ctx := t.s.sealContext(user, r.SealedContext)
-	id := events.EffectID(t.id())
+	id := events.EffectID(t.nextID())
 	prepared := c.payloadFields(contract)
 	payloadSHA256 := prepared.Binding.PayloadSHA256
 	prepared.Binding = events.Binding{
@@ -256,15 +256,15 @@ func (c Prepare) expiry(t *draft, user events.User, longest time.Duration, chain
 	return at
 }
 
-// record evaluates the policy for a binding and emits the resulting events.
-func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Prepared) *wire.Error {
+// evaluateAndEmit evaluates the policy for a binding and emits the resulting events.
+func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *events.Prepared) *wire.Error {
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
 	t.verdict = c.evaluatePolicy(t.s, user, about, t.s.contract(&p.Binding).Contract)
 	permit, approvalRequest := t.policyPermit(about, chain, c.Credential), t.verdict.approvalRequest
 	// the refusal reason, used if the effect gets neither a permit nor an approval request
 	ends := events.ReasonPolicyDenied
 	if permit != nil || approvalRequest != nil {
-		if passage := t.gate(about, user); passage.refusal != "" {
+		if passage := t.applyControls(about, user); passage.refusal != "" {
 			permit, approvalRequest, ends = nil, nil, passage.refusal
 		} else if passage.waits {
 			_, request := t.s.requestApproval(about, user)
@@ -274,7 +274,7 @@ func (c Prepare) record(t *draft, user events.User, chain []*Task, p *events.Pre
 	var needsPreview *operation.Contract
 	// the effect will be reviewed before it is committed
 	if approvalRequest != nil || permit != nil && !c.Admit {
-		needsPreview = c.preview(t, user, about)
+		needsPreview = c.attachPreview(t, user, about)
 	}
 	prepared, permitted := t.encodeEvent(subject{actor: c.Actor(), effect: about}, *p), encodedEvent{}
 	if permit != nil {
@@ -326,7 +326,7 @@ func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequ
 	largest := max(prepared, permitted)
 	// the approval will contain the policy request and an escaped statement
 	if approvalRequest != nil {
-		statement := t.s.statementAbout(e, policy.DecisionApprove, "", 0).Text()
+		statement := t.s.approvalStatement(e, policy.DecisionApprove, "", 0).Text()
 		size := len(approvalRequest.JSON()) + 2*len(statement) + 8192
 		if limits := t.s.liftableLimits(e, t.in.At); len(limits) > 0 {
 			size += 3 * encodedSize(limits) // in the statement and in the authorization

@@ -17,10 +17,11 @@ type Reading struct {
 	Failed string        // why there is no preview
 }
 
-// preview attaches the preview to the prepared event or, if the preview is unavailable, the reason.
-// An unavailable preview does not block the effect, because the reviewer sees the reason. If the
-// preview has not been fetched yet, the method returns the contract that defines the preview.
-func (c Prepare) preview(t *draft, user events.User, e *Effect) *operation.Contract {
+// attachPreview attaches the preview to the prepared event or, if the preview is unavailable, the
+// reason. An unavailable preview does not block the effect, because the reviewer sees the reason.
+// If the preview has not been fetched yet, the method returns the contract that defines the
+// preview.
+func (c Prepare) attachPreview(t *draft, user events.User, e *Effect) *operation.Contract {
 	contract := t.s.contract(&e.Prepared.Binding).Contract
 	if contract.Preview == nil {
 		return nil

@@ -48,7 +48,7 @@ func TestPreview(t *testing.T) {
 	}
 }
 
-// No preview is fetched if the effect is not reviewed or the policy forbids it.
+// No preview is fetched if the effect will not be reviewed or the policy forbids the preview.
 func TestPreviewIsSkippedUnlessReviewedAndPermitted(t *testing.T) {
 	w := rehearsal.TransferWorld(`permit(principal, action, resource);`)
 	cmd := transfer("1")

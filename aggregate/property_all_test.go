@@ -19,25 +19,25 @@ func TestAllControlsHoldTogether(t *testing.T) {
 	for n := range tiertest.Pick[uint64](4, 20, 1000) {
 		w := rehearsal.Walker{World: rehearsal.New().AddControls(), Controls: true, Calm: true, Pick: rand.New(rand.NewPCG(base, n)).IntN}
 		stored := map[aggregate.Key]string{}
-		store(w.State, keysOf(w.State), stored)
+		storeRecords(w.State, keysOf(w.State), stored)
 		for range 500 {
 			known := len(w.Entries)
-			// a node first marks the lost effects
+			// a real node marks the lost effects before doing anything else
 			if w.Pick(2) == 0 && len(w.State.Astray(1)) == 0 {
 				w.Do(w.Billing())
 			} else {
 				randomStep(t, &w, stored)
 			}
 			if len(w.Entries) > known {
-				store(w.State, w.Touched, stored)
+				storeRecords(w.State, w.Touched, stored)
 			}
 		}
-		newKeyChecker(keys).entries(t, w.Entries)
-		newControlsChecker(controls).entries(t, w.Entries)
+		newKeyChecker(keys).checkEntries(t, w.Entries)
+		newControlsChecker(controls).checkEntries(t, w.Entries)
 		limits := limitOracle{tasks: map[events.TaskID]*oracleTask{}, effects: map[events.EffectID]*oracleEffect{}}
 		for _, entry := range w.Entries {
 			for i := range entry.Events {
-				if err := limits.event(&entry.Events[i]); err != nil {
+				if err := limits.checkEvent(&entry.Events[i]); err != nil {
 					t.Fatalf("walk %d, entry %d: %v", n, entry.Seq, err)
 				}
 			}

@@ -15,25 +15,25 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// TestPausesAndQuorumsHold runs random commands with pauses and several approvers, mixed with
-// crashes, takeovers, restores, clock steps and a cache of one record. It then checks A14 and A15
-// on the log, and that verify agrees.
+// TestPausesAndQuorumsHold runs random commands with pauses and multiple approvers, interleaved
+// with crashes, takeovers, restores and clock steps, using a one-record cache. It then checks that
+// the log satisfies A14 and A15 and passes the audit.
 func TestPausesAndQuorumsHold(t *testing.T) {
 	seen := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
-		w := rehearsal.Walker{World: rehearsal.New().AddControls(), Controls: true, Pick: picks(t)}
+		w := rehearsal.Walker{World: rehearsal.New().AddControls(), Controls: true, Pick: uniformPicker(t)}
 		w.Calm = w.Pick(4) > 0
 		oldest, stored := len(w.Entries), map[aggregate.Key]string{}
-		store(w.State, keysOf(w.State), stored)
+		storeRecords(w.State, keysOf(w.State), stored)
 		for range 300 {
 			known := len(w.Entries)
 			switch w.Pick(100) {
 			case 0:
 				// Check all entries, including those that the restore is about to discard.
-				newControlsChecker(seen).entries(t, w.Entries)
+				newControlsChecker(seen).checkEntries(t, w.Entries)
 				w.Restore(max(oldest, known-w.Pick(20)))
 				oldest, stored = len(w.Entries), map[aggregate.Key]string{}
-				store(w.State, keysOf(w.State), stored)
+				storeRecords(w.State, keysOf(w.State), stored)
 				continue
 			case 1, 2: // after a crash, only the stored records are left
 				var err error
@@ -50,10 +50,10 @@ func TestPausesAndQuorumsHold(t *testing.T) {
 				w.Step()
 			}
 			if len(w.Entries) > known {
-				store(w.State, w.Touched, stored)
+				storeRecords(w.State, w.Touched, stored)
 			}
 		}
-		newControlsChecker(seen).entries(t, w.Entries)
+		newControlsChecker(seen).checkEntries(t, w.Entries)
 		checkAuditAndDigest(t, w.World)
 	})
 	for _, name := range []string{"claim outside of a pause", "resume", "automatic pause", "claim with several approvers"} {
@@ -63,8 +63,8 @@ func TestPausesAndQuorumsHold(t *testing.T) {
 	}
 }
 
-// controlsChecker checks A14 and A15 from the log only. It shares no code with the rules or the
-// audit, and knows the policies of [rehearsal.Quorums] by their text.
+// controlsChecker checks A14 and A15 using only the log. It shares no code with the rules or the
+// audit, and recognizes the policies of [rehearsal.Quorums] by their text.
 type controlsChecker struct {
 	seen     map[string]int
 	pauses   map[[4]string]bool // tenant, operation, task, principal
@@ -84,15 +84,15 @@ func newControlsChecker(seen map[string]int) *controlsChecker {
 
 var approvalsAnnotation = regexp.MustCompile(`@approvals\("(\d)"\)`)
 
-func (c *controlsChecker) entries(t rapid.TB, entries []events.Stored) {
+func (c *controlsChecker) checkEntries(t rapid.TB, entries []events.Stored) {
 	for i := range entries {
 		for j := range entries[i].Events {
-			c.event(t, &entries[i].Events[j])
+			c.checkEvent(t, &entries[i].Events[j])
 		}
 	}
 }
 
-func (c *controlsChecker) event(t rapid.TB, ev *events.Event) {
+func (c *controlsChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	scope := func(p events.Principal) [4]string {
 		return [4]string{string(ev.Tenant), string(ev.Operation), string(ev.TaskID), string(p)}
 	}
@@ -115,23 +115,23 @@ func (c *controlsChecker) event(t rapid.TB, ev *events.Event) {
 		}
 	case events.Prepared:
 		c.prepared[ev.EffectID], c.signers[ev.EffectID] = d, map[string]bool{}
-		c.wantNoPause(t, ev)
+		c.checkNotPaused(t, ev)
 	case events.Approved:
-		c.sign(ev)
+		c.recordSigner(ev)
 	case events.Permitted:
-		c.sign(ev)
-		c.wantQuorums(t, ev)
+		c.recordSigner(ev)
+		c.checkQuorums(t, ev)
 	case events.Admitted:
-		c.wantQuorums(t, ev)
+		c.checkQuorums(t, ev)
 	case events.Dispatched:
-		c.wantNoPause(t, ev)
-		c.wantQuorums(t, ev)
+		c.checkNotPaused(t, ev)
+		c.checkQuorums(t, ev)
 		c.sending[ev.EffectID] = true
 		c.seen["claim outside of a pause"] += len(c.pauses)
 		c.seen["claim with several approvers"] += max(0, len(c.signers[ev.EffectID])-1)
 	case events.ReconcileStarted:
 		if d.Method == events.MethodResubmitSameKey {
-			c.wantNoPause(t, ev)
+			c.checkNotPaused(t, ev)
 		}
 	case events.Unknown:
 		if c.sending[ev.EffectID] && d.Reason != events.ReasonHistoryMissing && c.prepared[ev.EffectID].Binding.OperationVersion == 9 {
@@ -149,7 +149,7 @@ func (c *controlsChecker) event(t rapid.TB, ev *events.Event) {
 	}
 }
 
-func (c *controlsChecker) sign(ev *events.Event) {
+func (c *controlsChecker) recordSigner(ev *events.Event) {
 	for _, u := range c.users {
 		if events.ActorOf(u.Tenant, u.Principal) == ev.Actor {
 			c.signers[ev.EffectID][u.Identity()] = true
@@ -157,7 +157,7 @@ func (c *controlsChecker) sign(ev *events.Event) {
 	}
 }
 
-func (c *controlsChecker) wantNoPause(t rapid.TB, ev *events.Event) {
+func (c *controlsChecker) checkNotPaused(t rapid.TB, ev *events.Event) {
 	tenant := string(ev.Tenant)
 	scopes := [][4]string{{tenant}, {tenant, string(ev.Operation)}, {tenant, "", "", string(c.prepared[ev.EffectID].Context.Principal)}}
 	for task := ev.TaskID; task != ""; task = c.parents[task] {
@@ -170,7 +170,7 @@ func (c *controlsChecker) wantNoPause(t rapid.TB, ev *events.Event) {
 	}
 }
 
-func (c *controlsChecker) wantQuorums(t rapid.TB, ev *events.Event) {
+func (c *controlsChecker) checkQuorums(t rapid.TB, ev *events.Event) {
 	if ev.Operation != "wire" {
 		return
 	}

@@ -30,8 +30,8 @@ type checkedBill struct {
 	statement  string
 	possible   bool           // the effect may have happened
 	until      events.Instant // the end of the `within` period; zero if that period has not begun
-	disputedAt int            // the latest contradiction
-	pending    bool           // an accepted job
+	disputedAt int            // event number of the latest contradiction
+	pending    bool           // the effect is an accepted job that has not completed
 	succeeded  bool
 }
 
@@ -39,11 +39,11 @@ func newKeyChecker(seen map[string]int) *keyChecker {
 	return &keyChecker{bills: map[events.EffectID]*checkedBill{}, seen: seen}
 }
 
-func (k *keyChecker) entries(t rapid.TB, entries []events.Stored) {
+func (k *keyChecker) checkEntries(t rapid.TB, entries []events.Stored) {
 	for _, entry := range entries {
 		for i := range entry.Events {
 			k.clock++
-			k.event(t, &entry.Events[i])
+			k.checkEvent(t, &entry.Events[i])
 		}
 	}
 }
@@ -59,7 +59,7 @@ func (k *keyChecker) otherKeyHolders(b *checkedBill, at events.Instant) map[even
 	return all
 }
 
-func (k *keyChecker) event(t rapid.TB, ev *events.Event) {
+func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	if d, ok := ev.Data.(events.LedgerRecovered); ok {
 		k.blocked = (k.blocked || d.HistoryMissing) && !slices.Contains(d.Confirmed.Allowed, "bill")
 	}
@@ -140,14 +140,15 @@ func (b *checkedBill) recordOutcome(at events.Instant, o events.Outcome, free bo
 	}
 }
 
-// TestBusinessKeyAllowsOnlyOneEffect runs random commands, mostly about business keys, with
-// takeovers, crashes, restores and clock steps. The state keeps no finished record in memory.
+// TestBusinessKeyAllowsOnlyOneEffect runs random commands that mostly involve business keys,
+// interleaved with takeovers, crashes, restores and clock steps. All finished records are evicted
+// from memory.
 func TestBusinessKeyAllowsOnlyOneEffect(t *testing.T) {
 	seen := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
-		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: picks(t)}
+		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: uniformPicker(t)}
 		keys, stored, oldest := newKeyChecker(seen), map[aggregate.Key]string{}, len(w.Entries)
-		store(w.State, keysOf(w.State), stored)
+		storeRecords(w.State, keysOf(w.State), stored)
 		for range 200 {
 			known := len(w.Entries)
 			switch n := w.Pick(200); {
@@ -171,9 +172,9 @@ func TestBusinessKeyAllowsOnlyOneEffect(t *testing.T) {
 			default:
 				w.Step()
 			}
-			keys.entries(t, w.Entries[known:])
+			keys.checkEntries(t, w.Entries[known:])
 			if len(w.Entries) > known {
-				store(w.State, w.Touched, stored)
+				storeRecords(w.State, w.Touched, stored)
 			}
 			if w.Pick(16) == 0 {
 				w.State = w.State.Branch()

@@ -16,8 +16,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A12 holds under random commands with many amendments, takeovers, crashes, missing history, clock
-// steps and a cache of one record. The fold and the audit agree with the writer.
+// A12 holds under random commands with many amendments, takeovers, crashes, missing history and
+// clock steps, using a one-record cache. Replaying and auditing the log both reproduce the writer's
+// state.
 func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 	t.Parallel()
 	var tight, refused int
@@ -25,15 +26,15 @@ func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 	for n := range tiertest.Pick[uint64](10, 40, 1000) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: n%4 > 0, Pick: rand.New(rand.NewPCG(base, n)).IntN}
 		if n%2 == 0 {
-			w.Do(aggregate.ChangePolicy{Text: mayAskPolicy})
+			w.Do(aggregate.ChangePolicy{Text: requestApprovalPolicy})
 		}
 		stored := map[aggregate.Key]string{}
-		store(w.State, keysOf(w.State), stored)
+		storeRecords(w.State, keysOf(w.State), stored)
 		for range 300 {
 			known := len(w.Entries)
 			randomStep(t, &w, stored)
 			if len(w.Entries) > known {
-				store(w.State, w.Touched, stored)
+				storeRecords(w.State, w.Touched, stored)
 			}
 		}
 		if faults := w.State.Check(); len(faults) > 0 {
@@ -44,7 +45,7 @@ func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 		for _, entry := range w.Entries {
 			verifier.Entry(entry)
 			for i := range entry.Events {
-				if err := oracle.event(&entry.Events[i]); err != nil {
+				if err := oracle.checkEvent(&entry.Events[i]); err != nil {
 					t.Fatalf("walk %d, entry %d: %v", n, entry.Seq, err)
 				}
 			}
@@ -86,8 +87,8 @@ func randomStep(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]stri
 	}
 }
 
-// limitOracle checks limits from the log alone. It has no buckets and no counters: at each
-// admission it sums the effects in the exact window.
+// limitOracle checks limits using only the log. Instead of using buckets and counters, it sums the
+// effects in the exact window at each admission.
 type limitOracle struct {
 	tasks   map[events.TaskID]*oracleTask
 	effects map[events.EffectID]*oracleEffect
@@ -121,7 +122,7 @@ type oracleCost struct {
 	amounts events.Amounts
 }
 
-func (o *limitOracle) event(ev *events.Event) error {
+func (o *limitOracle) checkEvent(ev *events.Event) error {
 	o.events++
 	e, task := o.effects[ev.EffectID], o.tasks[ev.TaskID]
 	switch d := ev.Data.(type) {
@@ -219,8 +220,8 @@ func (o *limitOracle) usage(id events.TaskID, l oracleLimit, e *oracleEffect, co
 	return sum
 }
 
-// inWindow reports whether two times are in one window of a limit. A rolling window is lengthened
-// by the given number of buckets.
+// inWindow reports whether two times fall in the same window of a limit. A rolling window is
+// extended by the given number of buckets.
 func (t *oracleTask) inWindow(l oracleLimit, earlier, now events.Instant, buckets time.Duration) bool {
 	if length, err := time.ParseDuration(string(l.Window)); err == nil {
 		return now.Sub(earlier) <= length+buckets*length/60
@@ -237,7 +238,8 @@ func (o *limitOracle) checkAdmission(e *oracleEffect, now events.Instant) error 
 				continue
 			}
 			used := o.usage(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
-				// a cost keeps the calendar boundary of the zone in which it was counted
+				// a cost keeps the calendar boundary of the time zone that applied when the cost
+				// was counted
 				return task.inWindow(l, other.admitted, now, 0) && (cost.event > task.zoneSince || !l.Window.IsCalendar())
 			})
 			if used > l.Max {

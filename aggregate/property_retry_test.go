@@ -17,11 +17,11 @@ type stepName struct {
 	first  events.CausalID
 }
 
-// sendChecker checks A10 from the events only, as the service would observe it.
+// sendChecker checks A10 using only the events, from the service's point of view.
 type sendChecker struct {
 	prepared map[events.EffectID]events.Prepared
-	// possible contains the attempts of each step that may have taken effect. It is kept across a
-	// restore, because the service does not forget.
+	// possible contains each step's attempts that may have taken effect. The map is kept across a
+	// restore, because restoring the ledger does not affect the service.
 	possible map[stepName]map[events.EffectID]bool
 	// known contains the effects in the current log.
 	known map[events.EffectID]bool
@@ -42,7 +42,7 @@ func (s *sendChecker) nameOf(id events.EffectID) stepName {
 	return name
 }
 
-func (s *sendChecker) entries(t *rapid.T, entries []events.Stored) {
+func (s *sendChecker) checkEntries(t *rapid.T, entries []events.Stored) {
 	for _, entry := range entries {
 		for _, ev := range entry.Events {
 			switch d := ev.Data.(type) {
@@ -70,8 +70,9 @@ func (s *sendChecker) markPossible(id events.EffectID) {
 	s.possible[name][id] = true
 }
 
-// checkClaim checks that no other attempt of the step may have happened. The only exception is a
-// step that a restore lost completely, which the service recognizes by its key.
+// checkClaim checks that no other attempt of the step may have taken effect. The only exception is
+// a step that was lost completely in a restore, because the service deduplicates that step by its
+// idempotency key.
 func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 	b := s.prepared[id].Binding
 	for other := range s.possible[s.nameOf(id)] {
@@ -108,12 +109,12 @@ func (s *sendChecker) forgetLostEffects(log []events.Stored) {
 	}
 }
 
-// TestAtMostOneAttemptHappens runs random commands, mostly about retries, and occasionally restores
-// the ledger from an earlier point of its log.
+// TestAtMostOneAttemptHappens runs random commands that mostly involve retries, and occasionally
+// restores the ledger to an earlier point in the log.
 func TestAtMostOneAttemptHappens(t *testing.T) {
 	retries, resent := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
-		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: picks(t)}
+		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: uniformPicker(t)}
 		seen, oldest := newSendChecker(), len(w.Entries)
 		for range 400 {
 			known := len(w.Entries)
@@ -135,7 +136,7 @@ func TestAtMostOneAttemptHappens(t *testing.T) {
 			default:
 				w.Step()
 			}
-			seen.entries(t, w.Entries[known:])
+			seen.checkEntries(t, w.Entries[known:])
 		}
 		retries, resent = retries+seen.retries, resent+seen.resent
 		for _, fault := range w.State.Check() {

@@ -21,10 +21,10 @@ func TestRulesHoldUnderRandomCommands(t *testing.T) {
 
 func checkRandomWalk(t *rapid.T, evicts bool) {
 	w := rehearsal.Walker{World: rehearsal.New()}
-	w.Pick = picks(t)
+	w.Pick = uniformPicker(t)
 	w.Calm = w.Pick(4) > 0
 	once, stored := newUniquenessChecker(), map[aggregate.Key]string{}
-	store(w.State, keysOf(w.State), stored)
+	storeRecords(w.State, keysOf(w.State), stored)
 	attempts := newSendChecker()
 	var snapshot *memSnapshot // the stored records lag behind the state
 	whole := w.Pick(100)
@@ -45,10 +45,10 @@ func checkRandomWalk(t *rapid.T, evicts bool) {
 				t.Fatal(fault)
 			}
 		}
-		attempts.entries(t, w.Entries[known:])
+		attempts.checkEntries(t, w.Entries[known:])
 		for _, e := range w.Entries[known:] {
-			once.entry(t, &e)
-			store(w.State, w.Touched, stored)
+			once.checkEntry(t, &e)
+			storeRecords(w.State, w.Touched, stored)
 		}
 		if evicts && len(w.Entries) > known {
 			if w.Pick(8) == 0 {
@@ -68,7 +68,7 @@ func checkRandomWalk(t *rapid.T, evicts bool) {
 		}
 	}
 	all := map[aggregate.Key]string{}
-	store(w.State, keysOf(w.State), all)
+	storeRecords(w.State, keysOf(w.State), all)
 	if !reflect.DeepEqual(all, stored) {
 		t.Fatal("the touched records differ from the changed records")
 	}
@@ -83,7 +83,7 @@ func checkRandomWalk(t *rapid.T, evicts bool) {
 func TestDecisionsAreDeterministic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
-		w.Pick = picks(t)
+		w.Pick = uniformPicker(t)
 		for range 20 + w.Pick(60) {
 			w.Step()
 		}
@@ -104,9 +104,9 @@ func keysOf(s *aggregate.State) (keys []aggregate.Key) {
 	return keys
 }
 
-// store copies the records for keys into a map as a projection does, and deletes those that the
-// state no longer has.
-func store(s *aggregate.State, keys []aggregate.Key, into map[aggregate.Key]string) {
+// storeRecords copies the records with the given keys into a map, as a projection does, and deletes
+// the records that are no longer in the state.
+func storeRecords(s *aggregate.State, keys []aggregate.Key, into map[aggregate.Key]string) {
 	for _, k := range keys {
 		if b, ok := s.Record(k); ok {
 			into[k] = string(b)
@@ -116,9 +116,9 @@ func store(s *aggregate.State, keys []aggregate.Key, into map[aggregate.Key]stri
 	}
 }
 
-// picks returns a uniform random source seeded by rapid. Rapid's own draws favor small numbers, so
-// a walk would mostly repeat its first kind of command.
-func picks(t *rapid.T) func(n int) int {
+// uniformPicker returns a uniform random source seeded by rapid. Rapid's own draws favor small
+// numbers, so a walk that used them would mostly repeat the first kind of command.
+func uniformPicker(t *rapid.T) func(n int) int {
 	seed, drawn := rapid.Uint64().Draw(t, "seed"), uint64(0)
 	return func(n int) int {
 		drawn++
@@ -128,7 +128,7 @@ func picks(t *rapid.T) func(n int) int {
 	}
 }
 
-// uniquenessChecker checks A2, A3 and A4 from the log only.
+// uniquenessChecker checks A2, A3 and A4 using only the log.
 type uniquenessChecker struct {
 	seen map[string]bool
 	ids  map[events.EventID]bool
@@ -138,7 +138,7 @@ func newUniquenessChecker() *uniquenessChecker {
 	return &uniquenessChecker{seen: map[string]bool{}, ids: map[events.EventID]bool{}}
 }
 
-func (o *uniquenessChecker) entry(t *rapid.T, e *events.Stored) {
+func (o *uniquenessChecker) checkEntry(t *rapid.T, e *events.Stored) {
 	for i := range e.Events {
 		ev := &e.Events[i]
 		if o.ids[ev.ID] {
@@ -250,8 +250,8 @@ func checkFold(t *rapid.T, w *rehearsal.World, cut int) {
 	}
 }
 
-// checkRestore checks that a state restored from its records equals the original (A8), including
-// its derived indexes and decisions.
+// checkRestore checks that a state restored from its records equals the original (A8), has the same
+// derived indexes and makes the same decisions.
 func checkRestore(t *rapid.T, s *aggregate.State) {
 	back := restoreFromRecords(t, s)
 	if back.Digest() != s.Digest() {

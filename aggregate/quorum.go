@@ -179,7 +179,7 @@ func (t *draft) recordApproval(e *Effect, c Approve, u events.User, b ballot) {
 
 // addApprovalsToView adds to the permit view p the users who have approved the effect and the users
 // who can still approve it.
-func (s *State) showApprovals(e *Effect, p *wire.Permit, at events.Instant) {
+func (s *State) addApprovalsToView(e *Effect, p *wire.Permit, at events.Instant) {
 	var signed []events.Actor
 	switch {
 	case p.State == wire.PermitPendingState:

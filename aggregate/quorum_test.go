@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func (w *controlled) wantApprovals(id events.EffectID, state wire.State, needed int, signed ...aggregate.Caller) {
+func (w *controlsWorld) wantApprovals(id events.EffectID, state wire.State, needed int, signed ...aggregate.Caller) {
 	w.Helper()
 	v := w.view(id)
 	if v.State != state || v.Permit.Needed != needed ||
@@ -22,18 +22,20 @@ func (w *controlled) wantApprovals(id events.EffectID, state wire.State, needed 
 	}
 }
 
-// changeCommittee replaces the user list. change receives Ann, Ben, Cal and Dee.
-func (w *controlled) changeCommittee(change func(users []events.User)) {
+// changeCommittee replaces the user list. The `change` callback can modify the entries for Ann,
+// Ben, Cal and Dee.
+func (w *controlsWorld) changeCommittee(change func(users []events.User)) {
 	w.Helper()
 	users := rehearsal.Committee()
 	change(users)
 	w.want("", aggregate.ChangeAccess{Users: append(rehearsal.Users(), users...)})
 }
 
-// The permit needs distinct members of every group (A15), who may sign by key, passkey or batch.
+// A permit requires approvals from distinct members of every group (A15). Approvers may sign with a
+// key, a passkey or a batch statement.
 func TestQuorumNeedsDistinctGroupMembers(t *testing.T) {
 	ann, ben, cal, dee := rehearsal.Ann, rehearsal.Ben, rehearsal.Cal, rehearsal.Dee
-	w, phone := newControlled(t), rehearsal.NewDevice("phone", "https://ledger.example.org")
+	w, phone := newControlsWorld(t), rehearsal.NewDevice("phone", "https://ledger.example.org")
 	w.want("", w.AddPasskey(ann, phone))
 	id, other := w.submit("wire", "b"), w.submit("wire", "b")
 	w.wantApprovals(id, wire.StatePrepared, 3)
@@ -66,7 +68,7 @@ func TestQuorumNeedsDistinctGroupMembers(t *testing.T) {
 }
 
 func TestRenamedApproverCountsOnce(t *testing.T) {
-	w, anne := newControlled(t), aggregate.Caller{Tenant: "main", Principal: "anne"}
+	w, anne := newControlsWorld(t), aggregate.Caller{Tenant: "main", Principal: "anne"}
 	id := w.submit("wire", "a")
 	w.want("", w.Approve(rehearsal.Ann, id))
 	w.changeCommittee(func(u []events.User) {
@@ -77,21 +79,23 @@ func TestRenamedApproverCountsOnce(t *testing.T) {
 	w.wantApprovals(id, wire.StatePrepared, 2, anne)
 }
 
-// Groups and counts are checked again at the admission and the claim.
+// Group membership and approval counts are checked again at admission and at claim time.
 func TestQuorumIsCheckedAgain(t *testing.T) {
-	for name, change := range map[string]func(*controlled){
-		"the first approver leaves the group": func(w *controlled) { w.changeCommittee(func(u []events.User) { u[0].Groups = nil }) },
-		"the last approver leaves the group":  func(w *controlled) { w.changeCommittee(func(u []events.User) { u[1].Groups = nil }) },
-		"the first approver expires":          func(w *controlled) { w.changeCommittee(func(u []events.User) { u[0].ExpiresAt = w.At }) },
-		"the first approver is replaced": func(w *controlled) {
+	for name, change := range map[string]func(*controlsWorld){
+		"the first approver leaves the group": func(w *controlsWorld) { w.changeCommittee(func(u []events.User) { u[0].Groups = nil }) },
+		"the last approver leaves the group":  func(w *controlsWorld) { w.changeCommittee(func(u []events.User) { u[1].Groups = nil }) },
+		"the first approver expires":          func(w *controlsWorld) { w.changeCommittee(func(u []events.User) { u[0].ExpiresAt = w.At }) },
+		"the first approver is replaced": func(w *controlsWorld) {
 			w.changeCommittee(func(u []events.User) {
 				u[0].PublicKey, _ = rehearsal.Key(aggregate.Caller{Principal: "new"}).PublicKey()
 			})
 		},
-		"the policy requires three": func(w *controlled) { w.want("", aggregate.ChangePolicy{Text: rehearsal.Policy + rehearsal.Quorums(3)}) },
+		"the policy requires three": func(w *controlsWorld) {
+			w.want("", aggregate.ChangePolicy{Text: rehearsal.Policy + rehearsal.Quorums(3)})
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newControlled(t)
+			w := newControlsWorld(t)
 			admitted := w.submit("wire", "a")
 			permitted := w.want("", rehearsal.Prepare(rehearsal.Producer, "wire", `{"account":"a","amount":1}`, "run", "held")).EffectID
 			for _, id := range []events.EffectID{admitted, permitted} {
@@ -110,7 +114,7 @@ func TestQuorumIsCheckedAgain(t *testing.T) {
 // After the policy lowers the required number of approvals, an approver who has already signed can
 // complete the approval.
 func TestLoweredQuorumCanBeCompleted(t *testing.T) {
-	w := newControlled(t)
+	w := newControlsWorld(t)
 	id := w.submit("wire", "a")
 	w.want("", w.Approve(rehearsal.Ann, id))
 	w.want("", aggregate.ChangePolicy{Text: rehearsal.Policy + rehearsal.Quorums(1)})
@@ -123,7 +127,7 @@ func TestLoweredQuorumCanBeCompleted(t *testing.T) {
 
 func TestInvalidQuorumsAreRefused(t *testing.T) {
 	const forbid = ` forbid(principal, action == Action::"commit", resource);`
-	w := newControlled(t)
+	w := newControlsWorld(t)
 	for _, text := range []string{`@approvals("0")` + forbid, `@approvals("17")` + forbid, `@approvals("two")` + forbid, `@approvals("+2")` + forbid,
 		`@approvals("")` + forbid, `@approvers("")` + forbid, `@approvers("finance, legal")` + forbid,
 		`@approvals("2") permit(principal, action == Action::"request_approval", resource);`,
@@ -137,9 +141,9 @@ func TestInvalidQuorumsAreRefused(t *testing.T) {
 	w.want(wire.Unsupported, aggregate.ChangeAccess{Users: rehearsal.Committee()})
 }
 
-// A soft limit that is reached between two approvals must be lifted by both approvers.
+// If a soft limit is reached between two approvals, both approvers must sign the override.
 func TestEveryApproverSignsTheLifts(t *testing.T) {
-	w := newControlled(t)
+	w := newControlsWorld(t)
 	task := w.OpenTask(rehearsal.Operator, "limited", "", events.Amounts{"usd_cents": 100, "wires": 5}, rehearsal.Producer)
 	task.Request.Limits = []events.TaskLimit{{Unit: "usd_cents", Max: 1, Window: "24h", Over: events.OverApproval}}
 	w.want("", task)
@@ -172,7 +176,7 @@ func TestEveryApproverSignsTheLifts(t *testing.T) {
 }
 
 func TestApproversCannotShareAPasskey(t *testing.T) {
-	w, phone := newControlled(t), rehearsal.NewDevice("phone", "https://ledger.example.org")
+	w, phone := newControlsWorld(t), rehearsal.NewDevice("phone", "https://ledger.example.org")
 	w.want("", w.AddPasskey(rehearsal.Ann, phone))
 	phone.ID = rehearsal.NewDevice("tablet", phone.Origin).ID
 	w.want(wire.InvalidRequest, w.AddPasskey(rehearsal.Ben, phone))

@@ -93,7 +93,7 @@ func (t *draft) queriesCompletion(e *Effect, m events.Method) bool {
 
 // emitAttemptStart emits the start of an attempt that has already been authorized.
 func (t *draft) emitAttemptStart(e *Effect, by events.Actor, m events.Method, d events.Dispatcher, deadline events.Instant) {
-	t.d.AttemptID = events.AttemptID(t.id())
+	t.d.AttemptID = events.AttemptID(t.nextID())
 	t.emitFor(e, by, events.ReconcileStarted{AttemptID: t.d.AttemptID, Method: m, AuthorizedBy: by, Dispatcher: d, Deadline: deadline})
 }
 
@@ -145,7 +145,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 		t.complete(e, actor, result, settleOptions{attempt: c.AttemptID})
 		return nil
 	}
-	t.prove(e, actor, result, settleOptions{attempt: c.AttemptID})
+	t.settleWithEvidence(e, actor, result, settleOptions{attempt: c.AttemptID})
 	return nil
 }
 
@@ -164,11 +164,11 @@ func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
 	case completing && t.s.isCompletable(e) && c.Result.isFinal():
 		t.complete(e, actor, c.Result, settleOptions{})
 	case e.State == wire.StateSettled:
-		t.contradict(e, actor, c.Result)
+		t.recordContradiction(e, actor, c.Result)
 	case e.State == wire.StateUnknown:
-		t.prove(e, actor, c.Result, settleOptions{late: true})
+		t.settleWithEvidence(e, actor, c.Result, settleOptions{late: true})
 	case e.State == wire.StateDispatched && e.ID != c.EffectID:
-		t.prove(e, actor, c.Result, settleOptions{})
+		t.settleWithEvidence(e, actor, c.Result, settleOptions{})
 	}
 }
 

@@ -13,8 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A claim, abandon or report must specify the admitted intent, and has no effect otherwise (SPEC
-// 3).
+// A claim, abandon or report command is ignored unless it specifies the admitted intent (SPEC 3).
 func TestCommandsRequireAdmittedIntent(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(charge("1"))).EffectID
@@ -36,7 +35,7 @@ func TestCommandsRequireAdmittedIntent(t *testing.T) {
 	mustSucceed(t, w.Do(w.Report(id, events.OutcomeSucceeded, nil)))
 }
 
-// A spooled result marks its effect even if it is inconclusive (SPEC 8).
+// A spooled result marks the effect as spooled even if the result is inconclusive (SPEC 8).
 func TestInconclusiveSpooledResultMarksEffect(t *testing.T) {
 	for _, spooled := range []bool{true, false} {
 		w := rehearsal.New()
@@ -52,7 +51,7 @@ func TestInconclusiveSpooledResultMarksEffect(t *testing.T) {
 	}
 }
 
-// Any report fits in a record, and keeps its outcome (SPEC 13, 14).
+// A report of any size is trimmed to fit in a record without losing the outcome (SPEC 13, 14).
 func TestEvidenceIsBounded(t *testing.T) {
 	for _, outcome := range []events.Outcome{events.OutcomeSucceeded, events.OutcomeUnknown} {
 		w := rehearsal.New()
@@ -163,7 +162,8 @@ func TestOrphansRequireLaterIncarnation(t *testing.T) {
 	}
 }
 
-// A record is not collected while the service may still retain its key (SPEC 14).
+// A record is not collected while the service may still retain the effect's idempotency key (SPEC
+// 14).
 func TestCollectWaitsForKeyRetention(t *testing.T) {
 	w := rehearsal.New()
 	w.Tick(time.Hour)

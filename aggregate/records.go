@@ -186,31 +186,31 @@ func (s *State) Load(k Key, value []byte) error {
 	var err error
 	switch k.Kind {
 	case KindHead:
-		err = load(value, func(h *Head) { s.head = *h })
+		err = loadRecord(value, func(h *Head) { s.head = *h })
 	case KindRules:
 		err = s.loadRules(value)
 	case KindTask:
-		err = load(value, func(t *Task) { s.tasks.Set(k.ID, t) })
+		err = loadRecord(value, func(t *Task) { s.tasks.Set(k.ID, t) })
 	case KindCounter:
-		err = load(value, func(c *counter) {
+		err = loadRecord(value, func(c *counter) {
 			c.key = k.ID
 			s.counters.Set(k.ID, c)
 		})
 	case KindRun:
-		err = load(value, func(r *Run) { s.runs.Set(k.ID, r) })
+		err = loadRecord(value, func(r *Run) { s.runs.Set(k.ID, r) })
 	case KindCausal:
-		err = load(value, func(c *Causal) { s.causal.Set(k.ID, c) })
+		err = loadRecord(value, func(c *Causal) { s.causal.Set(k.ID, c) })
 	case KindEffect:
-		err = load(value, s.loadEffect)
+		err = loadRecord(value, s.loadEffect)
 	case KindBusinessKey:
-		err = load(value, func(b *businessKey) { s.keys.Set(k.ID, b) })
+		err = loadRecord(value, func(b *businessKey) { s.keys.Set(k.ID, b) })
 	case KindTotal:
-		err = load(value, func(t *Total) {
+		err = loadRecord(value, func(t *Total) {
 			s.totals.Set(k.ID, t)
 			s.records += t.Records()
 		})
 	case KindTally:
-		err = load(value, func(t *Tally) { s.tallies.Set(k.ID, t) })
+		err = loadRecord(value, func(t *Tally) { s.tallies.Set(k.ID, t) })
 	default:
 		err = fmt.Errorf("unknown kind %q", k.Kind)
 	}
@@ -227,7 +227,7 @@ func (s *State) loadEffect(e *Effect) {
 }
 
 func (s *State) loadRules(value []byte) error {
-	return load(value, func(l *rulesRecord) {
+	return loadRecord(value, func(l *rulesRecord) {
 		s.rules = s.rules.withUsers(l.Access)
 		s.rules.former, s.rules.keys, s.rules.passkeys = l.Former, l.Keys, l.Passkeys
 		s.rules.tokens = l.Tokens
@@ -263,7 +263,7 @@ func compileAll(all []operationRecord) []*operation.Contract {
 	return out
 }
 
-func load[T any](value []byte, use func(*T)) error {
+func loadRecord[T any](value []byte, use func(*T)) error {
 	v := new(T)
 	if err := events.ReadCanonical(value, v); err != nil {
 		return err
@@ -283,18 +283,18 @@ func (s *State) eachRecord(f func(Key, []byte)) {
 	visit(Key{Kind: KindHead})
 	visit(Key{Kind: KindRules})
 	s.totals.Scan(func(id string, _ *Total) bool { visit(Key{KindTotal, id}); return true })
-	recordsOf(s, s.tallies, KindTally, visit, f)
-	recordsOf(s, s.tasks, KindTask, visit, f)
-	recordsOf(s, s.counters, KindCounter, visit, f)
-	recordsOf(s, s.runs, KindRun, visit, f)
-	recordsOf(s, s.causal, KindCausal, visit, f)
-	recordsOf(s, s.effects, KindEffect, visit, f)
-	recordsOf(s, s.keys, KindBusinessKey, visit, f)
+	visitRecords(s, s.tallies, KindTally, visit, f)
+	visitRecords(s, s.tasks, KindTask, visit, f)
+	visitRecords(s, s.counters, KindCounter, visit, f)
+	visitRecords(s, s.runs, KindRun, visit, f)
+	visitRecords(s, s.causal, KindCausal, visit, f)
+	visitRecords(s, s.effects, KindEffect, visit, f)
+	visitRecords(s, s.keys, KindBusinessKey, visit, f)
 }
 
 // visitRecords visits the records of one kind in id order. It calls visit with the key of each
 // in-memory record, and f with the stored bytes of each evicted record.
-func recordsOf[T any](s *State, held *btree.Map[string, *T], kind Kind, visit func(Key), f func(Key, []byte)) {
+func visitRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, visit func(Key), f func(Key, []byte)) {
 	it := held.Iter()
 	more := it.First()
 	for r := range s.allRows(kind) {

@@ -27,7 +27,7 @@ func (c RecoverLedger) decide(t *draft) *wire.Error {
 	if c.HistoryMissing && t.s.Format() >= 2 {
 		recovered.HistoryMissing, recovered.Since = true, h.Time
 	}
-	t.emit(system, recovered)
+	t.emit(systemSubject, recovered)
 	return nil
 }
 

@@ -6,10 +6,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// references resolves the effects that the payload refers to, and returns the values that the
-// contract reads from them. It fails if such an effect was collected or is not visible to the
+// resolveReferences resolves the effects that the payload refers to, and returns the values that
+// the contract reads from them. It fails if such an effect was collected or is not visible to the
 // caller. A retry reuses the values of the previous attempt.
-func (t *draft) references(c Prepare, contract *operation.Contract) (events.References, *wire.Error) {
+func (t *draft) resolveReferences(c Prepare, contract *operation.Contract) (events.References, *wire.Error) {
 	if c.previous != nil {
 		return c.previous.Prepared.Binding.References, nil
 	}
@@ -39,8 +39,8 @@ func (t *draft) references(c Prepare, contract *operation.Contract) (events.Refe
 	return all, nil
 }
 
-// referenced returns views of the effects that the payload of e refers to.
-func (s *State) referenced(e *Effect, contract *operation.Contract, at events.Instant) (out []wire.Referenced) {
+// referencedViews returns views of the effects that the payload of e refers to.
+func (s *State) referencedViews(e *Effect, contract *operation.Contract, at events.Instant) (out []wire.Referenced) {
 	for _, r := range contract.References(contract.ExposedOf(e.Prepared)) {
 		shown := wire.Referenced{Field: r.Field, EffectID: r.Effect}
 		if named := s.Effect(r.Effect); named != nil {

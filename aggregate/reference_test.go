@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const refund = `
+const refundContract = `
 name: refund
 version: 1
 input:
@@ -29,7 +29,7 @@ outcomes: [{when: response.status == 201, outcome: succeeded}]
 // effect.
 func TestReference(t *testing.T) {
 	w := rehearsal.New()
-	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(refund)}))
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(refundContract)}))
 	charged := mustSucceed(t, w.Do(charge("paid"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(charged)))
 	mustSucceed(t, w.Do(w.Report(charged, events.OutcomeSucceeded, nil)))

@@ -10,10 +10,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The largest refusal by the policy fits into the space that a waiting effect has reserved.
+// The largest possible policy refusal fits in the space reserved for a waiting effect.
 func TestRefusalFitsItsReservedSpace(t *testing.T) {
 	for _, char := range []string{"x", `\"`, `\u{1}`} {
-		s := newShop(t)
+		s := newTaskWorld(t)
 		mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: `permit (principal, action == Action::"request_approval", resource);`}))
 		id := s.submit(rehearsal.Producer, "t", "a", 1).EffectID
 		var text strings.Builder

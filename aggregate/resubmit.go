@@ -30,7 +30,7 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 		return wire.FieldError(wire.PolicyDenied, "method", "the owner's policy no longer allows the effect; reconcile it "+
 			"with the query method, or settle it with evidence")
 	}
-	if reason == "" && s.isKeyRetaken(e, at) {
+	if reason == "" && s.isKeyReacquired(e, at) {
 		return wire.FieldError(wire.DuplicateEffect, "method", "new evidence shows that another effect with the same "+
 			"business key may have happened; reconcile this effect with the query method, or settle it with evidence")
 	}

@@ -44,8 +44,8 @@ func revocations() map[string]struct {
 	}
 }
 
-// A resubmission may be the first request to reach the service, so it needs the same authority as a
-// claim. A query does not need that authority.
+// A resubmission may be the first request to reach the service, so it requires the same
+// authorization as a claim. A query does not.
 func TestResubmitNeedsAuthority(t *testing.T) {
 	for name, ending := range revocations() {
 		t.Run(name, func(t *testing.T) {
@@ -58,8 +58,8 @@ func TestResubmitNeedsAuthority(t *testing.T) {
 	}
 }
 
-// A running resubmission ends when it loses its authority, and any attempt ends when its operator
-// is removed. A late result still counts.
+// A running resubmission ends when its authorization is revoked, and any attempt ends when its
+// operator is removed. A late result is still recorded.
 func TestAttemptEndsWithAuthority(t *testing.T) {
 	all := revocations()
 	all["operator removed"] = struct {

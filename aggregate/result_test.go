@@ -13,7 +13,7 @@ import (
 // resultOfSize returns a JSON string of n bytes.
 func resultOfSize(n int) events.Raw { return events.CanonicalOf(strings.Repeat("r", n-2)) }
 
-// The largest result and the largest evidence together fit in the space that admission reserved.
+// The largest result and the largest evidence together fit in the space reserved at admission.
 func TestResultIsRecordedForEveryOutcome(t *testing.T) {
 	for _, outcome := range []events.Outcome{events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect} {
 		w := newRetryWorld(t)
@@ -35,7 +35,8 @@ func TestResultIsRecordedForEveryOutcome(t *testing.T) {
 
 var deepResult = events.Raw(strings.Repeat("[", events.MaxDepth-1) + strings.Repeat("]", events.MaxDepth-1))
 
-// A standby sends its report to the leader, which refuses a request that is nested too deeply.
+// A deeply nested result is dropped before it is reported, because the leader would refuse such a
+// report from a standby.
 func TestDeepResultIsDroppedBeforeItIsReported(t *testing.T) {
 	r := aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Result: deepResult}}
 	request := wire.ResultRequest{Nonce: "n", Result: wire.SendResult(r.In(events.NewestLogFormat)),
@@ -68,7 +69,7 @@ func TestInvalidResultKeepsOutcome(t *testing.T) {
 func TestReferencesAreFixedAtPrepare(t *testing.T) {
 	w := newRetryWorld(t)
 	text := strings.NewReplacer("resource: refund/${payload.charge}", "resource: refund/${references.charge.provider_ref}",
-		`refunds"}`, `refunds", body: references.charge.result}`).Replace(refund)
+		`refunds"}`, `refunds", body: references.charge.result}`).Replace(refundContract)
 	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
 	w.must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
 	request := func(charge events.EffectID) aggregate.Prepare {
@@ -101,7 +102,7 @@ func TestSealedResultIsNotReferenced(t *testing.T) {
 	w := newRetryWorld(t)
 	protected := strings.Replace(rehearsal.RetryingCharge().Text, "version: 3", "version: 4\npayload: protected", 1)
 	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(protected)})
-	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(refund, `refunds"}`, `refunds", body: references.charge.result}`, 1))})
+	w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(refundContract, `refunds"}`, `refunds", body: references.charge.result}`, 1))})
 	pay, digest := charge("pay"), events.DigestBytes([]byte("keyed"))
 	pay.Sealing = aggregate.Sealing{PayloadSHA256: digest, RequestSHA256: pay.Request.DigestWith(digest), Stored: true}
 	report := w.Report(w.must(w.Claim(w.must(pay))), events.OutcomeSucceeded, nil)

@@ -67,7 +67,7 @@ func (s *State) KeyOwner(c *Causal) events.EffectID {
 // qualifies even if the log has not recorded the expiry yet.
 func (s *State) endedRetryably(e *Effect, at events.Instant) bool {
 	switch {
-	case e.PreparedIn == (events.Position{}), s.isRead(e):
+	case e.PreparedIn == (events.Position{}), s.isReadOnly(e):
 		return false
 	case e.Refused != nil:
 		return e.Refused.Reason == events.ReasonExpired && e.Permit != nil
@@ -208,10 +208,10 @@ func (e *Effect) nextRetry() *events.Retry {
 // that attempt is already claimed. The step's other attempts have already ended.
 func (t *draft) endUnclaimedAttempt(e *Effect) {
 	latest := t.s.Effect(t.s.step(e.causal()).latest().EffectID)
-	if latest.beforeClaim() {
+	if latest.isBeforeClaim() {
 		latest = t.recordLapse(latest)
 	}
-	if latest.beforeClaim() {
+	if latest.isBeforeClaim() {
 		t.end(latest, events.SystemActor, events.ReasonContradicted)
 	}
 }

@@ -34,13 +34,13 @@ func withRetry(c aggregate.Prepare) aggregate.Prepare {
 	return c
 }
 
-// submit submits the step with retry.
+// submit submits the step with Retry set.
 func (w retryWorld) submit() events.EffectID {
 	w.t.Helper()
 	return w.must(withRetry(charge("pay")))
 }
 
-// claimed submits the step with retry, and claims the attempt.
+// claimed submits the step with Retry set, and claims the new attempt.
 func (w retryWorld) claimed() events.EffectID {
 	w.t.Helper()
 	return w.must(w.Claim(w.submit()))
@@ -56,7 +56,7 @@ func (w retryWorld) view(id events.EffectID) *wire.Effect {
 	return w.State.View(w.State.Effect(id), w.At)
 }
 
-// wantRepeat checks that a request creates no effect and returns the given one.
+// wantRepeat checks that a request creates no new effect and refers to the effect `want`.
 func (w retryWorld) wantRepeat(c aggregate.Prepare, want events.EffectID) {
 	w.t.Helper()
 	before := w.State.EffectCount()
@@ -72,7 +72,7 @@ func (w retryWorld) openTask(id events.TaskID, d time.Duration) {
 	w.must(open)
 }
 
-// changedRetry returns a retry of the step with a changed request.
+// changedRetry returns a retry of the step whose request is modified by the `change` callback.
 func changedRetry(change func(*wire.PrepareRequest)) aggregate.Prepare {
 	r := charge("pay").Request
 	change(&r)
@@ -323,7 +323,7 @@ func TestContradictionEndsTheStep(t *testing.T) {
 	})
 }
 
-// A query about the first attempt returns late, and has found the payment of the second.
+// A query for the first attempt returns late, and has found the payment made by the second attempt.
 func TestEvidenceByKeyBelongsToTheLatestClaimedAttempt(t *testing.T) {
 	for name, advance := range map[string]func(retryWorld, events.EffectID){
 		"dispatched": func(retryWorld, events.EffectID) {},

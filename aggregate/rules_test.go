@@ -31,7 +31,7 @@ func charge(causal string) aggregate.Prepare {
 	return rehearsal.Submit(rehearsal.Producer, "charge", plainPayload, "run", events.CausalID(causal))
 }
 
-// At a limit, new effects are refused and live effects are kept (SPEC 12, 14).
+// When a limit is reached, new effects are refused and existing effects are kept (SPEC 12, 14).
 func TestLimitsRefuseNewEffects(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -107,7 +107,7 @@ func TestRecordsAreBounded(t *testing.T) {
 	wantRefusal(t, w.Do(big), wire.RecordTooLarge)
 }
 
-// If an effect is accepted for approval, its approval fits in a record.
+// If an effect is accepted for approval, the later approval is guaranteed to fit in a record.
 func TestApprovalFitsARecord(t *testing.T) {
 	w := rehearsal.New()
 	for n := 50_000; n < 64_000; n += 500 {
@@ -146,7 +146,7 @@ func TestDeepReservationFitsARecord(t *testing.T) {
 	}
 }
 
-// A permit expires at the earliest of its bounds (SPEC 11).
+// A permit expires at the earliest of all applicable expiry times (SPEC 11).
 func TestPermitExpiresAtEarliestBound(t *testing.T) {
 	w := rehearsal.New()
 	text := strings.ReplaceAll(rehearsal.Charge(1).Text, "retention: 24h", "retention: 90s")
@@ -246,7 +246,7 @@ func TestInvalidUserListIsRefused(t *testing.T) {
 	mustSucceed(t, w.Do(aggregate.ChangeAccess{Users: append(rehearsal.Users(), row)}))
 }
 
-// A node cannot open a different ledger's log or a different store.
+// A node cannot open the log of a different ledger, or a log in a different store.
 func TestOpenRefusesForeignLedgerOrStore(t *testing.T) {
 	w := rehearsal.New()
 	open := w.Takeover().(aggregate.OpenLedger)

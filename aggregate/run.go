@@ -34,7 +34,7 @@ func (c CancelRun) decide(t *draft) *wire.Error {
 
 // hasUnclaimed reports whether a run has an admitted effect that is not claimed yet.
 func (s *State) hasUnclaimed(tenant events.Tenant, run events.RunID, at events.Instant) bool {
-	return slices.ContainsFunc(s.endings(tenant, run, at), func(e Ending) bool { return e.State == wire.StateAdmitted && e.Effects > 0 })
+	return slices.ContainsFunc(s.countEndings(tenant, run, at), func(e Ending) bool { return e.State == wire.StateAdmitted && e.Effects > 0 })
 }
 
 // decide records the run's final outcome, which cannot be changed later. Since log format 3, the
@@ -83,7 +83,7 @@ func (t *draft) ownRun(c Caller, id events.RunID) (*Run, *wire.Error) {
 // outcome.
 func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 	run := runSummary{ends: map[events.Outcome]int64{}}
-	for _, e := range t.s.endings(c.Tenant, c.RunID, t.in.At) {
+	for _, e := range t.s.countEndings(c.Tenant, c.RunID, t.in.At) {
 		run.add(e)
 	}
 	against := func(code wire.Code, message string) *wire.Error { return wire.FieldError(code, "outcome", message) }
@@ -128,9 +128,9 @@ func (r *runSummary) add(e Ending) {
 	r.ends[e.finalOutcome()] += e.Effects
 }
 
-// endings counts the effects of a run by state and outcome at the given ledger time. A lapsed
+// countEndings counts the effects of a run by state and outcome at the given ledger time. A lapsed
 // effect counts as refused.
-func (s *State) endings(tenant events.Tenant, run events.RunID, at events.Instant) []Ending {
+func (s *State) countEndings(tenant events.Tenant, run events.RunID, at events.Instant) []Ending {
 	var all Tally
 	if t := findRecord(s, s.tallies, KindTally, runKey(tenant, run)); t != nil {
 		all.Endings = slices.Clone(t.Endings)
@@ -142,7 +142,7 @@ func (s *State) endings(tenant events.Tenant, run events.RunID, at events.Instan
 		}
 		if e, held := s.effects.Get(string(c.EffectID)); held && !e.State.Terminal() {
 			is := e.status()
-			if e.beforeAdmission() && s.lapseReason(e, at) != "" {
+			if e.isBeforeAdmission() && s.lapseReason(e, at) != "" {
 				is.State = wire.StateRefused
 			}
 			all.count(is, 1)

@@ -14,8 +14,8 @@ func letter(text, causal string) aggregate.Prepare {
 	return rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob","text":"`+text+`"}`, "run", events.CausalID(causal))
 }
 
-// A protected payload is sealed in two steps, with the durable copy last. The log gets only the
-// salted digest, the reference and the exposed fields (SPEC 14).
+// A protected payload is sealed in two steps, and is stored durably only in the second step. The
+// log contains only the salted digest, the reference and the exposed fields (SPEC 14).
 func TestProtectedPayload(t *testing.T) {
 	w := rehearsal.LetterWorld()
 	cmd := letter("hush", "1")

@@ -174,7 +174,7 @@ func (s *State) Reading() *State {
 }
 
 // readSnapshot reads a record from the snapshot. It returns nil if the record does not exist.
-func (s *State) stored(k Key) []byte {
+func (s *State) readSnapshot(k Key) []byte {
 	if s.snapshot == nil {
 		return nil
 	}
@@ -190,7 +190,7 @@ func findRecord[T any](s *State, held *btree.Map[string, *T], kind Kind, id stri
 	if v, ok := held.Get(id); ok {
 		return v
 	}
-	return decodeRecord[T](s, s.stored(Key{kind, id}))
+	return decodeRecord[T](s, s.readSnapshot(Key{kind, id}))
 }
 
 func decodeRecord[T any](s *State, value []byte) *T {
@@ -325,7 +325,7 @@ func Restore(from Snapshot, limit int) (*State, error) {
 			return nil, err
 		}
 	}
-	if few, err := hasAtMost(from, limit); err != nil {
+	if few, err := hasAtMostRecords(from, limit); err != nil {
 		return nil, err
 	} else if few {
 		for _, kind := range Kinds()[3:] {
@@ -338,7 +338,7 @@ func Restore(from Snapshot, limit int) (*State, error) {
 	s.snapshot = from
 	open := int64(0)
 	for r := range s.rows(KindOpen, "") {
-		if e := decodeRecord[Effect](s, s.stored(Key{KindEffect, r.ID})); e != nil {
+		if e := decodeRecord[Effect](s, s.readSnapshot(Key{KindEffect, r.ID})); e != nil {
 			s.loadEffect(e)
 			if !e.State.Terminal() {
 				open++
@@ -351,7 +351,7 @@ func Restore(from Snapshot, limit int) (*State, error) {
 	}
 	for r := range s.rows(KindOpenTask, dueKey(s.head.Time, "")) {
 		id := r.ID[8:]
-		if t := decodeRecord[Task](s, s.stored(Key{KindTask, id})); t != nil {
+		if t := decodeRecord[Task](s, s.readSnapshot(Key{KindTask, id})); t != nil {
 			s.tasks.Set(id, t)
 		}
 	}
@@ -371,7 +371,7 @@ func (s *State) loadRows(from Snapshot, kind Kind) error {
 }
 
 // hasAtMostRecords reports whether a snapshot has at most `limit` evictable records.
-func hasAtMost(from Snapshot, limit int) (bool, error) {
+func hasAtMostRecords(from Snapshot, limit int) (bool, error) {
 	n := 0
 	for _, kind := range Kinds()[3:] {
 		rows, err := from.Rows(kind, "", limit+1-n)

@@ -21,7 +21,7 @@ import (
 type memSnapshot struct {
 	head aggregate.Head
 	all  map[aggregate.Key]string
-	keys []aggregate.Key // the sorted keys of all
+	keys []aggregate.Key // the keys of `all`, sorted
 	err  error
 }
 
@@ -74,7 +74,7 @@ func TestRestoreOpenOnly(t *testing.T) {
 		w.Step()
 	}
 	stored := map[aggregate.Key]string{}
-	store(w.State, keysOf(w.State), stored)
+	storeRecords(w.State, keysOf(w.State), stored)
 	for most, name := range map[int]string{0: "open only", 100_000: "whole"} {
 		back, err := aggregate.Restore(snapshotOf(w.State, stored), most)
 		if err != nil {
@@ -94,7 +94,7 @@ func TestUnreadableRecordIsNotAbsent(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1"))).EffectID
 	stored := map[aggregate.Key]string{}
-	store(w.State, keysOf(w.State), stored)
+	storeRecords(w.State, keysOf(w.State), stored)
 	from := snapshotOf(w.State, stored)
 	s, err := aggregate.Restore(from, 0)
 	if err != nil {
@@ -113,12 +113,12 @@ func TestUnreadableRecordIsNotAbsent(t *testing.T) {
 	}
 }
 
-// Restore fails if the snapshot's index lacks an open effect.
+// Restore fails if an open effect is missing from the snapshot's index.
 func TestRestoreDetectsMissingOpenEffect(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")))
 	stored := map[aggregate.Key]string{}
-	store(w.State, keysOf(w.State), stored)
+	storeRecords(w.State, keysOf(w.State), stored)
 	from := snapshotOf(w.State, stored)
 	from.keys = slices.DeleteFunc(from.keys, func(k aggregate.Key) bool { return k.Kind == aggregate.KindOpen })
 	if _, err := aggregate.Restore(from, 0); err == nil {
@@ -132,7 +132,7 @@ func TestCollectedBeforeEvicting(t *testing.T) {
 	id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1"))).EffectID
 	mustSucceed(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
 	stored := map[aggregate.Key]string{}
-	store(w.State, keysOf(w.State), stored)
+	storeRecords(w.State, keysOf(w.State), stored)
 	behind := snapshotOf(w.State, stored)
 	w.Tick(1000 * 24 * time.Hour)
 	collect := aggregate.Collect{Limit: 10}
@@ -149,21 +149,21 @@ func TestCollectedBeforeEvicting(t *testing.T) {
 	}
 }
 
-// A4: every step of a run is found again, whether the run stayed in memory, was evicted or
-// saturated its Bloom filter. A new step of a recent run does not read the snapshot.
+// A4: every step of a run can still be found, whether the run stayed in memory, was evicted or
+// saturated its Bloom filter. Looking up a new step of a recent run does not read the snapshot.
 func TestStepsAreFoundAfterEviction(t *testing.T) {
 	steps := tiertest.Pick(40, 150, 150)
 	for _, forgetAt := range []int{-1, 0, 20} {
 		w := rehearsal.New()
 		stored := map[aggregate.Key]string{}
-		store(w.State, keysOf(w.State), stored)
+		storeRecords(w.State, keysOf(w.State), stored)
 		var ids []events.EffectID
 		step := func(n int) events.CausalID { return events.CausalID(strconv.Itoa(n)) }
 		for n := range steps {
 			id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", step(n)))).EffectID
-			store(w.State, w.Touched, stored)
+			storeRecords(w.State, w.Touched, stored)
 			mustSucceed(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
-			store(w.State, w.Touched, stored)
+			storeRecords(w.State, w.Touched, stored)
 			ids = append(ids, id)
 			behind, most := snapshotOf(w.State, stored), 1
 			if n == forgetAt {

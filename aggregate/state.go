@@ -225,7 +225,7 @@ func (s *State) Causal(tenant events.Tenant, run events.RunID, causal events.Cau
 	if r, held := s.runs.Get(runKey(tenant, run)); held && r.hints.isDefinitelyUnused(causal) {
 		return nil
 	}
-	id := s.stored(Key{KindName, key})
+	id := s.readSnapshot(Key{KindName, key})
 	if id == nil { // the common case, since most ids are new
 		return nil
 	}

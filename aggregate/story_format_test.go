@@ -18,7 +18,7 @@ func (s *story) formatDecision(d aggregate.Decision) string {
 	}
 	var b strings.Builder
 	for i := range d.Events {
-		fmt.Fprintf(&b, "%s\n", strings.TrimSpace(string(d.Events[i].Type)+" "+s.nameOf(d.Events[i].EffectID)+describe(&d.Events[i])))
+		fmt.Fprintf(&b, "%s\n", strings.TrimSpace(string(d.Events[i].Type)+" "+s.nameOf(d.Events[i].EffectID)+describeEvent(&d.Events[i])))
 		if c, ok := d.Events[i].Data.(events.Collected); ok {
 			for _, id := range c.Effects {
 				fmt.Fprintf(&b, "  %s\n", s.nameOf(id))
@@ -48,14 +48,14 @@ func (s *story) nameOf(id events.EffectID) string {
 	return string(id)
 }
 
-func describe(ev *events.Event) string {
+func describeEvent(ev *events.Event) string {
 	switch d := ev.Data.(type) {
 	case events.TaskOpened:
-		return fmt.Sprintf("%s parent=%q %s exposure=%s holders=%v until=%s", ev.TaskID, d.Parent, amounts(d.Budgets), amounts(d.Exposure), d.Holders, since(d.ExpiresAt))
+		return fmt.Sprintf("%s parent=%q %s exposure=%s holders=%v until=%s", ev.TaskID, d.Parent, formatAmounts(d.Budgets), formatAmounts(d.Exposure), d.Holders, formatSinceStart(d.ExpiresAt))
 	case events.Prepared:
-		return fmt.Sprintf(": %s/%d %s max=%s until=%s then=%s", d.Binding.Operation, d.Binding.OperationVersion, d.Binding.Resource, amounts(d.Binding.MaxCost), since(d.Binding.ExpiresAt), d.OnPermit)
+		return fmt.Sprintf(": %s/%d %s max=%s until=%s then=%s", d.Binding.Operation, d.Binding.OperationVersion, d.Binding.Resource, formatAmounts(d.Binding.MaxCost), formatSinceStart(d.Binding.ExpiresAt), d.OnPermit)
 	case events.Permitted:
-		return fmt.Sprintf(": by %s %s until=%s", d.Permit.Authorization.Kind, d.Permit.Authorization.Approver, since(d.Permit.ExpiresAt))
+		return fmt.Sprintf(": by %s %s until=%s", d.Permit.Authorization.Kind, d.Permit.Authorization.Approver, formatSinceStart(d.Permit.ExpiresAt))
 	case events.Refused:
 		return fmt.Sprintf(": %s %s", d.Reason, d.By)
 	case events.Admitted:
@@ -68,13 +68,13 @@ func describe(ev *events.Event) string {
 		if d.IdempotencyUntil == 0 {
 			return fmt.Sprintf(": %dms", d.DeadlineMS)
 		}
-		return fmt.Sprintf(": %dms key until=%s", d.DeadlineMS, since(d.IdempotencyUntil))
+		return fmt.Sprintf(": %dms key until=%s", d.DeadlineMS, formatSinceStart(d.IdempotencyUntil))
 	case events.Settled:
-		return fmt.Sprintf(": %s (%s) cost=%s%s", d.Outcome, d.Reason, amounts(d.Cost), formatFlags(d.Overrun, d.CostInvalid, d.Late, d.AuditIncomplete))
+		return fmt.Sprintf(": %s (%s) cost=%s%s", d.Outcome, d.Reason, formatAmounts(d.Cost), formatFlags(d.Overrun, d.CostInvalid, d.Late, d.AuditIncomplete))
 	case events.Unknown:
 		return fmt.Sprintf(": %s send_ended=%v", d.Reason, d.SendEnded)
 	case events.ReconcileStarted:
-		return fmt.Sprintf(": %s until=%s", d.Method, since(d.Deadline))
+		return fmt.Sprintf(": %s until=%s", d.Method, formatSinceStart(d.Deadline))
 	case events.ReconcileEnded:
 		if d.Unanswered {
 			return fmt.Sprintf(": %s, not answered", d.Result)
@@ -83,11 +83,11 @@ func describe(ev *events.Event) string {
 	case events.AdmissionRefused:
 		return fmt.Sprintf(": %s %s", d.Code, d.Field)
 	case events.Completed:
-		return fmt.Sprintf(": %s (%s) further=%s", d.Outcome, d.Reason, amounts(d.Cost))
+		return fmt.Sprintf(": %s (%s) further=%s", d.Outcome, d.Reason, formatAmounts(d.Cost))
 	case events.Spooled:
 		return fmt.Sprintf(": %s", d.Outcome)
 	case events.Contradicted:
-		return fmt.Sprintf(": %s extra=%s", d.Outcome, amounts(d.Cost))
+		return fmt.Sprintf(": %s extra=%s", d.Outcome, formatAmounts(d.Cost))
 	case events.RunFinished:
 		return fmt.Sprintf("%s: %s", ev.RunID, d.Outcome)
 	case events.PolicyChanged:
@@ -109,7 +109,7 @@ func describe(ev *events.Event) string {
 func formatFlags(overrun events.Amounts, invalid, late, incomplete bool) string {
 	out := ""
 	if len(overrun) > 0 {
-		out += " overrun=" + amounts(overrun)
+		out += " overrun=" + formatAmounts(overrun)
 	}
 	if invalid {
 		out += " cost_invalid"
@@ -123,7 +123,7 @@ func formatFlags(overrun events.Amounts, invalid, late, incomplete bool) string 
 	return out
 }
 
-func amounts(a events.Amounts) string {
+func formatAmounts(a events.Amounts) string {
 	var parts []string
 	for _, u := range slices.Sorted(maps.Keys(a)) {
 		parts = append(parts, fmt.Sprintf("%d %s", a[u], u))
@@ -153,11 +153,11 @@ func (s *story) showEffect() string {
 		out += " admit_error=" + string(v.AdmitError.Code)
 	}
 	if v.Cost != nil {
-		out += " cost=" + amounts(v.Cost)
+		out += " cost=" + formatAmounts(v.Cost)
 	}
 	out += formatFlags(v.Overrun, v.CostInvalid, v.Late, v.AuditIncomplete)
 	if v.Unknown != nil {
-		out += fmt.Sprintf(" unknown=%s since=%s", v.Unknown.Reason, since(v.Unknown.Since))
+		out += fmt.Sprintf(" unknown=%s since=%s", v.Unknown.Reason, formatSinceStart(v.Unknown.Since))
 	}
 	for _, a := range v.Attempts {
 		out += fmt.Sprintf(" attempt=%s:%s", a.Method, a.Result)
@@ -166,7 +166,7 @@ func (s *story) showEffect() string {
 		}
 	}
 	if c := v.Completion; c != nil {
-		out += fmt.Sprintf(" completion=%s further=%s", c.Outcome, amounts(c.Cost))
+		out += fmt.Sprintf(" completion=%s further=%s", c.Outcome, formatAmounts(c.Cost))
 	}
 	if v.Acknowledged != nil {
 		out += " acknowledged"

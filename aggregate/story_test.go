@@ -30,7 +30,7 @@ func TestStories(t *testing.T) {
 	})
 }
 
-// story is a world in which effects have names.
+// story is a world in which test scripts refer to effects by name.
 type story struct {
 	*rehearsal.World
 	names map[string]events.EffectID
@@ -47,10 +47,10 @@ func (s *story) play() string {
 			s.t.Fatal(err)
 		}
 		s.Tick(wait)
-		return "now " + since(s.At)
+		return "now " + formatSinceStart(s.At)
 	case "until": // decide the next command exactly at the expiry
 		s.At = s.effect().ExpiresAt() - events.Instant(time.Millisecond)
-		return "now " + since(s.At)
+		return "now " + formatSinceStart(s.At)
 	case "effect":
 		return s.showEffect()
 	case "task":
@@ -77,7 +77,7 @@ func (s *story) producerCommand() aggregate.Command {
 	case "prepare", "submit":
 		return s.request(s.d.Cmd == "submit")
 	case "admit":
-		cmd := s.Admit(s.by(rehearsal.Producer), s.id())
+		cmd := s.Admit(s.caller(rehearsal.Producer), s.id())
 		s.text("service", &cmd.Request.Service)
 		s.text("session", &cmd.Request.Session)
 		if s.has("other-digest") {
@@ -85,11 +85,11 @@ func (s *story) producerCommand() aggregate.Command {
 		}
 		return cmd
 	case "withdraw":
-		return aggregate.Withdraw{Caller: s.by(rehearsal.Producer), EffectID: s.id()}
+		return aggregate.Withdraw{Caller: s.caller(rehearsal.Producer), EffectID: s.id()}
 	case "cancel-run":
-		return aggregate.CancelRun{Caller: s.by(rehearsal.Producer), RunID: events.RunID(s.name())}
+		return aggregate.CancelRun{Caller: s.caller(rehearsal.Producer), RunID: events.RunID(s.name())}
 	case "finish-run":
-		return aggregate.FinishRun{Caller: s.by(rehearsal.Producer), RunID: events.RunID(s.name()), Outcome: events.RunOutcome(s.arg("outcome", ""))}
+		return aggregate.FinishRun{Caller: s.caller(rehearsal.Producer), RunID: events.RunID(s.name()), Outcome: events.RunOutcome(s.arg("outcome", ""))}
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func (s *story) request(admit bool) aggregate.Command {
 		r.MaxCost = events.Amounts{"usd_cents": s.number("max_cost", 0)}
 	}
 	s.text("service", &r.Service)
-	cmd := rehearsal.PrepareAs(s.by(rehearsal.Producer), r)
+	cmd := rehearsal.PrepareAs(s.caller(rehearsal.Producer), r)
 	cmd.Admit = admit
 	return cmd
 }
@@ -121,7 +121,7 @@ func (s *story) approverCommand() aggregate.Command {
 			}
 		}
 	}
-	c := s.by(rehearsal.Approver)
+	c := s.caller(rehearsal.Approver)
 	switch s.d.Cmd {
 	case "approve":
 		cmd := aggregate.Approve{Caller: c, EffectID: s.id(), Signed: s.Signed(c, s.id(), s.arg("decision", "approve"), tamper)}
@@ -168,7 +168,7 @@ func (s *story) dispatcherCommand() aggregate.Command {
 	case "collect":
 		cmd := aggregate.Collect{Limit: int(s.number("limit", 100))}
 		if s.has("by") {
-			cmd.Caller = s.by(rehearsal.Operator)
+			cmd.Caller = s.caller(rehearsal.Operator)
 		}
 		return cmd
 	}
@@ -176,7 +176,7 @@ func (s *story) dispatcherCommand() aggregate.Command {
 }
 
 func (s *story) operatorCommand() aggregate.Command {
-	c := s.by(rehearsal.Operator)
+	c := s.caller(rehearsal.Operator)
 	switch s.d.Cmd {
 	case "reconcile-start":
 		cmd := s.Start(c, s.id(), events.Method(s.arg("method", "")))
@@ -324,8 +324,9 @@ func (s *story) cost() events.Amounts {
 	return events.Amounts{events.Unit(s.arg("unit", "usd_cents")): s.number("cost", 0)}
 }
 
-// by returns the caller, given as a principal of tenant main or as "tenant/principal".
-func (s *story) by(fallback aggregate.Caller) aggregate.Caller {
+// caller returns the caller specified by the "by" argument, which is either a principal of the
+// tenant "main" or "tenant/principal".
+func (s *story) caller(fallback aggregate.Caller) aggregate.Caller {
 	name := s.arg("by", "")
 	if name == "" {
 		return fallback
@@ -337,6 +338,6 @@ func (s *story) by(fallback aggregate.Caller) aggregate.Caller {
 	return aggregate.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(principal)}
 }
 
-func since(at events.Instant) string {
+func formatSinceStart(at events.Instant) string {
 	return "+" + at.Sub(rehearsal.Start).Round(time.Second).String()
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The policy and the audit both see the sealed subject of a request. A request without a subject
-// gets no subject's authority.
+// The policy and the audit both see the subject in a request's sealed context. A request without a
+// subject is not granted any subject's permissions.
 func TestPolicyAndAuditSeeSubject(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource) when { context.subject == "alice" };`}))

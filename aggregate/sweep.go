@@ -19,11 +19,11 @@ func earliestInIndex(index *btree.Map[string, events.EffectID]) events.Instant {
 	if !ok {
 		return 0
 	}
-	return instantOf(k)
+	return indexKeyInstant(k)
 }
 
 // indexKeyInstant returns the instant that is encoded in a time-index key.
-func instantOf(k string) events.Instant {
+func indexKeyInstant(k string) events.Instant {
 	return events.Instant(binary.BigEndian.Uint64([]byte(k[:8])))
 }
 

@@ -30,7 +30,7 @@ func (s *State) excesses(e *Effect, chain []*Task, at events.Instant) (all []exc
 				continue
 			}
 			if c := s.counter(counterKey(task, l, e.limitScope())); c.used(at)+want > l.Max {
-				all = append(all, excess{limitStatus(task, l, &c, at), want, c.fallsTo(l.Max-want, at)})
+				all = append(all, excess{limitStatus(task, l, &c, at), want, c.usageFallsTo(l.Max-want, at)})
 			}
 		}
 	}

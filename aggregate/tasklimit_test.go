@@ -17,15 +17,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// shop is a world for tests of task terms. Its log is verified when the test ends.
-type shop struct {
+// taskWorld is a world for testing task limits and amendments. Its log is verified when the test
+// ends.
+type taskWorld struct {
 	*rehearsal.World
 	t     *testing.T
 	steps int
 }
 
-func newShop(t *testing.T) *shop {
-	s := &shop{World: rehearsal.New(), t: t}
+func newTaskWorld(t *testing.T) *taskWorld {
+	s := &taskWorld{World: rehearsal.New(), t: t}
 	t.Cleanup(func() {
 		a := audit.New()
 		for _, e := range s.Entries {
@@ -40,17 +41,17 @@ func newShop(t *testing.T) *shop {
 
 func usd(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }
 
-func (s *shop) amend(who aggregate.Caller, r wire.TaskAmendRequest) aggregate.Decision {
+func (s *taskWorld) amend(who aggregate.Caller, r wire.TaskAmendRequest) aggregate.Decision {
 	return s.Do(rehearsal.Amend(who, r))
 }
 
-func (s *shop) limit(task events.TaskID, limits ...events.TaskLimit) {
+func (s *taskWorld) limit(task events.TaskID, limits ...events.TaskLimit) {
 	s.t.Helper()
 	mustSucceed(s.t, s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: task, Limits: &limits}))
 }
 
 // submit submits a charge under a new step.
-func (s *shop) submit(who aggregate.Caller, task events.TaskID, account string, cents int64) aggregate.Decision {
+func (s *taskWorld) submit(who aggregate.Caller, task events.TaskID, account string, cents int64) aggregate.Decision {
 	s.steps++
 	cmd := rehearsal.PrepareAs(who, wire.PrepareRequest{TaskID: task, Operation: "charge", Payload: events.Raw(fmt.Sprintf(`{"account":%q,"amount":%d}`, account, cents)),
 		SealedContext: rehearsal.Sealed(events.RunID(who.Principal), events.CausalID(strconv.Itoa(s.steps)))})
@@ -59,7 +60,7 @@ func (s *shop) submit(who aggregate.Caller, task events.TaskID, account string, 
 }
 
 // send claims an admitted effect and reports its outcome.
-func (s *shop) send(d aggregate.Decision, o events.Outcome, cost events.Amounts) events.EffectID {
+func (s *taskWorld) send(d aggregate.Decision, o events.Outcome, cost events.Amounts) events.EffectID {
 	s.t.Helper()
 	id := mustSucceed(s.t, d).EffectID
 	mustSucceed(s.t, s.Do(s.Claim(id)))
@@ -67,12 +68,12 @@ func (s *shop) send(d aggregate.Decision, o events.Outcome, cost events.Amounts)
 	return id
 }
 
-func (s *shop) pay(task events.TaskID, cents int64) {
+func (s *taskWorld) pay(task events.TaskID, cents int64) {
 	s.t.Helper()
 	s.send(s.submit(rehearsal.Producer, task, "a", cents), events.OutcomeSucceeded, nil)
 }
 
-func (s *shop) wantUse(task events.TaskID, used, held int64) {
+func (s *taskWorld) wantUse(task events.TaskID, used, held int64) {
 	s.t.Helper()
 	l := s.State.TaskViewAt(s.State.Task("main", task), s.At, aggregate.LimitScope{Resource: "account/a"}).Limits[0]
 	if l.Used != used || l.Held != held {
@@ -81,7 +82,7 @@ func (s *shop) wantUse(task events.TaskID, used, held int64) {
 }
 
 func TestLimitCountsCostsAndReservations(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 1000, Window: "60s"})
 	s.send(s.submit(rehearsal.Producer, "t", "a", 900), events.OutcomeNoEffect, nil)
 	s.send(s.submit(rehearsal.Producer, "t", "a", 900), events.OutcomeSucceeded, usd(300))
@@ -108,7 +109,7 @@ func TestLimitCountsCostsAndReservations(t *testing.T) {
 }
 
 func TestLimitScopesAndAncestors(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, "child", "t", usd(5000))))
 	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 500, Window: "day", Per: events.PerResource},
 		events.TaskLimit{Unit: "effects", Max: 2, Window: "day", Per: events.PerPrincipal})
@@ -122,7 +123,7 @@ func TestLimitScopesAndAncestors(t *testing.T) {
 }
 
 func TestAmendedLimitsKeepOrStartTheirCount(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	s.pay("t", 700)
 	open := s.submit(rehearsal.Producer, "t", "a", 200)
 	daily := events.TaskLimit{Unit: "usd_cents", Max: 500, Window: "24h", Per: events.PerResource}
@@ -138,15 +139,15 @@ func TestAmendedLimitsKeepOrStartTheirCount(t *testing.T) {
 	s.wantUse("t", 0, 0)
 }
 
-// Limit counters are evicted from memory, but still count afterward. A counter that cannot be read
-// is never assumed to be zero.
+// Limit counters still apply after being evicted from memory. A counter that cannot be read is
+// never assumed to be zero.
 func TestCountersAreEvicted(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day", Per: events.PerResource})
 	s.pay("t", 100)
 	mustSucceed(t, s.submit(rehearsal.Producer, "t", "b", 1))
 	stored := map[aggregate.Key]string{}
-	store(s.State, keysOf(s.State), stored)
+	storeRecords(s.State, keysOf(s.State), stored)
 	snapshot := snapshotOf(s.State, stored)
 	s.State = s.State.Branch()
 	s.State.Evict(snapshot, 0)
@@ -165,7 +166,7 @@ func TestCountersAreEvicted(t *testing.T) {
 	}
 }
 
-// A window ends exactly at the local boundary, for the writer and for verify.
+// A window ends exactly at the local calendar boundary, in both the writer and the audit.
 func TestCalendarWindowEndsAtLocalBoundary(t *testing.T) {
 	for _, c := range []struct{ zone, window, at, end string }{
 		{"UTC", "month", "2028-02-01T00:00:00Z", "2028-03-01T00:00:00Z"},
@@ -192,7 +193,7 @@ func TestCalendarWindowEndsAtLocalBoundary(t *testing.T) {
 		t.Run(c.zone+" "+c.window+" "+c.at, func(t *testing.T) {
 			at, _ := events.ParseInstant(c.at)
 			end, _ := events.ParseInstant(c.end)
-			s := newShop(t)
+			s := newTaskWorld(t)
 			open := s.OpenTask(rehearsal.Operator, "z", "", usd(1000), rehearsal.Producer)
 			open.Request.Limits = []events.TaskLimit{{Unit: "usd_cents", Max: 100, Window: events.Window(c.window)}}
 			var err error
@@ -216,17 +217,17 @@ func TestCalendarWindowEndsAtLocalBoundary(t *testing.T) {
 	}
 }
 
-// mayAskPolicy also lets producers request approval for a charge.
-const mayAskPolicy = rehearsal.Policy + `permit(principal in Role::"producer", action == Action::"request_approval", resource == Operation::"charge");`
+// requestApprovalPolicy also lets producers request approval for a charge.
+const requestApprovalPolicy = rehearsal.Policy + `permit(principal in Role::"producer", action == Action::"request_approval", resource == Operation::"charge");`
 
 func TestSoftLimitRequiresApproval(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	soft := events.TaskLimit{Unit: "usd_cents", Max: 200, Window: "day", Over: events.OverApproval}
 	hard := events.TaskLimit{Unit: "usd_cents", Max: 1000, Window: "day"}
 	s.limit("t", soft, hard)
 	// The policy does not allow requesting approval.
 	wantRefusal(t, s.submit(rehearsal.Producer, "t", "a", 201), wire.LimitExceeded)
-	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: mayAskPolicy}))
+	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: requestApprovalPolicy}))
 	early := mustSucceed(t, s.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "early"))).EffectID
 	s.pay("t", 150)
 	// The exceeded limit is detected only at admission.
@@ -280,9 +281,9 @@ func TestTaskTermsNeedFormat3(t *testing.T) {
 }
 
 func TestSoftLimitIsNotLiftedWithoutRequestApproval(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 200, Window: "day", Over: events.OverApproval})
-	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: mayAskPolicy}))
+	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: requestApprovalPolicy}))
 	id := mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 201)).EffectID
 	stale := s.Approve(rehearsal.Approver, id)
 	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: rehearsal.Policy}))
@@ -292,7 +293,7 @@ func TestSoftLimitIsNotLiftedWithoutRequestApproval(t *testing.T) {
 }
 
 func TestSpellingsOfAResourceShareItsLimit(t *testing.T) {
-	s := newShop(t)
+	s := newTaskWorld(t)
 	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day", Per: events.PerResource})
 	mustSucceed(t, s.submit(rehearsal.Producer, "t", "A", 40))
 	mustSucceed(t, s.submit(rehearsal.Producer, "t", "\uff41", 60)) // a fullwidth a

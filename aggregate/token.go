@@ -90,7 +90,7 @@ func (c AddToken) decide(t *draft) *wire.Error {
 	if count >= MaxTokens {
 		return wire.FieldError(wire.InvalidRequest, "user", fmt.Sprintf("the user already has %d tokens; revoke one with effectd user remove-token", MaxTokens))
 	}
-	t.emit(system, events.TokenAdded{Token: c.Token})
+	t.emit(systemSubject, events.TokenAdded{Token: c.Token})
 	return nil
 }
 
@@ -99,7 +99,7 @@ func (c RemoveToken) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	}
-	t.emit(system, events.TokenRemoved{ID: c.ID, User: c.User})
+	t.emit(systemSubject, events.TokenRemoved{ID: c.ID, User: c.User})
 	return nil
 }
 

@@ -9,8 +9,8 @@ import (
 )
 
 // A result's entry can be stored at the end of an outage, after the dispatcher has already spooled
-// the result. In that case the effect is marked as spooled. It is not marked if a crash merely left
-// a copy of the result in the spool.
+// the result. In that case the effect is marked as spooled. The effect is not marked if a crash
+// merely left a copy of the result in the spool.
 func TestResultStoredAfterOutageIsMarkedSpooled(t *testing.T) {
 	for _, crashed := range []bool{false, true} {
 		w := rehearsal.New()

@@ -57,19 +57,19 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	if d := s.duplicate(e, at); d != nil && d.SameProducer {
 		v.DuplicateOf = d.Of // see [State.DuplicateOf] for other callers
 	}
-	s.showLapse(e, v, at)
-	s.showPause(e, v)
+	s.addLapseToView(e, v, at)
+	s.addPauseToView(e, v)
 	s.addRetryFields(e, v, at)
 	v.AdmitError = e.admitErrorView(v.State)
 	v.Permit = permitView(e, v)
-	s.showApprovals(e, v.Permit, at)
+	s.addApprovalsToView(e, v.Permit, at)
 	return v
 }
 
 // addLapseToView marks an expired or otherwise lapsed effect as refused in v, before the next sweep
 // records the refusal.
-func (s *State) showLapse(e *Effect, v *wire.Effect, at events.Instant) {
-	if !e.beforeAdmission() {
+func (s *State) addLapseToView(e *Effect, v *wire.Effect, at events.Instant) {
+	if !e.isBeforeAdmission() {
 		return
 	}
 	if reason := s.lapseReason(e, at); reason != "" {
@@ -147,7 +147,7 @@ func (s *State) RunView(r *Run, at events.Instant) *wire.Run {
 	if r.Cancelled {
 		v.Outcome = events.RunOutcomeCancelled // the only possible outcome
 	}
-	for _, e := range s.endings(r.Tenant, r.ID, at) {
+	for _, e := range s.countEndings(r.Tenant, r.ID, at) {
 		v.Effects[e.State] += e.Effects
 		v.Outcomes = addCount(v.Outcomes, e.Outcome, e.Effects)
 		v.Completions = addCount(v.Completions, e.Completion, e.Effects)

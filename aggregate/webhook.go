@@ -37,13 +37,13 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 		// status, and that report must not count as a contradiction.
 		return wire.NewError(wire.LedgerUnavailable, "the effect is still being sent; deliver the webhook again")
 	case e.State != wire.StateSettled:
-		t.prove(e, events.SystemActor, r, settleOptions{})
+		t.settleWithEvidence(e, events.SystemActor, r, settleOptions{})
 	case t.s.isCompletable(e) && r.isFinal():
 		t.complete(e, events.SystemActor, r, settleOptions{})
 	case !slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool {
 		return c.Outcome == r.Outcome && c.Evidence.Source == SourceWebhook
 	}):
-		t.contradict(e, events.SystemActor, r)
+		t.recordContradiction(e, events.SystemActor, r)
 	}
 	return nil
 }
@@ -52,10 +52,10 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 // history.
 func (e *Effect) MayHaveBeenSent() bool { return e.Claim != nil || e.Unknown != nil }
 
-// isOvertakenAcceptance reports whether r is a late acceptance of a job whose final result is
+// isLateAcceptance reports whether r is a late acceptance of a job whose final result is
 // already recorded, with at least one of the two delivered by webhook. Webhooks can arrive out of
 // order, so such an acceptance is not a contradiction.
-func (e *Effect) isOvertakenAcceptance(r Result) bool {
+func (e *Effect) isLateAcceptance(r Result) bool {
 	return r.Means == events.MeansAccepted && e.Settled.Outcome != events.OutcomeNoEffect &&
 		(r.Evidence.Source == SourceWebhook || e.Settled.Evidence.Source == SourceWebhook)
 }

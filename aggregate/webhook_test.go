@@ -31,7 +31,7 @@ webhook:
 func TestWebhookFindsEvictedEffectByReference(t *testing.T) {
 	w, id := acceptedJob(t)
 	stored := map[aggregate.Key]string{}
-	store(w.State, keysOf(w.State), stored)
+	storeRecords(w.State, keysOf(w.State), stored)
 	snapshot := snapshotOf(w.State, stored)
 	w.State = w.State.Branch()
 	if w.State.Evict(snapshot, 0); w.State.InMemory(id) {

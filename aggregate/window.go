@@ -16,19 +16,19 @@ func countsUntil(w events.Window, zone *events.Zone, admitted events.Instant) ev
 		return (admitted - admitted%bucket + bucket).Add(length)
 	}
 	offsets := offsetsFrom(zone, admitted)
-	next := nextWallBoundary(w, admitted.Add(offsetOf(offsets[0])).Time())
+	next := nextWallBoundary(w, admitted.Add(offsetDuration(offsets[0])).Time())
 	// an hour that repeats when the clock is set back counts as two windows
 	if w == events.WindowHour {
-		return next.Add(-offsetOf(offsets[0]))
+		return next.Add(-offsetDuration(offsets[0]))
 	}
 	// The period ends when the clock first shows the boundary, or jumps past it.
-	for len(offsets) > 1 && next.Add(-offsetOf(offsets[0])) >= offsets[1].From {
+	for len(offsets) > 1 && next.Add(-offsetDuration(offsets[0])) >= offsets[1].From {
 		offsets = offsets[1:]
-		if next.Add(-offsetOf(offsets[0])) < offsets[0].From {
+		if next.Add(-offsetDuration(offsets[0])) < offsets[0].From {
 			return offsets[0].From
 		}
 	}
-	return next.Add(-offsetOf(offsets[0]))
+	return next.Add(-offsetDuration(offsets[0]))
 }
 
 // nextWallBoundary returns the start of the next calendar period. Both the argument and the result
@@ -49,7 +49,7 @@ func nextWallBoundary(w events.Window, wall time.Time) events.Instant {
 	return events.InstantOf(time.Date(year, month, day, hour, 0, 0, 0, time.UTC))
 }
 
-func offsetOf(o events.ZoneOffset) time.Duration { return time.Duration(o.Seconds) * time.Second }
+func offsetDuration(o events.ZoneOffset) time.Duration { return time.Duration(o.Seconds) * time.Second }
 
 var utcOffsets = []events.ZoneOffset{{}}
 
@@ -67,8 +67,8 @@ func offsetsFrom(zone *events.Zone, at events.Instant) []events.ZoneOffset {
 // completely.
 const zoneMargin = 32 * 24 * time.Hour
 
-// zoneOf returns the offsets of a location for a task that is open between two instants.
-func zoneOf(location *time.Location, from, until events.Instant) *events.Zone {
+// zoneOffsets returns the offsets of a location for a task that is open between two instants.
+func zoneOffsets(location *time.Location, from, until events.Instant) *events.Zone {
 	const lastYear = 2200 // the log cannot store later times
 	zone := &events.Zone{Name: location.String()}
 	for at := max(from.Add(-zoneMargin), 1).Time().In(location); at.Before(until.Add(zoneMargin).Time()) && at.UTC().Year() <= lastYear; {

@@ -40,7 +40,7 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 		e.State == wire.StateSettled && e.Settled.Reason == reason:
 		t.d.Repeat = true
 		return nil
-	case !e.beforeClaim():
+	case !e.isBeforeClaim():
 		return wire.NewError(wire.TooLate, "the effect has already been claimed or has ended; nothing was undone")
 	}
 	t.endWithDetail(e, actor, reason, why)
@@ -56,7 +56,7 @@ func (t *draft) end(e *Effect, actor events.Actor, reason events.Reason) *Effect
 // endWithDetail is like [draft.end], and also records the actor's explanation.
 func (t *draft) endWithDetail(e *Effect, actor events.Actor, reason events.Reason, why string) *Effect {
 	if e.State != wire.StateAdmitted {
-		refused := events.Refused{Reason: reason, Detail: why, By: unlessSystem(actor)}
+		refused := events.Refused{Reason: reason, Detail: why, By: nonSystemActor(actor)}
 		if failed := t.denialErrors(e, reason); len(failed) > 0 {
 			refused.Errors = &failed
 		}
@@ -74,7 +74,7 @@ func (t *draft) endWithDetail(e *Effect, actor events.Actor, reason events.Reaso
 }
 
 // nonSystemActor returns a, or "" if a is the ledger itself.
-func unlessSystem(a events.Actor) events.Actor {
+func nonSystemActor(a events.Actor) events.Actor {
 	if a == events.SystemActor {
 		return ""
 	}

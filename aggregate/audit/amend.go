@@ -17,7 +17,7 @@ func (a *Audit) checkTaskAmended(ev *events.Event, d events.TaskAmended) {
 		return
 	}
 	t := chain[0]
-	u, _ := a.role(ev.Actor, ev.Tenant, events.RoleOperator, events.RoleProducer)
+	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator, events.RoleProducer)
 	a.check(ruleAuthority, u.Role == events.RoleOperator || len(chain) > 1 && a.openedBy(t, ev.Actor) && !t.Locked && a.mayUse(chain[1], ev.Actor),
 		Unauthorized, "the actor is not allowed to amend the task")
 	t.Amendments, t.Locked = t.Amendments+1, t.Locked || u.Role == events.RoleOperator

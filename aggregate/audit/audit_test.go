@@ -30,7 +30,7 @@ func runAudit(entries []events.Stored) audit.Report {
 	return a.Report()
 }
 
-// memStore is an in-memory store. It does not evict from the state.
+// memStore is an in-memory [audit.Store] that never evicts records from the state.
 type memStore map[string][]byte
 
 func (s memStore) Relieve(state *aggregate.State) error {
@@ -58,7 +58,8 @@ func uniformPicker(t *rapid.T) func(n int) int {
 	}
 }
 
-// A log written by package aggregate has no findings (U1), and the audit folds the same state.
+// A log written by package aggregate has no findings (U1), and the audit computes the same state as
+// the writer.
 func TestDecidedLogsPass(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
@@ -90,8 +91,8 @@ func TestAuditHandlesAnyCorruptedLog(t *testing.T) {
 		for range 80 {
 			w.Step()
 		}
-		d := damagedOf(&story{World: w.World})
-		if r := runAudit(d.chained()); r.First != nil {
+		d := newDamagedFrom(&story{World: w.World})
+		if r := runAudit(d.rechain()); r.First != nil {
 			t.Fatalf("finding in the unchanged log: %+v", *r.First)
 		}
 		var all []*events.Event
@@ -114,7 +115,7 @@ func TestAuditHandlesAnyCorruptedLog(t *testing.T) {
 			}
 		}
 		a := audit.New()
-		for _, e := range d.chained() {
+		for _, e := range d.rechain() {
 			a.Entry(e)
 		}
 		r := a.Report()
@@ -137,14 +138,15 @@ func TestAuditHandlesAnyCorruptedLog(t *testing.T) {
 	}
 }
 
-// moveEvent overwrites an event but keeps its id and time, which would otherwise reveal the change.
+// moveEvent overwrites an event but keeps the original id and time, because changing either would
+// reveal the tampering.
 func moveEvent(to *events.Event, from events.Event) {
 	from.ID, from.Time = to.ID, to.Time
 	*to = from
 }
 
-// firstOutOfOrderEvent finds the first permit, admission, claim or settlement that occurs twice, or
-// before its effect is prepared.
+// firstOutOfOrderEvent finds the first permit, admission, claim or settlement that is a duplicate
+// or precedes the effect's prepared event.
 func firstOutOfOrderEvent(log []events.Entry) (events.Position, bool) {
 	type fact struct {
 		effect events.EffectID
@@ -196,7 +198,7 @@ func TestUncheckedRuleIsNotReportedAsOK(t *testing.T) {
 	}
 }
 
-// The full story exercises every rule, and its open intents are counted.
+// The full test story exercises every rule, and the report counts the story's open intents.
 func TestStoryExercisesEveryRule(t *testing.T) {
 	s := newStory()
 	r := runAuditWithHead(s.Entries, headOf(s.Entries))

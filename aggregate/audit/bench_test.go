@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// BenchmarkAudit verifies a log of effects that were each charged once, 32 to an entry.
+// BenchmarkAudit verifies a log of charge effects, with 32 effects per entry.
 func BenchmarkAudit(b *testing.B) {
 	const effects, together = 4096, 32
 	limits := rehearsal.Limits

@@ -98,7 +98,7 @@ func (a *Audit) checkReservation(e *effectRecord, lines []events.ReservationLine
 		a.checkBudget(tasks[i/(len(e.Prepared.Binding.MaxCost)+1)], l.TaskID, l.Unit, l.Amount)
 	}
 	a.checkLimits(e)
-	a.reserve(e, a.expectedLines(e), lines)
+	a.applyReservation(e, a.expectedLines(e), lines)
 }
 
 // expectedLines returns the reservation that an effect needs, ordered from its own task up to the
@@ -115,16 +115,16 @@ func (a *Audit) expectedLines(e *effectRecord) (want []events.ReservationLine) {
 	return want
 }
 
-// reserve checks that lines are exactly the effect's expected reservation, and adds them to the
-// books.
-func (a *Audit) reserve(e *effectRecord, want, lines []events.ReservationLine) {
+// applyReservation checks that lines are exactly the effect's expected reservation, and adds them
+// to the books.
+func (a *Audit) applyReservation(e *effectRecord, want, lines []events.ReservationLine) {
 	slices.SortFunc(want, func(x, y events.ReservationLine) int {
 		return cmp.Or(cmp.Compare(x.TaskID, y.TaskID), cmp.Compare(x.Unit, y.Unit))
 	})
 	a.check(ruleReservations, len(want) > 0 && slices.Equal(want, lines), ReservationWrong,
 		"the reservation does not equal the maximum cost in the task and every ancestor")
 	e.Lines, e.Reserved = lines, a.now
-	a.holdLimits(e, +1)
+	a.reserveInLimits(e, +1)
 	a.books.add(e.Tenant, lines, func(c *account, n int64) { c.Reserved += n })
 }
 

@@ -27,9 +27,9 @@ func (e *effectRecord) keyName() string {
 	return string(e.Tenant) + "\x00" + string(b.Operation) + "\x00" + b.BusinessKey
 }
 
-// uniqueOf returns the business key declaration of an effect's contract, or the zero value if there
-// is none.
-func (a *Audit) uniqueOf(e *effectRecord) operation.Unique {
+// businessKeySpec returns the business key declaration of an effect's contract, or the zero value
+// if there is none.
+func (a *Audit) businessKeySpec(e *effectRecord) operation.Unique {
 	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && c.Unique != nil {
 		return *c.Unique
 	}
@@ -66,7 +66,7 @@ func (a *Audit) keyStatus(e *effectRecord, named events.EffectID) (held, byNamed
 
 // approvedDuplicateOf returns the effect that e's permit allows e to duplicate, or "".
 func (a *Audit) approvedDuplicateOf(e *effectRecord) events.EffectID {
-	if e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval || !a.uniqueOf(e).Approval {
+	if e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval || !a.businessKeySpec(e).Approval {
 		return ""
 	}
 	return e.Permit.Authorization.Lifts.OrZero().DuplicateOf
@@ -80,7 +80,7 @@ func (a *Audit) isDuplicate(e *effectRecord) bool {
 
 // auditBusinessKey checks an event against the holders of the effect's business key, and then
 // updates the holders. The effect's record already reflects the event.
-func (a *Audit) businessKey(ev *events.Event, e *effectRecord) {
+func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 	if d, ok := ev.Data.(events.Completed); ok && d.ZeroCost {
 		a.check(ruleBudget, e.Prepared.Binding.BusinessKey != "" && d.Outcome == events.OutcomeFailed && len(d.Cost) == 0 && !d.CostInvalid,
 			CostMismatch, "zero_cost is set, but the job has no business key, did not fail, or had a nonzero cost")
@@ -118,7 +118,7 @@ func (a *Audit) updateHold(ev *events.Event, e *effectRecord) {
 		h.Contradicted, e.LateSuccess = a.at, e.LateSuccess || d.Outcome == events.OutcomeSucceeded
 	}
 	outcome, free := e.finalOutcome()
-	if within := a.uniqueOf(e).Within; within > 0 && outcome != events.OutcomeUnknown && (outcome == events.OutcomeSucceeded || e.LateSuccess) {
+	if within := a.businessKeySpec(e).Within; within > 0 && outcome != events.OutcomeUnknown && (outcome == events.OutcomeSucceeded || e.LateSuccess) {
 		h.Until = a.now.Add(within)
 	}
 	k.Holds[e.ID] = h
@@ -134,7 +134,7 @@ func (e *effectRecord) finalOutcome() (outcome events.Outcome, free bool) {
 	switch {
 	case e.Completed != nil:
 		return e.Completed.Outcome, e.Completed.ZeroCost
-	case e.Settled == nil || e.accepted():
+	case e.Settled == nil || e.isAccepted():
 		return events.OutcomeUnknown, false
 	}
 	free = !e.Settled.CostInvalid

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// billLog is a valid log with four effects for one business key, and one that the policy refuses.
+// billLog is a valid log with four effects that share a business key, and one effect that the
+// policy refuses.
 type billLog struct {
 	*damaged
 	released, first, approved, refused, forbidden events.EffectID
@@ -36,12 +37,12 @@ func newBillLog() billLog {
 	w.Do(w.Claim(l.first))
 	l.approved, l.refused, l.forbidden = bill("A", 2, true), bill("a ", 1, true), bill("forbidden", 1, true)
 	w.Do(w.Approve(rehearsal.Approver, l.approved))
-	l.damaged = damagedOf(&story{World: w})
+	l.damaged = newDamagedFrom(&story{World: w})
 	return l
 }
 
 func TestForcedDuplicatesAreFound(t *testing.T) {
-	if f := runAudit(newBillLog().chained()).First; f != nil {
+	if f := runAudit(newBillLog().rechain()).First; f != nil {
 		t.Fatalf("finding in the valid log: %+v", *f)
 	}
 	// sign replaces the approval with a validly signed statement that lists different lifts.
@@ -108,23 +109,23 @@ func TestForcedDuplicatesAreFound(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := newBillLog()
 			want := c.forge(l)
-			wantFinding(t, runAudit(l.chained()).First, c.code, want)
+			wantFinding(t, runAudit(l.rechain()).First, c.code, want)
 		})
 	}
 }
 
-// A resumed audit still knows the keys that were taken before it was saved.
+// A resumed audit remembers the business keys that were acquired before the audit was saved.
 func TestResumedAuditKnowsKeys(t *testing.T) {
 	l := newBillLog()
 	edit(l.damaged, l.released, func(_ *event, d *events.Settled) { d.Outcome = events.OutcomeSucceeded })
-	log := l.chained()
+	log := l.rechain()
 	cut, index := locate[events.Admitted](l.damaged, l.first, 0)
 	wantFinding(t, saveAndResume(t, log[:cut], log[cut-1:]).First, audit.DuplicateBusinessKey, position(cut, index))
 }
 
 func TestPassportOfApprovedDuplicateVerifies(t *testing.T) {
 	l := newBillLog()
-	x := newIssuer(t, l.Entries)
+	x := newPassportIssuer(t, l.Entries)
 	if r := audit.Passport(x.passport(l.approved, false), x.key.Verifier); r.First != nil {
 		t.Errorf("%+v", *r.First)
 	}

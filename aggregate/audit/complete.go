@@ -8,7 +8,7 @@ import (
 // This file checks the events that log format 2 added for unsent and terminal effects.
 
 // isAccepted reports whether the service accepted a job whose final result is not known yet.
-func (e *effectRecord) accepted() bool {
+func (e *effectRecord) isAccepted() bool {
 	return e.Settled != nil && e.Settled.Means == events.MeansAccepted && e.Completed == nil
 }
 
@@ -21,7 +21,7 @@ func (a *Audit) requireFormat2(what string) {
 // and charges its additional cost.
 func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Completed) {
 	a.requireFormat2("a completion")
-	if !a.check(ruleTransitions, e.accepted(), IllegalTransition, "the effect is not an accepted job, or has already been completed") {
+	if !a.check(ruleTransitions, e.isAccepted(), IllegalTransition, "the effect is not an accepted job, or has already been completed") {
 		return
 	}
 	a.check(ruleTransitions, d.Outcome != events.OutcomeUnknown && e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition,

@@ -71,14 +71,15 @@ func TestFormat2EventsAreAudited(t *testing.T) {
 		{"the same refusal again", audit.IllegalTransition, func(d *damaged) events.Position { return duplicate[events.AdmissionRefused](d, d.open) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := damagedOf(format2Story(t, rehearsal.New()))
+			d := newDamagedFrom(format2Story(t, rehearsal.New()))
 			want := c.do(d)
-			wantFinding(t, runAudit(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
 		})
 	}
 }
 
-// A ledger in format 1 writes no format 2 events, and the audit reports one that is inserted.
+// A ledger in format 1 does not write format 2 events, and the audit reports any such event that is
+// inserted.
 func TestFormat2EventsAreRejectedInFormat1(t *testing.T) {
 	w := rehearsal.NewInFormat1()
 	s := format2Story(t, w)
@@ -93,8 +94,8 @@ func TestFormat2EventsAreRejectedInFormat1(t *testing.T) {
 	if r := runAudit(s.Entries); r.First != nil {
 		t.Fatalf("%+v", r.First)
 	}
-	d := damagedOf(s)
+	d := newDamagedFrom(s)
 	want := d.insert(len(d.log)-1, events.Event{Tenant: "main", Actor: events.SystemActor, EffectID: s.open, Operation: "charge", TaskID: "t", RunID: "run", CausalID: "open",
 		Data: events.AdmissionRefused{Code: "budget_exceeded", Message: "none left"}})
-	wantFinding(t, runAudit(d.chained()).First, audit.UnknownVersion, want)
+	wantFinding(t, runAudit(d.rechain()).First, audit.UnknownVersion, want)
 }

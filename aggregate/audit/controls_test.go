@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// newControlsStory returns a log with several approvers, pauses and an automatic pause. Each pause
-// and change of the users in it is harmless until a test edits it.
+// newControlsStory returns a log with multiple approvers, manual pauses and an automatic pause. The
+// pauses and user list changes violate no rule until a test edits them.
 func newControlsStory() *story {
 	s := &story{World: rehearsal.New().AddControls()}
 	do := func(c aggregate.Command) events.EffectID {
@@ -53,7 +53,7 @@ func newControlsStory() *story {
 	return s
 }
 
-func firstOf[T events.Data](d *damaged, id events.EffectID) events.Position {
+func firstEventPosition[T events.Data](d *damaged, id events.EffectID) events.Position {
 	return position(locate[T](d, id, 0))
 }
 
@@ -62,7 +62,7 @@ func widenPause(d *damaged, n int, o events.OperationName, task events.TaskID, p
 	editNth(d, "", n, func(ev *event, x *events.Paused) { ev.Operation, ev.TaskID, x.Principal = o, task, p })
 }
 
-// removeAnnFromFinance edits the n-th user list.
+// removeAnnFromFinance removes Ann from the group "finance" in the n-th user list.
 func removeAnnFromFinance(d *damaged, n int) {
 	editNth(d, "", n, func(_ *event, x *events.AccessChanged) {
 		x.Users = append([]events.User(nil), x.Users...)
@@ -78,7 +78,7 @@ func TestIgnoredControlsAreFound(t *testing.T) {
 	claimUnder := func(o events.OperationName, task events.TaskID, p events.Principal) func(*damaged) events.Position {
 		return func(d *damaged) events.Position {
 			widenPause(d, 0, o, task, p)
-			return firstOf[events.Dispatched](d, d.wired)
+			return firstEventPosition[events.Dispatched](d, d.wired)
 		}
 	}
 	for _, c := range []damage{
@@ -88,16 +88,16 @@ func TestIgnoredControlsAreFound(t *testing.T) {
 		{"a claim of a paused principal", audit.PauseIgnored, claimUnder("", "", "producer")},
 		{"a new effect during a pause", audit.PauseIgnored, func(d *damaged) events.Position {
 			widenPause(d, 0, "charge", "", "")
-			return firstOf[events.Prepared](d, d.lost)
+			return firstEventPosition[events.Prepared](d, d.lost)
 		}},
 		{"a resubmission during a pause", audit.PauseIgnored, func(d *damaged) events.Position {
 			widenPause(d, 1, "charge", "", "")
-			return firstOf[events.ReconcileStarted](d, d.lost)
+			return firstEventPosition[events.ReconcileStarted](d, d.lost)
 		}},
 		{"the automatic pause is missing", audit.PauseIgnored, func(d *damaged) events.Position {
 			last := &d.log[len(d.log)-1]
 			last.Events = last.Events[:1]
-			return firstOf[events.Unknown](d, d.open)
+			return firstEventPosition[events.Unknown](d, d.open)
 		}},
 		{"an automatic pause without unknown outcomes", audit.ReasonUnfounded, func(d *damaged) events.Position {
 			return edit(d, "", func(ev *event, x *events.Paused) { ev.Actor, x.AfterUnknown = events.SystemActor, 2 })
@@ -117,31 +117,31 @@ func TestIgnoredControlsAreFound(t *testing.T) {
 		}},
 		{"an approver left the group before the permit", audit.TooFewApprovers, func(d *damaged) events.Position {
 			removeAnnFromFinance(d, 2)
-			return firstOf[events.Permitted](d, d.wired)
+			return firstEventPosition[events.Permitted](d, d.wired)
 		}},
 		{"an approver left the group before the admission", audit.TooFewApprovers, func(d *damaged) events.Position {
 			removeAnnFromFinance(d, 3)
-			return firstOf[events.Admitted](d, d.wired)
+			return firstEventPosition[events.Admitted](d, d.wired)
 		}},
 		{"an approver left the group before the claim", audit.TooFewApprovers, func(d *damaged) events.Position {
 			removeAnnFromFinance(d, 4)
-			return firstOf[events.Dispatched](d, d.wired)
+			return firstEventPosition[events.Dispatched](d, d.wired)
 		}},
 		{"the first approver is in no group", audit.Unauthorized, func(d *damaged) events.Position {
 			removeAnnFromFinance(d, 1)
-			return firstOf[events.Approved](d, d.wired)
+			return firstEventPosition[events.Approved](d, d.wired)
 		}},
 		{"the first approval is forged", audit.SignatureInvalid, forgeApproval},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := damagedOf(s)
+			d := newDamagedFrom(s)
 			want := c.do(d)
-			wantFinding(t, runAudit(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
 		})
 	}
 }
 
-// forgeApproval gives the first approval the signature of the last.
+// forgeApproval replaces the first approval's signature with the last approval's signature.
 func forgeApproval(d *damaged) events.Position {
 	return edit(d, d.wired, func(_ *event, x *events.Approved) { x.Signature = d.State.Effect(d.wired).Permit.Signature })
 }
@@ -149,32 +149,32 @@ func forgeApproval(d *damaged) events.Position {
 func TestPassportChecksEveryApproval(t *testing.T) {
 	s := newControlsStory()
 	check := func(log []events.Stored) *audit.Finding {
-		x := newIssuer(t, log)
+		x := newPassportIssuer(t, log)
 		return audit.Passport(x.passport(s.wired, false), x.key.Verifier).First
 	}
 	if f := check(s.Entries); f != nil {
 		t.Fatal(*f)
 	}
-	d := damagedOf(s)
+	d := newDamagedFrom(s)
 	at := forgeApproval(d)
-	wantFinding(t, check(d.chained()), audit.SignatureInvalid, at)
-	d = damagedOf(s)
+	wantFinding(t, check(d.rechain()), audit.SignatureInvalid, at)
+	d = newDamagedFrom(s)
 	at = drop[events.Approved](d, d.wired)
-	wantFinding(t, check(d.chained()), audit.TooFewApprovers, at)
+	wantFinding(t, check(d.rechain()), audit.TooFewApprovers, at)
 }
 
 // Annotations in a policy that was logged in format 2 have no effect, even after an upgrade, until
 // the policy is replaced.
 func TestEarlierPolicyKeepsItsMeaning(t *testing.T) {
 	for _, annotated := range []string{rehearsal.Quorums(2), `@approvals("see wiki") permit(principal, action == Action::"preview", resource);`} {
-		d := damagedOf(&story{World: rehearsal.NewInFormat(2)})
+		d := newDamagedFrom(&story{World: rehearsal.NewInFormat(2)})
 		text := rehearsal.Policy + annotated
 		edit(d, "", func(_ *event, x *events.PolicyChanged) {
 			x.Policy, x.PolicySHA256 = text, events.DigestBytes([]byte(text))
 		})
 		w := d.World
 		w.State, w.Entries = aggregate.New(), nil
-		for _, sealed := range d.chained() {
+		for _, sealed := range d.rechain() {
 			e, err := events.Open(sealed.Body)
 			if err != nil {
 				t.Fatal(err)

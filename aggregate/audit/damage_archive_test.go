@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The writer refuses, and the audit detects, a segment that does not continue the archive.
+// An archive segment that does not follow the previous segment is refused by the writer and
+// detected by the audit.
 func TestForgedArchivedEventsAreFound(t *testing.T) {
 	s := &story{World: rehearsal.New()}
 	record := func(first, last uint64) aggregate.RecordArchived {
@@ -43,9 +44,9 @@ func TestForgedArchivedEventsAreFound(t *testing.T) {
 		{"without a manifest", audit.DigestMismatch, second(func(_ *event, a *events.Archived) { a.ManifestSHA256 = "" })},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := damagedOf(s)
+			d := newDamagedFrom(s)
 			want := c.do(d)
-			wantFinding(t, runAudit(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
 		})
 	}
 }

@@ -106,9 +106,9 @@ func TestForgedPasskeySignaturesAreFound(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := damagedOf(s)
+			d := newDamagedFrom(s)
 			want := c.do(d)
-			wantFinding(t, runAudit(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
 		})
 	}
 }

@@ -15,7 +15,7 @@ import (
 func TestEvictionDoesNotChangeFindings(t *testing.T) {
 	for seed := range tiertest.Pick[uint64](30, 140, 1000) {
 		pick := rand.New(rand.NewPCG(seed, 5)).IntN
-		d := damagedOf(&story{World: worldWithGaps(pick)})
+		d := newDamagedFrom(&story{World: worldWithGaps(pick)})
 		some := func() (entry int, ev *events.Event) {
 			entry = pick(len(d.log))
 			return entry, &d.log[entry].Events[pick(len(d.log[entry].Events))]
@@ -38,7 +38,7 @@ func TestEvictionDoesNotChangeFindings(t *testing.T) {
 		}
 		whole, evicting := audit.New(), audit.New()
 		evicting.Keep(memStore{}, pick(4))
-		for _, e := range d.chained() {
+		for _, e := range d.rechain() {
 			whole.Entry(e)
 			evicting.Entry(e)
 		}

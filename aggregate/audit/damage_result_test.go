@@ -67,7 +67,7 @@ var admissionDamage = []damage{
 	{"a task is opened twice", audit.DuplicateTask, func(d *damaged) events.Position { return duplicate[events.TaskOpened](d, "") }},
 	{"a receipt for another position", audit.ReceiptMismatch, func(d *damaged) events.Position {
 		return edit(d, d.sent, func(_ *event, c *events.Dispatched) {
-			reissue(&c.Receipt, func(r *events.Receipt) { r.DurablePosition.Seq++ })
+			reissueReceipt(&c.Receipt, func(r *events.Receipt) { r.DurablePosition.Seq++ })
 		})
 	}},
 	{"two receipts are swapped", audit.ReceiptMismatch, func(d *damaged) events.Position {
@@ -80,7 +80,7 @@ var admissionDamage = []damage{
 	}},
 	{"a receipt of another store", audit.ReceiptMismatch, func(d *damaged) events.Position {
 		return edit(d, d.sent, func(_ *event, c *events.Dispatched) {
-			reissue(&c.Receipt, func(r *events.Receipt) { r.StoreFingerprint = events.ZeroDigest })
+			reissueReceipt(&c.Receipt, func(r *events.Receipt) { r.StoreFingerprint = events.ZeroDigest })
 		})
 	}},
 	{"a receipt's id", audit.ReceiptMismatch, func(d *damaged) events.Position {
@@ -99,7 +99,7 @@ var admissionDamage = []damage{
 	}},
 }
 
-func reissue(r *events.Receipt, f func(*events.Receipt)) {
+func reissueReceipt(r *events.Receipt, f func(*events.Receipt)) {
 	f(r)
 	r.ReceiptID = ""
 	r.ReceiptID = events.ReceiptID("rc_" + events.DigestOf(*r))

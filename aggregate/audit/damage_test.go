@@ -11,17 +11,17 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// damaged is a story whose log is modified by an attacker with write access, who also recomputes
-// the hash chain.
+// damaged wraps a story so that tests can modify its log like an attacker with write access, who
+// also recomputes the hash chain.
 type damaged struct {
 	*story
 	log   []events.Entry
 	fresh uint64
 }
 
-func newDamaged() *damaged { return damagedOf(newStory()) }
+func newDamaged() *damaged { return newDamagedFrom(newStory()) }
 
-func damagedOf(s *story) *damaged {
+func newDamagedFrom(s *story) *damaged {
 	d := &damaged{story: s}
 	for i := range d.Entries {
 		e := d.Entries[i].Entry
@@ -31,8 +31,8 @@ func damagedOf(s *story) *damaged {
 	return d
 }
 
-// chained renumbers all entries and recomputes the hash chain.
-func (d *damaged) chained() []events.Stored {
+// rechain renumbers all entries and recomputes the hash chain.
+func (d *damaged) rechain() []events.Stored {
 	var out []events.Stored
 	prev := events.ZeroDigest
 	for i, e := range d.log {
@@ -44,8 +44,8 @@ func (d *damaged) chained() []events.Stored {
 	return out
 }
 
-// locate returns the location of the n-th event of type T for an effect, or for no effect if id is
-// empty.
+// locate returns the location of an effect's n-th event of type T. If id is empty, it searches the
+// events that have no effect id.
 func locate[T events.Data](d *damaged, id events.EffectID, n int) (entry, index int) {
 	for i := range d.log {
 		for j := range d.log[i].Events {
@@ -109,13 +109,13 @@ func drop[T events.Data](d *damaged, id events.EffectID) events.Position {
 // insert appends an event to an entry, with a valid envelope.
 func (d *damaged) insert(entry int, ev events.Event) events.Position {
 	e := &d.log[entry]
-	ev.V, ev.Time, ev.Type, ev.ID = events.Format, e.Time, ev.Data.Type(), events.EventID(d.id(e.Time))
+	ev.V, ev.Time, ev.Type, ev.ID = events.Format, e.Time, ev.Data.Type(), events.EventID(d.newID(e.Time))
 	e.Events = append(e.Events, ev)
 	return position(entry, len(e.Events)-1)
 }
 
-// id returns a new id with the given time.
-func (d *damaged) id(t events.Instant) string {
+// newID returns a new id with the given time.
+func (d *damaged) newID(t events.Instant) string {
 	d.fresh++
 	var id ulid.ULID
 	_ = id.SetTime(uint64(t.Time().UnixMilli()))
@@ -129,7 +129,8 @@ func duplicate[T events.Data](d *damaged, id events.EffectID) events.Position {
 	return d.insert(i, d.log[i].Events[j])
 }
 
-// damage is one way to tamper with a log. do returns the position of the expected finding.
+// A damage is one way to tamper with a log. The `do` function applies the damage and returns the
+// position of the expected finding.
 type damage struct {
 	name string
 	code audit.Code
@@ -142,7 +143,7 @@ func TestDamageIsFound(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			d := newDamaged()
 			want := c.do(d)
-			wantFinding(t, runAudit(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
 		})
 	}
 }
@@ -161,9 +162,9 @@ func TestDamageIsFoundAmongMany(t *testing.T) {
 		}
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			d := damagedOf(s)
+			d := newDamagedFrom(s)
 			want := c.do(d)
-			wantFinding(t, runAudit(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
 		})
 	}
 }
@@ -178,7 +179,7 @@ func wantFinding(t *testing.T, got *audit.Finding, code audit.Code, where events
 	}
 }
 
-// The audit detects damage after which the hash chain was not recomputed.
+// The audit detects tampering if the hash chain was not recomputed.
 func TestBrokenChainsAreFound(t *testing.T) {
 	entries := newStory().Entries
 	n := len(entries)
@@ -206,7 +207,7 @@ func resealed(s events.Stored, f func(*events.Entry)) []events.Stored {
 	return []events.Stored{events.Seal(e)}
 }
 
-// A malformed entry is a finding, and the audit continues after it.
+// A malformed entry is reported as a finding, and the audit continues with the next entry.
 func TestMalformedEntriesAreFound(t *testing.T) {
 	entries := newStory().Entries
 	for _, c := range []struct {
@@ -234,7 +235,8 @@ func TestMalformedEntriesAreFound(t *testing.T) {
 	}
 }
 
-// undetectableDamage lists the changes that, according to doc.go, only a signed head reveals.
+// undetectableDamage lists the changes that, according to doc.go, can be detected only with a
+// signed head.
 var undetectableDamage = map[string]func(*damaged){
 	"the end is cut off":   func(d *damaged) { d.log = d.log[:len(d.log)-4] },
 	"a run's end":          func(d *damaged) { drop[events.RunCancelled](d, "") },
@@ -261,7 +263,7 @@ func TestUndetectableDamage(t *testing.T) {
 	for name, do := range undetectableDamage {
 		d := newDamaged()
 		do(d)
-		if f := runAudit(d.chained()).First; f != nil {
+		if f := runAudit(d.rechain()).First; f != nil {
 			t.Errorf("%s: got %+v, but doc.go lists this as undetectable", name, *f)
 		}
 	}

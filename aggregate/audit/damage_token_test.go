@@ -46,17 +46,17 @@ func TestForgedTokensAreFound(t *testing.T) {
 		{"revoked for another user", audit.RulesInvalid, removed(func(r *events.TokenRemoved) { r.User = rehearsal.Operator.Actor() })},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := damagedOf(s)
+			d := newDamagedFrom(s)
 			want := c.do(d)
-			wantFinding(t, runAudit(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
 		})
 	}
 	t.Run("in format 2", func(t *testing.T) {
 		old := &story{World: rehearsal.NewInFormat(2)}
 		old.Restart()
-		d := damagedOf(old)
+		d := newDamagedFrom(old)
 		want := editNth(d, "", 1, func(*event, *events.LedgerOpened) {})
-		entries := d.chained()
+		entries := d.rechain()
 		last := len(entries) - 1
 		forged := resealed(entries[last], func(e *events.Entry) {
 			e.Events[0].Type, e.Events[0].Data = events.TypeTokenAdded, events.TokenAdded{Token: token}

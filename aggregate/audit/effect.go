@@ -169,7 +169,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	}
 	a.checkCommonFields(ev, e)
 	a.checkTransition(ev, e)
-	a.countSend(ev, e)
+	a.countSendResult(ev, e)
 	a.checkResult(e, evidenceOf(ev.Data))
 	switch d := ev.Data.(type) {
 	case events.Permitted:
@@ -212,7 +212,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		a.checkContradicted(e, d)
 	default: // not about a single effect, or covered by the transition check
 	}
-	a.businessKey(ev, e)
+	a.auditBusinessKey(ev, e)
 	if e.advance(ev.Type); e.isIdle() {
 		delete(a.rules.commits, e.ID)
 	}
@@ -283,7 +283,7 @@ func (a *Audit) checkCollected(d events.Collected) {
 		a.check(ruleCollected, horizon < a.now && d.Horizon <= a.now, CollectedEarly, "an effect was garbage-collected before its "+
 			"binding, task and idempotency window had expired")
 		if e.PollUntil != 0 {
-			a.check(ruleCollected, !e.accepted(), CollectedEarly, "an accepted job was garbage-collected while it was still being polled")
+			a.check(ruleCollected, !e.isAccepted(), CollectedEarly, "an accepted job was garbage-collected while it was still being polled")
 		}
 		if r := a.runOf(e); r != nil && e.Incomplete && a.head.Format < 2 {
 			r.Marked-- // format 1 keeps only the outcome of a collected effect

@@ -48,7 +48,8 @@ func logWithBatch(requests int) []events.Stored {
 	return w.Entries
 }
 
-// A failed lookup does not prove that a name is new (U5), in small or large entries.
+// A failed lookup is not treated as proof that a causal id is new (U5), in either small or large
+// entries.
 func TestFailedNameLookupIsReported(t *testing.T) {
 	for _, requests := range []int{1, 12} {
 		log := logWithBatch(requests)

@@ -71,7 +71,7 @@ func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 		a.check(ruleReservations, len(d.Reservation.Lines) == 0, ReservationWrong, "the effect has a reservation, although the logged "+
 			"budgets could never have covered it")
 	} else {
-		a.reserve(e, want, d.Reservation.Lines)
+		a.applyReservation(e, want, d.Reservation.Lines)
 	}
 	for _, l := range want {
 		if t := a.books[taskKey{e.Tenant, l.TaskID}]; t != nil {

@@ -42,20 +42,20 @@ func (a *Audit) compareHead(e *events.Stored) {
 	if !meets && !s.keepTree {
 		return
 	}
-	here := headSum(checkpoint.Head{LedgerID: e.LedgerID, Size: s.tree.Size(), Root: s.tree.Root(), Position: a.at, Entry: e.SHA256, Time: e.Time})
+	here := headDigest(checkpoint.Head{LedgerID: e.LedgerID, Size: s.tree.Size(), Root: s.tree.Root(), Position: a.at, Entry: e.SHA256, Time: e.Time})
 	if meets {
-		a.recordHeadMatch(bytes.Equal(here, headSum(s.head)))
+		a.recordHeadMatch(bytes.Equal(here, headDigest(s.head)))
 	}
 	if s.keepTree && a.store.isUsable() { // a later audit may be given a head for this entry
 		a.store.err = a.store.Put(headKey(s.tree.Size()), here)
 	}
 }
 
-// headKey returns the store key of the [headSum] for a log with the given number of events.
+// headKey returns the store key of the [headDigest] for a log with the given number of events.
 func headKey(size int64) string { return fmt.Sprintf("head %016x", size) }
 
-// headSum returns a digest of the head fields that describe the log.
-func headSum(h checkpoint.Head) []byte {
+// headDigest returns a digest of the head fields that describe the log.
+func headDigest(h checkpoint.Head) []byte {
 	return []byte(events.DigestBytes(fmt.Appendf(nil, "%q %d %s %s %q %d", h.LedgerID, h.Size, h.Root, h.Position, h.Entry, h.Time)))
 }
 

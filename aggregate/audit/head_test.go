@@ -37,7 +37,7 @@ func runAuditWithHead(log []events.Stored, h checkpoint.Head) audit.Report {
 	return a.Report()
 }
 
-// U6: a log matches its signed head, even after it has grown.
+// U6: a log matches its signed head, even after more entries have been appended.
 func TestLogMatchesSignedHead(t *testing.T) {
 	s := newStory()
 	for _, n := range []int{1, len(s.Entries) / 2, len(s.Entries)} {
@@ -53,7 +53,7 @@ func TestHeadDetectsRechainedLog(t *testing.T) {
 		d := newDamaged()
 		head := headOf(d.Entries)
 		do(d)
-		log := d.chained()
+		log := d.rechain()
 		f := runAuditWithHead(log, head).First
 		if f == nil || f.Code != audit.HeadMismatch || head.Position.Less(f.Position) {
 			t.Errorf("%s: %+v", name, f)
@@ -70,8 +70,8 @@ func TestHeadDetectsRechainedLog(t *testing.T) {
 	}
 }
 
-// U6: changing any member of any event type is detected. The head detects it even if the chain is
-// recomputed, and otherwise the chain breaks at that entry or the next.
+// U6: a change to any field of any event type is detected. If the hash chain is recomputed, the
+// signed head reveals the change. Otherwise the chain breaks at the changed entry or the next.
 func TestChangeToAnyEventMemberIsDetected(t *testing.T) {
 	s := newStory()
 	head := headOf(s.Entries)
@@ -86,7 +86,7 @@ func TestChangeToAnyEventMemberIsDetected(t *testing.T) {
 			for path, changed := range jsonMutations(t, body) {
 				ev, err := events.OpenEvent(changed)
 				if err != nil {
-					continue // no reader accepts it as an event
+					continue // the mutated JSON is not a valid event
 				}
 				changes++
 				e := s.Entries[i].Entry

@@ -21,13 +21,13 @@ type limit struct {
 
 // usage tracks how much of one limit is used by one resource, one principal or all effects.
 type usage struct {
-	Held  int64    `json:"held"`
-	Costs []expiry `json:"costs,omitempty"`
+	Held  int64            `json:"held"`
+	Costs []expiringAmount `json:"costs,omitempty"`
 }
 
-// An expiry pairs a settled amount with the time at which the amount stops counting against the
-// limit.
-type expiry struct {
+// An expiringAmount pairs a settled amount with the time at which the amount stops counting against
+// the limit.
+type expiringAmount struct {
 	Amount int64          `json:"amount"`
 	Until  events.Instant `json:"until"`
 }
@@ -101,7 +101,7 @@ func (a *Audit) usageOf(l limit, e *effectRecord) *usage {
 		a.usages.set(name, u)
 		a.usages.markChanged(name, u)
 	}
-	u.Costs = slices.DeleteFunc(u.Costs, func(c expiry) bool { return c.Until <= a.now })
+	u.Costs = slices.DeleteFunc(u.Costs, func(c expiringAmount) bool { return c.Until <= a.now })
 	return u
 }
 
@@ -115,8 +115,8 @@ func (a *Audit) eachLimit(e *effectRecord, f func(events.TaskID, *task, limit)) 
 	}
 }
 
-// exceeds reports whether admitting an effect now would exceed a limit.
-func (a *Audit) exceeds(e *effectRecord, l limit) bool {
+// wouldExceedLimit reports whether admitting an effect now would exceed a limit.
+func (a *Audit) wouldExceedLimit(e *effectRecord, l limit) bool {
 	want := e.Prepared.Binding.MaxCost[l.Terms.Unit]
 	if l.Terms.Unit == aggregate.UnitEffects {
 		want = 1
@@ -137,13 +137,13 @@ func (a *Audit) exceeds(e *effectRecord, l limit) bool {
 func (a *Audit) checkLimits(e *effectRecord) {
 	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
 		lifted := e.Permit != nil && l.Terms.IsSoft() && e.Permit.Authorization.Lifts.OrZero().HasLimit(id, l.Terms)
-		a.checkLazy(ruleBudget, lifted || !a.exceeds(e, l), LimitOverdrawn,
+		a.checkLazy(ruleBudget, lifted || !a.wouldExceedLimit(e, l), LimitOverdrawn,
 			func() string { return fmt.Sprintf("the admission exceeds the limit %s of task %s", l.Terms, id) })
 	})
 }
 
-// holdLimits counts an effect's reservation against the limits, or releases it if sign is -1.
-func (a *Audit) holdLimits(e *effectRecord, sign int64) {
+// reserveInLimits counts an effect's reservation against the limits, or releases it if sign is -1.
+func (a *Audit) reserveInLimits(e *effectRecord, sign int64) {
 	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
 		if amount := lineAmount(e.Lines, id, l.Terms.Unit); amount != 0 {
 			a.usageOf(l, e).Held += sign * amount
@@ -160,10 +160,10 @@ func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
 			return
 		}
 		u, until := a.usageOf(l, e), windowEnd(l.Terms.Window, t.Offsets, e.Reserved)
-		if i := slices.IndexFunc(u.Costs, func(c expiry) bool { return c.Until == until }); i >= 0 {
+		if i := slices.IndexFunc(u.Costs, func(c expiringAmount) bool { return c.Until == until }); i >= 0 {
 			u.Costs[i].Amount = min(u.Costs[i].Amount+amount, events.MaxAmount)
 		} else {
-			u.Costs = append(u.Costs, expiry{amount, until})
+			u.Costs = append(u.Costs, expiringAmount{amount, until})
 		}
 	})
 }

@@ -30,7 +30,7 @@ func limitedStory(t *testing.T) (d *damaged, paid []events.EffectID) {
 	if r := runAudit(w.Entries); r.First != nil || w.State.Task("main", "t").Accounts["usd_cents"].Spent != 300 {
 		t.Fatalf("the story is not as intended: %+v", r.First)
 	}
-	return damagedOf(&story{World: w}), paid
+	return newDamagedFrom(&story{World: w}), paid
 }
 
 func TestExceededLimitIsFound(t *testing.T) {
@@ -46,7 +46,7 @@ func TestExceededLimitIsFound(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d, paid := limitedStory(t)
 			edit(d, "", func(_ *event, a *events.TaskAmended) { c.edit(a) })
-			wantFinding(t, runAudit(d.chained()).First, audit.LimitOverdrawn, position(locate[events.Admitted](d, paid[c.effect], 0)))
+			wantFinding(t, runAudit(d.rechain()).First, audit.LimitOverdrawn, position(locate[events.Admitted](d, paid[c.effect], 0)))
 		})
 	}
 }
@@ -75,17 +75,17 @@ func TestForgedAmendmentIsFound(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d, _ := limitedStory(t)
 			want := editNth(d, "", c.n, c.edit)
-			wantFinding(t, runAudit(d.chained()).First, c.code, want)
+			wantFinding(t, runAudit(d.rechain()).First, c.code, want)
 		})
 	}
 	t.Run("in format 2", func(t *testing.T) {
-		d := damagedOf(&story{World: rehearsal.NewInFormat(2)})
+		d := newDamagedFrom(&story{World: rehearsal.NewInFormat(2)})
 		want := d.insert(len(d.log)-1, event{Tenant: "main", Actor: "main/operator", TaskID: "t", Data: events.TaskAmended{Revision: 2, Budgets: cents(1)}})
-		wantFinding(t, runAudit(d.chained()).First, audit.UnknownVersion, want)
+		wantFinding(t, runAudit(d.rechain()).First, audit.UnknownVersion, want)
 	})
 }
 
-// An approval lifts only the soft limits that it names.
+// An approval overrides only the soft limits that it lists.
 func TestExceededUnliftedLimitIsFound(t *testing.T) {
 	for name, change := range map[string]func(*events.TaskLimit){
 		"it is hard":            func(l *events.TaskLimit) { l.Over = "" },
@@ -100,9 +100,9 @@ func TestExceededUnliftedLimitIsFound(t *testing.T) {
 			if first := runAudit(w.Entries).First; first != nil {
 				t.Fatal(first)
 			}
-			d := damagedOf(&story{World: w})
+			d := newDamagedFrom(&story{World: w})
 			edit(d, "", func(_ *event, a *events.TaskAmended) { change(&(*a.Limits)[0]) })
-			wantFinding(t, runAudit(d.chained()).First, audit.LimitOverdrawn, position(locate[events.Admitted](d, id, 0)))
+			wantFinding(t, runAudit(d.rechain()).First, audit.LimitOverdrawn, position(locate[events.Admitted](d, id, 0)))
 		})
 	}
 }

@@ -18,8 +18,8 @@ func runPartialAudit(entries []events.Stored) audit.Report {
 	return a.Report()
 }
 
-// A partial valid log has no findings, and rules that need the beginning have nothing to check (U1,
-// U4). A missing entry is reported at its position.
+// A valid partial log has no findings, and rules that need the start of the log have nothing to
+// check (U1, U4). A missing entry is reported at its position.
 func TestPartialValidLogHasNoFindings(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}

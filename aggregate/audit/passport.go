@@ -157,12 +157,12 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		a.checkOutcome(e, d)
 		e.Settled, e.Conclusive, e.Attempts = &d, "", 0
 	case events.Completed:
-		a.check(ruleTransitions, e.accepted() && e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition,
+		a.check(ruleTransitions, e.isAccepted() && e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition,
 			"the effect is not an accepted job, or has already been completed")
 		e.Completed, e.Conclusive = &d, ""
 	case events.ReconcileStarted:
 		a.countAttempt(ev, e, d)
-		a.check(ruleTransitions, e.Stage != settled || e.accepted(), IllegalTransition, "a settled effect was reconciled, but it is "+
+		a.check(ruleTransitions, e.Stage != settled || e.isAccepted(), IllegalTransition, "a settled effect was reconciled, but it is "+
 			"not an accepted job")
 	case events.ReconcileEnded:
 		a.checkAttemptEnded(e, d)

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// issuer creates passports from a log, as a node does.
-type issuer struct {
+// passportIssuer creates passports from a log, as a node does.
+type passportIssuer struct {
 	*testing.T
 	key    *checkpoint.Key
 	log    []events.Stored
@@ -25,13 +25,13 @@ type issuer struct {
 	hashes []tlog.Hash
 }
 
-func newIssuer(t *testing.T, log []events.Stored) *issuer {
+func newPassportIssuer(t *testing.T, log []events.Stored) *passportIssuer {
 	t.Helper()
 	secret, err := checkpoint.NewKey(rand.Reader, rehearsal.LedgerID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &issuer{T: t, log: log, head: headOf(log)}
+	x := &passportIssuer{T: t, log: log, head: headOf(log)}
 	if x.key, err = checkpoint.ParseKey(secret); err == nil {
 		x.signed, err = x.key.Sign(x.head)
 	}
@@ -47,7 +47,7 @@ func newIssuer(t *testing.T, log []events.Stored) *issuer {
 	return x
 }
 
-func (x *issuer) ReadHashes(indexes []int64) (out []tlog.Hash, _ error) {
+func (x *passportIssuer) ReadHashes(indexes []int64) (out []tlog.Hash, _ error) {
 	for _, i := range indexes {
 		out = append(out, x.hashes[i])
 	}
@@ -55,7 +55,7 @@ func (x *issuer) ReadHashes(indexes []int64) (out []tlog.Hash, _ error) {
 }
 
 // passport returns the passport of an effect, or only the receipt of its admission.
-func (x *issuer) passport(id events.EffectID, receipt bool) *wire.Passport {
+func (x *passportIssuer) passport(id events.EffectID, receipt bool) *wire.Passport {
 	x.Helper()
 	p := &wire.Passport{V: 1, Proof: wire.Inclusion{V: 1, LedgerID: rehearsal.LedgerID, EffectID: id, Key: x.key.Verifier.Name(), Head: x.signed, Complete: !receipt}}
 	leaf := int64(-1)
@@ -71,7 +71,7 @@ func (x *issuer) passport(id events.EffectID, receipt bool) *wire.Passport {
 			if ev.Type == events.TypeAdmitted {
 				p.Proof.Receipt = &events.Receipt{V: 1, EffectID: id, IntentSHA256: ev.IntentSHA256, RunID: ev.RunID, CausalID: ev.CausalID, Stream: wire.LogStream,
 					DurablePosition: at, StoreFingerprint: rehearsal.Fingerprint, CommittedAt: e.Time}
-				reissue(p.Proof.Receipt, func(*events.Receipt) {})
+				reissueReceipt(p.Proof.Receipt, func(*events.Receipt) {})
 			} else if receipt {
 				continue
 			}
@@ -91,7 +91,7 @@ func (x *issuer) passport(id events.EffectID, receipt bool) *wire.Passport {
 	return p
 }
 
-func (x *issuer) sign(p *wire.Passport) {
+func (x *passportIssuer) sign(p *wire.Passport) {
 	x.Helper()
 	var err error
 	if p.Proof.Signature, err = x.key.SignDocument(wire.InclusionDocument, p.Proof.Digest()); err != nil {
@@ -102,7 +102,7 @@ func (x *issuer) sign(p *wire.Passport) {
 // U7: the passport of every effect in a valid log has no findings, for any outcome.
 func TestValidPassportsHaveNoFindings(t *testing.T) {
 	s := newStory()
-	x := newIssuer(t, s.Entries)
+	x := newPassportIssuer(t, s.Entries)
 	for name, id := range map[string]events.EffectID{"early": s.early, "sent": s.sent, "wired": s.wired, "denied": s.denied, "lost": s.lost, "settled by an operator": s.byOperator, "closed": s.closed, "open": s.open} {
 		for _, receipt := range []bool{false, true} {
 			if receipt && id == s.denied {
@@ -124,7 +124,7 @@ func TestValidPassportsHaveNoFindings(t *testing.T) {
 // U7: changing any value of a passport is detected.
 func TestChangeToAnyPassportMemberIsDetected(t *testing.T) {
 	s := newStory()
-	x := newIssuer(t, s.Entries)
+	x := newPassportIssuer(t, s.Entries)
 	for _, receipt := range []bool{false, true} {
 		text := events.CanonicalOf(x.passport(s.lost, receipt))
 		changes := 0
@@ -147,11 +147,11 @@ func TestChangeToAnyPassportMemberIsDetected(t *testing.T) {
 	}
 }
 
-// U7: a false passport signed with the ledger's key is detected if the effect's events contradict
-// it.
+// U7: a falsified passport is detected if it contradicts the effect's events, even if it is signed
+// with the ledger's key.
 func TestFalseSignedPassportsAreDetected(t *testing.T) {
 	s := newStory()
-	x := newIssuer(t, s.Entries)
+	x := newPassportIssuer(t, s.Entries)
 	drop := func(p *wire.Passport, n int) {
 		p.Events, p.Proof.Events = slices.Delete(p.Events, n, n+1), slices.Delete(p.Proof.Events, n, n+1)
 	}
@@ -168,7 +168,7 @@ func TestFalseSignedPassportsAreDetected(t *testing.T) {
 			p.Proof.Events[1].Position.Seq++
 			p.Events[1].Position.Seq++
 		}},
-		"another receipt":   {audit.ReceiptMismatch, func(p *wire.Passport) { reissue(p.Proof.Receipt, func(r *events.Receipt) { r.RunID = "x" }) }},
+		"another receipt":   {audit.ReceiptMismatch, func(p *wire.Passport) { reissueReceipt(p.Proof.Receipt, func(r *events.Receipt) { r.RunID = "x" }) }},
 		"another store":     {audit.ReceiptMismatch, func(p *wire.Passport) { p.Proof.Receipt.StoreFingerprint = events.ZeroDigest }},
 		"no receipt":        {audit.ReceiptMismatch, func(p *wire.Passport) { p.Proof.Receipt = nil }},
 		"another effect id": {audit.EnvelopeMismatch, func(p *wire.Passport) { p.Proof.EffectID = s.sent }},
@@ -188,7 +188,7 @@ func TestFalseSignedPassportsAreDetected(t *testing.T) {
 			t.Errorf("%s: %+v, want %s", name, f, c.code)
 		}
 	}
-	if f := audit.Passport(x.passport(s.sent, false), newIssuer(t, s.Entries).key.Verifier).First; f == nil || f.Code != audit.SignatureInvalid {
+	if f := audit.Passport(x.passport(s.sent, false), newPassportIssuer(t, s.Entries).key.Verifier).First; f == nil || f.Code != audit.SignatureInvalid {
 		t.Errorf("another key: %+v", f)
 	}
 }

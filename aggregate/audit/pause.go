@@ -30,7 +30,7 @@ func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
 			"the log does not contain the consecutive unknown outcomes that the pause gives as its reason")
 		p.due = ""
 	} else {
-		a.role(ev.Actor, ev.Tenant, events.RoleOperator)
+		a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
 	}
 	if p.InForce == nil {
 		p.InForce = map[string]bool{}
@@ -42,7 +42,7 @@ func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
 func (a *Audit) checkResumed(ev *events.Event, d events.Resumed) {
 	p, key := &a.head.Pauses, a.pauseScope(ev, d.Principal)
 	a.check(ruleTransitions, p.InForce[key], IllegalTransition, "the resumed scope is not paused")
-	a.role(ev.Actor, ev.Tenant, events.RoleOperator)
+	a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
 	delete(p.InForce, key)
 	delete(p.Unknowns, key)
 }
@@ -74,9 +74,9 @@ func (a *Audit) checkNotPaused(e *effectRecord, action string) {
 	a.check(ruleAuthority, !paused, PauseIgnored, "the effect was "+action+" while a pause applied to it")
 }
 
-// countSend updates the operation's count of consecutive unknown outcomes with the first result of
-// a send. It must be called before the effect advances to its next stage.
-func (a *Audit) countSend(ev *events.Event, e *effectRecord) {
+// countSendResult updates the operation's count of consecutive unknown outcomes with the first
+// result of a send. It must be called before the effect advances to its next stage.
+func (a *Audit) countSendResult(ev *events.Event, e *effectRecord) {
 	p, b := &a.head.Pauses, &e.Prepared.Binding
 	switch {
 	case e.Stage != dispatched:

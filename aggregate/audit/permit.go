@@ -94,7 +94,7 @@ func (a *Audit) reevaluatePolicy(e *effectRecord, auth *events.Authorization, ac
 
 // checkApproval checks that a registered approver signed exactly this binding.
 func (a *Audit) checkApproval(ev *events.Event, e *effectRecord, p *events.Permit) {
-	u, ok := a.role(p.Authorization.Approver, e.Tenant, events.RoleApprover)
+	u, ok := a.checkRole(p.Authorization.Approver, e.Tenant, events.RoleApprover)
 	a.check(ruleAuthority, ev.Actor == p.Authorization.Approver && !e.ownedBy(u), Unauthorized, "the effect was approved by its own "+
 		"producer, or the event's actor is not the approver")
 	a.check(ruleDigests, p.Authorization.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "statement_sha256 does not match the statement")
@@ -132,7 +132,7 @@ func (a *Audit) checkRefused(ev *events.Event, e *effectRecord, d events.Refused
 	a.checkRefusal(e, d)
 	switch d.Reason {
 	case events.ReasonApprovalDenied:
-		if u, ok := a.role(ev.Actor, e.Tenant, events.RoleApprover); ok {
+		if u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleApprover); ok {
 			a.checkEligible(e, u)
 			a.verifyStatement(e, u, policy.Signed{Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn, Batch: d.Batch}, policy.DecisionDeny)
 		}
@@ -168,7 +168,7 @@ func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.
 	case events.ReasonWithdrawn:
 		ok = ev.Actor == e.actor() && a.isOwned(e)
 	case events.ReasonRevoked:
-		a.role(ev.Actor, e.Tenant, events.RoleOperator)
+		a.checkRole(ev.Actor, e.Tenant, events.RoleOperator)
 		ok = true
 	case events.ReasonPolicyDenied:
 		ok = ev.Actor == events.SystemActor && a.isDenied(e)

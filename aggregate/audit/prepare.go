@@ -86,7 +86,7 @@ func (a *Audit) format1IdempotencyKey(b *events.Binding) events.IdempotencyKey {
 func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 	b := &e.Prepared.Binding
 	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the event's actor is not the producer in the context")
-	u, _ := a.role(ev.Actor, ev.Tenant, events.RoleProducer)
+	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleProducer)
 	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.userID(u), Unauthorized, "user_id does not match the principal's current user")
 	_, tasks := a.books.chain(ev.Tenant, b.TaskID)
 	a.check(ruleAuthority, len(tasks) > 0 && a.mayUse(tasks[0], ev.Actor), Unauthorized, "the producer does not hold the task")

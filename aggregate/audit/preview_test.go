@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A preview may appear in the log only if the contract declares it and the policy allows the
+// A preview may appear in the log only if the contract declares a preview and the policy allows the
 // producer to fetch it.
 func TestPreview(t *testing.T) {
 	for name, c := range map[string]struct {

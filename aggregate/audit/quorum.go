@@ -40,7 +40,7 @@ func signatureOf(d events.Approved) policy.Signed {
 func (a *Audit) checkPartialApproval(ev *events.Event, e *effectRecord, d events.Approved) {
 	a.requireFormat3("an approval without a permit")
 	a.checkAuthority(e)
-	if u, ok := a.role(ev.Actor, e.Tenant, events.RoleApprover); ok {
+	if u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleApprover); ok {
 		a.check(ruleAuthority, d.UserID == u.Identity() && !e.ownedBy(u), Unauthorized, "the effect was approved by its own "+
 			"producer, or user_id does not match the approver")
 		a.checkEligible(e, u)

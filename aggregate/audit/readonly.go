@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// isRead reports whether the effect's contract has read_only: true.
-func (a *Audit) isRead(e *effectRecord) bool {
+// isReadOnly reports whether the effect's contract has read_only: true.
+func (a *Audit) isReadOnly(e *effectRecord) bool {
 	c := a.rules.contractOf(&e.Prepared.Binding)
 	return c != nil && c.ReadOnly
 }
@@ -21,7 +21,7 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 	isOneRead := e.Claim != nil && maps.Equal(d.Cost, events.Amounts{aggregate.UnitEffects: 1})
 	switch {
 	case a.rules.contractOf(&e.Prepared.Binding) == nil && isOneRead && len(d.Overrun) == 0:
-	case a.isRead(e) && e.Claim != nil:
+	case a.isReadOnly(e) && e.Claim != nil:
 		a.check(ruleBudget, isOneRead && len(d.Overrun) == 0, CostMismatch, "a claimed read must spend exactly 1 from the "+
 			"\"effects\" budget")
 	default:
@@ -32,7 +32,7 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 // checkLostSend checks that only read-only effects are settled as a result of a lost dispatcher.
 func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 	if d.Reason == events.ReasonDispatcherLost {
-		a.check(ruleContracts, a.isRead(e) && d.Outcome == events.OutcomeNoEffect, ContractMismatch,
+		a.check(ruleContracts, a.isReadOnly(e) && d.Outcome == events.OutcomeNoEffect, ContractMismatch,
 			"the effect was settled after its response was lost, but the contract is not read_only")
 	}
 }
@@ -40,7 +40,7 @@ func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 // checkUnknownRead checks that a read-only effect becomes unknown only because of a gap in the
 // history.
 func (a *Audit) checkUnknownRead(e *effectRecord, d events.Unknown) {
-	if a.isRead(e) {
+	if a.isReadOnly(e) {
 		a.check(ruleContracts, d.Reason == events.ReasonHistoryMissing, ContractMismatch, "a read without a response must end as no_effect")
 	}
 }

@@ -20,7 +20,8 @@ adapter: {kind: mcp, command: [/bin/server], tool: look}
 outcomes: [{when: response.status == 0, outcome: succeeded}]
 `
 
-// readLog is a valid log with reads that ended in each way, and with a charge whose send was lost.
+// readLog is a valid log with read-only effects that ended in every possible way, and with a charge
+// whose send was lost.
 type readLog struct {
 	*rehearsal.World
 	timedOut, orphaned, unsent, charge events.EffectID
@@ -99,9 +100,9 @@ func TestForgedReadsAreFound(t *testing.T) {
 		}},
 	} {
 		l := newReadLog(t)
-		d := damagedOf(&story{World: l.World})
+		d := newDamagedFrom(&story{World: l.World})
 		c.forge(l, d)
-		if f := runAudit(d.chained()).First; f == nil || f.Code != c.code {
+		if f := runAudit(d.rechain()).First; f == nil || f.Code != c.code {
 			t.Errorf("%s: %+v, want %s", name, f, c.code)
 		}
 	}

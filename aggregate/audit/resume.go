@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// savedFormat is the format version of a saved audit. Increment the version whenever the checks or
-// the saved data change, so that logs are verified again from the beginning.
-const savedFormat = 4
+// savedAuditVersion is the format version of a saved audit. Increment the version whenever the
+// checks or the saved data change, so that logs are verified again from the beginning.
+const savedAuditVersion = 4
 
 // savedAudit contains the part of an audit's progress that is not kept in the [Store].
 type savedAudit struct {
@@ -49,7 +49,7 @@ func (a *Audit) Save() ([]byte, error) {
 	a.runs.evict()
 	a.keys.evict()
 	a.usages.evict()
-	s := savedAudit{V: savedFormat, Report: a.report, Head: a.head, Tree: a.want.tree, Rules: a.ruleChanges, Tasks: map[string]*task{}, Lives: a.effects.inMemory, Runs: a.runs.inMemory}
+	s := savedAudit{V: savedAuditVersion, Report: a.report, Head: a.head, Tree: a.want.tree, Rules: a.ruleChanges, Tasks: map[string]*task{}, Lives: a.effects.inMemory, Runs: a.runs.inMemory}
 	for k, t := range a.books {
 		s.Tasks[string(k.tenant)+"\x00"+string(k.id)] = t
 	}
@@ -65,7 +65,7 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 	if err := json.Unmarshal(text, &s, json.RejectUnknownMembers(true)); err != nil {
 		return nil, err
 	}
-	if s.V != savedFormat || state.Seq() != s.Head.Seq || state.Head().SHA256 != s.Head.SHA256 || len(s.Report.Rules) != int(ruleCount) {
+	if s.V != savedAuditVersion || state.Seq() != s.Head.Seq || state.Head().SHA256 != s.Head.SHA256 || len(s.Report.Rules) != int(ruleCount) {
 		return nil, fmt.Errorf("the saved progress is incomplete or from another version (format %d, saved at entry %d, "+
 			"state at entry %d)", s.V, s.Head.Seq, state.Seq())
 	}
@@ -151,7 +151,7 @@ func (a *Audit) compareVerifiedHead() {
 	seen, a.store.err = a.store.Get(headKey(head.Size))
 	here := a.at
 	a.at = head.Position
-	a.recordHeadMatch(bytes.Equal(seen, headSum(head)))
+	a.recordHeadMatch(bytes.Equal(seen, headDigest(head)))
 	a.at = here
 }
 

@@ -88,13 +88,13 @@ func TestRepeatedResumeLosesNoState(t *testing.T) {
 	}
 }
 
-// A resumed audit detects violations of the rules that were in force when it was saved.
+// A resumed audit detects violations of the rules that were in force when the audit was saved.
 func TestResumedAuditFindsDamage(t *testing.T) {
 	s, tried := newStory(), 0
 	for _, c := range authorityDamage {
 		d := newDamaged()
 		at := c.do(d)
-		log := d.chained()
+		log := d.rechain()
 		cut := int(at.Seq) - 1
 		if cut < 1 || !reflect.DeepEqual(log[:cut], s.Entries[:cut]) {
 			continue
@@ -107,7 +107,7 @@ func TestResumedAuditFindsDamage(t *testing.T) {
 	}
 }
 
-// Resuming on a different or truncated log is a finding.
+// Resuming an audit on a different or truncated log produces a finding.
 func TestResumeDetectsDifferentLog(t *testing.T) {
 	s := newStory()
 	half := len(s.Entries) / 2

@@ -56,7 +56,7 @@ func (a *Audit) checkRetry(e *effectRecord) {
 		return
 	}
 	require := func(ok bool, message string) { a.check(ruleTransitions, ok, RetryUnfounded, message) }
-	require(previous.Format >= 3 && previous.endedRetryably() && !a.isRead(previous), "the previous attempt did not end with a "+
+	require(previous.Format >= 3 && previous.endedRetryably() && !a.isReadOnly(previous), "the previous attempt did not end with a "+
 		"retryable outcome")
 	require(!previous.Retried, "the previous attempt has already been retried")
 	require(!a.isStepContradicted(previous), "new evidence contradicted the outcome of an earlier attempt of the step")

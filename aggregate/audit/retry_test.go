@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// retryLog is a valid log with a step of three attempts, whose last is an accepted job that was
-// polled once, and with a refund that refers to it.
+// retryLog is a valid log with a three-attempt step and a refund that refers to the step's last
+// attempt. That attempt is an accepted job that was polled once.
 type retryLog struct {
 	*damaged
 	first, second, third, refund events.EffectID
@@ -53,7 +53,7 @@ func newRetryLog(t *testing.T) retryLog {
 	must(aggregate.AutoAttempt{EffectID: l.third, Dispatcher: w.Dispatcher()})
 	must(w.End(l.third, "", false))
 	l.refund = must(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(l.third)+`"}`, "run", "refund"))
-	l.damaged = damagedOf(&story{World: w})
+	l.damaged = newDamagedFrom(&story{World: w})
 	return l
 }
 
@@ -83,7 +83,7 @@ func (l retryLog) contradict(entry int) {
 }
 
 func TestForgedRetriesAreFound(t *testing.T) {
-	if f := runAudit(newRetryLog(t).chained()).First; f != nil {
+	if f := runAudit(newRetryLog(t).rechain()).First; f != nil {
 		t.Fatalf("finding in the valid log: %+v", *f)
 	}
 	editSettled := func(l retryLog, id events.EffectID, change func(*events.Settled)) events.Position {
@@ -167,7 +167,7 @@ func TestForgedRetriesAreFound(t *testing.T) {
 			ended, _ := locate[events.ReconcileEnded](l.damaged, l.third, 0)
 			ev := l.log[i].Events[j]
 			started := ev.Data.(events.ReconcileStarted)
-			started.AttemptID = events.AttemptID(l.id(l.log[ended].Time))
+			started.AttemptID = events.AttemptID(l.newID(l.log[ended].Time))
 			ev.Data = started
 			return l.insert(ended, ev)
 		}},
@@ -175,14 +175,14 @@ func TestForgedRetriesAreFound(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := newRetryLog(t)
 			want := c.forge(l)
-			wantFinding(t, runAudit(l.chained()).First, c.code, want)
+			wantFinding(t, runAudit(l.rechain()).First, c.code, want)
 		})
 	}
 }
 
 func TestPassportOfRetryVerifies(t *testing.T) {
 	l := newRetryLog(t)
-	x := newIssuer(t, l.Entries)
+	x := newPassportIssuer(t, l.Entries)
 	if r := audit.Passport(x.passport(l.third, false), x.key.Verifier); r.First != nil {
 		t.Errorf("%+v", *r.First)
 	}

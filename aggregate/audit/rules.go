@@ -27,12 +27,12 @@ type rules struct {
 	// hasQuorums is true if the policy has @approvals or @approvers, and was logged in a format
 	// that enforces those annotations.
 	hasQuorums bool
-	contracts  map[version]*contract
+	contracts  map[contractVersion]*contract
 	versions   map[events.OperationName]operation.Versions
 	commits    map[events.EffectID]bool // cached commit decisions for open effects
 }
 
-type version struct {
+type contractVersion struct {
 	name    events.OperationName
 	version int64
 }
@@ -43,7 +43,7 @@ type contract struct {
 }
 
 func newRules() rules {
-	return rules{users: map[events.Actor]events.User{}, generations: map[events.Actor][]string{}, keys: map[string]string{}, passkeys: map[string][]events.Passkey{}, tokens: map[string]events.Token{}, contracts: map[version]*contract{}, versions: map[events.OperationName]operation.Versions{}, commits: map[events.EffectID]bool{}}
+	return rules{users: map[events.Actor]events.User{}, generations: map[events.Actor][]string{}, keys: map[string]string{}, passkeys: map[string][]events.Passkey{}, tokens: map[string]events.Token{}, contracts: map[contractVersion]*contract{}, versions: map[events.OperationName]operation.Versions{}, commits: map[events.EffectID]bool{}}
 }
 
 // applyRuleChange checks and applies a rule change. Only the ledger itself may write rule changes.
@@ -82,7 +82,7 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 	case events.OperationRegistered:
 		a.checkOperationRegistered(ev, d)
 	case events.OperationRetired:
-		c := a.rules.contracts[version{ev.Operation, d.Version}]
+		c := a.rules.contracts[contractVersion{ev.Operation, d.Version}]
 		if a.check(ruleTransitions, c != nil && !c.retired, IllegalTransition, "the retired version is not registered, or "+
 			"was already retired") {
 			c.retired = true
@@ -126,7 +126,7 @@ func (a *Audit) checkLedgerOpened(d events.LedgerOpened) {
 }
 
 func (a *Audit) checkOperationRegistered(ev *events.Event, d events.OperationRegistered) {
-	key := version{ev.Operation, d.Version}
+	key := contractVersion{ev.Operation, d.Version}
 	a.check(ruleUnique, a.rules.contracts[key] == nil, DuplicateOperation, "the version is already registered")
 	c, err := operation.CompileIn(a.head.Format, "contract", []byte(d.Contract))
 	if !a.check(ruleChanges, err == nil, RulesInvalid, "the contract does not compile") {
@@ -181,7 +181,7 @@ func (a *Audit) checkAccessChanged(d events.AccessChanged) {
 }
 
 // checkRole checks that an actor belongs to the tenant and has one of the given roles.
-func (a *Audit) role(actor events.Actor, tenant events.Tenant, roles ...events.Role) (events.User, bool) {
+func (a *Audit) checkRole(actor events.Actor, tenant events.Tenant, roles ...events.Role) (events.User, bool) {
 	u, known := a.rules.users[actor]
 	ok := false
 	for _, r := range roles {
@@ -192,7 +192,7 @@ func (a *Audit) role(actor events.Actor, tenant events.Tenant, roles ...events.R
 
 // contractOf returns the contract that a binding refers to, or nil.
 func (l *rules) contractOf(b *events.Binding) *contract {
-	c := l.contracts[version{b.Operation, b.OperationVersion}]
+	c := l.contracts[contractVersion{b.Operation, b.OperationVersion}]
 	if c == nil || c.Digest != b.OperationDigest {
 		return nil
 	}

@@ -71,7 +71,7 @@ func (a *Audit) ownRun(ev *events.Event, p events.Principal) *run {
 		"the run does not exist, or belongs to another principal") {
 		return nil
 	}
-	a.role(ev.Actor, ev.Tenant, events.RoleProducer)
+	a.checkRole(ev.Actor, ev.Tenant, events.RoleProducer)
 	return r
 }
 

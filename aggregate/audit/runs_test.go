@@ -27,8 +27,8 @@ func finishedRun(t *testing.T, w *rehearsal.World, o events.Outcome, spooled boo
 	return s
 }
 
-// The audit detects a run outcome that the log contradicts, except in format 1, which allowed it
-// (SPEC 15).
+// The audit detects a run outcome that contradicts the log, except in format 1, which allowed such
+// outcomes (SPEC 15).
 func TestContradictedRunOutcomeIsFound(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -43,12 +43,12 @@ func TestContradictedRunOutcomeIsFound(t *testing.T) {
 		{"succeeded, but the result was spooled", events.OutcomeSucceeded, true, events.RunSucceeded},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := damagedOf(finishedRun(t, rehearsal.New(), c.effect, c.spooled, events.RunExecutionFailed))
-			if r := runAudit(d.chained()); r.First != nil {
+			d := newDamagedFrom(finishedRun(t, rehearsal.New(), c.effect, c.spooled, events.RunExecutionFailed))
+			if r := runAudit(d.rechain()); r.First != nil {
 				t.Fatalf("%+v", r.First)
 			}
 			want := edit(d, "", func(_ *event, r *events.RunFinished) { r.Outcome = c.run })
-			wantFinding(t, runAudit(d.chained()).First, audit.IllegalTransition, want)
+			wantFinding(t, runAudit(d.rechain()).First, audit.IllegalTransition, want)
 			if r := runAudit(finishedRun(t, rehearsal.NewInFormat1(), c.effect, c.spooled, c.run).Entries); r.First != nil {
 				t.Fatalf("%+v", r.First)
 			}
@@ -56,7 +56,7 @@ func TestContradictedRunOutcomeIsFound(t *testing.T) {
 	}
 }
 
-// A spooled result is marked once, and never in log format 1.
+// An effect is marked as spooled at most once, and never in log format 1.
 func TestSpooledResultIsMarkedOnce(t *testing.T) {
 	spooled := func(w *rehearsal.World) *story {
 		s := finishedRun(t, w, events.OutcomeSucceeded, false, events.RunSucceeded)
@@ -73,9 +73,9 @@ func TestSpooledResultIsMarkedOnce(t *testing.T) {
 	if r, v := runAudit(s.Entries), s.State.View(s.State.Effect(s.sent), s.At); r.First != nil || !v.AuditIncomplete || v.State != wire.StateSettled {
 		t.Fatalf("%+v %+v", r.First, v)
 	}
-	d := damagedOf(s)
+	d := newDamagedFrom(s)
 	want := duplicate[events.Spooled](d, s.sent)
-	wantFinding(t, runAudit(d.chained()).First, audit.IllegalTransition, want)
+	wantFinding(t, runAudit(d.rechain()).First, audit.IllegalTransition, want)
 	first := spooled(rehearsal.NewInFormat1())
 	for _, e := range first.Entries {
 		for _, ev := range e.Events {
@@ -86,8 +86,8 @@ func TestSpooledResultIsMarkedOnce(t *testing.T) {
 	}
 }
 
-// An effect collected in format 1 leaves no spool mark in its run. The run may therefore succeed
-// only if the effect was collected before the upgrade.
+// When an effect is collected in format 1, the run does not record that the effect had a spooled
+// result. The run may therefore succeed only if the effect was collected before the upgrade.
 func TestEffectCollectedInFormat1LeavesNoSpoolMark(t *testing.T) {
 	for _, before := range []bool{true, false} {
 		w := rehearsal.NewInFormat1()

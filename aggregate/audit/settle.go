@@ -24,12 +24,12 @@ func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled
 		a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown -= n })
 	}
 	a.books.add(e.Tenant, e.Lines, func(c *account, n int64) { c.Reserved -= n })
-	a.holdLimits(e, -1)
+	a.reserveInLimits(e, -1)
 	e.Charged = spentAmounts(d.Outcome, d.Cost)
 	a.charge(e, e.Charged, d.Overrun)
 	e.Settled, e.Conclusive, e.Attempts = &d, "", 0
 	e.Incomplete = e.Incomplete || d.AuditIncomplete
-	if c := a.rules.contractOf(&e.Prepared.Binding); e.accepted() && c != nil && c.Reconcile != nil && c.Reconcile.AutoFor > 0 {
+	if c := a.rules.contractOf(&e.Prepared.Binding); e.isAccepted() && c != nil && c.Reconcile != nil && c.Reconcile.AutoFor > 0 {
 		e.LastPoll, e.PollUntil = a.now, a.now.Add(c.Reconcile.AutoFor)
 	}
 }
@@ -115,7 +115,7 @@ func (a *Audit) checkOperatorSettlement(ev *events.Event, e *effectRecord, d eve
 // checkOperator checks that the actor is an operator of the tenant, that the policy allows the
 // action, and that the effect is not the operator's own.
 func (a *Audit) checkOperator(ev *events.Event, e *effectRecord, action string) (events.User, bool) {
-	u, ok := a.role(ev.Actor, e.Tenant, events.RoleOperator)
+	u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleOperator)
 	allowed := a.check(ruleAuthority, !e.ownedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the logged policy does not allow the "+action+" action")
 	return u, ok && allowed
 }
@@ -149,7 +149,7 @@ func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
 // not overlap another attempt.
 func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	a.checkFreshID(string(d.AttemptID), "attempt_id")
-	a.check(ruleTransitions, e.Stage != settled || a.head.Format >= 2 && e.accepted() && d.Method == events.MethodQuery, IllegalTransition,
+	a.check(ruleTransitions, e.Stage != settled || a.head.Format >= 2 && e.isAccepted() && d.Method == events.MethodQuery, IllegalTransition,
 		"a settled effect was reconciled, but the attempt is not a query about an accepted job")
 	a.countAttempt(ev, e, d)
 	a.check(ruleAuthority, d.AuthorizedBy == ev.Actor, Unauthorized, "authorized_by is not the actor that started the attempt")

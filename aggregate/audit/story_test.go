@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// story is a log that covers each kind of event, with the ids of its effects.
+// story contains a log that covers every kind of event, and the ids of the effects in that log.
 type story struct {
 	*rehearsal.World
 	early, sent, wired, denied, lost, byOperator, closed, open events.EffectID

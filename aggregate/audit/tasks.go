@@ -14,7 +14,7 @@ func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 	if !a.check(ruleUnique, a.books[key] == nil && ev.TaskID != "", DuplicateTask, "the task already exists, or has no id") {
 		return
 	}
-	u, _ := a.role(ev.Actor, ev.Tenant, events.RoleOperator, events.RoleProducer)
+	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator, events.RoleProducer)
 	a.check(ruleAuthority, d.Parent != "" || u.Role == events.RoleOperator, Unauthorized, "a root task was opened by a user who is not an operator")
 	a.check(ruleTransitions, d.ExpiresAt > ev.Time, IllegalTransition, "the task had already expired when it was opened")
 	for _, h := range d.Holders {
@@ -83,7 +83,7 @@ func (a *Audit) checkTaskClosed(ev *events.Event) {
 	if !a.check(ruleTransitions, t != nil && !t.Closed, IllegalTransition, "the task does not exist, or is already closed") {
 		return
 	}
-	u, _ := a.role(ev.Actor, ev.Tenant, events.RoleOperator, events.RoleProducer)
+	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator, events.RoleProducer)
 	a.check(ruleAuthority, u.Role == events.RoleOperator || (a.mayUse(t, ev.Actor) || a.openedBy(t, ev.Actor)) && t.Parent != "", Unauthorized, "the actor is not allowed to close the task")
 	t.Closed = true
 }

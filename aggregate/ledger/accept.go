@@ -18,7 +18,7 @@ func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.Submi
 	cmd, refusal := e.prepareCommand(ctx, c, r, true)
 	cmd.Queued = since
 	if r.ExpiresInMS > 0 { // measured from when the request was queued
-		cmd.ExpiresAt, _ = expiry("", r.ExpiresInMS, since)
+		cmd.ExpiresAt, _ = requestedExpiry("", r.ExpiresInMS, since)
 	}
 	if refusal == nil {
 		_, refusal = e.bind(ctx, &cmd)

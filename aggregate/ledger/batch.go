@@ -19,7 +19,7 @@ type batch struct {
 	base     *aggregate.State // state before the batch; never modified
 	branch   *aggregate.State // state after the batch
 	at       events.Instant
-	commands []*pending
+	commands []*pendingCommand
 	outcomes []Outcome // one per command
 	events   []events.Event
 	encoded  [][]byte // points into buffer until the batch is sealed
@@ -35,7 +35,7 @@ type batch struct {
 
 // decide adds a command to the batch. It returns false if the command must start a new batch,
 // because the command is slow or might not fit.
-func (l *Ledger) decide(t *batch, p *pending) bool {
+func (l *Ledger) decide(t *batch, p *pendingCommand) bool {
 	if len(t.events) > 0 && !l.fits(t, p.command) || p.slow && len(t.commands) > 0 {
 		return false
 	}

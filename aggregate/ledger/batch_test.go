@@ -46,7 +46,7 @@ func TestStaleBatchIsDecidedAgain(t *testing.T) {
 	w.mustStartAppend(t)
 	w.enqueueTask(t, "o", "second")
 	w.step(t.Context())
-	later := start.Add(time.Minute)
+	later := startTime.Add(time.Minute)
 	w.clock.read = func() Reading { return Reading{Wall: later, Mono: time.Minute} }
 	release(nil)
 	w.awaitAppend(t)

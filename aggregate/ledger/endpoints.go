@@ -148,16 +148,17 @@ func unreadableOutcomeError() *wire.Error {
 		"retry the same request")
 }
 
-// reply converts a view and a refusal into a handler's return values. A refusal has no reply body.
-func reply(v *wire.Effect, refusal *wire.Error) (any, *wire.Error) {
+// toHandlerResult converts a view and a refusal into a handler's return values. A refusal has no
+// reply body.
+func toHandlerResult(v *wire.Effect, refusal *wire.Error) (any, *wire.Error) {
 	if refusal != nil {
 		return nil, refusal
 	}
 	return v, nil
 }
 
-// expiry returns the expiry that a request specifies, or zero if it specifies none.
-func expiry(at string, inMS int64, since events.Instant) (events.Instant, *wire.Error) {
+// requestedExpiry returns the expiry that a request specifies, or zero if it specifies none.
+func requestedExpiry(at string, inMS int64, since events.Instant) (events.Instant, *wire.Error) {
 	switch {
 	case inMS > 0:
 		return since.Add(time.Duration(inMS) * time.Millisecond), nil
@@ -180,7 +181,7 @@ func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.Prep
 	if refusal != nil {
 		return nil, refusal
 	}
-	return reply(o.effectReply())
+	return toHandlerResult(o.effectReply())
 }
 
 // prepareCommand computes the digests and evaluates the payload, outside of the writer. If the
@@ -196,7 +197,7 @@ func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wi
 	}
 	now, _ := e.ledger.Now()
 	var refusal *wire.Error
-	if cmd.ExpiresAt, refusal = expiry(r.ExpiresAt, r.ExpiresInMS, now); refusal != nil {
+	if cmd.ExpiresAt, refusal = requestedExpiry(r.ExpiresAt, r.ExpiresInMS, now); refusal != nil {
 		return cmd, refusal
 	}
 	if e.ledger.State().Protects(r.Operation) {
@@ -232,7 +233,7 @@ func (e *Endpoints) refuseIfFull(cmd aggregate.Prepare) *wire.Error {
 }
 
 func unreadableRecordError() *wire.Error {
-	return unavailable("cannot read a record that is required for the request right now; nothing was written")
+	return unavailableError("cannot read a record that is required for the request right now; nothing was written")
 }
 
 // bind submits a Prepare command, and resubmits the command after performing each preview,
@@ -289,7 +290,7 @@ func (e *Endpoints) doAndReply(ctx context.Context, c aggregate.Caller, cmd aggr
 	if refusal != nil {
 		return nil, refusal
 	}
-	return reply(o.effectReply())
+	return toHandlerResult(o.effectReply())
 }
 
 // reconcile authorizes and runs one attempt, and replies with the resulting effect.
@@ -303,7 +304,7 @@ func (e *Endpoints) reconcile(ctx context.Context, c aggregate.Caller, r wire.Re
 		return nil, refusal
 	}
 	if o.AttemptID == "" {
-		return reply(o.effectReply())
+		return toHandlerResult(o.effectReply())
 	}
 	v, err := e.attempts.Attempt(ctx, o.EffectID, o.AttemptID)
 	if err != nil {

@@ -172,11 +172,11 @@ func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	}
 	if since := l.appendStarted.Load(); since != nil && who != events.SystemActor && l.cfg.Read().Mono-since.Mono > l.cfg.AnswerTimeout/2 {
 		// fail fast while an append is stalled
-		return Outcome{}, unavailable("the log is not accepting entries right now; nothing was written")
+		return Outcome{}, unavailableError("the log is not accepting entries right now; nothing was written")
 	}
-	p := &pending{who: who, command: c, reply: make(chan Outcome, 1)}
+	p := &pendingCommand{who: who, command: c, reply: make(chan Outcome, 1)}
 	if !l.queue.put(p) {
-		return Outcome{}, unavailable("the node is stopping")
+		return Outcome{}, unavailableError("the node is stopping")
 	}
 	maxWait := l.cfg.CommitTimeout
 	if who != events.SystemActor {
@@ -200,7 +200,7 @@ func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 		}
 	}
 	if l.queue.abandon(p) {
-		return Outcome{}, unavailable("timed out waiting for the writer; nothing was written")
+		return Outcome{}, unavailableError("timed out waiting for the writer; nothing was written")
 	}
 	select {
 	case o := <-p.reply:
@@ -229,4 +229,4 @@ func (o Outcome) splitError() (Outcome, error) {
 	return o, nil
 }
 
-func unavailable(why string) *wire.Error { return wire.NewError(wire.LedgerUnavailable, why) }
+func unavailableError(why string) *wire.Error { return wire.NewError(wire.LedgerUnavailable, why) }

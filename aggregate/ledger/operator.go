@@ -14,7 +14,7 @@ import (
 // settle records the outcome that an operator provides for an effect, together with the complete
 // evidence document.
 func (e *Endpoints) settle(ctx context.Context, c aggregate.Caller, r wire.SettleRequest) (any, *wire.Error) {
-	evidence, refusal := evidenceOf(r.Evidence)
+	evidence, refusal := parseOperatorEvidence(r.Evidence)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -25,9 +25,9 @@ func (e *Endpoints) settle(ctx context.Context, c aggregate.Caller, r wire.Settl
 	return e.doAndReply(ctx, c, cmd)
 }
 
-// evidenceOf validates an operator's evidence document, which must identify where the outcome was
-// established.
-func evidenceOf(document events.Raw) (events.Evidence, *wire.Error) {
+// parseOperatorEvidence validates an operator's evidence document, which must identify where the
+// outcome was established.
+func parseOperatorEvidence(document events.Raw) (events.Evidence, *wire.Error) {
 	var fields struct {
 		Who       string `json:"who"`
 		Source    string `json:"source"`

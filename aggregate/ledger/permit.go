@@ -43,7 +43,7 @@ func (e *Endpoints) deny(ctx context.Context, c aggregate.Caller, r wire.Approva
 // batch.
 func decideEach(r wire.ApprovalRequest, decide func(wire.Stated, policy.Signed) (*wire.Effect, *wire.Error)) (any, *wire.Error) {
 	if r.Effects == nil {
-		return reply(decide(wire.Stated{EffectID: r.EffectID}, policy.Signed{Statement: r.Statement, Signature: r.Signature, PublicKey: r.PublicKey, WebAuthn: r.WebAuthn}))
+		return toHandlerResult(decide(wire.Stated{EffectID: r.EffectID}, policy.Signed{Statement: r.Statement, Signature: r.Signature, PublicKey: r.PublicKey, WebAuthn: r.WebAuthn}))
 	}
 	if r.WebAuthn == nil {
 		return nil, wire.FieldError(wire.ApprovalInvalid, "webauthn", "approving or denying several effects at once requires "+

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// pending is a command that is waiting for its decision.
-type pending struct {
+// pendingCommand is a command that is waiting for its decision.
+type pendingCommand struct {
 	who     events.Actor
 	command aggregate.Command
 	reply   chan Outcome // buffered, so the writer never blocks on a caller
@@ -32,18 +32,18 @@ const (
 type queue struct {
 	mu          sync.Mutex
 	ready       chan struct{} // contains a token while the queue is not empty
-	system      []*pending
-	byPrincipal map[events.Actor][]*pending
+	system      []*pendingCommand
+	byPrincipal map[events.Actor][]*pendingCommand
 	turns       []events.Actor // principals with waiting commands, in the order they will be served
 	closed      bool
 }
 
 func newQueue() *queue {
-	return &queue{ready: make(chan struct{}, 1), byPrincipal: map[events.Actor][]*pending{}}
+	return &queue{ready: make(chan struct{}, 1), byPrincipal: map[events.Actor][]*pendingCommand{}}
 }
 
 // put adds a command. It returns false if the queue is closed.
-func (q *queue) put(p *pending) bool {
+func (q *queue) put(p *pendingCommand) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
@@ -69,7 +69,7 @@ func (q *queue) signal() {
 }
 
 // next removes and returns the next command, or nil if the queue is empty.
-func (q *queue) next() *pending {
+func (q *queue) next() *pendingCommand {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for {
@@ -81,7 +81,7 @@ func (q *queue) next() *pending {
 
 // take marks a batch of commands as sent to the log. If any caller has stopped waiting, take leaves
 // all commands unmarked and returns false.
-func (q *queue) take(batch []*pending) bool {
+func (q *queue) take(batch []*pendingCommand) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, p := range batch {
@@ -96,13 +96,13 @@ func (q *queue) take(batch []*pending) bool {
 }
 
 // isAbandoned reports whether a command's caller has stopped waiting.
-func (q *queue) isAbandoned(p *pending) bool {
+func (q *queue) isAbandoned(p *pendingCommand) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return p.state == abandoned
 }
 
-func (q *queue) pop() *pending {
+func (q *queue) pop() *pendingCommand {
 	if len(q.system) > 0 {
 		p := q.system[0]
 		q.system = q.system[1:]
@@ -125,7 +125,7 @@ func (q *queue) pop() *pending {
 
 // abandon marks a command whose caller has stopped waiting. It returns false if the command was
 // already taken.
-func (q *queue) abandon(p *pending) bool {
+func (q *queue) abandon(p *pendingCommand) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if p.state == waiting {
@@ -145,11 +145,11 @@ func (q *queue) wait(ctx context.Context) error {
 }
 
 // close makes the queue reject new commands, and returns the commands that are still queued.
-func (q *queue) close() []*pending {
+func (q *queue) close() []*pendingCommand {
 	q.mu.Lock()
 	q.closed = true
 	q.mu.Unlock()
-	var left []*pending
+	var left []*pendingCommand
 	for p := q.next(); p != nil; p = q.next() {
 		left = append(left, p)
 	}

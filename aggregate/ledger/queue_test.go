@@ -11,15 +11,15 @@ func queueOf(t *testing.T, who ...events.Actor) *queue {
 	t.Helper()
 	q := newQueue()
 	for _, w := range who {
-		if !q.put(&pending{who: w}) {
+		if !q.put(&pendingCommand{who: w}) {
 			t.Fatal("the queue is closed")
 		}
 	}
 	return q
 }
 
-// Principals are served round-robin regardless of their backlog, after the ledger's own commands
-// (SPEC 12).
+// Internal commands are served first. Principals are then served round-robin, regardless of their
+// backlog (SPEC 12).
 func TestQueueIsRoundRobin(t *testing.T) {
 	q := queueOf(t, "a", "a", "a", "a", "b", "b", "c", events.SystemActor, "b", events.SystemActor)
 	for i, want := range []events.Actor{events.SystemActor, events.SystemActor, "a", "b", "c", "a", "b", "a", "b", "a"} {
@@ -40,10 +40,10 @@ func TestCommandCanBeAbandonedOnlyBeforeAppend(t *testing.T) {
 	if !q.abandon(second) || !q.isAbandoned(second) {
 		t.Fatal("cannot abandon a command that was not taken")
 	}
-	if q.take([]*pending{first, second}) || q.isAbandoned(first) {
+	if q.take([]*pendingCommand{first, second}) || q.isAbandoned(first) {
 		t.Fatal("took a batch with an abandoned command")
 	}
-	if !q.take([]*pending{first}) || q.abandon(first) {
+	if !q.take([]*pendingCommand{first}) || q.abandon(first) {
 		t.Fatal("abandoned a command that was already taken")
 	}
 	third := q.byPrincipal["a"][0]
@@ -51,7 +51,7 @@ func TestCommandCanBeAbandonedOnlyBeforeAppend(t *testing.T) {
 	if fourth := q.next(); fourth == nil || fourth == third {
 		t.Fatal("next returned an abandoned command")
 	}
-	if q.put(&pending{who: "b"}); len(q.close()) != 1 || q.put(&pending{who: "b"}) {
+	if q.put(&pendingCommand{who: "b"}); len(q.close()) != 1 || q.put(&pendingCommand{who: "b"}) {
 		t.Fatal("a closed queue accepted or kept a command")
 	}
 }

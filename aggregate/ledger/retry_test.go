@@ -26,12 +26,13 @@ func (f watcherFunc) Await(_ context.Context, seen *wire.Effect, _ func(*wire.Ef
 	return f(seen), nil
 }
 
-// A submit that sees its effect permitted is decided a second time, to admit it. If the attempt has
-// ended retryably by then, that decision must not create another one.
+// A submit request whose effect becomes permitted is decided a second time in order to admit the
+// effect. If the attempt has ended retryably by then, the second decision must not create another
+// attempt.
 func TestOneRequestCreatesOneAttempt(t *testing.T) {
 	w, request := retryableStep()
 	request.Wait = wire.WaitTerminal
-	l := run(t, writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), w.State))
+	l := runWriter(t, writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), w.State))
 	ends := watcherFunc(func(seen *wire.Effect) *wire.Effect {
 		abandon := aggregate.Abandon{EffectID: seen.EffectID, IntentSHA256: seen.IntentSHA256}
 		if _, err := l.Do(t.Context(), events.SystemActor, abandon); err != nil {
@@ -50,14 +51,14 @@ func TestOneRequestCreatesOneAttempt(t *testing.T) {
 
 func TestQueueRefusesRetry(t *testing.T) {
 	w, request := retryableStep()
-	l := run(t, writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), w.State))
+	l := runWriter(t, writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), w.State))
 	refusal := NewEndpoints(l, nil, nil, nil, events.Dispatcher{}).Accept(t.Context(), rehearsal.Producer, request, w.At)
 	if refusal == nil || refusal.Code != wire.InvalidRequest || refusal.Field != "retry" || l.State().EffectCount() != 1 {
 		t.Errorf("%v, with %d effects", refusal, l.State().EffectCount())
 	}
 }
 
-// A retry is new work, so it needs space. A repeat does not.
+// A retry is new work and requires free space in the log, whereas a repeated request does not.
 func TestRetryNeedsCapacity(t *testing.T) {
 	for name, fill := range map[string]func(*Config){
 		"disk": func(c *Config) { c.Full = func() string { return "the disk is full" } },
@@ -67,7 +68,7 @@ func TestRetryNeedsCapacity(t *testing.T) {
 			w, request := retryableStep()
 			l := writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), w.State)
 			fill(&l.cfg)
-			e := NewEndpoints(run(t, l), nil, nil, nil, events.Dispatcher{})
+			e := NewEndpoints(runWriter(t, l), nil, nil, nil, events.Dispatcher{})
 			if _, refusal := e.submit(t.Context(), rehearsal.Producer, request); refusal == nil || refusal.Code != wire.CapacityExhausted {
 				t.Errorf("the retry returned %v", refusal)
 			}

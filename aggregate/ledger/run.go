@@ -12,7 +12,7 @@ func (e *Endpoints) runCancel(ctx context.Context, c aggregate.Caller, r wire.Ru
 	if r.Outcome != "" {
 		return nil, wire.FieldError(wire.InvalidRequest, "outcome", "is allowed only in run.finish")
 	}
-	return e.run(ctx, c, aggregate.CancelRun{Caller: c, RunID: r.RunID, Reason: r.Reason})
+	return e.doAndReplyWithRun(ctx, c, aggregate.CancelRun{Caller: c, RunID: r.RunID, Reason: r.Reason})
 }
 
 // runFinish records the final outcome of a run.
@@ -20,10 +20,10 @@ func (e *Endpoints) runFinish(ctx context.Context, c aggregate.Caller, r wire.Ru
 	if r.Reason != "" {
 		return nil, wire.FieldError(wire.InvalidRequest, "reason", "is allowed only in run.cancel")
 	}
-	return e.run(ctx, c, aggregate.FinishRun{Caller: c, RunID: r.RunID, Outcome: r.Outcome})
+	return e.doAndReplyWithRun(ctx, c, aggregate.FinishRun{Caller: c, RunID: r.RunID, Outcome: r.Outcome})
 }
 
-func (e *Endpoints) run(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (any, *wire.Error) {
+func (e *Endpoints) doAndReplyWithRun(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (any, *wire.Error) {
 	o, refusal := e.do(ctx, c, cmd)
 	if refusal != nil {
 		return nil, refusal

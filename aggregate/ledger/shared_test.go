@@ -34,8 +34,8 @@ func writerAt(wall events.Instant, log *eventlog.Memory, state *aggregate.State)
 	return New(Config{Writer: "W", Read: func() Reading { return Reading{Wall: wall} }, Entropy: rand.Reader, Shared: true}, log, state.Branch())
 }
 
-// run runs a writer until the test ends.
-func run(t *testing.T, l *Ledger) *Ledger {
+// runWriter runs a writer until the test ends.
+func runWriter(t *testing.T, l *Ledger) *Ledger {
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan error, 1)
 	go func() { over <- l.Run(ctx) }()
@@ -43,7 +43,7 @@ func run(t *testing.T, l *Ledger) *Ledger {
 	return l
 }
 
-func task(id events.TaskID) aggregate.OpenTask {
+func openTaskCommand(id events.TaskID) aggregate.OpenTask {
 	return aggregate.OpenTask{Caller: rehearsal.Operator, ExpiresAt: rehearsal.Start.Add(time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: id, Budgets: events.Amounts{"calls": 1}}}
 }
@@ -51,12 +51,12 @@ func task(id events.TaskID) aggregate.OpenTask {
 // Nothing is written to a log that has diverged from the writer's state (W3, W6).
 func TestDivergedLogIsUntrusted(t *testing.T) {
 	ours, theirs := rehearsal.New(), rehearsal.New()
-	ours.Do(task("ours"))
-	theirs.Do(task("theirs"))
-	theirs.Do(task("more"))
+	ours.Do(openTaskCommand("ours"))
+	theirs.Do(openTaskCommand("theirs"))
+	theirs.Do(openTaskCommand("more"))
 	log := logOf(t, theirs)
-	l := run(t, writerAt(rehearsal.Start.Add(time.Minute), log, ours.State))
-	_, err := l.Do(t.Context(), rehearsal.Operator.Actor(), task("next"))
+	l := runWriter(t, writerAt(rehearsal.Start.Add(time.Minute), log, ours.State))
+	_, err := l.Do(t.Context(), rehearsal.Operator.Actor(), openTaskCommand("next"))
 	var e *wire.Error
 	if !errors.As(err, &e) || e.Code != wire.LedgerUntrusted || !strings.Contains(l.Distrusted(), "does not contain the hash") {
 		t.Fatalf("%v %q", err, l.Distrusted())
@@ -74,10 +74,10 @@ func TestTimeIsMonotonicAcrossWriters(t *testing.T) {
 	w := rehearsal.New()
 	log := logOf(t, w)
 	now := rehearsal.Start.Add(time.Minute)
-	behind := run(t, writerAt(now, log, w.State))
-	ahead := run(t, writerAt(now.Add(4*time.Second), log, w.State))
+	behind := runWriter(t, writerAt(now, log, w.State))
+	ahead := runWriter(t, writerAt(now.Add(4*time.Second), log, w.State))
 	for i, l := range []*Ledger{behind, ahead, behind, ahead, behind} {
-		if o, err := l.Do(t.Context(), rehearsal.Operator.Actor(), task(events.TaskID(fmt.Sprint(i)))); err != nil || o.Refusal != nil {
+		if o, err := l.Do(t.Context(), rehearsal.Operator.Actor(), openTaskCommand(events.TaskID(fmt.Sprint(i)))); err != nil || o.Refusal != nil {
 			t.Fatal(err, o.Refusal)
 		}
 	}
@@ -92,7 +92,7 @@ func TestTimeIsMonotonicAcrossWriters(t *testing.T) {
 	}
 }
 
-// notifyingContext signals when its user starts waiting on it.
+// notifyingContext is a context that signals when its Done method is called.
 type notifyingContext struct {
 	context.Context
 	once    *sync.Once
@@ -125,7 +125,7 @@ func TestEntriesAreBounded(t *testing.T) {
 		})
 	}
 	waiting.Wait()
-	run(t, l)
+	runWriter(t, l)
 	answered.Wait()
 	var events int
 	for seq := w.State.Seq() + 1; seq <= l.State().Seq(); seq++ {

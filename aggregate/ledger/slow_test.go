@@ -18,7 +18,7 @@ func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 // decision.
 func (w *writeLoop) stall(durations ...time.Duration) {
 	var elapsed time.Duration
-	read := func() Reading { return Reading{Wall: start.Add(elapsed), Mono: elapsed} }
+	read := func() Reading { return Reading{Wall: startTime.Add(elapsed), Mono: elapsed} }
 	w.cfg.Read, w.clock.read = read, read
 	w.cfg.Entropy = readerFunc(func(b []byte) (int, error) {
 		if len(durations) > 0 {
@@ -28,14 +28,14 @@ func (w *writeLoop) stall(durations ...time.Duration) {
 	})
 }
 
-// A command whose decision always takes longer than maxBatchAge still commits, after the commands
-// that were queued before it (W12).
+// A command that always takes longer than maxBatchAge to decide still commits, after the commands
+// that were queued earlier (W12).
 func TestSlowDecisionCommits(t *testing.T) {
 	w := newWriteLoop(t, "a", "b", "c")
 	w.stall(0, 2*maxBatchAge, 0, 2*maxBatchAge, 2*maxBatchAge, 2*maxBatchAge)
 	before, slow, after := w.enqueueTask(t, "a", "before"), w.enqueueTask(t, "b", "slow"), w.enqueueTask(t, "c", "after")
 	w.step(t.Context()) // The batch with the first two commands is now too old.
-	for _, p := range []*pending{before, slow} {
+	for _, p := range []*pendingCommand{before, slow} {
 		w.mustStartAppend(t)
 		if len(w.inFlight.commands) != 1 || w.inFlight.commands[0] != p {
 			t.Fatalf("the entry has %d commands, want only %+v", len(w.inFlight.commands), p.command)
@@ -50,7 +50,8 @@ func TestSlowDecisionCommits(t *testing.T) {
 	}
 }
 
-// A batch is closed before many individually fast commands can make it too old.
+// A batch is closed before the total decision time of many fast commands can exceed the maximum
+// batch age.
 func TestBatchClosesAtDecisionTimeLimit(t *testing.T) {
 	w := newWriteLoop(t, "a")
 	var durations []time.Duration

@@ -17,7 +17,7 @@ type stateCache struct {
 	next int
 }
 
-func (f *stateCache) keep(sum events.Digest, s *aggregate.State) {
+func (f *stateCache) add(sum events.Digest, s *aggregate.State) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.latest[f.next].sum, f.latest[f.next].state = sum, s

@@ -9,9 +9,9 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// W10: the state that the writer hands over for an entry equals the result of folding that entry,
-// and has the same touched records. The state is handed over only once, and only for an entry that
-// is in the log.
+// W10: the state that the writer hands to the projection for an entry equals the result of folding
+// that entry, and has the same touched records. The state is handed over only once, and only for an
+// entry that is in the log.
 func TestHandedOverStateMatchesFold(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	state, trace := aggregate.New(), aggregate.Trace{}

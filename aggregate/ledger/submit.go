@@ -30,7 +30,7 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 	cmd.Decided = true
 	v, refusal := o.effectReply()
 	if refusal != nil || o.Frozen {
-		return reply(v, refusal)
+		return toHandlerResult(v, refusal)
 	}
 	awaited := wire.Awaited(r.Wait)
 	v, refusal = e.await(ctx, v, func(v *wire.Effect) bool { return awaited(v) || v.State == wire.StatePermitted })

@@ -13,7 +13,7 @@ import (
 
 func (e *Endpoints) taskOpen(ctx context.Context, c aggregate.Caller, r wire.TaskOpenRequest) (any, *wire.Error) {
 	now, _ := e.ledger.Now()
-	at, refusal := expiry(r.ExpiresAt, r.ExpiresInMS, now)
+	at, refusal := requestedExpiry(r.ExpiresAt, r.ExpiresInMS, now)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -21,11 +21,11 @@ func (e *Endpoints) taskOpen(ctx context.Context, c aggregate.Caller, r wire.Tas
 	if refusal != nil {
 		return nil, refusal
 	}
-	return e.task(ctx, c, aggregate.OpenTask{Caller: c, Request: r, ExpiresAt: at, Location: location})
+	return e.doAndReplyWithTask(ctx, c, aggregate.OpenTask{Caller: c, Request: r, ExpiresAt: at, Location: location})
 }
 
 func (e *Endpoints) taskAmend(ctx context.Context, c aggregate.Caller, r wire.TaskAmendRequest) (any, *wire.Error) {
-	at, refusal := expiry(r.ExpiresAt, 0, 0)
+	at, refusal := requestedExpiry(r.ExpiresAt, 0, 0)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -37,7 +37,7 @@ func (e *Endpoints) taskAmend(ctx context.Context, c aggregate.Caller, r wire.Ta
 	if refusal != nil {
 		return nil, refusal
 	}
-	return e.task(ctx, c, aggregate.AmendTask{Caller: c, Request: r, ExpiresAt: at, Location: location})
+	return e.doAndReplyWithTask(ctx, c, aggregate.AmendTask{Caller: c, Request: r, ExpiresAt: at, Location: location})
 }
 
 // loadLocation returns the time zone with the given IANA name, or nil if the name is empty. It
@@ -56,11 +56,11 @@ func loadLocation(name string) (*time.Location, *wire.Error) {
 }
 
 func (e *Endpoints) taskClose(ctx context.Context, c aggregate.Caller, r wire.TaskCloseRequest) (any, *wire.Error) {
-	return e.task(ctx, c, aggregate.CloseTask{Caller: c, TaskID: r.TaskID, Reason: r.Reason})
+	return e.doAndReplyWithTask(ctx, c, aggregate.CloseTask{Caller: c, TaskID: r.TaskID, Reason: r.Reason})
 }
 
 // doAndReplyWithTask submits a command and replies with the affected task.
-func (e *Endpoints) task(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (any, *wire.Error) {
+func (e *Endpoints) doAndReplyWithTask(ctx context.Context, c aggregate.Caller, cmd aggregate.Command) (any, *wire.Error) {
 	o, refusal := e.do(ctx, c, cmd)
 	if refusal != nil {
 		return nil, refusal

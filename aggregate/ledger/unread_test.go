@@ -36,7 +36,7 @@ func TestUnreadableRecordIsNotTreatedAsAbsent(t *testing.T) {
 	evicted.Evict(failedSnapshot{evicted.Head()}, 0)
 	l := writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), evicted)
 	l.cfg.Full = func() string { return "the disk is full" }
-	run(t, l)
+	runWriter(t, l)
 	e := NewEndpoints(l, nil, nil, nil, events.Dispatcher{})
 	_, submitErr := e.submit(t.Context(), rehearsal.Producer, wire.SubmitRequest{PrepareRequest: submit.Request})
 	_, shred := e.shred(t.Context(), rehearsal.Operator, wire.EffectReasonRequest{EffectID: id})
@@ -113,7 +113,7 @@ func TestStoreFailsBeforeReply(t *testing.T) {
 				evicted := w.State.Branch()
 				evicted.Evict(flakySnapshot{w.State, left}, 0)
 				l := writerAt(rehearsal.Start.Add(time.Minute), logOf(t, w), evicted)
-				run(t, l)
+				runWriter(t, l)
 				left.Store(reads)
 				reply, refusal := repeat(NewEndpoints(l, nil, nil, nil, events.Dispatcher{}))
 				if left.Load() >= 0 {

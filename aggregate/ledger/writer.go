@@ -31,10 +31,10 @@ func (l *Ledger) Run(ctx context.Context) error {
 // as the entry is acknowledged.
 type writeLoop struct {
 	*Ledger
-	inFlight *batch     // being appended; nil if none
-	open     *batch     // being filled, based on the state after inFlight; nil if none
-	requeued []*pending // commands to decide again, ahead of the queued commands
-	buffer   []byte     // encoded events of the open batch; sealing copies them
+	inFlight *batch            // being appended; nil if none
+	open     *batch            // being filled, based on the state after inFlight; nil if none
+	requeued []*pendingCommand // commands to decide again, ahead of the queued commands
+	buffer   []byte            // encoded events of the open batch; sealing copies them
 
 	// lastSize is the size of the previous batch, used to preallocate the next.
 	lastSize struct{ commands, events int }
@@ -78,7 +78,7 @@ func (w *writeLoop) fill(limit int) {
 			refusal = w.checkLeader(p.command)
 		}
 		if refusal != nil {
-			failAll([]*pending{p}, refusal)
+			failAll([]*pendingCommand{p}, refusal)
 			continue
 		}
 		if w.open == nil {
@@ -96,15 +96,15 @@ func (w *writeLoop) fill(limit int) {
 
 // refuseUnreadable refuses a command because a stored record could not be read. It discards the
 // open batch and requeues the batch's other commands.
-func (w *writeLoop) refuseUnreadable(p *pending, err error) {
+func (w *writeLoop) refuseUnreadable(p *pendingCommand, err error) {
 	w.cfg.Logger.Warn("refusing a command because a stored record cannot be read", "error", err)
-	failAll([]*pending{p}, unreadableRecordError())
+	failAll([]*pendingCommand{p}, unreadableRecordError())
 	w.requeued = slices.Concat(w.open.commands[:len(w.open.commands)-1], w.requeued)
 	w.open = nil
 }
 
 // next returns the next command to decide, or nil if there is none.
-func (w *writeLoop) next() *pending {
+func (w *writeLoop) next() *pendingCommand {
 	for len(w.requeued) > 0 {
 		p := w.requeued[0]
 		w.requeued = w.requeued[1:]
@@ -133,10 +133,10 @@ func (l *Ledger) checkLeader(c aggregate.Command) *wire.Error {
 	if _, opens := c.(aggregate.OpenLedger); opens || !l.state.Load().Head().Succeeded(l.cfg.Writer) {
 		return nil
 	}
-	return unavailable("another node is now the leader; nothing was written")
+	return unavailableError("another node is now the leader; nothing was written")
 }
 
-func refused(e *wire.Error) Outcome { return Outcome{Decision: aggregate.Decision{Refusal: e}} }
+func refusedOutcome(e *wire.Error) Outcome { return Outcome{Decision: aggregate.Decision{Refusal: e}} }
 
 // begin opens a new batch. If an append is in flight, the batch builds on the state that the append
 // will produce. Otherwise the batch builds on the published state.
@@ -149,7 +149,7 @@ func (w *writeLoop) begin() *batch {
 	w.buffer = w.buffer[:0]
 	t := &batch{base: base, branch: base.Branch(), at: at, buffer: &w.buffer,
 		events: make([]events.Event, 0, w.lastSize.events), encoded: make([][]byte, 0, w.lastSize.events),
-		commands: make([]*pending, 0, w.lastSize.commands), outcomes: make([]Outcome, 0, w.lastSize.commands)}
+		commands: make([]*pendingCommand, 0, w.lastSize.commands), outcomes: make([]Outcome, 0, w.lastSize.commands)}
 	if stored := w.cfg.Snapshot(); stored != nil {
 		t.branch.Evict(stored, aggregate.Resident)
 	}
@@ -178,7 +178,7 @@ func (w *writeLoop) startAppend(ctx context.Context) {
 		return
 	}
 	entry := t.seal(w.cfg.Writer)
-	w.folded.keep(entry.SHA256, t.branch.BranchTouched())
+	w.folded.add(entry.SHA256, t.branch.BranchTouched())
 	w.clock.recordWrite(t.at)
 	w.appended.Add(t.size)
 	w.appending.Go(func() { t.result <- w.log.Append(ctx, entry) })
@@ -216,7 +216,7 @@ func (w *writeLoop) stop() {
 	if w.open != nil {
 		left = slices.Concat(w.open.commands, left)
 	}
-	failAll(slices.Concat(left, w.queue.close()), unavailable("the node is stopping"))
+	failAll(slices.Concat(left, w.queue.close()), unavailableError("the node is stopping"))
 }
 
 // confirmLatestState checks that the log has no entry newer than `base`, the state against which a
@@ -233,7 +233,7 @@ func (l *Ledger) confirmLatestState(ctx context.Context, base *aggregate.State) 
 }
 
 // fail sends an error reply to every command in a batch whose entry was not acknowledged.
-func (l *Ledger) fail(batch []*pending, err error) {
+func (l *Ledger) fail(batch []*pendingCommand, err error) {
 	var refusal *wire.Error
 	switch {
 	case errors.Is(err, eventlog.ErrUntrusted):
@@ -246,7 +246,7 @@ func (l *Ledger) fail(batch []*pending, err error) {
 		refusal = wire.NewError(wire.RecordTooLarge, "the entry exceeds the NATS server's maximum message size, so nothing "+
 			"was written; raise the server's max_payload")
 	case errors.Is(err, eventlog.ErrUnavailable), errors.Is(err, eventlog.ErrClosed):
-		refusal = unavailable("the log is not accepting entries; nothing was written")
+		refusal = unavailableError("the log is not accepting entries; nothing was written")
 	default:
 		refusal = wire.NewError(wire.CommitUnknown, "the log has not acknowledged the write; retry the same request")
 	}
@@ -254,9 +254,9 @@ func (l *Ledger) fail(batch []*pending, err error) {
 	failAll(batch, refusal)
 }
 
-func failAll(batch []*pending, e *wire.Error) {
+func failAll(batch []*pendingCommand, e *wire.Error) {
 	for _, p := range batch {
-		p.reply <- refused(e)
+		p.reply <- refusedOutcome(e)
 	}
 }
 

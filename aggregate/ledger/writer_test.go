@@ -15,12 +15,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const start = events.Instant(1_800_000_000_000_000_000)
+const startTime = events.Instant(1_800_000_000_000_000_000)
 
 // newWriteLoop returns an idle writer on a new ledger with the given operators.
 func newWriteLoop(t *testing.T, operators ...events.Principal) *writeLoop {
 	t.Helper()
-	l := New(Config{Writer: "W", Read: func() Reading { return Reading{Wall: start} }, Entropy: rand.Reader},
+	l := New(Config{Writer: "W", Read: func() Reading { return Reading{Wall: startTime} }, Entropy: rand.Reader},
 		eventlog.NewMemory("", time.Unix(0, 0)), aggregate.New())
 	w := &writeLoop{Ledger: l}
 	users := []events.User{}
@@ -41,9 +41,9 @@ func newWriteLoop(t *testing.T, operators ...events.Principal) *writeLoop {
 	return w
 }
 
-func (w *writeLoop) put(t *testing.T, who events.Actor, c aggregate.Command) *pending {
+func (w *writeLoop) put(t *testing.T, who events.Actor, c aggregate.Command) *pendingCommand {
 	t.Helper()
-	p := &pending{who: who, command: c, reply: make(chan Outcome, 1)}
+	p := &pendingCommand{who: who, command: c, reply: make(chan Outcome, 1)}
 	if !w.queue.put(p) {
 		t.Fatal("the queue is closed")
 	}
@@ -51,10 +51,10 @@ func (w *writeLoop) put(t *testing.T, who events.Actor, c aggregate.Command) *pe
 }
 
 // enqueueTask queues a command with which an operator opens a task.
-func (w *writeLoop) enqueueTask(t *testing.T, who events.Principal, task string) *pending {
+func (w *writeLoop) enqueueTask(t *testing.T, who events.Principal, task string) *pendingCommand {
 	t.Helper()
 	c := aggregate.Caller{Tenant: "main", Principal: who}
-	return w.put(t, c.Actor(), aggregate.OpenTask{Caller: c, ExpiresAt: start.Add(time.Hour),
+	return w.put(t, c.Actor(), aggregate.OpenTask{Caller: c, ExpiresAt: startTime.Add(time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: events.TaskID(task), Budgets: events.Amounts{"calls": 1}}})
 }
 
@@ -65,7 +65,8 @@ func (w *writeLoop) mustStartAppend(t *testing.T) {
 	}
 }
 
-// blockAppend blocks the next append until the returned function is called with its result.
+// blockAppend blocks the next append until the returned function is called with the result that the
+// append should return.
 func (w *writeLoop) blockAppend() (release func(error)) {
 	landing := make(chan error)
 	log := w.log.(*eventlog.Memory)
@@ -83,8 +84,8 @@ func (w *writeLoop) awaitAppend(t *testing.T) {
 	}
 }
 
-// While an entry is in flight, a busy principal fills at most half of the next batch, so that a
-// later caller still fits (SPEC 12).
+// While an entry is in flight, a busy principal fills at most half of the next batch, which leaves
+// space for later callers (SPEC 12).
 func TestBatchLeavesSpaceForLateCallers(t *testing.T) {
 	w := newWriteLoop(t, "flood", "late")
 	release := w.blockAppend()
@@ -106,7 +107,8 @@ func TestBatchLeavesSpaceForLateCallers(t *testing.T) {
 	}
 }
 
-// A batch decided on top of a failed entry is decided again on the adopted state (W3).
+// A batch that was decided on top of a failed entry is decided again against the published state
+// (W3).
 func TestBatchAfterFailedAppendIsDecidedAgain(t *testing.T) {
 	for name, fault := range map[string]error{"not stored": eventlog.ErrUnavailable, "conflict": eventlog.ErrConflict} {
 		t.Run(name, func(t *testing.T) {
@@ -138,8 +140,8 @@ func TestBatchAfterFailedAppendIsDecidedAgain(t *testing.T) {
 	}
 }
 
-// A reply waits for the entry that it depends on (W1), and an abandoned command is never written
-// (W4).
+// A reply is sent only after the entry that it depends on is acknowledged (W1), and an abandoned
+// command is never written (W4).
 func TestReplyWaitsAndAbandonedCommandIsDropped(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	release := w.blockAppend()
@@ -166,7 +168,7 @@ func TestReplyWaitsAndAbandonedCommandIsDropped(t *testing.T) {
 	}
 }
 
-// A batch decided before a clock step is not written after it (W5).
+// A batch that was decided before a clock step is not written after the step (W5).
 func TestBatchIsNotAppendedAfterClockStep(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	release := w.blockAppend()
@@ -177,7 +179,7 @@ func TestBatchIsNotAppendedAfterClockStep(t *testing.T) {
 	if w.open == nil || len(w.open.commands) != 1 {
 		t.Fatal("the second command was not decided during the append")
 	}
-	w.clock.read = func() Reading { return Reading{Wall: start.Add(-2 * MaxClockStep)} }
+	w.clock.read = func() Reading { return Reading{Wall: startTime.Add(-2 * MaxClockStep)} }
 	release(nil)
 	w.awaitAppend(t)
 	w.step(t.Context())
@@ -215,7 +217,7 @@ func TestStaleClaimIsNotAppended(t *testing.T) {
 	}
 }
 
-// A superseded writer decides nothing until it opens the ledger again (W9).
+// A superseded writer does not decide any commands until it reopens the ledger (W9).
 func TestSupersededWriterDecidesNothing(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	head := w.State().Head()
@@ -223,18 +225,18 @@ func TestSupersededWriterDecidesNothing(t *testing.T) {
 		return aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: writer, Node: "n" + string(writer), Program: "p", Fingerprint: head.Fingerprint}
 	}
 	other := New(Config{Writer: "X", Read: w.cfg.Read, Entropy: rand.Reader}, w.log, w.State().Branch())
-	run(t, other)
+	runWriter(t, other)
 	if o, err := other.Do(t.Context(), events.SystemActor, opens("X")); err != nil || o.Refusal != nil {
 		t.Fatal(err, o.Refusal)
 	}
 	late := w.enqueueTask(t, "o", "late")
 	w.mustStartAppend(t)
-	w.awaitAppend(t) // the conflict makes it catch up
+	w.awaitAppend(t) // the conflict makes the writer catch up
 	w.fill(w.cfg.MaxEvents)
 	if o := <-late.reply; o.State != nil || o.Refusal == nil || o.Refusal.Code != wire.LedgerUnavailable {
 		t.Fatalf("%+v", o.Decision)
 	}
-	w.clock.read = func() Reading { return Reading{Wall: start + 1, Mono: 1} }
+	w.clock.read = func() Reading { return Reading{Wall: startTime + 1, Mono: 1} }
 	again := w.put(t, events.SystemActor, opens("W"))
 	w.mustStartAppend(t)
 	w.awaitAppend(t)
@@ -243,7 +245,7 @@ func TestSupersededWriterDecidesNothing(t *testing.T) {
 	}
 }
 
-// endHookLog calls a hook after it reads the end of the log and before it returns.
+// endHookLog wraps a log. When Read reaches the end of the log, it calls a hook before returning.
 type endHookLog struct {
 	appendLog
 	hook func()
@@ -257,7 +259,7 @@ func (s endHookLog) Read(ctx context.Context, from uint64, most int) ([]events.S
 	return entries, err
 }
 
-// An entry that is acknowledged during CatchUp stays in the state (W3).
+// An entry that is acknowledged during CatchUp is not lost from the published state (W3).
 func TestCatchUpConcurrentWithWriter(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	w.log = endHookLog{w.log, func() {

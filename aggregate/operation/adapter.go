@@ -66,7 +66,7 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 		return
 	}
 	if n.shape == object {
-		out.Kind = c.oneOf(c.need(n, "kind"), c.withFormat3Keys([]string{KindHTTP, KindNATS, KindExec, KindFile}, KindMCP)...)
+		out.Kind = c.oneOf(c.requiredField(n, "kind"), c.withFormat3Keys([]string{KindHTTP, KindNATS, KindExec, KindFile}, KindMCP)...)
 	}
 	var headers headerNames
 	switch out.Kind {
@@ -106,7 +106,7 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 	}
 }
 
-func (c *compiler) need(n *node, name string) *node { return section{n, c}.need(name) }
+func (c *compiler) requiredField(n *node, name string) *node { return section{n, c}.need(name) }
 
 func (c *compiler) exec(n *node) *Exec {
 	s := c.section(n, c.withFormat3Keys(c.withFormat2Keys([]string{"kind", "argv", "sha256"}, "guarantees"), "secrets_in")...)
@@ -214,7 +214,7 @@ func (c *compiler) fileWrite(n *node, l *language, exposes []string) *fileWrite 
 	out.content = c.expression(s.get("content"), l, contentVars, jsonKinds...)
 	if n := s.get("mode"); n != nil {
 		mode, err := strconv.ParseUint(n.text, 8, 32)
-		if err != nil || mode > 0o777 || !slices.Contains([]shape{text, integer}, n.shape) {
+		if err != nil || mode > 0o777 || !slices.Contains([]nodeKind{text, integer}, n.shape) {
 			c.errorf(n, "must be octal permission bits such as 0644")
 		}
 		out.mode = uint32(mode)

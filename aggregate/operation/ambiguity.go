@@ -28,7 +28,7 @@ func Ambiguity(t *token.Token) string {
 				strings.TrimSuffix(strings.TrimRight(t.Value, "0"), ".")
 		}
 	case token.StringType:
-		if innerTabs(t.Origin) > strings.Count(t.Value, "\t") {
+		if countInnerTabs(t.Origin) > strings.Count(t.Value, "\t") {
 			return "YAML drops tabs inside an unquoted string: use a space, or put the string in single quotes"
 		}
 	default:
@@ -36,8 +36,8 @@ func Ambiguity(t *token.Token) string {
 	return ""
 }
 
-// innerTabs counts the tabs that are neither at the start nor at the end of a line.
-func innerTabs(source string) (n int) {
+// countInnerTabs counts the tabs that are neither at the start nor at the end of a line.
+func countInnerTabs(source string) (n int) {
 	for line := range strings.Lines(source) {
 		n += strings.Count(strings.TrimSpace(line), "\t")
 	}

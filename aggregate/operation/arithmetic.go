@@ -90,15 +90,15 @@ func (o operator) calculate(a, b ref.Val, binary bool) ref.Val {
 	if left == right && (!left || binary) {
 		return o.sameType(a, b)
 	}
-	x, ok := doubleOf(a)
-	y, okB := doubleOf(b)
+	x, ok := toFloat64(a)
+	y, okB := toFloat64(b)
 	if !ok || !okB {
 		return types.MaybeNoSuchOverloadErr(b)
 	}
 	return types.Double(o.decimal(x, y))
 }
 
-func doubleOf(v ref.Val) (float64, bool) {
+func toFloat64(v ref.Val) (float64, bool) {
 	switch v := v.(type) {
 	case types.Double:
 		return float64(v), true

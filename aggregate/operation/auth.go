@@ -92,7 +92,7 @@ func (c *compiler) auth(n *node, l *language) *Auth {
 		c.errorf(n, "must be a mapping, got %s", n.shape)
 		return nil
 	}
-	out := &Auth{Kind: c.oneOf(c.need(n, "kind"), AuthBasic, AuthOAuth2, AuthSigV4)}
+	out := &Auth{Kind: c.oneOf(c.requiredField(n, "kind"), AuthBasic, AuthOAuth2, AuthSigV4)}
 	switch out.Kind {
 	case AuthBasic:
 		c.basicAuth(out, n, l)
@@ -151,9 +151,9 @@ func (c *compiler) oauth(out *Auth, n *node, l *language) {
 			out.Params = append(out.Params, [2]string{f.name, c.literal(f.value)})
 		}
 	}
-	tokenURL := c.need(n, "token_url")
+	tokenURL := c.requiredField(n, "token_url")
 	if out.TokenURL = c.literal(tokenURL); out.TokenURL != "" {
-		if message := urlProblem(&template{parts: []part{{literal: out.TokenURL}}}); message != "" {
+		if message := urlProblem(&template{parts: []templatePart{{literal: out.TokenURL}}}); message != "" {
 			c.errorf(tokenURL, "%s", message)
 		}
 	}

@@ -37,7 +37,7 @@ func BenchmarkParsePayload(b *testing.B) {
 
 func BenchmarkHTTPSend(b *testing.B) {
 	c := mustCompile(b, chargeText(b))
-	in := input(b)
+	in := testInput(b)
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := c.HTTPSend(in); err != nil {
@@ -48,7 +48,7 @@ func BenchmarkHTTPSend(b *testing.B) {
 
 func BenchmarkClassify(b *testing.B) {
 	c := mustCompile(b, chargeText(b))
-	in, r := input(b), Response{Status: 200, Body: []byte(`{"id":"ch_1","amount":1500}`)}
+	in, r := testInput(b), Response{Status: 200, Body: []byte(`{"id":"ch_1","amount":1500}`)}
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, ok := c.Classify(r, in); !ok {

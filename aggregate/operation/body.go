@@ -35,8 +35,8 @@ var bodyKinds = map[string][]types.Kind{
 // expression, so it cannot be mistaken for one.
 const noBody = "none"
 
-// maxBody limits the size of a body, in bytes.
-const maxBody = 4 << 20
+// maxBodyBytes limits the size of a body, in bytes.
+const maxBodyBytes = 4 << 20
 
 // body parses the request body and encoding into r. If the contract specifies no body and
 // sendsPayload is true, the payload is sent as the body.
@@ -107,20 +107,20 @@ func (r *request) renderBody(v *scope) ([]byte, error) {
 		}
 		return limitBody(out, nil)
 	case encodingForm:
-		native, err := nativeOf(value)
+		native, err := toNative(value)
 		if err != nil {
 			return nil, err
 		}
 		return limitBody(encodeForm(native, r.repeatLists))
 	default:
-		return limitBody(jsonOf(value))
+		return limitBody(toCanonicalJSON(value))
 	}
 }
 
-var errBodyTooLong = fmt.Errorf("longer than %d bytes", maxBody)
+var errBodyTooLong = fmt.Errorf("longer than %d bytes", maxBodyBytes)
 
 func limitBody(body []byte, err error) ([]byte, error) {
-	if err == nil && len(body) > maxBody {
+	if err == nil && len(body) > maxBodyBytes {
 		return nil, errBodyTooLong
 	}
 	return body, err

@@ -63,7 +63,7 @@ func TestContractCache(t *testing.T) {
 // A cached registered contract does not bypass the stricter checks of Propose.
 func TestCacheDoesNotBypassPropose(t *testing.T) {
 	text := []byte(strings.Replace(chargeText(t), "name: charge", "name: charge-long", 1) +
-		"preview: {query: {method: GET, url: \"http://127.0.0.1:8099/x\"}, show: response.json, guarantees: " + strings.Repeat("x", maxExplanation+1) + ", checked_again: y}\n")
+		"preview: {query: {method: GET, url: \"http://127.0.0.1:8099/x\"}, show: response.json, guarantees: " + strings.Repeat("x", maxExplanationBytes+1) + ", checked_again: y}\n")
 	for range 2 {
 		if _, err := Compile("log", text); err != nil {
 			t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 
 func TestHTTPSend(t *testing.T) {
 	c := mustCompile(t, chargeText(t))
-	in := input(t)
+	in := testInput(t)
 	in.Precondition = events.Raw(`{"etag":"\"v1\""}`)
 	got, err := c.HTTPSend(in)
 	if err != nil {
@@ -31,27 +31,28 @@ func TestHTTPSend(t *testing.T) {
 }
 
 func TestHTTPQuery(t *testing.T) {
-	c := mustCompile(t, edited(t, "key=${idempotency_key}", "key=${idempotency_key}&ref=${provider_ref}"))
-	in := input(t)
+	c := mustCompile(t, editedContract(t, "key=${idempotency_key}", "key=${idempotency_key}&ref=${provider_ref}"))
+	in := testInput(t)
 	in.ProviderRef = "ch/1&x"
 	got, err := c.HTTPQuery(in)
 	want := Call{Method: "GET", URL: "http://127.0.0.1:8099/charges?key=ek_1&ref=ch%2F1%26x"}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if _, err := mustCompile(t, minimal("")).HTTPQuery(in); !errors.Is(err, ErrUnsupported) {
+	if _, err := mustCompile(t, minimalContract("")).HTTPQuery(in); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("got %v", err)
 	}
 }
 
-// A query that does not identify the effect is not sent, because it could prove nothing.
+// A query that does not identify the effect is not sent, because the response could not prove
+// anything about the effect.
 func TestQueryWithoutEffectIdentifierIsNotSent(t *testing.T) {
 	for query, identifies := range map[string]bool{
 		"?id=${provider_ref}": false, "?id=${provider_ref}&key=${idempotency_key}": true, "?key=${idempotency_key}": true, "?order=${payload.account}": true,
 		"?id=${provider_ref == '' ? effect_id : provider_ref}": true, "?id=${payload.account}&ref=${provider_ref}": false,
 	} {
-		c := mustCompile(t, minimal("exposes: [account]\nreconcile:\n  query: {url: \"http://localhost/a"+query+"\"}\n  rules: [{when: response.status == 404, not_found: true}]\n"))
-		in := input(t)
+		c := mustCompile(t, minimalContract("exposes: [account]\nreconcile:\n  query: {url: \"http://localhost/a"+query+"\"}\n  rules: [{when: response.status == 404, not_found: true}]\n"))
+		in := testInput(t)
 		if _, err := c.HTTPQuery(in); (err == nil) != identifies || err != nil && !errors.Is(err, ErrNameless) {
 			t.Errorf("%s: %v", query, err)
 		}
@@ -94,7 +95,7 @@ func TestRenderErrorOmitsValues(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	}
-	if _, err := mustCompile(t, minimal("")).FileWrite(Input{}); !errors.Is(err, ErrUnsupported) {
+	if _, err := mustCompile(t, minimalContract("")).FileWrite(Input{}); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -113,7 +114,7 @@ func TestBody(t *testing.T) {
 		{`{"d": duration("1s")}`, ""},
 	}
 	for _, tc := range cases {
-		c := mustCompile(t, strings.Replace(minimal("secrets: [TOKEN]\n"), "  url:", "  body: "+quoted(tc.body)+"\n  url:", 1))
+		c := mustCompile(t, strings.Replace(minimalContract("secrets: [TOKEN]\n"), "  url:", "  body: "+quoteYAML(tc.body)+"\n  url:", 1))
 		in := Input{Payload: mustPayload(t, `{"n":5,"a":[1,2.5,"x",null,true]}`), EffectID: "01E", IdempotencyKey: "ek_1", Secret: func(string) (string, bool) { return "tok", true }}
 		got, err := c.HTTPSend(in)
 		if string(got.Body) != tc.want || (tc.want == "") != (err != nil) {
@@ -128,7 +129,7 @@ func TestBody(t *testing.T) {
 func TestCheckPrecondition(t *testing.T) {
 	charge := mustCompile(t, chargeText(t))
 	file := mustCompile(t, fileText)
-	none := mustCompile(t, minimal(""))
+	none := mustCompile(t, minimalContract(""))
 	sum := strings.Repeat("0a", 32)
 	cases := []struct {
 		c        *Contract
@@ -193,11 +194,11 @@ func TestPreview(t *testing.T) {
 	if !c.Supports()["preview"] {
 		t.Error("preview is not supported")
 	}
-	call, err := c.HTTPPreview(input(t))
+	call, err := c.HTTPPreview(testInput(t))
 	if err != nil || call.URL != "http://127.0.0.1:8099/accounts/acct_1" || call.Method != "GET" {
 		t.Errorf("got %+v, %v", call, err)
 	}
-	if got, err := c.Show(Response{Status: 200, Body: []byte(`{"balance":7}`)}, input(t)); err != nil || string(got) != `{"balance":7}` {
+	if got, err := c.Show(Response{Status: 200, Body: []byte(`{"balance":7}`)}, testInput(t)); err != nil || string(got) != `{"balance":7}` {
 		t.Errorf("got %s, %v", got, err)
 	}
 	for want, r := range map[string]Response{
@@ -205,17 +206,17 @@ func TestPreview(t *testing.T) {
 		"status 503":  {Status: 503, Body: []byte(`{"balance":7}`)},
 		"larger than": {Status: 200, Body: []byte(`{"balance":"` + strings.Repeat("x", maxPreviewSize) + `"}`)},
 	} {
-		if got, err := c.Show(r, input(t)); err == nil || !strings.Contains(err.Error(), want) {
+		if got, err := c.Show(r, testInput(t)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %s, %v", want, got, err)
 		}
 	}
-	if _, err := mustCompile(t, minimal("")).HTTPPreview(Input{}); !errors.Is(err, ErrUnsupported) {
+	if _, err := mustCompile(t, minimalContract("")).HTTPPreview(Input{}); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestScrub(t *testing.T) {
-	c := mustCompile(t, minimal("secrets: [A, AB, SHORT, NONE]\n"))
+	c := mustCompile(t, minimalContract("secrets: [A, AB, SHORT, NONE]\n"))
 	secret := func(name string) (string, bool) {
 		v, ok := map[string]string{"A": "hunter", "AB": "hunter2", "SHORT": "x"}[name]
 		return v, ok
@@ -234,7 +235,7 @@ func TestPreviewOnlyReads(t *testing.T) {
 	const preview = "preview: {query: {method: METHOD, url: \"http://localhost/charges\"}, show: response.status, guarantees: none, checked_again: all}\n" +
 		"reconcile: {query: {method: METHOD, url: \"http://localhost/charges\"}, rules: [{when: \"true\", not_found: true}]}\n"
 	for method, sent := range map[string]bool{"GET": true, "HEAD": true, "POST": false} {
-		c := mustCompile(t, minimal(strings.ReplaceAll(preview, "METHOD", method)))
+		c := mustCompile(t, minimalContract(strings.ReplaceAll(preview, "METHOD", method)))
 		call, err := c.HTTPPreview(Input{})
 		if sent != (err == nil) || sent && call.Method != method || !sent && (call.URL != "" || !strings.Contains(err.Error(), "POST request was not sent")) {
 			t.Errorf("preview with %s: %+v, %v", method, call, err)

@@ -144,7 +144,7 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 	if r.providerRef != nil {
 		ref, err := r.providerRef.eval(v)
 		if err == nil {
-			out.ProviderRef, err = providerRefOf(ref, scrub)
+			out.ProviderRef, err = toProviderRef(ref, scrub)
 		}
 		if err != nil {
 			return Verdict{Nameless: r.name, Lacks: "provider_ref is not a valid reference"}, false
@@ -156,7 +156,7 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 	}
 	for _, term := range r.cost {
 		value, err := term.program.eval(v)
-		amount, ok := amountOf(value)
+		amount, ok := toAmount(value)
 		if err != nil || !ok {
 			out.CostInvalid = true
 			named.invalidCost(term.unit, value, scrub)
@@ -182,14 +182,14 @@ func (r *rule) readResult(v *scope, scrubber func(limit int) *Scrubber) (result 
 	if err != nil {
 		return nil, r.name + ".result cannot be computed from the response"
 	}
-	native, err := nativeOf(value)
+	native, err := toNative(value)
 	if err != nil {
 		return nil, r.name + ".result is not JSON, or has a number beyond ±(2^53−1)"
 	}
 	if native == nil {
 		return nil, ""
 	}
-	native = scrubber(len(events.CanonicalOf(native))).value(native)
+	native = scrubber(len(events.CanonicalOf(native))).scrubValue(native)
 	if result = events.CanonicalOf(native); len(result) > events.MaxResult {
 		return nil, fmt.Sprintf("%s.result is larger than %d bytes", r.name, events.MaxResult)
 	}

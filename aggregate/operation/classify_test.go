@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-func input(t testing.TB) Input {
+func testInput(t testing.TB) Input {
 	return Input{
 		Payload: mustPayload(t, `{"account":"acct_1","amount":1500}`), Resource: "account/acct_1", EffectID: "01E", IdempotencyKey: "ek_1",
 		Secret: func(name string) (string, bool) { return "s3cr3t-token", name == "CHARGE_TOKEN" },
@@ -56,7 +56,7 @@ func TestClassify(t *testing.T) {
 		{0, ``, `unknown`},
 	}
 	for _, tc := range cases {
-		if got := formatVerdict(c.Classify(Response{Status: tc.status, Body: []byte(tc.body)}, input(t))); got != tc.want {
+		if got := formatVerdict(c.Classify(Response{Status: tc.status, Body: []byte(tc.body)}, testInput(t))); got != tc.want {
 			t.Errorf("%d %.80s:\n got %s\nwant %s", tc.status, tc.body, got, tc.want)
 		}
 	}
@@ -68,7 +68,7 @@ func TestClassifyComputedCost(t *testing.T) {
 		"double(response.json.n) * 1e300": false, "9007199254740991 + response.json.n": false, "response.json.n / 0": false,
 		"0.0 / 0.0": false, "response.json.n": true, "double(response.json.n)": true,
 	} {
-		c := mustCompile(t, minimal("outcomes:\n  - {when: true, outcome: failed, cost: {calls: '"+expression+"'}}\n"))
+		c := mustCompile(t, minimalContract("outcomes:\n  - {when: true, outcome: failed, cost: {calls: '"+expression+"'}}\n"))
 		v, ok := c.Classify(Response{Body: []byte(`{"n":3}`)}, Input{})
 		if !ok || v.CostInvalid == valid || v.Outcome != events.OutcomeFailed {
 			t.Errorf("%s: got %+v, %v", expression, v, ok)
@@ -82,16 +82,16 @@ func TestRuleVariables(t *testing.T) {
 		`payload.account == "acct_1" && resource == "account/acct_1"`, `effect_id == "01E" && idempotency_key == "ek_1"`,
 		`response.json == null`, `response.json.missing == 1 || response.status == 7`, `precondition == null`,
 	} {
-		c := mustCompile(t, minimal("outcomes:\n  - {when: "+quoted(when)+", outcome: partial}\n"))
+		c := mustCompile(t, minimalContract("outcomes:\n  - {when: "+quoteYAML(when)+", outcome: partial}\n"))
 		r := Response{Status: 7, Headers: map[string]string{"x-request": "r1", "x-bad": "\xff"}, Body: []byte("say hello \xff")}
-		if v, ok := c.Classify(r, input(t)); !ok || v.Outcome != events.OutcomePartial || v.Means != "" {
+		if v, ok := c.Classify(r, testInput(t)); !ok || v.Outcome != events.OutcomePartial || v.Means != "" {
 			t.Errorf("%s: got %+v, %v", when, v, ok)
 		}
 	}
 	for _, when := range []string{`response.json.a == 1`, `response.headers["x-none"] == ""`, `response.json`, `response.status / 0 == 1`, `int(response.text) == 1`,
 		`!has(response.json.error)`, `response.json.error != "declined"`} {
-		c := mustCompile(t, minimal("outcomes:\n  - {when: "+quoted(when)+", outcome: succeeded}\n"))
-		if v, ok := c.Classify(Response{Status: 7, Body: []byte("x")}, input(t)); ok {
+		c := mustCompile(t, minimalContract("outcomes:\n  - {when: "+quoteYAML(when)+", outcome: succeeded}\n"))
+		if v, ok := c.Classify(Response{Status: 7, Body: []byte("x")}, testInput(t)); ok {
 			t.Errorf("%s: got %+v, want no match", when, v)
 		}
 	}
@@ -100,7 +100,7 @@ func TestRuleVariables(t *testing.T) {
 // O9: a placeholder is not a provider reference, so the rule does not match. A numeric reference
 // keeps every digit.
 func TestReference(t *testing.T) {
-	c := mustCompile(t, minimal("outcomes:\n  - {when: response.status == 200, outcome: succeeded, provider_ref: response.json.id}\n"+
+	c := mustCompile(t, minimalContract("outcomes:\n  - {when: response.status == 200, outcome: succeeded, provider_ref: response.json.id}\n"+
 		"  - {when: response.json.error == 'card_declined', outcome: failed}\n"))
 	for id, want := range map[string]string{
 		`"ch_1"`: "ch_1", `" é "`: " é ", `"0"`: "0", `7`: "7", `7.0`: "7", `1234567890123456789`: "1234567890123456789", `9007199254740991.0`: "9007199254740991",
@@ -124,7 +124,7 @@ func TestNotFoundNeedsValidResponse(t *testing.T) {
 	for body, notFound := range map[string]bool{
 		`{"items":[]}`: true, `{}`: true, `{"items":[{}]}`: false, `{"items":[{"id":null}]}`: false, `<html>sign in</html>`: false, ``: true,
 	} {
-		if v, ok := c.ClassifyQuery(Response{Status: 200, Body: []byte(body)}, input(t)); ok != notFound || v.NotFound != notFound {
+		if v, ok := c.ClassifyQuery(Response{Status: 200, Body: []byte(body)}, testInput(t)); ok != notFound || v.NotFound != notFound {
 			t.Errorf("%s: got %+v, %v", body, v, ok)
 		}
 	}
@@ -143,7 +143,7 @@ func TestClassifyQuery(t *testing.T) {
 		{500, `{"items":[]}`, `unknown`},
 	}
 	for _, tc := range cases {
-		v, ok := c.ClassifyQuery(Response{Status: tc.status, Body: []byte(tc.body)}, input(t))
+		v, ok := c.ClassifyQuery(Response{Status: tc.status, Body: []byte(tc.body)}, testInput(t))
 		got := formatVerdict(v, ok)
 		if v.NotFound {
 			got = "not found by " + v.Rule
@@ -155,7 +155,7 @@ func TestClassifyQuery(t *testing.T) {
 			t.Errorf("%d %s: got %s, want %s", tc.status, tc.body, got, tc.want)
 		}
 	}
-	if _, ok := mustCompile(t, minimal("")).ClassifyQuery(Response{Status: 200}, Input{}); ok {
+	if _, ok := mustCompile(t, minimalContract("")).ClassifyQuery(Response{Status: 200}, Input{}); ok {
 		t.Error("a contract without rules matched a response")
 	}
 }
@@ -163,17 +163,17 @@ func TestClassifyQuery(t *testing.T) {
 // A rejected resubmission proves nothing about the first request.
 func TestClassifyResubmit(t *testing.T) {
 	c := mustCompile(t, chargeText(t))
-	if v, ok := c.ClassifyResubmit(Response{Status: 400}, input(t)); ok {
+	if v, ok := c.ClassifyResubmit(Response{Status: 400}, testInput(t)); ok {
 		t.Errorf("got %+v", v)
 	}
-	if v, ok := c.ClassifyResubmit(Response{Status: 402}, input(t)); !ok || v.Outcome != events.OutcomeFailed {
+	if v, ok := c.ClassifyResubmit(Response{Status: 402}, testInput(t)); !ok || v.Outcome != events.OutcomeFailed {
 		t.Errorf("got %+v, %v", v, ok)
 	}
-	own := mustCompile(t, edited(t, "resubmit_same_key: false ", "resubmit_same_key: true\n  resubmit_rules: [{when: response.status == 208, outcome: succeeded, means: accepted}]\n"))
-	if v, ok := own.ClassifyResubmit(Response{Status: 208}, input(t)); !ok || v.Rule != "reconcile.resubmit_rules[0]" || v.Means != events.MeansAccepted {
+	own := mustCompile(t, editedContract(t, "resubmit_same_key: false ", "resubmit_same_key: true\n  resubmit_rules: [{when: response.status == 208, outcome: succeeded, means: accepted}]\n"))
+	if v, ok := own.ClassifyResubmit(Response{Status: 208}, testInput(t)); !ok || v.Rule != "reconcile.resubmit_rules[0]" || v.Means != events.MeansAccepted {
 		t.Errorf("got %+v, %v", v, ok)
 	}
-	if v, ok := own.ClassifyResubmit(Response{Status: 402}, input(t)); ok {
+	if v, ok := own.ClassifyResubmit(Response{Status: 402}, testInput(t)); ok {
 		t.Errorf("resubmit_rules fell back to outcomes: %+v", v)
 	}
 }
@@ -184,7 +184,7 @@ func TestExtractedValuesAreBounded(t *testing.T) {
 	for i := range maxUnits {
 		costs = append(costs, fmt.Sprintf("unit%d: response.json.x", i))
 	}
-	c := mustCompile(t, minimal("outcomes:\n  - {when: true, outcome: succeeded, provider_ref: response.json.r, cost: {"+strings.Join(costs, ", ")+"}}\n"))
+	c := mustCompile(t, minimalContract("outcomes:\n  - {when: true, outcome: succeeded, provider_ref: response.json.r, cost: {"+strings.Join(costs, ", ")+"}}\n"))
 	body := fmt.Sprintf(`{"x":%q,"r":%q}`, strings.Repeat("\u0001", maxInvalidCostLen), "r"+strings.Repeat("\u0001", maxProviderRefLen-1))
 	v, ok := c.Classify(Response{Body: []byte(strings.ReplaceAll(body, `\x01`, `\u0001`))}, Input{})
 	if !ok || !v.CostInvalid || len(v.Named) > maxExtractedBytes {

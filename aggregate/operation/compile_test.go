@@ -21,8 +21,8 @@ func chargeText(t testing.TB) string {
 	return string(b)
 }
 
-// edited returns the example contract with one substring replaced.
-func edited(t testing.TB, before, after string) string {
+// editedContract returns the example contract with one substring replaced.
+func editedContract(t testing.TB, before, after string) string {
 	t.Helper()
 	text := chargeText(t)
 	if strings.Count(text, before) != 1 {
@@ -98,7 +98,7 @@ func TestDigest(t *testing.T) {
 }
 
 func TestDefaults(t *testing.T) {
-	c := mustCompile(t, minimal(""))
+	c := mustCompile(t, minimalContract(""))
 	if c.Expires != DefaultExpires || c.Timeout != DefaultTimeout || c.Concurrency != DefaultConcurrency || c.Payload != PayloadPlain {
 		t.Errorf("got %s %s %d %s", c.Expires, c.Timeout, c.Concurrency, c.Payload)
 	}
@@ -112,8 +112,8 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// minimal returns the smallest valid contract, followed by more.
-func minimal(more string) string {
+// minimalContract returns the source of the smallest valid contract, with `more` appended.
+func minimalContract(more string) string {
 	return "name: ping\nversion: 1\ninput: {type: object}\nresource: ping\nadapter:\n  kind: http\n  method: POST\n  url: http://localhost/ping\n" + more
 }
 
@@ -248,7 +248,7 @@ func TestCompileErrors(t *testing.T) {
 	}
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
-			fault := onlyFault(t, edited(t, tc.before, tc.after))
+			fault := onlyFault(t, editedContract(t, tc.before, tc.after))
 			if fault.Line != tc.line || fault.Key != tc.key || !strings.Contains(fault.Message, tc.want) || fault.File != "charge.yaml" {
 				t.Errorf("got  %s\nwant line %d, key %s: …%s…", fault, tc.line, tc.key, tc.want)
 			}
@@ -298,15 +298,15 @@ func TestCompileErrorsForOtherKinds(t *testing.T) {
 		{"file outcomes", file + "  path: a\noutcomes: []\n", 9, "outcomes", "not allowed"},
 		{"file header", file + "  path: a\nprecondition: {header: If-Match, from: precondition.x}\n", 9, "precondition.header", "unknown key"},
 		{"file idempotency", file + "  path: a\nidempotency: {scope: a}\n", 9, "idempotency", "not support idempotency"},
-		{"resubmission uncovered", minimal("idempotency: {scope: a, retention: 1h, concurrent: true}\nreconcile: {resubmit_same_key: true}\n"), 10, "reconcile.resubmit_same_key", "mismatch_rejected"},
-		{"resubmission without retention", minimal("idempotency: {scope: a, concurrent: true, mismatch_rejected: true}\nreconcile: {resubmit_same_key: true}\n"), 10, "reconcile.resubmit_same_key", "retention"},
-		{"resubmission without idempotency", minimal("reconcile: {resubmit_same_key: true}\n"), 9, "reconcile.resubmit_same_key", "idempotency"},
-		{"rules without query", minimal("reconcile: {rules: [{when: true, not_found: true}]}\n"), 9, "reconcile.rules", "query"},
-		{"query without rules", minimal("reconcile:\n  query: {url: \"http://localhost/\"}\n"), 9, "reconcile.rules", "missing"},
-		{"auto without query", minimal("reconcile: {auto: true}\n"), 9, "reconcile.auto", "query"},
-		{"conclusive without query", minimal("reconcile: {not_found_is_conclusive: true}\n"), 9, "reconcile.not_found_is_conclusive", "query"},
-		{"preview without checked_again", minimal("preview: {query: {url: \"http://localhost/\"}, show: response.json, guarantees: none}\n"), 9, "preview.checked_again", "missing"},
-		{"two documents", minimal("---\nname: x\n"), 10, "", "second document"},
+		{"resubmission uncovered", minimalContract("idempotency: {scope: a, retention: 1h, concurrent: true}\nreconcile: {resubmit_same_key: true}\n"), 10, "reconcile.resubmit_same_key", "mismatch_rejected"},
+		{"resubmission without retention", minimalContract("idempotency: {scope: a, concurrent: true, mismatch_rejected: true}\nreconcile: {resubmit_same_key: true}\n"), 10, "reconcile.resubmit_same_key", "retention"},
+		{"resubmission without idempotency", minimalContract("reconcile: {resubmit_same_key: true}\n"), 9, "reconcile.resubmit_same_key", "idempotency"},
+		{"rules without query", minimalContract("reconcile: {rules: [{when: true, not_found: true}]}\n"), 9, "reconcile.rules", "query"},
+		{"query without rules", minimalContract("reconcile:\n  query: {url: \"http://localhost/\"}\n"), 9, "reconcile.rules", "missing"},
+		{"auto without query", minimalContract("reconcile: {auto: true}\n"), 9, "reconcile.auto", "query"},
+		{"conclusive without query", minimalContract("reconcile: {not_found_is_conclusive: true}\n"), 9, "reconcile.not_found_is_conclusive", "query"},
+		{"preview without checked_again", minimalContract("preview: {query: {url: \"http://localhost/\"}, show: response.json, guarantees: none}\n"), 9, "preview.checked_again", "missing"},
+		{"two documents", minimalContract("---\nname: x\n"), 10, "", "second document"},
 		{"empty file", "# nothing\n", 1, "", "no contract"},
 		{"list", "- a\n", 1, "", "must be a mapping"},
 		{"not UTF-8", "name: \xff\n", 1, "", "UTF-8"},
@@ -332,11 +332,11 @@ func TestErrorsIdentifyLookalikeCharacters(t *testing.T) {
 		"cost:\n\tcalls: '1'\n":                       "indent YAML with spaces",
 		"```\n":                                       "Markdown code fence",
 	} {
-		if _, err := Propose("x.yaml", []byte(minimal(more))); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Propose("x.yaml", []byte(minimalContract(more))); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", more, err)
 		}
 	}
-	if _, err := Compile("x.yaml", []byte(minimal("description: “Ping”\n"))); err != nil {
+	if _, err := Compile("x.yaml", []byte(minimalContract("description: “Ping”\n"))); err != nil {
 		t.Errorf("as a registered contract: %v", err)
 	}
 }
@@ -346,8 +346,8 @@ func TestErrorsIdentifyLookalikeCharacters(t *testing.T) {
 func TestFalseLineBreakInComment(t *testing.T) {
 	for _, end := range []string{"\v", "\f", "\u0085", "\u2028", "\u2029"} {
 		for _, text := range []string{
-			minimal("# plain" + end + "payload: protected\n"),
-			minimal("outcomes: [{outcome: failed, when: \"true // never" + strings.NewReplacer("\v", `\v`, "\f", `\f`).Replace(end) + "&& false\"}]\n"),
+			minimalContract("# plain" + end + "payload: protected\n"),
+			minimalContract("outcomes: [{outcome: failed, when: \"true // never" + strings.NewReplacer("\v", `\v`, "\f", `\f`).Replace(end) + "&& false\"}]\n"),
 		} {
 			if _, err := Propose("x.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), "does not end this comment") {
 				t.Errorf("%q: %v", end, err)
@@ -358,27 +358,27 @@ func TestFalseLineBreakInComment(t *testing.T) {
 		}
 	}
 	for _, end := range []string{"\r", "\r\n"} {
-		c, err := Propose("x.yaml", []byte("\ufeff"+strings.ReplaceAll(minimal("# plain\npayload: protected\n"), "\n", end)))
+		c, err := Propose("x.yaml", []byte("\ufeff"+strings.ReplaceAll(minimalContract("# plain\npayload: protected\n"), "\n", end)))
 		if err != nil || c.Payload != PayloadProtected {
 			t.Errorf("%q: %+v, %v", end, c, err)
 		}
 	}
 }
 
-// A proposed preview cannot read the binding, which does not exist yet. A registered contract still
-// compiles (O1).
+// A proposed contract's preview cannot read the binding, because the preview runs before the
+// binding exists. A registered contract that does so still compiles (O1).
 func TestProposedPreview(t *testing.T) {
 	preview := "preview: {query: {url: \"http://localhost/${resource}\"}, show: response.json, guarantees: none, checked_again: all}\n"
-	if _, err := Propose("charge.yaml", []byte(minimal(preview))); err != nil {
+	if _, err := Propose("charge.yaml", []byte(minimalContract(preview))); err != nil {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct{ before, after, key, want string }{
 		{"${resource}", "?key=${idempotency_key}", "preview.query.url", "undeclared"},
 		{"response.json", "effect_id", "preview.show", "undeclared"},
-		{"none", strings.Repeat("x", maxExplanation+1), "preview.guarantees", "longer"},
+		{"none", strings.Repeat("x", maxExplanationBytes+1), "preview.guarantees", "longer"},
 		{"query: {", "query: {method: POST, ", "preview.query.method", "GET, HEAD"},
 	} {
-		text := []byte(minimal(strings.Replace(preview, tc.before, tc.after, 1)))
+		text := []byte(minimalContract(strings.Replace(preview, tc.before, tc.after, 1)))
 		_, err := Propose("charge.yaml", text)
 		var faults Faults
 		if !errors.As(err, &faults) || len(faults) != 1 || faults[0].Line != 9 || faults[0].Key != tc.key || !strings.Contains(faults[0].Message, tc.want) {
@@ -392,7 +392,7 @@ func TestProposedPreview(t *testing.T) {
 
 // O2: all errors are reported together, in source order.
 func TestAllErrorsAreReportedTogether(t *testing.T) {
-	text := edited(t, "version: 1", "version: one")
+	text := editedContract(t, "version: 1", "version: one")
 	text = strings.Replace(text, "timeout: 2s", "timeout: soon", 1)
 	text = strings.Replace(text, "method: POST", "method: SEND", 1)
 	text = strings.Replace(text, "response.status == 402", "response.status = 402", 1)
@@ -415,7 +415,7 @@ func TestAllErrorsAreReportedTogether(t *testing.T) {
 
 func FuzzCompile(f *testing.F) {
 	f.Add(chargeText(f))
-	f.Add(minimal("reconcile: {resubmit_same_key: true}\n"))
+	f.Add(minimalContract("reconcile: {resubmit_same_key: true}\n"))
 	f.Add("a: [")
 	f.Add("? a\n: b")
 	f.Fuzz(func(t *testing.T, text string) {

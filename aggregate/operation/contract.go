@@ -286,7 +286,7 @@ func (c *compiler) contract(root *node) *Contract {
 	if n := s.get("payload"); n != nil {
 		out.Payload = c.oneOf(n, PayloadPlain, PayloadProtected)
 	}
-	if out.graph, out.Input = c.input(s.need("input")); out.graph != nil {
+	if out.graph, out.Input = c.compileInputSchema(s.need("input")); out.graph != nil {
 		out.schema = out.graph.root
 	}
 	c.inputSchema = s.get("input")

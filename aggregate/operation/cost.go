@@ -69,7 +69,7 @@ func (c *Contract) Bound(p Payload) (events.Amounts, error) {
 		if err != nil {
 			return nil, fmt.Errorf("cost.%s: %w: the expression cannot be evaluated", term.unit, ErrUnbounded)
 		}
-		amount, ok := amountOf(value)
+		amount, ok := toAmount(value)
 		if !ok {
 			return nil, fmt.Errorf("cost.%s: %w: not an integer from 0 to 2^53-1", term.unit, ErrUnbounded)
 		}

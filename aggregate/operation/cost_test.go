@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// O5: a bound is an integer from 0 to 2^53−1. Otherwise the error includes the unit but not the
-// value.
+// O5: a cost bound must be an integer from 0 to 2^53−1. The error for any other value includes the
+// unit but not the value.
 func TestBound(t *testing.T) {
 	const refused = -1
 	cases := []struct {
@@ -64,7 +64,7 @@ func TestBound(t *testing.T) {
 	}
 	for _, tc := range cases {
 		t.Run(tc.expression+" of "+tc.payload, func(t *testing.T) {
-			c := mustCompile(t, minimal(fmt.Sprintf("cost: {usd_cents: %s}\n", quoted(tc.expression))))
+			c := mustCompile(t, minimalContract(fmt.Sprintf("cost: {usd_cents: %s}\n", quoteYAML(tc.expression))))
 			got, err := c.Bound(mustPayload(t, tc.payload))
 			if tc.want == refused {
 				if !errors.Is(err, ErrUnbounded) || !strings.HasPrefix(err.Error(), "cost.usd_cents: ") {
@@ -79,13 +79,13 @@ func TestBound(t *testing.T) {
 	}
 }
 
-// quoted returns an expression as a single-quoted YAML string.
-func quoted(expression string) string {
+// quoteYAML returns an expression as a single-quoted YAML string.
+func quoteYAML(expression string) string {
 	return "'" + strings.ReplaceAll(expression, "'", "''") + "'"
 }
 
 func TestBoundWithSeveralUnits(t *testing.T) {
-	c := mustCompile(t, minimal("cost: {usd_cents: payload.a, calls: 1}\n"))
+	c := mustCompile(t, minimalContract("cost: {usd_cents: payload.a, calls: 1}\n"))
 	if got := fmt.Sprint(c.Units); got != "[calls usd_cents]" {
 		t.Errorf("units %s", got)
 	}
@@ -112,7 +112,7 @@ func TestEvaluationIsBounded(t *testing.T) {
 		`size(payload.items.map(i, payload.text.upperAscii() + payload.text.lowerAscii()))`,
 		`size("%s%s%s%s%s%s%s%s".format([payload.text, payload.text, payload.text, payload.text, payload.text, payload.text, payload.items, payload.items]).split("").map(x, payload.items))`,
 	} {
-		c := mustCompile(t, minimal("cost: {usd_cents: "+quoted(expression)+"}\n"))
+		c := mustCompile(t, minimalContract("cost: {usd_cents: "+quoteYAML(expression)+"}\n"))
 		if got, err := c.Bound(p); !errors.Is(err, ErrUnbounded) {
 			t.Errorf("%s: got %v, %v; want ErrUnbounded", expression, got, err)
 		}
@@ -126,7 +126,7 @@ func TestMapsAreOrdered(t *testing.T) {
 	nested := `[{"h": 1, "b": 1, "d": 1, "a": 1, "g": 1, "c": 1, "f": 1, "e": 1}].map(m, m.map(k, k).join(""))[0]`
 	mixed := `{"b": 1, 2: 1, "a": 1, 1: 1, true: 1}.map(k, string(k)).join("")`
 	for expression, want := range map[string]string{given: "abcdefgh", written: "abcdefgh", nested: "abcdefgh", mixed: "true12ab"} {
-		c := mustCompile(t, "name: x\nversion: 1\ninput: {}\nresource: x\nadapter: {kind: file, root: /srv, path: a, content: "+quoted(expression)+"}\n")
+		c := mustCompile(t, "name: x\nversion: 1\ninput: {}\nresource: x\nadapter: {kind: file, root: /srv, path: a, content: "+quoteYAML(expression)+"}\n")
 		for range 50 {
 			p := mustPayload(t, `{"m": {"h": 1, "b": 1, "d": 1, "a": 1, "g": 1, "c": 1, "f": 1, "e": 1}}`)
 			got, err := c.FileWrite(Input{Payload: p})

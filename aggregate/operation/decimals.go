@@ -117,7 +117,7 @@ func memberSchemas(of []*jsonschema.Schema, name string) (out []*jsonschema.Sche
 func decimalToString() cel.EnvOption {
 	return cel.Function(overloads.TypeConvertString, cel.Overload(overloads.DoubleToString, []*cel.Type{cel.DoubleType}, cel.StringType,
 		cel.UnaryBinding(func(v ref.Val) ref.Val {
-			text, err := textOf(v)
+			text, err := toTemplateText(v)
 			if err != nil {
 				return types.WrapErr(err)
 			}

@@ -22,11 +22,11 @@ const (
 	maxDepth      = 48       // nesting of mappings and lists
 )
 
-// A shape is the JSON type of a node.
-type shape uint8
+// A nodeKind is the JSON type of a node.
+type nodeKind uint8
 
 const (
-	null shape = iota
+	null nodeKind = iota
 	text
 	integer
 	double
@@ -35,14 +35,14 @@ const (
 	object
 )
 
-var shapeNames = [...]string{null: "nothing", text: "a string", integer: "an integer", double: "a number", boolean: "true or false", list: "a list", object: "a mapping"}
+var nodeKindNames = [...]string{null: "nothing", text: "a string", integer: "an integer", double: "a number", boolean: "true or false", list: "a list", object: "a mapping"}
 
-func (s shape) String() string { return shapeNames[s] }
+func (s nodeKind) String() string { return nodeKindNames[s] }
 
 // A node is a value in the YAML document, together with its source position. A mapping uses the
 // position of its key, so that errors about missing fields point at the key.
 type node struct {
-	shape        shape
+	shape        nodeKind
 	line, column int
 	key          string // path from the root
 	text         string // scalars only: the source text, with quotes and escapes resolved

@@ -28,9 +28,9 @@ type envKey struct {
 var timeZoneFunctions = []string{"getFullYear", "getMonth", "getDayOfYear", "getDate", "getDayOfMonth", "getDayOfWeek",
 	"getHours", "getMinutes", "getSeconds", "getMilliseconds"}
 
-// libraries contains the base CEL environment, with its functions and expression limits, for each
+// baseEnvs contains the base CEL environment, with its functions and expression limits, for each
 // log format starting at format 1.
-var libraries = [...]func() *cel.Env{
+var baseEnvs = [...]func() *cel.Env{
 	sync.OnceValue(func() *cel.Env { return newBaseEnv(1) }),
 	sync.OnceValue(func() *cel.Env { return newBaseEnv(2) }),
 	sync.OnceValue(func() *cel.Env { return newBaseEnv(3) }),
@@ -51,9 +51,9 @@ func newBaseEnv(format int) *cel.Env {
 		arithmeticOperators(exact),
 		ext.Strings(ext.StringsVersion(4)),
 		cel.CrossTypeNumericComparisons(true),
-		cel.ParserExpressionSizeLimit(maxExpression),
+		cel.ParserExpressionSizeLimit(maxExpressionLen),
 		cel.ParserRecursionLimit(maxNesting),
-		cel.RegexProgramSizeLimit(maxRegexp),
+		cel.RegexProgramSizeLimit(maxRegexpSize),
 	}
 	if exact {
 		subset.AddExcludedFunctions(env.NewFunction(overloads.TypeConvertString, env.NewOverload(overloads.DoubleToString, nil, nil)))
@@ -63,12 +63,12 @@ func newBaseEnv(format int) *cel.Env {
 		opts = append(opts, format3Library()...)
 	}
 	e, err := cel.NewCustomEnv(opts...)
-	return must(e, err)
+	return mustEnv(e, err)
 }
 
 // environment returns the environment that declares the variables in s, except for secrets.
 func environment(s varSet, format int) *cel.Env {
-	key := envKey{s, min(max(format, 1), len(libraries))}
+	key := envKey{s, min(max(format, 1), len(baseEnvs))}
 	if e, ok := environments.Load(key); ok {
 		return e.(*cel.Env)
 	}
@@ -101,8 +101,8 @@ func environment(s varSet, format int) *cel.Env {
 	if key.format >= 2 && s&(varResponse|varRequest) != 0 {
 		opts = append(opts, cel.EnableErrorOnBadPresenceTest(true))
 	}
-	e, err := libraries[key.format-1]().Extend(opts...)
-	built, _ := environments.LoadOrStore(key, must(e, err))
+	e, err := baseEnvs[key.format-1]().Extend(opts...)
+	built, _ := environments.LoadOrStore(key, mustEnv(e, err))
 	return built.(*cel.Env)
 }
 
@@ -114,10 +114,10 @@ func withSecrets(e *cel.Env, names []string) *cel.Env {
 		opts[i] = cel.Variable("secret."+name, cel.StringType)
 	}
 	extended, err := e.Extend(opts...)
-	return must(extended, err)
+	return mustEnv(extended, err)
 }
 
-func must(e *cel.Env, err error) *cel.Env {
+func mustEnv(e *cel.Env, err error) *cel.Env {
 	if err != nil {
 		panic(fmt.Sprintf("operation: CEL environment: %v", err)) // programming error
 	}

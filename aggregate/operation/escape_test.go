@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// injections are values that try to change the structure around them.
+// injections are values that attempt to alter the structure of the surrounding request.
 var injections = []string{
 	"a", "a/b", "../../admin", "..", ".", "", "%2e%2e", "%2f", "a?x=1", "a#b", "a&key=other", "a=b", "@evil.example", ":80", "//evil.example/",
 	"a\r\nX-Evil: 1", "a\nb", "a\x00b", "a\\b", "a b", "a;b", "ä", "\u202egnp", "\u200b", "\ufeff", "${payload.account}", "a+b", "'\"", "a\u0085b", "\x7f",

@@ -10,7 +10,7 @@ func TestAbortedRuleDoesNotShowAbsence(t *testing.T) {
 	items := strings.Repeat(`{"key":"ek_2"},`, maxEvalCost/4)
 	response := Response{Status: 200, Body: []byte(`{"data":[` + items + `{"key":"ek_1"}]}`)}
 	for _, conclusion := range []string{"not_found: true", "outcome: no_effect"} {
-		c := mustPropose(t, post("", `reconcile:
+		c := mustPropose(t, postContract("", `reconcile:
   query: {url: https://api.example/list}
   rules:
     - {when: "response.json.data.exists(x, x.key == idempotency_key)", outcome: succeeded}

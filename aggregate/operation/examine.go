@@ -157,7 +157,7 @@ func (x *examiner) checkTarget(s sample) {
 		value, err := term.program.eval(v)
 		if err != nil {
 			x.reportDoubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
-		} else if _, ok := amountOf(value); !ok {
+		} else if _, ok := toAmount(value); !ok {
 			x.reportDoubt(key, "not an integer from 0 to 2^53−1 "+s.describe(), "round it up, as in int(payload.amount * 100 + "+
 				"0.999), or make the input schema stricter", false)
 		}
@@ -253,7 +253,7 @@ func (x *examiner) checkRequests(s sample) {
 	}
 }
 
-func readsOf(sources ...string) *readSet {
+func newReadSet(sources ...string) *readSet {
 	r := &readSet{equals: map[string][]any{}, loopVars: map[string][]any{}, hints: map[string]any{}, absent: map[string]bool{}}
 	for _, source := range sources {
 		r.addSource(source)
@@ -363,7 +363,7 @@ func (x *examiner) scopeFor(s sample, a Response) *scope {
 func (c *Contract) withSampleReferences(p Payload) Payload {
 	values := events.References{}
 	for _, r := range c.References(c.Exposed(p)) {
-		result := readsOf(c.sampled...).sampleValue(int64(20), "references", r.Field, "result")
+		result := newReadSet(c.sampled...).sampleValue(int64(20), "references", r.Field, "result")
 		values[r.Field] = events.Reference{EffectID: r.Effect, ProviderRef: "ref-0", Result: events.CanonicalOf(result)}
 	}
 	return p.WithReferences(values)

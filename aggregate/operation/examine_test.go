@@ -24,7 +24,7 @@ func examineText(t *testing.T, text string) (Examination, string) {
 	return x, strings.Join(lines, "\n")
 }
 
-// A contract whose expressions work for every valid input has no doubts.
+// Examine reports no problems for a contract whose expressions work for every valid input.
 func TestExamineValidContracts(t *testing.T) {
 	for name, text := range map[string]string{
 		"erase": strings.NewReplacer("{type: string}", "{type: string, minLength: 1}", "status == 404", "status == 400").Replace(eraseContract),
@@ -110,7 +110,8 @@ outcomes:
 	}
 }
 
-// A no_effect rule gets a warning if it matches a status that services also return while they act.
+// A no_effect rule gets a warning if it matches a status that a service may also return after it
+// has started to act.
 func TestWarnAboutAmbiguousStatuses(t *testing.T) {
 	for when, want := range map[string]string{
 		"response.status >= 400 && response.status < 500": "matches status 408", "response.status in [400, 409]": "matches status 409", "response.status != 200": "matches status 408",

@@ -7,8 +7,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A program that only echoes its input also exits with 0, so its success counts as accepted unless
-// the contract sets adapter.guarantees. This also applies to registered contracts.
+// A program that only echoes its input also exits with status 0, so a program's success counts only
+// as accepted unless the contract sets adapter.guarantees. The same rule applies to registered
+// contracts.
 func TestExecSuccessIsOnlyAccepted(t *testing.T) {
 	text := func(guarantees, means string) string {
 		return "name: job\nversion: 1\ninput: {type: object}\nresource: job\nadapter:\n  kind: exec\n  argv: [/usr/bin/job]\n  sha256: " +
@@ -18,7 +19,7 @@ func TestExecSuccessIsOnlyAccepted(t *testing.T) {
 	for _, c := range []struct {
 		guarantees, means string
 		want              events.Means
-		refused           bool // as a proposal
+		refused           bool // whether the contract is refused when proposed
 	}{
 		{"", "", events.MeansAccepted, false},
 		{"", ", means: accepted", events.MeansAccepted, false},

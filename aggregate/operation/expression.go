@@ -16,18 +16,18 @@ import (
 
 // Limits that apply to each expression and each evaluation (O7).
 const (
-	maxExpression       = 4096    // code points
+	maxExpressionLen    = 4096    // code points
 	maxNesting          = 64      // nesting depth
 	maxEvalCost         = 100_000 // CEL cost units
 	maxEvalMemory       = 8 << 20 // bytes
-	maxRegexp           = 2000    // size of a compiled regular expression
+	maxRegexpSize       = 2000    // size of a compiled regular expression
 	maxRepeatedConstant = 64      // bytes in a constant that `replace` or `join` repeats
 )
 
-// deepSizes measures values for the memory limit in log format 3 and later. Earlier formats keep
-// CEL's default calculator (O11), which treats any value that is nested more than five levels deep
-// as too large.
-var deepSizes = types.NewSizeCalculator(types.SizeCalculatorMaxDepth(events.MaxDepth + maxNesting))
+// deepSizeCalculator measures values for the memory limit in log format 3 and later. Earlier
+// formats keep CEL's default calculator (O11), which treats any value that is nested more than five
+// levels deep as too large.
+var deepSizeCalculator = types.NewSizeCalculator(types.SizeCalculatorMaxDepth(events.MaxDepth + maxNesting))
 
 // A varSet is the set of variables that an expression may use.
 type varSet uint16
@@ -119,7 +119,7 @@ func (l *language) compile(source string, s varSet, results ...types.Kind) (*pro
 	if err != nil {
 		return nil, err
 	}
-	if err := l.noteReferences(p.uses); err != nil {
+	if err := l.recordReferenceUses(p.uses); err != nil {
 		return nil, err
 	}
 	if p.reads("precondition") || p.reads("references") {
@@ -138,7 +138,7 @@ func (l *language) compile(source string, s varSet, results ...types.Kind) (*pro
 	options := []cel.ProgramOption{cel.CostLimit(maxEvalCost), cel.MemoryLimit(maxEvalMemory),
 		cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(orderLiterals)}
 	if l.format >= 3 {
-		options = append(options, cel.MemoryTracking(types.MemoryTrackerSizeCalculator(deepSizes)))
+		options = append(options, cel.MemoryTracking(types.MemoryTrackerSizeCalculator(deepSizeCalculator)))
 	}
 	p.Program, err = e.Program(checked, options...)
 	if err != nil {
@@ -152,7 +152,7 @@ func (l *language) compile(source string, s varSet, results ...types.Kind) (*pro
 func findFalseLineBreak(source string) (by string) {
 	for i := 0; i < len(source); i++ {
 		if c := source[i]; c == '"' || c == '\'' {
-			i += max(0, stringLength(source[i:], hasRawPrefix(source[:i]))-1)
+			i += max(0, stringLiteralLen(source[i:], hasRawPrefix(source[:i]))-1)
 		} else if strings.HasPrefix(source[i:], "//") {
 			comment, _, _ := strings.Cut(source[i:], "\n")
 			if by := events.Swallowed(comment); by != "" {

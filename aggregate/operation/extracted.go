@@ -39,7 +39,7 @@ func (n *extractedValues) cost(unit events.Unit, value any) {
 
 // invalidCost records an invalid cost value as a string.
 func (n *extractedValues) invalidCost(unit events.Unit, value ref.Val, scrub func(string) string) {
-	text, err := textOf(value)
+	text, err := toTemplateText(value)
 	if text = scrub(text); err != nil || len(text) > maxInvalidCostLen {
 		n.cost(unit, nil)
 		return
@@ -62,10 +62,10 @@ func (n *extractedValues) raw() events.Raw {
 
 var errInvalidProviderRef = errors.New("not a reference")
 
-// providerRefOf converts v to the service's identifier for the effect. A valid identifier is a
+// toProviderRef converts v to the service's identifier for the effect. A valid identifier is a
 // string that contains a letter or digit, or a positive integer that is represented exactly.
 // Placeholders such as null, "", 0 and false are invalid. An identifier is never truncated.
-func providerRefOf(v ref.Val, scrub func(string) string) (string, error) {
+func toProviderRef(v ref.Val, scrub func(string) string) (string, error) {
 	out := ""
 	switch v := v.(type) {
 	case types.String:
@@ -75,7 +75,7 @@ func providerRefOf(v ref.Val, scrub func(string) string) (string, error) {
 			out = strconv.FormatInt(int64(v), 10)
 		}
 	case types.Uint, types.Double: // 7.0 becomes 7; a double beyond 2^53 is ambiguous
-		if n, ok := amountOf(v); ok && n >= 1 {
+		if n, ok := toAmount(v); ok && n >= 1 {
 			out = strconv.FormatInt(n, 10)
 		}
 	}

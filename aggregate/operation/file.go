@@ -60,12 +60,12 @@ func (f *fileWrite) render(v *scope) ([]byte, error) {
 	case types.Bytes:
 		out = value
 	default:
-		if out, err = jsonOf(value); err != nil {
+		if out, err = toCanonicalJSON(value); err != nil {
 			return nil, err
 		}
 	}
-	if len(out) > maxBody {
-		return nil, fmt.Errorf("longer than %d bytes", maxBody)
+	if len(out) > maxBodyBytes {
+		return nil, fmt.Errorf("longer than %d bytes", maxBodyBytes)
 	}
 	return out, nil
 }

@@ -65,7 +65,7 @@ func (f *formEncoder) add(name string, value any, inList bool) error {
 		f.out = append(f.out, '&')
 	}
 	// Check the size as the body grows, because a long name is repeated for every nested item.
-	if f.out = append(f.out, name+"="+url.QueryEscape(text)...); len(f.out) > maxBody {
+	if f.out = append(f.out, name+"="+url.QueryEscape(text)...); len(f.out) > maxBodyBytes {
 		return errBodyTooLong
 	}
 	return nil

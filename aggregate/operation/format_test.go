@@ -90,7 +90,8 @@ func TestEncodedContent(t *testing.T) {
 	}
 }
 
-// A keyword without effect is an error in a proposal, but not in a registered contract (O2).
+// An ineffective schema keyword is an error in a proposed contract, but not in a registered
+// contract (O2).
 func TestProposeRejectsIneffectiveKeywords(t *testing.T) {
 	for schema, want := range map[string]string{
 		"{type: string, format: emial}":                                  `input.properties.v.format: "emial" is not supported; expected one of date, date-time`,

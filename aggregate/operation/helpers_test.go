@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// post returns a contract whose adapter has the given extra lines, which start at line 9, followed
-// by more top-level keys.
-func post(adapter, more string) string {
-	text := strings.Replace(minimal(""), "http://localhost/ping", "https://api.example/ping", 1)
+// postContract returns the source of a POST contract. The `adapter` lines are inserted into the
+// adapter at line 9, and `more` is appended at the top level.
+func postContract(adapter, more string) string {
+	text := strings.Replace(minimalContract(""), "http://localhost/ping", "https://api.example/ping", 1)
 	for line := range strings.Lines(adapter) {
 		text += "  " + strings.TrimSuffix(line, "\n") + "\n"
 	}
@@ -31,8 +31,8 @@ func inputWith(t testing.TB, payload string) Input {
 		Secret: func(name string) (string, bool) { return "value-of-" + name, true }}
 }
 
-// wantFault checks that text has exactly one error, and that its "LINE KEY: …" form starts with
-// want.
+// wantFault checks that compiling text produces exactly one error, and that the error, formatted as
+// "LINE KEY: …", starts with `want`.
 func wantFault(t *testing.T, text, want string) {
 	t.Helper()
 	f := onlyFault(t, text)

@@ -60,7 +60,7 @@ func (c *compiler) mcp(n *node, top section, l *language) *MCP {
 	default:
 		c.stdioServer(out, c.section(n, append(keys, "command", "dir", "env", "secrets_in")...), top, l)
 	}
-	out.Tool = c.str(c.need(n, "tool"))
+	out.Tool = c.str(c.requiredField(n, "tool"))
 	out.SchemaSHA256 = events.Digest(c.str(n.get("schema_sha256")))
 	if out.SchemaSHA256 != "" && !isDigest(string(out.SchemaSHA256)) {
 		c.errorf(n.get("schema_sha256"), "must be 64 lower-case hexadecimal characters")

@@ -7,13 +7,14 @@ import (
 	"testing"
 )
 
-// tool returns a contract whose adapter is on line 6, followed by more top-level keys.
-func tool(adapter, more string) string {
+// toolContract returns the source of an MCP contract with the given adapter on line 6, and with
+// `more` appended at the top level.
+func toolContract(adapter, more string) string {
 	return "name: move\nversion: 1\ninput: {}\nresource: files\nexposes: [a, b]\nadapter: {kind: mcp, tool: move, " + adapter + "}\n" + more
 }
 
 func TestToolCall(t *testing.T) {
-	c := mustPropose(t, tool(`command: [/bin/server, -v], env: {MODE: fast}, secrets_in: env`, "secrets: [TOKEN]\n"))
+	c := mustPropose(t, toolContract(`command: [/bin/server, -v], env: {MODE: fast}, secrets_in: env`, "secrets: [TOKEN]\n"))
 	call, err := c.ToolCall(inputWith(t, `{"a":1}`))
 	if err != nil || string(call.Arguments) != `{"a":1}` || !slices.Equal(call.SecretEnv, []string{"TOKEN=value-of-TOKEN"}) || call.Endpoint != nil {
 		t.Errorf("stdio: %+v, %v", call, err)
@@ -25,7 +26,7 @@ func TestToolCall(t *testing.T) {
 		t.Errorf("format %d; binds its secrets: %t", c.MinFormat(), c.ShowsSecrets())
 	}
 
-	c = mustPropose(t, tool(`url: "https://tools.example/mcp", headers: {X-Key: "${secret.KEY}"}, auth: {kind: basic, user: USER}, `+
+	c = mustPropose(t, toolContract(`url: "https://tools.example/mcp", headers: {X-Key: "${secret.KEY}"}, auth: {kind: basic, user: USER}, `+
 		`body: '{"key": idempotency_key, "pin": secret.PIN}'`, "secrets: [KEY, PIN, USER]\n"))
 	call, err = c.ToolCall(inputWith(t, `{}`))
 	if err != nil || string(call.Arguments) != `{"key":"ek_1","pin":"value-of-PIN"}` || call.Endpoint.Body != nil ||
@@ -40,18 +41,18 @@ func TestToolCall(t *testing.T) {
 func TestMCPFaults(t *testing.T) {
 	const stdio = "command: [/bin/server]"
 	for text, want := range map[string]string{
-		tool(stdio+`, url: "http://localhost/mcp"`, ""):                               "6 adapter: must have either",
-		tool("command: [server]", ""):                                                 "6 adapter.command: the first item",
-		tool(`command: [/bin/server, "${secret.KEY}"]`, ""):                           "6 adapter.command[1]: this value is literal",
-		tool(stdio+", schema_sha256: abc", ""):                                        "6 adapter.schema_sha256: must be 64",
-		tool(stdio+", auth: none", ""):                                                "6 adapter.auth: unknown key",
-		tool(`url: "http://localhost/${payload.a}"`, ""):                              "6 adapter.url: ",
-		tool(`url: "http://localhost/", headers: {Mcp-Name: "x"}`, ""):                "6 adapter.headers.Mcp-Name: ",
-		tool(stdio, "read_only: true\ncost: {}\npause_after_unknown: 3\n"):            "7 read_only: cannot be combined with pause_after_unknown",
-		tool(stdio, "read_only: true\n"):                                              "7 read_only: requires",
-		tool(stdio, "read_only: true\ncost: {calls: 1}\n"):                            "7 read_only: requires",
-		tool(stdio, "read_only: true\ncost: {}\nunique: {key: \"k/${payload.a}\"}\n"): "7 read_only: cannot be combined with \"unique\"",
-		tool(stdio, "reconcile: {not_found_is_conclusive: true, query: {url: \"http://localhost/\"}, rules: [{when: 'true', not_found: true}]}\n"): "7 reconcile.not_found_is_conclusive: not allowed",
+		toolContract(stdio+`, url: "http://localhost/mcp"`, ""):                               "6 adapter: must have either",
+		toolContract("command: [server]", ""):                                                 "6 adapter.command: the first item",
+		toolContract(`command: [/bin/server, "${secret.KEY}"]`, ""):                           "6 adapter.command[1]: this value is literal",
+		toolContract(stdio+", schema_sha256: abc", ""):                                        "6 adapter.schema_sha256: must be 64",
+		toolContract(stdio+", auth: none", ""):                                                "6 adapter.auth: unknown key",
+		toolContract(`url: "http://localhost/${payload.a}"`, ""):                              "6 adapter.url: ",
+		toolContract(`url: "http://localhost/", headers: {Mcp-Name: "x"}`, ""):                "6 adapter.headers.Mcp-Name: ",
+		toolContract(stdio, "read_only: true\ncost: {}\npause_after_unknown: 3\n"):            "7 read_only: cannot be combined with pause_after_unknown",
+		toolContract(stdio, "read_only: true\n"):                                              "7 read_only: requires",
+		toolContract(stdio, "read_only: true\ncost: {calls: 1}\n"):                            "7 read_only: requires",
+		toolContract(stdio, "read_only: true\ncost: {}\nunique: {key: \"k/${payload.a}\"}\n"): "7 read_only: cannot be combined with \"unique\"",
+		toolContract(stdio, "reconcile: {not_found_is_conclusive: true, query: {url: \"http://localhost/\"}, rules: [{when: 'true', not_found: true}]}\n"): "7 reconcile.not_found_is_conclusive: not allowed",
 	} {
 		wantFault(t, text, want)
 	}
@@ -59,14 +60,14 @@ func TestMCPFaults(t *testing.T) {
 
 func TestToolIsResubmittedOnlyWithItsKey(t *testing.T) {
 	const resubmit = "idempotency: {scope: account, retention: 24h, concurrent: true, mismatch: rejected}\nreconcile: {resubmit_same_key: true}\n"
-	wantFault(t, tool("command: [/bin/server]", resubmit), "8 reconcile.resubmit_same_key: the tool does not receive")
-	wantFault(t, tool(`url: "http://localhost/", body: '{"a": payload.a}'`, resubmit), "8 reconcile.resubmit_same_key: the tool does not receive")
-	mustPropose(t, tool(`command: [/bin/server], body: '{"key": idempotency_key}'`, resubmit))
+	wantFault(t, toolContract("command: [/bin/server]", resubmit), "8 reconcile.resubmit_same_key: the tool does not receive")
+	wantFault(t, toolContract(`url: "http://localhost/", body: '{"a": payload.a}'`, resubmit), "8 reconcile.resubmit_same_key: the tool does not receive")
+	mustPropose(t, toolContract(`command: [/bin/server], body: '{"key": idempotency_key}'`, resubmit))
 }
 
 func TestParams(t *testing.T) {
 	const params = `params: '{?"a": payload.?a, ?"b": payload.?b}'`
-	text := post(params+"\nform_lists: repeat\n", "exposes: [a, b]\n")
+	text := postContract(params+"\nform_lists: repeat\n", "exposes: [a, b]\n")
 	c := mustPropose(t, text)
 	for payload, want := range map[string]string{`{}`: "", `{"b":"x&y=#"}`: "?b=x%26y%3D%23", `{"a":[1,2],"b":true}`: "?a=1&a=2&b=true"} {
 		if call, err := c.HTTPSend(inputWith(t, payload)); err != nil || call.URL != "https://api.example/ping"+want {
@@ -77,14 +78,14 @@ func TestParams(t *testing.T) {
 		t.Errorf("a long URL: %v", err)
 	}
 	// O4: the adapter's params may use only exposed fields.
-	wantFault(t, post(params, "exposes: [a]\n"), "9 adapter.params: payload.b is used here")
-	wantFault(t, post(`params: '{"key": secret.KEY}'`, "secrets: [KEY]\n"), "9 adapter.params: secrets can")
+	wantFault(t, postContract(params, "exposes: [a]\n"), "9 adapter.params: payload.b is used here")
+	wantFault(t, postContract(`params: '{"key": secret.KEY}'`, "secrets: [KEY]\n"), "9 adapter.params: secrets can")
 }
 
 // O7, O11: nesting alone does not exceed the memory limit, except in an earlier format.
 func TestDeepValuesInExpressions(t *testing.T) {
 	deep := strings.Repeat(`{"a":[`, 20) + "1" + strings.Repeat("]}", 20)
-	text := post(`body: '{"a": payload.a}'`, "")
+	text := postContract(`body: '{"a": payload.a}'`, "")
 	if call, err := mustPropose(t, text).HTTPSend(inputWith(t, deep)); err != nil || string(call.Body) != deep {
 		t.Errorf("%s, %v", call.Body, err)
 	}

@@ -12,9 +12,9 @@ import (
 
 func pagedContract(next string) string {
 	if next != "" {
-		next = "    next: " + quoted(next) + "\n"
+		next = "    next: " + quoteYAML(next) + "\n"
 	}
-	return post("auth: {kind: basic, user: U}", `secrets: [U]
+	return postContract("auth: {kind: basic, user: U}", `secrets: [U]
 reconcile:
   query:
     url: https://api.example/list?key=${idempotency_key}
@@ -28,7 +28,7 @@ reconcile:
 `)
 }
 
-// page returns a list response whose "next" member has the given JSON value.
+// page returns a list response whose "next" field has the given JSON value.
 func page(items, next string) Response {
 	return Response{Status: 200, Body: []byte(`{"data":[` + items + `],"next":` + next + `}`)}
 }
@@ -100,7 +100,7 @@ func TestRunQuery(t *testing.T) {
 			if err != nil || !strings.Contains(got, tc.want) || requests != len(tc.pages) || f.Pages != requests {
 				t.Errorf("got %q after %d pages (%v), want %q", got, requests, err, tc.want)
 			}
-			// Classifying only the first page must not conclude more than reading all pages.
+			// Classifying only the first page must never be more conclusive than reading all pages.
 			if v, ok := c.ClassifyQuery(tc.pages[0], in); ok != (f.Matched && requests == 1) || !ok && v.NotFound {
 				t.Errorf("ClassifyQuery: got %+v, %t", v, ok)
 			}
@@ -142,8 +142,8 @@ func TestNotFoundRuleMayTestForTheLastPage(t *testing.T) {
 			[]Response{object(other + `,"has_more":true,"partial":true`), last}, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c := mustPropose(t, post("", "reconcile:\n  query: {url: https://api.example/list, next: "+quoted(tc.next)+"}\n"+
-				"  rules: [{when: "+quoted(tc.when)+", not_found: true}]"))
+			c := mustPropose(t, postContract("", "reconcile:\n  query: {url: https://api.example/list, next: "+quoteYAML(tc.next)+"}\n"+
+				"  rules: [{when: "+quoteYAML(tc.when)+", not_found: true}]"))
 			requests := 0
 			f, err := c.RunQuery(inputWith(t, `{}`), func(Call) (Response, error) {
 				requests++
@@ -177,7 +177,7 @@ func TestParseLinks(t *testing.T) {
 }
 
 func TestSentAt(t *testing.T) {
-	c := mustPropose(t, post("", `reconcile:
+	c := mustPropose(t, postContract("", `reconcile:
   query:
     method: POST
     url: https://api.example/q?a=${sent_at}&b=${int(sent_at) - 60}&c=${string(sent_at - duration("1h"))}

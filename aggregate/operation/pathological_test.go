@@ -18,9 +18,9 @@ func TestPathologicalSources(t *testing.T) {
 		"keys":        strings.Repeat("? ", n),
 		"quotes":      "a: " + strings.Repeat(`"`, n),
 		"anchors":     "a: &a [x]\nb: " + strings.Repeat("[*a, ", n/5),
-		"parentheses": minimal("cost: {calls: '" + strings.Repeat("(", n/4) + "'}\n"),
-		"sums":        minimal("cost: {calls: '" + strings.Repeat("1+", 2000) + "1'}\n"),
-		"long":        minimal("cost: {calls: '" + strings.Repeat(" ", maxExpression) + "1'}\n"),
+		"parentheses": minimalContract("cost: {calls: '" + strings.Repeat("(", n/4) + "'}\n"),
+		"sums":        minimalContract("cost: {calls: '" + strings.Repeat("1+", 2000) + "1'}\n"),
+		"long":        minimalContract("cost: {calls: '" + strings.Repeat(" ", maxExpressionLen) + "1'}\n"),
 	}
 	for name, text := range texts {
 		if _, err := Compile("x.yaml", []byte(text)); err == nil {

@@ -68,7 +68,7 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	}
 	value, _ := decode(raw)
 	members, _ := value.(map[string]any)
-	for _, name := range c.neededMembers() {
+	for _, name := range c.requiredFields() {
 		if _, ok := members[name]; !ok {
 			return incompleteError("the precondition is missing the field " + name + ", which the operation sends")
 		}
@@ -116,7 +116,7 @@ func (p *Precondition) checkValue(label, value string) error {
 // requiredFields returns the precondition fields that are always needed to build the request. A
 // field is not required if it is used only conditionally, tested with `has()` or selected with
 // `.?`.
-func (c *Contract) neededMembers() (names []string) {
+func (c *Contract) requiredFields() (names []string) {
 	if c.send == nil {
 		return nil
 	}
@@ -154,7 +154,7 @@ func (c *Contract) precondition(raw events.Raw) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%w: precondition.from cannot be computed", ErrPrecondition)
 	}
-	state, err := textOf(value)
+	state, err := toTemplateText(value)
 	switch {
 	case err != nil || state == "" || len(state) > maxRenderedBytes:
 		return "", fmt.Errorf("%w: precondition.from does not evaluate to a usable string", ErrPrecondition)
@@ -178,5 +178,5 @@ func (c *Contract) samplePrecondition(filler any) events.Raw {
 	if c.Precondition == nil {
 		return nil
 	}
-	return events.CanonicalOf(readsOf(c.sampled...).sampleValue(filler, "precondition"))
+	return events.CanonicalOf(newReadSet(c.sampled...).sampleValue(filler, "precondition"))
 }

@@ -10,7 +10,7 @@ import (
 
 func TestEmptyPreconditionsDoNotSatisfyRequired(t *testing.T) {
 	contract := func(settings string) *Contract {
-		return mustPropose(t, post("", "precondition: {from: precondition.v, "+settings+"}"))
+		return mustPropose(t, postContract("", "precondition: {from: precondition.v, "+settings+"}"))
 	}
 	of := func(v string) events.Raw { return events.CanonicalOf(map[string]any{"v": v}) }
 	required, optional := contract("header: If-Match, required: true"), contract("header: If-Match")
@@ -30,7 +30,7 @@ func TestEmptyPreconditionsDoNotSatisfyRequired(t *testing.T) {
 			t.Errorf("%q: %v", v, err)
 		}
 	}
-	inBody := mustPropose(t, post("body: '[precondition.uid]'", "precondition: {from: precondition.rv, required: true}"))
+	inBody := mustPropose(t, postContract("body: '[precondition.uid]'", "precondition: {from: precondition.rv, required: true}"))
 	for raw, want := range map[string]error{`{"rv":"1","uid":""}`: ErrNoPrecondition, `{"rv":"1","uid":"*"}`: ErrNoPrecondition, `{"note":"","rv":"1","uid":"u"}`: nil} {
 		if err := inBody.CheckPrecondition(events.Raw(raw)); !errors.Is(err, want) {
 			t.Errorf("%s in the body: got %v", raw, err)
@@ -43,7 +43,7 @@ func TestEmptyPreconditionsDoNotSatisfyRequired(t *testing.T) {
 	}
 	for _, uid := range []string{`has(precondition.uid) ? precondition.uid : ""`, `precondition.?uid.orValue("")`, `"uid" in precondition ? precondition.uid : ""`,
 		`precondition.rv == "2" ? precondition.uid : precondition.rv`, `precondition.?rv.orValue(precondition.uid)`, `precondition.rv == "1" || precondition.uid == "u"`} {
-		guarded := mustPropose(t, post("body: '["+uid+"]'", "precondition: {from: precondition.rv, required: true}"))
+		guarded := mustPropose(t, postContract("body: '["+uid+"]'", "precondition: {from: precondition.rv, required: true}"))
 		if err := guarded.CheckPrecondition(events.Raw(`{"rv":"1"}`)); err != nil {
 			t.Errorf("%s: %v", uid, err)
 		}
@@ -56,8 +56,8 @@ func TestEmptyPreconditionsDoNotSatisfyRequired(t *testing.T) {
 func TestPreconditionWithoutHeader(t *testing.T) {
 	const section = "precondition: {from: precondition.rv, required: true}"
 	for text, want := range map[string]string{
-		post(`body: '{"uid": precondition.uid, "rv": precondition.rv}'`, section):                   `/ping {"rv":"7/8","uid":"u"}`,
-		strings.Replace(post("body: none", section), "/ping\n", "/ping?rv=${precondition.rv}\n", 1): "/ping?rv=7%2F8 ",
+		postContract(`body: '{"uid": precondition.uid, "rv": precondition.rv}'`, section):                   `/ping {"rv":"7/8","uid":"u"}`,
+		strings.Replace(postContract("body: none", section), "/ping\n", "/ping?rv=${precondition.rv}\n", 1): "/ping?rv=7%2F8 ",
 	} {
 		c, in := mustPropose(t, text), inputWith(t, `{}`)
 		in.Precondition = events.Raw(`{"rv":"7/8","uid":"u"}`)

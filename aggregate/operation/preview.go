@@ -24,7 +24,7 @@ const (
 	defaultPreviewTimeout = 2 * time.Second
 	maxPreviewTimeout     = 10 * time.Second
 	maxPreviewSize        = 8 << 10 // bytes
-	maxExplanation        = 512     // bytes in guarantees or checked_again
+	maxExplanationBytes   = 512     // bytes in guarantees or checked_again
 )
 
 func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
@@ -54,8 +54,8 @@ func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
 // explanation parses a human-readable string that is stored with every effect.
 func (c *compiler) explanation(n *node) string {
 	text := c.str(n)
-	if c.proposed && len(text) > maxExplanation {
-		c.errorf(n, "longer than %d bytes", maxExplanation)
+	if c.proposed && len(text) > maxExplanationBytes {
+		c.errorf(n, "longer than %d bytes", maxExplanationBytes)
 	}
 	return text
 }
@@ -91,7 +91,7 @@ func (c *Contract) Show(r Response, in Input) (events.Raw, error) {
 	if err != nil {
 		return nil, errors.New("preview.show cannot be computed from the response")
 	}
-	out, err := jsonOf(value)
+	out, err := toCanonicalJSON(value)
 	switch {
 	case err != nil || string(out) == "null":
 		return nil, errors.New("preview.show has no value")

@@ -97,7 +97,7 @@ func (r *readSet) walk(e ast.Expr) {
 			r.walk(arg)
 		}
 		r.recordComparison(call)
-		r.hint(call)
+		r.recordHints(call)
 	case ast.ListKind:
 		for _, item := range e.AsList().Elements() {
 			r.walk(item)
@@ -131,7 +131,7 @@ func (r *readSet) recordComparison(call ast.CallExpr) {
 		if p == nil {
 			continue
 		}
-		key := keyOf(p)
+		key := pathKey(p)
 		switch call.FunctionName() {
 		case operators.Equals:
 			r.equals[key] = append(r.equals[key], r.constant(other)...)
@@ -145,11 +145,11 @@ func (r *readSet) recordComparison(call ast.CallExpr) {
 	}
 }
 
-// hint records operand values for which the call evaluates to true without an error.
-func (r *readSet) hint(call ast.CallExpr) {
+// recordHints records operand values for which the call evaluates to true without an error.
+func (r *readSet) recordHints(call ast.CallExpr) {
 	note := func(e ast.Expr, value any) {
 		if p := r.path(e); p != nil && !isPresenceTest(e) {
-			r.hints[keyOf(p)] = value
+			r.hints[pathKey(p)] = value
 		}
 	}
 	args := call.Args()
@@ -165,7 +165,7 @@ func (r *readSet) hint(call ast.CallExpr) {
 	case operators.LogicalNot:
 		note(args[0], false)
 		if isPresenceTest(args[0]) {
-			r.absent[keyOf(r.path(args[0]))] = true
+			r.absent[pathKey(r.path(args[0]))] = true
 		}
 	case operators.Add:
 		if slices.ContainsFunc(args, isConcatenation) {
@@ -212,13 +212,13 @@ func literal(e ast.Expr) []any {
 	if e.Kind() != ast.LiteralKind {
 		return nil
 	}
-	if v, err := nativeOf(e.AsLiteral()); err == nil && e.AsLiteral() != types.NullValue {
+	if v, err := toNative(e.AsLiteral()); err == nil && e.AsLiteral() != types.NullValue {
 		return []any{v}
 	}
 	return nil
 }
 
-func keyOf(path []any) string {
+func pathKey(path []any) string {
 	b, _ := json.Marshal(path)
 	return string(b)
 }
@@ -229,16 +229,16 @@ func keyOf(path []any) string {
 func (r *readSet) sampleValue(filler any, below ...any) any {
 	var root any
 	for _, p := range r.paths {
-		if len(p) < len(below) || keyOf(p[:len(below)]) != keyOf(below) {
+		if len(p) < len(below) || pathKey(p[:len(below)]) != pathKey(below) {
 			continue
 		}
 		value := filler
-		if hint, ok := r.hints[keyOf(p)]; ok {
+		if hint, ok := r.hints[pathKey(p)]; ok {
 			value = hint
-		} else if r.absent[keyOf(p)] && len(p) > len(below) && len(r.equals[keyOf(p)]) == 0 {
+		} else if r.absent[pathKey(p)] && len(p) > len(below) && len(r.equals[pathKey(p)]) == 0 {
 			p, value = p[:len(p)-1], map[string]any{}
 		}
-		if wanted := r.equals[keyOf(p)]; len(wanted) > 0 {
+		if wanted := r.equals[pathKey(p)]; len(wanted) > 0 {
 			value = wanted[0]
 		}
 		root = setPath(root, p[len(below):], value, filler)

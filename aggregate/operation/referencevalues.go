@@ -69,7 +69,7 @@ func (c *Contract) CheckReferences(p Payload) error {
 var referenceMembers = []string{"provider_ref", "result"}
 
 // recordReferenceUses validates and records an expression's uses of the `references` variable.
-func (l *language) noteReferences(uses []variableUse) error {
+func (l *language) recordReferenceUses(uses []variableUse) error {
 	for _, use := range uses {
 		switch path := use.path; {
 		case path[0] != "references":

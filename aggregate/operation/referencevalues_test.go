@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-const refund = `name: refund
+const refundContract = `name: refund
 version: 1
 input:
   type: object
@@ -25,7 +25,7 @@ adapter:
 `
 
 func TestReferencedValues(t *testing.T) {
-	c := mustPropose(t, refund)
+	c := mustPropose(t, refundContract)
 	if ref, result := c.ReadsReference("note"); !ref || result {
 		t.Errorf("note: got %t, %t", ref, result)
 	}
@@ -50,8 +50,8 @@ func TestReferencedValues(t *testing.T) {
 			t.Errorf("without %s: %v", lacks, err)
 		}
 	}
-	wantFault(t, strings.Replace(refund, "result.amount", "cost.amount", 1), "9 cost.cents: a reference must have the form references.MEMBER")
-	if _, got := examineText(t, strings.Replace(refund, `.?currency.orValue("usd")`, ".currency", 1)); got != "" {
+	wantFault(t, strings.Replace(refundContract, "result.amount", "cost.amount", 1), "9 cost.cents: a reference must have the form references.MEMBER")
+	if _, got := examineText(t, strings.Replace(refundContract, `.?currency.orValue("usd")`, ".currency", 1)); got != "" {
 		t.Errorf("operation check: %s", got)
 	}
 }

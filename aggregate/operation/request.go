@@ -208,9 +208,9 @@ func (h *headerNames) add(name string) (added bool) {
 	return true
 }
 
-// hopHeaders lists the headers that a contract may not set, because they are reserved for the
+// reservedHeaders lists the headers that a contract may not set, because they are reserved for the
 // connection or the adapter.
-var hopHeaders = []string{"host", "content-length", "transfer-encoding", "connection", "keep-alive", "te", "trailer", "upgrade", "expect"}
+var reservedHeaders = []string{"host", "content-length", "transfer-encoding", "connection", "keep-alive", "te", "trailer", "upgrade", "expect"}
 
 func (c *compiler) headerName(n *node, taken *headerNames) string {
 	name := c.str(n)
@@ -218,7 +218,7 @@ func (c *compiler) headerName(n *node, taken *headerNames) string {
 	case name == "":
 	case !isToken(name):
 		c.errorf(n, "not a valid header name")
-	case slices.Contains(hopHeaders, strings.ToLower(name)) || strings.HasPrefix(strings.ToLower(name), "proxy-"):
+	case slices.Contains(reservedHeaders, strings.ToLower(name)) || strings.HasPrefix(strings.ToLower(name), "proxy-"):
 		c.errorf(n, "header %s is reserved for the connection and cannot be set", name)
 	case !taken.add(name):
 		c.errorf(n, "header %s is set twice", name)

@@ -82,7 +82,7 @@ func (r *rule) extractRequired(v *scope, named *extractedValues, scrub func(stri
 			err = errNotText // "receipt": false is not a receipt
 		}
 		if err == nil {
-			recorded, err = textOf(value)
+			recorded, err = toTemplateText(value)
 		}
 		if recorded = scrub(recorded); err != nil || !isRecordable(recorded) {
 			return "audit." + d.name + " has no value that can be recorded"

@@ -117,7 +117,8 @@ func TestRequirementsNeedFormat2(t *testing.T) {
 	}
 }
 
-// The key has the declared form everywhere that it is used, and distinct keys stay distinct.
+// The idempotency key has the declared format everywhere it is used, and distinct keys stay
+// distinct.
 func TestKeyHasDeclaredForm(t *testing.T) {
 	const a = events.IdempotencyKey("ek_0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef")
 	for format, want := range map[string]string{

@@ -30,9 +30,9 @@ var (
 	errNotJSON = errors.New("not a JSON value")
 )
 
-// amountOf converts v to an amount. It returns false unless v is an integral number from 0 to
+// toAmount converts v to an amount. It returns false unless v is an integral number from 0 to
 // [events.MaxAmount].
-func amountOf(v ref.Val) (int64, bool) {
+func toAmount(v ref.Val) (int64, bool) {
 	switch v := v.(type) {
 	case types.Int:
 		return int64(v), v >= 0 && int64(v) <= events.MaxAmount
@@ -49,8 +49,8 @@ func amountOf(v ref.Val) (int64, bool) {
 	}
 }
 
-// textOf formats v for substitution into a template.
-func textOf(v ref.Val) (string, error) {
+// toTemplateText formats v for substitution into a template.
+func toTemplateText(v ref.Val) (string, error) {
 	switch v := v.(type) {
 	case types.String:
 		return string(v), nil
@@ -70,16 +70,16 @@ func textOf(v ref.Val) (string, error) {
 	}
 }
 
-// jsonOf encodes v as canonical JSON. Bytes are encoded as base64.
-func jsonOf(v ref.Val) (events.Raw, error) {
-	native, err := nativeOf(v)
+// toCanonicalJSON encodes v as canonical JSON. Bytes are encoded as base64.
+func toCanonicalJSON(v ref.Val) (events.Raw, error) {
+	native, err := toNative(v)
 	if err != nil {
 		return nil, err
 	}
 	return events.CanonicalOf(native), nil
 }
 
-func nativeOf(v ref.Val) (any, error) {
+func toNative(v ref.Val) (any, error) {
 	switch v := v.(type) {
 	case types.Null:
 		return nil, nil
@@ -119,7 +119,7 @@ func nativeOf(v ref.Val) (any, error) {
 func nativeList(l traits.Lister) (any, error) {
 	out := []any{}
 	for it := l.Iterator(); it.HasNext() == types.True; {
-		item, err := nativeOf(it.Next())
+		item, err := toNative(it.Next())
 		if err != nil {
 			return nil, err
 		}
@@ -136,7 +136,7 @@ func nativeMap(m traits.Mapper) (any, error) {
 		if !ok || !utf8.ValidString(string(name)) {
 			return nil, errNotJSON
 		}
-		item, err := nativeOf(m.Get(key))
+		item, err := toNative(m.Get(key))
 		if err != nil {
 			return nil, err
 		}

@@ -120,8 +120,8 @@ type Reconcile struct {
 	rules []rule
 }
 
-// maxSettling limits how long a service may take to make an effect visible to queries.
-const maxSettling = 7 * 24 * time.Hour
+// maxSettlingWindow limits how long a service may take to make an effect visible to queries.
+const maxSettlingWindow = 7 * 24 * time.Hour
 
 const maxAutoFor = 365 * 24 * time.Hour
 
@@ -134,7 +134,7 @@ func (c *compiler) reconcile(out *Contract, n *node, l *language) {
 	s := c.section(n, c.withFormat3Keys(keys, "auto_for")...)
 	r := &Reconcile{
 		NotFoundIsConclusive: c.boolean(s.get("not_found_is_conclusive")),
-		SettlingWindow:       c.duration(s.get("settling_window"), 0, maxSettling, 0),
+		SettlingWindow:       c.duration(s.get("settling_window"), 0, maxSettlingWindow, 0),
 		ResubmitSameKey:      c.boolean(s.get("resubmit_same_key")),
 		Auto:                 c.boolean(s.get("auto")),
 		AutoFor:              c.duration(s.get("auto_for"), time.Second, maxAutoFor, 0),

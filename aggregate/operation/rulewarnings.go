@@ -64,9 +64,9 @@ func (x *examiner) checkListRule(r *rule) {
 	}
 	const next = "select this effect's item, as in response.json.data.filter(item, item.key == idempotency_key)[0]"
 	providerRef := x.find(r.name + ".provider_ref")
-	when := listUseOf(x.find(r.name+".when"), providerRef)
+	when := analyzeListUse(x.find(r.name+".when"), providerRef)
 	for _, key := range slices.Sorted(maps.Keys(r.terms())) {
-		use := listUseOf(x.find(r.name+"."+key), nil)
+		use := analyzeListUse(x.find(r.name+"."+key), nil)
 		if key == "result" && !identifiesEffect(r.when) { // a result does not affect the outcome
 			continue
 		}
@@ -96,18 +96,18 @@ type listUse struct {
 
 // analyzeListUse determines how the expression in n uses lists. If `scalar` is not nil, it is an
 // expression whose value is known not to be a list.
-func listUseOf(n, scalar *node) (use listUse) {
+func analyzeListUse(n, scalar *node) (use listUse) {
 	tree := parseExpression(n)
 	if tree == nil {
 		return use
 	}
 	var scalarPath []any
 	if other := parseExpression(scalar); other != nil {
-		scalarPath = readsOf().path(other.Expr())
+		scalarPath = newReadSet().path(other.Expr())
 	}
 	inBody := func(e ast.Expr) bool {
-		p := readsOf().path(e)
-		return len(p) >= 2 && p[0] == "response" && (p[1] == "json" || p[1] == "xml") && keyOf(p) != keyOf(scalarPath)
+		p := newReadSet().path(e)
+		return len(p) >= 2 && p[0] == "response" && (p[1] == "json" || p[1] == "xml") && pathKey(p) != pathKey(scalarPath)
 	}
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if e.Kind() == ast.ComprehensionKind && inBody(e.AsComprehension().IterRange()) {

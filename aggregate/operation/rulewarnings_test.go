@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// wantDoubt checks that an examination finds only a warning that starts with want, or nothing.
+// wantDoubt checks that Examine reports exactly one warning, which starts with `want`. If `want` is
+// empty, Examine must report nothing.
 func wantDoubt(t *testing.T, text, want string) {
 	t.Helper()
 	x, got := examineText(t, text)
@@ -35,8 +36,8 @@ func TestWarnAboutLists(t *testing.T) {
 		{"response.json['state'] == 'paid' && size(response.json.id) > 0", "response.json.id", ""},
 		{"xml.children(response.xml.R, 'item').exists(i, i.token == idempotency_key)", "response.xml.R.id['@value']", ""},
 	} {
-		text := post("", "reconcile:\n  query: {url: 'https://api.example/?k=${idempotency_key}', next: response.links.next}\n  rules:\n    - when: "+quoted(tc.when)+
-			"\n      outcome: succeeded\n      provider_ref: "+quoted(tc.ref)+"\n    - {when: size(response.json.data) == 0, not_found: true}")
+		text := postContract("", "reconcile:\n  query: {url: 'https://api.example/?k=${idempotency_key}', next: response.links.next}\n  rules:\n    - when: "+quoteYAML(tc.when)+
+			"\n      outcome: succeeded\n      provider_ref: "+quoteYAML(tc.ref)+"\n    - {when: size(response.json.data) == 0, not_found: true}")
 		wantDoubt(t, text, tc.want)
 		if x, _ := examineText(t, text); len(x.Untried) > 0 {
 			t.Errorf("%s: no sample response matches %v", tc.when, x.Untried)
@@ -53,22 +54,22 @@ func TestWarnAboutRepeatedMethods(t *testing.T) {
 		{"DELETE", "when: response.status == 404, outcome: failed", ""},
 		{"DELETE", `when: 'response.status == 404 && response.xml.Error.Code == "NoSuchBucket"', outcome: no_effect`, ""},
 	} {
-		wantDoubt(t, strings.Replace(post("", "outcomes: [{"+tc.rule+"}]"), "POST", tc.method, 1), tc.want)
+		wantDoubt(t, strings.Replace(postContract("", "outcomes: [{"+tc.rule+"}]"), "POST", tc.method, 1), tc.want)
 	}
 }
 
 func TestLoadWarnings(t *testing.T) {
 	const form = "headers: {content-type: application/x-www-form-urlencoded}\n"
 	for text, want := range map[string]string{
-		post(form, ""):                  "9 adapter.headers.content-type: Content-Type is not JSON",
-		post(form+"encoding: json", ""): "",
-		post(form+"body: none", ""):     "",
-		post("headers: {Content-Type: 'application/merge-patch+JSON; charset=utf-8'}", ""): "",
+		postContract(form, ""):                  "9 adapter.headers.content-type: Content-Type is not JSON",
+		postContract(form+"encoding: json", ""): "",
+		postContract(form+"body: none", ""):     "",
+		postContract("headers: {Content-Type: 'application/merge-patch+JSON; charset=utf-8'}", ""): "",
 		execHead + "secrets: [A]":                    "9 secrets: the program does not receive A",
 		execHead + "  secrets_in: env\nsecrets: [A]": "",
 		execHead + "secrets: [A]\n" + strings.Replace(querySection, "{url", "{auth: {kind: basic, user: A}, url", 1): "",
-		post("", "secrets: [A]"): "9 secrets: no request uses A",
-		post("auth: {kind: oauth2, token_url: 'https://id.example/', client_id: CLIENT_ID, client_secret: A}", "secrets: [A]"): "9 adapter.auth.client_id: looks like",
+		postContract("", "secrets: [A]"): "9 secrets: no request uses A",
+		postContract("auth: {kind: oauth2, token_url: 'https://id.example/', client_id: CLIENT_ID, client_secret: A}", "secrets: [A]"): "9 adapter.auth.client_id: looks like",
 	} {
 		wantDoubt(t, text, want)
 		if warnings := mustPropose(t, text).Warnings(); (len(warnings) == 1) != (want != "") || want != "" && !strings.HasPrefix(warnings[0].String(), "x.yaml:9:") {
@@ -79,27 +80,27 @@ func TestLoadWarnings(t *testing.T) {
 
 func TestExamineReadsTheWholePrecondition(t *testing.T) {
 	const body = `body: '{"uid": precondition.uid, "rv": precondition.rv}'`
-	wantDoubt(t, post(body, "precondition: {from: precondition.rv, required: true}"), "")
-	wantDoubt(t, post(body, "precondition: {header: If-Match, from: precondition.rv, required: true}"), "")
-	wantDoubt(t, post("body: precondition.n + 1", "precondition: {from: string(precondition.n), required: true}"), "")
-	wantDoubt(t, post(body, "precondition: {from: precondition.rv}"), "9 adapter.body: cannot be evaluated for a request without a precondition")
+	wantDoubt(t, postContract(body, "precondition: {from: precondition.rv, required: true}"), "")
+	wantDoubt(t, postContract(body, "precondition: {header: If-Match, from: precondition.rv, required: true}"), "")
+	wantDoubt(t, postContract("body: precondition.n + 1", "precondition: {from: string(precondition.n), required: true}"), "")
+	wantDoubt(t, postContract(body, "precondition: {from: precondition.rv}"), "9 adapter.body: cannot be evaluated for a request without a precondition")
 }
 
-// A sample response has members of the types that the expressions need, so a working file gets no
-// warning.
+// The fields of a sample response have the types that the expressions need, so a correct contract
+// gets no warning.
 func TestExamineBuildsMatchingResponses(t *testing.T) {
 	for _, tc := range []struct{ when, next string }{
 		{"response.json.ok && !response.json.failed && response.json.n > 1", `response.json.more ? "/p?after=" + response.json.data[size(response.json.data) - 1].id : null`},
 		{"response.json.text.contains(idempotency_key) && !has(response.json.a.error)", `response.json.more ? "/p?" + url.encode(response.json.cursor) : null`},
 		{"response.json.uid == precondition.uid && response.json.a.?b.orValue('') == 'c'", "response.links.?next"},
 	} {
-		text := post("", "precondition: {header: If-Match, from: precondition.uid}\nreconcile:\n  query: {url: 'https://api.example/', next: "+quoted(tc.next)+
-			"}\n  rules: [{when: "+quoted(tc.when)+", outcome: succeeded}]")
+		text := postContract("", "precondition: {header: If-Match, from: precondition.uid}\nreconcile:\n  query: {url: 'https://api.example/', next: "+quoteYAML(tc.next)+
+			"}\n  rules: [{when: "+quoteYAML(tc.when)+", outcome: succeeded}]")
 		if x, got := examineText(t, text); got != "" || x.Rules != 1 {
 			t.Errorf("%s: %+v", tc.when, x)
 		}
 	}
-	wantDoubt(t, post("", strings.Replace(querySection, "{url", "{next: 'string(response.status / 0)', url", 1)), "10 reconcile.query.next: cannot be evaluated")
+	wantDoubt(t, postContract("", strings.Replace(querySection, "{url", "{next: 'string(response.status / 0)', url", 1)), "10 reconcile.query.next: cannot be evaluated")
 	// An expression that parses but is otherwise invalid must not cause a panic.
-	readsOf("contains()", "a.encode()", "children(a)", "a.orValue()").sampleValue("x", "a")
+	newReadSet("contains()", "a.encode()", "children(a)", "a.orValue()").sampleValue("x", "a")
 }

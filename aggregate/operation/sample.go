@@ -62,7 +62,7 @@ func (c *Contract) samples() []sample {
 		return nil
 	}
 	tries := 0
-	sampleBuilder{}.vary(baseline, "", 0, []*jsonschema.Schema{c.schema}, func(v any, about string) bool {
+	sampleBuilder{}.eachVariant(baseline, "", 0, []*jsonschema.Schema{c.schema}, func(v any, about string) bool {
 		add(v, about)
 		tries++
 		return tries < maxCandidates && len(out) < maxSamples
@@ -121,7 +121,7 @@ func (m sampleBuilder) baseline(depth int, schemas ...*jsonschema.Schema) any {
 			return s.Examples[0]
 		}
 	}
-	switch kindOf(all) {
+	switch schemaType(all) {
 	case "object":
 		out := map[string]any{}
 		for _, s := range all {
@@ -151,13 +151,13 @@ func (m sampleBuilder) baseline(depth int, schemas ...*jsonschema.Schema) any {
 		}
 		return out
 	case "number", "integer":
-		return numbersOf(all)[0]
+		return candidateNumbers(all)[0]
 	case "boolean":
 		return true
 	case "null":
 		return nil
 	default:
-		text := textsOf(all)[0].(string)
+		text := candidateStrings(all)[0].(string)
 		*m.size += len(text) / 64
 		return text
 	}
@@ -170,8 +170,8 @@ func intOrZero(n *int) int {
 	return *n
 }
 
-// kindOf returns the type that the schemas declare or imply.
-func kindOf(all []*jsonschema.Schema) string {
+// schemaType returns the type that the schemas declare or imply.
+func schemaType(all []*jsonschema.Schema) string {
 	for _, s := range all {
 		if s.Types != nil {
 			names := s.Types.ToStrings()
@@ -189,19 +189,19 @@ func kindOf(all []*jsonschema.Schema) string {
 
 // candidateNumbers returns the numbers to try as sample values: an integer, a fraction, zero and
 // the schema's bounds.
-func numbersOf(all []*jsonschema.Schema) []any {
+func candidateNumbers(all []*jsonschema.Schema) []any {
 	out := []any{json.Number("20"), json.Number("20.5"), json.Number("0")}
 	for _, s := range all {
 		for _, end := range []*big.Rat{s.Minimum, s.Maximum, s.MultipleOf} {
 			if end != nil {
-				out = append(out, decimalOf(end))
+				out = append(out, toJSONNumber(end))
 			}
 		}
 		if s.ExclusiveMinimum != nil {
-			out = append(out, decimalOf(new(big.Rat).Add(s.ExclusiveMinimum, big.NewRat(1, 1))))
+			out = append(out, toJSONNumber(new(big.Rat).Add(s.ExclusiveMinimum, big.NewRat(1, 1))))
 		}
 		if s.ExclusiveMaximum != nil {
-			out = append(out, decimalOf(new(big.Rat).Sub(s.ExclusiveMaximum, big.NewRat(1, 1))), decimalOf(new(big.Rat).Sub(s.ExclusiveMaximum, big.NewRat(1, 8))))
+			out = append(out, toJSONNumber(new(big.Rat).Sub(s.ExclusiveMaximum, big.NewRat(1, 1))), toJSONNumber(new(big.Rat).Sub(s.ExclusiveMaximum, big.NewRat(1, 8))))
 		}
 	}
 	for _, s := range all { // the baseline must satisfy the schema
@@ -210,7 +210,7 @@ func numbersOf(all []*jsonschema.Schema) []any {
 	return out
 }
 
-func decimalOf(r *big.Rat) json.Number {
+func toJSONNumber(r *big.Rat) json.Number {
 	text := r.FloatString(12)
 	return json.Number(strings.TrimSuffix(strings.TrimRight(text, "0"), "."))
 }
@@ -235,7 +235,7 @@ var formatSamples = map[string]string{
 
 // candidateStrings returns the strings to try as sample values: a typical string, the empty string
 // and the longest allowed string.
-func textsOf(all []*jsonschema.Schema) []any {
+func candidateStrings(all []*jsonschema.Schema) []any {
 	typical, longest := "x1", 0
 	for _, s := range all {
 		switch {
@@ -293,8 +293,9 @@ func matchingString(re *syntax.Regexp) string {
 	return ""
 }
 
-// vary calls yield with each variant of v that differs in one value, until yield returns false.
-func (m sampleBuilder) vary(v any, path string, depth int, schemas []*jsonschema.Schema, yield func(v any, about string) bool) (more bool) {
+// eachVariant calls yield with each variant of v that differs in one value, until yield returns
+// false.
+func (m sampleBuilder) eachVariant(v any, path string, depth int, schemas []*jsonschema.Schema, yield func(v any, about string) bool) (more bool) {
 	all := m.expand(schemas...)
 	if depth > maxSampleDepth {
 		return true
@@ -313,21 +314,21 @@ func (m sampleBuilder) vary(v any, path string, depth int, schemas []*jsonschema
 			less := maps.Clone(v)
 			delete(less, name)
 			emit(less, "without "+joinKey(path, name))
-			if more = more && m.vary(v[name], joinKey(path, name), depth+1, memberSchemas(all, name), with); !more {
+			if more = more && m.eachVariant(v[name], joinKey(path, name), depth+1, memberSchemas(all, name), with); !more {
 				return false
 			}
 		}
 	case []any:
 		emit([]any{}, describe("empty"))
 		if len(v) > 0 {
-			more = more && m.vary(v[0], path+"[0]", depth+1, itemSchemas(all, 0), func(item any, about string) bool { return yield(append([]any{item}, v[1:]...), about) })
+			more = more && m.eachVariant(v[0], path+"[0]", depth+1, itemSchemas(all, 0), func(item any, about string) bool { return yield(append([]any{item}, v[1:]...), about) })
 		}
 	case string:
-		for _, text := range textsOf(all)[1:] {
+		for _, text := range candidateStrings(all)[1:] {
 			emit(text, describe(map[bool]string{true: "empty", false: "at its longest"}[text == ""]))
 		}
 	case json.Number:
-		for _, n := range numbersOf(all) {
+		for _, n := range candidateNumbers(all) {
 			emit(n, describe(string(n.(json.Number))))
 		}
 	}

@@ -36,14 +36,14 @@ func (x *examiner) sampleResponses(rule *node, s sample) (out []Response) {
 		}
 	}
 	collect(rule)
-	in, r := x.input(s), readsOf()
+	in, r := x.input(s), newReadSet()
 	v := x.scope(in)
 	r.known = map[string]any{"payload": v.payload, "precondition": v.precondition,
 		"idempotency_key": string(x.KeySent(in.IdempotencyKey)), "effect_id": string(in.EffectID), "provider_ref": in.ProviderRef}
 	for _, source := range sources {
 		r.addSource(source)
 	}
-	statuses := r.equals[keyOf([]any{"response", "status"})]
+	statuses := r.equals[pathKey([]any{"response", "status"})]
 	for _, usual := range []int64{200, 201, 404, 400, 0, 1, 500} {
 		statuses = append(statuses, usual)
 	}
@@ -52,7 +52,7 @@ func (x *examiner) sampleResponses(rule *node, s sample) (out []Response) {
 		if err != nil {
 			continue
 		}
-		if texts := r.equals[keyOf([]any{"response", "text"})]; len(texts) > 0 {
+		if texts := r.equals[pathKey([]any{"response", "text"})]; len(texts) > 0 {
 			body = fmt.Append(nil, texts[0])
 		} else if document, ok := r.sampleValue(filler, "response", "xml").(map[string]any); ok {
 			body = appendXML(nil, document)

@@ -20,18 +20,18 @@ import (
 const schemaDialect = "https://json-schema.org/draft/2020-12/schema"
 
 // A keywordKind classifies a schema keyword by the subschemas that its value contains.
-type keyword uint8
+type keywordKind uint8
 
 const (
-	plain       keyword = iota // no schema
-	schemaOne                  // a schema
-	schemaList                 // a list of schemas
-	schemaNamed                // a mapping of names to schemas
+	plain       keywordKind = iota // no schema
+	schemaOne                      // a schema
+	schemaList                     // a list of schemas
+	schemaNamed                    // a mapping of names to schemas
 )
 
 // keywords lists the keywords of JSON Schema 2020-12. JSON Schema ignores unknown keywords, but
 // contracts reject them, because a misspelled keyword would silently skip a check (O2).
-var keywords = map[string]keyword{
+var keywords = map[string]keywordKind{
 	"$schema": plain, "$id": plain, "$ref": plain, "$anchor": plain, "$dynamicRef": plain, "$dynamicAnchor": plain,
 	"$comment": plain, "$defs": schemaNamed,
 	"allOf": schemaList, "anyOf": schemaList, "oneOf": schemaList, "not": schemaOne, "if": schemaOne, "then": schemaOne,
@@ -46,8 +46,8 @@ var keywords = map[string]keyword{
 	"examples": plain, "format": plain, "contentEncoding": plain, "contentMediaType": plain, "contentSchema": schemaOne,
 }
 
-// input compiles the payload schema.
-func (c *compiler) input(n *node) (*schemaGraph, events.Raw) {
+// compileInputSchema compiles the payload schema.
+func (c *compiler) compileInputSchema(n *node) (*schemaGraph, events.Raw) {
 	if n == nil {
 		return nil, nil
 	}
@@ -56,7 +56,7 @@ func (c *compiler) input(n *node) (*schemaGraph, events.Raw) {
 		return nil, nil
 	}
 	before := len(c.faults)
-	c.keywords(n)
+	c.checkKeywords(n)
 	if len(c.faults) > before {
 		return nil, nil
 	}
@@ -87,7 +87,7 @@ func compileSchema(doc any, assertFormats bool, formats ...*jsonschema.Format) (
 		}
 	}
 	jc.DefaultDraft(jsonschema.Draft2020)
-	jc.UseLoader(noLoader{})
+	jc.UseLoader(rejectingLoader{})
 	if err := jc.AddResource(url, doc); err != nil {
 		return nil, err
 	}
@@ -107,16 +107,16 @@ func validateEmail(v any) error {
 	return nil
 }
 
-// noLoader rejects external references, because a contract's schema must be self-contained.
-type noLoader struct{}
+// rejectingLoader rejects external references, because a contract's schema must be self-contained.
+type rejectingLoader struct{}
 
-func (noLoader) Load(string) (any, error) {
+func (rejectingLoader) Load(string) (any, error) {
 	return nil, errors.New("a $ref points outside the contract")
 }
 
-// keywords walks a schema and reports an error for each keyword that JSON Schema would ignore and
-// for each external reference.
-func (c *compiler) keywords(n *node) {
+// checkKeywords walks a schema and reports an error for each keyword that JSON Schema would ignore
+// and for each external reference.
+func (c *compiler) checkKeywords(n *node) {
 	if n.shape == boolean {
 		return
 	}
@@ -130,27 +130,27 @@ func (c *compiler) keywords(n *node) {
 			c.errorAt(f.line, f.column, joinKey(n.key, f.name), "unknown JSON Schema keyword")
 			continue
 		}
-		c.keyword(f, kind)
+		c.checkKeyword(f, kind)
 	}
 	if c.proposed {
 		c.checkIneffectiveKeywords(n)
 	}
 }
 
-func (c *compiler) keyword(f field, kind keyword) {
+func (c *compiler) checkKeyword(f field, kind keywordKind) {
 	v := f.value
 	switch kind {
 	case schemaOne:
-		c.keywords(v)
+		c.checkKeywords(v)
 	case schemaList:
 		for _, item := range c.list(v, 1000) {
-			c.keywords(item)
+			c.checkKeywords(item)
 		}
 	case schemaNamed:
 		for _, named := range c.mapFields(v, 1000) {
-			c.keywords(named.value)
+			c.checkKeywords(named.value)
 			if f.name == "patternProperties" {
-				c.pattern(named.value, named.name)
+				c.checkPattern(named.value, named.name)
 			}
 		}
 	default:
@@ -160,7 +160,7 @@ func (c *compiler) keyword(f field, kind keyword) {
 		case f.name == "format" && v.text == effectRef && c.proposed:
 			c.refs = append(c.refs, v)
 		case f.name == "pattern" && v.shape == text:
-			c.pattern(v, v.text)
+			c.checkPattern(v, v.text)
 		case f.name == "$schema" && v.text != schemaDialect:
 			c.errorf(v, "must be %s", schemaDialect)
 		case (f.name == "$ref" || f.name == "$dynamicRef") && !strings.HasPrefix(v.text, "#"):
@@ -169,7 +169,7 @@ func (c *compiler) keyword(f field, kind keyword) {
 	}
 }
 
-func (c *compiler) pattern(n *node, expr string) {
+func (c *compiler) checkPattern(n *node, expr string) {
 	if _, err := regexp.Compile(expr); err != nil {
 		c.errorf(n, "bad regular expression: %s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 	}

@@ -8,7 +8,7 @@ import (
 
 // O8: a violation in a protected payload includes only names that occur in the schema.
 func TestValidateProtected(t *testing.T) {
-	c := mustCompile(t, strings.Replace(minimal("")+"payload: protected\n", "input: {type: object}",
+	c := mustCompile(t, strings.Replace(minimalContract("")+"payload: protected\n", "input: {type: object}",
 		`input: {type: object, additionalProperties: false, properties: {to: {type: string}, by: {type: object, additionalProperties: {type: integer}}}}`, 1))
 	for payload, want := range map[string]string{
 		`{"hunter2": 1}`:          "payload: has unknown members",
@@ -24,7 +24,7 @@ func TestValidateProtected(t *testing.T) {
 // O8: a violation includes the field but never the value.
 func TestValidate(t *testing.T) {
 	const schema = `{type: object, required: [account, amount], additionalProperties: false, properties: {account: {type: string, minLength: 2, maxLength: 9, pattern: "^[a-z]+$"}, amount: {type: integer, minimum: 1, maximum: 100}, kind: {enum: [one, two]}, tags: {type: array, maxItems: 2, uniqueItems: true, items: {type: string}}, "a/b": {const: 1}, never: false, either: {anyOf: [{type: integer}, {type: "null"}]}}}`
-	text := strings.Replace(minimal(""), "input: {type: object}", "input: "+schema, 1)
+	text := strings.Replace(minimalContract(""), "input: {type: object}", "input: "+schema, 1)
 	c := mustCompile(t, text)
 	cases := []struct{ payload, field, message string }{
 		{`{"account": "ab", "amount": 1}`, "", ""},
@@ -76,7 +76,7 @@ func TestValidate(t *testing.T) {
 
 // All schema errors are reported together, each at its position.
 func TestSchemaErrors(t *testing.T) {
-	text := strings.Replace(minimal(""), "input: {type: object}", `input:
+	text := strings.Replace(minimalContract(""), "input: {type: object}", `input:
   type: object
   requires: [a]
   properties:
@@ -99,7 +99,7 @@ func TestSchemaErrors(t *testing.T) {
 		t.Errorf("got\n%s", err)
 	}
 
-	text = strings.Replace(minimal(""), "input: {type: object}", "input:\n  properties:\n    a: {type: text}\n    b: {minLength: -1}\n  allOf:\n    - maximum: big", 1)
+	text = strings.Replace(minimalContract(""), "input: {type: object}", "input:\n  properties:\n    a: {type: text}\n    b: {minLength: -1}\n  allOf:\n    - maximum: big", 1)
 	_, err = Compile("x.yaml", []byte(text))
 	if !errors.As(err, &faults) || len(faults) != 3 || faults[0].Line != 5 || faults[1].Line != 6 || faults[2].Line != 8 {
 		t.Errorf("got\n%s", err)

@@ -162,11 +162,11 @@ func assertionsOf(s *jsonschema.Schema) *jsonschema.Schema {
 func programSize(expression string) int64 {
 	parsed, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
-		return maxRegexp // unreachable: the library has compiled it
+		return maxRegexpSize // unreachable: the library has compiled it
 	}
 	compiled, err := syntax.Compile(parsed.Simplify())
 	if err != nil {
-		return maxRegexp
+		return maxRegexpSize
 	}
 	size := int64(len(compiled.Inst))
 	if parsed.Op == syntax.OpConcat && parsed.Sub[0].Op == syntax.OpBeginText {

@@ -83,7 +83,7 @@ func (s *Scrubber) Add(values ...string) {
 // AddNamed registers a value to be replaced with "[secret NAME]".
 func (s *Scrubber) AddNamed(name, value string) { s.add(value, "[secret "+name+"]") }
 
-var urlSafe = strings.NewReplacer("+", "-", "/", "_")
+var urlSafeReplacer = strings.NewReplacer("+", "-", "/", "_")
 
 func (s *Scrubber) add(value, placeholder string) {
 	if len(value) < minSecretLen {
@@ -108,7 +108,7 @@ func (s *Scrubber) add(value, placeholder string) {
 			inner := encoded[(from+5)/6 : to/6]
 			n := needle{placeholder, from%6 != 0, to%6 != 0}
 			s.addNeedle(inner, n)
-			s.addNeedle(urlSafe.Replace(inner), n)
+			s.addNeedle(urlSafeReplacer.Replace(inner), n)
 		}
 	}
 }
@@ -250,10 +250,10 @@ func (s *Scrubber) JSON(raw events.Raw) events.Raw {
 	if err != nil {
 		value = strings.ToValidUTF8(string(raw), "\uFFFD")
 	}
-	return events.CanonicalOf(s.value(value))
+	return events.CanonicalOf(s.scrubValue(value))
 }
 
-func (s *Scrubber) value(v any) any {
+func (s *Scrubber) scrubValue(v any) any {
 	switch v := v.(type) {
 	case string:
 		return strings.ToValidUTF8(s.Text(v), "\uFFFD")
@@ -265,13 +265,13 @@ func (s *Scrubber) value(v any) any {
 	case []any:
 		out := make([]any, len(v))
 		for i, item := range v {
-			out[i] = s.value(item)
+			out[i] = s.scrubValue(item)
 		}
 		return out
 	case map[string]any:
 		out := make(map[string]any, len(v))
 		for _, name := range slices.Sorted(maps.Keys(v)) { // two names may become the same
-			out[s.value(name).(string)] = s.value(v[name])
+			out[s.scrubValue(name).(string)] = s.scrubValue(v[name])
 		}
 		return out
 	}

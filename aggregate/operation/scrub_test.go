@@ -31,7 +31,7 @@ func jsonEscaped(s string) string {
 	return string(b[1 : len(b)-1])
 }
 
-// escapers are the ways in which servers escape text. None shares code with the scrubber.
+// escapers implement the ways in which servers escape text. They share no code with the scrubber.
 var escapers = map[string]func(string) string{
 	"none":      func(s string) string { return s },
 	"query":     url.QueryEscape,
@@ -50,7 +50,7 @@ var escapers = map[string]func(string) string{
 	"xml numeric": eachRune(func(r rune) string { return fmt.Sprintf("&#x%X;", r) }),
 }
 
-// O12: a secret is found through any two layers of escaping, and the text around it is unchanged.
+// O12: a secret is found through any two layers of escaping, and the surrounding text is unchanged.
 func TestScrubEscapedSecrets(t *testing.T) {
 	for _, secret := range []string{"sk_live_51Habc", `a b+c/d="e"&<f>'é😀\n%41`, "line one\nline two", "a+b c"} {
 		var s Scrubber
@@ -65,7 +65,7 @@ func TestScrubEscapedSecrets(t *testing.T) {
 	}
 }
 
-// O12: once a base64 string is scrubbed, it no longer depends on the secret inside it.
+// O12: a scrubbed base64 string reveals nothing about the secret that it contained.
 func TestScrubBase64AtAnyOffset(t *testing.T) {
 	random := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
 	wrap := func(s string) string { return s[:len(s)/2] + "\r\n" + s[len(s)/2:] }
@@ -144,7 +144,7 @@ func TestScrubJSON(t *testing.T) {
 }
 
 func TestScrubResponse(t *testing.T) {
-	c := mustPropose(t, post("proxy: http://p\nproxy_auth: PROXY", "secrets: [PROXY]\npayload: protected\nexposes: [open]"))
+	c := mustPropose(t, postContract("proxy: http://p\nproxy_auth: PROXY", "secrets: [PROXY]\npayload: protected\nexposes: [open]"))
 	in := Input{Payload: mustPayload(t, `{"open":"visible","card":"4242 4242"}`), Secret: Held{"PROXY": "user:hunter2"}.Value}
 	got := c.Scrubber(in, "derived").Response(Response{Status: 400, Body: []byte("visible 4242%204242 derived hunter2"), Tokens: []string{"derived"},
 		Headers: map[string]string{"set-cookie": "a", "www-authenticate": "b", "proxy-authorization": "c", "x-amz-security-token": "d",
@@ -155,9 +155,10 @@ func TestScrubResponse(t *testing.T) {
 	}
 }
 
-// O12: a result exists for every outcome, and its failure changes nothing else.
+// O12: the result expression is evaluated for every outcome, and an evaluation error does not
+// affect the rest of the verdict.
 func TestResultIsEvaluatedForEveryOutcome(t *testing.T) {
-	c := mustPropose(t, post("", `secrets: [S]
+	c := mustPropose(t, postContract("", `secrets: [S]
 outcomes:
   - {when: response.status == 200, outcome: succeeded, result: response.json.r}
   - {when: response.status == 402, outcome: failed, result: response.json.r}
@@ -188,7 +189,7 @@ outcomes:
 
 // Classify skips secrets that are longer than the text, but scrubs every secret that fits.
 func TestClassifyScrubsSecretsOfAnyLength(t *testing.T) {
-	c := mustPropose(t, post("", "secrets: [S]\noutcomes: [{when: 'true', outcome: failed, provider_ref: response.text, result: response.text}]"))
+	c := mustPropose(t, postContract("", "secrets: [S]\noutcomes: [{when: 'true', outcome: failed, provider_ref: response.text, result: response.text}]"))
 	for _, length := range []int{minSecretLen, 40, maxNeedleLen, 2000} {
 		secret := strings.Repeat("k", length)
 		in := Input{Secret: Held{"S": secret + strings.Repeat(" ", 50)}.Value}

@@ -59,7 +59,7 @@ func checkCertificates(value string, _ func(string) (string, bool)) error {
 }
 
 // privateKeyCheck returns a check that a private key matches the certificate in the named secret.
-func checkKeyOf(certName string) secretCheck {
+func privateKeyCheck(certName string) secretCheck {
 	return func(value string, secret func(string) (string, bool)) error {
 		if _, err := parsePrivateKey(value); err != nil {
 			return err

@@ -92,7 +92,7 @@ func TestInvalidSettings(t *testing.T) {
 		{"body: secret.?A", secrets, "9 adapter.body: a secret must be referenced as secret.NAME"},
 	} {
 		t.Run(tc.want, func(t *testing.T) {
-			text := post(tc.adapter, tc.more)
+			text := postContract(tc.adapter, tc.more)
 			wantFault(t, text, tc.want)
 			if message := onlyFault(t, text).Message; strings.Contains(message, "hunter2") || strings.Contains(message, "sk_live") {
 				t.Errorf("the message repeats a credential: %s", message)
@@ -103,42 +103,42 @@ func TestInvalidSettings(t *testing.T) {
 	wantFault(t, execHead+"  secrets_in: env\nsecrets: [EFFECTD_EFFECT_ID]", "10 secrets[0]: PATH, LANG and EFFECTD_")
 	wantFault(t, execHead+"on_unreachable: wait\n", "9 on_unreachable: \"wait\" requires the http or mcp adapter")
 	// O4 also applies to optional syntax.
-	wantFault(t, strings.Replace(post("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here, so it must be listed in")
+	wantFault(t, strings.Replace(postContract("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here, so it must be listed in")
 }
 
-// O11: the newer settings need log format 3, and MinFormat reports that.
+// O11: the newer settings require log format 3, and MinFormat reports the requirement.
 func TestNewSettingsNeedFormat3(t *testing.T) {
 	for _, text := range []string{
-		post("encoding: json", ""),
-		post("auth: {kind: basic, user: A}", "secrets: [A]"),
-		post("tls: {ca: A}", "secrets: [A]"),
-		post("proxy: http://p", ""),
-		post("keep_alive: 1s", ""),
-		post("body: payload.?a", ""),
-		post("body: base64.encode(b'a')", ""),
-		post(`body: 'true ? "a" : null'`, ""),
-		post("body: precondition.a", "precondition: {from: precondition.a}"),
-		strings.Replace(post("", ""), "/ping\n", "/${precondition.a}\n", 1),
-		post("", "rate: 1/s"),
-		post("", "on_unreachable: fail"),
-		post("", "response_keep: 1h"),
-		post("", "return_response: false"),
-		post("", "expires: 1d"),
-		post("", "idempotency: {format: '${uuid4}'}"),
-		post("", "idempotency: {mismatch: rejected}"),
-		post("", "outcomes: [{when: 'true', outcome: no_effect, retry: true}]"),
-		post("", "outcomes: [{when: 'true', outcome: failed, result: '1'}]"),
-		post("", "outcomes: [{when: response.xml != null, outcome: failed}]"),
-		post("", querySection+"  auto_for: 1h"),
-		post("", strings.Replace(querySection, "{url", "{next: 'null', url", 1)),
-		post("", strings.Replace(querySection, "idempotency_key", "int(sent_at)", 1)),
+		postContract("encoding: json", ""),
+		postContract("auth: {kind: basic, user: A}", "secrets: [A]"),
+		postContract("tls: {ca: A}", "secrets: [A]"),
+		postContract("proxy: http://p", ""),
+		postContract("keep_alive: 1s", ""),
+		postContract("body: payload.?a", ""),
+		postContract("body: base64.encode(b'a')", ""),
+		postContract(`body: 'true ? "a" : null'`, ""),
+		postContract("body: precondition.a", "precondition: {from: precondition.a}"),
+		strings.Replace(postContract("", ""), "/ping\n", "/${precondition.a}\n", 1),
+		postContract("", "rate: 1/s"),
+		postContract("", "on_unreachable: fail"),
+		postContract("", "response_keep: 1h"),
+		postContract("", "return_response: false"),
+		postContract("", "expires: 1d"),
+		postContract("", "idempotency: {format: '${uuid4}'}"),
+		postContract("", "idempotency: {mismatch: rejected}"),
+		postContract("", "outcomes: [{when: 'true', outcome: no_effect, retry: true}]"),
+		postContract("", "outcomes: [{when: 'true', outcome: failed, result: '1'}]"),
+		postContract("", "outcomes: [{when: response.xml != null, outcome: failed}]"),
+		postContract("", querySection+"  auto_for: 1h"),
+		postContract("", strings.Replace(querySection, "{url", "{next: 'null', url", 1)),
+		postContract("", strings.Replace(querySection, "idempotency_key", "int(sent_at)", 1)),
 		execHead + "  secrets_in: env\n",
 	} {
 		if got := mustPropose(t, text).MinFormat(); got != 3 {
 			t.Errorf("MinFormat is %d for\n%s", got, text)
 		}
 	}
-	for text, want := range map[string]int{chargeText(t): 1, post("body: none", ""): 2, post("body: '[1].map(references, references)'", ""): 1} {
+	for text, want := range map[string]int{chargeText(t): 1, postContract("body: none", ""): 2, postContract("body: '[1].map(references, references)'", ""): 1} {
 		c := mustPropose(t, text)
 		old, err := CompileIn(want, "x.yaml", []byte(text))
 		if c.MinFormat() != want || err != nil || old.Digest != c.Digest {
@@ -149,7 +149,7 @@ func TestNewSettingsNeedFormat3(t *testing.T) {
 
 // O11: a version that was registered in format 2 does not gain the conversions of format 3.
 func TestFormat2HasNoTimestampsInJSON(t *testing.T) {
-	c, err := CompileIn(2, "x.yaml", []byte(post(`body: '[timestamp(0)]'`, "")))
+	c, err := CompileIn(2, "x.yaml", []byte(postContract(`body: '[timestamp(0)]'`, "")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,20 +159,20 @@ func TestFormat2HasNoTimestampsInJSON(t *testing.T) {
 }
 
 func TestSettings(t *testing.T) {
-	c := mustPropose(t, post("", ""))
+	c := mustPropose(t, postContract("", ""))
 	if c.Rate.Interval() != 0 || c.HonorsRetryAfter() || c.ResponseKeep != 168*time.Hour || c.ResponseKeepDeclared || c.HasResult() || c.ReadsReferences() {
 		t.Errorf("defaults: %+v", c)
 	}
-	c = mustPropose(t, post("", "rate: 7/m\nresponse_keep: 2d\n"+querySection+"  auto_for: 168h\n"))
+	c = mustPropose(t, postContract("", "rate: 7/m\nresponse_keep: 2d\n"+querySection+"  auto_for: 168h\n"))
 	if c.Rate.String() != "7/m" || c.Rate.Interval() != 8571428572 || !c.HonorsRetryAfter() || c.WaitsIfUnreachable ||
 		c.ResponseKeep != 48*time.Hour || !c.ResponseKeepDeclared || c.Reconcile.AutoFor != 168*time.Hour || c.Reconcile.Auto {
 		t.Errorf("got %+v", c)
 	}
-	if c = mustPropose(t, post("", "on_unreachable: wait")); !c.WaitsIfUnreachable || !c.HonorsRetryAfter() {
+	if c = mustPropose(t, postContract("", "on_unreachable: wait")); !c.WaitsIfUnreachable || !c.HonorsRetryAfter() {
 		t.Errorf("got %+v", c)
 	}
 	for mismatch, rejected := range map[string]bool{"mismatch: rejected": true, "mismatch_rejected: true": true, "mismatch: replayed": false} {
-		c := mustPropose(t, post("", "idempotency: {scope: a, retention: 1h, concurrent: true, "+mismatch+"}\nreconcile: {resubmit_same_key: true}"))
+		c := mustPropose(t, postContract("", "idempotency: {scope: a, retention: 1h, concurrent: true, "+mismatch+"}\nreconcile: {resubmit_same_key: true}"))
 		if i := c.Idempotency; !c.Supports()["key_enforced"] || i.MismatchRejected != rejected || i.MismatchReplayed == rejected {
 			t.Errorf("%s: %+v", mismatch, i)
 		}
@@ -187,7 +187,7 @@ func TestResponseLimit(t *testing.T) {
 		"return_response: true": {1 << 20, 1 << 20},
 		"return_response: true\npayload: protected": {1 << 20, 1 << 20},
 	} {
-		c := mustPropose(t, post("", more))
+		c := mustPropose(t, postContract("", more))
 		if got := [2]int{c.ResponseLimit(events.OutcomeSucceeded), c.ResponseLimit("")}; got != want {
 			t.Errorf("%q: got %v, want %v", more, got, want)
 		}
@@ -216,7 +216,7 @@ func TestRetryAfter(t *testing.T) {
 
 func TestUUID4(t *testing.T) {
 	key := events.IdempotencyKey("ek_" + strings.Repeat("0123456789abcdef", 4))
-	sent := string(mustPropose(t, post("", "idempotency: {format: '${uuid4}'}")).KeySent(key))
+	sent := string(mustPropose(t, postContract("", "idempotency: {format: '${uuid4}'}")).KeySent(key))
 	if sent != "01234567-89ab-4def-8123-456789abcdef" {
 		t.Errorf("got %s", sent)
 	}

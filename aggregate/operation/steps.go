@@ -108,8 +108,8 @@ func expandedSize(re *syntax.Regexp) int64 {
 	return size
 }
 
-// weightOf returns the cost of comparing or hashing a whole value.
-func weightOf(v any) int64 {
+// valueCost returns the cost of comparing or hashing a whole value.
+func valueCost(v any) int64 {
 	weight := int64(1)
 	switch v := v.(type) {
 	case string:
@@ -129,11 +129,11 @@ func weightOf(v any) int64 {
 		weight = 2*numberSteps + digits + digits*digits/4096
 	case []any:
 		for _, item := range v {
-			weight += weightOf(item)
+			weight += valueCost(item)
 		}
 	case map[string]any:
 		for name, member := range v {
-			weight += 2 + int64(len(name))/bytesPerStep + weightOf(member)
+			weight += 2 + int64(len(name))/bytesPerStep + valueCost(member)
 		}
 	}
 	return weight

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// A piece of a template is either literal text or an expression between ${ and }.
-type piece struct {
+// A templatePiece of a template is either literal text or an expression between ${ and }.
+type templatePiece struct {
 	literal string
 	source  string // source of the expression; empty for literal text
 }
@@ -21,8 +21,8 @@ var (
 
 // splitTemplate splits a template into pieces. $${ is an escape for a literal ${. The end of an
 // expression follows CEL syntax: braces nest, and braces in strings and comments are ignored.
-func splitTemplate(s string) ([]piece, error) {
-	var out []piece
+func splitTemplate(s string) ([]templatePiece, error) {
+	var out []templatePiece
 	var literal strings.Builder
 	for s != "" {
 		switch {
@@ -39,10 +39,10 @@ func splitTemplate(s string) ([]piece, error) {
 				return nil, errors.New("empty ${}")
 			}
 			if literal.Len() > 0 {
-				out = append(out, piece{literal: literal.String()})
+				out = append(out, templatePiece{literal: literal.String()})
 				literal.Reset()
 			}
-			out = append(out, piece{source: source})
+			out = append(out, templatePiece{source: source})
 			s = s[2+end+1:]
 		default:
 			literal.WriteByte(s[0])
@@ -50,7 +50,7 @@ func splitTemplate(s string) ([]piece, error) {
 		}
 	}
 	if literal.Len() > 0 {
-		out = append(out, piece{literal: literal.String()})
+		out = append(out, templatePiece{literal: literal.String()})
 	}
 	return out, nil
 }
@@ -61,7 +61,7 @@ func expressionEnd(s string) int {
 	for i := 0; i < len(s); {
 		switch c := s[i]; {
 		case c == '"' || c == '\'':
-			n := stringLength(s[i:], i > 0 && hasRawPrefix(s[:i]))
+			n := stringLiteralLen(s[i:], i > 0 && hasRawPrefix(s[:i]))
 			if n < 0 {
 				return -1
 			}
@@ -103,7 +103,7 @@ func isWordChar(c byte) bool {
 }
 
 // stringLiteralLen returns the length of the CEL string literal at the start of s, or −1.
-func stringLength(s string, raw bool) int {
+func stringLiteralLen(s string, raw bool) int {
 	quote := s[:1]
 	if strings.HasPrefix(s, strings.Repeat(quote, 3)) {
 		quote = s[:3]
@@ -122,11 +122,11 @@ func stringLength(s string, raw bool) int {
 
 // A template is a compiled string with embedded expressions.
 type template struct {
-	parts   []part
+	parts   []templatePart
 	secrets []string // names of the secrets that it uses
 }
 
-type part struct {
+type templatePart struct {
 	literal string
 	program *program // nil for literal text
 	escape  func(string) (string, error)
@@ -148,7 +148,7 @@ func (c *compiler) templateAt(n *node, l *language, s varSet, escape func(before
 	before := ""
 	for _, p := range pieces {
 		if p.source == "" {
-			t.parts = append(t.parts, part{literal: p.literal})
+			t.parts = append(t.parts, templatePart{literal: p.literal})
 			before += p.literal
 			continue
 		}
@@ -157,7 +157,7 @@ func (c *compiler) templateAt(n *node, l *language, s varSet, escape func(before
 			c.errorf(n, "${%s}: %s", p.source, err)
 			continue
 		}
-		t.parts = append(t.parts, part{program: prog, escape: escape(before)})
+		t.parts = append(t.parts, templatePart{program: prog, escape: escape(before)})
 		t.secrets = append(t.secrets, prog.secrets...)
 	}
 	return t
@@ -181,7 +181,7 @@ func (t *template) render(v *scope, path *segmentChecker) (string, error) {
 		if err != nil {
 			return "", errExpression
 		}
-		s, err := textOf(value)
+		s, err := toTemplateText(value)
 		if err != nil {
 			return "", err
 		}

@@ -7,28 +7,28 @@ import (
 )
 
 func TestSplitTemplate(t *testing.T) {
-	lit := func(s string) piece { return piece{literal: s} }
-	cel := func(s string) piece { return piece{source: s} }
+	lit := func(s string) templatePiece { return templatePiece{literal: s} }
+	cel := func(s string) templatePiece { return templatePiece{source: s} }
 	cases := []struct {
 		in   string
-		want []piece
+		want []templatePiece
 	}{
 		{"", nil},
-		{"plain $ } {", []piece{lit("plain $ } {")}},
-		{"a/${x}", []piece{lit("a/"), cel("x")}},
-		{"${x}${ y }", []piece{cel("x"), cel("y")}},
-		{"$${x}", []piece{lit("${x}")}},
-		{"$$${x}", []piece{lit("$${x}")}},
-		{`${{"a": {"b": 1}}["a"]}z`, []piece{cel(`{"a": {"b": 1}}["a"]`), lit("z")}},
-		{`${"}" + '}'}!`, []piece{cel(`"}" + '}'`), lit("!")}},
-		{`${"\"}"}`, []piece{cel(`"\"}"`)}},
-		{`${r"\"}`, []piece{cel(`r"\"`)}},
-		{`${bR'\'}`, []piece{cel(`bR'\'`)}},
-		{`${var"}"}`, []piece{cel(`var"}"`)}},
-		{`${"""a"}"""}`, []piece{cel(`"""a"}"""`)}},
-		{`${'''}'''}`, []piece{cel(`'''}'''`)}},
-		{"${x // }\n}", []piece{cel("x // }")}},
-		{"é${x}é", []piece{lit("é"), cel("x"), lit("é")}},
+		{"plain $ } {", []templatePiece{lit("plain $ } {")}},
+		{"a/${x}", []templatePiece{lit("a/"), cel("x")}},
+		{"${x}${ y }", []templatePiece{cel("x"), cel("y")}},
+		{"$${x}", []templatePiece{lit("${x}")}},
+		{"$$${x}", []templatePiece{lit("$${x}")}},
+		{`${{"a": {"b": 1}}["a"]}z`, []templatePiece{cel(`{"a": {"b": 1}}["a"]`), lit("z")}},
+		{`${"}" + '}'}!`, []templatePiece{cel(`"}" + '}'`), lit("!")}},
+		{`${"\"}"}`, []templatePiece{cel(`"\"}"`)}},
+		{`${r"\"}`, []templatePiece{cel(`r"\"`)}},
+		{`${bR'\'}`, []templatePiece{cel(`bR'\'`)}},
+		{`${var"}"}`, []templatePiece{cel(`var"}"`)}},
+		{`${"""a"}"""}`, []templatePiece{cel(`"""a"}"""`)}},
+		{`${'''}'''}`, []templatePiece{cel(`'''}'''`)}},
+		{"${x // }\n}", []templatePiece{cel("x // }")}},
+		{"é${x}é", []templatePiece{lit("é"), cel("x"), lit("é")}},
 	}
 	for _, tc := range cases {
 		got, err := splitTemplate(tc.in)

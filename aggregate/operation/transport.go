@@ -113,7 +113,7 @@ func (c *compiler) tls(n *node, l *language) TLS {
 	out := TLS{CA: c.secret(s.get("ca"), l, checkCertificates)}
 	if s.get("cert") != nil || s.get("key") != nil {
 		out.Cert = c.secret(s.need("cert"), l, checkCertificates)
-		out.Key = c.secret(s.need("key"), l, checkKeyOf(out.Cert))
+		out.Key = c.secret(s.need("key"), l, privateKeyCheck(out.Cert))
 	}
 	if n.shape == object && len(n.fields) == 0 {
 		c.errorf(n, "must set \"ca\", both \"cert\" and \"key\", or all three")

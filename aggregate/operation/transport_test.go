@@ -34,7 +34,7 @@ func TestCallCarriesAuthSettings(t *testing.T) {
 		"{kind: aws_sigv4, service: s3, region: us-east-1, access_key_id: A, secret_access_key: B, session_token: C}": {Kind: AuthSigV4,
 			Service: "s3", Region: "us-east-1", AccessKeyID: "A", SecretAccessKey: "B", SessionToken: "C"},
 	} {
-		c := mustPropose(t, post("auth: "+auth, "secrets: [A, B, C]"))
+		c := mustPropose(t, postContract("auth: "+auth, "secrets: [A, B, C]"))
 		in := inputWith(t, `{}`)
 		call, err := c.HTTPSend(in)
 		if err != nil || !reflect.DeepEqual(*call.Transport.Auth, want) {
@@ -55,7 +55,7 @@ func TestCallCarriesAuthSettings(t *testing.T) {
 const fullTransport = "auth: {kind: basic, user: U, password: P}\ntls: {ca: CA, cert: CERT, key: KEY}\n" +
 	"proxy: http://Proxy.example\nproxy_auth: PROXY\nkeep_alive: 2s"
 
-// O14: only a read from the same origin inherits credentials.
+// O14: a query or preview inherits credentials only if it has the same origin as the send.
 func TestTransportInheritance(t *testing.T) {
 	const all = "CA CERT KEY P PROXY U"
 	for read, want := range map[string]string{
@@ -72,7 +72,7 @@ func TestTransportInheritance(t *testing.T) {
 		"url: 'https://api.example/q', proxy: 'http://other:1'":          "CA CERT KEY P U",
 		"url: 'https://api.example/q', proxy: none, tls: none":           "P U",
 	} {
-		c := mustPropose(t, post(fullTransport, "secrets: [U, P, CA, CERT, KEY, PROXY, R]\n"+
+		c := mustPropose(t, postContract(fullTransport, "secrets: [U, P, CA, CERT, KEY, PROXY, R]\n"+
 			"reconcile: {query: {"+read+"}, rules: [{when: 'true', not_found: true}]}\n"+
 			"preview: {query: {"+read+"}, show: '1', guarantees: a, checked_again: b}"))
 		for _, build := range []func(Input) (Call, error){c.HTTPQuery, c.HTTPPreview} {
@@ -96,11 +96,11 @@ func TestTransportInheritance(t *testing.T) {
 
 var fingerprintKey = []byte("key")
 
-// O14: the fingerprint covers each secret of the send, and no other.
+// O14: the fingerprint covers exactly the secrets that the send uses.
 func TestFingerprintCoversConfiguredSecrets(t *testing.T) {
 	for text, unbound := range map[string]string{
-		post(fullTransport+"\nheaders: {X-A: '${secret.H}'}", "secrets: [U, P, CA, CERT, KEY, PROXY, H, R]"): "R",
-		execHead + "  secrets_in: env\nsecrets: [A, B]":                                                      "",
+		postContract(fullTransport+"\nheaders: {X-A: '${secret.H}'}", "secrets: [U, P, CA, CERT, KEY, PROXY, H, R]"): "R",
+		execHead + "  secrets_in: env\nsecrets: [A, B]":                                                              "",
 		execHead + "secrets: [A]": "A",
 	} {
 		c := mustPropose(t, text)
@@ -116,11 +116,11 @@ func TestFingerprintCoversConfiguredSecrets(t *testing.T) {
 }
 
 func TestHoldBound(t *testing.T) {
-	c := mustPropose(t, post("auth: {kind: basic, user: A, password: B}\nproxy: http://p\nproxy_auth: C", "secrets: [A, B, C, Q, C_PREVIOUS]"))
+	c := mustPropose(t, postContract("auth: {kind: basic, user: A, password: B}\nproxy: http://p\nproxy_auth: C", "secrets: [A, B, C, Q, C_PREVIOUS]"))
 	source := Held{"A": "a2", "A.previous": "a1", "B": "b2", "B_PREVIOUS": "b1", "C": "c2", "C_PREVIOUS": "c1", "Q": "q2", "Q.previous": "q1"}
 	for _, tc := range []struct {
 		a, b, c  string
-		declared string // by another operation
+		declared string // a secret name that another operation declares
 		found    bool
 	}{
 		{"a2", "b2", "c2", "", true},
@@ -143,7 +143,7 @@ func TestHoldBound(t *testing.T) {
 	if got, ok := c.HoldBound(fingerprintKey, "", source.Value, nil); !ok || got["A"] != "a2" {
 		t.Errorf("without a fingerprint: got %v, %t", got, ok)
 	}
-	// A rotation renames the file before it writes the new value.
+	// A rotation renames the secret's file before writing the new value.
 	bound := c.Fingerprint(fingerprintKey, Held{"A": "a1", "B": "b2", "C": "c2"}.Value)
 	delete(source, "A")
 	if got, ok := c.HoldBound(fingerprintKey, bound, source.Value, nil); !ok || got["A"] != "a1" {
@@ -195,7 +195,7 @@ func TestCheckSecrets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := mustPropose(t, post(`tls:
+	c := mustPropose(t, postContract(`tls:
   ca: CA
   cert: CERT
   key: KEY

@@ -73,8 +73,8 @@ func (e escaping) decode(text string) (d decodedText, changed bool) {
 	return d, true
 }
 
-// hexAfter parses a fixed number of hexadecimal digits that follow prefix at the start of s.
-func hexAfter(s, prefix string, digits int) (rune, bool) {
+// parseHexAfter parses a fixed number of hexadecimal digits that follow prefix at the start of s.
+func parseHexAfter(s, prefix string, digits int) (rune, bool) {
 	s, ok := strings.CutPrefix(s, prefix)
 	if !ok || len(s) < digits {
 		return 0, false
@@ -84,15 +84,15 @@ func hexAfter(s, prefix string, digits int) (rune, bool) {
 }
 
 func unescapeURL(s string) (string, int) {
-	if b, ok := hexAfter(s, "%", 2); ok {
+	if b, ok := parseHexAfter(s, "%", 2); ok {
 		return string([]byte{byte(b)}), 3
 	}
 	return "", 0
 }
 
 func unescapeJSON(s string) (string, int) {
-	if r, ok := hexAfter(s, `\u`, 4); ok {
-		if low, ok := hexAfter(s[6:], `\u`, 4); ok && utf16.IsSurrogate(r) {
+	if r, ok := parseHexAfter(s, `\u`, 4); ok {
+		if low, ok := parseHexAfter(s[6:], `\u`, 4); ok && utf16.IsSurrogate(r) {
 			return string(utf16.DecodeRune(r, low)), 12
 		}
 		return string(r), 6

@@ -27,8 +27,8 @@ type Unique struct {
 	line, column int
 }
 
-// maxBusinessKey is the maximum length of a normalized business key, in bytes.
-const maxBusinessKey = 1024
+// maxBusinessKeyLen is the maximum length of a normalized business key, in bytes.
+const maxBusinessKeyLen = 1024
 
 func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
 	if n == nil || c.format < 3 {
@@ -94,8 +94,8 @@ func (c *Contract) BusinessKey(p Payload) (string, error) {
 		return "", fmt.Errorf("unique.key: %w", err)
 	case key == "":
 		return "", errors.New("unique.key: is empty")
-	case len(key) > maxBusinessKey:
-		return "", fmt.Errorf("unique.key: longer than %d bytes", maxBusinessKey)
+	case len(key) > maxBusinessKeyLen:
+		return "", fmt.Errorf("unique.key: longer than %d bytes", maxBusinessKeyLen)
 	}
 	return key, nil
 }

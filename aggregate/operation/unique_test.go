@@ -61,7 +61,7 @@ func TestBusinessKeyIsNormalized(t *testing.T) {
 	}
 }
 
-// Every spelling of a character has the same key, and a key is its own normal form.
+// All case variants of a character normalize to the same key, and normalization is idempotent.
 func TestNormalizeKeyIgnoresCase(t *testing.T) {
 	for r := rune(0); r < 0x20000; r++ {
 		if other := unicode.SimpleFold(r); other != r {
@@ -84,7 +84,8 @@ func TestDistinctValuesGiveDistinctKeys(t *testing.T) {
 	}
 }
 
-// A key is logged and displayed, so it must not depend on the rest of a protected payload.
+// A business key is logged and displayed, so it must not depend on the hidden fields of a protected
+// payload.
 func TestInvalidUniqueIsRejected(t *testing.T) {
 	for declaration, want := range map[string]string{
 		`{key: "${payload.iban}"}`:                          "must be listed in",

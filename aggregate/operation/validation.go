@@ -60,7 +60,7 @@ func (v *instance) expand() []instance {
 
 func (v *instance) weight() int64 {
 	if v.cost == 0 {
-		v.cost = weightOf(v.value)
+		v.cost = valueCost(v.value)
 	}
 	return v.cost
 }

@@ -24,7 +24,7 @@ const filterSchema = `{"$ref": "#/$defs/f", "$defs": {"f": {"oneOf": [
   {"type": "object", "required": ["op"], "properties": {"op": {"const": "or"}, "args": {"items": {"$ref": "#/$defs/f"}}}},
   {"type": "string"}]}}}`
 
-func filter(depth int, innermost string) string {
+func nestedFilter(depth int, innermost string) string {
 	return strings.Repeat(`{"args":[`, depth) + innermost + strings.Repeat(`],"op":"or"}`, depth)
 }
 
@@ -37,7 +37,9 @@ func doublingSchema(keyword string, n int, last string) string {
 	return fmt.Sprintf(`{"$ref": "#/$defs/d0", "$defs": {%s"d%d": %s}}`, defs.String(), n, last)
 }
 
-func repeated(item string, n int) string { return "[" + strings.Repeat(item+",", n-1) + item + "]" }
+func repeatedArray(item string, n int) string {
+	return "[" + strings.Repeat(item+",", n-1) + item + "]"
+}
 
 func TestValidationIsNotExponential(t *testing.T) {
 	dynamic := strings.NewReplacer(`{"$ref": "#/$defs/f"}`, `{"$dynamicRef": "#f"}`, `"f": {`, `"f": {"$dynamicAnchor": "f", `).Replace(filterSchema)
@@ -45,10 +47,10 @@ func TestValidationIsNotExponential(t *testing.T) {
 		schema, payload string
 		valid           bool
 	}{
-		"oneOf":          {filterSchema, filter(30, `"x"`), true},
-		"oneOf, invalid": {filterSchema, filter(30, `1`), false},
-		"anyOf":          {strings.Replace(filterSchema, "oneOf", "anyOf", 1), filter(30, `"x"`), true},
-		"$dynamicRef":    {dynamic, filter(30, `"x"`), true},
+		"oneOf":          {filterSchema, nestedFilter(30, `"x"`), true},
+		"oneOf, invalid": {filterSchema, nestedFilter(30, `1`), false},
+		"anyOf":          {strings.Replace(filterSchema, "oneOf", "anyOf", 1), nestedFilter(30, `"x"`), true},
+		"$dynamicRef":    {dynamic, nestedFilter(30, `"x"`), true},
 		"allOf":          {doublingSchema("allOf", 40, `{"type": "object"}`), `{}`, true},
 		"allOf, invalid": {doublingSchema("allOf", 40, `{"type": "object"}`), `1`, false},
 		"anyOf, invalid": {doublingSchema("anyOf", 40, `{"type": "object"}`), `1`, false},
@@ -83,7 +85,7 @@ var costlyInputs = map[string][2]string{
 	"two repeats":   {`{"pattern": "^a*[ab]{1000}c"}`, `"` + strings.Repeat("a", 60_000) + `c"`},
 	"member names":  {`{"patternProperties": {"[ab]{1000}c": true}}`, `{"` + strings.Repeat("a", 60_000) + `":1}`},
 	"regex format":  {`{"format": "regex"}`, `"` + strings.Repeat("a{999}", 2000) + `"`},
-	"enum":          {`{"items": {"enum": ` + strings.Replace(repeated("0", 900), "0]", "1]", 1) + `}}`, repeated("1", 20_000)},
+	"enum":          {`{"items": {"enum": ` + strings.Replace(repeatedArray("0", 900), "0]", "1]", 1) + `}}`, repeatedArray("1", 20_000)},
 	"huge exponent": {`{"contentMediaType": "application/json", "contentSchema": {"minimum": 0}}`, `"1e99999999"`},
 	"deep content": {`{"contentMediaType": "application/json", "contentSchema": {"$ref": "#/$defs/a"}, "$defs": {"a": {"items": {"$ref": "#/$defs/a"}}}}`,
 		`"` + strings.Repeat("[", 9000) + strings.Repeat("]", 9000) + `"`},
@@ -103,7 +105,7 @@ func TestCostlyPayloadIsRefused(t *testing.T) {
 func TestValidationLimit(t *testing.T) {
 	lines := mustCompile(t, withInput(`{"items": {"additionalProperties": false, "properties": {"n": {"type": "integer", "minimum": 0},
   "to": {"format": "email"}, "sku": {"pattern": "^[a-z0-9-]{1,64}$"}}}}`))
-	if err := lines.Validate(mustPayload(t, repeated(`{"n":5,"sku":"abc-123456","to":"a@b.example"}`, 1400))); err != nil {
+	if err := lines.Validate(mustPayload(t, repeatedArray(`{"n":5,"sku":"abc-123456","to":"a@b.example"}`, 1400))); err != nil {
 		t.Error(err)
 	}
 	for pattern, item := range map[string]string{
@@ -112,7 +114,7 @@ func TestValidationLimit(t *testing.T) {
 		`^[^@]{1,64}@[^@]{1,255}$`: "a@" + strings.Repeat("a", 255),
 	} {
 		c := mustCompile(t, withInput(`{"items": {"pattern": "`+pattern+`"}}`))
-		if err := c.Validate(mustPayload(t, repeated(`"`+item+`"`, 60_000/len(item)))); err != nil {
+		if err := c.Validate(mustPayload(t, repeatedArray(`"`+item+`"`, 60_000/len(item)))); err != nil {
 			t.Errorf("%s: %v", pattern, err)
 		}
 	}
@@ -122,7 +124,8 @@ func TestValidationLimit(t *testing.T) {
 	}
 }
 
-// generator creates small schemas and values over the same few names, so that they often match.
+// generator creates small random schemas and values from the same few field names, so that values
+// often match the schemas.
 type generator struct{ *rand.Rand }
 
 func (g generator) pick(of ...any) any { return of[g.IntN(len(of))] }
@@ -187,8 +190,8 @@ func (g generator) resource(nests bool) map[string]any {
 	return root
 }
 
-// The traversal accepts exactly the values that the library's own traversal accepts, which decided
-// the payloads in older logs.
+// Validation accepts exactly the same values as the schema library's own traversal, which was used
+// to validate the payloads in older logs.
 func TestValidationAgreesWithLibrary(t *testing.T) {
 	g := generator{rand.New(rand.NewPCG(1, 2))}
 	verdicts := map[bool]int{}
@@ -220,10 +223,11 @@ func TestValidationAgreesWithLibrary(t *testing.T) {
 	}
 }
 
-// FuzzSlowInput looks for a schema and a payload whose validation does much more work than its
-// steps account for. It measures allocated memory, which does not depend on the machine's load.
+// FuzzSlowInput looks for a schema and a payload whose validation does much more work than the step
+// count indicates. Work is measured as allocated memory, which does not depend on the machine's
+// load.
 func FuzzSlowInput(f *testing.F) {
-	f.Add(filterSchema, filter(30, `"x"`))
+	f.Add(filterSchema, nestedFilter(30, `"x"`))
 	f.Add(doublingSchema("oneOf", 40, `{"uniqueItems": true}`), `[1,2.5,[3]]`)
 	f.Add(`{"items": {"format": "regex"}, "unevaluatedItems": false}`, `["(?i)[a-z]\\pL{9}"]`)
 	f.Add(costlyInputs["huge exponent"][0], `"1e999"`)

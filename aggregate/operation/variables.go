@@ -120,7 +120,7 @@ func (p *program) reads(path ...string) bool {
 // reads reports whether any expression in the template uses the variable or field at the given
 // path.
 func (t *template) reads(path ...string) bool {
-	return t != nil && slices.ContainsFunc(t.parts, func(p part) bool { return p.program.reads(path...) })
+	return t != nil && slices.ContainsFunc(t.parts, func(p templatePart) bool { return p.program.reads(path...) })
 }
 
 // reads reports whether the URL, a header or the body uses the variable or field at the given path.

@@ -133,7 +133,7 @@ func (w *Webhook) Subject(r *WebhookRequest) string {
 	if err != nil {
 		return ""
 	}
-	subject, _ := providerRefOf(value, func(s string) string { return s })
+	subject, _ := toProviderRef(value, func(s string) string { return s })
 	return subject
 }
 

@@ -37,7 +37,7 @@ func TestXMLRules(t *testing.T) {
 		{`response.xml.R.set.item`, "<R><set>" + other + ours + "</set></R>", "succeeded"},
 		{`response.xml.R.set.item`, "<R><set>" + ours + "</set></R>", ""},
 	} {
-		c := mustPropose(t, post("", strings.Replace(querySection, "rules: [",
+		c := mustPropose(t, postContract("", strings.Replace(querySection, "rules: [",
 			"rules: [{when: '"+tc.items+".exists(i, i.token == idempotency_key)', outcome: succeeded}, ", 1)))
 		v, ok := c.ClassifyQuery(Response{Status: 200, Body: []byte(tc.body)}, inputWith(t, `{}`))
 		got := string(v.Outcome)

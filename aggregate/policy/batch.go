@@ -28,7 +28,7 @@ func (b Batch) Text() string { return string(events.CanonicalOf(b)) }
 
 // ParseBatch parses a batch. It accepts only the exact output of [Batch.Text].
 func ParseBatch(text string) (Batch, error) {
-	b, err := parse[Batch](text)
+	b, err := parseStrict[Batch](text)
 	if err == nil && b.Text() != text {
 		err = errNotCanonical
 	}

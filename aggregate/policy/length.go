@@ -3,7 +3,8 @@ package policy
 import "strings"
 
 // findLongStatement returns the starting line of the first policy that is longer than
-// maxStatementText, or 0 if there is none. Comments and white space do not count toward the length.
+// maxPolicyStatementBytes, or 0 if there is none. Comments and white space do not count toward the
+// length.
 func findLongStatement(text string) (line int) {
 	start, size := 0, 0
 	for i := 0; i < len(text); {
@@ -30,7 +31,7 @@ func findLongStatement(text string) (line int) {
 		if i = min(i+1, len(text)); size == 0 {
 			start = from
 		}
-		if size += i - from; size > maxStatementText {
+		if size += i - from; size > maxPolicyStatementBytes {
 			return 1 + strings.Count(text[:start], "\n")
 		}
 		if text[from] == ';' {

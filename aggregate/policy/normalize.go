@@ -121,7 +121,7 @@ func decodeLeadingRune(s string) string {
 
 // normalizePattern normalizes the literal parts of a pattern.
 func normalizePattern(p types.Pattern) types.Pattern {
-	parts := partsOf(p)
+	parts := patternParts(p)
 	for i, part := range parts {
 		if literal, ok := part.(string); ok {
 			for literal = normalizeFragment(literal); strings.Contains(literal, "  "); {
@@ -133,10 +133,10 @@ func normalizePattern(p types.Pattern) types.Pattern {
 	return types.NewPattern(parts...)
 }
 
-// literals returns the literal parts of a pattern.
-func literals(p types.Pattern) []string {
+// patternLiterals returns the literal parts of a pattern.
+func patternLiterals(p types.Pattern) []string {
 	var out []string
-	for _, part := range partsOf(p) {
+	for _, part := range patternParts(p) {
 		if literal, ok := part.(string); ok {
 			out = append(out, literal)
 		}
@@ -144,8 +144,8 @@ func literals(p types.Pattern) []string {
 	return out
 }
 
-// partsOf splits a pattern into the arguments of [types.NewPattern].
-func partsOf(p types.Pattern) []any {
+// patternParts splits a pattern into the arguments of [types.NewPattern].
+func patternParts(p types.Pattern) []any {
 	raw, err := p.MarshalJSON()
 	var parts []any
 	if err == nil {

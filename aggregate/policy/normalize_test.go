@@ -28,8 +28,8 @@ func TestLegible(t *testing.T) {
 	}
 }
 
-// P8: a lookalike string neither bypasses a forbid nor satisfies a permit, whether it is in the
-// policy, the payload or the target.
+// P8: a lookalike string neither bypasses a forbid nor satisfies a permit, whether the string is in
+// the policy, the payload or the target.
 func TestLookalikeStrings(t *testing.T) {
 	decide := func(policy, account string) bool {
 		return mustParse(t, policy).Decide(newRequest(func(r *Request) {
@@ -82,7 +82,7 @@ func TestLookalikeStrings(t *testing.T) {
 	}
 }
 
-// A valid policy gets warnings where it may not do what its author intends.
+// Warnings reports constructs in a valid policy that may not do what the author intends.
 func TestWarnings(t *testing.T) {
 	c, err := operation.Propose("charge.yaml", []byte(`name: charge
 version: 1

@@ -43,8 +43,8 @@ func valuesEqual(a, b types.Value) bool {
 	return a.Equal(b)
 }
 
-// exactOf returns the value of a number as a new big.Rat, or nil if v is not a number.
-func exactOf(v types.Value) *big.Rat {
+// toRat returns the value of a number as a new big.Rat, or nil if v is not a number.
+func toRat(v types.Value) *big.Rat {
 	switch v := v.(type) {
 	case types.Long:
 		return new(big.Rat).SetInt64(int64(v))
@@ -64,7 +64,7 @@ func exactOf(v types.Value) *big.Rat {
 // normalizeNumber converts an integral decimal to a Long, so 5.0 becomes 5.
 func normalizeNumber(v types.Value) types.Value {
 	if d, ok := v.(types.Decimal); ok && strings.HasSuffix(d.String(), ".0") {
-		return types.Long(exactOf(d).Num().Int64())
+		return types.Long(toRat(d).Num().Int64())
 	}
 	return v
 }
@@ -98,7 +98,7 @@ func compare(operator string, a, b types.Value) (types.Value, *evalError) {
 	n, both := b.(types.Long)
 	if whole && both {
 		less, equal = m < n, m == n
-	} else if m, n := exactOf(a), exactOf(b); m != nil && n != nil {
+	} else if m, n := toRat(a), toRat(b); m != nil && n != nil {
 		less, equal = m.Cmp(n) < 0, m.Cmp(n) == 0
 	} else {
 		other, ok := a.(orderedValue)
@@ -127,7 +127,7 @@ func compare(operator string, a, b types.Value) (types.Value, *evalError) {
 // calculate adds, subtracts or multiplies two numbers. As in Cedar, it fails if an integer result
 // overflows 64 bits.
 func calculate(operator string, a, b types.Value) (types.Value, *evalError) {
-	m, n := exactOf(a), exactOf(b)
+	m, n := toRat(a), toRat(b)
 	if m == nil || n == nil {
 		return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " cannot be calculated")
 	}

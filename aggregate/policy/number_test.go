@@ -15,7 +15,8 @@ const (
 	forbidIf = allowAll + `@id("x") forbid (principal, action, resource) when { `
 )
 
-// isForbidden evaluates a forbid with the given condition on an amount in JSON.
+// isForbidden evaluates a `forbid` policy with the given condition against a payload with the given
+// JSON amount.
 func isForbidden(t *testing.T, condition, amount string) (bool, []events.PolicyError) {
 	t.Helper()
 	canonical, err := events.Canonicalize([]byte(`{"amount":` + amount + `}`))
@@ -83,8 +84,8 @@ func TestDecideAsCedar(t *testing.T) {
 	}
 }
 
-// P3: a forbid that cannot be evaluated denies, unless another operand makes it false or it is
-// meant for other operations.
+// P3: a `forbid` that cannot be evaluated denies the request, unless another operand makes the
+// condition false or the policy is meant for other operations.
 func TestUnevaluableForbidDenies(t *testing.T) {
 	closed := func(r *Request) {
 		r.Context.Lacks = func(field string) bool { return field != "account" && field != "amount" && field != "memo" }
@@ -132,7 +133,7 @@ func TestUnevaluableForbidDenies(t *testing.T) {
 				t.Errorf("%s: action %s has a different result", tc.condition, action)
 			}
 		}
-		// A permit that cannot be evaluated never allows.
+		// A `permit` that cannot be evaluated never allows a request.
 		if permit := mustParse(t, "permit (principal, action, resource) when { "+tc.condition+" };").Decide(newRequest(closed)); permit.Allow && tc.message != "" {
 			t.Errorf("%s permits", tc.condition)
 		}
@@ -140,7 +141,8 @@ func TestUnevaluableForbidDenies(t *testing.T) {
 	if d := mustParse(t, allowAll+`forbid (principal, action, resource == Operation::"mail") when { context.payload.memo == "x" };`).Decide(newRequest(closed)); !d.Allow {
 		t.Errorf("a forbid for another operation: %+v", d)
 	}
-	// A forbid whose scope specifies this operation is never treated as meant for another.
+	// A `forbid` whose scope specifies this operation is never treated as meant for other
+	// operations.
 	for _, condition := range []string{"context.payload.limit > 5", "context.max_cost.eur_cents > 5"} {
 		p := mustParse(t, allowAll+`@id("x") forbid (principal, action, resource == Operation::"charge") when { `+condition+" };")
 		if d := p.Decide(newRequest(closed)); d.Allow || len(d.Failed) != 1 {

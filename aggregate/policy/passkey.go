@@ -44,7 +44,7 @@ func CheckPasskey(p events.Passkey) error {
 	if id, err := fromBase64URL(p.ID); err != nil || len(id) == 0 || len(id) > 1023 {
 		return errors.New("credential_id: must be 1 to 1023 bytes in base64url")
 	}
-	if host, err := hostOf(p.Origin); err != nil || host != p.RPID {
+	if host, err := originHost(p.Origin); err != nil || host != p.RPID {
 		return errors.New("rp_id: must be the host of the origin")
 	}
 	_, err := parsePasskeyKey(p.PublicKey)
@@ -52,7 +52,7 @@ func CheckPasskey(p events.Passkey) error {
 }
 
 // originHost returns the host of an origin. It fails if the origin has a path.
-func hostOf(origin string) (string, error) {
+func originHost(origin string) (string, error) {
 	at, err := url.Parse(origin)
 	if err != nil || at.Host == "" || at.Scheme+"://"+at.Host != origin || at.Scheme != "https" && at.Scheme != "http" {
 		return "", errors.New("origin: must consist of a scheme and a host")

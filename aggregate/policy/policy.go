@@ -42,9 +42,9 @@ const (
 // Size limits for a policy file, in bytes.
 const (
 	maxPolicyBytes = 1 << 20 // the source is stored in a single log entry
-	// maxStatementText limits the size of one `permit` or `forbid` statement, which also bounds the
-	// parser's recursion depth.
-	maxStatementText = 48 << 10
+	// maxPolicyStatementBytes limits the size of one `permit` or `forbid` statement, which also
+	// bounds the parser's recursion depth.
+	maxPolicyStatementBytes = 48 << 10
 	// MaxTextBeforeFormat3 is the maximum policy size that readers of log formats 1 and 2 accept.
 	MaxTextBeforeFormat3 = 48 << 10
 )
@@ -97,7 +97,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		return nil, Faults{{Says: fmt.Sprintf("the policy file is longer than %d bytes (1 MiB); combine similar policies", maxPolicyBytes)}}
 	}
 	if line := findLongStatement(string(text)); line > 0 {
-		return nil, Faults{{line, fmt.Sprintf("this policy is longer than %d bytes (48 KiB); split it into several policies", maxStatementText)}}
+		return nil, Faults{{line, fmt.Sprintf("this policy is longer than %d bytes (48 KiB); split it into several policies", maxPolicyStatementBytes)}}
 	}
 	text = events.WithoutMark(text)
 	if line, by := findFalseLineBreak(string(text)); by != "" && operations != nil {
@@ -123,7 +123,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		tree := (*ast.Policy)(p.AST())
 		out.policies[i] = namedPolicy{id: id, policy: p, condition: eval.PolicyToNode(tree).AsIsNode(), singleOperation: isSingleOperation(tree.Resource)}
 		out.hasUnnormalized, out.readsGuarantees = out.hasUnnormalized || hasUnnormalizedString(tree), out.readsGuarantees || readsSupports(tree)
-		v.check(p, endOf(list, i, len(text)))
+		v.check(p, policyEndOffset(list, i, len(text)))
 		out.addQuorum(string(id), p)
 		if ids[id] {
 			v.faults.add(p.Position().Line, "duplicate policy id %q", id)
@@ -157,8 +157,8 @@ func (p *Policy) ReadsGuarantees() bool { return p.readsGuarantees }
 // Len returns the number of policies.
 func (p *Policy) Len() int { return len(p.policies) }
 
-// endOf returns the offset at which the source of policy i ends.
-func endOf(list cedar.PolicyList, i, length int) int {
+// policyEndOffset returns the offset at which the source of policy i ends.
+func policyEndOffset(list cedar.PolicyList, i, length int) int {
 	if i+1 < len(list) {
 		return list[i+1].Position().Offset
 	}

@@ -22,7 +22,8 @@ func mustParse(t testing.TB, text string) *Policy {
 var testOperations = []Operation{{Name: "charge", Exposes: []string{"account", "amount"}, Units: []events.Unit{"usd_cents"}},
 	{Name: "mail", Exposes: []string{"to"}}}
 
-// newRequest returns a request by a producer of tenant main to charge 1500, with changes applied.
+// newRequest returns a request in which a producer of the tenant "main" charges 1500, with the
+// given changes applied.
 func newRequest(changes ...func(*Request)) Request {
 	r := Request{
 		Action: ActionCommit, Tenant: "main", Principal: "producer", Role: events.RoleProducer, Operation: "charge",
@@ -298,7 +299,7 @@ func FuzzParse(f *testing.F) {
 		if a.Allow != b.Allow || !slices.Equal(a.Determining, b.Determining) || !slices.Equal(a.Failed, b.Failed) {
 			t.Fatalf("P2: %+v and %+v", a, b)
 		}
-		// Without errors and decimals, the decision must equal Cedar's.
+		// If there are no evaluation errors and no decimals, the decision must equal Cedar's.
 		if c := p.DecideAsCedar(newRequest()); len(c.Failed) == 0 && !strings.Contains(text, "decimal") && isPrintableASCII(strings.ReplaceAll(text, "\n", " ")) && !strings.Contains(text, `\`) &&
 			(a.Allow != c.Allow || !slices.Equal(a.Determining, c.Determining) || len(a.Failed) > 0) {
 			t.Fatalf("P3: got %+v, Cedar decides %+v", a, c)
@@ -346,7 +347,7 @@ func BenchmarkRequestJSON(b *testing.B) {
 // A source that is designed to exhaust the parser produces an ordinary error.
 func TestPathologicalSources(t *testing.T) {
 	for _, deep := range []string{"(", "[", "!", "-", "{a:", "if ", "principal.a.", "1+", "@a"} {
-		text := "permit (principal, action, resource) when { " + strings.Repeat(deep, (maxStatementText-100)/len(deep))
+		text := "permit (principal, action, resource) when { " + strings.Repeat(deep, (maxPolicyStatementBytes-100)/len(deep))
 		if _, err := Parse([]byte(text), nil); err == nil {
 			t.Errorf("%s: parsed", deep)
 		}

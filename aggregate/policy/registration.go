@@ -19,7 +19,7 @@ const (
 // The registration must be for `origin`, and its challenge must be the SHA-256 of `text`. Neither
 // the attestation nor the signature in w is checked.
 func Registered(text string, w events.WebAuthn, publicKey, origin string) (events.Passkey, error) {
-	host, err := hostOf(origin)
+	host, err := originHost(origin)
 	if err != nil {
 		return events.Passkey{}, err
 	}

@@ -85,11 +85,11 @@ func (q *requestEnv) member(name types.String) (types.Value, bool) {
 }
 
 // contextFields lists the fields of the context record.
-var contextMembers = [...]types.String{"target", "task", "version", "max_cost", "auth", "payload", "supports", "subject"}
+var contextFields = [...]types.String{"target", "task", "version", "max_cost", "auth", "payload", "supports", "subject"}
 
 func (as *converter) context(c *Context) types.Record {
-	all := make(types.RecordMap, len(contextMembers))
-	for _, name := range contextMembers {
+	all := make(types.RecordMap, len(contextFields))
+	for _, name := range contextFields {
 		if v := as.member(c, name); v != nil {
 			all[name] = v
 		}
@@ -169,7 +169,7 @@ func (as *converter) value(v any) (types.Value, bool) {
 	case int64:
 		return types.Long(v), true
 	case float64:
-		return numberOfFloat(v)
+		return numberFromFloat(v)
 	case []any:
 		items := make([]types.Value, 0, len(v))
 		for _, item := range v {
@@ -196,7 +196,7 @@ func (as *converter) record(m map[string]any) types.Record {
 }
 
 // numberFromFloat converts f to a Cedar number, using the shortest decimal representation of f.
-func numberOfFloat(f float64) (types.Value, bool) {
+func numberFromFloat(f float64) (types.Value, bool) {
 	if math.IsNaN(f) || math.IsInf(f, 0) {
 		return nil, false
 	}
@@ -228,7 +228,7 @@ func eachString(tree *ast.Policy, f func(string)) {
 					f(string(s))
 				}
 			case ast.NodeTypeLike:
-				for _, s := range literals(n.Value) {
+				for _, s := range patternLiterals(n.Value) {
 					f(s)
 				}
 			default: // not a string

@@ -82,7 +82,7 @@ func (s Signed) Named() Keys {
 	}
 	client, _ := fromBase64URL(s.WebAuthn.ClientDataJSON)
 	_ = json.Unmarshal(client, &clientData)
-	host, _ := hostOf(clientData.Origin) // verification reports an invalid origin
+	host, _ := originHost(clientData.Origin) // verification reports an invalid origin
 	return Keys{Passkeys: []events.Passkey{{ID: s.WebAuthn.CredentialID, PublicKey: s.PublicKey, Origin: clientData.Origin, RPID: host}}}
 }
 
@@ -145,8 +145,8 @@ func (s Signed) checkNonce(nonce string) error {
 // verify checks the signature against the keys. It accepts only canonical encodings of key and
 // signature, so that the log stores exactly the bytes that were checked.
 func (s Signed) verify(keys Keys) error {
-	if len(s.Statement) > maxStatement || len(s.Batch) > maxStatement {
-		return fmt.Errorf("statement: longer than %d bytes", maxStatement)
+	if len(s.Statement) > maxStatementBytes || len(s.Batch) > maxStatementBytes {
+		return fmt.Errorf("statement: longer than %d bytes", maxStatementBytes)
 	}
 	if s.WebAuthn != nil {
 		p, known := keys.passkey(s.WebAuthn.CredentialID)

@@ -67,7 +67,7 @@ func (s Settlement) SHA256() events.Digest { return events.DigestBytes([]byte(s.
 
 // ParseStatement parses a statement. It accepts only the exact output of [Statement.Text].
 func ParseStatement(text string) (Statement, error) {
-	s, err := parse[Statement](text)
+	s, err := parseStrict[Statement](text)
 	if err == nil && s.Text() != text {
 		err = errNotCanonical
 	}
@@ -76,7 +76,7 @@ func ParseStatement(text string) (Statement, error) {
 
 // ParseSettlement parses a settlement. It accepts only the exact output of [Settlement.Text].
 func ParseSettlement(text string) (Settlement, error) {
-	s, err := parse[Settlement](text)
+	s, err := parseStrict[Settlement](text)
 	if err == nil && s.Text() != text {
 		err = errNotCanonical
 	}
@@ -85,14 +85,15 @@ func ParseSettlement(text string) (Settlement, error) {
 
 var errNotCanonical = errors.New("the statement is not in canonical form")
 
-// maxStatement is the maximum size of a statement, in bytes.
-const maxStatement = 16 << 10
+// maxStatementBytes is the maximum size of a statement, in bytes.
+const maxStatementBytes = 16 << 10
 
-// parse decodes text and rejects unknown fields. The caller must check that text is canonical (P5).
-func parse[S any](text string) (S, error) {
+// parseStrict decodes text and rejects unknown fields. The caller must check that text is canonical
+// (P5).
+func parseStrict[S any](text string) (S, error) {
 	var s S
-	if len(text) > maxStatement {
-		return s, fmt.Errorf("longer than %d bytes", maxStatement)
+	if len(text) > maxStatementBytes {
+		return s, fmt.Errorf("longer than %d bytes", maxStatementBytes)
 	}
 	if _, err := events.Canonicalize([]byte(text)); err != nil {
 		return s, err

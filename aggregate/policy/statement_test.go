@@ -11,11 +11,11 @@ import (
 )
 
 var (
-	issuedAt = instant("2026-01-01T00:00:00Z")
-	expires  = instant("2026-01-01T00:10:00Z")
+	issuedAt = parseInstant("2026-01-01T00:00:00Z")
+	expires  = parseInstant("2026-01-01T00:10:00Z")
 )
 
-func instant(s string) events.Instant {
+func parseInstant(s string) events.Instant {
 	at, err := events.ParseInstant(s)
 	if err != nil {
 		panic(err)
@@ -23,15 +23,15 @@ func instant(s string) events.Instant {
 	return at
 }
 
-func expected() Statement {
+func expectedStatement() Statement {
 	return Statement{
 		V: 1, LedgerID: "01L", EffectID: "01E", BindingDigest: events.Digest(strings.Repeat("0a", 32)), Operation: "charge", Resource: "account/acct_1",
 		MaxCost: events.Amounts{"usd_cents": 1500}, ExpiresAt: expires, Decision: DecisionApprove, Approver: "main/approver", IssuedAt: issuedAt,
 	}
 }
 
-// key returns a deterministic user key for each letter.
-func key(t testing.TB, letter byte) (seed []byte, public string) {
+// testKey returns a deterministic user key for each letter.
+func testKey(t testing.TB, letter byte) (seed []byte, public string) {
 	t.Helper()
 	pair, err := nkeys.CreatePairWithRand(nkeys.PrefixByteUser, strings.NewReader(strings.Repeat(string(letter), 32)))
 	if err != nil {
@@ -50,7 +50,7 @@ func key(t testing.TB, letter byte) (seed []byte, public string) {
 
 func signed(t testing.TB, letter byte, text string) Signed {
 	t.Helper()
-	seed, _ := key(t, letter)
+	seed, _ := testKey(t, letter)
 	s, err := Sign(seed, text)
 	if err != nil {
 		t.Fatal(err)
@@ -59,24 +59,24 @@ func signed(t testing.TB, letter byte, text string) Signed {
 }
 
 func TestVerify(t *testing.T) {
-	_, public := key(t, 'a')
-	want := expected()
+	_, public := testKey(t, 'a')
+	want := expectedStatement()
 	s := signed(t, 'a', want.Text())
 	if s.PublicKey != public {
 		t.Fatalf("signed with %s", s.PublicKey)
 	}
 	want.IssuedAt = expires // the time of verification
 	got, err := Verify(s, Keys{Public: public}, want, issuedAt)
-	if err != nil || got.SHA256() != expected().SHA256() || got.IssuedAt != issuedAt {
+	if err != nil || got.SHA256() != expectedStatement().SHA256() || got.IssuedAt != issuedAt {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	const text = `{"approver":"main/approver","binding_digest":"0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a","decision":"approve",` +
 		`"effect_id":"01E","expires_at":"2026-01-01T00:10:00Z","issued_at":"2026-01-01T00:00:00Z","ledger_id":"01L","max_cost":{"usd_cents":1500},` +
 		`"operation":"charge","resource":"account/acct_1","v":1}`
-	if expected().Text() != text {
-		t.Errorf("text %s", expected().Text())
+	if expectedStatement().Text() != text {
+		t.Errorf("text %s", expectedStatement().Text())
 	}
-	free := expected()
+	free := expectedStatement()
 	free.MaxCost = nil
 	if got, err := Verify(signed(t, 'a', free.Text()), Keys{Public: public}, free, issuedAt); err != nil || len(got.MaxCost) != 0 {
 		t.Errorf("without cost: %+v, %v", got, err)
@@ -85,7 +85,7 @@ func TestVerify(t *testing.T) {
 
 // P5: a statement that differs in any field is rejected.
 func TestForgedStatementFieldsAreRejected(t *testing.T) {
-	_, public := key(t, 'a')
+	_, public := testKey(t, 'a')
 	forged := map[string]func(*Statement){
 		"v":              func(s *Statement) { s.V = 2 },
 		"ledger_id":      func(s *Statement) { s.LedgerID = "01M" },
@@ -100,9 +100,9 @@ func TestForgedStatementFieldsAreRejected(t *testing.T) {
 		"issued_at":      func(s *Statement) { s.IssuedAt = issuedAt + maxClockSkew + 1 },
 	}
 	for field, forge := range forged {
-		s := expected()
+		s := expectedStatement()
 		forge(&s)
-		_, err := Verify(signed(t, 'a', s.Text()), Keys{Public: public}, expected(), issuedAt)
+		_, err := Verify(signed(t, 'a', s.Text()), Keys{Public: public}, expectedStatement(), issuedAt)
 		if err == nil || err.Error() != "the statement does not match this effect in these fields: "+field {
 			t.Errorf("%s: %v", field, err)
 		}
@@ -116,13 +116,13 @@ func TestForgedStatementFieldsAreRejected(t *testing.T) {
 		func(s *Statement) { s.IssuedAt = issuedAt - maxClockSkew - 1 },
 	}
 	for i, forge := range more {
-		s := expected()
+		s := expectedStatement()
 		forge(&s)
-		if _, err := Verify(signed(t, 'a', s.Text()), Keys{Public: public}, expected(), issuedAt); err == nil {
+		if _, err := Verify(signed(t, 'a', s.Text()), Keys{Public: public}, expectedStatement(), issuedAt); err == nil {
 			t.Errorf("forgery %d is accepted", i)
 		}
 	}
-	odd := expected()
+	odd := expectedStatement()
 	odd.Decision = "maybe"
 	if _, err := Verify(signed(t, 'a', odd.Text()), Keys{Public: public}, odd, issuedAt); err == nil {
 		t.Error("an invalid decision is accepted")
@@ -131,11 +131,11 @@ func TestForgedStatementFieldsAreRejected(t *testing.T) {
 
 // The signer's clock may be a minute fast or slow.
 func TestClockSkewIsTolerated(t *testing.T) {
-	_, public := key(t, 'a')
+	_, public := testKey(t, 'a')
 	for _, off := range []events.Instant{-maxClockSkew, maxClockSkew} {
-		s := expected()
+		s := expectedStatement()
 		s.IssuedAt += off
-		if _, err := Verify(signed(t, 'a', s.Text()), Keys{Public: public}, expected(), issuedAt); err != nil {
+		if _, err := Verify(signed(t, 'a', s.Text()), Keys{Public: public}, expectedStatement(), issuedAt); err != nil {
 			t.Errorf("off by %d s: %v", off/1e9, err)
 		}
 	}
@@ -143,8 +143,8 @@ func TestClockSkewIsTolerated(t *testing.T) {
 
 // P5: only the canonical text of a statement is accepted.
 func TestNonCanonicalStatementsAreRejected(t *testing.T) {
-	_, public := key(t, 'a')
-	text := expected().Text()
+	_, public := testKey(t, 'a')
+	text := expectedStatement().Text()
 	for name, forged := range map[string]string{
 		"space":           strings.Replace(text, `:`, `: `, 1),
 		"newline":         text + "\n",
@@ -162,9 +162,9 @@ func TestNonCanonicalStatementsAreRejected(t *testing.T) {
 		"zone":            strings.Replace(text, `T00:10:00Z`, `T01:10:00+01:00`, 1),
 		"empty":           "",
 		"list":            "[" + text + "]",
-		"huge":            `{"` + strings.Repeat("a", maxStatement) + `":1}`,
+		"huge":            `{"` + strings.Repeat("a", maxStatementBytes) + `":1}`,
 	} {
-		if _, err := Verify(signed(t, 'a', forged), Keys{Public: public}, expected(), issuedAt); err == nil {
+		if _, err := Verify(signed(t, 'a', forged), Keys{Public: public}, expectedStatement(), issuedAt); err == nil {
 			t.Errorf("%s is accepted", name)
 		}
 	}
@@ -172,14 +172,14 @@ func TestNonCanonicalStatementsAreRejected(t *testing.T) {
 
 // P5: only a canonically encoded signature by the registered key over the exact text is accepted.
 func TestForgedSignaturesAreRejected(t *testing.T) {
-	_, public := key(t, 'a')
-	_, other := key(t, 'b')
-	good := signed(t, 'a', expected().Text())
+	_, public := testKey(t, 'a')
+	_, other := testKey(t, 'b')
+	good := signed(t, 'a', expectedStatement().Text())
 	raw, _ := base64.StdEncoding.DecodeString(good.Signature)
 	flipped := append([]byte{}, raw...)
 	flipped[0] ^= 1
 	for name, s := range map[string]Signed{
-		"other key":         signed(t, 'b', expected().Text()),
+		"other key":         signed(t, 'b', expectedStatement().Text()),
 		"other key claimed": {Statement: good.Statement, Signature: good.Signature, PublicKey: other},
 		"other statement":   {Statement: strings.Replace(good.Statement, "acct_1", "acct_2", 1), Signature: good.Signature, PublicKey: public},
 		"flipped":           {Statement: good.Statement, Signature: base64.StdEncoding.EncodeToString(flipped), PublicKey: public},
@@ -190,19 +190,19 @@ func TestForgedSignaturesAreRejected(t *testing.T) {
 		"line break":        {Statement: good.Statement, Signature: good.Signature[:10] + "\n" + good.Signature[10:], PublicKey: public},
 		"hex":               {Statement: good.Statement, Signature: "00", PublicKey: public},
 		"no key":            {Statement: good.Statement, Signature: good.Signature},
-		"digest echoed":     {Statement: good.Statement, Signature: string(expected().SHA256()), PublicKey: public},
+		"digest echoed":     {Statement: good.Statement, Signature: string(expectedStatement().SHA256()), PublicKey: public},
 	} {
 		if name == "url base64" && s.Signature == good.Signature {
 			t.Fatal("choose a signature that has + or / in it")
 		}
-		if _, err := Verify(s, Keys{Public: public}, expected(), issuedAt); err == nil {
+		if _, err := Verify(s, Keys{Public: public}, expectedStatement(), issuedAt); err == nil {
 			t.Errorf("%s is accepted", name)
 		}
 	}
 	for _, registered := range []string{"", other, "UABC", strings.ToLower(public)} {
 		s := good
 		s.PublicKey = registered
-		if _, err := Verify(s, Keys{Public: registered}, expected(), issuedAt); err == nil {
+		if _, err := Verify(s, Keys{Public: registered}, expectedStatement(), issuedAt); err == nil {
 			t.Errorf("accepted for the registered key %q", registered)
 		}
 	}
@@ -222,7 +222,7 @@ func TestSignRejectsNonUserSeeds(t *testing.T) {
 }
 
 func TestSettlement(t *testing.T) {
-	_, public := key(t, 'o')
+	_, public := testKey(t, 'o')
 	want := Settlement{V: 1, LedgerID: "01L", EffectID: "01E", BindingDigest: events.Digest(strings.Repeat("0a", 32)), Outcome: events.OutcomeNoEffect,
 		EvidenceSHA256: events.Digest(strings.Repeat("0b", 32)), Operator: "main/operator", IssuedAt: issuedAt}
 	if _, err := VerifySettlement(signed(t, 'o', want.Text()), Keys{Public: public}, want); err != nil {
@@ -245,10 +245,10 @@ func TestSettlement(t *testing.T) {
 		}
 	}
 	// Approvals and settlements are not interchangeable.
-	if _, err := VerifySettlement(signed(t, 'o', expected().Text()), Keys{Public: public}, want); err == nil {
+	if _, err := VerifySettlement(signed(t, 'o', expectedStatement().Text()), Keys{Public: public}, want); err == nil {
 		t.Error("an approval is accepted as a settlement")
 	}
-	if _, err := Verify(signed(t, 'o', want.Text()), Keys{Public: public}, expected(), issuedAt); err == nil {
+	if _, err := Verify(signed(t, 'o', want.Text()), Keys{Public: public}, expectedStatement(), issuedAt); err == nil {
 		t.Error("a settlement is accepted as an approval")
 	}
 	if _, err := ParseSettlement(want.Text() + " "); err == nil {
@@ -257,7 +257,7 @@ func TestSettlement(t *testing.T) {
 }
 
 func FuzzParseStatement(f *testing.F) {
-	f.Add(expected().Text())
+	f.Add(expectedStatement().Text())
 	f.Add(`{"v":1}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := ParseStatement(text)
@@ -268,10 +268,10 @@ func FuzzParseStatement(f *testing.F) {
 }
 
 func BenchmarkVerify(b *testing.B) {
-	_, public := key(b, 'a')
-	s := signed(b, 'a', expected().Text())
+	_, public := testKey(b, 'a')
+	s := signed(b, 'a', expectedStatement().Text())
 	for b.Loop() {
-		if _, err := Verify(s, Keys{Public: public}, expected(), issuedAt); err != nil {
+		if _, err := Verify(s, Keys{Public: public}, expectedStatement(), issuedAt); err != nil {
 			b.Fatal(err)
 		}
 	}

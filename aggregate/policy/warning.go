@@ -93,7 +93,7 @@ func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field 
 		}
 	})
 	each(func(n ast.IsNode) {
-		if field, ok := fieldOf(n); ok && !slices.Contains(tested, field) {
+		if field, ok := payloadFieldOf(n); ok && !slices.Contains(tested, field) {
 			switch {
 			case payload.Lacks(field):
 				if isSingleOperation(tree.Resource) || had(field) {
@@ -110,7 +110,7 @@ func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field 
 			return
 		}
 		for _, side := range []ast.IsNode{sides.Left, sides.Right} {
-			if field, ok := fieldOf(side); ok && !payload.Lacks(field) {
+			if field, ok := payloadFieldOf(side); ok && !payload.Lacks(field) {
 				if t := payload.TypeOf(field); t != "" && t != "number" && t != "integer" {
 					out = append(out, "because "+field+" is of type "+t+", and "+operator+" compares numbers")
 				}
@@ -124,7 +124,7 @@ func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field 
 // type.
 func typeMismatches(tree *ast.Policy, payload Payload) (out []string) {
 	compare := func(a, b ast.IsNode) {
-		field, ok := fieldOf(a)
+		field, ok := payloadFieldOf(a)
 		constant, is := b.(ast.NodeValue)
 		if !ok || !is || payload.Lacks(field) {
 			return
@@ -164,8 +164,8 @@ func jsonType(v types.Value) string {
 	}
 }
 
-// fieldOf returns the payload field that an expression reads.
-func fieldOf(n ast.IsNode) (string, bool) {
+// payloadFieldOf returns the payload field that an expression reads.
+func payloadFieldOf(n ast.IsNode) (string, bool) {
 	access, ok := n.(ast.NodeTypeAccess)
 	return string(access.Value), ok && isPayload(access.Arg)
 }

@@ -54,7 +54,7 @@ func (w *Walker) Amending() aggregate.Command {
 	case 4:
 		r.Timezone = []string{"UTC", "Odd", "Odd", "East"}[w.Pick(4)]
 	default:
-		r.Limits = w.limits(task)
+		r.Limits = w.randomLimits(task)
 	}
 	cmd := Amend(who, r)
 	if task != nil && task.Zone != nil && cmd.Location == nil {
@@ -63,9 +63,9 @@ func (w *Walker) Amending() aggregate.Command {
 	return cmd
 }
 
-// limits returns a random variation of a task's limits, in which most limits are kept and one is
-// added or changed.
-func (w *Walker) limits(task *aggregate.Task) *[]events.TaskLimit {
+// randomLimits returns a random variation of a task's limits, in which most limits are kept and one
+// is added or changed.
+func (w *Walker) randomLimits(task *aggregate.Task) *[]events.TaskLimit {
 	l := events.TaskLimit{Unit: "usd_cents", Max: []int64{100, 205, 1000, 6000}[w.Pick(4)],
 		Window: []events.Window{"3s", "90s", "10m", events.WindowHour, events.WindowDay}[w.Pick(5)],
 		Per:    []events.LimitScope{"", "", events.PerResource, events.PerPrincipal}[w.Pick(4)],

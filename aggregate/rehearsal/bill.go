@@ -81,7 +81,7 @@ func (w *Walker) Billing() aggregate.Command {
 	if w.State.Task("main", w.briefTask()) != nil {
 		r.TaskID = w.briefTask()
 	}
-	cmd := PrepareAs(w.producer(), r)
+	cmd := PrepareAs(w.pickProducer(), r)
 	cmd.Admit = w.Pick(4) > 0
 	w.requests = append(w.requests, cmd)
 	return cmd

@@ -131,7 +131,7 @@ func (w *World) intent(id events.EffectID) events.Digest {
 // Claim returns a command that claims an effect.
 func (w *World) Claim(id events.EffectID) aggregate.ClaimEffect {
 	return aggregate.ClaimEffect{EffectID: id, IntentSHA256: w.intent(id), NonceSHA256: aggregate.DigestNonce(Nonce(id)), DeadlineMS: 2000,
-		Dispatcher: w.Dispatcher(), CredentialSHA256: secret}
+		Dispatcher: w.Dispatcher(), CredentialSHA256: credentialFingerprint}
 }
 
 // Dispatcher returns the node's current incarnation.
@@ -157,7 +157,7 @@ func (w *World) Report(id events.EffectID, o events.Outcome, cost events.Amounts
 // Start returns a command that starts a reconciliation attempt.
 func (w *World) Start(c aggregate.Caller, id events.EffectID, m events.Method) aggregate.StartAttempt {
 	return aggregate.StartAttempt{Caller: c, EffectID: id, Method: m, Dispatcher: w.Dispatcher(),
-		CredentialSHA256: secret}
+		CredentialSHA256: credentialFingerprint}
 }
 
 // End returns a command that ends the latest attempt with the given outcome.

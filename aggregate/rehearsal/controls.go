@@ -42,7 +42,7 @@ forbid(principal, action == Action::"commit", resource == Operation::"wire") whe
 // FragileCharge returns version 9 of the operation "charge", which is paused after two consecutive
 // unknown outcomes.
 func FragileCharge() *operation.Contract {
-	return Contract(strings.Replace(fmt.Sprintf(charge, 9), "timeout: 2s\n", "timeout: 2s\npause_after_unknown: 2\n", 1))
+	return Contract(strings.Replace(fmt.Sprintf(chargeContract, 9), "timeout: 2s\n", "timeout: 2s\npause_after_unknown: 2\n", 1))
 }
 
 // AddControls adds the [Committee], a policy with [Quorums] and [FragileCharge] to a new world.

@@ -7,8 +7,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// letter is the source of a contract with a protected payload. It is not included in [Contracts].
-const letter = `name: letter
+// letterContract is the source of a contract with a protected payload. It is not included in
+// [Contracts].
+const letterContract = `name: letter
 version: 1
 input:
   type: object
@@ -25,7 +26,7 @@ outcomes:
 `
 
 // Letter returns an operation with protected payloads.
-func Letter() *operation.Contract { return Contract(letter) }
+func Letter() *operation.Contract { return Contract(letterContract) }
 
 // LetterWorld returns a world in which [Letter] is registered and allowed.
 func LetterWorld() *World {

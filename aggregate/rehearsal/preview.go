@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// transfer is the source of a contract whose preview shows an account balance. It is not included
-// in [Contracts].
-const transfer = `name: transfer
+// transferContract is the source of a contract whose preview shows an account balance. It is not
+// included in [Contracts].
+const transferContract = `name: transfer
 version: 1
 input: {type: object, properties: {from: {type: string}}}
 resource: account/${payload.from}
@@ -22,7 +22,7 @@ preview:
 `
 
 // Transfer returns an operation with a preview.
-func Transfer() *operation.Contract { return Contract(transfer) }
+func Transfer() *operation.Contract { return Contract(transferContract) }
 
 // TransferWorld returns a world with [Transfer] and the given policy.
 func TransferWorld(policy string) *World {

@@ -18,7 +18,7 @@ const RetryRule = "outcomes[1]"
 // RetryingCharge returns version 3 of the operation "charge", which needs log format 3. It allows a
 // retry after a 429, records results, and polls accepted jobs for 10 minutes.
 func RetryingCharge() *operation.Contract {
-	text := strings.Replace(fmt.Sprintf(charge, 3), "reconcile:\n", `  - {when: response.status == 429, outcome: no_effect, retry: true, result: response.json}
+	text := strings.Replace(fmt.Sprintf(chargeContract, 3), "reconcile:\n", `  - {when: response.status == 429, outcome: no_effect, retry: true, result: response.json}
   - {when: response.status == 202, outcome: succeeded, means: accepted, result: response.json}
 reconcile:
   auto_for: 10m

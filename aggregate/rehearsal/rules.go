@@ -42,8 +42,9 @@ const DenyAll = `permit(principal in Role::"operator", action, resource);`
 const ApproveAll = DenyAll + `
 permit(principal in Role::"producer", action == Action::"request_approval", resource);`
 
-// charge is the source of a contract that costs money and supports queries and resubmission.
-const charge = `name: charge
+// chargeContract is the source of a contract that costs money and supports queries and
+// resubmission.
+const chargeContract = `name: charge
 version: %d
 description: Charge a card account.
 input:
@@ -75,8 +76,8 @@ reconcile:
   auto: true
 `
 
-// note is the source of a contract that has no cost and does not support reconciliation.
-const note = `name: note
+// noteContract is the source of a contract that has no cost and does not support reconciliation.
+const noteContract = `name: note
 version: 1
 description: Post a note.
 input: {type: object, properties: {account: {type: string}}}
@@ -87,9 +88,9 @@ outcomes:
   - {when: response.status == 200, outcome: succeeded}
 `
 
-// wireTransfer is the source of a contract that requires approval and treats "not found" as
+// wireContract is the source of a contract that requires approval and treats "not found" as
 // inconclusive.
-const wireTransfer = `name: wire
+const wireContract = `name: wire
 version: 1
 description: Wire money.
 input:
@@ -113,11 +114,11 @@ reconcile:
 
 // Contracts returns the operations of a new world.
 func Contracts() []*operation.Contract {
-	return []*operation.Contract{Charge(1), Contract(note), Contract(wireTransfer)}
+	return []*operation.Contract{Charge(1), Contract(noteContract), Contract(wireContract)}
 }
 
 // Charge returns the given version of the "charge" operation.
-func Charge(version int64) *operation.Contract { return Contract(fmt.Sprintf(charge, version)) }
+func Charge(version int64) *operation.Contract { return Contract(fmt.Sprintf(chargeContract, version)) }
 
 // Contract compiles a contract, and panics if it is invalid.
 func Contract(text string) *operation.Contract {

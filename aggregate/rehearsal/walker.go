@@ -27,7 +27,7 @@ type Walker struct {
 func (w *Walker) Random() aggregate.Command {
 	makers := []func() aggregate.Command{
 		w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.prepare, w.admit, w.decideApproval, w.decideApproval, w.claim, w.claim, w.claim, w.claim,
-		w.report, w.report, w.report, w.sweep, w.attempt, w.attempt, w.endAttempt, w.endAttempt, w.byOperator, w.withdrawOrRevoke, w.run, w.task, w.ledger,
+		w.report, w.report, w.report, w.sweep, w.attempt, w.attempt, w.endAttempt, w.endAttempt, w.operatorCommand, w.withdrawOrRevoke, w.runCommand, w.taskCommand, w.ledgerCommand,
 		w.Retrying, w.Retrying, w.Retrying, w.Retrying,
 		w.Billing, w.Billing, w.Billing,
 		w.Amending,
@@ -90,7 +90,7 @@ func (w *Walker) pickEffect(prefer ...wire.State) events.EffectID {
 	return all[w.Pick(len(all))]
 }
 
-func (w *Walker) producer() aggregate.Caller {
+func (w *Walker) pickProducer() aggregate.Caller {
 	return []aggregate.Caller{Producer, Producer, Producer, Producer, Producer, Producer, Other, Stranger}[w.Pick(8)]
 }
 
@@ -102,12 +102,12 @@ func (w *Walker) pickOperator() aggregate.Caller {
 	return []aggregate.Caller{Foreman, Auditor, Producer}[w.Pick(3)]
 }
 
-// owner usually returns the effect's producer, and occasionally another producer.
-func (w *Walker) owner(id events.EffectID) aggregate.Caller {
+// pickOwner usually returns the effect's producer, and occasionally another producer.
+func (w *Walker) pickOwner(id events.EffectID) aggregate.Caller {
 	if e := w.State.Effect(id); e != nil && w.Pick(10) > 0 {
 		return aggregate.Caller{Tenant: e.Tenant, Principal: e.Principal}
 	}
-	return w.producer()
+	return w.pickProducer()
 }
 
 func (w *Walker) taskID() events.TaskID {
@@ -164,7 +164,7 @@ func (w *Walker) prepare() aggregate.Command {
 	if w.Pick(30) == 0 {
 		r.Precondition = events.Raw(`{"etag":"e"}`)
 	}
-	cmd := PrepareAs(w.producer(), r)
+	cmd := PrepareAs(w.pickProducer(), r)
 	cmd.Admit = w.Pick(3) > 0
 	w.requests = append(w.requests, cmd)
 	return cmd
@@ -172,7 +172,7 @@ func (w *Walker) prepare() aggregate.Command {
 
 func (w *Walker) admit() aggregate.Command {
 	id := w.pickEffect(wire.StatePermitted, wire.StatePrepared)
-	cmd := w.Admit(w.owner(id), id)
+	cmd := w.Admit(w.pickOwner(id), id)
 	kinds := 10
 	if w.State.Format() >= 2 { // earlier logs have no passkeys
 		kinds = 12
@@ -224,9 +224,9 @@ func (w *Walker) outcome() events.Outcome {
 		events.OutcomePartial, events.OutcomeNoEffect}[w.Pick(6)]
 }
 
-// measured returns a random reported cost. The cost may be absent, below or above the bound, or in
-// another unit.
-func (w *Walker) measured() events.Amounts {
+// measuredCost returns a random reported cost. The cost may be absent, below or above the bound, or
+// in another unit.
+func (w *Walker) measuredCost() events.Amounts {
 	unit := []events.Unit{"usd_cents", "usd_cents", "bytes", "effects"}[w.Pick(4)]
 	if w.Pick(3) == 0 {
 		return nil
@@ -236,7 +236,7 @@ func (w *Walker) measured() events.Amounts {
 
 func (w *Walker) report() aggregate.Command {
 	id := w.pickEffect(wire.StateDispatched, wire.StateDispatched, wire.StateUnknown)
-	cmd := w.Report(id, w.outcome(), w.measured())
+	cmd := w.Report(id, w.outcome(), w.measuredCost())
 	cmd.AuditIncomplete = w.Pick(10) == 0
 	if w.Pick(15) == 0 {
 		cmd.Nonce = "guessed"
@@ -266,11 +266,11 @@ func (w *Walker) attempt() aggregate.Command {
 func (w *Walker) endAttempt() aggregate.Command {
 	cmd := w.End(w.pickEffect(wire.StateUnknown), w.outcome(), false)
 	cmd.NotFound = cmd.Result.Outcome == "" && w.Pick(2) == 0
-	cmd.Result.Cost = w.measured()
+	cmd.Result.Cost = w.measuredCost()
 	return cmd
 }
 
-func (w *Walker) byOperator() aggregate.Command {
+func (w *Walker) operatorCommand() aggregate.Command {
 	id, who := w.pickEffect(wire.StateUnknown), w.pickOperator()
 	if w.Pick(2) == 0 {
 		return aggregate.Acknowledge{Caller: who, EffectID: id, Reason: "accepted"}
@@ -281,13 +281,13 @@ func (w *Walker) byOperator() aggregate.Command {
 func (w *Walker) withdrawOrRevoke() aggregate.Command {
 	id := w.pickEffect(wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted)
 	if w.Pick(2) == 0 {
-		return aggregate.Withdraw{Caller: w.owner(id), EffectID: id, Reason: "changed my mind"}
+		return aggregate.Withdraw{Caller: w.pickOwner(id), EffectID: id, Reason: "changed my mind"}
 	}
 	return aggregate.Revoke{Caller: w.pickOperator(), EffectID: id, Reason: "no longer"}
 }
 
-func (w *Walker) run() aggregate.Command {
-	who, id := w.producer(), w.runID()
+func (w *Walker) runCommand() aggregate.Command {
+	who, id := w.pickProducer(), w.runID()
 	if w.Pick(4) == 0 {
 		return aggregate.CancelRun{Caller: who, RunID: id, Reason: "stop"}
 	}
@@ -295,7 +295,7 @@ func (w *Walker) run() aggregate.Command {
 	return aggregate.FinishRun{Caller: who, RunID: id, Outcome: outcomes[w.Pick(len(outcomes))]}
 }
 
-func (w *Walker) task() aggregate.Command {
+func (w *Walker) taskCommand() aggregate.Command {
 	units := events.Amounts{"usd_cents": []int64{500, 5000, 10_000, 20_000}[w.Pick(4)], "wires": int64(w.Pick(5))}
 	if w.Pick(3) == 0 {
 		units["effects"] = int64(1 + w.Pick(5))
@@ -331,8 +331,8 @@ func (w *Walker) collect() aggregate.Command {
 	return cmd
 }
 
-// ledger returns a random internal or administrative command.
-func (w *Walker) ledger() aggregate.Command {
+// ledgerCommand returns a random internal or administrative command.
+func (w *Walker) ledgerCommand() aggregate.Command {
 	switch w.Pick(12) {
 	case 10:
 		return w.AddPasskey(Approver, phone)

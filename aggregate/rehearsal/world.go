@@ -118,7 +118,7 @@ func (w *World) Batch(commands ...aggregate.Command) []aggregate.Decision {
 	for _, c := range commands {
 		d := branch.Decide(c, w.input(len(entry.Events)))
 		if d.Credential != nil {
-			d = branch.Decide(WithCredential(c, aggregate.Credential{By: d.Credential.Digest, SHA256: secret}), w.input(len(entry.Events)))
+			d = branch.Decide(WithCredential(c, aggregate.Credential{By: d.Credential.Digest, SHA256: credentialFingerprint}), w.input(len(entry.Events)))
 		}
 		entry.Events = append(entry.Events, d.Events...)
 		encoded = append(encoded, d.Encoded...)
@@ -136,8 +136,8 @@ func (w *World) Batch(commands ...aggregate.Command) []aggregate.Decision {
 	return decisions
 }
 
-// secret is the fingerprint used for every credential in a world.
-var secret = events.DigestBytes([]byte("credential"))
+// credentialFingerprint is the fingerprint used for every credential in a world.
+var credentialFingerprint = events.DigestBytes([]byte("credential"))
 
 // WithCredential sets the credential to record in the permit that the command issues, as an
 // endpoint would.

@@ -57,7 +57,7 @@ func (f *Fold) Entry(e *events.Stored) error {
 			f.state.Seal(e.Seq, e.SHA256, e.Time)
 		}
 		for i, p := range f.points {
-			if m, reached := p.within(e); reached && m == n && f.moments[i].State == nil {
+			if m, reached := p.eventsUpTo(e); reached && m == n && f.moments[i].State == nil {
 				f.captureMoment(i)
 			}
 		}
@@ -91,7 +91,7 @@ func (f *Fold) finishEntry() error {
 // checkPointsInRange fails if a point refers to an event beyond the end of e.
 func (f *Fold) checkPointsInRange(e *events.Stored) error {
 	for i, p := range f.points {
-		if _, reached := p.within(e); reached && f.moments[i].State == nil {
+		if _, reached := p.eventsUpTo(e); reached && f.moments[i].State == nil {
 			return &BeyondError{fmt.Sprintf("%s: entry %d ends with event %d.%d", p, e.Seq, e.Seq, len(e.Events)-1)}
 		}
 	}

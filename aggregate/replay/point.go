@@ -12,16 +12,16 @@ import (
 // A Point is a location in the log at which replay stops: after an event, after an entry or at a
 // given time. The zero Point is the end of the log.
 type Point struct {
-	kind  kind
+	kind  pointKind
 	seq   uint64 // 0 means before the first entry
 	index int    // an event index, or wholeEntry
 	at    events.Instant
 }
 
-type kind int
+type pointKind int
 
 const (
-	end kind = iota
+	end pointKind = iota
 	position
 	instant
 )
@@ -86,7 +86,7 @@ func (p Point) Compare(e *events.Stored) int {
 
 // eventsUpTo returns the number of events in e that precede the point, and reports whether the
 // point is reached after those events.
-func (p Point) within(e *events.Stored) (n int, reached bool) {
+func (p Point) eventsUpTo(e *events.Stored) (n int, reached bool) {
 	all := len(e.Events)
 	switch {
 	case p.kind == instant:

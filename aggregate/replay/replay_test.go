@@ -51,8 +51,8 @@ func mustFold(t *testing.T, entries []events.Stored, points ...replay.Point) []r
 	return m
 }
 
-// R1, R3: the state after each event is the fold of the events up to it, even when one pass serves
-// many points.
+// R1, R3: the state after each event equals the fold of all events up to and including that event,
+// even when one pass captures many points.
 func TestStateMatchesFoldAtEveryPosition(t *testing.T) {
 	w := randomWorld(150)
 	var points []replay.Point
@@ -117,7 +117,8 @@ func TestPoints(t *testing.T) {
 	}
 }
 
-// Show matches the ledger's replies at that time, and a Part filters them.
+// Show returns the same views that the ledger returned at that point in the log, and a Part filters
+// those views.
 func TestShow(t *testing.T) {
 	w := rehearsal.New()
 	p := rehearsal.Producer

@@ -10,13 +10,13 @@ import (
 
 // A csvWriter builds a CSV file in memory. It does not use encoding/csv, which has no option to
 // quote all text cells (S1).
-type file struct {
+type csvWriter struct {
 	bytes []byte
 	inRow bool
 }
 
-// bare adds cells that need no quotes, such as numbers, dates and column names.
-func (f *file) bare(cells ...string) {
+// addUnquoted adds cells that need no quotes, such as numbers, dates and column names.
+func (f *csvWriter) addUnquoted(cells ...string) {
 	for _, c := range cells {
 		if f.inRow {
 			f.bytes = append(f.bytes, ',')
@@ -25,17 +25,17 @@ func (f *file) bare(cells ...string) {
 	}
 }
 
-// text adds cells with untrusted text.
-func (f *file) text(cells ...string) {
+// addText adds cells with untrusted text.
+func (f *csvWriter) addText(cells ...string) {
 	for _, c := range cells {
-		f.bare(quote(c))
+		f.addUnquoted(quote(c))
 	}
 }
 
-func (f *file) endRow() { f.bytes, f.inRow = append(f.bytes, "\r\n"...), false }
+func (f *csvWriter) endRow() { f.bytes, f.inRow = append(f.bytes, "\r\n"...), false }
 
 // finish returns the contents of the file (S3).
-func (f *file) finish() []byte {
+func (f *csvWriter) finish() []byte {
 	if slices.ContainsFunc(f.bytes, func(b byte) bool { return b >= utf8.RuneSelf }) {
 		return append([]byte("\ufeff"), f.bytes...)
 	}

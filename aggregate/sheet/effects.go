@@ -38,9 +38,9 @@ func (e *Effects) Add(x *wire.Effect) {
 	if x.Unknown != nil {
 		reason = x.Unknown.Reason
 	}
-	var f file
-	f.bare(x.CreatedAt.Time().Format(time.RFC3339))
-	f.text(string(x.EffectID), string(x.State), string(x.Outcome), string(completion.Outcome), string(reason), string(x.Operation),
+	var f csvWriter
+	f.addUnquoted(x.CreatedAt.Time().Format(time.RFC3339))
+	f.addText(string(x.EffectID), string(x.State), string(x.Outcome), string(completion.Outcome), string(reason), string(x.Operation),
 		x.Resource, string(x.TaskID), string(x.RunID), string(x.CausalID), string(x.Principal), x.Subject,
 		cmp.Or(x.ProviderRef, completion.ProviderRef), x.BusinessKey)
 	row.cells = string(f.bytes)
@@ -72,16 +72,16 @@ func (e *Effects) Add(x *wire.Effect) {
 func (e *Effects) CSV() []byte {
 	delete(e.units, aggregate.UnitEffects)
 	units := slices.Sorted(maps.Keys(e.units))
-	var f file
-	f.bare(effectColumns...)
+	var f csvWriter
+	f.addUnquoted(effectColumns...)
 	for _, u := range units {
-		f.text("spent_"+string(u), "held_"+string(u))
+		f.addText("spent_"+string(u), "held_"+string(u))
 	}
 	f.endRow()
 	for _, row := range e.rows {
-		f.bare(row.cells)
+		f.addUnquoted(row.cells)
 		for _, u := range units {
-			f.bare(words.Number(row.spent[u]), words.Number(row.held[u]))
+			f.addUnquoted(words.Number(row.spent[u]), words.Number(row.held[u]))
 		}
 		f.endRow()
 	}

@@ -8,13 +8,13 @@ import (
 // Report encodes a report as CSV, grouped by the given dimensions. Each amount is given in its cost
 // unit and, if the unit has a currency, also in that currency.
 func Report(r *wire.Report, by []wire.Dimension) []byte {
-	var f file
+	var f csvWriter
 	for _, d := range by {
-		if f.bare(string(d)); d == wire.ByTask {
-			f.bare("parent")
+		if f.addUnquoted(string(d)); d == wire.ByTask {
+			f.addUnquoted("parent")
 		}
 	}
-	f.bare("unit", "count", "spent", "held", "unknown", "currency", "spent_decimal", "held_decimal", "unknown_decimal")
+	f.addUnquoted("unit", "count", "spent", "held", "unknown", "currency", "spent_decimal", "held_decimal", "unknown_decimal")
 	f.endRow()
 	units := words.UnitsOf(r)
 	for i := range r.Items {
@@ -22,20 +22,20 @@ func Report(r *wire.Report, by []wire.Dimension) []byte {
 		for _, d := range by {
 			switch d {
 			case wire.ByDay, wire.ByMonth:
-				f.bare(row.Label(d))
+				f.addUnquoted(row.Label(d))
 			case wire.ByTask:
-				f.text(row.Label(d), string(row.Parent))
+				f.addText(row.Label(d), string(row.Parent))
 			default:
-				f.text(row.Label(d))
+				f.addText(row.Label(d))
 			}
 		}
-		f.text(string(row.Unit))
-		f.bare(words.Number(row.Count), words.Number(row.Spent), words.Number(row.Held), words.Number(row.Unknown))
+		f.addText(string(row.Unit))
+		f.addUnquoted(words.Number(row.Count), words.Number(row.Spent), words.Number(row.Held), words.Number(row.Unknown))
 		if c, known := units.Currency(row.Unit); known {
-			f.text(c.Code)
-			f.bare(units.Decimal(row.Unit, row.Spent), units.Decimal(row.Unit, row.Held), units.Decimal(row.Unit, row.Unknown))
+			f.addText(c.Code)
+			f.addUnquoted(units.Decimal(row.Unit, row.Spent), units.Decimal(row.Unit, row.Held), units.Decimal(row.Unit, row.Unknown))
 		} else {
-			f.bare("", "", "", "")
+			f.addUnquoted("", "", "", "")
 		}
 		f.endRow()
 	}

@@ -12,7 +12,7 @@ import (
 // I7: an endpoint replies even if no denials are being stored, and the overflow is counted.
 func TestDenialOverflowIsCounted(t *testing.T) {
 	js := startServer(t, Config{})
-	d := NewDenials(t.Context(), js, Config{}, func() events.Instant { return 1 }, quiet)
+	d := NewDenials(t.Context(), js, Config{}, func() events.Instant { return 1 }, discardLogger)
 	code := wire.Forbidden
 	serve := d.Noting(func(context.Context, endpoint.Request) (any, *wire.Error) { return nil, wire.NewError(code, "no") })
 	for range maxQueuedDenials + 7 {

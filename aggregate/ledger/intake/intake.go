@@ -37,14 +37,14 @@ type Intake struct {
 	calls chan struct{} // semaphore for the workers' JetStream API calls
 }
 
-// maxCalls limits the concurrent API calls of all workers, because the server's API queue is
-// bounded.
-const maxCalls = 32
+// maxConcurrentCalls limits the concurrent API calls of all workers, because the server's API queue
+// is bounded.
+const maxConcurrentCalls = 32
 
 // New attaches to a ledger's request queue, if it exists and is configured correctly. See
 // [Intake.Off].
 func New(ctx context.Context, js jetstream.JetStream, c Config, l ledger, d *Denials, log *slog.Logger) *Intake {
-	return &Intake{js: js, ledger: l, denials: d, log: log, calls: make(chan struct{}, maxCalls),
+	return &Intake{js: js, ledger: l, denials: d, log: log, calls: make(chan struct{}, maxConcurrentCalls),
 		stream: beside.Attach(ctx, js, c.RequestStream(), log)}
 }
 
@@ -74,10 +74,10 @@ const (
 	// pollPerWorker is added to the poll interval for each principal with waiting requests, because
 	// every poll lists all such principals.
 	pollPerWorker = 50 * time.Microsecond
-	// listEvery is the number of idle polls after which the stream's subjects are listed even
-	// without new messages. The listing finds any request that a worker missed because the NATS
-	// server was lagging.
-	listEvery = 20
+	// idlePollsPerListing is the number of idle polls after which the stream's subjects are listed
+	// even without new messages. The listing finds any request that a worker missed because the
+	// NATS server was lagging.
+	idlePollsPerListing = 20
 )
 
 // removalGrace is how long the intake keeps removing decided requests from the queue during
@@ -103,7 +103,7 @@ func (i *Intake) Run(ctx context.Context) {
 	}()
 	var listed jetstream.StreamState
 	for idle, failures := 0, 0; ; idle++ {
-		if idle%listEvery == 0 || i.hasRequestAfter(ctx, listed.LastSeq) {
+		if idle%idlePollsPerListing == 0 || i.hasRequestAfter(ctx, listed.LastSeq) {
 			stream, state, err := i.list(ctx)
 			if err != nil {
 				if failures++; failures == 1 && ctx.Err() == nil {

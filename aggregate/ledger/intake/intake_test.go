@@ -16,18 +16,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// recorder is a ledger that accepts every request, except that it blocks those of the tenant
-// "stuck" until release is closed.
-type recorder struct {
+// recordingLedger is a fake ledger that accepts every request. Requests from the tenant "stuck"
+// block until `release` is closed.
+type recordingLedger struct {
 	release chan struct{}
 
 	mu       sync.Mutex
 	accepted map[aggregate.Caller][]events.CausalID
 }
 
-func (r *recorder) Protects(events.OperationName) bool { return false }
+func (r *recordingLedger) Protects(events.OperationName) bool { return false }
 
-func (r *recorder) Accept(ctx context.Context, c aggregate.Caller, request wire.SubmitRequest, _ events.Instant) *wire.Error {
+func (r *recordingLedger) Accept(ctx context.Context, c aggregate.Caller, request wire.SubmitRequest, _ events.Instant) *wire.Error {
 	if c.Tenant == "stuck" {
 		select {
 		case <-r.release:
@@ -49,14 +49,14 @@ func enqueue(t *testing.T, js jetstream.JetStream, c aggregate.Caller, step even
 	}
 }
 
-// More producers have waiting requests than a server allows consumers. They do not delay another
-// producer, and each producer's requests are decided in order (I2, I3, I9).
+// Even if the number of producers with waiting requests exceeds the server's consumer limit, other
+// producers are not delayed, and each producer's requests are decided in order (I2, I3, I9).
 func TestManyProducersDoNotDelayAnother(t *testing.T) {
 	const stuck = 1100
 	js := startServer(t, Config{})
-	r := &recorder{release: make(chan struct{}), accepted: map[aggregate.Caller][]events.CausalID{}}
-	denials := NewDenials(t.Context(), js, Config{}, func() events.Instant { return 1 }, quiet)
-	intake := New(t.Context(), js, Config{}, r, denials, quiet)
+	r := &recordingLedger{release: make(chan struct{}), accepted: map[aggregate.Caller][]events.CausalID{}}
+	denials := NewDenials(t.Context(), js, Config{}, func() events.Instant { return 1 }, discardLogger)
+	intake := New(t.Context(), js, Config{}, r, denials, discardLogger)
 	for i := range stuck {
 		enqueue(t, js, aggregate.Caller{Tenant: "stuck", Principal: events.Principal(fmt.Sprint("p", i))}, "a")
 	}
@@ -90,24 +90,25 @@ func TestManyProducersDoNotDelayAnother(t *testing.T) {
 	}
 }
 
-// stopper is a ledger that accepts a request and stops the intake at the same time.
-type stopper struct {
-	recorder
+// stoppingLedger is a fake ledger that stops the intake while accepting a request.
+type stoppingLedger struct {
+	recordingLedger
 	stop context.CancelFunc
 }
 
-func (s *stopper) Accept(context.Context, aggregate.Caller, wire.SubmitRequest, events.Instant) *wire.Error {
+func (s *stoppingLedger) Accept(context.Context, aggregate.Caller, wire.SubmitRequest, events.Instant) *wire.Error {
 	s.stop()
 	return nil
 }
 
-// A decided request is removed even if the node is stopping, so that it is not decided again.
+// A decided request is removed even if the node is stopping, so that the request is not decided
+// again.
 func TestDecidedRequestIsRemovedDuringStop(t *testing.T) {
 	js := startServer(t, Config{})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	denials := NewDenials(ctx, js, Config{}, func() events.Instant { return 1 }, quiet)
-	l := &worker{Intake: New(ctx, js, Config{}, &stopper{stop: cancel}, denials, quiet), caller: aggregate.Caller{Tenant: "main", Principal: "p"}}
+	denials := NewDenials(ctx, js, Config{}, func() events.Instant { return 1 }, discardLogger)
+	l := &worker{Intake: New(ctx, js, Config{}, &stoppingLedger{stop: cancel}, denials, discardLogger), caller: aggregate.Caller{Tenant: "main", Principal: "p"}}
 	enqueue(t, js, l.caller, "a")
 	var err error
 	if l.requests, err = js.Stream(ctx, wire.RequestStream); err != nil {

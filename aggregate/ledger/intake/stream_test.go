@@ -17,14 +17,15 @@ func TestBoundsFollowConfiguration(t *testing.T) {
 	large, small := Config{RequestBytes: 64 * mib, RecordBytes: 16 << 10}, Config{RequestBytes: mib, RecordBytes: 4 << 10}
 	js := startServer(t, large)
 	body := strings.Repeat("x", 8<<10)
-	const kept = 300 // exceeds both the per-principal and the total limit of small
+	// exceeds both the per-principal and the total limit of the `small` configuration
+	const kept = 300
 	for n := range kept {
 		if _, err := js.Publish(t.Context(), wire.RequestsSubject("main", "p"), []byte(body)); err != nil {
 			t.Fatal(n, err)
 		}
 	}
 	for _, c := range []Config{small, large, small} {
-		if off := beside.Attach(t.Context(), js, c.RequestStream(), quiet).Off(); off != "" {
+		if off := beside.Attach(t.Context(), js, c.RequestStream(), discardLogger).Off(); off != "" {
 			t.Fatal(off)
 		}
 		s, err := js.Stream(t.Context(), wire.RequestStream)
@@ -85,8 +86,8 @@ func TestUnsafeStreamsAreRejected(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			d := NewDenials(t.Context(), js, Config{}, nil, quiet)
-			if i := New(t.Context(), js, Config{}, nil, d, quiet); d.Off() != "" || i.Off() == "" {
+			d := NewDenials(t.Context(), js, Config{}, nil, discardLogger)
+			if i := New(t.Context(), js, Config{}, nil, d, discardLogger); d.Off() != "" || i.Off() == "" {
 				t.Errorf("denials %q, requests %q", d.Off(), i.Off())
 			}
 		})

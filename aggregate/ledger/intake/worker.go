@@ -88,7 +88,7 @@ func (l *worker) isGone(ctx context.Context, seq uint64) bool {
 	}), jetstream.ErrMsgNotFound)
 }
 
-// call waits until fewer than maxCalls calls are running, and then runs f with a timeout.
+// call waits until fewer than maxConcurrentCalls calls are running, and then runs f with a timeout.
 func (l *worker) call(ctx context.Context, f func(context.Context) error) error {
 	select {
 	case l.calls <- struct{}{}:

@@ -18,7 +18,7 @@ func claimRequest(l events.LedgerID, c aggregate.ClaimEffect) wire.ClaimRequest 
 		DeadlineMS: c.DeadlineMS, CredentialSHA256: c.CredentialSHA256}
 }
 
-func claimOf(r wire.ClaimRequest) aggregate.ClaimEffect {
+func claimFromRequest(r wire.ClaimRequest) aggregate.ClaimEffect {
 	return aggregate.ClaimEffect{EffectID: r.EffectID, IntentSHA256: r.IntentSHA256, Dispatcher: r.Dispatcher, NonceSHA256: r.NonceSHA256,
 		DeadlineMS: r.DeadlineMS, CredentialSHA256: r.CredentialSHA256}
 }
@@ -28,7 +28,7 @@ func resultRequest(l events.LedgerID, c aggregate.Report) wire.ResultRequest {
 		AuditIncomplete: c.AuditIncomplete}
 }
 
-func reportOf(r wire.ResultRequest) aggregate.Report {
+func reportFromRequest(r wire.ResultRequest) aggregate.Report {
 	return aggregate.Report{EffectID: r.EffectID, IntentSHA256: r.IntentSHA256, Nonce: r.Nonce, Result: aggregate.Result(r.Result),
 		AuditIncomplete: r.AuditIncomplete}
 }
@@ -37,7 +37,7 @@ func abandonRequest(l events.LedgerID, c aggregate.Abandon) wire.AbandonRequest 
 	return wire.AbandonRequest{NodeEffect: nodeEffect(l, c.EffectID, c.IntentSHA256), Detail: c.Detail}
 }
 
-func abandonOf(r wire.AbandonRequest) aggregate.Abandon {
+func abandonFromRequest(r wire.AbandonRequest) aggregate.Abandon {
 	return aggregate.Abandon{EffectID: r.EffectID, IntentSHA256: r.IntentSHA256, Detail: r.Detail}
 }
 

@@ -57,7 +57,8 @@ func (r *memSnapshot) err() error {
 	return nil
 }
 
-// A fold whose snapshot was closed resumes from a newer snapshot that is ahead of it.
+// A fold whose snapshot was closed resumes from a newer snapshot, even if that snapshot is ahead of
+// the fold.
 func TestFoldResumesFromLaterSnapshot(t *testing.T) {
 	w := rehearsal.New()
 	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")).EffectID

@@ -183,7 +183,7 @@ func (r *Remote) claim(ctx context.Context, id events.LedgerID, c aggregate.Clai
 			return ledger.Outcome{State: state, At: state.Head().Time, Decision: aggregate.Decision{EffectID: c.EffectID, Claimed: first, Repeat: !first}}, nil
 		case <-ctx.Done():
 			if lost == nil {
-				lost = commitUnknown("the leader did not reply")
+				lost = commitUnknownError("the leader did not reply")
 			}
 			return ledger.Outcome{}, lost
 		}
@@ -214,7 +214,7 @@ func (r *Remote) request(ctx context.Context, subject string, body []byte) (ledg
 		return ledger.Outcome{}, wire.NewError(wire.LedgerUnavailable, "the ledger has no leader right now; nothing was written")
 	}
 	if err != nil {
-		return ledger.Outcome{}, commitUnknown("the leader did not reply")
+		return ledger.Outcome{}, commitUnknownError("the leader did not reply")
 	}
 	reply, err := parseReply(m)
 	if err != nil {
@@ -223,9 +223,9 @@ func (r *Remote) request(ctx context.Context, subject string, body []byte) (ledg
 	state, sha, err := r.fold.waitForSeq(ctx, reply.Seq)
 	switch {
 	case err != nil:
-		return ledger.Outcome{}, commitUnknown("timed out waiting for the decision to appear in the log")
+		return ledger.Outcome{}, commitUnknownError("timed out waiting for the decision to appear in the log")
 	case sha == "":
-		return ledger.Outcome{}, commitUnknown("the decision is too old to be verified against the log")
+		return ledger.Outcome{}, commitUnknownError("the decision is too old to be verified against the log")
 	case sha != reply.SHA256:
 		return ledger.Outcome{}, r.distrustError(fmt.Sprintf("the leader's digest of entry %d does not match the log", reply.Seq))
 	}
@@ -239,13 +239,13 @@ func parseReply(m *nats.Msg) (wire.DecisionReply, error) {
 	if m.Header.Get(wire.HeaderError) == "" {
 		reply, fault := wire.Decode[wire.DecisionReply](m.Data)
 		if fault != nil {
-			return reply, commitUnknown("cannot parse the leader's reply")
+			return reply, commitUnknownError("cannot parse the leader's reply")
 		}
 		return reply, nil
 	}
 	refused, fault := wire.Decode[wire.ErrorReply](m.Data)
 	if fault != nil || refused.Error == nil {
-		return wire.DecisionReply{}, commitUnknown("cannot parse the leader's reply")
+		return wire.DecisionReply{}, commitUnknownError("cannot parse the leader's reply")
 	}
 	return wire.DecisionReply{}, refused.Error
 }
@@ -258,7 +258,7 @@ func (r *Remote) catchUp(ctx context.Context) (ledger.Outcome, error) {
 	}
 	state, _, err := r.fold.waitForSeq(ctx, last)
 	if err != nil {
-		return ledger.Outcome{}, commitUnknown("timed out catching up with the log")
+		return ledger.Outcome{}, commitUnknownError("timed out catching up with the log")
 	}
 	return ledger.Outcome{State: state, At: state.Head().Time, Decision: aggregate.Decision{Repeat: true}}, nil
 }
@@ -268,4 +268,4 @@ func (r *Remote) distrustError(reason string) error {
 	return r.fatalErr.Load()
 }
 
-func commitUnknown(why string) *wire.Error { return wire.NewError(wire.CommitUnknown, why) }
+func commitUnknownError(why string) *wire.Error { return wire.NewError(wire.CommitUnknown, why) }

@@ -20,8 +20,8 @@ import (
 // maxInFlight is the maximum number of concurrent peer requests.
 const maxInFlight = 1024
 
-// flushWait limits how long an unresponsive server can delay shutdown.
-const flushWait = time.Second
+// flushTimeout limits how long an unresponsive server can delay shutdown.
+const flushTimeout = time.Second
 
 // decider is the subset of the writer that peers use.
 type decider interface {
@@ -38,7 +38,7 @@ func Serve(ctx context.Context, conn *nats.Conn, l decider, log *slog.Logger) er
 	s := &server{ledger: l, log: log, cancel: leave, slots: make(chan struct{}, maxInFlight)}
 	defer s.drain()
 	// flush the unsubscribe, so that later requests fail with "no responders"
-	defer func() { _ = conn.FlushTimeout(flushWait) }()
+	defer func() { _ = conn.FlushTimeout(flushTimeout) }()
 	id := l.State().Head().LedgerID
 	for _, verb := range wire.NodeVerbs() {
 		sub, err := conn.QueueSubscribe(wire.NodeSubject(id, verb), wire.ServiceName, func(m *nats.Msg) { s.accept(ctx, verb, m) })
@@ -81,7 +81,7 @@ func (s *server) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
 	}
 	go func() {
 		defer func() { <-s.slots }()
-		c, refusal := s.command(verb, m.Data)
+		c, refusal := s.decodeCommand(verb, m.Data)
 		if refusal != nil {
 			s.refuse(m, refusal)
 			return
@@ -102,22 +102,22 @@ func (s *server) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
 	}()
 }
 
-// command decodes a request strictly (R1).
-func (s *server) command(verb wire.NodeVerb, body []byte) (aggregate.Command, *wire.Error) {
+// decodeCommand decodes a request strictly (R1).
+func (s *server) decodeCommand(verb wire.NodeVerb, body []byte) (aggregate.Command, *wire.Error) {
 	switch verb {
 	case wire.NodeClaim:
 		r, refusal := wire.Decode[wire.ClaimRequest](body)
-		return claimOf(r), s.checkLedger(r.NodeEffect, refusal)
+		return claimFromRequest(r), s.checkLedger(r.NodeEffect, refusal)
 	case wire.NodeResult:
 		r, refusal := wire.Decode[wire.ResultRequest](body)
-		return reportOf(r), s.checkLedger(r.NodeEffect, refusal)
+		return reportFromRequest(r), s.checkLedger(r.NodeEffect, refusal)
 	case wire.NodeEnter:
 		r, refusal := wire.Decode[wire.EnterRequest](body)
 		return aggregate.EnterStandby{Node: r.Dispatcher.Node, Incarnation: r.Dispatcher.Incarnation, Program: r.Program},
 			s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
 	case wire.NodeAbandon:
 		r, refusal := wire.Decode[wire.AbandonRequest](body)
-		return abandonOf(r), s.checkLedger(r.NodeEffect, refusal)
+		return abandonFromRequest(r), s.checkLedger(r.NodeEffect, refusal)
 	case wire.NodeWebhook:
 		r, refusal := wire.Decode[wire.WebhookRequest](body)
 		return aggregate.ReportWebhook{EffectID: r.EffectID, Result: aggregate.Result(r.Result)}, s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxHeaders limits the total header size of a stored response.
-	maxHeaders = 16 << 10
+	// maxHeaderBytes limits the total header size of a stored response.
+	maxHeaderBytes = 16 << 10
 	// maxEscapedBody limits the size of the JSON-escaped body, so that the whole reply fits in a 2
 	// MiB NATS message.
 	maxEscapedBody = 1792 << 10
@@ -39,7 +39,7 @@ type storedResponse struct {
 }
 
 // truncated returns a copy of r with the body cut to `limit` bytes and the headers cut to
-// maxHeaders bytes.
+// maxHeaderBytes bytes.
 func (r response) truncated(limit int) response {
 	out := response{Status: r.Status, Headers: map[string]string{}, Truncated: r.Truncated || len(r.Body) > limit}
 	out.Body = bytes.Clone(r.Body[:min(len(r.Body), limit)])
@@ -49,7 +49,7 @@ func (r response) truncated(limit int) response {
 	size := 0
 	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
 		value := r.Headers[name]
-		if size+len(name)+len(value) > maxHeaders {
+		if size+len(name)+len(value) > maxHeaderBytes {
 			out.Truncated = true
 			continue
 		}

@@ -25,7 +25,7 @@ const (
 	defaultResponseBytes = 256 << 20
 
 	// maxPendingBytes limits the memory used by responses that are waiting to be written. Each
-	// response counts as its body size plus maxHeaders, so the number of pending responses is
+	// response counts as its body size plus maxHeaderBytes, so the number of pending responses is
 	// bounded too.
 	maxPendingBytes = 64 << 20
 
@@ -70,7 +70,7 @@ func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome eve
 		keep = cmp.Or(r.store.config.ResponseKeep, keep)
 	}
 	keep = max(keep, time.Second) // the server's shortest TTL
-	size += maxHeaders
+	size += maxHeaderBytes
 
 	r.mu.Lock()
 	defer r.mu.Unlock()

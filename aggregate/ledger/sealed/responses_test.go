@@ -28,22 +28,22 @@ func plainEffect(id string) *aggregate.Effect {
 	return &aggregate.Effect{ID: events.EffectID(id), Tenant: rehearsal.Producer.Tenant, Prepared: &events.Prepared{}}
 }
 
-func (b *fixture) keep(e *aggregate.Effect, returned bool, outcome events.Outcome, body string) {
-	headers := map[string]string{"request-id": "r1", "huge": strings.Repeat("h", maxHeaders)}
+func (f *fixture) keep(e *aggregate.Effect, returned bool, outcome events.Outcome, body string) {
+	headers := map[string]string{"request-id": "r1", "huge": strings.Repeat("h", maxHeaderBytes)}
 	c := &operation.Contract{ReturnResponse: returned, ResponseKeep: operation.DefaultResponseKeep}
 	if e.Prepared.PayloadRef != "" {
 		c.Payload = operation.PayloadProtected
 	}
-	b.responses.Keep(e, c, outcome, len(body), func() operation.Response {
+	f.responses.Keep(e, c, outcome, len(body), func() operation.Response {
 		return operation.Response{Status: 400, Headers: headers, Body: []byte(body)}
 	}, false)
 }
 
-func (b *fixture) kept(e *aggregate.Effect) (storedResponse, bool) {
-	b.t.Helper()
-	kept, err := b.responses.read(b.t.Context(), e.Tenant, e.ID)
+func (f *fixture) kept(e *aggregate.Effect) (storedResponse, bool) {
+	f.t.Helper()
+	kept, err := f.responses.read(f.t.Context(), e.Tenant, e.ID)
 	if err != nil && !errors.Is(err, errNoResponse) {
-		b.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	return kept, err == nil
 }
@@ -81,7 +81,8 @@ func TestResponseRetention(t *testing.T) {
 	}
 }
 
-// The stream has only ciphertext, which expires, and which is valid only on its own subject.
+// The stream stores only ciphertext. A stored response expires, and cannot be read if copied to
+// another subject.
 func TestStoredResponseIsEncryptedAndExpires(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{ResponseKeep: time.Hour})
@@ -131,7 +132,8 @@ func TestShredResponses(t *testing.T) {
 	}
 }
 
-// S8: without a tombstone another node could still store a response, so the shred must fail.
+// S8: a shred fails if the tombstone cannot be written, because another node could then still store
+// a response.
 func TestShredNeedsItsTombstone(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
@@ -149,7 +151,8 @@ func TestShredNeedsItsTombstone(t *testing.T) {
 	}
 }
 
-// S7: while the store is stuck, Keep returns at once, and the waiting responses are bounded.
+// S7: while the store is unresponsive, Keep returns immediately and the number of pending responses
+// is bounded.
 func TestKeepNeverBlocks(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
@@ -174,7 +177,7 @@ func TestKeepNeverBlocks(t *testing.T) {
 	}
 }
 
-// S7: Keep does not wait for scrubbing, and a reader does.
+// S7: Keep does not wait for a response to be scrubbed, but a reader does.
 func TestScrubbingDelaysNoOutcome(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
@@ -189,7 +192,7 @@ func TestScrubbingDelaysNoOutcome(t *testing.T) {
 	}
 }
 
-// Every body fits in one NATS message, and can be restored exactly.
+// A reply with any response body fits in one NATS message, and the body can be decoded exactly.
 func TestResponseReply(t *testing.T) {
 	for text, encoding := range map[string]string{"a": "", `a"`: "", `"`: "base64", "\x00": "base64", "\xff": "base64"} {
 		body := bytes.Repeat([]byte(text), maxReturnedBody/len(text))
@@ -199,14 +202,14 @@ func TestResponseReply(t *testing.T) {
 			got, _ = base64.StdEncoding.DecodeString(reply.Body)
 		}
 		encoded, err := json.Marshal(reply)
-		if err != nil || reply.Encoding != encoding || !bytes.Equal(got, body) || len(encoded) > 2<<20-6*maxHeaders {
+		if err != nil || reply.Encoding != encoding || !bytes.Equal(got, body) || len(encoded) > 2<<20-6*maxHeaderBytes {
 			t.Errorf("%q: encoding %q, %d bytes, %v", text, reply.Encoding, len(encoded), err)
 		}
 	}
 }
 
-func (b *fixture) reader() Reader {
-	return Reader{Store: b.Store, State: func() *aggregate.State { return b.State }, Now: func() events.Instant { return 0 }}
+func (f *fixture) reader() Reader {
+	return Reader{Store: f.Store, State: func() *aggregate.State { return f.State }, Now: func() events.Instant { return 0 }}
 }
 
 func TestResponseAccessByRole(t *testing.T) {
@@ -241,7 +244,8 @@ func TestResponseAccessByRole(t *testing.T) {
 	}
 }
 
-// S6: a sealed result opens only for its own effect and readers, and not after a shred.
+// S6: a sealed result can be decrypted only for its own effect, only by authorized readers, and not
+// after a shred.
 func TestSealedResultOpensOnlyForItsEffect(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})

@@ -15,9 +15,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// orphanAge is the age after which an unreferenced payload is safe to remove, because its request
-// has long since completed or been abandoned.
-const orphanAge = time.Hour
+// minOrphanAge is the age after which an unreferenced payload is safe to remove, because its
+// request has long since completed or been abandoned.
+const minOrphanAge = time.Hour
 
 // Shred overwrites an effect's stored responses and protected payload, if any. It reports whether
 // there was anything to overwrite. The caller must first check that the payload is no longer needed
@@ -80,7 +80,7 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 	s.orphans.nextRound()
 	for ref, over := range refs {
 		m, err := at.read(ctx, ref)
-		if errors.Is(err, errGone) || err == nil && !over && events.InstantOf(m.Time).Add(orphanAge) > instant {
+		if errors.Is(err, errGone) || err == nil && !over && events.InstantOf(m.Time).Add(minOrphanAge) > instant {
 			continue
 		}
 		if err != nil {

@@ -33,7 +33,8 @@ func newKey(t *testing.T) *Key {
 	return k
 }
 
-// fixture is a store on a real server, with a ledger that has the operation letter.
+// fixture contains a store on a real NATS server, and a ledger in which the operation "letter" is
+// registered.
 type fixture struct {
 	*Store
 	*rehearsal.World
@@ -70,11 +71,11 @@ func newFixture(t *testing.T, c Config) *fixture {
 }
 
 // write stores the payload of a request, and returns the undecided command.
-func (b *fixture) write(causal, text string) (aggregate.Prepare, *wire.Error) {
+func (f *fixture) write(causal, text string) (aggregate.Prepare, *wire.Error) {
 	cmd := rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob","text":"`+text+`"}`, "run", events.CausalID(causal))
 	for range 2 {
 		var refusal *wire.Error
-		if cmd.Sealing, refusal = b.Seal(b.t.Context(), cmd); refusal != nil {
+		if cmd.Sealing, refusal = f.Seal(f.t.Context(), cmd); refusal != nil {
 			return cmd, refusal
 		}
 	}
@@ -82,24 +83,24 @@ func (b *fixture) write(causal, text string) (aggregate.Prepare, *wire.Error) {
 }
 
 // send admits a letter.
-func (b *fixture) send(causal string) *aggregate.Effect {
-	b.t.Helper()
-	cmd, refusal := b.write(causal, "hush")
+func (f *fixture) send(causal string) *aggregate.Effect {
+	f.t.Helper()
+	cmd, refusal := f.write(causal, "hush")
 	if refusal != nil {
-		b.t.Fatal(refusal)
+		f.t.Fatal(refusal)
 	}
-	d := b.Do(cmd)
+	d := f.Do(cmd)
 	if d.Refusal != nil || d.Seal {
-		b.t.Fatalf("%+v", d)
+		f.t.Fatalf("%+v", d)
 	}
-	return b.State.Effect(d.EffectID)
+	return f.State.Effect(d.EffectID)
 }
 
-func (b *fixture) canOpen(e *aggregate.Effect) bool {
-	b.t.Helper()
-	p, err := b.Open(b.t.Context(), e)
+func (f *fixture) canOpen(e *aggregate.Effect) bool {
+	f.t.Helper()
+	p, err := f.Open(f.t.Context(), e)
 	if err == nil && !strings.Contains(string(p.Raw()), "hush") {
-		b.t.Errorf("opened %s", p.Raw())
+		f.t.Errorf("opened %s", p.Raw())
 	}
 	return err == nil
 }
@@ -129,9 +130,9 @@ func TestTidyRemovesOnlyUnneededPayloads(t *testing.T) {
 		over, open bool
 	}{
 		{stored, long, 0, true, true},
-		{stored.Add(2 * orphanAge), long, 1, true, true}, // the orphaned payload
+		{stored.Add(2 * minOrphanAge), long, 1, true, true}, // the orphaned payload
 		// the finished payload, and the one that is no longer re-requested
-		{stored.Add(2 * orphanAge), 0, 2, false, true},
+		{stored.Add(2 * minOrphanAge), 0, 2, false, true},
 		{stored.Add(1000 * time.Hour), 0, 0, false, true},
 	} {
 		if step.keep == long {
@@ -147,7 +148,8 @@ func TestTidyRemovesOnlyUnneededPayloads(t *testing.T) {
 	}
 }
 
-// S5: the polls of an accepted job read its payload, even after payload_keep.
+// S5: the payload of an accepted job is kept beyond payload_keep, because polling the job requires
+// the payload.
 func TestTidyKeepsPayloadOfPolledJob(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
