@@ -95,35 +95,35 @@ func (s *State) Began(r *Run, c Caller) bool {
 func (s *State) Whose() map[string]string { return s.rules.keyOwners() }
 
 // keyOwners maps every current and retired key to the identity of the key's owner.
-func (l *rules) keyOwners() map[string]string {
-	all := make(map[string]string, len(l.keys)+len(l.access.Users))
-	maps.Copy(all, l.keys)
-	for _, u := range l.access.Users {
+func (r *rules) keyOwners() map[string]string {
+	all := make(map[string]string, len(r.keys)+len(r.access.Users))
+	maps.Copy(all, r.keys)
+	for _, u := range r.access.Users {
 		all[u.PublicKey], all[u.Identity()] = u.Identity(), u.Identity()
 	}
 	return all
 }
 
 // ownsKey reports whether key is a current or retired key of u.
-func (l *rules) ownsKey(u events.User, key string) bool {
-	return key == u.PublicKey || key == u.Identity() || l.keys[key] == u.Identity()
+func (r *rules) ownsKey(u events.User, key string) bool {
+	return key == u.PublicKey || key == u.Identity() || r.keys[key] == u.Identity()
 }
 
 // withTenures returns a copy of the rules with a [Tenure] added for each user whose name is removed
 // or reassigned by the new user list.
-func (l *rules) withTenures(d events.AccessChanged, until events.Position, at events.Instant) *rules {
+func (r *rules) withTenures(d events.AccessChanged, until events.Position, at events.Instant) *rules {
 	next := map[events.Actor]string{}
 	for _, u := range d.Users {
 		next[events.ActorOf(u.Tenant, u.Principal)] = u.Identity()
 	}
-	n := *l
-	n.keys = l.keyOwners()
+	n := *r
+	n.keys = r.keyOwners()
 	for _, u := range d.Users {
 		delete(n.keys, u.PublicKey)
 		delete(n.keys, u.Identity())
 	}
-	n.former = maps.Clone(l.former)
-	for name, u := range l.users {
+	n.former = maps.Clone(r.former)
+	for name, u := range r.users {
 		if next[name] == u.Identity() {
 			continue
 		}

@@ -88,21 +88,21 @@ func (c RemovePasskey) decide(t *draft) *wire.Error {
 
 // hasSigningKey reports whether key is a current or retired key of u. If isPasskey is set, it
 // instead reports whether key is one of u's registered passkeys.
-func (l *rules) hasSigningKey(u events.User, key string, isPasskey bool) bool {
+func (r *rules) hasSigningKey(u events.User, key string, isPasskey bool) bool {
 	if !isPasskey {
-		return l.ownsKey(u, key)
+		return r.ownsKey(u, key)
 	}
-	return slices.ContainsFunc(l.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == key })
+	return slices.ContainsFunc(r.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == key })
 }
 
 // withPasskeys returns a copy of the rules in which the user has the passkeys listed in d.
-func (l *rules) withPasskeys(d events.PasskeysChanged) *rules {
-	u, known := l.users[d.User]
+func (r *rules) withPasskeys(d events.PasskeysChanged) *rules {
+	u, known := r.users[d.User]
 	if !known {
-		return l
+		return r
 	}
-	n := *l
-	n.passkeys = maps.Clone(l.passkeys)
+	n := *r
+	n.passkeys = maps.Clone(r.passkeys)
 	if n.passkeys == nil {
 		n.passkeys = map[string][]events.Passkey{}
 	}
@@ -114,17 +114,17 @@ func (l *rules) withPasskeys(d events.PasskeysChanged) *rules {
 }
 
 // withoutOrphanedPasskeys returns the rules without the passkeys of removed users.
-func (l *rules) withoutOrphanedPasskeys() *rules {
-	if len(l.passkeys) == 0 {
-		return l
+func (r *rules) withoutOrphanedPasskeys() *rules {
+	if len(r.passkeys) == 0 {
+		return r
 	}
-	left := make(map[string][]events.Passkey, len(l.passkeys))
-	for _, u := range l.access.Users {
-		if has := l.passkeys[u.Identity()]; len(has) > 0 {
+	left := make(map[string][]events.Passkey, len(r.passkeys))
+	for _, u := range r.access.Users {
+		if has := r.passkeys[u.Identity()]; len(has) > 0 {
 			left[u.Identity()] = has
 		}
 	}
-	n := *l
+	n := *r
 	n.passkeys = left
 	return &n
 }

@@ -213,10 +213,10 @@ func (s *State) resume(ev *events.Event, d events.Resumed) {
 
 // withPauses returns a copy of the rules with the given pauses added. The copy does not share the
 // pause map with the original.
-func (l *rules) withPauses(added ...wire.Pause) *rules {
-	n := *l
-	n.pauses = make(map[pauseKey]*wire.Pause, len(l.pauses)+len(added))
-	maps.Copy(n.pauses, l.pauses)
+func (r *rules) withPauses(added ...wire.Pause) *rules {
+	n := *r
+	n.pauses = make(map[pauseKey]*wire.Pause, len(r.pauses)+len(added))
+	maps.Copy(n.pauses, r.pauses)
 	for _, p := range added {
 		n.pauses[pauseKey{p.Tenant, p.PauseScope}] = &p
 	}

@@ -41,7 +41,7 @@ func (s *State) step(c *Causal) step {
 	return all
 }
 
-func (p step) latest() *Causal { return p[len(p)-1] }
+func (st step) latest() *Causal { return st[len(st)-1] }
 
 // latestClaimed returns the latest attempt that was claimed, or nil if none was.
 func (s *State) latestClaimed(p step) *Causal {

@@ -83,21 +83,21 @@ func (s *State) contract(b *events.Binding) *Operation {
 	return o
 }
 
-func (l *rules) withUsers(d events.AccessChanged) *rules {
-	n := *l
+func (r *rules) withUsers(d events.AccessChanged) *rules {
+	n := *r
 	n.access = d
 	n.users = make(map[events.Actor]events.User, len(d.Users))
 	for _, u := range d.Users {
 		n.users[events.ActorOf(u.Tenant, u.Principal)] = u
 	}
-	return n.withoutOrphanedPasskeys().withoutTokensOfFormerUsers(l)
+	return n.withoutOrphanedPasskeys().withoutTokensOfFormerUsers(r)
 }
 
 // withPolicy returns a copy of the rules with a new policy. A policy that fails to parse denies
 // everything, because the log is authoritative even if this program cannot interpret the logged
 // policy.
-func (l *rules) withPolicy(d events.PolicyChanged, enforceQuorums bool) *rules {
-	n := *l
+func (r *rules) withPolicy(d events.PolicyChanged, enforceQuorums bool) *rules {
+	n := *r
 	n.revision, n.digest, n.text = d.Revision, d.PolicySHA256, d.Policy
 	n.policy, _ = policy.Parse([]byte(d.Policy), nil)
 	n.hasQuorums = enforceQuorums && n.policy.HasQuorums()
@@ -106,13 +106,13 @@ func (l *rules) withPolicy(d events.PolicyChanged, enforceQuorums bool) *rules {
 
 // withOperation returns a copy of the rules that includes a contract version registered in the
 // given log format. A contract that fails to compile is skipped, so no effect can use it.
-func (l *rules) withOperation(format int, name events.OperationName, d events.OperationRegistered) *rules {
+func (r *rules) withOperation(format int, name events.OperationName, d events.OperationRegistered) *rules {
 	c, err := operation.CompileIn(format, contractName(name, d.Version), []byte(d.Contract))
 	if err != nil || c.Digest != d.Digest {
-		return l
+		return r
 	}
-	n := *l
-	n.versions = maps.Clone(l.versions)
+	n := *r
+	n.versions = maps.Clone(r.versions)
 	vs := append(slices.Clone(n.versions[name]), &Operation{Contract: c})
 	slices.SortFunc(vs, func(a, b *Operation) int { return int(a.Contract.Version - b.Contract.Version) })
 	n.versions[name] = vs
@@ -124,9 +124,9 @@ func contractName(name events.OperationName, version int64) string {
 	return fmt.Sprintf("%s/%d", name, version)
 }
 
-func (l *rules) retire(name events.OperationName, version int64) *rules {
-	n := *l
-	n.versions = maps.Clone(l.versions)
+func (r *rules) retire(name events.OperationName, version int64) *rules {
+	n := *r
+	n.versions = maps.Clone(r.versions)
 	vs := slices.Clone(n.versions[name])
 	for i, o := range vs {
 		if o.Contract.Version == version {

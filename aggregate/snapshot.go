@@ -154,7 +154,7 @@ func selectRecords[T any](of *btree.Map[string, *T], evict func(*T) bool) (all [
 // that appears to be missing may in fact exist.
 type readFailure struct{ first atomic.Pointer[error] }
 
-func (u *readFailure) set(err error) { u.first.CompareAndSwap(nil, &err) }
+func (f *readFailure) set(err error) { f.first.CompareAndSwap(nil, &err) }
 
 // Unread returns the first error that occurred while reading a record since the state was branched.
 // After an error, the caller must discard the state and every decision or value derived from it.

@@ -41,43 +41,43 @@ func newTaskWorld(t *testing.T) *taskWorld {
 
 func usd(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }
 
-func (s *taskWorld) amend(who aggregate.Caller, r wire.TaskAmendRequest) aggregate.Decision {
-	return s.Do(rehearsal.Amend(who, r))
+func (w *taskWorld) amend(who aggregate.Caller, r wire.TaskAmendRequest) aggregate.Decision {
+	return w.Do(rehearsal.Amend(who, r))
 }
 
-func (s *taskWorld) limit(task events.TaskID, limits ...events.TaskLimit) {
-	s.t.Helper()
-	mustSucceed(s.t, s.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: task, Limits: &limits}))
+func (w *taskWorld) limit(task events.TaskID, limits ...events.TaskLimit) {
+	w.t.Helper()
+	mustSucceed(w.t, w.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: task, Limits: &limits}))
 }
 
 // submit submits a charge under a new step.
-func (s *taskWorld) submit(who aggregate.Caller, task events.TaskID, account string, cents int64) aggregate.Decision {
-	s.steps++
+func (w *taskWorld) submit(who aggregate.Caller, task events.TaskID, account string, cents int64) aggregate.Decision {
+	w.steps++
 	cmd := rehearsal.PrepareAs(who, wire.PrepareRequest{TaskID: task, Operation: "charge", Payload: events.Raw(fmt.Sprintf(`{"account":%q,"amount":%d}`, account, cents)),
-		SealedContext: rehearsal.Sealed(events.RunID(who.Principal), events.CausalID(strconv.Itoa(s.steps)))})
+		SealedContext: rehearsal.Sealed(events.RunID(who.Principal), events.CausalID(strconv.Itoa(w.steps)))})
 	cmd.Admit = true
-	return s.Do(cmd)
+	return w.Do(cmd)
 }
 
 // send claims an admitted effect and reports its outcome.
-func (s *taskWorld) send(d aggregate.Decision, o events.Outcome, cost events.Amounts) events.EffectID {
-	s.t.Helper()
-	id := mustSucceed(s.t, d).EffectID
-	mustSucceed(s.t, s.Do(s.Claim(id)))
-	mustSucceed(s.t, s.Do(s.Report(id, o, cost)))
+func (w *taskWorld) send(d aggregate.Decision, o events.Outcome, cost events.Amounts) events.EffectID {
+	w.t.Helper()
+	id := mustSucceed(w.t, d).EffectID
+	mustSucceed(w.t, w.Do(w.Claim(id)))
+	mustSucceed(w.t, w.Do(w.Report(id, o, cost)))
 	return id
 }
 
-func (s *taskWorld) pay(task events.TaskID, cents int64) {
-	s.t.Helper()
-	s.send(s.submit(rehearsal.Producer, task, "a", cents), events.OutcomeSucceeded, nil)
+func (w *taskWorld) pay(task events.TaskID, cents int64) {
+	w.t.Helper()
+	w.send(w.submit(rehearsal.Producer, task, "a", cents), events.OutcomeSucceeded, nil)
 }
 
-func (s *taskWorld) wantUse(task events.TaskID, used, held int64) {
-	s.t.Helper()
-	l := s.State.TaskViewAt(s.State.Task("main", task), s.At, aggregate.LimitScope{Resource: "account/a"}).Limits[0]
+func (w *taskWorld) wantUse(task events.TaskID, used, held int64) {
+	w.t.Helper()
+	l := w.State.TaskViewAt(w.State.Task("main", task), w.At, aggregate.LimitScope{Resource: "account/a"}).Limits[0]
 	if l.Used != used || l.Held != held {
-		s.t.Errorf("%s: %+v, want %d used and %d held", l.TaskLimit, *l.LimitUse, used, held)
+		w.t.Errorf("%s: %+v, want %d used and %d held", l.TaskLimit, *l.LimitUse, used, held)
 	}
 }
 

@@ -105,20 +105,20 @@ func (c RemoveToken) decide(t *draft) *wire.Error {
 
 // withToken returns a copy of the rules with the token added and the same user's expired tokens
 // removed.
-func (l *rules) withToken(added events.Token, at events.Instant) *rules {
-	if _, known := l.users[added.User]; !known {
-		return l
+func (r *rules) withToken(added events.Token, at events.Instant) *rules {
+	if _, known := r.users[added.User]; !known {
+		return r
 	}
-	n := l.withoutTokens(func(t events.Token) bool { return t.User == added.User && t.Expired(at) })
+	n := r.withoutTokens(func(t events.Token) bool { return t.User == added.User && t.Expired(at) })
 	n.tokens[added.ID] = added
 	return n
 }
 
 // withoutTokens returns a copy of the rules without the tokens that match.
-func (l *rules) withoutTokens(match func(events.Token) bool) *rules {
-	n := *l
-	n.tokens = make(map[string]events.Token, len(l.tokens))
-	for id, t := range l.tokens {
+func (r *rules) withoutTokens(match func(events.Token) bool) *rules {
+	n := *r
+	n.tokens = make(map[string]events.Token, len(r.tokens))
+	for id, t := range r.tokens {
 		if !match(t) {
 			n.tokens[id] = t
 		}
@@ -128,6 +128,6 @@ func (l *rules) withoutTokens(match func(events.Token) bool) *rules {
 
 // withoutTokensOfFormerUsers returns the rules without the tokens whose user name has been removed
 // or reassigned since `before`.
-func (l *rules) withoutTokensOfFormerUsers(before *rules) *rules {
-	return l.withoutTokens(func(t events.Token) bool { return l.users[t.User].Identity() != before.users[t.User].Identity() })
+func (r *rules) withoutTokensOfFormerUsers(before *rules) *rules {
+	return r.withoutTokens(func(t events.Token) bool { return r.users[t.User].Identity() != before.users[t.User].Identity() })
 }

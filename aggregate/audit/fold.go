@@ -19,13 +19,13 @@ type causalName struct {
 }
 
 // useName marks a causal id as used, and reports whether an earlier effect had already used it.
-func (b *priorState) useName(t events.Tenant, r events.RunID, c events.CausalID) bool {
-	if b.usedInEntry == nil {
-		return b.state.Causal(t, r, c) != nil
+func (p *priorState) useName(t events.Tenant, r events.RunID, c events.CausalID) bool {
+	if p.usedInEntry == nil {
+		return p.state.Causal(t, r, c) != nil
 	}
 	n := causalName{t, r, c}
-	known := b.usedInEntry[n] || b.state.Causal(t, r, c) != nil
-	b.usedInEntry[n] = true
+	known := p.usedInEntry[n] || p.state.Causal(t, r, c) != nil
+	p.usedInEntry[n] = true
 	return known
 }
 

@@ -29,17 +29,17 @@ func (a *Audit) checkPasskeysChanged(d events.PasskeysChanged) {
 }
 
 // retainPasskeys drops the passkeys of all users except the given identities.
-func (l *rules) retainPasskeys(left map[string]bool) {
-	maps.DeleteFunc(l.passkeys, func(whose string, _ []events.Passkey) bool { return !left[whose] })
+func (r *rules) retainPasskeys(left map[string]bool) {
+	maps.DeleteFunc(r.passkeys, func(whose string, _ []events.Passkey) bool { return !left[whose] })
 }
 
 // hasSigningKey reports whether key is a current or retired key of u. If isPasskey is set, it
 // instead reports whether key is one of u's registered passkeys.
-func (l *rules) hasSigningKey(u events.User, key string, isPasskey bool) bool {
+func (r *rules) hasSigningKey(u events.User, key string, isPasskey bool) bool {
 	if !isPasskey {
-		return l.keys[key] == u.Identity()
+		return r.keys[key] == u.Identity()
 	}
-	return slices.ContainsFunc(l.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == key })
+	return slices.ContainsFunc(r.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == key })
 }
 
 // signingKeys returns the keys that a user may currently sign with, given the public key that the

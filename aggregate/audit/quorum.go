@@ -53,15 +53,15 @@ func (a *Audit) checkPartialApproval(ev *events.Event, e *effectRecord, d events
 }
 
 // quorums returns the quorums that the logged policy requires for an effect.
-func (l *rules) quorums(e *effectRecord) []policy.Quorum {
-	if !l.hasQuorums {
+func (r *rules) quorums(e *effectRecord) []policy.Quorum {
+	if !r.hasQuorums {
 		return nil
 	}
-	c := l.contractOf(&e.Prepared.Binding)
+	c := r.contractOf(&e.Prepared.Binding)
 	if c == nil {
 		return nil
 	}
-	return l.policy.Quorums(l.policy.DecideIn(l.format, l.policyRequest(policy.ActionCommit, e.actor(), e, c)))
+	return r.policy.Quorums(r.policy.DecideIn(r.format, r.policyRequest(policy.ActionCommit, e.actor(), e, c)))
 }
 
 // checkEligible checks that an approver belongs to one of the groups whose approval the effect

@@ -191,8 +191,8 @@ func (a *Audit) checkRole(actor events.Actor, tenant events.Tenant, roles ...eve
 }
 
 // contractOf returns the contract that a binding refers to, or nil.
-func (l *rules) contractOf(b *events.Binding) *contract {
-	c := l.contracts[contractVersion{b.Operation, b.OperationVersion}]
+func (r *rules) contractOf(b *events.Binding) *contract {
+	c := r.contracts[contractVersion{b.Operation, b.OperationVersion}]
 	if c == nil || c.Digest != b.OperationDigest {
 		return nil
 	}
@@ -200,37 +200,37 @@ func (l *rules) contractOf(b *events.Binding) *contract {
 }
 
 // policyRequest builds the policy request for a principal's action on an effect.
-func (l *rules) policyRequest(action string, who events.Actor, e *effectRecord, c *contract) policy.Request {
-	u, b := l.users[who], &e.Prepared.Binding
+func (r *rules) policyRequest(action string, who events.Actor, e *effectRecord, c *contract) policy.Request {
+	u, b := r.users[who], &e.Prepared.Binding
 	return policy.Request{Action: action, Tenant: u.Tenant, Principal: u.Principal, Role: u.Role, Operation: b.Operation,
 		Context: policy.Context{Target: b.Resource, Task: b.TaskID, Version: b.OperationVersion, MaxCost: b.MaxCost, Auth: e.Prepared.Context.Auth, Subject: e.Prepared.Context.Subject,
-			Exposed: func() map[string]any { return e.exposed(c) }, Lacks: l.versions[c.Name].Lack, Free: l.versions[c.Name].Free, Supports: l.visibleGuarantees(c)}}
+			Exposed: func() map[string]any { return e.exposed(c) }, Lacks: r.versions[c.Name].Lack, Free: r.versions[c.Name].Free, Supports: r.visibleGuarantees(c)}}
 }
 
 // visibleGuarantees returns the contract's guarantees as the policy sees them.
-func (l *rules) visibleGuarantees(c *contract) []events.Guarantee {
-	if l.format < 2 {
+func (r *rules) visibleGuarantees(c *contract) []events.Guarantee {
+	if r.format < 2 {
 		return nil
 	}
 	return c.Guarantees()
 }
 
 // allows reports whether the logged policy allows an action.
-func (l *rules) allows(action string, who events.Actor, e *effectRecord) bool {
-	c := l.contractOf(&e.Prepared.Binding)
-	if _, known := l.users[who]; !known || c == nil {
+func (r *rules) allows(action string, who events.Actor, e *effectRecord) bool {
+	c := r.contractOf(&e.Prepared.Binding)
+	if _, known := r.users[who]; !known || c == nil {
 		return false
 	}
-	return l.policy.DecideIn(l.format, l.policyRequest(action, who, e, c)).Allow
+	return r.policy.DecideIn(r.format, r.policyRequest(action, who, e, c)).Allow
 }
 
 // mayCommit reports whether the policy allows committing an effect. The result is cached until the
 // rules change.
-func (l *rules) mayCommit(e *effectRecord) bool {
-	may, cached := l.commits[e.ID]
+func (r *rules) mayCommit(e *effectRecord) bool {
+	may, cached := r.commits[e.ID]
 	if !cached {
-		may = l.allows(policy.ActionCommit, e.actor(), e)
-		l.commits[e.ID] = may
+		may = r.allows(policy.ActionCommit, e.actor(), e)
+		r.commits[e.ID] = may
 	}
 	return may
 }

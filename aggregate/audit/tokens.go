@@ -41,9 +41,9 @@ func (a *Audit) checkTokenRemoved(d events.TokenRemoved) {
 
 // dropTokensOfFormerUsers removes the tokens of every name that has been removed or reassigned
 // since the previous user list.
-func (l *rules) dropTokensOfFormerUsers(before map[events.Actor]events.User) {
-	maps.DeleteFunc(l.tokens, func(_ string, t events.Token) bool {
-		u, stays := l.users[t.User]
+func (r *rules) dropTokensOfFormerUsers(before map[events.Actor]events.User) {
+	maps.DeleteFunc(r.tokens, func(_ string, t events.Token) bool {
+		u, stays := r.users[t.User]
 		return !stays || u.Identity() != before[t.User].Identity()
 	})
 }

@@ -12,53 +12,53 @@ import (
 
 // generation returns the generation of the name's current user. If the name is unassigned, it
 // returns the generation that the next user will have.
-func (l *rules) generation(name events.Actor) int {
-	n := len(l.generations[name])
-	if _, has := l.users[name]; has && n > 0 {
+func (r *rules) generation(name events.Actor) int {
+	n := len(r.generations[name])
+	if _, has := r.users[name]; has && n > 0 {
 		return n - 1
 	}
 	return n
 }
 
 // isCurrent reports whether the name currently belongs to the user of the given generation.
-func (l *rules) isCurrent(name events.Actor, generation int) bool {
-	u, has := l.users[name]
-	had := l.generations[name]
-	return l.format < 2 || has && generation < len(had) && had[generation] == u.Identity()
+func (r *rules) isCurrent(name events.Actor, generation int) bool {
+	u, has := r.users[name]
+	had := r.generations[name]
+	return r.format < 2 || has && generation < len(had) && had[generation] == u.Identity()
 }
 
 // recordNewUsers starts a generation for each user who was assigned a name by a new user list or by
 // the upgrade to log format 2.
-func (l *rules) recordNewUsers(before map[events.Actor]events.User) {
-	if l.format < 2 {
+func (r *rules) recordNewUsers(before map[events.Actor]events.User) {
+	if r.format < 2 {
 		return
 	}
-	for name, u := range l.users {
-		l.keys[u.PublicKey], l.keys[u.Identity()] = u.Identity(), u.Identity()
+	for name, u := range r.users {
+		r.keys[u.PublicKey], r.keys[u.Identity()] = u.Identity(), u.Identity()
 		if was, stayed := before[name]; !stayed || was.Identity() != u.Identity() {
-			l.generations[name] = append(l.generations[name], u.Identity())
+			r.generations[name] = append(r.generations[name], u.Identity())
 		}
 	}
 }
 
 // claimKeys records u as the owner of u's keys. It returns false if any of the keys belonged to
 // another user.
-func (l *rules) claimKeys(u events.User) bool {
-	if l.format < 2 {
+func (r *rules) claimKeys(u events.User) bool {
+	if r.format < 2 {
 		return true
 	}
 	for _, key := range []string{u.PublicKey, u.Identity()} {
-		if whose, known := l.keys[key]; known && whose != u.Identity() {
+		if whose, known := r.keys[key]; known && whose != u.Identity() {
 			return false
 		}
-		l.keys[key] = u.Identity()
+		r.keys[key] = u.Identity()
 	}
 	return true
 }
 
 // userID returns the user_id that an effect's context must record for u.
-func (l *rules) userID(u events.User) string {
-	if l.format < 2 {
+func (r *rules) userID(u events.User) string {
+	if r.format < 2 {
 		return ""
 	}
 	return u.Identity()

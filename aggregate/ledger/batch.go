@@ -83,24 +83,24 @@ func (l *Ledger) fits(t *batch, c aggregate.Command) bool {
 }
 
 // seal builds the batch's entry. No commands may be added afterwards.
-func (t *batch) seal(writer events.Incarnation) events.Stored {
-	head := t.base.Head()
+func (b *batch) seal(writer events.Incarnation) events.Stored {
+	head := b.base.Head()
 	id := head.LedgerID
-	if opened, ok := t.events[0].Data.(events.LedgerOpened); ok {
+	if opened, ok := b.events[0].Data.(events.LedgerOpened); ok {
 		id = opened.LedgerID
 	}
-	entry := events.SealEncoded(events.Entry{V: t.branch.Format(), LedgerID: id, Seq: head.Seq + 1, Prev: head.SHA256, Time: t.at,
-		Writer: writer, Events: t.events}, t.encoded)
-	t.branch.Seal(entry.Seq, entry.SHA256, t.at)
-	t.encoded, t.buffer = nil, nil
-	t.size = int64(len(entry.Body)) + entryBytes
+	entry := events.SealEncoded(events.Entry{V: b.branch.Format(), LedgerID: id, Seq: head.Seq + 1, Prev: head.SHA256, Time: b.at,
+		Writer: writer, Events: b.events}, b.encoded)
+	b.branch.Seal(entry.Seq, entry.SHA256, b.at)
+	b.encoded, b.buffer = nil, nil
+	b.size = int64(len(entry.Body)) + entryBytes
 	return entry
 }
 
 // sendReplies sends each outcome of the batch to its caller (W1).
-func (t *batch) sendReplies() {
-	for i := range t.outcomes {
-		t.outcomes[i].State = t.branch
-		t.commands[i].reply <- t.outcomes[i]
+func (b *batch) sendReplies() {
+	for i := range b.outcomes {
+		b.outcomes[i].State = b.branch
+		b.commands[i].reply <- b.outcomes[i]
 	}
 }

@@ -17,11 +17,11 @@ type stateCache struct {
 	next int
 }
 
-func (f *stateCache) add(sum events.Digest, s *aggregate.State) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.latest[f.next].sum, f.latest[f.next].state = sum, s
-	f.next = (f.next + 1) % len(f.latest)
+func (c *stateCache) add(sum events.Digest, s *aggregate.State) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.latest[c.next].sum, c.latest[c.next].state = sum, s
+	c.next = (c.next + 1) % len(c.latest)
 }
 
 // Folded returns the cached state after the entry with the given digest, with the entry's changes

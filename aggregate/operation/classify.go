@@ -212,29 +212,29 @@ type parsedBody struct {
 	value any // nil if the body could not be parsed
 }
 
-func (a *responseVars) parsed(body *parsedBody, parse func([]byte) (any, bool)) any {
+func (r *responseVars) parsed(body *parsedBody, parse func([]byte) (any, bool)) any {
 	if !body.done {
-		value, ok := parse(a.Body)
+		value, ok := parse(r.Body)
 		*body = parsedBody{true, value}
-		a.garbled = a.garbled || !ok && len(a.Body) > 0 && a.isSuccess()
+		r.garbled = r.garbled || !ok && len(r.Body) > 0 && r.isSuccess()
 	}
 	return body.value
 }
 
-func (a *responseVars) resolve(name string) (any, bool) {
+func (r *responseVars) resolve(name string) (any, bool) {
 	switch name {
 	case "response.status":
-		return a.Status, true
+		return r.Status, true
 	case "response.headers":
-		return validHeaders(a.Headers), true
+		return validHeaders(r.Headers), true
 	case "response.text":
-		return strings.ToValidUTF8(string(a.Body), "\uFFFD"), true
+		return strings.ToValidUTF8(string(r.Body), "\uFFFD"), true
 	case "response.json":
-		return a.parsed(&a.json, decodeLenient), true
+		return r.parsed(&r.json, decodeLenient), true
 	case "response.xml":
-		return a.parsed(&a.xml, parseXML), true
+		return r.parsed(&r.xml, parseXML), true
 	case "response.links":
-		return parseLinks(a.Headers["link"]), true
+		return parseLinks(r.Headers["link"]), true
 	default:
 		return nil, false
 	}

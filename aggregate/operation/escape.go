@@ -76,46 +76,46 @@ type segmentChecker struct {
 	ended    bool // the end of the path has been reached
 }
 
-func (p *segmentChecker) markValue() {
-	if p != nil {
-		p.hasValue = true
+func (c *segmentChecker) markValue() {
+	if c != nil {
+		c.hasValue = true
 	}
 }
 
 // literal processes the literal text out[from:].
-func (p *segmentChecker) literal(out []byte, from int) error {
-	if p == nil {
+func (c *segmentChecker) literal(out []byte, from int) error {
+	if c == nil {
 		return nil
 	}
 	for i := from; i < len(out); i++ {
-		query := p.isURL && out[i] == '?'
-		if p.ended || out[i] != '/' && !query {
+		query := c.isURL && out[i] == '?'
+		if c.ended || out[i] != '/' && !query {
 			continue
 		}
-		if err := p.close(out[:i]); err != nil {
+		if err := c.close(out[:i]); err != nil {
 			return err
 		}
-		p.start, p.hasValue, p.ended = i+1, false, query
+		c.start, c.hasValue, c.ended = i+1, false, query
 	}
 	return nil
 }
 
-func (p *segmentChecker) end(out []byte) error {
-	if p == nil || p.ended {
+func (c *segmentChecker) end(out []byte) error {
+	if c == nil || c.ended {
 		return nil
 	}
-	return p.close(out)
+	return c.close(out)
 }
 
 var errInvalidPathSegment = errors.New(`a path segment is empty, "." or ".."`)
 
-func (p *segmentChecker) close(out []byte) error {
-	if !p.hasValue {
+func (c *segmentChecker) close(out []byte) error {
+	if !c.hasValue {
 		return nil
 	}
-	segment, err := url.PathUnescape(string(out[p.start:]))
+	segment, err := url.PathUnescape(string(out[c.start:]))
 	if err != nil {
-		segment = string(out[p.start:])
+		segment = string(out[c.start:])
 	}
 	if segment == "" || segment == "." || segment == ".." {
 		return errInvalidPathSegment

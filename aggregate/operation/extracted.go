@@ -30,30 +30,30 @@ type extractedValues struct {
 	Cleanup     map[string]bool     `json:"cleanup,omitempty"`
 }
 
-func (n *extractedValues) cost(unit events.Unit, value any) {
-	if n.Cost == nil {
-		n.Cost = map[events.Unit]any{}
+func (x *extractedValues) cost(unit events.Unit, value any) {
+	if x.Cost == nil {
+		x.Cost = map[events.Unit]any{}
 	}
-	n.Cost[unit] = value
+	x.Cost[unit] = value
 }
 
 // invalidCost records an invalid cost value as a string.
-func (n *extractedValues) invalidCost(unit events.Unit, value ref.Val, scrub func(string) string) {
+func (x *extractedValues) invalidCost(unit events.Unit, value ref.Val, scrub func(string) string) {
 	text, err := toTemplateText(value)
 	if text = scrub(text); err != nil || len(text) > maxInvalidCostLen {
-		n.cost(unit, nil)
+		x.cost(unit, nil)
 		return
 	}
-	n.cost(unit, text)
+	x.cost(unit, text)
 }
 
 // raw returns the values as canonical JSON. It returns nil if there are none or if they exceed
 // [maxExtractedBytes] bytes.
-func (n *extractedValues) raw() events.Raw {
-	if n.ProviderRef == "" && n.Cost == nil && n.Audit == nil && n.Cleanup == nil {
+func (x *extractedValues) raw() events.Raw {
+	if x.ProviderRef == "" && x.Cost == nil && x.Audit == nil && x.Cleanup == nil {
 		return nil
 	}
-	out := events.CanonicalOf(n)
+	out := events.CanonicalOf(x)
 	if len(out) > maxExtractedBytes {
 		return nil
 	}

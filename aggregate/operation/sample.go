@@ -88,7 +88,7 @@ const (
 const maxSampleDepth = 4
 
 // expand returns all the schemas that a value must satisfy at once.
-func (m sampleBuilder) expand(schemas ...*jsonschema.Schema) (all []*jsonschema.Schema) {
+func (b sampleBuilder) expand(schemas ...*jsonschema.Schema) (all []*jsonschema.Schema) {
 	for next := slices.Clone(schemas); len(next) > 0 && len(all) < 64; next = next[1:] {
 		s := next[0]
 		if s == nil || slices.Contains(all, s) {
@@ -98,7 +98,7 @@ func (m sampleBuilder) expand(schemas ...*jsonschema.Schema) (all []*jsonschema.
 		next = append(append(next, s.Ref), s.AllOf...)
 		for _, either := range [][]*jsonschema.Schema{s.AnyOf, s.OneOf} {
 			if len(either) > 0 {
-				next = append(next, either[m.branch%len(either)])
+				next = append(next, either[b.branch%len(either)])
 			}
 		}
 	}
@@ -106,11 +106,11 @@ func (m sampleBuilder) expand(schemas ...*jsonschema.Schema) (all []*jsonschema.
 }
 
 // baseline returns a value that contains every field that the schemas declare.
-func (m sampleBuilder) baseline(depth int, schemas ...*jsonschema.Schema) any {
-	if *m.size++; *m.size > maxSampleSize || depth >= events.MaxDepth {
+func (b sampleBuilder) baseline(depth int, schemas ...*jsonschema.Schema) any {
+	if *b.size++; *b.size > maxSampleSize || depth >= events.MaxDepth {
 		return nil
 	}
-	all := m.expand(schemas...)
+	all := b.expand(schemas...)
 	for _, s := range all {
 		switch {
 		case s.Const != nil:
@@ -127,12 +127,12 @@ func (m sampleBuilder) baseline(depth int, schemas ...*jsonschema.Schema) any {
 		for _, s := range all {
 			for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
 				if depth < maxSampleDepth || slices.Contains(s.Required, name) && depth < 2*maxSampleDepth {
-					out[name] = m.baseline(depth+1, memberSchemas(all, name)...)
+					out[name] = b.baseline(depth+1, memberSchemas(all, name)...)
 				}
 			}
 			for _, name := range s.Required {
 				if _, ok := out[name]; !ok {
-					out[name] = m.baseline(depth+1, memberSchemas(all, name)...)
+					out[name] = b.baseline(depth+1, memberSchemas(all, name)...)
 				}
 			}
 		}
@@ -147,7 +147,7 @@ func (m sampleBuilder) baseline(depth int, schemas ...*jsonschema.Schema) any {
 		}
 		out := make([]any, min(n, 100))
 		for i := range out {
-			out[i] = m.baseline(depth+1, itemSchemas(all, i)...)
+			out[i] = b.baseline(depth+1, itemSchemas(all, i)...)
 		}
 		return out
 	case "number", "integer":
@@ -158,7 +158,7 @@ func (m sampleBuilder) baseline(depth int, schemas ...*jsonschema.Schema) any {
 		return nil
 	default:
 		text := candidateStrings(all)[0].(string)
-		*m.size += len(text) / 64
+		*b.size += len(text) / 64
 		return text
 	}
 }
@@ -295,8 +295,8 @@ func matchingString(re *syntax.Regexp) string {
 
 // eachVariant calls yield with each variant of v that differs in one value, until yield returns
 // false.
-func (m sampleBuilder) eachVariant(v any, path string, depth int, schemas []*jsonschema.Schema, yield func(v any, about string) bool) (more bool) {
-	all := m.expand(schemas...)
+func (b sampleBuilder) eachVariant(v any, path string, depth int, schemas []*jsonschema.Schema, yield func(v any, about string) bool) (more bool) {
+	all := b.expand(schemas...)
 	if depth > maxSampleDepth {
 		return true
 	}
@@ -314,14 +314,14 @@ func (m sampleBuilder) eachVariant(v any, path string, depth int, schemas []*jso
 			less := maps.Clone(v)
 			delete(less, name)
 			emit(less, "without "+joinKey(path, name))
-			if more = more && m.eachVariant(v[name], joinKey(path, name), depth+1, memberSchemas(all, name), with); !more {
+			if more = more && b.eachVariant(v[name], joinKey(path, name), depth+1, memberSchemas(all, name), with); !more {
 				return false
 			}
 		}
 	case []any:
 		emit([]any{}, describe("empty"))
 		if len(v) > 0 {
-			more = more && m.eachVariant(v[0], path+"[0]", depth+1, itemSchemas(all, 0), func(item any, about string) bool { return yield(append([]any{item}, v[1:]...), about) })
+			more = more && b.eachVariant(v[0], path+"[0]", depth+1, itemSchemas(all, 0), func(item any, about string) bool { return yield(append([]any{item}, v[1:]...), about) })
 		}
 	case string:
 		for _, text := range candidateStrings(all)[1:] {

@@ -164,45 +164,45 @@ func (g *schemaGraph) validate(value any, steps int64, depth int) *schemaResult 
 
 // spend deducts the steps for work that is about to be done, and reports whether the total is still
 // within the limit.
-func (x *validation) spend(steps int64) bool {
-	x.left = max(x.left-steps, -1)
-	return x.left >= 0
+func (val *validation) spend(steps int64) bool {
+	val.left = max(val.left-steps, -1)
+	return val.left >= 0
 }
 
 // limitExceededResult is the placeholder for every result after the limit is exceeded. It is never
 // reported.
 var limitExceededResult = &schemaResult{}
 
-func (x *validation) apply(schema *jsonschema.Schema, v *instance, scope *dynamicScope) *schemaResult {
-	if x.depthLeft == 0 {
-		x.left = -1
+func (val *validation) apply(schema *jsonschema.Schema, v *instance, scope *dynamicScope) *schemaResult {
+	if val.depthLeft == 0 {
+		val.left = -1
 	}
-	if !x.spend(1) {
+	if !val.spend(1) {
 		return limitExceededResult
 	}
-	a := application{x.graph.nodes[schema], v, scope}
+	a := application{val.graph.nodes[schema], v, scope}
 	if r := a.schema.resource; r != nil {
 		a.scope = scope.enter(r)
 	}
 	if a.schema.uses == 1 { // a schema with a single parent cannot be reached twice
-		return x.evaluate(a)
+		return val.evaluate(a)
 	}
-	if f, known := x.memo[a]; f != nil {
+	if f, known := val.memo[a]; f != nil {
 		return f
 	} else if known {
-		x.cycles++
-		x.spend(retainedSteps)
+		val.cycles++
+		val.spend(retainedSteps)
 		return &schemaResult{value: v, violations: []jsonschema.ErrorKind{&kind.RefCycle{}}}
 	}
-	if x.memo == nil {
-		x.memo = map[application]*schemaResult{}
+	if val.memo == nil {
+		val.memo = map[application]*schemaResult{}
 	}
-	x.spend(retainedSteps)
-	x.memo[a] = nil
-	cycles := x.cycles
-	f := x.evaluate(a)
-	if x.memo[a] = f; x.cycles != cycles { // the result depends on where the cycle was entered
-		delete(x.memo, a)
+	val.spend(retainedSteps)
+	val.memo[a] = nil
+	cycles := val.cycles
+	f := val.evaluate(a)
+	if val.memo[a] = f; val.cycles != cycles { // the result depends on where the cycle was entered
+		delete(val.memo, a)
 	}
 	return f
 }
@@ -214,18 +214,18 @@ type visit struct {
 	*schemaResult
 }
 
-func (x *validation) evaluate(a application) *schemaResult {
-	if !x.spend(a.schema.assertionSteps(a.value)) {
+func (val *validation) evaluate(a application) *schemaResult {
+	if !val.spend(a.schema.assertionSteps(a.value)) {
 		return limitExceededResult
 	}
-	x.depthLeft--
-	defer func() { x.depthLeft++ }()
-	t := visit{x, a, &schemaResult{value: a.value}}
+	val.depthLeft--
+	defer func() { val.depthLeft++ }()
+	t := visit{val, a, &schemaResult{value: a.value}}
 	if !t.checkAssertions() {
 		return t.schemaResult
 	}
 	children := a.value.expand()
-	if x.graph.tracksEvaluated && x.spend(int64(len(children))/8) {
+	if val.graph.tracksEvaluated && val.spend(int64(len(children))/8) {
 		t.evaluated = make([]bool, len(children))
 	}
 	var unevaluated *jsonschema.Schema
@@ -250,8 +250,8 @@ func (x *validation) evaluate(a application) *schemaResult {
 
 // checkAssertions checks the keywords that have no subschemas. It returns false if the value fails
 // in a way that makes the remaining keywords irrelevant.
-func (t visit) checkAssertions() bool {
-	err := t.schema.assertions.Validate(t.schemaResult.value.value)
+func (v visit) checkAssertions() bool {
+	err := v.schema.assertions.Validate(v.schemaResult.value.value)
 	if err == nil {
 		return true
 	}
@@ -260,101 +260,101 @@ func (t visit) checkAssertions() bool {
 		detail = &jsonschema.ValidationError{ErrorKind: &kind.Group{}}
 	}
 	for _, leaf := range leafErrors(detail, nil) {
-		t.fail(leaf.ErrorKind)
+		v.fail(leaf.ErrorKind)
 	}
-	switch t.violations[0].(type) {
+	switch v.violations[0].(type) {
 	case *kind.FalseSchema, *kind.Type, *kind.Const, *kind.Enum, *kind.Format:
 		return false
 	}
 	return true
 }
 
-func (t visit) fail(k jsonschema.ErrorKind) {
-	t.spend(retainedSteps)
-	t.violations = append(t.violations, k)
+func (v visit) fail(k jsonschema.ErrorKind) {
+	v.spend(retainedSteps)
+	v.violations = append(v.violations, k)
 }
 
 // require marks the current schema as failed if the subschema result f is a failure.
-func (t visit) require(f *schemaResult) {
+func (v visit) require(f *schemaResult) {
 	if !f.isValid() {
-		t.causes = append(t.causes, f)
+		v.causes = append(v.causes, f)
 	}
 }
 
-func (t visit) markEvaluated(i int) {
-	if t.evaluated != nil {
-		t.evaluated[i] = true
+func (v visit) markEvaluated(i int) {
+	if v.evaluated != nil {
+		v.evaluated[i] = true
 	}
 }
 
-func (t visit) checkChild(s *jsonschema.Schema, children []instance, i int) {
-	t.require(t.apply(s, &children[i], t.scope))
-	t.markEvaluated(i)
+func (v visit) checkChild(s *jsonschema.Schema, children []instance, i int) {
+	v.require(v.apply(s, &children[i], v.scope))
+	v.markEvaluated(i)
 }
 
 // applyInPlace applies a subschema to the current value. If the subschema matches, the children
 // that the subschema evaluated also count as evaluated by the current schema.
-func (t visit) applyInPlace(s *jsonschema.Schema) *schemaResult {
-	f := t.apply(s, t.schemaResult.value, t.scope)
-	if f.isValid() && t.spend(int64(len(f.evaluated))/32) {
+func (v visit) applyInPlace(s *jsonschema.Schema) *schemaResult {
+	f := v.apply(s, v.schemaResult.value, v.scope)
+	if f.isValid() && v.spend(int64(len(f.evaluated))/32) {
 		for i, evaluated := range f.evaluated {
 			if evaluated {
-				t.markEvaluated(i)
+				v.markEvaluated(i)
 			}
 		}
 	}
 	return f
 }
 
-func (t visit) checkMembers(object map[string]any, members []instance) {
-	s := t.schema
+func (v visit) checkMembers(object map[string]any, members []instance) {
+	s := v.schema
 	var unknown []string
 	for i := range members {
 		name := members[i].name
-		if !t.spend(1 + int64(len(name))/(8*bytesPerStep)) {
+		if !v.spend(1 + int64(len(name))/(8*bytesPerStep)) {
 			return
 		}
 		property, matched := s.Properties[name]
 		if matched {
-			t.checkChild(property, members, i)
+			v.checkChild(property, members, i)
 		}
 		for _, p := range s.patterns {
-			if t.spend(1+int64(len(name))*p.size/matchPerStep) && p.pattern.MatchString(name) {
+			if v.spend(1+int64(len(name))*p.size/matchPerStep) && p.pattern.MatchString(name) {
 				matched = true
-				t.checkChild(p.schema, members, i)
+				v.checkChild(p.schema, members, i)
 			}
 		}
 		if !matched {
 			switch additional := s.AdditionalProperties.(type) {
 			case *jsonschema.Schema:
-				t.checkChild(additional, members, i)
+				v.checkChild(additional, members, i)
 			case bool:
-				if t.markEvaluated(i); !additional {
+				if v.markEvaluated(i); !additional {
 					unknown = append(unknown, name)
 				}
 			}
 		}
 		if s.PropertyNames != nil {
-			t.require(t.apply(s.PropertyNames, t.schemaResult.value.derived(name), &dynamicScope{}))
+			v.require(v.apply(s.PropertyNames, v.schemaResult.value.derived(name), &dynamicScope{}))
 		}
 	}
 	if unknown != nil {
-		t.fail(&kind.AdditionalProperties{Properties: unknown})
+		v.fail(&kind.AdditionalProperties{Properties: unknown})
 	}
 	for _, name := range s.dependents {
 		if _, present := object[name]; present {
-			t.require(t.applyInPlace(s.DependentSchemas[name]))
+			v.require(v.applyInPlace(s.DependentSchemas[name]))
 		}
 	}
 }
 
-func (t visit) checkItems(items []instance) {
-	s := t.schema
-	for i := 0; i < len(items) && t.left >= 0; i++ {
+func (v visit) checkItems(items []instance) {
+	s := v.schema
+	for i := 0; i < len(items) && v.left >= 0; i++ {
 		if i < len(s.PrefixItems) {
-			t.checkChild(s.PrefixItems[i], items, i)
+			v.checkChild(s.PrefixItems[i], items, i)
 		} else if s.Items2020 != nil {
-			t.checkChild(s.Items2020, items, i)
+			v.checkChild(s.Items2020, items, i)
 		} else {
 			break
 		}
@@ -363,9 +363,9 @@ func (t visit) checkItems(items []instance) {
 		return
 	}
 	var failed []*schemaResult
-	for i := 0; i < len(items) && t.left >= 0; i++ {
-		if f := t.apply(s.Contains, &items[i], t.scope); f.isValid() {
-			t.markEvaluated(i)
+	for i := 0; i < len(items) && v.left >= 0; i++ {
+		if f := v.apply(s.Contains, &items[i], v.scope); f.isValid() {
+			v.markEvaluated(i)
 		} else {
 			failed = append(failed, f)
 		}
@@ -375,20 +375,20 @@ func (t visit) checkItems(items []instance) {
 		least, tooFew = *s.MinContains, &kind.MinContains{}
 	}
 	if matched < least {
-		if t.causes = append(t.causes, failed...); failed == nil {
-			t.fail(tooFew)
+		if v.causes = append(v.causes, failed...); failed == nil {
+			v.fail(tooFew)
 		}
 	}
 	if s.MaxContains != nil && matched > *s.MaxContains {
-		t.fail(&kind.MaxContains{})
+		v.fail(&kind.MaxContains{})
 	}
 }
 
 // checkContent applies contentSchema. It skips content that cannot be decoded, because
 // checkAssertions has already reported the decoding error.
-func (t visit) checkContent(text string) {
-	s := t.schema
-	if s.ContentSchema == nil || s.ContentMediaType == nil || !t.spend(int64(len(text))) {
+func (v visit) checkContent(text string) {
+	s := v.schema
+	if s.ContentSchema == nil || s.ContentMediaType == nil || !v.spend(int64(len(text))) {
 		return
 	}
 	content := []byte(text)
@@ -399,57 +399,57 @@ func (t visit) checkContent(text string) {
 		}
 	}
 	if value, err := s.ContentMediaType.UnmarshalJSON(content); err == nil {
-		t.require(t.apply(s.ContentSchema, t.schemaResult.value.derived(value), &dynamicScope{}))
+		v.require(v.apply(s.ContentSchema, v.schemaResult.value.derived(value), &dynamicScope{}))
 	}
 }
 
 // checkInPlace follows the keywords that apply other schemas to the same value.
-func (t visit) checkInPlace() {
-	s := t.schema
+func (v visit) checkInPlace() {
+	s := v.schema
 	if s.Ref != nil {
-		t.require(t.applyInPlace(s.Ref))
+		v.require(v.applyInPlace(s.Ref))
 	}
 	if s.DynamicRef != nil {
-		t.require(t.applyInPlace(t.scope.resolve(s.DynamicRef)))
+		v.require(v.applyInPlace(v.scope.resolve(s.DynamicRef)))
 	}
-	if s.Not != nil && t.applyInPlace(s.Not).isValid() {
-		t.fail(&kind.Not{})
+	if s.Not != nil && v.applyInPlace(s.Not).isValid() {
+		v.fail(&kind.Not{})
 	}
 	for _, part := range s.AllOf {
-		t.require(t.applyInPlace(part))
+		v.require(v.applyInPlace(part))
 	}
 	enough := 1
-	if len(t.evaluated) > 0 { // every matching alternative contributes evaluated children
+	if len(v.evaluated) > 0 { // every matching alternative contributes evaluated children
 		enough = len(s.AnyOf)
 	}
-	t.countMatches(s.AnyOf, enough)
-	if t.countMatches(s.OneOf, 2) > 1 {
-		t.fail(&kind.OneOf{})
+	v.countMatches(s.AnyOf, enough)
+	if v.countMatches(s.OneOf, 2) > 1 {
+		v.fail(&kind.OneOf{})
 	}
 	if s.If != nil {
 		branch := s.Else
-		if t.applyInPlace(s.If).isValid() {
+		if v.applyInPlace(s.If).isValid() {
 			branch = s.Then
 		}
 		if branch != nil {
-			t.require(t.applyInPlace(branch))
+			v.require(v.applyInPlace(branch))
 		}
 	}
 }
 
 // countMatches applies the alternatives until `enough` of them match, and returns the number of
 // matches. If none matches, the current schema fails.
-func (t visit) countMatches(alternatives []*jsonschema.Schema, enough int) (matched int) {
+func (v visit) countMatches(alternatives []*jsonschema.Schema, enough int) (matched int) {
 	var failed []*schemaResult
 	for _, s := range alternatives {
-		if f := t.applyInPlace(s); !f.isValid() {
+		if f := v.applyInPlace(s); !f.isValid() {
 			failed = append(failed, f)
 		} else if matched++; matched == enough {
 			break
 		}
 	}
 	if matched == 0 {
-		t.causes = append(t.causes, failed...)
+		v.causes = append(v.causes, failed...)
 	}
 	return matched
 }

@@ -27,8 +27,8 @@ var comparableTypes = map[string]map[string][]types.EntityType{
 }
 
 // checkEntityKind rejects a comparison that is never true, such as principal == Role::"producer".
-func (v *nameChecker) checkEntityKind(p policySpan, variable, operator string, t types.EntityType, text string) {
-	if v.operations == nil || !slices.Contains([]types.EntityType{typePrincipal, typeRole, typeTenant, typeOperation, typeAction}, t) {
+func (nc *nameChecker) checkEntityKind(p policySpan, variable, operator string, t types.EntityType, text string) {
+	if nc.operations == nil || !slices.Contains([]types.EntityType{typePrincipal, typeRole, typeTenant, typeOperation, typeAction}, t) {
 		return
 	}
 	allowed := comparableTypes[variable]
@@ -39,30 +39,30 @@ func (v *nameChecker) checkEntityKind(p policySpan, variable, operator string, t
 	if operator == "==" && slices.Contains(allowed["in"], t) {
 		message += "; use " + variable + " in " + text
 	}
-	v.faults.add(v.lineOf(p, variable+" "+operator+" "+text, text), "%s", message)
+	nc.faults.add(nc.lineOf(p, variable+" "+operator+" "+text, text), "%s", message)
 }
 
 // checkComparison checks a condition that compares a variable with an entity.
-func (v *nameChecker) checkComparison(p policySpan, n ast.IsNode) {
+func (nc *nameChecker) checkComparison(p policySpan, n ast.IsNode) {
 	switch n := n.(type) {
 	case ast.NodeTypeEquals:
-		v.checkOperands(p, n.Left, "==", n.Right)
-		v.checkOperands(p, n.Right, "==", n.Left)
+		nc.checkOperands(p, n.Left, "==", n.Right)
+		nc.checkOperands(p, n.Right, "==", n.Left)
 	case ast.NodeTypeNotEquals:
-		v.checkOperands(p, n.Left, "==", n.Right)
-		v.checkOperands(p, n.Right, "==", n.Left)
+		nc.checkOperands(p, n.Left, "==", n.Right)
+		nc.checkOperands(p, n.Right, "==", n.Left)
 	case ast.NodeTypeIn:
-		v.checkOperands(p, n.Left, "in", n.Right)
+		nc.checkOperands(p, n.Left, "in", n.Right)
 	case ast.NodeTypeIs:
-		v.checkIs(p, n)
+		nc.checkIs(p, n)
 	case ast.NodeTypeIsIn:
-		v.checkIs(p, n.NodeTypeIs)
-		v.checkOperands(p, n.Left, "in", n.Entity)
+		nc.checkIs(p, n.NodeTypeIs)
+		nc.checkOperands(p, n.Left, "in", n.Entity)
 	default: // not an entity comparison
 	}
 }
 
-func (v *nameChecker) checkOperands(p policySpan, left ast.IsNode, operator string, right ast.IsNode) {
+func (nc *nameChecker) checkOperands(p policySpan, left ast.IsNode, operator string, right ast.IsNode) {
 	variable, ok := left.(ast.NodeTypeVariable)
 	if !ok || comparableTypes[string(variable.Name)] == nil {
 		return
@@ -70,31 +70,31 @@ func (v *nameChecker) checkOperands(p policySpan, left ast.IsNode, operator stri
 	switch right := right.(type) {
 	case ast.NodeValue:
 		if uid, ok := right.Value.(types.EntityUID); ok {
-			v.checkEntityKind(p, string(variable.Name), operator, uid.Type, uid.String())
+			nc.checkEntityKind(p, string(variable.Name), operator, uid.Type, uid.String())
 		}
 	case ast.NodeTypeSet:
 		for _, e := range right.Elements {
-			v.checkOperands(p, left, operator, e)
+			nc.checkOperands(p, left, operator, e)
 		}
 	default: // the value depends on the request
 	}
 }
 
-func (v *nameChecker) checkIs(p policySpan, n ast.NodeTypeIs) {
+func (nc *nameChecker) checkIs(p policySpan, n ast.NodeTypeIs) {
 	if variable, ok := n.Left.(ast.NodeTypeVariable); ok && comparableTypes[string(variable.Name)] != nil {
-		v.checkEntityKind(p, string(variable.Name), "is", n.EntityType, string(n.EntityType))
+		nc.checkEntityKind(p, string(variable.Name), "is", n.EntityType, string(n.EntityType))
 	}
 }
 
 // checkAttribute checks the last element of a path such as context.payload.amount. The earlier
 // elements are checked as separate nodes.
-func (v *nameChecker) checkAttribute(p policySpan, n ast.IsNode) {
+func (nc *nameChecker) checkAttribute(p policySpan, n ast.IsNode) {
 	var tagged ast.IsNode
 	switch n := n.(type) {
 	case ast.NodeTypeHas:
-		v.checkAccess(p, n.StrOpNode)
+		nc.checkAccess(p, n.StrOpNode)
 	case ast.NodeTypeAccess:
-		v.checkAccess(p, n.StrOpNode)
+		nc.checkAccess(p, n.StrOpNode)
 	case ast.NodeTypeHasTag:
 		tagged = n.Left
 	case ast.NodeTypeGetTag:
@@ -102,17 +102,17 @@ func (v *nameChecker) checkAttribute(p policySpan, n ast.IsNode) {
 	default: // not an attribute access
 	}
 	if path, ok := pathOf(tagged); ok {
-		v.faults.add(v.lineOf(p, "hasTag", "getTag"), "%s has no tags", strings.Join(path, "."))
+		nc.faults.add(nc.lineOf(p, "hasTag", "getTag"), "%s has no tags", strings.Join(path, "."))
 	}
 }
 
-func (v *nameChecker) checkAccess(p policySpan, n ast.StrOpNode) {
+func (nc *nameChecker) checkAccess(p policySpan, n ast.StrOpNode) {
 	of, ok := pathOf(n.Arg)
 	if !ok {
 		return
 	}
 	owner, name := strings.Join(of, "."), string(n.Value)
-	known, decidable := v.attributesOf(of)
+	known, decidable := nc.attributesOf(of)
 	if !decidable || slices.Contains(known, name) {
 		return
 	}
@@ -120,14 +120,14 @@ func (v *nameChecker) checkAccess(p policySpan, n ast.StrOpNode) {
 	if len(known) == 0 {
 		hint = "it has no attributes"
 	}
-	line := v.lineOf(p, owner+"."+name, owner+" has "+name, owner+`["`+name+`"]`, "."+name, name)
-	v.faults.add(line, "unknown attribute %s of %s; %s", name, owner, hint)
+	line := nc.lineOf(p, owner+"."+name, owner+" has "+name, owner+`["`+name+`"]`, "."+name, name)
+	nc.faults.add(line, "unknown attribute %s of %s; %s", name, owner, hint)
 }
 
 // attributesOf returns the attributes that the value at a path can have. It returns false if the
 // attributes cannot be determined, which is the case inside a payload field, and for `payload` and
 // `max_cost` when no operations exist.
-func (v *nameChecker) attributesOf(of []string) (names []string, decidable bool) {
+func (nc *nameChecker) attributesOf(of []string) (names []string, decidable bool) {
 	if of[0] != "context" {
 		return nil, true
 	}
@@ -139,9 +139,9 @@ func (v *nameChecker) attributesOf(of []string) (names []string, decidable bool)
 	case "target", "task", "version", "subject", "supports":
 		return nil, true
 	case "payload":
-		return union(v.operations, func(o Operation) []string { return o.Exposes }), len(v.operations) > 0
+		return union(nc.operations, func(o Operation) []string { return o.Exposes }), len(nc.operations) > 0
 	case "max_cost":
-		return union(v.operations, func(o Operation) []string { return unitNames(o.Units) }), len(v.operations) > 0
+		return union(nc.operations, func(o Operation) []string { return unitNames(o.Units) }), len(nc.operations) > 0
 	}
 	return nil, false
 }

@@ -174,7 +174,7 @@ func (p *Policy) DecideAsCedar(r Request) Decision {
 type principalEntity struct{ types.Entity }
 
 // Get implements [cedar.EntityGetter].
-func (w principalEntity) Get(uid types.EntityUID) (types.Entity, bool) { return w.Entity, uid == w.UID }
+func (p principalEntity) Get(uid types.EntityUID) (types.Entity, bool) { return p.Entity, uid == p.UID }
 
 func principal(r Request) principalEntity {
 	return principalEntity{types.Entity{

@@ -52,19 +52,19 @@ func (p *Policy) Coverage(r Request) Coverage {
 
 // takeVaryingReads reports whether a context field that varies within a group has been read since
 // the previous call. The receiver may be nil.
-func (q *requestEnv) takeVaryingReads() bool {
-	if q == nil {
+func (e *requestEnv) takeVaryingReads() bool {
+	if e == nil {
 		return false
 	}
-	varies := q.context != nil
-	for name := range q.cache {
-		varies = varies || !q.isSharedByGroup(name)
+	varies := e.context != nil
+	for name := range e.cache {
+		varies = varies || !e.isSharedByGroup(name)
 	}
-	q.context = nil
-	clear(q.cache)
+	e.context = nil
+	clear(e.cache)
 	return varies
 }
 
-func (q *requestEnv) isSharedByGroup(member types.String) bool {
-	return member == "version" || member == "supports" || member == "task" && q.request.Context.Task != ""
+func (e *requestEnv) isSharedByGroup(member types.String) bool {
+	return member == "version" || member == "supports" || member == "task" && e.request.Context.Task != ""
 }

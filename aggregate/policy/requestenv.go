@@ -61,25 +61,25 @@ func (r *Request) newEnv(as *converter) *requestEnv {
 }
 
 // fullContext returns the whole context record.
-func (q *requestEnv) fullContext() types.Value {
-	if q.context == nil {
-		q.context = q.conv.context(&q.request.Context)
+func (e *requestEnv) fullContext() types.Value {
+	if e.context == nil {
+		e.context = e.conv.context(&e.request.Context)
 	}
-	return q.context
+	return e.context
 }
 
 // member returns one field of the context, or false if the field is absent. Fields are converted
 // lazily, because most conditions read only one or two.
-func (q *requestEnv) member(name types.String) (types.Value, bool) {
-	if all, ok := q.context.(types.Record); ok {
+func (e *requestEnv) member(name types.String) (types.Value, bool) {
+	if all, ok := e.context.(types.Record); ok {
 		return all.Get(name)
 	}
-	v, seen := q.cache[name]
+	v, seen := e.cache[name]
 	if !seen {
-		if v = q.conv.member(&q.request.Context, name); q.cache == nil {
-			q.cache = map[types.String]types.Value{}
+		if v = e.conv.member(&e.request.Context, name); e.cache == nil {
+			e.cache = map[types.String]types.Value{}
 		}
-		q.cache[name] = v
+		e.cache[name] = v
 	}
 	return v, v != nil
 }
@@ -87,10 +87,10 @@ func (q *requestEnv) member(name types.String) (types.Value, bool) {
 // contextFields lists the fields of the context record.
 var contextFields = [...]types.String{"target", "task", "version", "max_cost", "auth", "payload", "supports", "subject"}
 
-func (as *converter) context(c *Context) types.Record {
+func (cv *converter) context(c *Context) types.Record {
 	all := make(types.RecordMap, len(contextFields))
 	for _, name := range contextFields {
-		if v := as.member(c, name); v != nil {
+		if v := cv.member(c, name); v != nil {
 			all[name] = v
 		}
 	}
@@ -98,12 +98,12 @@ func (as *converter) context(c *Context) types.Record {
 }
 
 // member converts one field of the context. It returns nil if the field is absent.
-func (as *converter) member(c *Context, name types.String) types.Value {
+func (cv *converter) member(c *Context, name types.String) types.Value {
 	switch name {
 	case "target":
-		return as.target(c.Target)
+		return cv.target(c.Target)
 	case "task":
-		return as.text(string(c.Task))
+		return cv.text(string(c.Task))
 	case "version":
 		return types.Long(c.Version)
 	case "max_cost":
@@ -115,7 +115,7 @@ func (as *converter) member(c *Context, name types.String) types.Value {
 	case "auth":
 		return types.NewRecord(types.RecordMap{"source": types.String(c.Auth.Source), "strength": types.String(c.Auth.Strength)})
 	case "payload":
-		return as.record(c.Fields())
+		return cv.record(c.Fields())
 	case "supports":
 		supports := make([]types.Value, len(c.Supports))
 		for i, g := range c.Supports {
@@ -124,16 +124,16 @@ func (as *converter) member(c *Context, name types.String) types.Value {
 		return types.NewSet(supports...)
 	case "subject":
 		if c.Subject != "" {
-			return as.text(c.Subject)
+			return cv.text(c.Subject)
 		}
 	}
 	return nil
 }
 
-func (as *converter) target(s string) types.String {
-	seen := as.text(s)
+func (cv *converter) target(s string) types.String {
+	seen := cv.text(s)
 	if folded := normalizeTarget(s); folded != s {
-		if as.differs = true; as.folded {
+		if cv.differs = true; cv.folded {
 			return types.String(folded)
 		}
 	}
@@ -147,25 +147,25 @@ type converter struct {
 	differs bool // at least one converted string is not normalized
 }
 
-func (as *converter) text(s string) types.String {
+func (cv *converter) text(s string) types.String {
 	if isPlainASCII(s) {
 		return types.String(s)
 	}
 	folded := normalizeText(s)
-	as.differs = as.differs || folded != s
-	if as.folded {
+	cv.differs = cv.differs || folded != s
+	if cv.folded {
 		return types.String(folded)
 	}
 	return types.String(s)
 }
 
 // value converts a JSON value. It returns false for null and for non-JSON values.
-func (as *converter) value(v any) (types.Value, bool) {
+func (cv *converter) value(v any) (types.Value, bool) {
 	switch v := v.(type) {
 	case bool:
 		return types.Boolean(v), true
 	case string:
-		return as.text(v), true
+		return cv.text(v), true
 	case int64:
 		return types.Long(v), true
 	case float64:
@@ -173,22 +173,22 @@ func (as *converter) value(v any) (types.Value, bool) {
 	case []any:
 		items := make([]types.Value, 0, len(v))
 		for _, item := range v {
-			if value, ok := as.value(item); ok {
+			if value, ok := cv.value(item); ok {
 				items = append(items, value)
 			}
 		}
 		return types.NewSet(items...), true
 	case map[string]any:
-		return as.record(v), true
+		return cv.record(v), true
 	default:
 		return nil, false
 	}
 }
 
-func (as *converter) record(m map[string]any) types.Record {
+func (cv *converter) record(m map[string]any) types.Record {
 	out := make(types.RecordMap, len(m))
 	for name, v := range m {
-		if value, ok := as.value(v); ok {
+		if value, ok := cv.value(v); ok {
 			out[types.String(name)] = value
 		}
 	}

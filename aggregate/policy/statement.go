@@ -162,15 +162,15 @@ func sameAmounts(a, b events.Amounts) bool {
 // mismatches collects the names of the fields that differ from the expected statement.
 type mismatches []string
 
-func (d *mismatches) field(name string, same bool) {
+func (m *mismatches) field(name string, same bool) {
 	if !same {
-		*d = append(*d, name)
+		*m = append(*m, name)
 	}
 }
 
-func (d mismatches) err() error {
-	if len(d) == 0 {
+func (m mismatches) err() error {
+	if len(m) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the statement does not match this effect in these fields: %s", strings.Join(d, ", "))
+	return fmt.Errorf("the statement does not match this effect in these fields: %s", strings.Join(m, ", "))
 }

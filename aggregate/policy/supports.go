@@ -29,14 +29,14 @@ func readsSupports(tree *ast.Policy) (reads bool) {
 
 // checkGuarantee rejects a condition that tests for an unknown guarantee, because no contract could
 // satisfy the condition.
-func (v *nameChecker) checkGuarantee(p policySpan, n ast.IsNode) {
+func (nc *nameChecker) checkGuarantee(p policySpan, n ast.IsNode) {
 	sides, operator := operands(n)
 	if !strings.HasPrefix(operator, "contains") || !isContextSupports(sides.Left) {
 		return
 	}
 	for _, name := range stringLiterals(sides.Right) {
 		if known := events.Guarantees(); !slices.Contains(known, events.Guarantee(name)) {
-			v.faults.add(v.lineOf(p, `"`+name+`"`), "unknown guarantee %q; expected one of %s", name, joinGuarantees(known))
+			nc.faults.add(nc.lineOf(p, `"`+name+`"`), "unknown guarantee %q; expected one of %s", name, joinGuarantees(known))
 		}
 	}
 }

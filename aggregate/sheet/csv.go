@@ -16,30 +16,30 @@ type csvWriter struct {
 }
 
 // addUnquoted adds cells that need no quotes, such as numbers, dates and column names.
-func (f *csvWriter) addUnquoted(cells ...string) {
+func (w *csvWriter) addUnquoted(cells ...string) {
 	for _, c := range cells {
-		if f.inRow {
-			f.bytes = append(f.bytes, ',')
+		if w.inRow {
+			w.bytes = append(w.bytes, ',')
 		}
-		f.bytes, f.inRow = append(f.bytes, c...), true
+		w.bytes, w.inRow = append(w.bytes, c...), true
 	}
 }
 
 // addText adds cells with untrusted text.
-func (f *csvWriter) addText(cells ...string) {
+func (w *csvWriter) addText(cells ...string) {
 	for _, c := range cells {
-		f.addUnquoted(quote(c))
+		w.addUnquoted(quote(c))
 	}
 }
 
-func (f *csvWriter) endRow() { f.bytes, f.inRow = append(f.bytes, "\r\n"...), false }
+func (w *csvWriter) endRow() { w.bytes, w.inRow = append(w.bytes, "\r\n"...), false }
 
 // finish returns the contents of the file (S3).
-func (f *csvWriter) finish() []byte {
-	if slices.ContainsFunc(f.bytes, func(b byte) bool { return b >= utf8.RuneSelf }) {
-		return append([]byte("\ufeff"), f.bytes...)
+func (w *csvWriter) finish() []byte {
+	if slices.ContainsFunc(w.bytes, func(b byte) bool { return b >= utf8.RuneSelf }) {
+		return append([]byte("\ufeff"), w.bytes...)
 	}
-	return f.bytes
+	return w.bytes
 }
 
 func quote(text string) string {

@@ -170,30 +170,30 @@ type workerPool struct {
 	recheck map[aggregate.Caller]bool
 }
 
-func (s *workerPool) start(ctx, removal context.Context, stream jetstream.Stream, c aggregate.Caller) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, isRunning := s.recheck[c]
-	if s.recheck[c] = isRunning; isRunning {
+func (p *workerPool) start(ctx, removal context.Context, stream jetstream.Stream, c aggregate.Caller) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_, isRunning := p.recheck[c]
+	if p.recheck[c] = isRunning; isRunning {
 		return
 	}
-	s.done.Go(func() {
-		l := &worker{Intake: s.Intake, caller: c, requests: stream}
-		for l.drain(ctx, removal); !s.finish(c); {
+	p.done.Go(func() {
+		l := &worker{Intake: p.Intake, caller: c, requests: stream}
+		for l.drain(ctx, removal); !p.finish(c); {
 			l.drain(ctx, removal)
 		}
 	})
 }
 
 // finish reports whether the worker for c may exit, and if so removes the worker from the pool.
-func (s *workerPool) finish(c aggregate.Caller) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.recheck[c] {
-		s.recheck[c] = false
+func (p *workerPool) finish(c aggregate.Caller) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.recheck[c] {
+		p.recheck[c] = false
 		return false
 	}
-	delete(s.recheck, c)
+	delete(p.recheck, c)
 	return true
 }
 

@@ -26,15 +26,15 @@ type worker struct {
 
 // drain decides requests until none is waiting or ctx is canceled. It removes decided requests
 // using the `removal` context, which outlives ctx.
-func (l *worker) drain(ctx, removal context.Context) {
+func (w *worker) drain(ctx, removal context.Context) {
 	for failures := 0; ; {
-		switch found, err := l.processNext(ctx, removal); {
+		switch found, err := w.processNext(ctx, removal); {
 		case ctx.Err() != nil, err == nil && !found:
 			return
 		case err == nil:
 			failures = 0
 		default:
-			l.log.Warn("cannot process a queued request; retrying", "principal", l.caller.Actor(), "error", err)
+			w.log.Warn("cannot process a queued request; retrying", "principal", w.caller.Actor(), "error", err)
 			if backoff(ctx, failures) != nil {
 				return
 			}
@@ -46,11 +46,11 @@ func (l *worker) drain(ctx, removal context.Context) {
 // processNext decides the principal's oldest request and then removes it from the queue (I1). The
 // call blocks while the ledger cannot accept the request, so that later requests stay in order
 // (I4).
-func (l *worker) processNext(ctx, removal context.Context) (found bool, err error) {
+func (w *worker) processNext(ctx, removal context.Context) (found bool, err error) {
 	var m *jetstream.RawStreamMsg
-	err = l.call(ctx, func(ctx context.Context) (err error) {
-		m, err = beside.AtLeader(ctx, l.js, wire.RequestStream,
-			beside.Request{Seq: l.removed + 1, NextFor: wire.RequestsSubject(l.caller.Tenant, l.caller.Principal)})
+	err = w.call(ctx, func(ctx context.Context) (err error) {
+		m, err = beside.AtLeader(ctx, w.js, wire.RequestStream,
+			beside.Request{Seq: w.removed + 1, NextFor: wire.RequestsSubject(w.caller.Tenant, w.caller.Principal)})
 		return err
 	})
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -59,20 +59,20 @@ func (l *worker) processNext(ctx, removal context.Context) (found bool, err erro
 	if err != nil {
 		return false, err
 	}
-	op, err := l.decide(ctx, m.Header, m.Data, events.InstantOf(m.Time), m.Sequence)
+	op, err := w.decide(ctx, m.Header, m.Data, events.InstantOf(m.Time), m.Sequence)
 	if err != nil {
 		return true, err
 	}
 	// Retry only the removal. Deciding the request again could accept a request that was already
 	// denied.
 	for n := 0; ; n++ {
-		err := l.call(removal, func(ctx context.Context) error { return l.remove(ctx, m.Sequence, op) })
-		if err == nil || l.isGone(ctx, m.Sequence) {
-			l.removed = m.Sequence
+		err := w.call(removal, func(ctx context.Context) error { return w.remove(ctx, m.Sequence, op) })
+		if err == nil || w.isGone(ctx, m.Sequence) {
+			w.removed = m.Sequence
 			return true, nil
 		}
 		if n == 0 && ctx.Err() == nil {
-			l.log.Warn("cannot remove a decided request; retrying", "principal", l.caller.Actor(), "request", m.Sequence, "error", err)
+			w.log.Warn("cannot remove a decided request; retrying", "principal", w.caller.Actor(), "request", m.Sequence, "error", err)
 		}
 		if err := backoff(ctx, n); err != nil {
 			return true, err
@@ -81,18 +81,18 @@ func (l *worker) processNext(ctx, removal context.Context) (found bool, err erro
 }
 
 // isGone reports whether the request with the given sequence number is no longer in the stream.
-func (l *worker) isGone(ctx context.Context, seq uint64) bool {
-	return errors.Is(l.call(ctx, func(ctx context.Context) error {
-		_, err := beside.AtLeader(ctx, l.js, wire.RequestStream, beside.Request{Seq: seq})
+func (w *worker) isGone(ctx context.Context, seq uint64) bool {
+	return errors.Is(w.call(ctx, func(ctx context.Context) error {
+		_, err := beside.AtLeader(ctx, w.js, wire.RequestStream, beside.Request{Seq: seq})
 		return err
 	}), jetstream.ErrMsgNotFound)
 }
 
 // call waits until fewer than maxConcurrentCalls calls are running, and then runs f with a timeout.
-func (l *worker) call(ctx context.Context, f func(context.Context) error) error {
+func (w *worker) call(ctx context.Context, f func(context.Context) error) error {
 	select {
-	case l.calls <- struct{}{}:
-		defer func() { <-l.calls }()
+	case w.calls <- struct{}{}:
+		defer func() { <-w.calls }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -104,24 +104,24 @@ func (l *worker) call(ctx context.Context, f func(context.Context) error) error 
 // decide retries a request until the request is accepted or a denial is stored. It returns the
 // request's operation name, or "" after a denial, because a denied request may have a misspelled
 // operation name.
-func (l *worker) decide(ctx context.Context, header nats.Header, body []byte, at events.Instant, seq uint64) (events.OperationName, error) {
+func (w *worker) decide(ctx context.Context, header nats.Header, body []byte, at events.Instant, seq uint64) (events.OperationName, error) {
 	for n := 0; ; n++ {
 		request, refusal := wire.Decode[wire.SubmitRequest](body)
 		if refusal == nil {
-			refusal = l.ledger.Accept(tracecontext.Extract(ctx, header), l.caller, request, at)
+			refusal = w.ledger.Accept(tracecontext.Extract(ctx, header), w.caller, request, at)
 		}
 		if refusal == nil {
 			return request.Operation, nil
 		}
 		if !isTransient(refusal.Code) {
-			err := l.denials.put(ctx, l.denial(refusal, request, seq))
+			err := w.denials.put(ctx, w.denial(refusal, request, seq))
 			if err == nil {
 				return "", nil
 			}
 			refusal = wire.NewError(wire.LedgerUnavailable, "cannot store the denial: "+err.Error())
 		}
 		if n == 0 {
-			l.log.Warn("cannot decide a queued request yet; retrying", "principal", l.caller.Actor(), "request", seq, "code", refusal.Code, "message", refusal.Message)
+			w.log.Warn("cannot decide a queued request yet; retrying", "principal", w.caller.Actor(), "request", seq, "code", refusal.Code, "message", refusal.Message)
 		}
 		// retry often enough to notice within a second that the pause was lifted
 		if refusal.Code == wire.Paused {
@@ -145,20 +145,20 @@ func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header
 
 // remove deletes a request from the queue. A request that may contain a protected payload is also
 // overwritten, because a deleted message stays in the stream's file for a while (I8).
-func (l *worker) remove(ctx context.Context, seq uint64, o events.OperationName) error {
-	if l.ledger.Protects(o) {
-		err := l.requests.SecureDeleteMsg(ctx, seq)
+func (w *worker) remove(ctx context.Context, seq uint64, o events.OperationName) error {
+	if w.ledger.Protects(o) {
+		err := w.requests.SecureDeleteMsg(ctx, seq)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		l.log.Warn("cannot securely erase a request with a protected payload; deleting it without overwriting", "principal", l.caller.Actor(), "error", err)
+		w.log.Warn("cannot securely erase a request with a protected payload; deleting it without overwriting", "principal", w.caller.Actor(), "error", err)
 	}
-	return l.requests.DeleteMsg(ctx, seq)
+	return w.requests.DeleteMsg(ctx, seq)
 }
 
 // denial builds the denial record for a refused request, omitting any invalid ids.
-func (l *worker) denial(refusal *wire.Error, r wire.SubmitRequest, seq uint64) wire.Denial {
-	d := l.denials.newDenial(l.caller, wire.EffectSubmit, refusal)
+func (w *worker) denial(refusal *wire.Error, r wire.SubmitRequest, seq uint64) wire.Denial {
+	d := w.denials.newDenial(w.caller, wire.EffectSubmit, refusal)
 	d.RequestSeq = seq
 	requestIDs{RunID: r.RunID, CausalID: r.CausalID}.copyTo(&d)
 	return d

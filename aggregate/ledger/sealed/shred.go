@@ -104,27 +104,27 @@ type orphanGuard struct {
 	now, before map[string]bool
 }
 
-func (s *orphanGuard) protect(ref string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.now == nil {
-		s.now = map[string]bool{}
+func (g *orphanGuard) protect(ref string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.now == nil {
+		g.now = map[string]bool{}
 	}
-	s.now[ref] = true
+	g.now[ref] = true
 }
 
-func (s *orphanGuard) nextRound() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.now, s.before = nil, s.now
+func (g *orphanGuard) nextRound() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.now, g.before = nil, g.now
 }
 
 // remove calls f to remove an unreferenced payload, unless a repeated request is about to reuse the
 // payload. Such requests block while f runs.
-func (s *orphanGuard) remove(ref string, f func() error) (bool, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.now[ref] || s.before[ref] {
+func (g *orphanGuard) remove(ref string, f func() error) (bool, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.now[ref] || g.before[ref] {
 		return false, nil
 	}
 	return true, f()
