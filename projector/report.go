@@ -49,7 +49,7 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 			refusal = wire.NoSuchTask("task_id")
 		}
 		if refusal != nil {
-			return nil
+			return nil //nolint:nilerr // a refusal is not a failure of the store
 		}
 		x := &reportScan{snapshot: s, caller: c, user: user, root: r.TaskID, table: table,
 			chains: map[events.TaskID][]events.TaskID{}, coverages: map[group]policy.Coverage{}}

@@ -58,7 +58,7 @@ func (s *Server) latestSteps(ctx context.Context) (effects []wire.Effect, more b
 			return nil, false, err
 		}
 		if err != nil {
-			break
+			return effects, true, nil //nolint:nilerr // the list is reported as incomplete
 		}
 		for _, x := range page.Items {
 			switch {
