@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -104,6 +105,29 @@ func TestArchiveEarlierFormats(t *testing.T) {
 			do("verify").want(t, 1).wantStderr(t, files[0], "altered")
 		})
 	}
+}
+
+// Commands that look up registered versions name an unreadable archive.
+func TestVersionsInMissingArchive(t *testing.T) {
+	t.Parallel()
+	dir := ledgerDir(t)
+	service := setUpChargeService(t, dir)
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	segments := addArchive(t, dir, "30d")
+	do("archive", "enable").want(t, 0)
+	node := serve(t, dir)
+	do("archive", "run", "--keep", "0s").want(t, 0)
+	stopNode(t, node)
+	if err := os.RemoveAll(segments); err != nil {
+		t.Fatal(err)
+	}
+	second := strings.Replace(payments.Contract(service.URL), "version: 1", "version: 2", 1) + `unique: {key: "${payload.account}"}`
+	writeFileIn(t, dir, "operations/charge.yaml", second)
+	effectd(t, "operation", "check", filepath.Join(dir, "operations/charge.yaml")).want(t, 0).wantStderr(t, "business keys were not compared", segments)
+	do("doctor").wantStdout(t, "business keys were not compared")
+	do("policy", "check").want(t, 0) // valid files need no archive
+	writeFileIn(t, dir, "operations/broken.yaml", "name: broken\n")
+	do("policy", "check").wantStderr(t, "broken.yaml", "already registered", segments)
 }
 
 // M11, M13: killing the node with SIGKILL during migration or archiving neither loses nor

@@ -22,7 +22,10 @@ import (
 // versions, which are taken from the contracts argument and from the ledger. The warnings are
 // grouped by file.
 func (e *env) keyWarnings(data string, contracts []*operation.Contract) map[string][]operation.Doubt {
-	known := datadir.Versions(e.ctx, data, contracts)
+	known, err := datadir.Versions(e.ctx, data, contracts)
+	if err != nil {
+		e.note("warning: %s", sanitize(err.Error()))
+	}
 	for _, c := range contracts {
 		known = append(known, datadir.VersionOf(c))
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -22,27 +23,32 @@ import (
 )
 
 // Contracts compiles the operation files as a node does. A version that is already registered stays
-// valid, even if it would be rejected as a new version. Contracts reads the log only if it must
-// check whether such a version is registered.
+// valid, even if it would be rejected as a new version. If a file is rejected while the archive is
+// unreadable, the error also matches [eventlog.ErrArchive].
 func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error) {
-	var known map[embedded.OperationVersion]events.Digest
-	return embedded.LoadKnownContracts(h, func(v embedded.OperationVersion) events.Digest {
-		if known == nil {
-			known = registeredVersions(ctx, h)
-		}
+	var (
+		once    sync.Once // the files are compiled concurrently
+		known   map[embedded.OperationVersion]events.Digest
+		readErr error
+	)
+	contracts, err := embedded.LoadKnownContracts(h, func(v embedded.OperationVersion) events.Digest {
+		once.Do(func() { known, readErr = registeredVersions(ctx, h) })
 		return known[v]
 	})
+	if err != nil && errors.Is(readErr, eventlog.ErrArchive) {
+		err = errors.Join(err, fmt.Errorf("cannot check whether a rejected version is already registered: %w", readErr))
+	}
+	return contracts, err
 }
 
-// registeredVersions returns the operation versions in the readable part of the log.
-func registeredVersions(ctx context.Context, h *home.Home) map[embedded.OperationVersion]events.Digest {
+// registeredVersions is like [RegisteredIn] for the log of a data directory.
+func registeredVersions(ctx context.Context, h *home.Home) (map[embedded.OperationVersion]events.Digest, error) {
 	log, closeLog, err := connect.Target{Data: h.Dir()}.OpenLog(ctx)
 	if err != nil {
-		return map[embedded.OperationVersion]events.Digest{}
+		return nil, err
 	}
 	defer closeLog()
-	found, _ := RegisteredIn(ctx, log)
-	return found
+	return RegisteredIn(ctx, log)
 }
 
 // RegisteredIn returns the digest of each operation version in a log. On error, it also returns the

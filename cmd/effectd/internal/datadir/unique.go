@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -33,15 +34,20 @@ func VersionOf(c *operation.Contract) Version {
 // Versions queries the running node for the registered operation versions, for use with
 // [KeyWarnings]. Versions that cannot be read are omitted. If no node is running, the log is read
 // instead, but only if some contract has a business key and may have an earlier version.
-func Versions(ctx context.Context, data string, contracts []*operation.Contract) []Version {
+// Versions returns an error only if the archive is unreadable.
+func Versions(ctx context.Context, data string, contracts []*operation.Contract) ([]Version, error) {
 	contracts = slices.DeleteFunc(slices.Clone(contracts), func(c *operation.Contract) bool { return c.Version == 1 })
 	if len(contracts) == 0 {
-		return nil
+		return nil, nil
 	}
 	target := connect.Target{Data: data}
 	listed, err := listOperations(ctx, target)
 	if errors.Is(err, connect.ErrNotRunning) && slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Unique != nil }) {
-		return loggedVersions(ctx, target)
+		logged, err := loggedVersions(ctx, target)
+		if errors.Is(err, eventlog.ErrArchive) {
+			return logged, fmt.Errorf("business keys were not compared with all registered versions: %w", err)
+		}
+		return logged, nil
 	}
 	var all []Version
 	for _, o := range listed {
@@ -51,7 +57,7 @@ func Versions(ctx context.Context, data string, contracts []*operation.Contract)
 		}
 		all = append(all, v)
 	}
-	return all
+	return all, nil
 }
 
 func listOperations(ctx context.Context, target connect.Target) ([]wire.Operation, error) {
@@ -68,14 +74,14 @@ func listOperations(ctx context.Context, target connect.Target) ([]wire.Operatio
 	return list.Items, err
 }
 
-func loggedVersions(ctx context.Context, target connect.Target) (all []Version) {
+// loggedVersions returns the versions in the log. On error, it also returns those read so far.
+func loggedVersions(ctx context.Context, target connect.Target) (all []Version, err error) {
 	log, closeLog, err := target.OpenLog(ctx)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	defer closeLog()
-	// after an error, the warnings cover the versions read so far
-	_ = logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
+	err = logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
 		for _, ev := range s.Events {
 			if d, ok := ev.Data.(events.OperationRegistered); ok {
 				if c, err := operation.CompileIn(s.V, "contract", []byte(d.Contract)); err == nil {
@@ -90,7 +96,7 @@ func loggedVersions(ctx context.Context, target connect.Target) (all []Version) 
 		}
 		return nil
 	})
-	return all
+	return all, err
 }
 
 // KeyWarnings compares c's business key with the keys of the operation's earlier versions in

@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -163,6 +164,8 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 	contracts, err := datadir.Contracts(ctx, h)
 	d := ok("operations", words.Count(len(contracts), "contract compiles", "contracts compile"))
 	switch {
+	case errors.Is(err, eventlog.ErrArchive):
+		d = fault("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "restore the archive before you change an operation file")
 	case err != nil:
 		d = fault("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "fix the operation file")
 	case len(contracts) == 0:
@@ -186,7 +189,11 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 // version's business key.
 func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contracts []*operation.Contract) (found []Diagnosis) {
 	retired, _ := h.Retired() // checkVersions reports any error
-	versions := slices.DeleteFunc(datadir.Versions(ctx, doc.Data, contracts), func(v datadir.Version) bool {
+	versions, err := datadir.Versions(ctx, doc.Data, contracts)
+	if err != nil {
+		found = append(found, warning("unique", err.Error(), "effectd archive status"))
+	}
+	versions = slices.DeleteFunc(versions, func(v datadir.Version) bool {
 		return slices.ContainsFunc(retired, func(r home.Retired) bool { return r.Operation == v.Name && r.Version == v.Number })
 	})
 	for _, contract := range contracts {
