@@ -2,10 +2,12 @@ package embedded_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -92,13 +94,23 @@ func (a *archivingRig) enable() embedded.Migration {
 	return m
 }
 
+// chargeAccount returns a charge of 5 cents to an account that is named after the causal ID.
+func chargeAccount(run, causal string) wire.PrepareRequest {
+	r := charge(run, causal, 5)
+	r.Payload = events.Raw(fmt.Sprintf(`{"account":"a-%s","amount":5}`, causal))
+	return r
+}
+
+// uniqueAccounts edits the contract so that the account is the business key.
+var uniqueAccounts = []string{"concurrency: 32", "concurrency: 32\nunique: {key: \"account/${payload.account}\"}"}
+
 // submit submits a charge and retries while the result is unknown, as clients do during a leader
 // change.
 func (a *archivingRig) submit(run, causal string) (e wire.Effect) {
 	a.Helper()
 	var err error
 	eventually(a, "the ledger replies", func() bool {
-		e, err = a.trySubmit(charge(run, causal, 5), wire.WaitTerminal)
+		e, err = a.trySubmit(chargeAccount(run, causal), wire.WaitTerminal)
 		return codeOf(err) != wire.CommitUnknown
 	})
 	if err != nil {
@@ -153,6 +165,28 @@ func (a *archivingRig) checkRepeats() {
 	a.service.checkSends(a, len(a.effects))
 }
 
+// checkKeyAndTotals checks that the first effect still holds its business key, and that a report
+// counts every effect. The contract must have [uniqueAccounts].
+func (a *archivingRig) checkKeyAndTotals() {
+	a.Helper()
+	var err error
+	run := rand.Text() // a repeated request would return the earlier refusal
+	eventually(a, "the ledger replies", func() bool {
+		_, err = a.trySubmit(chargeAccount(run, "0"), wire.WaitTerminal)
+		return codeOf(err) != wire.CommitUnknown
+	})
+	var refusal *wire.Error
+	if !errors.As(err, &refusal) || refusal.Code != wire.DuplicateEffect || refusal.Effect.DuplicateOf != a.effects[0].EffectID {
+		a.Fatalf("%v, want a duplicate of %s", err, a.effects[0].EffectID)
+	}
+	n := int64(len(a.effects))
+	eventually(a, "the report counts every effect", func() bool {
+		report, err := a.as("operator").Report(a.Context(), wire.ReportRequest{})
+		return err == nil && slices.Contains(report.Totals, wire.Spending{Unit: "usd_cents", Count: n, Spent: 5 * n})
+	})
+	a.service.checkSends(a, len(a.effects))
+}
+
 // wholeLog reads and audits the running node's entire log, including the archived entries.
 func (a *archivingRig) wholeLog() []events.Stored {
 	a.Helper()
@@ -172,6 +206,17 @@ func (a *archivingRig) wholeLog() []events.Stored {
 		a.Fatalf("%+v", *f)
 	}
 	return entries
+}
+
+// exportLog reads the log of the stopped node, through the archive.
+func (a *archivingRig) exportLog() []events.Stored {
+	a.Helper()
+	log, release, err := embedded.OpenLog(a.Context(), a.opts)
+	if err != nil {
+		a.Fatal(err)
+	}
+	defer release()
+	return readAll(a, log)
 }
 
 func (a *archivingRig) readFirstHistory() error {
@@ -199,6 +244,58 @@ func (a *archivingRig) crashAt(step string) *atomic.Bool {
 		return nil
 	})
 	return reached
+}
+
+// An archive setting has no effect until the ledger is migrated, and the node names the command.
+func TestArchiveNotEnabled(t *testing.T) {
+	t.Parallel()
+	const command = "effectd archive enable"
+	s := newService(t)
+	a := withArchiveSetting(newRig(t, s), s, "")
+	a.start()
+	eventually(t, "the ledger's status warns", func() bool { return strings.Contains(strings.Join(a.status().Warnings, ""), command) })
+	if _, err := a.tryArchive(); codeOf(err) != wire.Unsupported || !strings.Contains(err.Error(), command) {
+		t.Fatal(err)
+	}
+	if is := a.archiveStatus(); is.Enabled || is.FirstSeq != 1 || !strings.Contains(is.Reason, command) || len(a.files("*")) > 0 {
+		t.Fatalf("%+v, %v", is, a.files("*"))
+	}
+	a.charge(1)
+	a.checkRepeats()
+}
+
+// M12: repeats, business keys and totals survive archiving, a rebuild and a restore.
+func TestArchivedRequestsAreRemembered(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	s := newService(t)
+	a := withArchiveSetting(newRig(t, s, uniqueAccounts...), s, "")
+	a.enable()
+	a.start()
+	a.charge(tiertest.Pick(13, 13, 1000) - len(a.effects))
+	a.archiveAll()
+	a.checkRepeats()
+	a.checkKeyAndTotals()
+
+	a.stop()
+	if err := embedded.Rebuild(t.Context(), a.opts); err != nil {
+		t.Fatal(err)
+	}
+	a.start()
+	a.checkRepeats()
+	a.checkKeyAndTotals()
+
+	a.stop()
+	entries := a.exportLog()
+	if err := errors.Join(os.RemoveAll(a.home().NATSDir()), os.RemoveAll(a.home().ProjectionDir())); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(entries)}); err != nil || r.Unconfirmed {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	a.start()
+	a.checkRepeats()
+	a.checkKeyAndTotals()
 }
 
 // M11: if archiving is interrupted at any step, no entries are lost and the next pass completes the
@@ -516,6 +613,31 @@ func TestArchiveAheadOfLog(t *testing.T) {
 	}
 }
 
+// M12: an anchor that is behind the archive cannot prove a copy complete, even if the copy ends
+// after the archive.
+func TestRecoveryWithAnchorBehindArchive(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	a := startArchiving(t, "")
+	a.stop()
+	anchor, snapshot := filepath.Join(a.dir, "anchor"), filepath.Join(t.TempDir(), "anchor")
+	if err := os.CopyFS(snapshot, os.DirFS(anchor)); err != nil {
+		t.Fatal(err)
+	}
+	a.start()
+	a.charge(1)
+	a.archiveAll()
+	entries := a.wholeLog()
+	a.charge(1) // the copy lacks this effect
+	a.stop()
+	if err := errors.Join(os.RemoveAll(a.home().NATSDir()), os.RemoveAll(a.home().ProjectionDir()), os.RemoveAll(anchor), os.Rename(snapshot, anchor)); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(entries)}); err != nil || !r.Unconfirmed {
+		t.Fatalf("%+v, %v", r, err)
+	}
+}
+
 // A restore replays the recorded purges unless a segment is damaged, in which case the archiver
 // later rewrites that segment.
 func TestRestoreWithArchive(t *testing.T) {
@@ -526,14 +648,9 @@ func TestRestoreWithArchive(t *testing.T) {
 	a.charge(1)
 	for _, damaged := range []bool{false, true} {
 		a.stop()
-		log, release, err := embedded.OpenLog(t.Context(), a.opts)
-		if err != nil {
-			t.Fatal(err)
-		}
-		entries := readAll(t, log)
-		release()
-		want := s.FirstSeq
-		if err = os.RemoveAll(a.home().NATSDir()); damaged {
+		entries, want := a.exportLog(), s.FirstSeq
+		err := os.RemoveAll(a.home().NATSDir())
+		if damaged {
 			want, err = 1, os.Remove(a.files("*.zst")[0])
 		}
 		if err == nil {
@@ -558,9 +675,9 @@ func TestArchiveWithSeveralNodes(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
-	x, first, standby := newPair(t, s)
+	x, first, standby := newPair(t, s, uniqueAccounts...)
 	a := &archivingRig{rig: first, service: s, archive: filepath.Join(t.TempDir(), "archive")}
-	a.charge(2)
+	a.charge(tiertest.Pick(2, 2, 1000))
 	first.stop()
 	first.write("effectd.yaml", "replicas: 1\narchive: {dir: "+a.archive+"}\n")
 	eventually(t, "the standby leads", standby.node.Writes)
@@ -582,6 +699,7 @@ func TestArchiveWithSeveralNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.checkRepeats()
+		a.checkKeyAndTotals()
 		a.charge(1)
 	}
 	a.wholeLog()

@@ -246,6 +246,10 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 	if err := a.step.after("copied", a.awaitFeedAndBackup(ctx, head)); err != nil {
 		return nil, err
 	}
+	// A recovery treats an anchor that is behind the archive as outdated.
+	if err := a.mark(ctx, head.Seq, head.SHA256); err != nil {
+		return nil, err
+	}
 	return a.writeSegment(ctx, head, newest, cutoff)
 }
 

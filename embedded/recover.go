@@ -83,6 +83,8 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	rec.backupDir = o.Beside
+	// An anchor that is behind the archive is outdated, so it cannot prove any copy complete.
+	rec.historyMissing = rec.historyMissing || rec.archivedAhead > 0
 	end, err := rec.run(ctx, n.continueInArchive(o.Entries))
 	if err != nil {
 		return r, errors.Join(err, rec.dirs.abandon())
@@ -119,8 +121,11 @@ func (n *offlineNode) newRecovery(from string, acceptLoss bool) (*recovery, anch
 	}
 	if err == nil {
 		f.seen, f.anchored = n.seenEntries(mark), mark.Fingerprint
-		if m := newestSegment(n.dir.config.Archive.Dir, n.dir.home); m != nil && m.Last > mark.Seq {
-			f.seen, f.archivedAhead = append(f.seen, seenEntry{"the archive", m.Last, m.LastSHA256}), m.Last
+		if m := newestSegment(n.dir.config.Archive.Dir, n.dir.home); m != nil {
+			f.seen = append(f.seen, seenEntry{"the archive", m.Last, m.LastSHA256})
+			if m.Last > mark.Seq {
+				f.archivedAhead = m.Last
+			}
 		}
 	} else if !acceptLoss {
 		return nil, mark, incompleteError{err}
