@@ -95,7 +95,7 @@ func requiredAmounts(e *Effect) events.Amounts {
 	return amounts
 }
 
-// availableBudget returns the smallest free amount of a unit in a task and its ancestors.
+// availableBudget returns the lowest remaining budget for unit u in a task and its ancestors.
 func availableBudget(chain []*Task, u events.Unit) int64 {
 	left := events.MaxAmount
 	for _, t := range chain {

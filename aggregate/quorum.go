@@ -177,8 +177,8 @@ func (t *draft) recordApproval(e *Effect, c Approve, u events.User, b ballot) {
 	}
 }
 
-// addApprovalsToView adds to the permit view p the users who have approved the effect and the users
-// who can still approve it.
+// addApprovalsToView lists in p the users who have approved the effect, and those who can still
+// approve it.
 func (s *State) addApprovalsToView(e *Effect, p *wire.Permit, at events.Instant) {
 	var signed []events.Actor
 	switch {

@@ -85,7 +85,7 @@ func (a *Audit) format1IdempotencyKey(b *events.Binding) events.IdempotencyKey {
 // checkProducer checks that the producer was allowed to make the request at the time of the event.
 func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 	b := &e.Prepared.Binding
-	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the event's actor is not the producer in the context")
+	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the event's actor differs from the producer that the effect's binding records")
 	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleProducer)
 	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.userID(u), Unauthorized, "user_id does not match the principal's current user")
 	_, tasks := a.books.chain(ev.Tenant, b.TaskID)

@@ -50,9 +50,9 @@ func (e *evaluationLimiter) recordRequest(who events.Actor, at time.Time) (conte
 	return at.Sub(e.otherAt) < contentionWindow
 }
 
-type evaluationTurn struct {
+type principalThrottle struct {
 	sync.Mutex
-	paidAt time.Time // time at which the principal will be back within its CPU share
+	withinShareAt time.Time // time at which the principal will be back within its CPU share
 }
 
 // run waits for the principal's turn and then calls evaluate. If the wait would exceed maxWait, it
@@ -62,14 +62,14 @@ type evaluationTurn struct {
 func (e *evaluationLimiter) run(who events.Actor, maxWait time.Duration, evaluate func()) bool {
 	known, ok := e.turns.Load(who)
 	if !ok {
-		known, _ = e.turns.LoadOrStore(who, new(evaluationTurn))
+		known, _ = e.turns.LoadOrStore(who, new(principalThrottle))
 	}
-	turn, arrived := known.(*evaluationTurn), time.Now()
+	turn, arrived := known.(*principalThrottle), time.Now()
 	contended := e.recordRequest(who, arrived)
 	turn.Lock()
 	defer turn.Unlock()
 	start := time.Now()
-	delay := max(0, turn.paidAt.Add(-evaluationBurst).Sub(start))
+	delay := max(0, turn.withinShareAt.Add(-evaluationBurst).Sub(start))
 	if start.Sub(arrived)+delay > maxWait {
 		return false
 	}
@@ -80,7 +80,7 @@ func (e *evaluationLimiter) run(who events.Actor, maxWait time.Duration, evaluat
 	evaluate()
 	if took := time.Since(start); contended && took > costlyEvaluation {
 		// Cap the penalty, so that one evaluation on a stalled machine cannot lock a principal out.
-		turn.paidAt = laterOf(turn.paidAt, start).Add(min(evaluationShare*took, took+maxEvaluationWait/3))
+		turn.withinShareAt = laterOf(turn.withinShareAt, start).Add(min(evaluationShare*took, took+maxEvaluationWait/3))
 	}
 	return true
 }

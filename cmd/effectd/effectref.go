@@ -15,7 +15,7 @@ import (
 // run ID and causal ID.
 type effectRef struct {
 	Effect   string `arg:"" optional:"" help:"Effect ID, idempotency key (as effectd or the service displays it), or intent_sha256."`
-	RunID    string `name:"run-id" placeholder:"ID" help:"Run of the effect. Use with --step instead of an effect ID."`
+	RunID    string `name:"run-id" placeholder:"ID" help:"ID of the run that the effect belongs to. Use with --step instead of an effect ID."`
 	CausalID string `name:"causal-id" aliases:"step" placeholder:"ID" help:"Step of the effect (alias: --step). Use with --run-id instead of an effect ID."`
 }
 

@@ -48,9 +48,9 @@ type appendOp struct {
 	contradictions int   // consecutive contradictions between acknowledgements and reads
 }
 
-// maxContradictions returns the number of consecutive contradictions to tolerate. With one replica,
-// a second contradiction proves that the log is damaged. In a cluster, contradictions can continue
-// for several seconds during a leader election.
+// maxContradictions returns how many times in a row a read may disagree with the server's reply to
+// the append. With one replica, a second disagreement proves that the log is damaged. In a cluster,
+// they can disagree for several seconds during a leader election.
 func (a *appendOp) maxContradictions() int {
 	if a.s.initial.Replicas <= 1 {
 		return 1
