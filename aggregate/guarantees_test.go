@@ -173,7 +173,7 @@ func TestRequiredGuaranteesAreAudited(t *testing.T) {
 	}
 	for name, forge := range map[string]func(*events.Prepared){
 		"a task requires the guarantee query": func(p *events.Prepared) { p.Require = nil },
-		"does not guarantee [audit]":          func(p *events.Prepared) { p.Require = append([]events.Guarantee{"audit"}, p.Require...) },
+		"required guarantee [audit]":          func(p *events.Prepared) { p.Require = append([]events.Guarantee{"audit"}, p.Require...) },
 	} {
 		a := audit.New()
 		for _, s := range w.Entries {

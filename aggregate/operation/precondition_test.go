@@ -37,7 +37,7 @@ func TestEmptyPreconditionsDoNotSatisfyRequired(t *testing.T) {
 		}
 	}
 	for _, raw := range []string{`{"rv":"1"}`, `{"rv":"1","uid":"*"}`} {
-		if err := inBody.CheckPrecondition(events.Raw(raw)); !errors.Is(err, ErrNoPrecondition) || !strings.Contains(err.Error(), "member uid") {
+		if err := inBody.CheckPrecondition(events.Raw(raw)); !errors.Is(err, ErrNoPrecondition) || !strings.Contains(err.Error(), "field uid") {
 			t.Errorf("%s in the body: got %v", raw, err)
 		}
 	}
