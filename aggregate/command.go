@@ -125,8 +125,7 @@ type (
 		ExpiresAt events.Instant
 		Location  *time.Location // the request's time zone; nil if it has none
 	}
-	// CloseTask closes a task, so that neither the task nor its descendants authorize any more
-	// effects.
+	// CloseTask closes a task. The task and its descendants then no longer authorize effects.
 	CloseTask struct {
 		Caller
 		TaskID events.TaskID
