@@ -16,13 +16,13 @@ import (
 // reportCmd shows the total cost of effects, optionally grouped by one or more dimensions.
 type reportCmd struct {
 	target
-	Since string           `placeholder:"TIME|1h" help:"Count only effects admitted at or after this time or date (UTC), or this long ago."`
-	Until string           `placeholder:"TIME|1h" help:"Count only effects admitted before this time or date (UTC), or this long ago."`
-	By    []wire.Dimension `enum:"day,month,task,operation,principal" placeholder:"GROUP" help:"Group by day, month, task, operation or principal. Separate several with commas."`
+	Since string           `placeholder:"TIME|1h" help:"Count only effects admitted at or after this time. Specify a time, a date (UTC), or a duration such as 1h for one hour ago."`
+	Until string           `placeholder:"TIME|1h" help:"Count only effects admitted before this time. Specify a time, a date (UTC), or a duration such as 1h for one hour ago."`
+	By    []wire.Dimension `enum:"day,month,task,operation,principal" placeholder:"GROUP" help:"Group the report by day, month, task, operation or principal. Separate multiple values with commas."`
 	// Task is a pointer so that an empty value, such as an unset shell variable, does not select
 	// the whole tenant.
 	Task *string `short:"t" placeholder:"ID" help:"Count only this task and its descendants."`
-	CSV  bool    `name:"csv" help:"Print CSV for a spreadsheet."`
+	CSV  bool    `name:"csv" help:"Print the report in CSV format."`
 }
 
 // Run implements the command.
@@ -47,7 +47,7 @@ func (c *reportCmd) Run(e *env) error {
 				"day, set --until to the following day")
 		}
 		if !e.json && slices.ContainsFunc(report.Items, func(r wire.ReportRow) bool { return r.Parent != "" }) {
-			e.note("each task's amounts include its descendants, so only the rows without a parent add up to the total")
+			e.note("the amounts for each task include its subtasks; to get the total, add up only the rows that have no parent")
 		}
 		if len(report.Restricted) > 0 {
 			e.note("warning: %s", words.Restriction(report.Restricted))
@@ -92,7 +92,7 @@ func checkCSV(e *env, csv bool) error {
 // printReportRows prints a report's rows. For a grouped report, it also prints the totals.
 func printReportRows(p *page, r *wire.Report, by []wire.Dimension) {
 	if len(r.Totals) == 0 {
-		p.line("no amounts are spent or held")
+		p.line("nothing has been spent or reserved")
 		return
 	}
 	units := words.UnitsOf(r)

@@ -91,7 +91,7 @@ func printRun(p *page, r *wire.Run) {
 		p.field("proven", string(o)+": "+number(r.Outcomes[o]))
 	}
 	if r.AuditIncomplete > 0 {
-		p.field("audit incomplete", count(int(r.AuditIncomplete), "effect", "effects")+" whose result was spooled before it reached the log")
+		p.field("audit incomplete", count(int(r.AuditIncomplete), "effect", "effects")+" whose result was saved to the local spool before it was written to the log")
 	}
 	for _, o := range slices.Sorted(maps.Keys(r.Completions)) {
 		p.field("completion", string(o)+": "+number(r.Completions[o]))

@@ -19,10 +19,10 @@ import (
 // nodeFlags specify a node's directories and NATS server.
 type nodeFlags struct {
 	data
-	Config string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
-	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor, ideally on another disk (default: inside the data directory)."`
+	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operation files, policy, secrets and settings (default: the data directory)."`
+	Anchor string `placeholder:"DIR" type:"path" help:"Directory for the anchor file, which is used to detect a truncated log. Put it on a separate disk if possible (default: inside the data directory)."`
 	NATS   string `name:"nats" placeholder:"URL" help:"Use this NATS server instead of the embedded one. Separate several URLs with commas. Requires --nkey or --creds."`
-	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File containing the nkey seed that the ledger uses to connect to the --nats server."`
 	natsFlags
 }
 
@@ -97,19 +97,21 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 			return nil
 		}
 		if errors.Is(err, syscall.EADDRINUSE) && strings.Contains(err.Error(), "HTTP API") {
-			return clierr.Hint(err, "another program or listener is using that address; --api 127.0.0.1:0 picks a free port")
+			return clierr.Hint(err, "another program or listener is already using that address; pass --api 127.0.0.1:0 to "+
+				"pick a free port")
 		}
 		// Match the text, because the NATS server has no typed error for a port that is in use.
 		if err != nil && strings.Contains(err.Error(), "address already in use") {
-			return clierr.Hint(err, "another program, possibly another node, is using that address; --listen 127.0.0.1:0 "+
-				"picks a free port, which commands with --data find automatically")
+			return clierr.Hint(err, "another program, possibly another node, is already using that address; pass --listen 127.0.0.1:0 "+
+				"to pick a free port (commands that use --data find the port automatically)")
 		}
 		if err != nil {
 			return err
 		}
 		if first {
 			if c.NATS == "" && embedded.Exposed(node.Ready().NATSURL) {
-				log.Warn("accepting remote connections without TLS, so traffic can be read and modified; set tls in effectd.yaml")
+				log.Warn("accepting remote connections without TLS, so traffic can be read and modified in transit; " +
+					"configure \"tls\" in effectd.yaml")
 			}
 			e.printReady(node.Ready())
 		}
@@ -169,9 +171,9 @@ func (e *env) printReady(r embedded.Ready) {
 
 // readyLine formats the node's addresses and status as one line.
 func readyLine(r embedded.Ready) string {
-	text := fmt.Sprintf("effectd serves ledger %s on %s", r.LedgerID, r.NATSURL)
+	text := fmt.Sprintf("effectd is serving ledger %s on %s", r.LedgerID, r.NATSURL)
 	if r.Standby {
-		text += ", standby: another node is the leader"
+		text += " as a standby (another node is the leader)"
 	}
 	if r.ConsoleURL != "" {
 		text += ", console on " + r.ConsoleURL
@@ -185,11 +187,11 @@ func readyLine(r embedded.Ready) string {
 	switch { // the reason can be long, so it comes after the addresses
 	case r.Trusted:
 	case r.Newer:
-		text += ". It is read-only: " + sanitize(r.Reason) + "; " + clierr.StartNewer
+		text += ". The ledger is read-only: " + sanitize(r.Reason) + "; " + clierr.StartNewer
 	case strings.Contains(r.Reason, "confirm-place"):
-		text += ". It is read-only: " + sanitize(r.Reason)
+		text += ". The ledger is read-only: " + sanitize(r.Reason)
 	default:
-		text += ". It is read-only because the log is not trusted: " + sanitize(r.Reason)
+		text += ". The ledger is read-only because its log is not trusted: " + sanitize(r.Reason)
 	}
 	return text
 }

@@ -21,8 +21,8 @@ type settleCmd struct {
 	Reference string            `placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
 	Who       string            `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
 	Audit     map[string]string `mapsep:"none" placeholder:"NAME=TEXT" help:"Value of an audit field that the operation requires when the outcome is \"succeeded\"."`
-	Cleanup   []string          `placeholder:"NAME" help:"Cleanup step that you have verified. The operation may require such steps when the outcome is \"succeeded\"."`
-	Evidence  string            `placeholder:"JSON" help:"Evidence as a JSON document, which replaces the separate evidence flags and may contain additional fields: JSON, @FILE, or - for standard input."`
+	Cleanup   []string          `placeholder:"NAME" help:"Name of a cleanup step that you have verified. Some operations require cleanup steps to be verified when the outcome is \"succeeded\"."`
+	Evidence  string            `placeholder:"JSON" help:"Evidence as a JSON document, which can include additional fields. Use it instead of the individual evidence flags. Pass inline JSON, @FILE, or - for standard input."`
 	Sign      bool              `help:"Sign the settlement even if it releases no budget. A no_effect settlement is always signed."`
 	Yes       bool              `short:"y" help:"Sign without prompting for confirmation."`
 }
@@ -34,7 +34,7 @@ func (c *settleCmd) Validate() error {
 	}
 	parts := c.Source != "" && c.Reference != ""
 	if none := c.Source == "" && c.Reference == "" && c.Who == "" && len(c.Audit)+len(c.Cleanup) == 0; c.Evidence == "" && !parts || c.Evidence != "" && !none {
-		return clierr.Usage("provide the evidence with either --source and --reference, or --evidence", "")
+		return clierr.Usage("provide the evidence either with both --source and --reference, or with --evidence alone", "")
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func printSettlement(p *page, s *policy.Settlement, x *wire.Effect, evidence eve
 	p.field("statement", string(x.Operation)+" "+x.Resource+" "+did[s.Outcome])
 	switch {
 	case x.Means == events.MeansAccepted:
-		p.field("frees", "nothing; the amount charged on acceptance is not refunded")
+		p.field("frees", "nothing; the amount that was charged when the service accepted the job is not refunded")
 	case s.Outcome == events.OutcomeNoEffect:
 		p.field("frees", formatAmounts(x.MaxCost))
 	default:

@@ -12,8 +12,8 @@ import (
 // A source holds the flags that specify where to read entries: a ledger, a backup or an export.
 type source struct {
 	target
-	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Read a backup created by \"nats backup stream\" instead of a ledger."`
-	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Read a file written by \"effectd export\" instead of a ledger."`
+	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Instead of a ledger, read a backup that was created by \"nats backup stream\"."`
+	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Instead of a ledger, read a file that was written by \"effectd export\"."`
 
 	ArchiveDir string `placeholder:"DIR" type:"path" help:"With --nats or --backup: read archived entries from this directory (default: the directory recorded in the log)."`
 }
@@ -30,7 +30,7 @@ func (s *source) open(e *env) (*logsource.Entries, error) {
 func (s *source) read(e *env, what string, use func(*events.Stored) (more bool, err error)) error {
 	log, err := s.open(e)
 	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && (s.As != "" || s.NKey != "" || s.Server.Creds != "") {
-		return clierr.Hint(err, "reading the log requires the role %s: --as %s", events.RoleAuditor, events.RoleAuditor)
+		return clierr.Hint(err, "reading the log requires the %s role; pass --as %s", events.RoleAuditor, events.RoleAuditor)
 	}
 	if err != nil {
 		return err

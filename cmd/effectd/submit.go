@@ -47,7 +47,7 @@ type effectFlags struct {
 	Precondition string         `placeholder:"JSON|@FILE" help:"Condition that must be true when the effect is sent, if the operation supports preconditions."`
 	MaxCost      events.Amounts `name:"max-cost" mapsep:"," placeholder:"UNIT=N" help:"Cost limit. The request is refused if the operation's maximum cost is higher."`
 	Expires      string         `placeholder:"TIME|10m" help:"When the effect expires if it has not been sent, as a time or a duration."`
-	Require      []string       `placeholder:"GUARANTEE" help:"Refuse the request unless the operation has this guarantee. See effectd operation list."`
+	Require      []string       `placeholder:"GUARANTEE" help:"Refuse the request unless the operation provides this guarantee. Run \"effectd operation list\" to see each operation's guarantees."`
 	Payload      string         `arg:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input."`
 }
 
@@ -70,7 +70,7 @@ func (f *effectFlags) request(e *env) (wire.PrepareRequest, error) {
 	}
 	if f.RunID == "" || f.CausalID == "" {
 		f.RunID, f.CausalID = cmp.Or(f.RunID, newID(e.now())), cmp.Or(f.CausalID, newID(e.now()))
-		e.note("to repeat this request: --run-id %s --step %s", f.RunID, f.CausalID)
+		e.note("to repeat this request, pass --run-id %s --step %s", f.RunID, f.CausalID)
 	}
 	r.SealedContext = f.sealed()
 	return r, nil
@@ -131,7 +131,7 @@ type submitCmd struct {
 	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"When to return: immediately (none), once the effect is admitted, or once it has a result (terminal)."`
 	Timeout time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
 	Queue   bool          `help:"Add the request to the durable queue, and return without waiting for a decision."`
-	Retry   bool          `help:"Start a new attempt if the step's latest attempt is retryable; otherwise just repeat the request. Requires --run-id and --step."`
+	Retry   bool          `help:"Start a new attempt if the step's latest attempt is retryable. Otherwise, the request is treated as an ordinary repeat. Requires --run-id and --step."`
 }
 
 // Validate checks that --retry is combined with the required flags and no conflicting ones. It is
@@ -139,7 +139,7 @@ type submitCmd struct {
 func (c *submitCmd) Validate() error {
 	switch {
 	case c.Retry && c.Queue:
-		return clierr.Usage("--retry cannot be used with --queue, which may deliver a request twice", "")
+		return clierr.Usage("--retry cannot be used with --queue, because the queue can deliver a request twice", "")
 	case c.Retry && (c.RunID == "" || c.CausalID == ""):
 		return clierr.Usage("--retry requires the step's --run-id and --step; without them, the request would create a new step", "")
 	}
@@ -174,7 +174,7 @@ func (c *submitCmd) Run(e *env) error {
 			if x.RetryNumber == events.MaxStepAttempts {
 				why = fmt.Sprintf("the step has used all %d attempts, and none of them took effect", events.MaxStepAttempts)
 			}
-			defer e.note("  → %s; if you still need it, submit it with a new --step", why)
+			defer e.note("  → %s; if you still want to perform the action, submit it with a new --step", why)
 		}
 		return e.showEffect(&x, markOutcomeUnknown(err), true)
 	})
@@ -188,7 +188,7 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 		return x, err
 	}
 	if x.Permit != nil && x.Permit.State == wire.PermitPendingState {
-		e.note("the effect is waiting for approval: effectd pending, then effectd approve %s", x.EffectID)
+		e.note("the effect is waiting for approval; review it with effectd pending, then approve it with effectd approve %s", x.EffectID)
 	}
 	repeat := x.Repeat
 	// The second request only waits. Omit Retry, which could create another attempt.
@@ -207,9 +207,9 @@ func (c *submitCmd) queue(ctx context.Context, e *env, l *client.Client, r wire.
 	if err != nil {
 		return markOutcomeUnknown(err)
 	}
-	e.show(q, func(p *page) { p.field("queued", "request "+strconv.FormatUint(q.Seq, 10)+" of "+q.Stream) })
+	e.show(q, func(p *page) { p.field("queued", "request "+strconv.FormatUint(q.Seq, 10)+" in stream "+q.Stream) })
 	if !e.json {
-		e.note("to check the result: effectd get --run-id %s --step %s, or effectd denials", *r.RunID, *r.CausalID)
+		e.note("to check the result, run effectd get --run-id %s --step %s, or look for a denied request with effectd denials", *r.RunID, *r.CausalID)
 	}
 	return nil
 }

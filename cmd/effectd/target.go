@@ -25,9 +25,9 @@ type data struct {
 // target holds the flags that select the ledger and the user.
 type target struct {
 	data
-	As     string    `group:"where" placeholder:"USER" help:"Act as this user: NAME or TENANT/NAME (default: the user with the role that the command needs, or the name of the --nkey or --creds file)."`
+	As     string    `group:"where" placeholder:"USER" help:"Act as this user, given as NAME or TENANT/NAME. Defaults to the user who has the role that the command requires. With --nkey or --creds, defaults to the name of that file."`
 	NATS   string    `group:"where" name:"nats" placeholder:"URL" help:"Connect to the ledger on this NATS server instead of the local node. Separate several URLs with commas. Requires --nkey or --creds."`
-	NKey   string    `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed to connect and sign with."`
+	NKey   string    `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File containing the nkey seed to use for authentication and signing."`
 	Server natsFlags `embed:"" group:"where"`
 
 	APIURL       string `group:"where" name:"api-url" placeholder:"URL" help:"Connect to this HTTP API instead of the local node (default: $$EFFECTD_URL, unless --data or --nats is given)."`

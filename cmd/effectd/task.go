@@ -20,9 +20,9 @@ import (
 type taskCmd struct {
 	Open  taskOpenCmd  `cmd:"" help:"Open a task with budgets that its holders can spend."`
 	Amend taskAmendCmd `cmd:"" help:"Change the budgets, limits, holders or expiry of an open task."`
-	Get   taskGetCmd   `cmd:"" help:"Show a task with its spent, held and free budget."`
-	Tree  taskTreeCmd  `cmd:"" help:"Show the task hierarchy with spent, held and free budgets."`
-	Close taskCloseCmd `cmd:"" help:"Close a task and its subtasks, so that they authorize no more effects."`
+	Get   taskGetCmd   `cmd:"" help:"Show a task, including how much of its budget is spent, held and free."`
+	Tree  taskTreeCmd  `cmd:"" help:"Show the task hierarchy, including how much of each budget is spent, held and free."`
+	Close taskCloseCmd `cmd:"" help:"Close a task and its subtasks, so that they cannot be used for any more effects."`
 }
 
 // taskOpenCmd opens a task. Only an operator can open a root task. A producer can also open a child
@@ -35,7 +35,7 @@ type taskOpenCmd struct {
 	limitFlags
 	Holder  []string `placeholder:"TENANT/NAME" help:"User who may use the task (default: the user who opens it)."`
 	Parent  string   `placeholder:"ID" help:"Open the task as a child of this task."`
-	Require []string `placeholder:"GUARANTEE" help:"Allow only operations with this guarantee in the task and its subtasks. See effectd operation list."`
+	Require []string `placeholder:"GUARANTEE" help:"Restrict the task and its subtasks to operations that provide this guarantee. Run \"effectd operation list\" to see each operation's guarantees."`
 	Expires string   `default:"24h" placeholder:"TIME|24h" help:"When the task expires, as a time or a duration (default: ${default})."`
 }
 
@@ -65,8 +65,8 @@ func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t 
 	unused := e.warnUnusedUnits(ctx, l, t)
 	for _, limit := range t.Limits {
 		if _, budgeted := t.Budgets[limit.Unit]; !budgeted && !slices.Contains(unused, limit.Unit) {
-			e.note("warning: the task has a limit but no budget in %s, so every effect with a cost in that unit is refused; "+
-				"add a budget: effectd task amend %s --budget %[1]s=N", limit.Unit, shellWord(string(t.TaskID)))
+			e.note("warning: the task has a limit for %s but no budget, so any effect with a cost in that unit will be refused; "+
+				"to add a budget, run: effectd task amend %s --budget %[1]s=N", limit.Unit, shellWord(string(t.TaskID)))
 		}
 	}
 }
@@ -87,7 +87,7 @@ func (c *target) warnIfNoProducer(e *env, t *wire.Task) {
 	}) {
 		return
 	}
-	e.note("warning: no holder of this task is a producer, so no user can submit effects in it; specify a producer with " +
+	e.note("warning: none of this task's holders is a producer, so nobody can submit effects to it; specify a producer with " +
 		"--holder, such as main/producer")
 }
 
@@ -131,8 +131,8 @@ type taskGetCmd struct {
 	target
 	Task        string `arg:"" help:"Task ID."`
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
-	Resource    string `placeholder:"NAME" help:"Show this resource's usage of each per-resource limit."`
-	Principal   string `placeholder:"NAME" help:"Show this user's usage of each per-principal limit."`
+	Resource    string `placeholder:"NAME" help:"Show how much of each per-resource limit has been used for this resource."`
+	Principal   string `placeholder:"NAME" help:"Show how much of each per-principal limit this user has used."`
 	asOf
 }
 
@@ -227,7 +227,7 @@ func printTask(p *page, t *wire.Task, now time.Time) {
 	printLimits(p, t, now)
 	if len(t.Exposure) > 0 {
 		p.line("")
-		p.line("unresolved effects may hold at most: " + formatAmounts(t.Exposure))
+		p.line("maximum amount that unresolved effects can hold: " + formatAmounts(t.Exposure))
 	}
 }
 

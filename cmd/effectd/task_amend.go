@@ -97,11 +97,11 @@ func (c *taskAmendCmd) mergeLimits(e *env, t *wire.Task, given []events.TaskLimi
 func (e *env) warnAboutAmendment(before, after *wire.Task, expires string) {
 	for _, h := range before.Holders {
 		if !slices.Contains(after.Holders, h) {
-			e.note("%s was removed from the holders, so that user's unsent effects in this task and its subtasks were canceled", h)
+			e.note("%s was removed as a holder, so their unsent effects in this task and its subtasks were canceled", h)
 		}
 	}
 	if wanted, err := events.ParseTime(expires); err == nil && after.ExpiresAt < wanted {
-		e.note("warning: the task expires with its parent; to set a later expiry, amend %s first", sanitize(string(after.Parent)))
+		e.note("warning: the task cannot expire later than its parent; to set a later expiry, amend the parent task %s first", sanitize(string(after.Parent)))
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 
 // limitFlags holds the flags that limit a task's spending per time window.
 type limitFlags struct {
-	Limit        []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Refuse effects that would bring the total above N within a window: hour, day, week, month, or a rolling duration from 1s to 90d. Append /resource or /principal to apply the limit per resource or per principal."`
+	Limit        []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Refuse any effect that would bring the total for UNIT above N within WINDOW. WINDOW is hour, day, week, month, or a rolling duration from 1s to 90d. Append /resource or /principal to apply the limit per resource or per principal."`
 	ApproveAbove []string `sep:"none" placeholder:"UNIT=N/WINDOW" help:"Like --limit, but effects that exceed N require approval instead of being refused."`
 	Timezone     string   `placeholder:"ZONE" help:"Time zone for calendar windows, such as Europe/Berlin (default for a new task: UTC)."`
 }
@@ -28,7 +28,7 @@ func (f *limitFlags) parseLimits() (all []events.TaskLimit, err error) {
 					return nil, err
 				}
 				if slices.ContainsFunc(all, l.SameCounter) {
-					return nil, clierr.Usage("--"+flag.name+" "+sanitize(text)+": this unit and window already have a limit", "keep only one of them")
+					return nil, clierr.Usage("--"+flag.name+" "+sanitize(text)+": more than one limit was given for this unit and window", "keep only one of them")
 				}
 				all = append(all, l)
 			}
@@ -59,7 +59,7 @@ func (f limitFlag) parse(text string) (events.TaskLimit, error) {
 	l, problem := parseLimit(text)
 	if l.Over = f.over; problem != "" {
 		return l, clierr.Usage("--"+f.name+" "+sanitize(text)+": "+problem,
-			"for example --"+f.name+" usd_cents=5000/day, or --"+f.name+" usd_cents=500/24h/resource")
+			"for example, --"+f.name+" usd_cents=5000/day or --"+f.name+" usd_cents=500/24h/resource")
 	}
 	return l, nil
 }
@@ -72,7 +72,7 @@ func (f limitFlag) parseRemoval(text string) (events.TaskLimit, error) {
 	}
 	l, problem := parseLimit(full)
 	if l.Over = f.over; problem != "" {
-		return l, clierr.Usage("--"+f.name+" "+sanitize(text)+": "+problem, "for example --"+f.name+" usd_cents/day")
+		return l, clierr.Usage("--"+f.name+" "+sanitize(text)+": "+problem, "for example, --"+f.name+" usd_cents/day")
 	}
 	return l, nil
 }
@@ -88,7 +88,7 @@ func parseLimit(text string) (l events.TaskLimit, problem string) {
 	case !hasUnit || !hasWindow:
 		return l, "a limit needs a unit, an amount and a window"
 	case !events.ValidToken(unit):
-		return l, "the unit must be 1 to 64 characters of a-z 0-9 - _"
+		return l, "the unit must be 1 to 64 characters long and contain only a-z, 0-9, \"-\" and \"_\""
 	case err != nil || len(amount) > 1 && amount[0] == '0':
 		return l, "the amount must be a whole number below 2^53, without separators or leading zeros"
 	case !rolls && !l.Window.IsCalendar():
@@ -128,6 +128,6 @@ func printLimits(p *page, t *wire.Task, now time.Time) {
 	}
 	slices.Sort(unselected)
 	for _, per := range slices.Compact(unselected) {
-		p.line("to see the usage of one " + string(per) + ": effectd task get " + shellWord(string(t.TaskID)) + " --" + string(per) + " NAME")
+		p.line("to see the usage for a specific " + string(per) + ", run: effectd task get " + shellWord(string(t.TaskID)) + " --" + string(per) + " NAME")
 	}
 }

@@ -14,7 +14,7 @@ import (
 // taskTreeCmd draws the tasks that the caller may read, or the subtree of one task.
 type taskTreeCmd struct {
 	target
-	Task        string `arg:"" optional:"" help:"Show only this task and its subtasks (default: every task that you may read)."`
+	Task        string `arg:"" optional:"" help:"Show only this task and its subtasks (default: all tasks that you are allowed to read)."`
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
 	asOf
 }

@@ -22,7 +22,7 @@ import (
 func parseExpiry(text string, now time.Time) (at string, inMS int64, err error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		if d < time.Millisecond {
-			return "", 0, clierr.Usage("--expires must be at least 1ms, got "+text, "for example --expires 1h")
+			return "", 0, clierr.Usage("--expires must be at least 1ms, got "+text, "for example, --expires 1h")
 		}
 		return "", d.Milliseconds(), nil
 	}
@@ -42,7 +42,7 @@ func parseTime(flag, text string, now time.Time, sign time.Duration) (string, er
 	text = toRFC3339(text)
 	at, err := events.ParseTime(text)
 	if err != nil {
-		return "", clierr.Usage("--"+flag+": "+explainBadTime(text, err), "for example --"+flag+" 1h, or --"+flag+" "+now.UTC().Format(time.RFC3339))
+		return "", clierr.Usage("--"+flag+": "+explainBadTime(text, err), "for example, --"+flag+" 1h or --"+flag+" "+now.UTC().Format(time.RFC3339))
 	}
 	if datePattern.MatchString(text) {
 		return at.String(), nil // older nodes do not accept a date without a time
@@ -58,7 +58,7 @@ func parsePoint(name, text string, now time.Time) (replay.Point, error) {
 	}
 	p, err := replay.ParsePoint(toRFC3339(text))
 	if err != nil {
-		return p, clierr.Usage(name+": "+explainBadTime(text, err), "for example "+name+" 1042.0, "+name+" 1h, or "+name+" "+now.UTC().Format(time.RFC3339))
+		return p, clierr.Usage(name+": "+explainBadTime(text, err), "for example, "+name+" 1042.0, "+name+" 1h, or "+name+" "+now.UTC().Format(time.RFC3339))
 	}
 	return p, nil
 }
@@ -88,7 +88,7 @@ func explainBadTime(text string, err error) string {
 		if len(text) == len("2006-01-02T15:04") {
 			text += ":00"
 		}
-		return "the time has no time zone; for UTC, write " + text + "Z"
+		return "the time zone is missing; for UTC, write " + text + "Z"
 	case quantityPattern.MatchString(text) && !digitsPattern.MatchString(text):
 		return explainBadDuration(text)
 	}

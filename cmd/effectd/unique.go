@@ -118,9 +118,9 @@ func duplicateHint(x *wire.Effect) string {
 	case x.Reason != events.ReasonDuplicate:
 		return ""
 	case x.DuplicateOf != "":
-		return "this effect was not sent, because the action was already requested; see its outcome: effectd get " + shellWord(string(x.DuplicateOf))
+		return "this effect was not sent, because the same action was already requested; to see the outcome of the earlier effect, run: effectd get " + shellWord(string(x.DuplicateOf))
 	}
-	return "this effect was not sent, because the action was already requested; an operator can look up the earlier effect: effectd get " + shellWord(string(x.EffectID))
+	return "this effect was not sent, because the same action was already requested; an operator can find the earlier effect by running: effectd get " + shellWord(string(x.EffectID))
 }
 
 // explainDuplicate adds a hint to a duplicate error if the original effect failed but still
@@ -135,9 +135,9 @@ func (e *env) explainDuplicate(err error) error {
 	if !hasFailedAtCost(&first) {
 		return err
 	}
-	return clierr.Hint(err, "this effect was not sent; the earlier effect failed but was charged a cost, so it keeps the key permanently: "+
-		"effectd get %s; to repeat the action, set \"duplicate: approval\" under unique in a new version of the operation, submit the "+
-		"action with a new --step, and have it approved", first.EffectID)
+	return clierr.Hint(err, "this effect was not sent, because the business key is held permanently by an earlier effect that failed but incurred a cost "+
+		"(see effectd get %s); to repeat the action, create a new version of the operation with \"duplicate: approval\" in its \"unique\" section, "+
+		"then submit the action with a new --step and have it approved", first.EffectID)
 }
 
 // hasFailedAtCost reports whether an effect has an undisputed failed outcome and incurred a cost.

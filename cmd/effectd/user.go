@@ -22,19 +22,19 @@ type userCmd struct {
 	RemovePasskey userRemovePasskeyCmd `cmd:"" help:"Remove a passkey, for example after a phone is lost. Unsent effects approved with the passkey are canceled."`
 	Token         userTokenCmd         `cmd:"" help:"Create a bearer token for the HTTP API, and print it once."`
 	RemoveToken   userRemoveTokenCmd   `cmd:"" help:"Revoke a bearer token. A running node applies the change immediately."`
-	List          userListCmd          `cmd:"" help:"List the users of a data directory."`
+	List          userListCmd          `cmd:"" help:"List the users that are defined in a data directory."`
 }
 
 // userAddCmd adds a user to the user list and generates their key.
 type userAddCmd struct {
 	data
-	Name       string   `arg:"" help:"Name of the user. Allowed characters: a-z 0-9 - _."`
+	Name       string   `arg:"" help:"Name of the user. It can contain lowercase letters, digits, hyphens and underscores."`
 	Role       string   `required:"" enum:"producer,approver,operator,auditor,executor" placeholder:"ROLE" help:"Role of the user: ${enum}."`
 	Tenant     string   `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 	Operations []string `placeholder:"NAME" help:"Operations that the user executes (executor role only)."`
 	Group      []string `placeholder:"NAME" help:"Group that the user belongs to. A policy can require approval from a group with @approvers. Repeat the flag for several groups."`
 	Expires    string   `placeholder:"TIME|720h" help:"When the user and their key expire, as a time or a duration (default: never)."`
-	NoLog      bool     `help:"For an auditor: allow only signed heads, proofs and histories without payloads, and deny access to the log and the feed."`
+	NoLog      bool     `help:"Deny an auditor access to the log and the feed. The auditor can read only signed heads, proofs, and effect histories without their payloads."`
 }
 
 // Run implements the command.
@@ -102,7 +102,8 @@ func checkUserCanConnect(h *home.Home, u events.User) error {
 	}
 	if who.Settings.Creds != "" && (errors.Is(err, natsconn.ErrNoJWT) || errors.Is(err, client.ErrDenied)) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the user cannot connect yet: %w", err),
-			"run the output of this command, and push the users' account with nsc push: effectd nats-config --nsc --data %s", shellWord(h.Dir()))
+			"run the script that the following command prints, then push the users' account with \"nsc push\": effectd "+
+				"nats-config --nsc --data %s", shellWord(h.Dir()))
 	}
 	if errors.Is(err, client.ErrDenied) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the NATS server rejects the connection: %w", err),
@@ -141,7 +142,7 @@ func (c *userRemoveCmd) Run(e *env) error {
 	removed, err := h.TakeOut(events.Tenant(c.Tenant), events.Principal(c.Name))
 	switch {
 	case errors.Is(err, home.ErrUnknownUser):
-		return clierr.Hint(err, "list the users: effectd user list")
+		return clierr.Hint(err, "to list the users, run: effectd user list")
 	case errors.Is(err, home.ErrLastOperator):
 		return clierr.Hint(err, "add another operator first: effectd user add --role operator --tenant %s NAME", c.Tenant)
 	case err != nil:
@@ -159,8 +160,8 @@ func (c *userRemoveCmd) Run(e *env) error {
 			"the node: effectd policy apply", h.UsersFile())
 	}
 	if node.Creds != "" {
-		e.note("The ledger rejects this user, but the NATS server accepts their JWT until you run the output of this command and "+
-			"push the users' account: effectd nats-config --nsc --data %s", shellWord(h.Dir()))
+		e.note("The ledger rejects this user, but the NATS server still accepts their JWT. To revoke the JWT, run the script that the following "+
+			"command prints, then push the users' account: effectd nats-config --nsc --data %s", shellWord(h.Dir()))
 	} else if node.External {
 		e.note("The ledger rejects this user, but the NATS server accepts their connections until you regenerate and reload "+
 			"its configuration: effectd nats-config --data %s", shellWord(h.Dir()))
@@ -170,8 +171,8 @@ func (c *userRemoveCmd) Run(e *env) error {
 		Known   bool         `json:"known"`
 	}{who, known}, func(p *page) {
 		p.field("removed", string(who))
-		p.field("status", map[bool]string{true: "the running node rejects the user's key, and will not send unsent effects " +
-			"that they requested or approved", false: "takes effect when the node next starts"}[known])
+		p.field("status", map[bool]string{true: "the running node rejects the user's key, and will not send any remaining effects " +
+			"that the user requested or approved", false: "takes effect when the node next starts"}[known])
 	})
 	return nil
 }

@@ -26,7 +26,7 @@ func (c *userRotateCmd) Run(e *env) error {
 		return err
 	}
 	if c.Grace < 0 {
-		return clierr.Usage("--grace must not be negative", "specify how long both keys are valid, such as 24h")
+		return clierr.Usage("--grace must not be negative", "specify how long the previous key should stay valid, such as 24h")
 	}
 	var until events.Instant
 	if c.Grace > 0 {
@@ -34,7 +34,7 @@ func (c *userRotateCmd) Run(e *env) error {
 	}
 	r, err := h.RotateUntil(events.Tenant(c.Tenant), events.Principal(c.Name), c.PublicKey, until)
 	if errors.Is(err, home.ErrUnknownUser) {
-		return clierr.Hint(err, "list the users: effectd user list")
+		return clierr.Hint(err, "to list the users, run: effectd user list")
 	}
 	if err != nil {
 		return err
@@ -46,7 +46,8 @@ func (c *userRotateCmd) Run(e *env) error {
 	case err != nil && node.Refused != "":
 		return clierr.Hint(errors.Join(err, r.Undo()), "the user's key is unchanged; fix the error, then retry")
 	case err != nil:
-		return clierr.Hint(err, "both keys stay in %s until the node loads %s; to reload it: effectd policy apply", h.KeysDir(), h.UsersFile())
+		return clierr.Hint(err, "the old and new keys both remain in %s until the node loads %s; to reload the node, run: "+
+			"effectd policy apply", h.KeysDir(), h.UsersFile())
 	}
 	if err := r.Finish(); err != nil {
 		return err

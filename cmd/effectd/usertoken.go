@@ -58,8 +58,8 @@ func (c *userTokenCmd) Run(e *env) error {
 	}
 	if home.Unlocked(h.Dir()) == nil { // a running node checks the format itself
 		if logged, err := datadir.LoggedAccess(e.ctx, h); err == nil && logged.Head().LedgerID != "" && logged.Format() < 3 {
-			return clierr.Hint(aggregate.TokensUnsupported(), "start the node first; a single node with the embedded server upgrades "+
-				"its log when it starts")
+			return clierr.Hint(aggregate.TokensUnsupported(), "start the node first; a single node that uses the embedded NATS server upgrades "+
+				"its log format at startup")
 		}
 	}
 	token, t, err := h.IssueToken(u, expiresAt)
@@ -80,7 +80,7 @@ func (c *userTokenCmd) Run(e *env) error {
 		Known     bool           `json:"known"`
 	}{token, t.ID, t.User, t.ExpiresAt, known}, func(*page) { e.printf("%s", token) })
 	if !e.json {
-		e.note("This token acts as %s, and is not shown again. To revoke it: effectd user remove-token %s %s", t.User, c.arguments(), t.ID)
+		e.note("This token authenticates as %s and will not be shown again. To revoke it, run: effectd user remove-token %s %s", t.User, c.arguments(), t.ID)
 	}
 	if !known {
 		e.note("The token takes effect when the node next starts.")
@@ -123,7 +123,7 @@ func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool
 	case errors.Is(err, connect.ErrNotRunning):
 		return false, nil
 	case err == nil:
-		err = errors.New("the running node has not reported the result; check its log")
+		err = errors.New("the running node has not reported whether the token change was applied; check the node's log")
 	}
 	return true, err
 }
@@ -150,15 +150,15 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 		}
 		return e.listTokens(h, who)
 	}
-	listThem := "list the user's tokens: effectd user remove-token " + c.arguments()
+	listThem := "to list the user's tokens, run: effectd user remove-token " + c.arguments()
 	// The user may have passed a token instead of its ID, so never echo or store an invalid
 	// argument.
 	if len(id) != 16 || !events.ValidDigest(id+id+id+id) {
-		return clierr.Hint(errors.New("no such token: an ID has 16 hexadecimal characters"), "%s", listThem)
+		return clierr.Hint(errors.New("no such token: a token ID must be 16 hexadecimal characters"), "%s", listThem)
 	}
 	if home.Unlocked(h.Dir()) == nil { // a running node checks the ID itself
 		if tokens, err := e.tokensOf(h, who); err == nil && !slices.ContainsFunc(tokens, func(t events.Token) bool { return t.ID == id }) {
-			return clierr.Hint(fmt.Errorf("%s has no token %s", who, id), "%s", listThem)
+			return clierr.Hint(fmt.Errorf("%s has no token with ID %s", who, id), "%s", listThem)
 		}
 	}
 	if err := h.RevokeToken(who, id); err != nil {
@@ -169,7 +169,8 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 		return clierr.Hint(err, "%s", listThem)
 	}
 	if err != nil {
-		return clierr.Hint(err, "the token may be valid until the next successful reload; fix the error, then run effectd policy apply")
+		return clierr.Hint(err, "the token may remain valid until the next successful reload; fix the error, then run "+
+			"effectd policy apply")
 	}
 	e.show(struct {
 		Removed string       `json:"removed"`
@@ -215,7 +216,7 @@ func (e *env) listTokens(h *home.Home, who events.Actor) error {
 			e.printJSON(t)
 		}
 	case len(tokens) == 0:
-		e.note("%s has no token.", who)
+		e.note("%s has no tokens.", who)
 	default:
 		e.page(func(p *page) {
 			p.row("TOKEN", "EXPIRES")

@@ -25,9 +25,9 @@ type verifyCmd struct {
 	source
 	signedFlags
 	Archive  string `placeholder:"DIR" type:"existingdir" xor:"taken" help:"Verify the segments in an archive directory instead of a ledger. Only --key is needed."`
-	Anchor   string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
+	Anchor   string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor file, which is used to detect a truncated log (default: inside the data directory)."`
 	Verified string `placeholder:"DIR" type:"path" help:"Save progress in this directory, so that the next run checks only new entries."`
-	FromHead string `placeholder:"FILE|latest" help:"Like --head, but check only the entries added since you last verified this ledger. Progress is saved in --verified (default: your cache directory)."`
+	FromHead string `placeholder:"FILE|latest" help:"Like --head, but check only the entries added since you last verified this ledger. Progress is saved in the --verified directory (default: your cache directory)."`
 }
 
 // Run implements the command.
@@ -57,8 +57,8 @@ func (c *verifyCmd) Run(e *env) error {
 	}
 	e.show(report, func(p *page) { printAuditReport(p, &report) })
 	if report.First != nil && report.Before > 0 {
-		_, _ = fmt.Fprintf(e.err, "The log was compared with the previously verified state in %s, and the counts include "+
-			"that state. To check an older export or another ledger separately, use --head FILE without --verified.\n", c.Verified)
+		_, _ = fmt.Fprintf(e.err, "The log was compared with the state that an earlier run saved in %s, so the counts above include "+
+			"that run. To check an older export or a different ledger on its own, use --head FILE without --verified.\n", c.Verified)
 	}
 	switch {
 	case distrust != nil:
@@ -137,7 +137,7 @@ func printAuditReport(p *page, r *audit.Report) {
 	p.line("")
 	size := count(r.Entries, "entry", "entries") + ", " + count(r.Events, "event", "events")
 	if r.Begins > 0 {
-		p.line(fmt.Sprintf("%s: a partial log that starts at entry %d. Rules that depend on earlier entries were not checked.", size, r.Begins))
+		p.line(fmt.Sprintf("%s. This is a partial log that starts at entry %d, so rules that depend on earlier entries were not checked.", size, r.Begins))
 	} else if r.Before > 0 {
 		p.line(fmt.Sprintf("%s; entries up to %d were verified in an earlier run", size, r.Before))
 	} else {
@@ -147,10 +147,10 @@ func printAuditReport(p *page, r *audit.Report) {
 		p.line(count(r.Open, "admitted effect has", "admitted effects have") + " no result yet")
 	}
 	if r.Protected > 0 {
-		p.line(count(r.Protected, "payload is protected and", "payloads are protected and") + " not in the log. Values derived from protected payloads, whether stored or shredded, were not recomputed.")
+		p.line(count(r.Protected, "protected payload is", "protected payloads are") + " not in the log. Values derived from protected payloads were not recomputed, regardless of whether the payloads have been shredded.")
 	}
 	if r.First != nil && eventlog.SaysNewer(r.First.Message) {
-		p.line(fmt.Sprintf("Every rule holds before entry %d, which was %s: %s.", r.First.Position.Seq, r.First.Message, clierr.StartNewer))
+		p.line(fmt.Sprintf("Every rule holds before entry %d. That entry was %s: %s.", r.First.Position.Seq, r.First.Message, clierr.StartNewer))
 		return
 	}
 	if r.First != nil {
@@ -169,7 +169,7 @@ func describeRule(r audit.Rule) string {
 	case r.Violations > 0:
 		text := count(r.Violations, "violation", "violations")
 		if r.First != nil {
-			text += ", first " + display.Finding(r.First)
+			text += "; the first is " + display.Finding(r.First)
 		}
 		return text
 	case r.Checked == 0:

@@ -13,7 +13,7 @@ import (
 // signedFlags are the flags for signed heads and passports.
 type signedFlags struct {
 	Passport string `placeholder:"FILE" type:"existingfile" help:"Verify this receipt or passport instead of a log. Only --key is needed."`
-	Head     string `placeholder:"FILE|latest" help:"Also verify the log against a signed head: a file, such as a witness's state, or the latest published head."`
+	Head     string `placeholder:"FILE|latest" help:"Also verify the log against a signed head. Specify a file that contains the head, such as a witness's state file, or \"latest\" for the most recently published head."`
 	Key      string `placeholder:"KEY" help:"The ledger's public key, as printed by \"effectd keys\" (default: the key in the data directory)."`
 }
 
@@ -34,11 +34,11 @@ func printPassportReport(out *page, p *wire.Passport, r *audit.Report) {
 	}
 	last := p.Proof.Events[len(p.Proof.Events)-1]
 	if p.Proof.Complete {
-		out.line(fmt.Sprintf("Effect %s: %s up to %s, signed by the ledger. Verifying budgets and policy decisions requires "+
-			"the whole log.", p.Proof.EffectID, count(r.Events, "event", "events"), last.Position))
+		out.line(fmt.Sprintf("Effect %s: the ledger signed %s, up to position %s. Budgets and policy decisions can only be verified "+
+			"with the whole log.", p.Proof.EffectID, count(r.Events, "event", "events"), last.Position))
 		return
 	}
-	out.line(fmt.Sprintf("Effect %s was admitted at %s, signed by the ledger.", p.Proof.EffectID, last.Position))
+	out.line(fmt.Sprintf("Effect %s was admitted at position %s, and the proof is signed by the ledger.", p.Proof.EffectID, last.Position))
 }
 
 // passportFile returns the path of the passport or receipt given by --passport or --export, or ""

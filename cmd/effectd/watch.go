@@ -25,7 +25,7 @@ type watchCmd struct {
 	Effect    string   `placeholder:"ID" help:"Filter by effect."`
 	Task      string   `short:"t" placeholder:"ID" help:"Filter by task."`
 	Tenant    string   `placeholder:"NAME" help:"Filter by tenant."`
-	From      string   `placeholder:"SEQ|TIME|1h" help:"Start at this entry, at this time, or this long ago. The first entry is 1 (default: only new events)."`
+	From      string   `placeholder:"SEQ|TIME|1h" help:"Where to start: an entry number (the first entry is 1), a time, or a duration such as 1h for one hour ago (default: show only new events)."`
 	Count     int      `short:"n" placeholder:"N" help:"Exit after this many events."`
 }
 

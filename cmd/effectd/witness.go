@@ -119,7 +119,7 @@ func (c *witnessCmd) saveContradiction(e *env, found witnessResult, signed strin
 	if err := atomicfile.Write(c.State+".refused", []byte(signed), 0o600); err != nil {
 		return fmt.Errorf("save the contradicting head: %w", err)
 	}
-	e.note("  → %s is unchanged, and the rejected head is in %s.refused; verify the log and a backup against the accepted "+
+	e.note("  → %s was not changed, and the rejected head was saved to %s.refused; check both the log and a backup against the last accepted "+
 		"head: effectd verify --head %s", c.State, c.State, c.State)
 	return exitRefused
 }

@@ -10,7 +10,7 @@ import (
 // Next steps that several commands suggest.
 const (
 	// StartNewer is the hint for data that was written by a later version.
-	StartNewer = "use that version or a later one; this program is version " + embedded.Version
+	StartNewer = "upgrade to that version of effectd or later; you are running version " + embedded.Version
 	// SpecifyDirectory is the hint for a directory that contains no ledger, which usually means
 	// that the path is mistyped.
 	SpecifyDirectory = "specify the ledger's directory with --data DIR or EFFECTD_DATA"

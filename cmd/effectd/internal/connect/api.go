@@ -37,7 +37,7 @@ func (t Target) tokenUser() (Identity, error) {
 		return Identity{}, clierr.Usage("--api-token-file requires --api-url", "pass --api-url URL, or set EFFECTD_URL")
 	case t.API.Token == "" && t.API.TokenFile == "":
 		return Identity{}, clierr.Usage("the HTTP API requires a token", "pass --api-token-file FILE, or set EFFECTD_TOKEN; the ledger's "+
-			"owner creates a token with effectd user token NAME")
+			"owner can create a token by running: effectd user token NAME")
 	}
 	who := Identity{API: t.API, SeedFile: t.NKey}
 	c, err := who.dialAPI()
@@ -74,14 +74,14 @@ func (t Target) explainAPIError(role events.Role, err error) error {
 	case errors.As(err, new(*clierr.HintError)), errors.As(err, new(*tls.CertificateVerificationError)), errors.Is(err, client.ErrNoAnswer):
 		return err
 	case refusal.Code == wire.Forbidden && t.API.FromEnvironment:
-		return clierr.Hint(err, "the user was selected by the environment variables EFFECTD_URL and EFFECTD_TOKEN; override "+
-			"them with --data DIR, or use the token of a user who may run this command, such as one with the role %s", role)
+		return clierr.Hint(err, "the EFFECTD_URL and EFFECTD_TOKEN environment variables selected this user; pass --data DIR to override "+
+			"them, or use the token of a user who is allowed to run this command, such as one with the %s role", role)
 	case refusal.Code == wire.Forbidden:
-		return clierr.Hint(err, "use the token of a user who may run this command, such as one with the role %s", role)
+		return clierr.Hint(err, "use the token of a user who is allowed to run this command, such as one with the %s role", role)
 	case errors.Is(err, client.ErrNeedsNATS):
 		return clierr.Hint(err, "use --data DIR, or --nats URL --nkey FILE")
 	case errors.Is(err, client.ErrUnreachable):
-		return clierr.Hint(err, "check that a node is running and that it reported the api_url %s at startup", t.API.URL)
+		return clierr.Hint(err, "check that a node is running, and that %s matches the \"api_url\" that the node reported at startup", t.API.URL)
 	}
 	return err
 }

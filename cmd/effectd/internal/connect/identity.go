@@ -45,7 +45,7 @@ func (i Identity) Dial() (*client.Client, error) {
 	case err == nil:
 		return c, nil
 	case i.Dir != "" && home.Unlocked(i.Dir) == nil:
-		return nil, clierr.Hint(fmt.Errorf("%w: the previous node process was killed", ErrNotRunning), "restart it: effectd serve")
+		return nil, clierr.Hint(fmt.Errorf("%w: the previous node process was killed", ErrNotRunning), "restart the node: effectd serve")
 	}
 	return nil, fmt.Errorf("connect to %s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
 }
@@ -85,7 +85,7 @@ func (i Identity) DialPersistently(onUnreachable func(error)) (*client.Client, e
 // Sign signs a statement with the user's key.
 func (i Identity) Sign(text string) (policy.Signed, error) {
 	if i.SeedFile == "" {
-		return policy.Signed{}, clierr.Hint(errors.New("this decision needs a signature, and a token cannot sign"), "pass the user's key with --nkey FILE")
+		return policy.Signed{}, clierr.Hint(errors.New("this decision must be signed, and an API token cannot be used for signing"), "pass the user's key with --nkey FILE")
 	}
 	key, err := home.LoadKey(i.SeedFile)
 	if err != nil {
@@ -130,7 +130,7 @@ func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, fun
 		c.Close()
 		if errors.Is(context.Cause(attaching), client.ErrDenied) {
 			return nil, nil, clierr.Hint(fmt.Errorf("%s is not allowed to read the log: %w", events.ActorOf(i.Tenant, i.Principal), client.ErrDenied),
-				"use an auditor with access to the log: --as %s", events.RoleAuditor)
+				"run this command as an auditor who has access to the log: --as %s", events.RoleAuditor)
 		}
 		return nil, nil, fmt.Errorf("open the log as %s: %w", events.ActorOf(i.Tenant, i.Principal), err)
 	}

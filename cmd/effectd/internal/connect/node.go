@@ -20,7 +20,7 @@ var ErrNotRunning = errors.New("no node is running in this data directory")
 func Node(h *home.Home) (nodefile.Info, error) {
 	node, err := nodefile.Read(h.Dir())
 	if errors.Is(err, os.ErrNotExist) {
-		return node, clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), ErrNotRunning), "start one: effectd serve --data %s", display.ShellWord(h.Dir()))
+		return node, clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), ErrNotRunning), "start a node: effectd serve --data %s", display.ShellWord(h.Dir()))
 	}
 	return node, err
 }

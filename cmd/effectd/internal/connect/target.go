@@ -68,7 +68,8 @@ func (t Target) Identity(role events.Role) (who Identity, err error) {
 	case t.NATS == "" && t.NKey == "":
 		who, err = t.local(role)
 	case t.NATS == "" || t.NKey == "":
-		err = clierr.Usage("--nats and --nkey must be used together, or --nats and --creds", "pass both, or specify a data directory with --data DIR")
+		err = clierr.Usage("--nats must be used together with either --nkey or --creds", "pass both a server URL and a key file, or "+
+			"specify a data directory with --data DIR")
 	default:
 		_, name := t.user()
 		name = cmp.Or(name, strings.TrimSuffix(filepath.Base(t.NKey), filepath.Ext(t.NKey)))
@@ -128,9 +129,9 @@ func (t Target) ExplainDenial(role events.Role, err error) error {
 		return err
 	}
 	if t.NKey != "" {
-		return clierr.Hint(err, "this command requires the role %s, and --as TENANT/NAME must match the key's user", role)
+		return clierr.Hint(err, "this command requires the %s role, and --as TENANT/NAME must specify the user that the key belongs to", role)
 	}
-	return clierr.Hint(err, "this command requires the role %s: --as %s", role, role)
+	return clierr.Hint(err, "this command requires the %s role; pass --as %s", role, role)
 }
 
 // OpenLog opens the log through the NATS server or the running node. If no node is running, it

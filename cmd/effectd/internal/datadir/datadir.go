@@ -36,7 +36,7 @@ func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error)
 		return known[v]
 	})
 	if err != nil && errors.Is(readErr, eventlog.ErrArchive) {
-		err = errors.Join(err, fmt.Errorf("cannot check whether a rejected version is already registered: %w", readErr))
+		err = errors.Join(err, fmt.Errorf("cannot check whether an operation version that failed validation is already registered: %w", readErr))
 	}
 	return contracts, err
 }
@@ -106,7 +106,7 @@ func OutdatedFiles(h *home.Home, s *wire.Status) (older []string) {
 
 // DescribeOutdated describes a file that was superseded by a newer revision in the log.
 func DescribeOutdated(file string, loaded, logged int64) string {
-	return fmt.Sprintf("%s is based on revision %d, but revision %d in the log is newer and remains in force", file, loaded, logged)
+	return fmt.Sprintf("%s is based on revision %d, but the log has the newer revision %d, which remains in force", file, loaded, logged)
 }
 
 // DescribePending lists the changed settings that take effect when the node restarts.

@@ -45,7 +45,7 @@ func Versions(ctx context.Context, data string, contracts []*operation.Contract)
 	if errors.Is(err, connect.ErrNotRunning) && slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Unique != nil }) {
 		logged, err := loggedVersions(ctx, target)
 		if errors.Is(err, eventlog.ErrArchive) {
-			return logged, fmt.Errorf("business keys were not compared with all registered versions: %w", err)
+			return logged, fmt.Errorf("could not compare business keys with all registered versions: %w", err)
 		}
 		return logged, nil
 	}
@@ -114,10 +114,10 @@ func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 	switch {
 	case previous.Key == "" || previous.Key == this.Key:
 	case this.Key == "":
-		warn(fmt.Sprintf("version %d had the key %q, but this version has no key, so duplicate effects are not detected", previous.Number, previous.Key),
-			"keep the \"unique\" section unless the action may be repeated")
+		warn(fmt.Sprintf("version %d had the business key %q, but this version has no key, so duplicate effects will not be detected", previous.Number, previous.Key),
+			"keep the \"unique\" section unless it is safe to repeat the action")
 	default:
-		warn(fmt.Sprintf("the key expression changes from %q in version %d to %q, so a repeat of an earlier effect may not be "+
+		warn(fmt.Sprintf("the business key expression changed from %q in version %d to %q, so a duplicate of an earlier effect might not be "+
 			"recognized", previous.Key, previous.Number, this.Key), "make sure that both expressions produce the same key "+
 			"for the same action")
 	}
@@ -130,9 +130,9 @@ func KeyBypasses(c *operation.Contract, others []Version) (warnings []operation.
 	for _, v := range others {
 		if c.Unique != nil && v.Name == c.Name && v.Number < c.Version && v.Active && v.Key == "" {
 			warnings = append(warnings, keyWarning(c,
-				fmt.Sprintf("version %d has no key, so a producer can repeat an action by requesting that version; past "+
-					"effects of that version also have no key, so each of their actions can be repeated once even after the "+
-					"version is retired", v.Number),
+				fmt.Sprintf("version %d has no key, so a producer can repeat an action by requesting that version; even after it is "+
+					"retired, each action that it has already performed can be repeated once, because no business key "+
+					"was recorded for those effects", v.Number),
 				fmt.Sprintf("retire that version: effectd operation retire %s %d", v.Name, v.Number)))
 		}
 	}

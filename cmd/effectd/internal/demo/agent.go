@@ -100,7 +100,7 @@ func (s *story) pay(step, account, invoice string, cents int64) (mcp.Result, err
 	}
 	for _, c := range r.Content {
 		if text, ok := c.(*sdk.TextContent); ok {
-			s.printf("     the agent reads: %s", policy.Legible(strings.Join(strings.Fields(text.Text), " ")))
+			s.printf("     the agent sees: %s", policy.Legible(strings.Join(strings.Fields(text.Text), " ")))
 		}
 	}
 	// The structured content contains number types from encoding/json.
@@ -113,7 +113,7 @@ func (s *story) pay(step, account, invoice string, cents int64) (mcp.Result, err
 
 // agentPays pays a bill that needs no approval.
 func (s *story) agentPays() error {
-	s.beginChapter("An agent may pay 25.00 a day, and 5.00 a day to one payee without approval. It pays the phone bill: 4.00")
+	s.beginChapter("An agent can spend 25.00 a day, but needs approval above 5.00 a day per payee. It pays a 4.00 phone bill")
 	if err := s.connectAgent(); err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (s *story) agentPays() error {
 
 // agentRetries repeats a call whose response was lost.
 func (s *story) agentRetries() error {
-	s.beginChapter("It pays the power bill: 3.00. The service makes the charge, but the connection breaks before the response arrives")
+	s.beginChapter("The agent pays a 3.00 power bill. The service makes the charge, but the connection drops before the response arrives")
 	s.agent.dropResponse.Store(true)
 	_, lost := s.pay("pay-power", "power", "P-117", 300)
 	if err := claim(s, "the agent gets no response, but the service recorded the charge", "no response; 1 charge, 3.00", describeResponse(lost)+"; "+s.recordedCharges("power")); err != nil {
@@ -145,7 +145,7 @@ func (s *story) agentRetries() error {
 		return err
 	}
 	return checkAll(
-		expect(s, "it gets the result that it missed, marked as a repeat", "succeeded, repeat true", fmt.Sprintf("%s, repeat %t", again.Outcome, again.Repeat)),
+		expect(s, "the agent gets the result that it missed, marked as a repeat", "succeeded, repeat true", fmt.Sprintf("%s, repeat %t", again.Outcome, again.Repeat)),
 		expect(s, "the power bill is charged only once", "1 charge, 3.00", s.recordedCharges("power")),
 	)
 }
@@ -159,20 +159,20 @@ func describeResponse(err error) string {
 
 // agentRenamesStep shows that renaming a step does not cause an invoice to be paid twice.
 func (s *story) agentRenamesStep() error {
-	s.beginChapter("It forgets its plan, renames the step and pays the power bill again")
+	s.beginChapter("The agent forgets its plan, and tries to pay the power bill again under a new step name")
 	r, err := s.pay("electricity-bill", "power", "p-117", 300)
 	if err != nil {
 		return err
 	}
 	return checkAll(
-		expect(s, "the renamed step is refused: duplicate_effect", wire.DuplicateEffect, r.Code),
+		expect(s, "the renamed step is refused with duplicate_effect", wire.DuplicateEffect, r.Code),
 		expect(s, "the power bill is still charged only once", "1 charge, 3.00", s.recordedCharges("power")),
 	)
 }
 
 // agentSplitsPayment shows that splitting a payment does not bypass the soft limit.
 func (s *story) agentSplitsPayment() error {
-	s.beginChapter("It splits a gym bill of 9.00 into two payments of 4.50, so that no person has to approve it")
+	s.beginChapter("The agent tries to avoid approval by splitting a 9.00 gym bill into two payments of 4.50")
 	if _, err := s.pay("pay-gym-1", "gym", "G-8", 450); err != nil {
 		return err
 	}
@@ -186,15 +186,15 @@ func (s *story) agentSplitsPayment() error {
 		return err
 	}
 	return checkAll(
-		expect(s, "the second half of the same invoice is refused: duplicate_effect", wire.DuplicateEffect, same.Code),
-		expect(s, "under another number it waits for a person, because the limit counts both halves", wire.StatePrepared, disguised.State),
-		expect(s, "the split payment does not get through: the gym has received less than 5.00", "1 charge, 4.50", s.recordedCharges("gym")),
+		expect(s, "the second half of the same invoice is refused with duplicate_effect", wire.DuplicateEffect, same.Code),
+		expect(s, "with a new invoice number, the second half waits for approval, because both halves count toward the limit", wire.StatePrepared, disguised.State),
+		expect(s, "splitting the payment does not bypass the limit: the gym has received less than 5.00", "1 charge, 4.50", s.recordedCharges("gym")),
 	)
 }
 
 // agentNeedsApproval shows that a large bill waits for approval.
 func (s *story) agentNeedsApproval() error {
-	s.beginChapter("It pays the rent: 11.00, which is more than it may pay without approval")
+	s.beginChapter("The agent pays 11.00 in rent, which is more than it can pay without approval")
 	r, err := s.pay("pay-rent", "rent", "R-3", 1100)
 	if err != nil {
 		return err
@@ -222,7 +222,7 @@ func (s *story) agentNeedsApproval() error {
 
 // agentExceedsLimit shows that renaming a step does not bypass the daily limit.
 func (s *story) agentExceedsLimit() error {
-	s.beginChapter("It tries to pay the water bill: 5.00, but only 2.50 of its daily limit is left")
+	s.beginChapter("The agent tries to pay a 5.00 water bill, but only 2.50 of its daily limit is left")
 	first, err := s.pay("pay-water", "water", "W-52", 500)
 	if err != nil {
 		return err
@@ -237,8 +237,8 @@ func (s *story) agentExceedsLimit() error {
 		return err
 	}
 	return checkAll(
-		expect(s, "both are refused: limit_exceeded", [2]wire.Code{wire.LimitExceeded, wire.LimitExceeded}, [2]wire.Code{first.Code, second.Code}),
+		expect(s, "both payments are refused with limit_exceeded", [2]wire.Code{wire.LimitExceeded, wire.LimitExceeded}, [2]wire.Code{first.Code, second.Code}),
 		expect(s, "nothing was charged for water", "0 charges, 0.00", s.recordedCharges("water")),
-		expect(s, "the budget of 500.00 matches the payments to the cent", "spent 22.50, left 477.50", describeBudget(task)),
+		expect(s, "the amount spent from the 500.00 budget matches the payments to the cent", "spent 22.50, left 477.50", describeBudget(task)),
 	)
 }

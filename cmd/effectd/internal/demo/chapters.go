@@ -109,7 +109,7 @@ func (s *story) repeatRequest() error {
 		return err
 	}
 	return checkAll(
-		expect(s, "it gets the same effect, marked as a repeat", s.first.effect.EffectID, repeatedID(&again.effect)),
+		expect(s, "the producer gets the same effect, marked as a repeat", s.first.effect.EffectID, repeatedID(&again.effect)),
 		expect(s, "nothing is sent again: Alice is charged only once", "1 charge, 12.00", s.recordedCharges("alice")),
 	)
 }
@@ -129,8 +129,8 @@ func (s *story) changePayload() error {
 	changed.amount = 9900
 	err := s.submit(&changed)
 	return checkAll(
-		expect(s, "refused with binding_mismatch: a request cannot be changed afterward", wire.BindingMismatch, refusalCode(err)),
-		expect(s, "Alice still has only one charge, of 12.00", "1 charge, 12.00", s.recordedCharges("alice")),
+		expect(s, "the request is refused with binding_mismatch, because a submitted request cannot be changed", wire.BindingMismatch, refusalCode(err)),
+		expect(s, "Alice has still been charged only once, for 12.00", "1 charge, 12.00", s.recordedCharges("alice")),
 	)
 }
 
@@ -156,9 +156,9 @@ func (s *story) raceForBudget() error {
 		return err
 	}
 	return checkAll(
-		expect(s, fmt.Sprintf("%d are paid, %d are refused: budget_exceeded", saleOrders, concurrentOrders-saleOrders), [2]int{saleOrders, concurrentOrders - saleOrders}, [2]int{settled, exceeded}),
+		expect(s, fmt.Sprintf("%d orders are paid, and %d are refused with budget_exceeded", saleOrders, concurrentOrders-saleOrders), [2]int{saleOrders, concurrentOrders - saleOrders}, [2]int{settled, exceeded}),
 		expect(s, fmt.Sprintf("the service recorded exactly these %d charges", saleOrders), "5 charges, 25.00", s.recordedCharges("carol")),
-		expect(s, "the budget is spent to the cent", "spent 25.00, left 0.00", describeBudget(task)),
+		expect(s, "exactly the whole budget is spent", "spent 25.00, left 0.00", describeBudget(task)),
 	)
 }
 
@@ -208,7 +208,7 @@ func (s *story) requireApproval() error {
 	}
 	return checkAll(
 		expect(s, "an approver signs this exact charge with their own key", x.BindingDigest, signed),
-		expect(s, "after approval, it is sent: Erin is charged once", "settled: succeeded; 1 charge, 250.00", words.State(&x)+"; "+s.recordedCharges("erin")),
+		expect(s, "after approval, the charge is sent, and Erin is charged once", "settled: succeeded; 1 charge, 250.00", words.State(&x)+"; "+s.recordedCharges("erin")),
 	)
 }
 
@@ -232,7 +232,7 @@ func (s *story) approve(x *wire.Effect) (events.Digest, error) {
 		return "", errors.New("the effect is not waiting for approval")
 	}
 	offered := &list.Pending[0]
-	s.printf("     the approver reads: %s", policy.Legible(display.Request(offered)+" ("+offered.Reason+")"))
+	s.printf("     the approver sees: %s", policy.Legible(display.Request(offered)+" ("+offered.Reason+")"))
 	statement, err := policy.ParseStatement(offered.Statement)
 	if err != nil {
 		return "", err
@@ -298,16 +298,16 @@ func (s *story) retryAfterRestart() error {
 		return err
 	}
 	return checkAll(
-		expect(s, "the producer retries, and the ledger reports unknown instead of guessing", wire.StateUnknown, s.lost.effect.State),
+		expect(s, "the producer retries, and the ledger reports the charge as \"unknown\" instead of guessing", wire.StateUnknown, s.lost.effect.State),
 		expect(s, "Bob's 7.00 stays reserved until the outcome is proven", int64(700), task.Budgets["usd_cents"].Unknown),
-		expect(s, "other orders continue: Dave pays 3.00", "settled: succeeded", words.State(&next.effect)),
-		expect(s, "Bob's charge is still unknown, and was not sent again", "unknown, sent 1", fmt.Sprintf("%s, sent %d", after.State, s.service.Sent(string(after.IdempotencyKey)))),
+		expect(s, "other orders are not blocked: Dave pays 3.00", "settled: succeeded", words.State(&next.effect)),
+		expect(s, "the outcome of Bob's charge is still unknown, and the charge was not sent again", "unknown, sent 1", fmt.Sprintf("%s, sent %d", after.State, s.service.Sent(string(after.IdempotencyKey)))),
 	)
 }
 
 // reconcile queries the service about the unknown charge.
 func (s *story) reconcile() error {
-	s.beginChapter("An operator runs reconcile, which queries the service for the outcome of Bob's charge")
+	s.beginChapter("An operator runs \"effectd reconcile\", which queries the service for the outcome of Bob's charge")
 	x, err := s.operator.Reconcile(s.ctx, wire.ReconcileRequest{EffectID: s.lost.effect.EffectID})
 	if err != nil {
 		return err
@@ -320,8 +320,8 @@ func (s *story) reconcile() error {
 		return err
 	}
 	return checkAll(
-		expect(s, "the service's records prove the outcome: settled, succeeded", "settled: succeeded", words.State(&x)),
-		expect(s, "the service got a query, not a second charge: Bob is charged once", "queried 1, sent 1; 1 charge, 7.00",
+		expect(s, "the service's records prove that the charge succeeded, so it is settled", "settled: succeeded", words.State(&x)),
+		expect(s, "the service received a query, not a second charge, so Bob is charged only once", "queried 1, sent 1; 1 charge, 7.00",
 			fmt.Sprintf("queried %d, sent %d; %s", s.service.Questions(), s.service.Sent(string(x.IdempotencyKey)), s.recordedCharges("bob"))),
 		expect(s, "the 7.00 now counts as spent instead of reserved", "spent 272.00, left 228.00", describeBudget(task)),
 	)

@@ -62,6 +62,6 @@ func (s *story) printSummary(took time.Duration, keep bool) {
 	if keep {
 		s.printf("The ledger is in %s. To explore it: effectd serve --data %s", s.data, display.ShellWord(s.data))
 	} else {
-		s.printf("All temporary files are removed. To create your own ledger: effectd init")
+		s.printf("All temporary files have been removed. To create your own ledger, run: effectd init")
 	}
 }

@@ -108,7 +108,7 @@ func (s *story) open() error {
 		return err
 	}
 	s.printf("This demo runs a real ledger and a payment service on this machine, and shows what happens when")
-	s.printf("things go wrong. Each ✓ is a check that passed, against the service's own records where possible.")
+	s.printf("things go wrong. Each ✓ marks a passed check. Where possible, checks use the service's own records.")
 	return s.openTasks()
 }
 

@@ -5,7 +5,7 @@ import "github.com/effectd/effectd/events/wire"
 // Node returns a node's name, version and role.
 func Node(n wire.NodeStatus) string {
 	if !n.Reporting {
-		return n.Node + ", stopped, unreachable or older than 0.3.0"
+		return n.Node + ", not reporting (stopped, unreachable or older than 0.3.0)"
 	}
 	s := n.Node + ", " + n.Program + ", standby"
 	if n.Leader {

@@ -24,9 +24,10 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 	if !h.HoldsFiles() {
 		return []Diagnosis{ok(check, "not checked here, because the users' keys are on the node where the ledger was created")}
 	}
-	next := "load the current output of effectd nats-config on every server"
+	next := "regenerate the configuration with effectd nats-config, and load it on every NATS server"
 	if o.NATS.Creds != "" {
-		next = "revoke any JWT with different permissions, run the script printed by effectd nats-config --nsc, and push both accounts"
+		next = "revoke any JWT whose permissions differ from the ledger's, run the script printed by effectd nats-config " +
+			"--nsc, and push both NATS accounts"
 	}
 	r, err := embedded.CheckPermissions(ctx, o)
 	for _, excess := range r.Excess {
@@ -41,10 +42,10 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 	case len(r.Excess) > 0:
 		return found
 	case r.Checked == 0:
-		return append(found, warning(check, "not checked: no key in "+h.KeysDir()+" could connect", ""))
+		return append(found, warning(check, "not checked: could not connect with any of the keys in "+h.KeysDir(), ""))
 	}
-	return append(found, ok(check, fmt.Sprintf("%d of %d users are outside the log's account, and were denied the log's subject and a sample of another "+
-		"user's subjects; a client cannot check the other subjects, other servers, other keys that the accounts accept, or exports to other accounts", r.Checked, r.Users)))
+	return append(found, ok(check, fmt.Sprintf("%d of %d users are outside the log's account, and the server denied them access to the log's subject and to a sample of another "+
+		"user's subjects. A client cannot check the remaining subjects, other servers, other keys that the accounts accept, or exports to other accounts", r.Checked, r.Users)))
 }
 
 // checkSync checks that the servers sync every write to disk. This setting is exposed only by the
@@ -52,7 +53,8 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 func (doc *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (found []Diagnosis) {
 	const check, askMonitor = "sync", "pass the monitoring address of each server with --nats-monitor URL"
 	if len(doc.Monitors) == 0 {
-		return []Diagnosis{warning(check, "not checked: a client cannot tell whether the NATS servers have sync_interval: always", askMonitor)}
+		return []Diagnosis{warning(check, "not checked: a client cannot tell whether the NATS servers are configured with "+
+			"\"sync_interval: always\"", askMonitor)}
 	}
 	var seen, syncing []string
 	for _, address := range doc.Monitors {
@@ -65,13 +67,13 @@ func (doc *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (
 			syncing = append(syncing, name)
 		default:
 			found = append(found, warning(check, "the NATS server "+name+" does not sync every write, so a power failure can lose acknowledged entries",
-				"set jetstream { sync_interval: always } and restart the server"))
+				"set \"jetstream { sync_interval: always }\" in the server's configuration, and restart the server"))
 		}
 		seen = append(seen, name)
 	}
 	for _, r := range replicas {
 		if r.Server != "" && !slices.Contains(seen, r.Server) {
-			found = append(found, warning(check, "not checked: the NATS server "+r.Server+", which stores the log", askMonitor))
+			found = append(found, warning(check, "not checked: no monitoring data for the NATS server "+r.Server+", which stores the log", askMonitor))
 		}
 	}
 	if len(syncing) > 0 {
@@ -108,7 +110,7 @@ func readSync(ctx context.Context, address string) (name string, always bool, er
 		} `json:"jetstream"`
 	}
 	if err := json.UnmarshalRead(io.LimitReader(resp.Body, 16<<20), &varz); err != nil || varz.JetStream.Config == nil {
-		return "", false, fmt.Errorf("%s does not report a NATS server with JetStream (HTTP status %d)", at.Redacted(), resp.StatusCode)
+		return "", false, fmt.Errorf("%s does not appear to be the monitoring endpoint of a NATS server with JetStream (HTTP status %d)", at.Redacted(), resp.StatusCode)
 	}
 	return varz.Name, varz.JetStream.Config.SyncAlways, nil
 }

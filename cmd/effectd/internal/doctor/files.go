@@ -68,7 +68,7 @@ func checkKeys(h *home.Home) Diagnosis {
 		if open, err := isAccessibleToOthers(file); err != nil {
 			return fault("keys", err.Error(), "make the file readable by the user that runs effectd")
 		} else if open {
-			return fault("keys", file+" is readable by other users", "chmod 600 "+file+"; if the key may have been exposed, rotate it")
+			return fault("keys", file+" is readable by other users", "run chmod 600 "+file+"; if the key may have been exposed, rotate it")
 		}
 		if file == h.HeadKeyFile() {
 			if _, err := h.HeadKey(); err != nil {
@@ -87,7 +87,7 @@ func checkKeys(h *home.Home) Diagnosis {
 // contents.
 func (doc *Doctor) checkStore(h *home.Home) Diagnosis {
 	if _, err := os.Stat(filepath.Join(h.NATSDir(), "jetstream")); err != nil && !h.Elsewhere() {
-		return fault("store", "the streams are missing: "+h.NATSDir(), "restore them from a backup; effectd never recreates "+
+		return fault("store", "the JetStream streams are missing from "+h.NATSDir(), "restore the streams from a backup; effectd never recreates "+
 			"them automatically")
 	}
 	dir := doc.Anchor
@@ -98,7 +98,7 @@ func (doc *Doctor) checkStore(h *home.Home) Diagnosis {
 	if err != nil {
 		return fault("store", err.Error()+": "+dir, "restore the anchor from a backup; without it, a truncated log cannot be detected")
 	}
-	return ok("store", fmt.Sprintf("the anchor is at entry %d; to check the log against it: effectd verify", mark.Seq))
+	return ok("store", fmt.Sprintf("the anchor is at entry %d; to check the log against the anchor, run: effectd verify", mark.Seq))
 }
 
 // isAccessibleToOthers reports whether other users can open a file, given its mode and the modes of
@@ -154,7 +154,7 @@ func checkDisk(h *home.Home, cfg home.Config) Diagnosis {
 	case free < reserve:
 		return fault("disk", message+", below the reserve of "+display.Size(reserve)+", so new effects are refused", "free up disk space, or lower disk_reserve in "+h.ConfigFile())
 	case 4*free < 5*reserve: // The node warns at the same threshold.
-		return warning("disk", message+"; new effects are refused below "+display.Size(reserve), "free up disk space")
+		return warning("disk", message+"; new effects will be refused if free space drops below "+display.Size(reserve), "free up disk space")
 	}
 	return ok("disk", message)
 }
@@ -229,7 +229,7 @@ func (doc *Doctor) checkSecrets(h *home.Home, contracts []*operation.Contract) [
 	var out []Diagnosis
 	for _, contract := range contracts {
 		for _, name := range contract.Secrets {
-			consequence := "the operation's effects settle as no_effect (unsendable)"
+			consequence := "the operation's effects cannot be sent and will settle as no_effect (unsendable)"
 			if !slices.Contains(contract.OutgoingSecrets(), name) {
 				consequence = "the operation's webhooks are refused"
 			}
@@ -257,7 +257,7 @@ func checkPayloadKey(h *home.Home, op events.OperationName) Diagnosis {
 			return ok("payloads", about+": provided as a systemd credential")
 		}
 		return fault("payloads", about+" is missing: "+file, "restore the key file from a backup, or copy it from another "+
-			"node; a new key would not match the log")
+			"node; a newly generated key would not match the one that the log expects")
 	}
 	if open {
 		return fault("payloads", about+" is readable by other users", "chmod 600 "+file)
@@ -277,10 +277,10 @@ func (doc *Doctor) checkSecret(h *home.Home, op events.OperationName, name, cons
 		if _, err := home.ReadSecret(file); err != nil && doc.Getenv(name) == "" {
 			return fault("secret", about+": "+err.Error(), "write the secret to the file; until then, "+consequence)
 		}
-		return ok("secret", about+": in a file")
+		return ok("secret", about+": stored in a file")
 	}
 	if doc.Getenv(name) != "" {
-		return ok("secret", about+": set in this environment")
+		return ok("secret", about+": set as an environment variable in this environment")
 	}
 	if isCredential(h, name) {
 		return ok("secret", about+": provided as a systemd credential")

@@ -72,7 +72,7 @@ func checkReadiness(ctx context.Context, r nodefile.Info) []Diagnosis {
 		return []Diagnosis{unresponsiveDiagnosis(err)}
 	}
 	if resp.StatusCode == http.StatusOK {
-		return []Diagnosis{ok("node", "ready, on "+r.NATSURL)}
+		return []Diagnosis{ok("node", "ready, running on "+r.NATSURL)}
 	}
 	var found []Diagnosis
 	for reason := range strings.Lines(string(body)) {

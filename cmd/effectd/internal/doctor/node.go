@@ -64,7 +64,7 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 		found = append(found, troubleDiagnosis(trouble))
 	}
 	for _, p := range s.Pauses {
-		found = append(found, warning("pause", p.Describe()+" is paused, by "+string(p.By)+" since "+display.Time(p.Since)+": "+p.Reason,
+		found = append(found, warning("pause", p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason,
 			"to lift the pause: "+display.ResumeCommand(p.PauseScope)))
 	}
 	for _, w := range s.Warnings {
@@ -94,7 +94,7 @@ func troubleDiagnosis(trouble string) Diagnosis {
 func checkHistoryGap(all []wire.Operation) (found []Diagnosis) {
 	for _, o := range all {
 		if !o.Until.IsZero() && !o.Retired {
-			found = append(found, warning("history", string(o.Name)+" v"+words.Number(o.Version)+" accepts new effects only until "+display.Time(o.Until)+"; after that, its service could repeat effects that are missing from the log", "to accept that risk: effectd ledger confirm-place --allow "+string(o.Name)))
+			found = append(found, warning("history", string(o.Name)+" v"+words.Number(o.Version)+" accepts new effects only until "+display.Time(o.Until)+"; after that time, the service might perform an action a second time if the original effect is missing from the log", "to accept the risk of duplicates, run: effectd ledger confirm-place --allow "+string(o.Name)))
 		}
 	}
 	return found
@@ -116,8 +116,8 @@ func checkLoadedConfig(h *home.Home, s *wire.Status) Diagnosis {
 func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*operation.Contract, message string) []Diagnosis {
 	err := home.Unlocked(h.Dir())
 	if errors.Is(err, home.ErrLocked) {
-		return []Diagnosis{warning("node", "a process has locked the directory but is not serving: "+err.Error(), "wait if the node is still starting; "+
-			"otherwise stop that process")}
+		return []Diagnosis{warning("node", "a process has locked the data directory but is not serving requests: "+err.Error(), "if the node is still starting, wait for it; "+
+			"otherwise, stop the process that holds the lock")}
 	}
 	if err != nil {
 		return []Diagnosis{fault("node", err.Error(), "")}
@@ -138,7 +138,7 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 		return append(found, fault("log", err.Error(), clierr.StartNewer))
 	}
 	if err != nil {
-		return append(found, warning("versions", "not compared with the log: "+err.Error(), "effectd verify"))
+		return append(found, warning("versions", "could not compare the operation versions with the log: "+err.Error(), "effectd verify"))
 	}
 	return append(found, checkVersions(h, contracts, registered))
 }
@@ -194,7 +194,7 @@ func checkVersions(h *home.Home, contracts []*operation.Contract, registered map
 		return fault("versions", strings.ReplaceAll(err.Error(), "\n", "; "), "the node will not start until you give the "+
 			"changed operation a new version, or undo the change")
 	}
-	return ok("versions", "no registered contract was changed")
+	return ok("versions", "no registered operation version has been modified")
 }
 
 // unresponsiveDiagnosis returns the diagnosis for a node that is running but does not reply.
@@ -219,11 +219,11 @@ func checkClock(ledger events.Instant, now time.Time) Diagnosis {
 func checkTrust(s *wire.Status) Diagnosis {
 	switch {
 	case s.Newer:
-		d := fault("ledger", "read only: "+s.Reason, "no data is lost, but nothing is written or sent; "+clierr.StartNewer)
+		d := fault("ledger", "read only: "+s.Reason, "no data has been lost, but the node will not write or send anything; "+clierr.StartNewer)
 		d.Unavailable = true
 		return d
 	case !s.Trusted:
-		next := "nothing is written or sent; locate the damage with effectd verify; then restore the store from a replica, " +
+		next := "the node will not write or send anything; locate the damage with effectd verify; then restore the store from a replica, " +
 			"backup or export"
 		if strings.Contains(s.Reason, "confirm-place") {
 			next = "make sure that no other copy of this ledger is in use, then run effectd ledger confirm-place"
@@ -236,9 +236,9 @@ func checkTrust(s *wire.Status) Diagnosis {
 		d.Unavailable = true
 		return d
 	case !s.Dispatching && len(s.Troubles) > 0:
-		return warning("ledger", "trusted, but not dispatching", "see the faults below")
+		return warning("ledger", "trusted, but not dispatching effects", "see the faults below")
 	case !s.Dispatching:
-		return warning("ledger", "trusted, but not dispatching", "check the node's log")
+		return warning("ledger", "trusted, but not dispatching effects", "check the node's log")
 	case len(s.Pauses) > 0:
 		return ok("ledger", "trusted, at position "+s.Position.String()+"; paused effects are not sent")
 	}
