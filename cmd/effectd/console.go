@@ -21,11 +21,11 @@ import (
 // consoleCmd prints a single-use sign-in link for the web console.
 type consoleCmd struct {
 	data
-	As     string `group:"where" placeholder:"USER" help:"Sign in as this user: NAME or TENANT/NAME (default: the operator, or the name of the --nkey file)."`
-	URL    string `group:"where" name:"url" placeholder:"URL" help:"Sign in to the console at this address instead of the local node. Requires --nkey."`
+	As     string `group:"where" placeholder:"USER" help:"User to sign in as, in the form NAME or TENANT/NAME (default: the operator, or the user that the --nkey file is named after)."`
+	URL    string `group:"where" name:"url" placeholder:"URL" help:"Sign in to the console at this address instead of the local node's console. Requires --nkey."`
 	NKey   string `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the user's nkey seed."`
-	Creds  string `group:"where" name:"creds" placeholder:"FILE" type:"existingfile" help:"Credentials file with the user's seed, instead of --nkey."`
-	TLSCA  string `group:"where" name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the console's certificate (default: the running node's certificate, or the system roots)."`
+	Creds  string `group:"where" name:"creds" placeholder:"FILE" type:"existingfile" help:"Credentials file that contains the user's seed. Use it instead of --nkey."`
+	TLSCA  string `group:"where" name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with the CA certificates used to verify the console's certificate (default: the running node's certificate, or the system's root certificates)."`
 	NoOpen bool   `help:"Print the link without opening a browser."`
 }
 

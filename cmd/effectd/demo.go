@@ -12,8 +12,8 @@ import (
 // demoCmd runs the narrated demonstration that package demo implements.
 type demoCmd struct {
 	Console bool `xor:"story" help:"Run a ledger with sample data and open its web console. Press Ctrl-C to stop."`
-	Agent   bool `xor:"story" help:"Show what an agent can and cannot do over the Model Context Protocol."`
-	Keep    bool `help:"Keep the data directory and print its path."`
+	Agent   bool `xor:"story" help:"Show what an agent can and cannot do through the Model Context Protocol (MCP)."`
+	Keep    bool `help:"Keep the data directory after the demo ends, and print its path."`
 }
 
 // Run implements the command.
@@ -38,12 +38,12 @@ func (c *demoCmd) announce(e *env, l demo.Links) {
 	if isTerminal(e.in) {
 		e.openBrowser(l.URL)
 	}
-	e.printf("A sample shop is running, with fake services on this machine. Its bank has just had an outage, and")
-	e.printf("some invoices await approval. Sign in as the operator, within a minute:\n\n  %s\n", l.URL)
+	e.printf("A sample shop is running on this machine with fake services. The shop's bank has just had an outage,")
+	e.printf("and some invoices are waiting for approval. To sign in as the operator, open this link within a minute:\n\n  %s\n", l.URL)
 	e.printf("To approve invoices, register a passkey as the approver:\n\n  %s\n", l.InvitationURL)
-	e.printf("For another sign-in link: effectd console --data %s [--as auditor]", display.ShellWord(l.Data))
+	e.printf("To get another sign-in link, run: effectd console --data %s [--as auditor]", display.ShellWord(l.Data))
 	if c.Keep {
-		e.printf("Press Ctrl-C to stop. The ledger is kept.")
+		e.printf("Press Ctrl-C to stop the demo. The ledger will not be deleted.")
 	} else {
 		e.printf("Press Ctrl-C to stop the demo and delete the ledger.")
 	}

@@ -14,23 +14,23 @@ import (
 // directory's projection and the log.
 type diffCmd struct {
 	source
-	From string `arg:"" optional:"" help:"Start point: a log position (SEQ.N), a time (TIME), or a duration before now (1h)."`
-	To   string `arg:"" optional:"" help:"End point (default: the end of the log)."`
+	From string `arg:"" optional:"" help:"Point to compare from: a log position (SEQ.N), a time (TIME), or a duration such as 1h, which means one hour ago."`
+	To   string `arg:"" optional:"" help:"Point to compare to (default: the end of the log)."`
 	scopeFlags
-	Projection bool `help:"Compare the data directory's projection with one rebuilt from the log, instead of comparing two points."`
+	Projection bool `help:"Instead of comparing two points in the log, compare the data directory's projection with a projection rebuilt from the log."`
 }
 
 // Validate checks that either a starting point or --projection is given. It is called by kong.
 func (c *diffCmd) Validate() error {
 	if c.Projection == (c.From != "") {
-		return clierr.Usage("specify either a start point or --projection", "")
+		return clierr.Usage("specify either a point in the log to compare from or --projection, but not both", "")
 	}
 	return nil
 }
 
 // scopeFlags select the part of the ledger to show.
 type scopeFlags struct {
-	Effect string `placeholder:"ID" help:"Show only this effect, its run and the tasks that pay for it."`
+	Effect string `placeholder:"ID" help:"Show only this effect, its run, and the tasks whose budgets it is charged to."`
 	Task   string `short:"t" placeholder:"ID" help:"Show only this task, its subtasks and their effects."`
 	Tenant string `placeholder:"NAME" help:"Show only this tenant."`
 }
@@ -88,7 +88,7 @@ func printDifference(p *page, d *wire.Difference) {
 		p.field("operation", describeChange(c, func(o *wire.Operation) string { return operationNames([]wire.Operation{*o}) }))
 	}
 	for _, c := range d.Pauses {
-		p.field("pause", describeChange(c, func(x *wire.Pause) string { return x.Describe() + " of " + string(x.Tenant) + ": " + x.Reason }))
+		p.field("pause", describeChange(c, func(x *wire.Pause) string { return x.Describe() + " (tenant " + string(x.Tenant) + "): " + x.Reason }))
 	}
 	ended := describeEndedRuns(d.Runs)
 	for _, run := range ended {
@@ -103,7 +103,7 @@ func printDifference(p *page, d *wire.Difference) {
 		p.row(effectChangeRow(c)...)
 	}
 	if more := len(d.Effects) - maxRows; more > 0 {
-		p.line(number(int64(more)) + " older effects are not shown; use --json to see all")
+		p.line(number(int64(more)) + " older effects are not shown; use --json to see all of them")
 	}
 	if d.Policy == nil && len(d.Users)+len(d.Operations)+len(d.Tasks)+len(d.Effects)+len(d.Pauses)+len(ended) == 0 {
 		p.line("Nothing changed.")

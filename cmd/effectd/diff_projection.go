@@ -46,7 +46,7 @@ func (c *diffCmd) diffProjection(e *env) error {
 func printProjectionDiff(p *page, d *projectionDiff) {
 	upTo := " up to entry " + number(int64(d.Seq))
 	if d.Seq == 0 {
-		p.line("The projection is still empty. A running node stores new entries within a minute or two.")
+		p.line("The projection is still empty. If the node is running, it adds new entries to the projection within a minute or two.")
 		return
 	}
 	if d.Equal {
@@ -58,7 +58,7 @@ func printProjectionDiff(p *page, d *projectionDiff) {
 		p.row(row.Table, row.ID, row.How)
 	}
 	p.line("")
-	p.line(p.hint(count(d.Count, "row differs", "rows differ") + " from a fresh projection" + upTo + ". To find the first bad entry: effectd doctor --bisect. To rebuild the projection: effectd rebuild"))
+	p.line(p.hint(count(d.Count, "row differs", "rows differ") + " from a fresh projection of the log" + upTo + ". To find the first entry that causes a difference, run effectd doctor --bisect. To rebuild the projection, run: effectd rebuild"))
 }
 
 // log adapts the source to [projector.Entries].

@@ -10,11 +10,11 @@ import (
 // doctorCmd runs the checks in package doctor and prints the results.
 type doctorCmd struct {
 	data
-	Config string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
+	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
-	Bisect bool   `help:"Instead of the usual checks, find the first entry at which the projection diverges from a replay of the log, or from another data directory's projection."`
+	Bisect bool   `help:"Skip the usual checks, and find the first entry at which the projection differs from a replay of the log. If another data directory is given, compare with that directory's projection instead."`
 	NATS   string `name:"nats" placeholder:"URL" help:"External NATS servers to check (default: the servers that the running node uses)."`
-	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for those servers (default: keys/ledger.nk in the data directory)."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats servers (default: keys/ledger.nk in the data directory)."`
 	natsFlags
 	Monitors []string `name:"nats-monitor" placeholder:"URL" help:"Monitoring URLs of the external NATS servers, such as http://nats-1:8222. Used to check that the servers sync every write."`
 	Replicas bool     `help:"Read the whole log from every server in the cluster, even if the log is large, and fail if a server cannot be read."`
@@ -24,7 +24,7 @@ type doctorCmd struct {
 // Validate checks that a directory argument is given only with --bisect. It is called by kong.
 func (c *doctorCmd) Validate() error {
 	if c.Other != "" && !c.Bisect {
-		return clierr.Usage("a directory argument requires --bisect; to check a data directory, use --data DIR", "")
+		return clierr.Usage("a directory argument requires --bisect; to choose the data directory to check, use --data DIR", "")
 	}
 	return nil
 }

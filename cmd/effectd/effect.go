@@ -52,7 +52,7 @@ func printEffect(p *page, x *wire.Effect, now time.Time) {
 		p.field("as of", "position "+x.Position.String())
 	}
 	if x.Repeat {
-		p.field("repeat", "yes: this request created nothing new")
+		p.field("repeat", "yes; this request repeated an earlier one and created nothing new")
 	}
 }
 
@@ -78,7 +78,7 @@ func describeHold(by wire.HeldBy, until events.Instant, detail string, now time.
 		text += " (" + detail + ")"
 	}
 	if by != "" && !until.IsZero() {
-		text += ", next try in " + duration(max(0, until.Time().Sub(now)))
+		text += ", next attempt in " + duration(max(0, until.Time().Sub(now)))
 	}
 	return text
 }
@@ -110,7 +110,7 @@ func printPreview(p *page, shown events.Raw, read *events.Previewed, now time.Ti
 
 func describePreview(shown events.Raw, read *events.Previewed) string {
 	if read != nil && read.Failed != "" {
-		return "none: " + read.Failed
+		return "unavailable: " + read.Failed
 	}
 	return display.Fields(shown)
 }
@@ -119,7 +119,7 @@ func describePreview(shown events.Raw, read *events.Previewed) string {
 func printCost(p *page, x *wire.Effect) {
 	switch {
 	case x.State == wire.StateSettled && x.CostInvalid:
-		p.field("cost", formatAmounts(x.Cost)+" (the maximum, because the service reported no valid cost)")
+		p.field("cost", formatAmounts(x.Cost)+" (the maximum was charged because the service did not report a valid cost)")
 	case x.State == wire.StateSettled:
 		p.field("cost", formatAmounts(x.Cost))
 	case len(x.Reservation) > 0:
@@ -178,7 +178,7 @@ func printProblems(p *page, x *wire.Effect, now time.Time) {
 	for _, a := range x.Attempts {
 		result := string(a.Result)
 		if result == "" {
-			result = "running, until " + formatTime(a.Deadline, now)
+			result = "running, with a deadline of " + formatTime(a.Deadline, now)
 		}
 		p.field("attempt", string(a.Method)+": "+describeAttempt(&a, result))
 	}

@@ -14,9 +14,9 @@ import (
 // An effectRef identifies one effect by ID, idempotency key, intent digest, or the combination of
 // run ID and causal ID.
 type effectRef struct {
-	Effect   string `arg:"" optional:"" help:"Effect ID, idempotency key (as effectd or the service displays it), or intent_sha256."`
+	Effect   string `arg:"" optional:"" help:"The effect's ID, its idempotency key (as shown by effectd or by the service), or its intent_sha256 digest."`
 	RunID    string `name:"run-id" placeholder:"ID" help:"ID of the run that the effect belongs to. Use with --step instead of an effect ID."`
-	CausalID string `name:"causal-id" aliases:"step" placeholder:"ID" help:"Step of the effect (alias: --step). Use with --run-id instead of an effect ID."`
+	CausalID string `name:"causal-id" aliases:"step" placeholder:"ID" help:"Name of the effect's step within its run (alias: --step). Use with --run-id instead of an effect ID."`
 }
 
 // Validate checks that the effect is identified in exactly one way. kong calls it.
@@ -27,7 +27,7 @@ func validateEffectRef(effect, run, causal string) error {
 	case effect == "" && (run == "" || causal == ""):
 		return clierr.Usage("specify an effect ID, or both --run-id and --step", "")
 	case effect != "" && (run != "" || causal != ""):
-		return clierr.Usage("specify either an effect ID or --run-id and --step, not both", "")
+		return clierr.Usage("an effect ID cannot be combined with --run-id or --step", "")
 	}
 	return nil
 }

@@ -35,9 +35,9 @@ func (x exit) Error() string { return fmt.Sprintf("exit code %d", int(x)) }
 // exitDescriptions documents each exit code for the manual page.
 var exitDescriptions = [...]string{
 	exitDone:        "done",
-	exitRefused:     "refused or failed; the message gives the reason",
+	exitRefused:     "the command was refused or failed; the error message gives the reason",
 	exitUsage:       "invalid command line",
-	exitUnknown:     "the outcome is unknown; retry the same command with the same ids",
+	exitUnknown:     "the outcome is unknown; retry the same command with the same IDs",
 	exitUnreachable: "the ledger is unreachable or not trusted; run effectd doctor",
 }
 
@@ -94,7 +94,7 @@ const codeUsage wire.Code = "usage"
 const codeFailed wire.Code = "failed"
 
 // errOutcomeUnknown is returned when a mutating request got no reply, so its outcome is unknown.
-var errOutcomeUnknown = errors.New("no reply was received, so the request may have taken effect")
+var errOutcomeUnknown = errors.New("no reply was received, but the request may have taken effect")
 
 func exitForRefusal(refusal *wire.Error) exit {
 	switch refusal.Code {
@@ -139,70 +139,76 @@ func (e *env) printError(refusal *wire.Error, isLocal bool, next string) {
 
 // adviceByCode maps each error code to its default next step.
 var adviceByCode = map[wire.Code]string{
-	wire.InvalidRequest:          "check the arguments: effectd COMMAND --help",
-	wire.InvalidPayload:          "fix the JSON; in a shell, put it in single quotes or pass it as @FILE",
-	wire.InputSchemaViolation:    "fix the payload to match the input schema in the operation file",
-	wire.PreconditionRequired:    "read the current state of the resource, and pass it with --precondition JSON",
-	wire.PreconditionUnsupported: "retry without --precondition; to see which operations support preconditions: effectd operation list",
-	wire.ApprovalInvalid:         "sign the ledger's statement unchanged: effectd pending, then effectd approve EFFECT",
-	wire.PolicyDenied:            "review the policy: effectd policy show; to test a change: effectd policy test",
-	wire.EffectContextMismatch:   "use the same user, run, step, service, session, process and host as when the effect was prepared",
-	wire.Forbidden:               "use --as NAME with a user whose role allows this command; to list users: effectd user list",
-	wire.SelfApproval:            "ask another approver to decide",
-	wire.UnknownEffect:           "list the effects that you are allowed to see: effectd list",
-	wire.UnknownTask:             "an operator must open the task with you as a holder: effectd task open TASK --holder TENANT/NAME",
-	wire.UnknownOperation:        "list the operations: effectd operation list; to load a new file in operations/: effectd policy apply",
-	wire.UnknownRun:              "a run is created by its first effect, and belongs to that effect's producer; select the producer with --as NAME",
-	wire.BindingMismatch: "this step was already used for a different request: effectd get --run-id RUN --step " +
+	wire.InvalidRequest: "check the arguments: effectd COMMAND --help",
+	wire.InvalidPayload: "check that the payload is valid JSON; in a shell, enclose it in single quotes, or pass it " +
+		"in a file as @FILE",
+	wire.InputSchemaViolation: "fix the payload to match the input schema in the operation file",
+	wire.PreconditionRequired: "read the current state of the resource, and pass it with --precondition JSON",
+	wire.PreconditionUnsupported: "retry without --precondition; to see which operations support preconditions, run: effectd " +
+		"operation list",
+	wire.ApprovalInvalid: "the approval must sign the exact statement that the ledger provides; run effectd pending, " +
+		"then effectd approve EFFECT",
+	wire.PolicyDenied:          "review the policy with effectd policy show; to test a change to the policy, run: effectd policy test",
+	wire.EffectContextMismatch: "use the same user, run, step, service, session, process and host that were used to prepare the effect",
+	wire.Forbidden: "use --as NAME to select a user whose role allows this command; to list the users, run: " +
+		"effectd user list",
+	wire.SelfApproval:  "ask another approver to approve or deny the effect",
+	wire.UnknownEffect: "list the effects that you are allowed to see: effectd list",
+	wire.UnknownTask: "ask an operator to open the task and make you one of its holders: effectd task open TASK " +
+		"--holder TENANT/NAME",
+	wire.UnknownOperation: "list the operations with effectd operation list; to load a file that was added to " +
+		"operations/, run: effectd policy apply",
+	wire.UnknownRun: "a run exists only after its first effect, and belongs to the producer that requested that " +
+		"effect; use --as NAME to select that producer",
+	wire.BindingMismatch: "this step was already used for a different request, which you can see with effectd get --run-id RUN --step " +
 		"ID; to repeat the step, submit the original request unchanged",
-	wire.PermitRequired:    "an approver must approve the effect: effectd pending, then effectd approve EFFECT",
+	wire.PermitRequired:    "the effect needs approval first; an approver can run effectd pending, then effectd approve EFFECT",
 	wire.TooLate:           "wait for the effect's outcome: effectd get EFFECT --wait terminal",
 	wire.IllegalTransition: "check the effect's current state: effectd history EFFECT",
 	wire.RunUnresolved:     "find the effects that are not settled: effectd list",
-	wire.RunFinished:       "first check the outcomes of the run's effects: effectd run get RUN; use another run only for new work",
-	wire.OutcomeMismatch: "check the outcomes of the run's effects: effectd run get RUN; then finish the run with a " +
-		"matching outcome",
-	wire.TaskExists: "inspect the existing task: effectd task get TASK; to repeat the original request, use the " +
-		"same arguments",
+	wire.RunFinished:       "use another run only for new work, and first check the outcomes of this run's effects: effectd run get RUN",
+	wire.OutcomeMismatch:   "finish the run with an outcome that matches the outcomes of its effects; to see them, run: " + "effectd run get RUN",
+	wire.TaskExists:        "if you meant to repeat the original request, use the same arguments; to inspect the existing task, run: " + "effectd task get TASK",
 	wire.DuplicateEffect:   "the action was already requested; check the outcome of the earlier effect: effectd list",
 	wire.AttemptInProgress: "wait for the current attempt to finish: effectd get EFFECT",
-	wire.Expired: "first check whether the effect was already submitted: effectd list; if the task has " +
-		"expired, an operator can open another one for new work",
-	wire.TaskClosed: "first check the outcomes of the task's effects: effectd list; an operator can open " +
-		"another task for new work",
+	wire.Expired: "first check whether the effect was already submitted by running effectd list; if the task has " +
+		"expired, an operator can open another task for new work",
+	wire.TaskClosed: "first check the outcomes of the task's effects with effectd list; for new work, an operator can open " +
+		"another task",
 	wire.Revoked:          "the effect was never sent; if you still need it, submit it with a new --step",
-	wire.RunCancelled:     "first check the outcomes of the run's effects: effectd run get RUN; use another run only for new work",
+	wire.RunCancelled:     "use another run only for new work, and first check the outcomes of this run's effects: effectd run get RUN",
 	wire.OperationRetired: "list the available operations: effectd operation list",
 	wire.RecordTooLarge:   "reduce the payload's size, for example by referring to a file instead of including its content",
-	wire.BudgetExceeded: "check the remaining budget: effectd task get TASK; an operator can raise the budget: effectd task " +
+	wire.BudgetExceeded: "check the remaining budget with effectd task get TASK; an operator can raise the budget: effectd task " +
 		"amend TASK --budget UNIT=N",
-	wire.LimitExceeded: "see when the limit resets: effectd task get TASK; an operator can raise the limit: effectd task " +
+	wire.LimitExceeded: "to see when the limit resets, run effectd task get TASK; an operator can raise the limit: effectd task " +
 		"amend TASK --limit UNIT=N/WINDOW",
-	wire.RevisionMismatch: "review the task's current terms: effectd task get TASK; then repeat the command",
+	wire.RevisionMismatch: "review the task's current terms with effectd task get TASK, then run this command again",
 	wire.ExposureExceeded: "resolve the task's outstanding effects first: effectd list --state unknown",
 	wire.CostUnbounded: "the operation's cost expression does not evaluate to a valid amount for this payload; fix the " +
 		"expression or the payload",
-	wire.CapacityExhausted: "check which limit was reached: effectd ledger status, effectd ledger usage",
-	wire.QuotaExceeded:     "wait for some of this user's open effects to finish: effectd list",
-	wire.CommitUnknown:     "retry the same command with the same --run-id and --step; this never repeats the effect",
-	wire.LedgerUnavailable: "check that the node is running: effectd doctor; to start it: effectd serve",
-	wire.LedgerUntrusted: "nothing is written or sent until the ledger is trusted again; for the cause and the fix: " +
-		"effectd doctor",
-	wire.ClockUntrusted: "check the system clock, then run effectd ledger confirm-clock",
-	wire.Paused:         "retry the same command after an operator has run effectd resume; list the pauses: effectd ledger status",
-	wire.NotDispatching: "check the cause: effectd ledger status",
+	wire.CapacityExhausted: "to find out which limit was reached, run effectd ledger status and effectd ledger usage",
+	wire.QuotaExceeded:     "wait for some of this user's open effects to finish; to list them, run: effectd list",
+	wire.CommitUnknown:     "retry the same command with the same --run-id and --step; retrying never causes the effect to happen twice",
+	wire.LedgerUnavailable: "run effectd doctor to check whether the node is running; to start the node, run: effectd serve",
+	wire.LedgerUntrusted:   "nothing is written or sent until the ledger is trusted again; to find the cause and how to fix it, run: " + "effectd doctor",
+	wire.ClockUntrusted:    "check the system clock, then run effectd ledger confirm-clock",
+	wire.Paused: "retry the same command after an operator has run effectd resume; to see what is paused, run: " +
+		"effectd ledger status",
+	wire.NotDispatching: "to find out why effects are not being sent, run: effectd ledger status",
 	wire.NoResponse: "a response is stored only if the effect did not succeed or the operation sets \"return_response\", and " +
-		"is deleted after the \"response_keep\" period; see the recorded evidence: effectd get EFFECT",
+		"stored responses are deleted after the \"response_keep\" period; to see the recorded evidence, run: effectd get EFFECT",
 	wire.WaitTimeout: "the effect is still in progress; to keep waiting: effectd get EFFECT --wait terminal",
 
-	wire.Unauthenticated:  "use a valid token; the ledger's owner creates one with effectd user token NAME",
-	wire.TokenInvalidated: "retry the same command with a valid token; this never repeats the effect",
+	wire.Unauthenticated:  "use a valid token; the ledger's owner can create one with effectd user token NAME",
+	wire.TokenInvalidated: "retry the same command with a valid token; retrying never causes the effect to happen twice",
 	wire.UnknownVerb:      "check the URL, and upgrade the node if it is older than this program",
-	wire.MethodNotAllowed: "check that no proxy changes the request's method",
+	wire.MethodNotAllowed: "check whether a proxy is changing the request's HTTP method",
 	wire.RequestTimeout:   "check the network connection, then retry the same command",
 
-	wire.IdempotencyWindowExpired:  "check the service's records, then record the proven outcome: effectd settle EFFECT",
-	wire.ReconciliationUnsupported: "record the proven outcome: effectd settle EFFECT; or accept the risk: effectd acknowledge EFFECT",
+	wire.IdempotencyWindowExpired: "check the service's records, then record the proven outcome: effectd settle EFFECT",
+	wire.ReconciliationUnsupported: "record the proven outcome with effectd settle EFFECT, or accept the risk with effectd " +
+		"acknowledge EFFECT",
 }
 
 // authorityEndedCodes is the set of error codes indicating that an effect's authority is no longer
@@ -245,7 +251,7 @@ func adviceForLimit(l *wire.LimitStatus) string {
 		flag = "--approve-above "
 	}
 	_, window, _ := strings.Cut(l.TaskLimit.String(), "/")
-	return "repeat the command later with the same ids, and add --retry if the effect has expired by then; an operator can raise " +
+	return "repeat the command later with the same IDs, adding --retry if the effect has expired by then; alternatively, an operator can raise " +
 		"the limit: effectd task amend " + shellWord(string(l.TaskID)) + " " + flag + string(l.Unit) + "=N/" + window
 }
 
@@ -268,21 +274,22 @@ func adviceFor(err error, refusal *wire.Error) string {
 		return next
 	}
 	if errors.Is(err, home.ErrLocked) {
-		return "stop that process first; if the process is a node, check its status with effectd ledger status"
+		return "first stop the process that holds the lock; if it is a node, you can check its status with effectd ledger status"
 	}
 	var untrusted *tls.CertificateVerificationError
 	if errors.As(err, &untrusted) {
 		return "pass the server's CA certificate with --tls-ca FILE, and use a host name that the certificate covers"
 	}
 	if strings.Contains(refusal.Message, "remote error: tls: ") && strings.Contains(refusal.Message, "certificate") {
-		return "the server requires a trusted client certificate: --tls-cert FILE --tls-key FILE"
+		return "the server requires a trusted client certificate; pass one with --tls-cert FILE --tls-key FILE"
 	}
 	if errors.Is(err, natsconn.ErrNoJWT) {
-		return "run the script printed by effectd nats-config --nsc, which writes the credentials files, and then push both " +
+		return "create the credentials files by running the script that effectd nats-config --nsc prints, then push both " +
 			"accounts with nsc push"
 	}
 	if errors.Is(err, client.ErrDenied) {
-		return "the NATS server rejected this user; run effectd doctor; with --nkey, --as TENANT/NAME must match the key's user"
+		return "the NATS server rejected this user; if you use --nkey, check that --as TENANT/NAME matches the key's user; " +
+			"to diagnose the problem, run effectd doctor"
 	}
 	if eventlog.SaysNewer(refusal.Message) {
 		return clierr.StartNewer

@@ -19,11 +19,11 @@ import (
 // exportCmd writes the log as JSON Lines. Each line contains the exact stored bytes of one entry.
 type exportCmd struct {
 	source
-	Out    string `short:"o" placeholder:"FILE" type:"path" help:"Write to this file, compressed if its name ends in .gz or .zst. New entries are appended to an existing export (default: standard output)."`
-	From   string `placeholder:"SEQ|TIME|1h" help:"Start at this entry, at this time, or this long ago."`
-	Until  string `placeholder:"SEQ|TIME|1h" help:"Stop at this entry, at this time, or this long ago."`
+	Out    string `short:"o" placeholder:"FILE" type:"path" help:"File to write to (default: standard output). The output is compressed if the name ends in .gz or .zst. If the file already contains an export, new entries are appended to it."`
+	From   string `placeholder:"SEQ|TIME|1h" help:"Where to start: an entry number, a time, or a duration such as 1h, which means one hour ago."`
+	Until  string `placeholder:"SEQ|TIME|1h" help:"Where to stop: an entry number, a time, or a duration such as 1h, which means one hour ago."`
 	Tenant string `placeholder:"NAME" help:"Export only entries that contain an event for this tenant. Entries are always written in full."`
-	Effect string `placeholder:"ID" help:"Instead of the log, export this effect's passport: its events, with proof that they are in the log."`
+	Effect string `placeholder:"ID" help:"Export this effect's passport instead of the log. A passport contains the effect's events and proof that they are in the log."`
 
 	from, until replay.Point
 }
@@ -79,7 +79,7 @@ func (c *exportCmd) Run(e *env) error {
 	e.show(done, func(p *page) {
 		switch {
 		case done.Entries > 0:
-			p.line(fmt.Sprintf("%s written to %s: %d to %d.", count(done.Entries, "entry", "entries"), c.Out, done.First, done.Last))
+			p.line(fmt.Sprintf("%s written to %s (sequence numbers %d to %d).", count(done.Entries, "entry", "entries"), c.Out, done.First, done.Last))
 		case from > 0:
 			p.line(c.Out + " is already up to date.")
 		default:
@@ -112,7 +112,7 @@ func (c *exportCmd) resumePoint(e *env, entries *logsource.Entries, file *archiv
 		err = entries.At(e.ctx, last.Seq, func(s events.Stored) { same = s })
 	}
 	if err == nil && same.Seq == 0 && entries.File != nil {
-		err = clierr.Hint(&eventlog.Distrust{Seq: last.Seq, Reason: c.Out + " ends with this entry, but the source ends earlier"}, "export from a newer copy of the log, or "+
+		err = clierr.Hint(&eventlog.Distrust{Seq: last.Seq, Reason: c.Out + " ends with this entry, but the log being exported ends earlier"}, "export from a newer copy of the log, or "+
 			"specify another file")
 	}
 	if err == nil && same.SHA256 != last.SHA256 {

@@ -120,7 +120,7 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	// If the user specified the directory, the path is probably mistyped, and creating a new ledger
 	// there would hide the mistake.
 	if next == clierr.SpecifyDirectory && !e.hasDataFlag() {
-		next += "; to create a new ledger: effectd init"
+		next += "; to create a new ledger, run: effectd init"
 	}
 	e.printError(detailed, !errors.As(err, new(*wire.Error)), n.expand(next))
 }

@@ -30,7 +30,7 @@ func admissionHint(x *wire.Effect) string {
 		return ""
 	}
 	unit, message, _ := strings.Cut(x.AdmitError.Message, ": ")
-	remedy := "remove the cause"
+	remedy := "fix the cause of the refusal"
 	if task := overBudgetTask(message); task != "" {
 		remedy = "an operator can raise the budget: effectd task amend " + shellWord(task) + " --budget " + unit + "=N"
 	} else if m := shortLimitPattern.FindStringSubmatch(message); m != nil {
@@ -40,6 +40,5 @@ func admissionHint(x *wire.Effect) string {
 		}
 		remedy = "an operator can raise the limit: effectd task amend " + shellWord(m[3]) + flag + unit + "=N/" + m[2]
 	}
-	return "the effect is not sent automatically; " + remedy + "; then the producer repeats the request with --run-id " +
-		shellWord(string(x.RunID)) + " --step " + shellWord(stepOf(x)) + ", and adds --retry if the effect has expired by then"
+	return "the effect will not be sent automatically; " + remedy + "; after that, the producer must repeat the request with --run-id " + shellWord(string(x.RunID)) + " --step " + shellWord(stepOf(x)) + ", adding --retry if the effect has expired by then"
 }

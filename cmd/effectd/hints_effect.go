@@ -70,10 +70,10 @@ func (e *env) adviseUnknowns(effects ...wire.Effect) {
 	if e.json {
 		return
 	}
-	text := "unknown effects may have happened, so do not submit them as new requests; an operator can query the services: " +
-		"effectd reconcile --all"
+	text := "effects in the unknown state may have happened, so do not submit them as new requests; an operator can query the services: " + "effectd reconcile --all"
 	if e.recoveryOptionsFor(effects...).resubmit {
-		text += "; or resend with the same key, if the contract allows it: effectd reconcile --all --method resubmit_same_key"
+		text += "; or resend the requests with the same keys, if their contracts allow it: effectd reconcile --all --method " +
+			"resubmit_same_key"
 	}
 	e.note("  → %s", text)
 }
@@ -83,7 +83,7 @@ func (e *env) adviseUnknowns(effects ...wire.Effect) {
 func attemptHint(x *wire.Effect) string {
 	switch {
 	case x.LatestAttempt != "":
-		return "this step has a later attempt: effectd get " + shellWord(string(x.LatestAttempt))
+		return "this step has a later attempt; to see it, run: effectd get " + shellWord(string(x.LatestAttempt))
 	case !x.Retryable:
 		return ""
 	}
@@ -121,7 +121,8 @@ func hintAfterAuthorityEnded(x *wire.Effect) string {
 	case duplicateHint(x) != "":
 		return duplicateHint(x)
 	case isContradicted(x):
-		return "this step may have taken effect after all, so do not submit it again; see the evidence: effectd get --run-id RUN --step ID"
+		return "this step may have taken effect after all, so do not submit it again; to see the evidence, run: effectd get " +
+			"--run-id RUN --step ID"
 	case x.State == wire.StateRefused, x.Outcome == events.OutcomeNoEffect:
 		return "the effect was never sent; if you still need it, submit it with a new --step and a valid task, run and operation"
 	case x.State == wire.StateSettled:

@@ -14,11 +14,11 @@ import (
 type initCmd struct {
 	data
 	NATS string `name:"nats" placeholder:"URL" help:"Create the log on this NATS server instead of the embedded one."`
-	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"With --nats: file with the ledger's nkey seed (default: keys/ledger.nk in the data directory, generated if missing)."`
+	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server (default: keys/ledger.nk in the data directory, which is generated if missing)."`
 	natsFlags
 
 	Profile string      `enum:"service,local" default:"service" help:"Capacity profile: \"service\" is limited only by log size and disk space; \"local\" is limited to 10,000 effects and 64 MiB (default: ${default})."`
-	Example exampleName `placeholder:"NAME" help:"Add an example operation: note (default), which publishes notes as files, or stripe-payment, stripe-refund, paypal-payout, twilio-sms, resend-email, github-merge, s3-put, s3-delete, kubernetes-delete, x402-settle, x402-payment, card-payment, refund, email, delete-object."`
+	Example exampleName `placeholder:"NAME" help:"Add an example operation. The default example, \"note\", publishes notes as files. The other examples are stripe-payment, stripe-refund, paypal-payout, twilio-sms, resend-email, github-merge, s3-put, s3-delete, kubernetes-delete, x402-settle, x402-payment, card-payment, refund, email and delete-object."`
 }
 
 // Validate checks that connection flags are given only with --nats. It is called by kong.
@@ -62,7 +62,7 @@ func (c *initCmd) Run(e *env) error {
 			return
 		}
 		if c.Example != noteExample {
-			p.line("Check the URLs and account details in the operation, and write the credentials to " + strings.Join(c.Example.secrets(created.Data), " and ") + ", readable only by you (chmod 600); see docs/reference/contracts.md.")
+			p.line("Check the URLs and account details in the operation file. Then write the credentials to " + strings.Join(c.Example.secrets(created.Data), " and ") + ", and make sure that only you can read them (chmod 600). For details, see docs/reference/contracts.md.")
 		}
 		p.line("Start the node: " + serve)
 	})
@@ -83,17 +83,17 @@ func (c *initCmd) withSetupHint(err error) error {
 	replicas := fmt.Sprintf("replicas: 1 in %s/effectd.yaml", c.Data)
 	switch {
 	case c.Creds != "" && (errors.Is(err, embedded.ErrServer) || errors.Is(err, eventlog.ErrUnavailable)):
-		return clierr.Hint(err, `run the output of effectd nats-config --nsc, push both accounts to the server with nsc push, then retry:
+		return clierr.Hint(err, `run the script that effectd nats-config --nsc prints, push both accounts to the server with nsc push, then retry:
       %s`, retry)
 	case errors.Is(err, embedded.ErrServer), errors.Is(err, eventlog.ErrUnavailable):
 		return clierr.Hint(err, `the keys were generated and will be reused; configure the server with them, then retry:
       effectd nats-config --data %s%s --store STREAMS-DIR > effectd.conf
       nats-server -c effectd.conf
       %s
-    a single server can store only one copy of the log, so for a single server first set %s
-    for an existing configuration or operator mode, see --accounts-only and --nsc in effectd nats-config --help`, shellWord(c.Data), key, retry, replicas)
+    if you run a single server, it can store only one copy of the log, so first set %s
+    if the server already has a configuration or runs in operator mode, see --accounts-only and --nsc in effectd nats-config --help`, shellWord(c.Data), key, retry, replicas)
 	case errors.Is(err, embedded.ErrReplicas):
-		return clierr.Hint(err, `use a cluster with at least that many servers, or set %s if one copy is enough; then retry:
+		return clierr.Hint(err, `use a cluster with at least one server per replica, or set %s if one copy of the log is enough; then retry:
       %s`, replicas, retry)
 	case errors.Is(err, embedded.ErrAccountLimits):
 		return clierr.Hint(err, `%s; then retry:
@@ -102,8 +102,8 @@ func (c *initCmd) withSetupHint(err error) error {
 		return clierr.Hint(err, `then reload the servers and retry:
       %s`, retry)
 	case errors.Is(err, eventlog.ErrExists):
-		return clierr.Hint(err, "this NATS account is or was used by another ledger; use a dedicated account or server; "+
-			"nothing was changed")
+		return clierr.Hint(err, "nothing was changed, because another ledger uses or has used this NATS account; "+
+			"use a dedicated account or server")
 	}
 	return err
 }

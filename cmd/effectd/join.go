@@ -12,9 +12,9 @@ import (
 type joinCmd struct {
 	data
 	NATS string `name:"nats" required:"" placeholder:"URL" help:"NATS server that stores the log."`
-	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
+	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server."`
 	natsFlags
-	Archive string `placeholder:"DIR" type:"existingdir" help:"Archive directory on this machine. The path is saved in effectd.yaml (default: read from the directory recorded in the log)."`
+	Archive string `placeholder:"DIR" type:"existingdir" help:"Path of the archive directory on this machine, which is saved in effectd.yaml (default: the directory recorded in the log)."`
 }
 
 // Run implements the command.
@@ -27,7 +27,7 @@ func (c *joinCmd) Run(e *env) error {
 	joined, err := embedded.Join(e.ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, NATS: c.settings(), Archive: c.Archive, Progress: bars.step})
 	bars.close()
 	if errors.Is(err, eventlog.ErrUntrusted) {
-		return clierr.Hint(err, "the log failed verification, so nothing was created here; for details, run this on an "+
+		return clierr.Hint(err, "the log failed verification, so nothing was created on this machine; for details, run this command on an "+
 			"existing node: effectd verify")
 	}
 	if err != nil {

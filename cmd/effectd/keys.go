@@ -52,7 +52,7 @@ func (c *keysShowCmd) Run(e *env) error {
 		return clierr.Hint(err, "this node joined an existing ledger; run the command on the node where the ledger was "+
 			"created, or copy the key file from there")
 	case c.Ledger:
-		return clierr.Hint(err, "the key is generated when the node first starts: effectd serve")
+		return clierr.Hint(err, "the key is generated the first time that the node starts; to start the node, run: effectd serve")
 	}
 	if c.Ledger {
 		e.show(keys.Ledger, func(p *page) { p.line(keys.Ledger) })

@@ -19,8 +19,8 @@ import (
 type keysRotateCmd struct {
 	data
 	Key    string `arg:"" enum:"heads,payloads,ledger" help:"Key to rotate: ${enum}."`
-	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"For the ledger key: the seed file that the node uses, if it is outside the data directory."`
-	Finish bool   `help:"For the ledger key on an external NATS server: switch to the new key, once the server accepts it."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"Seed file that the node uses, if the file is outside the data directory. Applies only to the \"ledger\" key."`
+	Finish bool   `help:"Switch to the new key once the external NATS server has been configured to accept it. Applies only to the \"ledger\" key."`
 }
 
 // Run implements the command.
@@ -34,10 +34,10 @@ func (c *keysRotateCmd) Run(e *env) error {
 	switch events.LedgerKey(c.Key) {
 	case events.KeyOfHeads:
 		changed, err = h.RotateHeads()
-		next = "give the new public key to your auditors; witnesses switch automatically. Other nodes need a copy of " + h.HeadKeyFile()
+		next = "give the new public key to your auditors (witnesses switch to it automatically), and give any other nodes a copy of " + h.HeadKeyFile()
 	case events.KeyOfPayloads:
 		changed, err = h.RotatePayloads()
-		next = "back up " + h.PayloadKeyFile() + " together with the previous key. Copy the file to the other nodes and reload them"
+		next = "back up " + h.PayloadKeyFile() + " together with the previous key, then copy the new key file to the other nodes and reload those nodes"
 	case events.KeyOfLedger:
 		changed, next, err = c.rotateLedgerKey(e, h)
 	}
@@ -47,7 +47,7 @@ func (c *keysRotateCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	known, inUse := false, "after the node next starts"
+	known, inUse := false, "the next time the node starts"
 	if changed.Key == events.KeyOfHeads && h.Elsewhere() {
 		inUse = "once this node becomes the leader; until then the leader signs with the previous key"
 	}
@@ -109,14 +109,14 @@ func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.Ke
 		changed, err = h.FinishLedgerKey(file)
 		next = "restart the node"
 		if !isEmbedded {
-			next = fmt.Sprintf("copy %s to the other nodes and restart each node; when all are running, revoke the previous "+
-				"key by reloading the NATS servers with the output of effectd nats-config", file)
+			next = fmt.Sprintf("copy %s to the other nodes and restart each node; once all nodes are running again, revoke the previous "+
+				"key by reloading the NATS servers with the configuration printed by effectd nats-config", file)
 		}
 		return changed, next, err
 	}
 	changed = events.KeyChanged{Key: events.KeyOfLedger}
 	changed.Former, err = home.PublicKeyOf(file)
-	return changed, "reload the NATS servers with the output of effectd nats-config, so that they accept both keys; then run " +
+	return changed, "reload the NATS servers with the configuration printed by effectd nats-config, so that they accept both the old and the new key; then run " +
 		"effectd keys rotate ledger --finish", err
 }
 
@@ -136,8 +136,8 @@ func (c *keysRotateCmd) checkServerAccepts(e *env, h *home.Home, next string) er
 	}
 	err = embedded.LetsIn(e.ctx, embedded.Options{Data: c.Data, Config: node.Config, NATSURL: node.NATSURL, NKeyFile: next, NATS: node.Settings(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
-		return clierr.Hint(fmt.Errorf("connect with the new key: %w", err), "first reload the NATS servers with the output of "+
-			"effectd nats-config, so that they accept both keys")
+		return clierr.Hint(fmt.Errorf("connect with the new key: %w", err), "first reload the NATS servers with the configuration printed by "+
+			"effectd nats-config, so that they accept both the old and the new key")
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ import (
 // users, tasks and policy for review, because they may have changed since the copy was taken.
 type ledgerPlaceCmd struct {
 	target
-	Allow []string `placeholder:"OPERATION" help:"Accept new effects for this operation, even though its service may repeat effects that are missing from the log. Can be repeated."`
+	Allow []string `placeholder:"OPERATION" help:"Accept new effects for this operation, even though an effect that is missing from the log could then happen twice. You can repeat this flag."`
 	Show  bool     `help:"Show what would be confirmed, without confirming it."`
 }
 
@@ -125,16 +125,17 @@ func printConfirmedPlace(p *page, r *confirmedPlace, now time.Time) {
 		}
 	}
 	p.line("")
-	p.line("This is the state at the end of the log. If users, tasks or the policy changed after that, apply those changes again.")
+	p.line("This is the state at the end of the log. If you changed any users, tasks or policies after that point, apply " +
+		"those changes again.")
 	if r.Reason != "" {
 		p.line("Confirmation is required because " + r.Reason + ".")
 	}
 	if r.HistoryMissing {
-		p.line("The log has no record of effects after " + clockTime(r.Since) + ". Check the services for effects since then, and do not submit them again.")
-		p.line(count(r.Unknown, "effect was", "effects were") + " open and may have been sent. Open effects become unknown, and this ledger never sends them.")
-		p.line("Everything else in the missing entries is also lost: unique keys, limit usage, pauses, task amendments and " +
-			"token revocations. Repeat any pauses, amendments and revocations that you still need. Limits and unique " +
-			"keys may allow effects that they would otherwise refuse.")
+		p.line("The log has no record of effects after " + clockTime(r.Since) + ". Check each service for effects that happened after that time, and do not submit those effects again.")
+		p.line(count(r.Unknown, "effect was", "effects were") + " open and may have been sent. Confirmation marks open effects as unknown, and this ledger will never send them.")
+		p.line("Everything else that the missing entries recorded is also lost, including unique keys, limit usage, pauses, task amendments and " +
+			"token revocations. Repeat any pauses, amendments and revocations that you still need. Because of this loss, limits and unique " +
+			"keys may allow effects that they would otherwise have refused.")
 	}
 	if r.HeadKey != "" {
 		p.line("Heads are now signed with a new key. Copy keys/heads.key to the ledger's other nodes, and give this public key to your witnesses and auditors: " + r.HeadKey)
@@ -144,15 +145,15 @@ func printConfirmedPlace(p *page, r *confirmedPlace, now time.Time) {
 		for i, n := range r.Refused {
 			names[i] = string(n)
 		}
-		p.line("These operations accept no new effects, because they could repeat a lost effect: " + strings.Join(names, ", ") + ". To accept that risk, pass --allow NAME.")
+		p.line("These operations do not accept new effects, because a new effect could duplicate one that is missing from the log: " + strings.Join(names, ", ") + ". To accept that risk, pass --allow NAME.")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Until)) {
-		p.line("Operation " + string(name) + " accepts new effects only until " + clockTime(r.Until[name]) + ", because its service may then forget the idempotency keys of lost effects. To accept that risk, pass --allow " + string(name) + ".")
+		p.line("Operation " + string(name) + " accepts new effects only until " + clockTime(r.Until[name]) + ". After that time, its service may forget the idempotency keys of effects that are missing from the log, so those effects could happen twice. To accept that risk, pass --allow " + string(name) + ".")
 	}
 	if len(r.allowed) > 0 {
 		p.line("These operations accept new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")
 	}
 	if r.Confirmed {
-		p.line("Confirmed: the ledger continues in this location. Do not run any other copy of this ledger.")
+		p.line("Confirmed: the ledger will run from this location. Do not run any other copy of this ledger.")
 	}
 }

@@ -30,7 +30,7 @@ func printStorageUsage(p *page, u *wire.UsageReply) {
 	p.field("log", size(u.Usage.LogBytes)+" of "+size(u.Limits.LogBytes)+", "+size(u.LogKept)+" reserved for unsettled effects, "+size(u.LogFree)+" free")
 	payloads := number(u.Payloads.Count) + ", " + size(u.Payloads.Bytes) + " of " + size(u.Payloads.Max)
 	if u.Payloads.Reason != "" {
-		payloads = "off: " + u.Payloads.Reason
+		payloads = "disabled: " + u.Payloads.Reason
 	}
 	p.field("protected payloads", payloads)
 	p.line("")
@@ -45,7 +45,7 @@ func printStorageUsage(p *page, u *wire.UsageReply) {
 		}
 		p.line("")
 	}
-	p.row("MAY BE COLLECTED BY", "RECORDS")
+	p.row("CAN BE GARBAGE-COLLECTED BY", "RECORDS")
 	for i, c := range u.Collectable {
 		if i == 0 || c.Records > u.Collectable[i-1].Records {
 			p.row(clockTime(c.By), number(c.Records))

@@ -21,17 +21,17 @@ type listCmd struct {
 	Task      string `short:"t" placeholder:"ID" help:"Filter by task."`
 	RunID     string `name:"run-id" placeholder:"ID" help:"Filter by run."`
 	Resource  string `placeholder:"TEXT" help:"Filter by resource, as shown by effectd get."`
-	Search    string `placeholder:"TEXT" help:"Filter by a substring of the resource, step, run, provider reference or business key, ignoring case."`
+	Search    string `placeholder:"TEXT" help:"Show only effects whose resource, step, run, provider reference or business key contains this text, ignoring case."`
 	Outcome   string `enum:",succeeded,failed,partial,no_effect" default:"" placeholder:"OUTCOME" help:"Filter by outcome: succeeded, failed, partial or no_effect."`
 	Reason    string `placeholder:"WORD" help:"Filter by the reason code of a refused, settled or unknown effect, such as \"timeout\"."`
 	User      string `placeholder:"NAME" help:"Filter by the user who requested the effect."`
 	Subject   string `placeholder:"WHO" help:"Filter by the subject on whose behalf the effect was requested."`
-	Since     string `placeholder:"TIME|1h" help:"Show only effects created at or after this time, or this long ago."`
-	Until     string `placeholder:"TIME|1h" help:"Show only effects created before this time, or this long ago."`
-	CSV       bool   `name:"csv" help:"Print all matching effects as CSV for a spreadsheet."`
+	Since     string `placeholder:"TIME|1h" help:"Show only effects created at or after this time. A duration such as 1h means one hour ago."`
+	Until     string `placeholder:"TIME|1h" help:"Show only effects created before this time. A duration such as 1h means one hour ago."`
+	CSV       bool   `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet."`
 	paging
 	asOf
-	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
+	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read a state that is at least as recent as this log position."`
 }
 
 // Run implements the command.

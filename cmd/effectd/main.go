@@ -72,7 +72,7 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 			code = exited
 		}
 		if bare {
-			code = e.fail(clierr.Usage("no command specified", "to see effectd in action: effectd demo"))
+			code = e.fail(clierr.Usage("no command specified", "to see effectd in action, run: effectd demo"))
 		}
 	}()
 	chosen, err := parser.Parse(args)

@@ -16,9 +16,9 @@ import (
 // mcpCmd runs an MCP server that exposes one task's operations to an agent as tools.
 type mcpCmd struct {
 	target
-	Task    string      `required:"" short:"t" placeholder:"ID" help:"Task whose budget pays for the agent's effects."`
-	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. Use a separate run for each agent that shares a task (default: mcp-USER-TASK, so a restarted server continues the same run)."`
-	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Operations to serve: \"strict\" serves only operations whose contracts can resolve an unknown outcome; \"ordinary\" serves all operations and lists their missing guarantees (default: ${default})."`
+	Task    string      `required:"" short:"t" placeholder:"ID" help:"Task whose budget the agent's effects are charged to."`
+	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. If several agents share a task, give each agent its own run. The default is mcp-USER-TASK, so that a restarted server continues the same run."`
+	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Which operations to serve. With \"strict\", an operation is served only if its contract provides a way to resolve an unknown outcome. With \"ordinary\", every operation is served, along with a list of the guarantees that it lacks (default: ${default})."`
 	httpFlags
 	Verbose bool `short:"v" help:"Enable debug logging."`
 }
@@ -76,5 +76,5 @@ func (e *env) printMCPReady(url string) {
 		}{true, url})
 		return
 	}
-	e.printf("effectd serves agents on %s", url)
+	e.printf("effectd is serving agents on %s", url)
 }

@@ -20,8 +20,8 @@ import (
 
 // httpFlags configure the MCP server's HTTP transport.
 type httpFlags struct {
-	HTTP         string `name:"http" placeholder:"HOST:PORT" help:"Serve streamable HTTP at /mcp instead of using standard input and output. A non-loopback address requires TLS in the node's configuration."`
-	TokenFile    string `name:"token-file" type:"path" placeholder:"FILE" help:"File with the bearer token that agents must send. It is generated if missing."`
+	HTTP         string `name:"http" placeholder:"HOST:PORT" help:"Serve the Streamable HTTP transport at /mcp on this address, instead of using standard input and output. To use a non-loopback address, you must configure TLS for the node."`
+	TokenFile    string `name:"token-file" type:"path" placeholder:"FILE" help:"File with the bearer token that agents must send. If the file does not exist, it is created with a new token."`
 	OpenLoopback bool   `name:"open-loopback" help:"Serve without a token, for tests only. Any program on this machine can then spend the task's budget."`
 }
 
@@ -35,11 +35,12 @@ func (f *httpFlags) check() error {
 	case f.HTTP == "":
 		return nil
 	case err != nil:
-		return clierr.Usage("--http: "+err.Error(), "for example --http 127.0.0.1:8233")
+		return clierr.Usage("--http: "+err.Error(), "specify a host and a port, such as --http 127.0.0.1:8233")
 	case f.OpenLoopback && !isLoopback(host):
-		return clierr.Usage("--open-loopback requires a loopback address, because other machines could reach "+host+" and spend the task's budget", "use --token-file FILE")
+		return clierr.Usage("--open-loopback requires a loopback address; otherwise, other machines could connect to "+host+" and spend the task's budget", "use --token-file FILE")
 	case f.OpenLoopback == (f.TokenFile != ""):
-		return clierr.Usage("--http requires exactly one of --token-file and --open-loopback", "use --token-file FILE, or --open-loopback for a test")
+		return clierr.Usage("--http requires exactly one of --token-file and --open-loopback", "use --token-file FILE, or use "+
+			"--open-loopback if you are only testing")
 	}
 	return nil
 }
@@ -116,7 +117,7 @@ func (c *mcpCmd) certificate(who connect.Identity) (*home.Certificate, error) {
 		return nil, err
 	}
 	if config.TLS.Cert == "" {
-		return nil, clierr.Hint(errNeedsTLS, "set tls in %s, or listen on 127.0.0.1", h.ConfigFile())
+		return nil, clierr.Hint(errNeedsTLS, "configure \"tls\" in %s, or listen on 127.0.0.1", h.ConfigFile())
 	}
 	return config.TLS.LoadCertificate()
 }

@@ -11,9 +11,9 @@ import (
 // moveCmd disables a ledger at its current location so that it can safely be started at a new one.
 type moveCmd struct {
 	data
-	Config string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
+	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
-	To     string `required:"" placeholder:"DIR|HOST:DIR" help:"New directory to copy the ledger to. With HOST:DIR, the destination is only recorded, and you must copy the directory there yourself."`
+	To     string `required:"" placeholder:"DIR|HOST:DIR" help:"New directory to copy the ledger to. If you specify HOST:DIR, the command only records the destination, and you must copy the directory there yourself."`
 }
 
 // Run implements the command.
@@ -34,7 +34,7 @@ func (c *moveCmd) Run(e *env) error {
 	e.show(r, func(p *page) {
 		p.field("ledger", r.LedgerID)
 		p.field("moved to", r.To)
-		p.line("A node can no longer start in " + r.From + ".")
+		p.line("You can no longer start a node in " + r.From + ".")
 		if r.Copied {
 			p.line("Start the node: effectd serve --data " + shellWord(r.To))
 			return

@@ -18,14 +18,14 @@ import (
 type natsConfigCmd struct {
 	data
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed (default: keys/ledger.nk in the data directory, generated if missing)."`
-	Store  string `placeholder:"DIR" help:"Directory for the server's streams. If omitted, the server uses the system's temporary directory."`
-	Stream bool   `help:"Print the configuration of the log's stream instead. \"effectd init\" creates this stream, or uses a stream that was created from this output."`
+	Store  string `placeholder:"DIR" help:"Directory in which the NATS server stores its streams. If omitted, the server uses the system's temporary directory."`
+	Stream bool   `help:"Print the configuration of the log's stream instead of the server's configuration. \"effectd init\" creates the stream, unless you have already created it from this output."`
 
 	AccountsOnly bool   `xor:"output" help:"Print only effectd's two accounts, to include in the accounts block of an existing configuration."`
 	NSC          bool   `name:"nsc" xor:"output" help:"Print a shell script of nsc commands, for servers in operator mode. The script also writes the credentials files."`
 	Account      string `placeholder:"NAME" help:"Name of the account that contains the streams (default: EFFECTD)."`
 	UsersAccount string `placeholder:"NAME" help:"Name of the account that contains the users (default: the --account name with the suffix _USERS)."`
-	JSDomain     string `name:"js-domain" placeholder:"NAME" help:"JetStream domain of the servers. Needed if any node or command uses --js-domain."`
+	JSDomain     string `name:"js-domain" placeholder:"NAME" help:"JetStream domain of the NATS servers. Required if any node or command uses --js-domain."`
 }
 
 func (c *natsConfigCmd) accounts() natsserver.Accounts {

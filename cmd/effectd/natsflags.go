@@ -8,7 +8,7 @@ import (
 // natsFlags holds the connection settings, other than the key, for an external NATS server.
 type natsFlags struct {
 	Creds    string `name:"creds" placeholder:"FILE" type:"existingfile" help:"Credentials file for a NATS server in operator mode. If the file contains the seed, --nkey is not required."`
-	TLSCA    string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with CA certificates to verify the server (default: the node's CA certificates, or the system roots)."`
+	TLSCA    string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with the CA certificates used to verify the server (default: the node's CA certificates, or the system's root certificates)."`
 	TLSCert  string `name:"tls-cert" placeholder:"FILE" type:"existingfile" help:"PEM file with the client certificate to present to the server."`
 	TLSKey   string `name:"tls-key" placeholder:"FILE" type:"existingfile" help:"PEM file with the client certificate's private key."`
 	JSDomain string `name:"js-domain" placeholder:"NAME" help:"JetStream domain of the ledger's streams."`
@@ -21,7 +21,8 @@ func (f natsFlags) settings() natsconn.Settings {
 // check validates the flags. An empty url means that the command uses the embedded server.
 func (f natsFlags) check(url string) error {
 	if url == "" && f != (natsFlags{}) {
-		return clierr.Usage("--creds, --js-domain and the --tls flags require --nats", "pass --nats URL; for the embedded server's own certificate, set tls in effectd.yaml")
+		return clierr.Usage("--creds, --js-domain and the --tls flags require --nats", "pass --nats URL; to configure a certificate "+
+			"for the embedded server, set \"tls\" in effectd.yaml instead")
 	}
 	if err := f.settings().Validate(); err != nil {
 		return clierr.Usage(err.Error(), "check --tls-cert, --tls-key and --js-domain")
@@ -36,7 +37,7 @@ func (f natsFlags) checkWithKey(url, nkey string) error {
 		return err
 	}
 	if (url == "") != (nkey == "" && f.Creds == "") {
-		return clierr.Usage("--nats and --nkey must be used together, or --nats and --creds", "effectd nats-config --help")
+		return clierr.Usage("--nats must be used together with --nkey or --creds", "effectd nats-config --help")
 	}
 	return nil
 }

@@ -19,10 +19,10 @@ import (
 // operationCmd groups the subcommands that manage operations.
 type operationCmd struct {
 	List   operationListCmd   `cmd:"" help:"List the registered operations and their guarantees."`
-	Check  operationCheckCmd  `cmd:"" help:"Validate operation files, test their expressions and list their guarantees. Does not require a node."`
-	Import operationImportCmd `cmd:"" help:"Generate operation files from an MCP server's tools or an OpenAPI document's endpoints. Does not require a node."`
-	Render operationRenderCmd `cmd:"" help:"Print the request that an operation file would send, with secrets masked."`
-	Probe  operationProbeCmd  `cmd:"" help:"Test an operation file's guarantees against a sandbox of its service."`
+	Check  operationCheckCmd  `cmd:"" help:"Validate operation files, test their expressions and list their guarantees. Does not require a running node."`
+	Import operationImportCmd `cmd:"" help:"Generate operation files from an MCP server's tools or an OpenAPI document's endpoints. Does not require a running node."`
+	Render operationRenderCmd `cmd:"" help:"Print the request that an operation would send, with secrets masked."`
+	Probe  operationProbeCmd  `cmd:"" help:"Test the guarantees that an operation file declares against the service's sandbox."`
 	Retire operationRetireCmd `cmd:"" help:"Permanently retire a version of an operation. New effects are refused, and unsent effects are canceled."`
 }
 
@@ -64,7 +64,7 @@ func printOperations(p *page, items []wire.Operation) {
 	}
 	for _, o := range items {
 		if !o.Until.IsZero() && !o.Retired {
-			p.line(p.hint(string(o.Name) + " v" + number(o.Version) + " accepts new effects only until " + clockTime(o.Until) + ". Part of the ledger's history is missing, and after that time the service could repeat a lost effect. To accept that risk: effectd ledger confirm-place --allow " + string(o.Name)))
+			p.line(p.hint(string(o.Name) + " v" + number(o.Version) + " accepts new effects only until " + clockTime(o.Until) + ". Part of the ledger's history is missing, and after that time an effect from the missing part could happen twice. To accept that risk, run: effectd ledger confirm-place --allow " + string(o.Name)))
 		}
 	}
 }
@@ -127,7 +127,7 @@ func (c *operationRetireCmd) Run(e *env) error {
 		Known bool `json:"known"`
 	}{retired, known}, func(p *page) {
 		p.field("retired", c.Name+" v"+number(c.Version))
-		p.field("status", map[bool]string{true: "the running node refuses new effects for this version and cancels unsent ones", false: "takes effect when the node next starts"}[known])
+		p.field("status", map[bool]string{true: "the running node refuses new effects for this version and cancels unsent ones", false: "takes effect the next time the node starts"}[known])
 	})
 	return nil
 }

@@ -47,18 +47,18 @@ type finding struct {
 // guaranteeDescriptions maps each guarantee to two descriptions: one for operations that provide
 // the guarantee, and one for operations that do not.
 var guaranteeDescriptions = map[events.Guarantee][2]string{
-	events.GuaranteeFiniteCost: {"the maximum cost is known before the effect is sent", "the cost is undeclared; set \"cost\", or " +
+	events.GuaranteeFiniteCost: {"the maximum cost is known before the effect is sent", "the cost is not declared; set \"cost\", or " +
 		"use \"cost: {}\" if the effect is free"},
 	events.GuaranteeQuery: {"the service can be queried for an effect's outcome", "an unknown outcome must be resolved " +
-		"manually; declare reconcile.query"},
+		"manually; to let effectd query the service, declare \"reconcile.query\""},
 	events.GuaranteeConclusiveAbsence: {"if a query does not find an effect, the effect did not happen", "an effect may have happened even if a query " +
 		"does not find it"},
 	events.GuaranteeCompletion: {"a response can prove that the effect completed", "a response can prove only that the request " +
 		"was accepted, not that it completed"},
 	events.GuaranteeIdempotency: {"the service uses the effect's idempotency key", "the contract does not declare that the " +
 		"service detects duplicates by idempotency key"},
-	events.GuaranteeKeyEnforced: {"the service acts at most once per key, for a declared period", "the contract does not declare that the " +
-		"service acts at most once per key; see the \"idempotency\" section"},
+	events.GuaranteeKeyEnforced: {"the service acts at most once on each idempotency key within a declared period", "the contract does not declare that the " +
+		"service acts at most once on each idempotency key; see the \"idempotency\" section"},
 	events.GuaranteeResubmitSameKey: {"an operator can resend the request with the same key", "the request is never resent"},
 	events.GuaranteePrecondition: {"a request can include the expected state of the resource", "a request cannot include the expected state " +
 		"of the resource"},
@@ -66,8 +66,9 @@ var guaranteeDescriptions = map[events.Guarantee][2]string{
 	events.GuaranteeConditionalWrite: {"the change is applied only if the precondition is still true", "the change is applied even if the resource " +
 		"has changed in the meantime"},
 	events.GuaranteePreview: {"approvers see a preview from the service", "approvers see only the request"},
-	events.GuaranteeAudit:   {"the log records the required audit fields for every success", "no audit fields are required for a successful effect"},
-	events.GuaranteeCleanup: {"a success proves that the required cleanup is complete", "a success does not prove any cleanup"},
+	events.GuaranteeAudit:   {"the log records the required audit fields for every successful effect", "no audit fields are required for a successful effect"},
+	events.GuaranteeCleanup: {"a successful outcome proves that the required cleanup is complete", "a successful outcome does not prove that " +
+		"any cleanup was done"},
 }
 
 // Run implements the command. It checks every file, and the exit code is 1 if any file is invalid.
@@ -109,7 +110,7 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 	if errors.As(err, &faults) {
 		out.Good = false
 		for _, f := range faults {
-			out.Found = append(out.Found, finding{Line: f.Line, Column: f.Column, Key: f.Key, Says: f.Message, Next: "for a reference of all keys, see " +
+			out.Found = append(out.Found, finding{Line: f.Line, Column: f.Column, Key: f.Key, Says: f.Message, Next: "for a description of every key, see " +
 				"docs/reference/operation-files.md"})
 		}
 		return out
@@ -155,7 +156,7 @@ func (r *checkResult) show(p *page) {
 		p.line("")
 		p.line("Tested with " + count(r.Payloads, "valid payload", "valid payloads") + " and sample responses for " + count(r.Rules, "rule", "rules") + ".")
 		if len(r.Untried) > 0 {
-			p.line("Not tested, because no matching response could be generated: " + strings.Join(r.Untried, ", ") + ".")
+			p.line("These rules were not tested, because no matching response could be generated: " + strings.Join(r.Untried, ", ") + ".")
 		}
 	}
 	for _, f := range r.Found {

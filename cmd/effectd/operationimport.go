@@ -25,11 +25,11 @@ type operationImportCmd struct {
 	MCPCommand string        `name:"mcp-command" placeholder:"ARGV" help:"Command that starts an MCP server. The command is split into arguments with shell quoting rules, but is not run by a shell."`
 	MCPURL     string        `name:"mcp-url" placeholder:"URL" help:"URL of an MCP server."`
 	OpenAPI    string        `name:"openapi" placeholder:"FILE" help:"OpenAPI 3 document, in JSON or YAML."`
-	Out        string        `required:"" placeholder:"DIR" help:"Directory for the operation files. Existing files are never overwritten."`
+	Out        string        `required:"" placeholder:"DIR" help:"Directory to write the operation files to. Existing files are never overwritten."`
 	Only       []string      `placeholder:"NAME" help:"Import only these tools or endpoints."`
 	ReadOnly   []string      `placeholder:"NAME" help:"Mark these tools or endpoints as read-only."`
 	Prefix     string        `placeholder:"TEXT" help:"Prefix to add to each operation name."`
-	Secret     []string      `placeholder:"NAME" help:"Secrets that the service requires: environment variables for --mcp-command, a bearer token for --mcp-url, or API credentials for --openapi."`
+	Secret     []string      `placeholder:"NAME" help:"Names of the secrets that the service requires. They are passed as environment variables with --mcp-command, as a bearer token with --mcp-url, and as API credentials with --openapi."`
 	BaseURL    string        `name:"base-url" placeholder:"URL" help:"Base URL of the API. Overrides the servers in the OpenAPI document."`
 	Timeout    time.Duration `default:"1m" help:"Timeout for listing an MCP server's tools (default: ${default})."`
 	secretSource
@@ -72,7 +72,8 @@ func (c *operationImportCmd) Run(e *env) error {
 	}
 	chosen, err := importer.Select(all, c.Only, c.ReadOnly)
 	if err != nil {
-		return clierr.Usage(err.Error()+"; nothing was written", "to see all names, import into an empty directory without this flag")
+		return clierr.Usage(err.Error()+"; nothing was written", "to see all available names, run the import into an empty "+
+			"directory without --only or --read-only")
 	}
 	if err := os.MkdirAll(c.Out, 0o700); err != nil {
 		return err
@@ -117,7 +118,8 @@ func (c *operationImportCmd) check() error {
 	case c.MCPURL != "" && len(c.Secret) > 1:
 		return clierr.Usage("--mcp-url accepts only one --secret, which is used as the bearer token", help)
 	case c.Prefix != "" && (!events.ValidToken(c.Prefix) || len(c.Prefix) > 32):
-		return clierr.Usage("--prefix must be at most 32 characters of a-z 0-9 - _", help)
+		return clierr.Usage("--prefix must be at most 32 characters long and contain only lowercase letters, digits, hyphens "+
+			"and underscores", help)
 	}
 	return nil
 }
@@ -145,7 +147,7 @@ func (c *operationImportCmd) candidates(e *env) (all []*importer.Candidate, err 
 		}
 	}
 	if len(server.Env) > 0 && !e.json {
-		e.note("The environment variables in the command are written to the operation files, which a node stores in its log " +
+		e.note("The environment variables in --mcp-command are written to the operation files, and a node stores those files in its log " +
 			"permanently. If a variable contains a credential, delete the files and pass the variable's name with " +
 			"--secret instead.")
 	}
@@ -223,13 +225,14 @@ func (r importReport) show(p *page, dir string) {
 		p.line("Requests go to: " + strings.Join(r.Origins, ", "))
 	}
 	if len(r.Secrets) > 0 {
-		p.line("The node needs these secrets, in its environment or its secrets directory: " + strings.Join(r.Secrets, ", "))
+		p.line("The node needs these secrets, either as environment variables or as files in its secrets directory: " + strings.Join(r.Secrets, ", "))
 	}
 	if hasHints {
-		p.line("The service describes the suggested operations as read-only. For each one that you have verified, set " +
+		p.line("The service describes the operations marked \"suggested\" as read-only. Once you have verified that an operation is read-only, set " +
 			"\"read_only: true\" and \"cost: {}\" in its file.")
 	}
 	if hasWrites {
-		p.line("The operations that are not read-only declare no cost, idempotency or query, so effectd mcp needs --profile ordinary to serve them.")
+		p.line("The imported operations that are not read-only do not declare a cost, an idempotency guarantee or a query. " +
+			"To serve them, run effectd mcp with --profile ordinary.")
 	}
 }

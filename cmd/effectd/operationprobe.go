@@ -20,7 +20,7 @@ import (
 // secretSource holds the flags that locate an operation file's secrets, for commands that run
 // without a node.
 type secretSource struct {
-	Secrets string `placeholder:"DIR" type:"existingdir" help:"Directory with a file for each secret that is not set in the environment."`
+	Secrets string `placeholder:"DIR" type:"existingdir" help:"Directory that contains one file per secret. It is used for secrets that are not set in the environment."`
 	Data    string `env:"EFFECTD_DATA" placeholder:"DIR" help:"Use the secrets of this data directory (default: the data directory that contains the operation file)."`
 }
 
@@ -49,7 +49,7 @@ type standaloneEffect struct {
 	File         string `arg:"" type:"existingfile" help:"Operation file."`
 	Payload      string `required:"" placeholder:"JSON|@FILE" help:"Payload of the effect."`
 	Precondition string `placeholder:"JSON|@FILE" help:"Precondition, if the operation supports one."`
-	References   string `placeholder:"JSON|@FILE" help:"Values of the effects that the payload refers to: {\"MEMBER\": {\"provider_ref\": \"…\"}}."`
+	References   string `placeholder:"JSON|@FILE" help:"Values recorded for the earlier effects that the payload refers to, in the form {\"MEMBER\": {\"provider_ref\": \"…\"}}."`
 }
 
 func (s *standaloneEffect) load(e *env) (c *operation.Contract, references events.References, err error) {
@@ -129,16 +129,17 @@ func (c *operationRenderCmd) Run(e *env) error {
 type operationProbeCmd struct {
 	standaloneEffect
 	secretSource
-	OtherPayload string        `placeholder:"JSON|@FILE" help:"A second valid payload, to test reuse of an idempotency key with different content."`
-	Wait         time.Duration `default:"10s" help:"How long to wait for the query to find the effect (default: ${default})."`
-	Yes          bool          `help:"Send real requests. The requests take effect, so use the service's sandbox."`
+	OtherPayload string        `placeholder:"JSON|@FILE" help:"A second valid payload, used to test what happens when an idempotency key is reused with different content."`
+	Wait         time.Duration `default:"10s" help:"How long to wait for the operation's query to find the effect at the service (default: ${default})."`
+	Yes          bool          `help:"Confirm that the probe may send real requests. The service will act on them, so use its sandbox."`
 }
 
 // Run implements the command. The exit code is 1 if the service violates a guarantee.
 func (c *operationProbeCmd) Run(e *env) error {
 	if !c.Yes {
-		return clierr.Usage(fmt.Sprintf("probe sends up to %d real requests to the service in %s, and they take effect; nothing was sent", probe.MaxSends, c.File),
-			"point the file at a sandbox of the service, then add --yes")
+		return clierr.Usage(fmt.Sprintf("nothing was sent: a probe sends up to %d real requests to the service configured in "+
+			"%s, and the service acts on them", probe.MaxSends, c.File),
+			"make sure that the operation file points to the service's sandbox, then add --yes")
 	}
 	o, err := c.options(e)
 	if err != nil {
@@ -153,7 +154,8 @@ func (c *operationProbeCmd) Run(e *env) error {
 			p.line(fmt.Sprintf("%-20s  %-14s  %s", r.Promise, r.Verdict, r.Detail))
 		}
 		if len(report.Promises) == 0 {
-			p.line("The file declares no idempotency guarantee, precondition or query to test. Nothing was sent.")
+			p.line("The file does not declare an idempotency guarantee, a precondition or a query, so there is nothing to " +
+				"test. Nothing was sent.")
 		}
 	})
 	if report.IsInconclusive() {

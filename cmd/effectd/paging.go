@@ -22,7 +22,7 @@ func (pg *paging) eachPage(e *env, showPage func(cursor string) (string, error))
 			return err
 		}
 		if !pg.All {
-			e.note("more results: use --cursor %s, or --all", next)
+			e.note("there are more results: use --cursor %s to see the next page, or --all to see every page", next)
 			return nil
 		}
 		cursor = next

@@ -20,7 +20,7 @@ import (
 type userInviteCmd struct {
 	data
 	Name   string `arg:"" help:"Name of an approver or operator."`
-	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
+	Tenant string `default:"main" placeholder:"NAME" help:"Tenant that the user belongs to (default: ${default})."`
 }
 
 // Run implements the command.
@@ -30,8 +30,8 @@ func (c *userInviteCmd) Run(e *env) error {
 		return err
 	}
 	if !h.HoldsFiles() {
-		return clierr.Hint(fmt.Errorf("%s: the user list is in another node's data directory", h.Dir()), "run this command on that node; the invited "+
-			"user must then register in that node's console")
+		return clierr.Hint(fmt.Errorf("%s: the user list is in another node's data directory", h.Dir()), "run this command on the node that has the user list; the invited "+
+			"user must then register a passkey in that node's console")
 	}
 	u, err := lookupUser(h, events.Tenant(c.Tenant), events.Principal(c.Name))
 	if err != nil {
@@ -39,7 +39,8 @@ func (c *userInviteCmd) Run(e *env) error {
 	}
 	who := events.ActorOf(u.Tenant, u.Principal)
 	if !aggregate.Signs(u.Role) {
-		return clierr.Hint(fmt.Errorf("%s has the role %s, which cannot sign decisions", who, u.Role), "invite an approver or an operator: effectd user list")
+		return clierr.Hint(fmt.Errorf("%s has the role %s, which cannot sign decisions", who, u.Role), "invite an approver or an operator instead; "+
+			"to see each user's role, run: effectd user list")
 	}
 	node, err := connect.Node(h)
 	if err != nil {
@@ -90,7 +91,7 @@ type userRemovePasskeyCmd struct {
 	data
 	Name   string `arg:"" help:"Name of the user."`
 	ID     string `arg:"" optional:"" help:"Passkey ID, or a unique prefix of it. Omit it to list the user's passkeys."`
-	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
+	Tenant string `default:"main" placeholder:"NAME" help:"Tenant that the user belongs to (default: ${default})."`
 }
 
 // Run implements the command.
@@ -109,7 +110,7 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 	}
 	found := slices.DeleteFunc(slices.Clone(node.Passkeys[who]), func(p events.Passkey) bool { return !strings.HasPrefix(p.ID, c.ID) })
 	if len(found) != 1 {
-		return clierr.Hint(fmt.Errorf("%s has %d passkeys whose id begins with %s", who, len(found), c.ID), "list the user's passkeys: effectd user "+
+		return clierr.Hint(fmt.Errorf("%s has %d passkeys whose ID begins with %s", who, len(found), c.ID), "list the user's passkeys: effectd user "+
 			"remove-passkey %s", c.Name)
 	}
 	if err := h.LosePasskey(home.LostPasskey{User: who, ID: found[0].ID}); err != nil {
@@ -126,7 +127,7 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 	}{found[0].ID, who}, func(p *page) {
 		p.field("removed", found[0].ID)
 		p.field("user", string(who))
-		p.field("status", "the running node rejects this passkey, and will not send unsent effects that it approved")
+		p.field("status", "the running node rejects this passkey, and will not send any remaining effects that were approved with it")
 	})
 	return nil
 }
@@ -139,7 +140,7 @@ func listPasskeys(e *env, who events.Actor, has []events.Passkey) error {
 		return nil
 	}
 	if len(has) == 0 {
-		e.note("%s has no passkey.", who)
+		e.note("%s does not have any passkeys.", who)
 		return nil
 	}
 	e.page(func(p *page) {

@@ -66,7 +66,7 @@ func (sel *pauseSelector) change(e *env, t *target, send pauseFunc, reason, done
 // printPauses shows one field for each pause.
 func printPauses(p *page, label string, pauses []wire.Pause, now time.Time) {
 	for _, x := range pauses {
-		p.field(label, x.Describe()+", by "+string(x.By)+" since "+formatTime(x.Since, now)+": "+x.Reason)
+		p.field(label, x.Describe()+", paused by "+string(x.By)+" at "+formatTime(x.Since, now)+": "+x.Reason)
 	}
 }
 
@@ -91,5 +91,5 @@ type resumeCmd struct {
 
 // Run implements the command.
 func (c *resumeCmd) Run(e *env) error {
-	return c.change(e, &c.target, (*client.Client).Resume, c.Reason, "resumed", "had no pause")
+	return c.change(e, &c.target, (*client.Client).Resume, c.Reason, "resumed", "no pause to lift")
 }

@@ -10,14 +10,14 @@ import (
 
 // payloadCmd groups the commands for protected payloads.
 type payloadCmd struct {
-	Shred payloadShredCmd `cmd:"" help:"Erase an effect's stored responses and, if the effect is terminal, its protected payload. The log is not changed."`
+	Shred payloadShredCmd `cmd:"" help:"Erase an effect's stored responses. If the effect is terminal, also erase its protected payload. The log is not changed."`
 }
 
 // payloadShredCmd permanently erases an effect's protected payload and stored responses.
 type payloadShredCmd struct {
 	target
 	effectRef
-	Reason string `placeholder:"TEXT" help:"Reason for shredding, written to the node's log output."`
+	Reason string `placeholder:"TEXT" help:"Reason for erasing the data, written to the node's diagnostic log."`
 }
 
 // Run implements the command.
@@ -33,11 +33,11 @@ func (c *payloadShredCmd) Run(e *env) error {
 		}
 		e.show(x, func(p *page) {
 			if x.Repeat {
-				p.line("The payload of " + string(x.EffectID) + " is already erased.")
+				p.line("The payload of " + string(x.EffectID) + " has already been erased.")
 				return
 			}
-			p.line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and any protected payload.")
-			p.line("An unprotected payload stays in the log. The log can still be verified.")
+			p.line("Shredded the responses and any protected payload of " + string(x.EffectID) + ", which were stored outside the log.")
+			p.line("If the payload was not protected, it remains in the log. The log can still be verified.")
 		})
 		return nil
 	})

@@ -20,7 +20,7 @@ import (
 type pendingCmd struct {
 	target
 	paging
-	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
+	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read a state that is at least as recent as this log position."`
 }
 
 // Run implements the command.
@@ -33,8 +33,8 @@ func (c *pendingCmd) Run(e *env) error {
 			if err == nil {
 				e.show(list, func(p *page) { printPending(p, list.Pending, e.now()) })
 				if len(list.Pending) == 0 && cursor == "" && !e.json {
-					e.note("  → effects that need another group or another signature are not listed; to check as another " +
-						"approver: effectd pending --as NAME; to list all prepared effects that you can see: effectd list --state prepared")
+					e.note("  → effects that are waiting for a different group or approver are not listed; to check as another " +
+						"approver, run effectd pending --as NAME; to list all prepared effects that you can see, run: effectd list --state prepared")
 				}
 			}
 			return list.Cursor, err

@@ -22,7 +22,7 @@ import (
 // policyCmd groups the subcommands that manage the policy.
 type policyCmd struct {
 	Show  policyShowCmd  `cmd:"" help:"Show the active policy, as recorded in the log."`
-	Check policyCheckCmd `cmd:"" help:"Validate a policy file against the operations. Does not require a node."`
+	Check policyCheckCmd `cmd:"" help:"Validate a policy file against the operations. Does not require a running node."`
 	Test  policyTestCmd  `cmd:"" help:"Evaluate a policy on example requests, and compare the results with the expected decisions."`
 	Apply policyApplyCmd `cmd:"" help:"Reload policy.cedar, operations, users and limits in the running node."`
 	Fetch policyFetchCmd `cmd:"" help:"Overwrite the local policy and user files with the versions in the log."`
@@ -69,7 +69,7 @@ const reverseBatchSize = 256
 func latestPolicy(ctx context.Context, log eventlog.Log) (*loggedPolicy, error) {
 	found, err := findLatest(ctx, log, policyOf)
 	if err == nil && found == nil {
-		err = errors.New("the log has no policy")
+		err = errors.New("the log does not contain a policy")
 	}
 	return found, err
 }
@@ -112,7 +112,7 @@ func policyOf(s *events.Stored) (found *loggedPolicy) {
 // policyFile holds the flags that locate the configuration directory and its policy.
 type policyFile struct {
 	data
-	Config string `placeholder:"DIR" type:"path" help:"Directory with operations and policy (default: the running node's configuration directory, or the data directory)."`
+	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operations and the policy (default: the running node's configuration directory, or the data directory)."`
 }
 
 // home opens the data and configuration directories.
@@ -252,7 +252,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 		p.field("sha256", string(digest))
 		switch {
 		case !known:
-			p.field("status", "the policy is valid, and takes effect when the node next starts")
+			p.field("status", "the policy is valid, and takes effect the next time the node starts")
 		case node.PolicyRevision == before.PolicyRevision:
 			p.field("revision", number(node.PolicyRevision)+", unchanged")
 		default:
@@ -279,7 +279,7 @@ func (c *policyApplyCmd) checkOutdated(e *env, h *home.Home, node nodefile.Info)
 	}
 	if b.Policy.Number < node.PolicyRevision {
 		return clierr.Hint(errors.New(datadir.DescribeOutdated(h.PolicyFile(), b.Policy.Number, node.PolicyRevision)),
-			"update the file from the log: effectd policy fetch; or overwrite the log's revision with the file: effectd "+
+			"to update the file from the log, run effectd policy fetch; to replace the revision in the log with your file, run: effectd "+
 				"policy apply --replace")
 	}
 	return nil

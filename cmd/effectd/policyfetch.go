@@ -38,7 +38,7 @@ func (c *policyFetchCmd) Run(e *env) error {
 		return err
 	}
 	if access == nil {
-		return errors.New("the log has no users")
+		return errors.New("the log does not contain a user list")
 	}
 	changed, err := writeFetched(h, policy, access)
 	if err != nil {

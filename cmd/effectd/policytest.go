@@ -12,7 +12,7 @@ import (
 type policyTestCmd struct {
 	policyFile
 	Policy string `placeholder:"FILE" type:"existingfile" help:"Policy file (default: policy.cedar in the configuration directory)."`
-	File   string `arg:"" type:"existingfile" help:"File with the examples: a YAML list of {name, principal, role, operation, payload, action, expect}."`
+	File   string `arg:"" type:"existingfile" help:"YAML file with a list of examples. The fields of an example are name, principal, role, operation, payload, action and expect."`
 }
 
 // An exampleResult is the policy's decision on one example.
@@ -91,7 +91,7 @@ func (e *env) printResults(all []exampleResult) error {
 	}
 	out.flush()
 	if !e.json {
-		e.printf("%d of %s as expected", len(all)-wrong, count(len(all), "example", "examples"))
+		e.printf("%d of %s passed", len(all)-wrong, count(len(all), "example", "examples"))
 	}
 	if wrong > 0 {
 		return exitRefused

@@ -115,7 +115,7 @@ func (ev *evaluator) request(q example) (r policy.Request, err error) {
 	if r.Role == "" {
 		i := slices.IndexFunc(ev.users, func(u events.User) bool { return u.Tenant == r.Tenant && u.Principal == r.Principal })
 		if i < 0 {
-			return r, fmt.Errorf("role: required, because %s/%s is not in the user list", tenant, name)
+			return r, fmt.Errorf("role: must be set because %s/%s is not in the user list", tenant, name)
 		}
 		r.Role = ev.users[i].Role
 	}

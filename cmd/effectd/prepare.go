@@ -19,7 +19,7 @@ func (c *prepareCmd) Run(e *env) error {
 	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		x, err := l.Prepare(ctx, r)
 		if err = e.showEffect(&x, markOutcomeUnknown(err), false); err == nil && !e.json && !x.State.Terminal() {
-			e.note("to admit and send it: effectd admit %s", x.EffectID)
+			e.note("to admit and send the effect, run: effectd admit %s", x.EffectID)
 		}
 		return err
 	})

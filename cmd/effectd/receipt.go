@@ -54,7 +54,7 @@ func printReceipt(out *page, p *wire.Passport, file string) {
 		out.line("To save the receipt as a file that anyone can verify, pass --out FILE.")
 		return
 	}
-	out.line("Anyone can verify it: effectd verify --passport " + file + " --key KEY; to print the key: " + out.hint("effectd keys"))
+	out.line("Anyone can verify the receipt with effectd verify --passport " + file + " --key KEY; to print the ledger's public key, run: " + out.hint("effectd keys"))
 }
 
 // exportPassport writes a passport, which contains all of one effect's events and no data from
@@ -77,7 +77,7 @@ func (c *exportCmd) exportPassport(e *env) error {
 		}
 		done := exportResult{File: c.Out, Events: len(p.Events)}
 		e.show(done, func(out *page) {
-			out.line(count(len(p.Events), "event", "events") + " written to " + c.Out + ". Anyone can verify it: effectd verify --passport " + c.Out + " --key KEY; to print the key: " + out.hint("effectd keys"))
+			out.line(count(len(p.Events), "event", "events") + " written to " + c.Out + ". Anyone can verify the file with effectd verify --passport " + c.Out + " --key KEY; to print the ledger's public key, run: " + out.hint("effectd keys"))
 		})
 		return nil
 	})
@@ -100,9 +100,9 @@ func fetchPassport(ctx context.Context, l *client.Client, r wire.InclusionReques
 		for _, item := range page.Items {
 			if slices.ContainsFunc(proof.Events, func(i wire.Included) bool { return i.Position == item.Position }) {
 				if item.Redacted {
-					return nil, clierr.Hint(errors.New("cannot build a passport, because this user may not read payloads and "+
-						"redacted events cannot be verified"), "export the effect as an operator or as its "+
-						"producer; to prove only its admission, use effectd receipt")
+					return nil, clierr.Hint(errors.New("cannot build a passport: this user is not allowed to read payloads, and "+
+						"events with redacted payloads cannot be verified"), "export the effect as an operator or as the effect's "+
+						"producer; if you only need to prove that the effect was admitted, use effectd receipt")
 				}
 				p.Events = append(p.Events, item)
 			}

@@ -21,8 +21,8 @@ type reconcileCmd struct {
 	target
 	effectRef
 	All       bool          `help:"Try to reconcile each unknown effect once."`
-	Operation string        `short:"o" placeholder:"NAME" help:"With --all: reconcile only effects of this operation."`
-	Method    string        `enum:"query,resubmit_same_key" default:"query" help:"Query the service, or resend with the same key if the contract allows resending: ${enum}."`
+	Operation string        `short:"o" placeholder:"NAME" help:"Reconcile only the effects of this operation. Requires --all."`
+	Method    string        `enum:"query,resubmit_same_key" default:"query" help:"How to reconcile: \"query\" asks the service for the outcome, and \"resubmit_same_key\" resends the request with the same idempotency key, if the contract allows it."`
 	Deadline  time.Duration `placeholder:"30s" help:"Timeout for each attempt."`
 }
 
@@ -133,7 +133,8 @@ func (c *reconcileCmd) adviseRemaining(e *env, items []reconcileResult) {
 	text := "effects that are still unknown may have happened; check the service's records, then record the proven outcome: " +
 		"effectd settle EFFECT"
 	if events.Method(c.Method) == events.MethodQuery && e.recoveryOptionsFor(remaining...).resubmit {
-		text += "; or resend with the same key, if the contract allows it: effectd reconcile EFFECT --method resubmit_same_key"
+		text += "; or resend the request with the same key, if the contract allows it: effectd reconcile EFFECT --method " +
+			"resubmit_same_key"
 	}
 	e.note("  → %s", text)
 }

@@ -21,15 +21,15 @@ import (
 // restored on an external server.
 type recoverCmd struct {
 	data
-	Config       string `placeholder:"DIR" type:"path" help:"Directory with operations, policy, secrets and settings (default: the data directory)."`
+	Config       string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
 	Anchor       string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
 	Backup       string `placeholder:"DIR" type:"path" xor:"from" aliases:"from-backup" help:"Restore from a backup created by \"nats backup stream\"."`
 	Export       string `placeholder:"FILE" type:"path" xor:"from" aliases:"from-export" help:"Restore from a file written by \"effectd export\"."`
 	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"Restore from a NATS server that has a copy of the log, such as a mirror. Requires --mirror-nkey."`
 	MirrorNKey   string `name:"mirror-nkey" placeholder:"FILE" type:"existingfile" aliases:"from-nkey" help:"File with the nkey seed for the --mirror server."`
 	MirrorStream string `placeholder:"NAME" default:"EFFECTS" aliases:"from-stream" help:"Stream on the --mirror server that contains the copy (default: ${default})."`
-	NATS         string `name:"nats" placeholder:"URL" help:"External NATS server to restore the log to. If no source is specified, use the log that is already on that server. Requires --nkey."`
-	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed for that server."`
+	NATS         string `name:"nats" placeholder:"URL" help:"External NATS server to restore the log to. If you do not specify a source, the command uses the log that is already on this server. Requires --nkey."`
+	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server."`
 	AcceptLoss   bool   `name:"accept-loss" help:"Recover even if entries are missing or the anchor is lost. Nothing is sent until you run effectd ledger confirm-place."`
 	natsFlags
 	MirrorServer natsFlags `embed:"" prefix:"mirror-"`
@@ -43,7 +43,7 @@ func (c *recoverCmd) Run(e *env) error {
 	bars.close()
 	var bad *clierr.UsageError
 	if errors.Is(err, home.ErrNotLedger) && !c.AcceptLoss {
-		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if the directory is lost, --accept-loss restores the ledger from its keys, its configuration files and this copy: see \"After a total loss\" in docs/operations/recovery.md")
+		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if you have lost the directory, pass --accept-loss to restore the ledger from its keys, its configuration files and this copy of the log (see \"After a total loss\" in docs/operations/recovery.md)")
 	}
 	if err != nil && !errors.As(err, &bad) {
 		return clierr.Hint(err, "%s", c.nextStep(err))
@@ -63,13 +63,13 @@ func (c *recoverCmd) nextStep(err error) string {
 	case errors.Is(err, embedded.ErrPartlyRestored):
 		return "fix the cause, then run the same command again to resume"
 	case errors.Is(err, embedded.ErrAlreadyRestored):
-		return "nothing was changed; start the node with effectd serve and the same --nats and --nkey"
+		return "nothing was changed; start the node by running effectd serve with the same --nats and --nkey flags"
 	case errors.Is(err, embedded.ErrReplicas):
-		return "the server is unchanged; use a cluster, or set \"replicas: 1\" in effectd.yaml if one replica is enough"
+		return "nothing was changed on the server; use a cluster, or set \"replicas: 1\" in effectd.yaml if one replica is enough"
 	case errors.Is(err, embedded.ErrIncomplete):
-		return "nothing was changed; if you have no newer copy, pass --accept-loss to continue from this one: " + page
+		return "nothing was changed; if you do not have a newer copy of the log, pass --accept-loss to recover from this copy; " + page
 	case c.NATS != "" && !c.hasCopy() && errors.Is(err, eventlog.ErrUntrusted):
-		return "nothing was changed; to restore a copy to this server, add --export, --backup or --mirror: " + page
+		return "nothing was changed; to restore a copy of the log to this server, add --export, --backup or --mirror; " + page
 	}
 	return "nothing was changed; " + page
 }
@@ -87,8 +87,8 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 		return r, err
 	}
 	if (c.Mirror == "") != (c.MirrorNKey+c.MirrorServer.Creds == "") || (c.NATS == "") != (c.NKey+c.Creds == "") {
-		return r, clierr.Usage("--mirror requires --mirror-nkey or --mirror-creds, and --nats requires --nkey or --creds; "+
-			"each key or credentials flag also requires its server flag", "effectd recover --help")
+		return r, clierr.Usage("--mirror must be used together with --mirror-nkey or --mirror-creds, and "+
+			"--nats must be used together with --nkey or --creds", "effectd recover --help")
 	}
 	if !c.hasCopy() && c.NATS == "" && !c.AcceptLoss {
 		return r, clierr.Usage("specify a source to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")
@@ -148,7 +148,7 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 		p.line(fmt.Sprintf("Recovered the last %s from the damaged store, because the %s ended earlier.", count(int64(r.Own), "entry", "entries"), r.From))
 	}
 	if len(r.Fresh) > 0 {
-		p.line("These streams were lost and recreated empty: " + strings.Join(r.Fresh, ", ") + ". Resubmit any requests that were queued there.")
+		p.line("These streams were lost and have been recreated as empty streams: " + strings.Join(r.Fresh, ", ") + ". Resubmit any requests that were queued in them.")
 	}
 	next := "effectd serve --data " + shellWord(r.Data)
 	if by.NATS != "" {

@@ -79,7 +79,7 @@ func (e *env) signalReload(h *home.Home, node nodefile.Info) error {
 	}
 	holder, err := os.ReadFile(filepath.Join(h.Dir(), "lock"))
 	if err != nil || strings.TrimSpace(string(holder)) != strconv.Itoa(node.PID) {
-		return errors.New("the node is starting")
+		return errors.New("the node is still starting")
 	}
 	if err := e.requestReload(node); err != nil {
 		return fmt.Errorf("signal the node to reload: %w", err)

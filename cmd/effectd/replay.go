@@ -12,8 +12,8 @@ import (
 // sends an effect.
 type replayCmd struct {
 	source
-	Until  string `placeholder:"SEQ.N|TIME|1h" help:"Stop at this log position, at this time, or this long ago (default: the end of the log)."`
-	Policy string `placeholder:"FILE" type:"existingfile" help:"Instead of the state, show the effects that this policy would have decided differently."`
+	Until  string `placeholder:"SEQ.N|TIME|1h" help:"Where to stop: a log position, a time, or a duration such as 1h, which means one hour ago (default: the end of the log)."`
+	Policy string `placeholder:"FILE" type:"existingfile" help:"Instead of showing the ledger's state, list the effects for which this policy file would have made a different decision."`
 	scopeFlags
 }
 
@@ -78,7 +78,7 @@ func printReplay(p *page, r *wire.Replay) {
 	items := r.Effects[:min(maxRows, len(r.Effects))]
 	printEffectTable(p, deref(items), now)
 	if more := len(r.Effects) - len(items); more > 0 {
-		p.line(p.hint(number(int64(more)) + " older effects are not shown; use --json, or effectd list --as-of " + r.Position.String()))
+		p.line(p.hint(number(int64(more)) + " older effects are not shown; to see them, use --json or run effectd list --as-of " + r.Position.String()))
 	}
 }
 

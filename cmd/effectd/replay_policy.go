@@ -72,7 +72,7 @@ func printPolicyReplay(p *page, r *wire.Retrial) {
 	}
 	p.line("")
 	if more := len(r.Otherwise) - len(shown); more > 0 {
-		p.line(number(int64(more)) + " more are not shown; use --json to see all")
+		p.line(number(int64(more)) + " more effects are not shown; use --json to see all of them")
 	}
 	for _, f := range r.Errors {
 		p.line("warning: " + aggregate.ErrorWords([]events.PolicyError{f}))
@@ -86,7 +86,7 @@ func describeDecision(v wire.Verdict) string {
 		v.Decision += " (" + aggregate.QuorumWords(v.Quorums) + ")"
 	}
 	if len(v.Determining) == 0 {
-		return v.Decision + ", no policy permits it"
+		return v.Decision + ", because no policy permits it"
 	}
 	return v.Decision + ", by " + strings.Join(v.Determining, " ")
 }
