@@ -102,7 +102,7 @@ func numberError(s string) string {
 	f, err := strconv.ParseFloat(s, 64)
 	switch {
 	case errors.Is(err, strconv.ErrRange):
-		return "number that is not finite"
+		return "number is too large to represent"
 	case math.Abs(f) > float64(MaxAmount): // every double of this size is an integer
 		return "integer beyond ±(2^53−1)"
 	}

@@ -87,7 +87,7 @@ func errorAtOffset(raw []byte, problem string, offset int) error {
 func syntaxError(raw []byte, err error) error {
 	var syntax *jsontext.SyntacticError
 	if !errors.As(err, &syntax) {
-		return &InvalidJSON{What: "truncated or malformed"}
+		return &InvalidJSON{What: "the input is truncated or malformed"}
 	}
 	before := raw[:min(int(syntax.ByteOffset), len(raw))]
 	// back up to the start of the malformed word
@@ -100,7 +100,7 @@ func syntaxError(raw []byte, err error) error {
 	case strings.Contains(text, "UTF-8"):
 		f.What = "invalid UTF-8"
 	case strings.Contains(text, "surrogate"), strings.Contains(text, "escape"):
-		f.What = "invalid escape or lone surrogate"
+		f.What = "invalid escape sequence or lone surrogate"
 	}
 	return f
 }
@@ -153,7 +153,7 @@ func CanonicalOf(v any) (form Raw) {
 func AppendCanonical(dst []byte, v any) []byte {
 	dst, err := appendCanonical(dst, v)
 	if err != nil {
-		panic(fmt.Sprintf("events: canonical form of %T: %v", v, err))
+		panic(fmt.Sprintf("events: cannot encode %T as canonical JSON: %v", v, err))
 	}
 	return dst
 }

@@ -120,7 +120,7 @@ func checkNewer(body []byte) error {
 	}
 	_ = json.Unmarshal(body, &e) // best effort: every format has these members
 	if e.V > NewestLogFormat {
-		return fmt.Errorf("%w: the entry has log format %d", ErrNewer, e.V)
+		return fmt.Errorf("%w: the entry uses log format %d", ErrNewer, e.V)
 	}
 	for i, ev := range e.Events {
 		if _, known := dataDecoders[ev.Type]; ev.V > Format || !known && ev.V == Format && ValidToken(string(ev.Type)) {
@@ -145,7 +145,7 @@ func openGeneric(body []byte) (Stored, error) {
 		return Stored{}, corruptError(err)
 	}
 	if raw.V < 1 || raw.V > NewestLogFormat {
-		return Stored{}, fmt.Errorf("%w: %w %d of an entry", ErrCorrupt, ErrUnknownVersion, raw.V)
+		return Stored{}, fmt.Errorf("%w: %w %d in the entry", ErrCorrupt, ErrUnknownVersion, raw.V)
 	}
 	if len(raw.Events) == 0 {
 		return Stored{}, fmt.Errorf("%w: no events", ErrCorrupt)
@@ -172,7 +172,7 @@ func openGeneric(body []byte) (Stored, error) {
 
 func (s *storedEvent) open() (Event, error) {
 	if s.V != Format {
-		return Event{}, fmt.Errorf("%w: %w %d of an event", ErrCorrupt, ErrUnknownVersion, s.V)
+		return Event{}, fmt.Errorf("%w: %w %d in an event", ErrCorrupt, ErrUnknownVersion, s.V)
 	}
 	form, known := dataDecoders[s.Type]
 	if !known {

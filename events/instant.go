@@ -68,14 +68,14 @@ func (i Instant) MarshalText() ([]byte, error) { return i.AppendText(make([]byte
 func (i *Instant) UnmarshalText(b []byte) error {
 	t, err := time.Parse(time.RFC3339Nano, string(b))
 	if err != nil {
-		return fmt.Errorf("time: must be RFC 3339 in UTC")
+		return fmt.Errorf("time: must be an RFC 3339 timestamp in UTC")
 	}
 	if y := t.Year(); y < 1970 || y > 2200 {
-		return fmt.Errorf("time: year out of range 1970 to 2200")
+		return fmt.Errorf("time: the year must be between 1970 and 2200")
 	}
 	*i = InstantOf(t)
 	if !bytes.Equal(i.append(make([]byte, 0, 32)), b) {
-		return fmt.Errorf("time: must be RFC 3339 in UTC, in its shortest form")
+		return fmt.Errorf("time: must be an RFC 3339 timestamp in UTC, written in its shortest form")
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func ParseInstant(s string) (Instant, error) {
 		return 0, fmt.Errorf("must be an RFC 3339 time with at most nanosecond precision")
 	}
 	if y := t.UTC().Year(); y < 1970 || y > 2200 || t.Equal(time.Unix(0, 0)) {
-		return 0, fmt.Errorf("year out of range 1970 to 2200")
+		return 0, fmt.Errorf("the year must be between 1970 and 2200")
 	}
 	return InstantOf(t), nil
 }

@@ -48,11 +48,11 @@ func ParsePosition(s string) (Position, error) {
 	}
 	n, err := strconv.ParseUint(seq, 10, 53)
 	if err != nil {
-		return Position{}, fmt.Errorf("position: must be SEQ.INDEX")
+		return Position{}, fmt.Errorf("position: must have the form SEQ.INDEX, such as 1042.3")
 	}
 	i, err := strconv.ParseUint(index, 10, 31)
 	if err != nil {
-		return Position{}, fmt.Errorf("position: must be SEQ.INDEX")
+		return Position{}, fmt.Errorf("position: must have the form SEQ.INDEX, such as 1042.3")
 	}
 	return Position{Seq: n, Index: int(i)}, nil
 }

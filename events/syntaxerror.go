@@ -18,18 +18,18 @@ func describeSyntaxError(before, rest []byte) string {
 	case len(before)+len(rest) == 0:
 		return "truncated: the input is empty"
 	case expectsValue && unicode.IsLetter(next):
-		return "a string needs double quotes"
+		return "strings must be enclosed in double quotes"
 	case last == ',' && (next == '}' || next == ']'):
 		return "malformed: trailing comma"
 	case next == '\'':
-		return "malformed: a string needs double quotes"
+		return "malformed: strings must be enclosed in double quotes"
 	case next == '/', next == '#':
 		return "malformed: JSON does not allow comments"
 	case next == '`':
-		return "malformed: remove the code fence"
+		return "malformed: remove the Markdown code fence around the JSON"
 	}
 	if hint := Lookalike(string(next)); hint != "" {
 		return "malformed: " + hint
 	}
-	return "truncated or malformed"
+	return "the input is truncated or malformed"
 }

@@ -17,7 +17,9 @@ type NotUTF8Error struct{ Line int }
 func (e *NotUTF8Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Says()) }
 
 // Says returns the message without the line number.
-func (*NotUTF8Error) Says() string { return "a character is not valid UTF-8; save the file as UTF-8" }
+func (*NotUTF8Error) Says() string {
+	return "found a character that is not valid UTF-8; save the file as UTF-8"
+}
 
 // byteOrderMark is the prefix that some editors add to UTF-8 files.
 var byteOrderMark = []byte("\ufeff")

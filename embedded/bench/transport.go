@@ -40,7 +40,7 @@ func RunTransport(ctx context.Context, o Options, t Transport) (TransportResult,
 		return TransportResult{}, err
 	}
 	if t.Service != "http" && t.Service != "https" {
-		return TransportResult{}, errors.New("service: must be http or https")
+		return TransportResult{}, errors.New("the service must be \"http\" or \"https\"")
 	}
 	b := &bench{Options: o.withDefaults()}
 	b.all = len(b.InFlight) * 2 * rounds
@@ -74,7 +74,7 @@ type transportTally struct {
 }
 
 func (b *bench) runTransportRound(ctx context.Context, t Transport, n int, sum *transportTally) error {
-	b.reportStep("%d in flight: %s, keep-alive %t", n, t.Service, t.KeepAlive)
+	b.reportStep("measuring with %d effects in flight over %s (keep-alive: %t)", n, t.Service, t.KeepAlive)
 	return b.withScratchDir(func(dir string) error {
 		web, err := startWebService(t)
 		if err != nil {

@@ -56,7 +56,8 @@ func renderSend(c *operation.Contract, payload, precondition events.Raw) (reques
 	// The gateway accepts plain HTTP under a different host name and opens its own upstream
 	// connection.
 	if t := call.Transport; t != nil && (t.TLS != operation.TLS{} || t.Proxy != "" || t.Auth != nil && t.Auth.Kind == operation.AuthSigV4) {
-		return requestSpec{}, fmt.Errorf("%w: faults are injected by a gateway that cannot forward adapter.tls, adapter.proxy or aws_sigv4", errUntestable)
+		return requestSpec{}, fmt.Errorf("%w: it uses adapter.tls, adapter.proxy or aws_sigv4, which the fault-injection "+
+			"proxy does not support", errUntestable)
 	}
 	at, err := url.Parse(call.URL)
 	return requestSpec{url: at, method: call.Method, key: c.KeyHeader(), bound: bound}, err
@@ -73,7 +74,8 @@ func routeThroughGateway(text string, s requestSpec, payload, precondition event
 	}
 	got, err := renderSend(c, payload, precondition)
 	if err == nil && got.url.Host != gateway {
-		err = fmt.Errorf("%w: the origin %s must appear literally in the contract", errUntestable, origin)
+		err = fmt.Errorf("%w: the origin %s must appear literally in the contract, so that requests can be redirected to the "+
+			"fault-injection proxy", errUntestable, origin)
 	}
 	return text, err
 }

@@ -41,7 +41,7 @@ func (o Options) Validate() error {
 			"its own payload"))
 	}
 	if o.Contract != "" && len(o.Payload) == 0 {
-		errs = append(errs, errors.New("payload: required with a custom contract"))
+		errs = append(errs, errors.New("payload: required when a custom contract is specified"))
 	}
 	if o.Contract != "" {
 		c, err := operation.Compile(o.File, []byte(o.Contract))

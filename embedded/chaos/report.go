@@ -124,19 +124,19 @@ func (hn *harness) newReport(began time.Time) Report {
 // effectd handles faults. Because each key is sent once, with a single payload, the service's own
 // guarantees are not exercised.
 func untestedGuarantees(c *operation.Contract) []string {
-	const probe = "; test it with effectd operation probe"
+	const probe = "; to test this, run effectd operation probe"
 	supports := c.Supports()
-	all := []string{"idempotency: whether the service acts only once for a repeated key" + probe}
+	all := []string{"idempotency: whether the service acts only once when it receives the same key twice" + probe}
 	if supports["resubmit_same_key"] {
-		all = append(all, "resubmit_same_key: nothing was resubmitted, and a resubmission repeats the action if the service ignores the key"+probe)
+		all = append(all, "resubmit_same_key: whether it is safe to resubmit a request (if the service ignores the key, a resubmission repeats the action)"+probe)
 	}
 	if supports["precondition"] {
-		all = append(all, "precondition: whether the service refuses a stale one"+probe)
+		all = append(all, "precondition: whether the service refuses a request whose precondition is out of date"+probe)
 	}
 	if supports["query"] {
-		all = append(all, "query: whether the service reports only the effect that was asked about"+probe)
+		all = append(all, "query: whether the service's response to a query describes only the requested effect"+probe)
 	}
-	return append(all, "retries: no step was retried, and no failure of the service was injected")
+	return append(all, "retries: this run did not retry any step or inject any service failures")
 }
 
 // Passed reports whether at least one fault was injected and no guarantee was violated.

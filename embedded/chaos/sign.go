@@ -30,11 +30,11 @@ func Sign(r Report, seed []byte) (Signed, error) {
 func (s Signed) Open() (Report, error) {
 	key, err := nkeys.FromPublicKey(s.PublicKey)
 	if err != nil || !nkeys.IsValidPublicUserKey(s.PublicKey) {
-		return Report{}, errors.New("public_key: must be the public key of a user nkey")
+		return Report{}, errors.New("public_key: must be a valid NATS user public key (nkey)")
 	}
 	signature, err := base64.StdEncoding.Strict().DecodeString(s.Signature)
 	if err != nil {
-		return Report{}, errors.New("signature: must be standard base64")
+		return Report{}, errors.New("signature: must be encoded in standard base64")
 	}
 	if key.Verify([]byte(s.Report), signature) != nil {
 		return Report{}, errors.New("signature: does not match the report")

@@ -42,17 +42,18 @@ var actions = []action{
 		"each effect. Nothing is resent.", appliesTo: isUnknown, guarantee: supportsQuery,
 		request: func(id events.EffectID, _ url.Values) any { return wire.ReconcileRequest{EffectID: id} }},
 	{Name: "resubmit", Label: "Resend with the same key", Verb: wire.EffectReconcile, Description: "Sends each request again. If the original " +
-		"request never arrived, the effect happens now. The contract declares that the service acts only once per key.",
+		"request never arrived, the effect happens now. According to the contract, the service acts only once per idempotency key.",
 		appliesTo: isUnknown, guarantee: supportsResubmit, Confirms: true,
 		request: func(id events.EffectID, _ url.Values) any {
 			return wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey}
 		}},
-	{Name: "acknowledge", Label: "Accept the risk", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Accepting the risk proves nothing: each " +
+	{Name: "acknowledge", Label: "Accept the risk", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Accepting the risk does not resolve the outcome. Each " +
 		"effect stays unknown, and its budget stays reserved.", appliesTo: isUnknown, request: withReason},
 	{Name: "settle", Label: "Record the outcome", Verb: wire.EffectSettle, appliesTo: isUnknown, request: settleRequest},
 	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, NeedsReason: true, Description: "Each effect is permanently canceled and " +
-		"never sent. Its producer can see your reason.", appliesTo: isUnsent, request: withReason},
-	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, NeedsReason: true, Description: "Each effect is permanently canceled and never sent.", appliesTo: isUnsent, request: withReason},
+		"will never be sent. The producer that requested it can see the reason you enter.", appliesTo: isUnsent, request: withReason},
+	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, NeedsReason: true, Description: "Each effect is permanently canceled and " +
+		"will never be sent.", appliesTo: isUnsent, request: withReason},
 }
 
 // settleRequest builds a request to settle an effect with the operator's outcome and evidence.
@@ -192,7 +193,8 @@ func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Er
 	}
 	r := parseFilter(form)
 	if r.State == "" || wire.State(r.State).Terminal() {
-		return nil, wire.FieldError(wire.InvalidRequest, "state", "to act on all matching effects, filter by a state that is not final")
+		return nil, wire.FieldError(wire.InvalidRequest, "state", "to act on all matching effects, first filter the list by "+
+			"a state that is not final, such as \"unknown\"")
 	}
 	// the form's "reason" field holds the reason for the action
 	r.Reason = events.Reason(form.Get("seen"))
@@ -204,7 +206,8 @@ func (v *visit) selection(form url.Values) (all []*wire.Effect, refusal *wire.Er
 }
 
 // errNotAttempted is the result for an effect that a bulk action did not reach within bulkTimeout.
-var errNotAttempted = wire.NewError(wire.LedgerUnavailable, "not attempted because the bulk action ran out of time; try again")
+var errNotAttempted = wire.NewError(wire.LedgerUnavailable, "this effect was not attempted because the bulk action ran out "+
+	"of time; try again")
 
 // actOnAll applies an action to each effect, with bounded concurrency.
 func (v *visit) actOnAll(d *action, items []*wire.Effect, form url.Values) []actionResult {

@@ -70,7 +70,7 @@ func (v *visit) proof() {
 			case !slices.ContainsFunc(proof.Events, func(i wire.Included) bool { return i.Position == item.Position }):
 				// The event is newer than the signed head.
 			case item.Redacted:
-				refusal = wire.NewError(wire.Forbidden, "cannot export the proof: you may not read payloads, and redacted "+
+				refusal = wire.NewError(wire.Forbidden, "cannot export the proof, because you are not allowed to read payloads and redacted "+
 					"events cannot be verified; ask an operator or the producer to export the effect")
 			default:
 				passport.Events = append(passport.Events, item)

@@ -24,7 +24,7 @@ func (v *visit) forecastShortfalls(all []*approval) {
 	for _, a := range all {
 		key := string(a.Operation) + " " + a.Pending.BusinessKey
 		if d := a.Pending.Duplicate; d != nil && !d.Approvable {
-			a.Shortfall = "is a duplicate that the contract refuses"
+			a.Shortfall = "is a duplicate, which the operation's contract does not allow"
 			continue
 		}
 		if a.Pending.BusinessKey != "" && a.Pending.Duplicate == nil && keys[key] {
@@ -74,7 +74,8 @@ func (v *visit) reserve(a *approval, taken map[forecastCounter]int64) (after map
 			if n > 0 && l.LimitUse != nil && l.Used+add(forecastCounter{t.ID, l.TaskLimit, subject}, n) > l.Max && !a.Pending.Lifts.OrZero().HasLimit(t.ID, l.TaskLimit) {
 				shortfall = "exceeds a limit"
 				if l.IsSoft() && l.Used+n <= l.Max {
-					shortfall = "exceeds a soft limit when combined with the other effects, and must be approved separately after them"
+					shortfall = "exceeds a soft limit when combined with the other effects in this batch, and must be " +
+						"approved separately after them"
 				}
 			}
 		}

@@ -141,15 +141,15 @@ func explainUnknown(r events.Reason) string {
 	case events.ReasonTimeout:
 		return "The service did not respond in time."
 	case events.ReasonAdapterError:
-		return "The send was interrupted."
+		return "Sending the request was interrupted."
 	case events.ReasonDispatcherLost:
-		return "The sending node did not report a result in time. It may have stopped."
+		return "The node that was sending the request did not report a result in time. That node may have stopped."
 	case events.ReasonUnclassified:
-		return "The service's response matched no rule in the contract."
+		return "The service's response did not match any rule in the contract."
 	case events.ReasonShutdown:
 		return "The node was shut down while the request was in flight."
 	case events.ReasonHistoryMissing:
-		return "Part of the ledger's history is missing, and the effect may have been sent during that time."
+		return "Part of the ledger's history is missing, and the effect may have been sent during the missing period."
 	}
 	return strings.ReplaceAll(string(r), "_", " ")
 }
@@ -177,7 +177,7 @@ func explainHold(by wire.HeldBy) string {
 	case wire.HeldByRate:
 		return "The operation has reached its rate limit."
 	case wire.HeldByRetryAfter:
-		return "The service asked for a pause with Retry-After."
+		return "The service responded with a Retry-After header, asking the ledger to wait before sending more requests."
 	case wire.HeldByUnreachable:
 		return "The service cannot be reached."
 	case wire.HeldByPause:

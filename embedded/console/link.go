@@ -107,7 +107,7 @@ func (c *Console) serveLink(w http.ResponseWriter, r *http.Request) {
 		err = json.Unmarshal([]byte(signed.Statement), &statement, json.RejectUnknownMembers(true))
 	}
 	if err != nil || statement.V != 1 || statement.Purpose != signInPurpose {
-		http.Error(w, "invalid or unsupported sign-in request; use the same effectd version as the node", http.StatusBadRequest)
+		http.Error(w, "the sign-in request is invalid or unsupported; use the same version of effectd as the node", http.StatusBadRequest)
 		return
 	}
 	tenant, principal, _ := strings.Cut(string(statement.User), "/")

@@ -60,7 +60,7 @@ func (v *visit) log() {
 	for next := from; next <= until; {
 		entries, err := v.node.Read(v.r.Context(), next, int(until-next+1))
 		if err != nil || len(entries) == 0 {
-			v.logger.Warn("console cannot read the log", "from", next, "error", err)
+			v.logger.Warn("the console cannot read the log", "from", next, "error", err)
 			v.refuse(wire.NewError(wire.LedgerUnavailable, "the log is currently unavailable"))
 			return
 		}

@@ -26,7 +26,7 @@ func (v *visit) settleNoEffect() {
 	id, form := events.EffectID(v.r.PathValue("id")), v.r.PostForm
 	r := wire.SettleRequest{EffectID: id, Outcome: events.OutcomeNoEffect, Evidence: parseEvidence(form), Statement: form.Get("statement")}
 	if strings.TrimSpace(form.Get("source")) == "" || strings.TrimSpace(form.Get("reference")) == "" {
-		v.session.setNotice(&notice{Text: "Enter the source and reference of the evidence that the effect did not happen."})
+		v.session.setNotice(&notice{Text: "Enter both a source and a reference for your evidence that the effect did not happen."})
 		v.redirect("/effects/" + url.PathEscape(string(id)))
 		return
 	}

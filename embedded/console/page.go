@@ -75,7 +75,7 @@ func (c *Console) render(w http.ResponseWriter, status int, name string, p *page
 		if err := then.then.State.Unread(); err != nil {
 			p.history.forget(then)
 			p.past = nil
-			p.refuse(wire.NewError(wire.LedgerUnavailable, "cannot show the past state because the node cannot read its temporary store ("+err.Error()+"); reload the page to replay the log again"))
+			p.refuse(wire.NewError(wire.LedgerUnavailable, "cannot show the past state because the node cannot read its temporary store ("+err.Error()+"); reload the page to replay the log from the beginning"))
 			return
 		}
 		body = pinLinks(body, then.at)
@@ -105,7 +105,7 @@ func (v *visit) refuse(e *wire.Error) {
 
 // notFound renders the 404 page.
 func (v *visit) notFound() {
-	v.render(v.w, http.StatusNotFound, "notfound", &page{Title: "No such page", visit: v})
+	v.render(v.w, http.StatusNotFound, "notfound", &page{Title: "Page not found", visit: v})
 }
 
 // A navEntry is a link in the navigation bar.

@@ -30,7 +30,7 @@ type registrar interface {
 	Register(ctx context.Context, secret string, p events.Passkey) error
 }
 
-const invalidInvitationMessage = "This invitation was already used, is more than an hour old, or was created on another node. Ask the " +
+const invalidInvitationMessage = "This invitation has already been used, is more than an hour old, or was created on another node. Ask the " +
 	"ledger's owner for a new one."
 
 // invitation is the data for the passkey registration page.
@@ -84,7 +84,7 @@ func (c *Console) register(w http.ResponseWriter, r *http.Request) {
 func (c *Console) startPasskeySession(w http.ResponseWriter, r *http.Request, passkey, to string) {
 	user, known := c.node.State().HolderOf(passkey)
 	if !known || user.Expired(c.node.Now()) {
-		c.renderSignedOut(w, http.StatusForbidden, "This passkey no longer belongs to a user of the ledger.")
+		c.renderSignedOut(w, http.StatusForbidden, "This passkey no longer belongs to any user of this ledger.")
 		return
 	}
 	link, ok := c.sessions.newOffer(endpoint.Caller{Tenant: user.Tenant, Principal: user.Principal}, passkey)
@@ -124,7 +124,7 @@ func (c *Console) signInWithPasskey(w http.ResponseWriter, r *http.Request) {
 	passkeys := state.Passkeys(user)
 	i := slices.IndexFunc(passkeys, func(p events.Passkey) bool { return p.ID == signed.CredentialID })
 	if at := passkeys[i].Origin; at != c.origin(r) {
-		c.renderSignedOut(w, http.StatusForbidden, "This passkey was registered on "+at+" and works only there. Sign in there or, if the console has moved, ask the ledger's owner for a new invitation.")
+		c.renderSignedOut(w, http.StatusForbidden, "This passkey was registered on "+at+" and works only there. Sign in at that address. If the console has moved, ask the ledger's owner for a new invitation.")
 		return
 	}
 	if err := policy.VerifyPasskey(text, signed, passkeys[i]); err != nil {

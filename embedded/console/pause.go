@@ -77,7 +77,7 @@ func (p *page) CanPause(kind string, name any) bool {
 // offerPause serves the page that confirms a pause or a resume.
 func (v *visit) offerPause() {
 	if v.past != nil || !v.may(wire.LedgerPause) {
-		v.refuse(wire.NewError(wire.Forbidden, "only operators may pause and resume"))
+		v.refuse(wire.NewError(wire.Forbidden, "only operators are allowed to pause and resume sending"))
 		return
 	}
 	body, title := &pausePage{}, "Pause"
@@ -146,9 +146,9 @@ func (v *visit) pause() {
 	case reply.Repeat && verb == wire.LedgerPause:
 		text = "Nothing changed, because " + scope.Describe() + " was already paused."
 	case reply.Repeat:
-		text = "Nothing changed, because " + scope.Describe() + " had no pause of its own."
+		text = "Nothing changed, because " + scope.Describe() + " was not paused directly."
 	case verb == wire.LedgerResume && len(reply.Pauses) > 0:
-		text += " Other pauses are still in force."
+		text += " Other pauses still apply."
 	}
 	v.session.setNotice(&notice{Good: true, Text: escapeForDisplay(text)})
 	v.redirect("/")

@@ -154,9 +154,9 @@ func (v *visit) decisionNotice(verb wire.Verb, x *wire.Effect, refusal *wire.Err
 	text := "Done: " + is.Words + "."
 	switch x := result[0].Effect; {
 	case x.State == wire.StatePrepared && x.Permit != nil && x.Permit.Approvals != nil:
-		text = fmt.Sprintf("Signed: %d of %d approvals. Nothing is sent until the remaining approvers have signed.", len(*x.Permit.Approvals), x.Permit.Needed)
+		text = fmt.Sprintf("Signed: %d of %d approvals. Nothing will be sent until the remaining approvers have signed.", len(*x.Permit.Approvals), x.Permit.Needed)
 	case !is.IsGood:
-		text = "Your approval is recorded. Result: " + is.Words + "."
+		text = "Your approval was recorded. Result: " + is.Words + "."
 	}
 	return &notice{Good: is.IsGood, Text: text, Next: v.nextApproval()}
 }

@@ -21,7 +21,7 @@ func (c *Console) offerSignIn(w http.ResponseWriter, r *http.Request) {
 	link := r.PathValue("link")
 	o, ok := c.sessions.peekOffer(link)
 	if !ok {
-		c.renderSignedOut(w, http.StatusGone, "This link was already used or is more than a minute old.")
+		c.renderSignedOut(w, http.StatusGone, "This sign-in link has already been used or is more than a minute old.")
 		return
 	}
 	name := events.ActorOf(o.who.Tenant, o.who.Principal)
@@ -43,7 +43,7 @@ func (c *Console) begin(w http.ResponseWriter, r *http.Request, link, to string)
 	}
 	secret, ok := c.sessions.begin(link, before)
 	if !ok {
-		c.renderSignedOut(w, http.StatusGone, "This link was already used or is more than a minute old.")
+		c.renderSignedOut(w, http.StatusGone, "This sign-in link has already been used or is more than a minute old.")
 		return
 	}
 	c.setCookie(w, r, secret, sessionTTL)
@@ -68,7 +68,7 @@ func (v *visit) switchUser() {
 			return
 		}
 	}
-	v.refuse(wire.NewError(wire.Forbidden, "this user is no longer signed in; run effectd console --as NAME"))
+	v.refuse(wire.NewError(wire.Forbidden, "this user is no longer signed in; to sign in again, run effectd console --as NAME"))
 }
 
 // signOut ends all sessions of the browser.

@@ -60,9 +60,9 @@ func parseRange(q url.Values, r dateRange) (dateRange, *wire.Error) {
 	}
 	switch {
 	case r.to.Before(r.from):
-		return r, wire.NewError(wire.InvalidRequest, "the last day is before the first day")
+		return r, wire.NewError(wire.InvalidRequest, "the end date is before the start date")
 	case !r.to.Before(r.from.AddDate(maxRangeYears, 0, 0)):
-		return r, wire.NewError(wire.InvalidRequest, "the range is longer than 10 years; choose a shorter one")
+		return r, wire.NewError(wire.InvalidRequest, "the date range is longer than 10 years; choose a shorter range")
 	}
 	return r, nil
 }
@@ -104,7 +104,7 @@ func (v *visit) spendQuery() *spendPage {
 func (v *visit) canReport() bool {
 	switch {
 	case !v.may(wire.LedgerReport):
-		v.refuse(wire.NewError(wire.Forbidden, "only operators and auditors may read reports"))
+		v.refuse(wire.NewError(wire.Forbidden, "only operators and auditors are allowed to read reports"))
 	case v.past != nil:
 		v.refuse(wire.NewError(wire.Unsupported, "reports are not available while viewing a past state; return to the "+
 			"current state and choose a date range"))

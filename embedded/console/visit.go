@@ -44,7 +44,7 @@ func (c *Console) requireSession(show func(*visit)) http.Handler {
 		case v == nil:
 			c.askToSignIn(w, r)
 		case r.Method == http.MethodPost && !v.hasValidToken():
-			v.refuse(wire.NewError(wire.Forbidden, "this form belongs to a session that has ended; reload the page"))
+			v.refuse(wire.NewError(wire.Forbidden, "this form was opened in a session that has since ended; reload the page"))
 		case v.loadPast():
 			show(v)
 		}
@@ -107,7 +107,7 @@ func call[Reply any](v *visit, verb wire.Verb, request any) (Reply, *wire.Error)
 		ok = json.Unmarshal(text, &reply) == nil
 	}
 	if !ok { // This indicates a bug, or a leader that runs another version.
-		v.logger.Error("console received an unexpected reply", "verb", verb)
+		v.logger.Error("the console received an unexpected reply from the ledger", "verb", verb)
 		return none, wire.NewError(wire.LedgerUnavailable, "the console cannot parse the ledger's reply")
 	}
 	return reply, nil

@@ -16,7 +16,7 @@ type APIConfig struct {
 func (c APIConfig) validate() error {
 	at, err := url.Parse(c.URL)
 	if c.URL != "" && (err != nil || at.Scheme != "https" || at.Hostname() == "" || at.User != nil || strings.ContainsAny(c.URL, "?#")) {
-		return errors.New("api.url: must be the https:// URL at which clients reach the API, such as https://ledger.example.org")
+		return errors.New("api.url: must be the https:// URL that clients use to reach the API, such as https://ledger.example.org")
 	}
 	return nil
 }

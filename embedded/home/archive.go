@@ -22,7 +22,7 @@ type ArchiveConfig struct {
 
 func (c ArchiveConfig) validate() error {
 	if c.Dir == "" && c.Keep != 0 {
-		return errors.New("archive.dir: required, because archive.keep is set")
+		return errors.New("archive.dir: required when archive.keep is set")
 	}
 	return nil
 }

@@ -168,10 +168,10 @@ func (c Config) Validate() error {
 		errs = append(errs, errors.New("place: must be a single line of at most 256 bytes"))
 	}
 	if l := c.Limits; l.Profile != "" && l.Profile != ProfileLocal && l.Profile != ProfileService {
-		errs = append(errs, errors.New("limits.profile: must be local or service"))
+		errs = append(errs, errors.New("limits.profile: must be \"local\" or \"service\""))
 	}
 	if c.Compression != "" && c.Compression != "none" && c.Compression != CompressionS2 {
-		errs = append(errs, errors.New("compression: must be none or s2"))
+		errs = append(errs, errors.New("compression: must be \"none\" or \"s2\""))
 	}
 	checkRange("limits.effect_records", c.Limits.EffectRecords, 1, maxRecords)
 	checkRange("limits.live_bytes", int64(c.Limits.LiveBytes), mib, 1<<40)
@@ -218,7 +218,7 @@ func (c Config) Validate() error {
 	checkRange("checkpoint_events", c.CheckpointEvents, 1, events.MaxAmount)
 	checkRange("replicas", int64(c.Replicas), 1, 5)
 	if (c.TLS.Cert == "") != (c.TLS.Key == "") {
-		errs = append(errs, errors.New("tls: cert and key must be set together"))
+		errs = append(errs, errors.New("tls: \"cert\" and \"key\" must be set together"))
 	}
 	return errors.Join(errs...)
 }

@@ -43,7 +43,7 @@ func (h *Home) NewerFiles() error {
 			continue
 		}
 		if err == nil && formatOf(text) > FileFormat {
-			err = fmt.Errorf("%s: %w: the file has format %d, but this version supports up to format %d", file, events.ErrNewer, formatOf(text), FileFormat)
+			err = fmt.Errorf("%s: %w: the file uses format %d, but this version of effectd supports only formats up to %d", file, events.ErrNewer, formatOf(text), FileFormat)
 		}
 		if err != nil {
 			errs = append(errs, err)

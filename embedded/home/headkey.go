@@ -20,7 +20,7 @@ func (h *Home) HeadKeyFile() string { return filepath.Join(h.KeysDir(), "heads.k
 func (h *Home) HeadKey() (*checkpoint.Key, error) {
 	text, err := ReadText(h.HeadKeyFile())
 	if err != nil {
-		return nil, fmt.Errorf("read head signing key: %w", err)
+		return nil, fmt.Errorf("read the key that signs log heads: %w", err)
 	}
 	defer clear(text)
 	key, err := checkpoint.ParseKey(string(text))
@@ -69,7 +69,7 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 		err = atomicfile.Write(archive, former, secretMode)
 	}
 	if err != nil {
-		return "", fmt.Errorf("archive head signing key: %w", err)
+		return "", fmt.Errorf("archive the key that signs log heads: %w", err)
 	}
 	secret, err := checkpoint.NewKey(rand.Reader, h.LedgerID())
 	if err != nil {
@@ -108,7 +108,7 @@ func (h *Home) FormerHeadKey(renewed string) error {
 		err = os.Rename(archives[len(archives)-1], h.HeadKeyFile())
 	}
 	if err != nil {
-		return fmt.Errorf("restore head signing key: %w", err)
+		return fmt.Errorf("restore the key that signs log heads: %w", err)
 	}
 	return atomicfile.Sync(h.KeysDir())
 }

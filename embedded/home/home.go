@@ -92,7 +92,7 @@ func (h *Home) readIdentity(file string) error {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	if h.identity.V != events.Format || h.identity.LedgerID == "" {
-		return fmt.Errorf("%s: unknown version or missing ledger_id", file)
+		return fmt.Errorf("%s: the file has an unknown version or is missing \"ledger_id\"", file)
 	}
 	return nil
 }

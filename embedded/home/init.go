@@ -75,17 +75,18 @@ func (h *Home) begin(o InitOptions) error {
 			return err
 		}
 		if joins := h.identity.Joined; joins != (o.Joins != "") || joins && h.identity.LedgerID != o.Joins {
-			return fmt.Errorf("%s: %w: the earlier run was for a different ledger; use another directory", h.dir, ErrUnfinished)
+			return fmt.Errorf("%s: %w: the interrupted run was for a different ledger; use another directory", h.dir, ErrUnfinished)
 		}
 		if h.identity.External != o.External {
 			with := map[bool]string{true: "with", false: "without"}[h.identity.External]
-			return fmt.Errorf("%s: %w: the earlier run was %s --nats; repeat that command, or use another directory", h.dir, ErrUnfinished, with)
+			return fmt.Errorf("%s: %w: the interrupted command was run %s --nats; repeat that command, or use another directory", h.dir, ErrUnfinished, with)
 		}
 		return nil
 	}
 	for _, path := range h.initPaths() {
 		if exists(path) {
-			return fmt.Errorf("%s %w, but %s is not a ledger; move it elsewhere, or use another directory", path, ErrExists, h.dir)
+			return fmt.Errorf("%s %w, but %s is not a ledger; move the existing file or directory elsewhere, or use another "+
+				"data directory", path, ErrExists, h.dir)
 		}
 	}
 	return h.generateIdentity(o)

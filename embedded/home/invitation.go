@@ -66,7 +66,7 @@ func (h *Home) Invitation(secret string, at events.Instant) (i Invitation, ok bo
 func (h *Home) UseInvitation(secret string, at events.Instant, use func(Invitation) error) error {
 	i, ok := h.Invitation(secret, at)
 	if !ok || os.Remove(h.invitationFile(secret)) != nil { // only one concurrent caller succeeds
-		return errors.New("the invitation was already used or is more than an hour old")
+		return errors.New("the invitation has already been used or is more than an hour old")
 	}
 	if err := use(i); err != nil {
 		return errors.Join(err, h.writeInvitation(secret, i))

@@ -32,7 +32,7 @@ func (m *Moved) Ends(seq uint64, sha events.Digest) bool {
 }
 
 func (m *Moved) Error() string {
-	return fmt.Sprintf("this ledger was moved to %s on %s; run it there", m.To, m.At.Time().Format(time.DateOnly))
+	return fmt.Sprintf("this ledger was moved to %s on %s; run it from its new location", m.To, m.At.Time().Format(time.DateOnly))
 }
 
 func movedFile(dir string) string { return filepath.Join(dir, "moved.json") }

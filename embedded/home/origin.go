@@ -38,7 +38,7 @@ func (c ConsoleConfig) withDefaults() ConsoleConfig {
 func parseOrigin(address string) (string, error) {
 	at, err := url.Parse(address)
 	if err != nil || at.Host == "" || at.Opaque != "" || at.User != nil {
-		return "", errors.New("must be the URL that users open, such as https://ledger.example.org")
+		return "", errors.New("must be the URL that users open in their browser, such as https://ledger.example.org")
 	}
 	if at.Path != "" && at.Path != "/" || at.RawQuery != "" || at.Fragment != "" {
 		return "", errors.New("must not have a path; configure the proxy to serve the console at the root of a dedicated host name")
@@ -51,7 +51,7 @@ func parseOrigin(address string) (string, error) {
 		return "", fmt.Errorf("%q is not a valid host name: %w", at.Hostname(), err)
 	}
 	if local := host == "localhost" || strings.HasSuffix(host, ".localhost"); at.Scheme != "https" && (at.Scheme != "http" || !local) {
-		return "", errors.New("must use https://, because without TLS browsers disable passkeys and sign-in credentials can " +
+		return "", errors.New("must use https://, because browsers disable passkeys on sites without TLS, and sign-in credentials could " +
 			"be intercepted")
 	}
 	port := at.Port()

@@ -117,7 +117,7 @@ func (p Place) difference(is Place) string {
 		// The files are the originals, and the owner has only added a `place` name.
 		return ""
 	case p.Machine != is.Machine && (p.Machine != "" && is.Machine != "" || p.Born == 0):
-		return "the data directory was on another machine: " + p.withoutName().String()
+		return "the data directory was previously on another machine: " + p.withoutName().String()
 	case p.Path != is.Path && !isSameDir(p.Path, is.Path):
 		return "the data directory was at " + p.withoutName().String() + " and is now at " + is.withoutName().String()
 	case is.Born != 0 && p.wasCopied(is):

@@ -121,7 +121,7 @@ func Token(file string) (string, error) {
 		return token, os.WriteFile(file, []byte(token+"\n"), secretMode)
 	}
 	if token = strings.TrimSpace(token); errors.Is(err, ErrNoSecret) || err == nil && len(token) < minTokenLength {
-		return "", fmt.Errorf("%s: the token must have at least %d characters; delete the file to generate a new token", file, minTokenLength)
+		return "", fmt.Errorf("%s: the token must be at least %d characters long; delete the file to generate a new token", file, minTokenLength)
 	}
 	return token, err
 }

@@ -10,7 +10,7 @@ import (
 func ServiceSettings(free int64) string {
 	limits := "limits:\n  profile: service\n"
 	if size := min(free/2, 1*tib) / gib; size > 1 {
-		limits += fmt.Sprintf("  log_bytes: %dGiB   # half of the free disk space at init\n", size)
+		limits += fmt.Sprintf("  log_bytes: %dGiB   # half of the disk space that was free when the ledger was created\n", size)
 	}
 	head, rest, _ := strings.Cut(ConfigTemplate, "# limits:\n")
 	return head + limits + "# All available limits, with the defaults of the local profile:\n" + rest
@@ -23,7 +23,7 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # and an increase of log_bytes, take effect after a restart.
 # The format version of this file. If it is newer than effectd supports, unknown keys are ignored.
 # format: 1
-# This node's name in the log; a unique ID is appended. Default: the host name.
+# This node's name in the log; effectd appends a unique ID to it. Default: the host name.
 # node: node
 # A name for this directory's location. Set it in containers, where the machine ID and the path can
 # change. If the location changes, the node writes nothing until you confirm the new location.
@@ -39,20 +39,20 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 #   requests_in_flight: 1024       # concurrent requests per principal
 # The maximum lifetime of a permit.
 # permit_ttl: 5m
-# How long in-flight sends may continue during shutdown.
+# How long shutdown waits for in-flight sends to finish.
 # shutdown_budget: 30s
 # How often the whole log is read and checked in the background.
 # scrub_every: 24h
-# A signed head of the log is published after this many events, and at this interval if the log
-# has grown.
+# How often a signed head of the log is published. One is published after every checkpoint_events
+# events, and also at the checkpoint_every interval if the log has grown.
 # checkpoint_events: 10000
 # checkpoint_every: 10s
 # A directory for a continuous backup of the log, protected payloads and queued requests. Use
 # another disk, preferably on another machine.
 # backup:                          # default: none
 # backup_every: 1m
-# A directory to which old entries move from the log's stream. Every node must be able to read it.
-# After you set it, stop all nodes and run effectd archive enable.
+# The directory that old entries are moved to from the log's stream. Every node must be able to
+# read it. After you set it, stop all nodes and run effectd archive enable.
 # archive:
 #   dir:                           # default: no archive
 #   keep:                          # how long entries stay in the stream; default: 30d
@@ -60,7 +60,7 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # disk_reserve: 256MiB
 # Space for results that are waiting to be written to the log.
 # spool_bytes: 64MiB
-# Limits of the auxiliary streams.
+# Size and age limits for the streams other than the log.
 # feed_bytes: 1GiB
 # feed_age:                        # default: no age limit
 # denial_bytes: 64MiB
@@ -68,7 +68,8 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # payload_bytes: 1GiB              # protected payloads; when full, new protected effects are refused
 # How long a protected payload is kept after its effect has ended.
 # payload_keep: 720h
-# How long the responses of services are kept for effectd response, and how much space they may use.
+# How long responses from services are kept, and how much space they can use. You can read them
+# with the "effectd response" command.
 # response_keep: 168h
 # response_bytes: 256MiB
 # The public URL of the web console, if it is behind a proxy or has its own host name. Links use this
@@ -78,7 +79,8 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # How the console and reports display a unit. The cents of a currency with two decimals, such as
 # usd_cents, need no entry. Any other unit without an entry is displayed as it is stored.
 # units:                           # such as {yen: {currency: JPY, exponent: 0}}
-# The public URL of the HTTP API. Without tls, it declares that a proxy terminates TLS for the node.
+# The public URL of the HTTP API. If you set it without configuring tls, effectd assumes that a
+# proxy terminates TLS for the node.
 # api:
 #   url:                           # such as https://ledger.example.org; default: the listen address
 # Notifications through a webhook, ntfy or Slack. They never include payloads.
@@ -97,8 +99,8 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # compression: none
 # The minimum number of log replicas on an external NATS server.
 # replicas: 3
-# With several nodes, how long the leader may be silent before a standby takes over. Raise it on
-# machines that stall for seconds. Requests then wait longer during a failover. Use the same value on
-# every node.
+# How long a standby waits for an unresponsive leader before taking over. Raise it if your machines
+# can stall for several seconds, but note that requests then wait longer during a failover. Use the
+# same value on every node.
 # failover_timeout: 2s
 `

@@ -34,7 +34,7 @@ func (c *UnitsConfig) validate() (errs []error) {
 	for _, name := range slices.Sorted(maps.Keys(*c)) {
 		switch u := (*c)[name]; {
 		case !events.ValidToken(name):
-			errs = append(errs, fmt.Errorf("units: %q is not a valid unit; use 1 to 64 characters from a-z 0-9 - _", name))
+			errs = append(errs, fmt.Errorf("units: %q is not a valid unit name; use 1 to 64 characters from a-z 0-9 - _", name))
 		case !currencyCodePattern.MatchString(u.Currency):
 			errs = append(errs, fmt.Errorf("units.%s.currency: must be an uppercase currency code, as in {currency: JPY, exponent: 0}", name))
 		case u.Exponent != nil && (*u.Exponent < 0 || *u.Exponent > maxExponent):

@@ -116,7 +116,7 @@ func (h *Home) Users() ([]events.User, error) {
 // still read an oversized list, so that the owner can remove users from it.
 func (h *Home) FitsLog(users []events.User) error {
 	if size := len(events.CanonicalOf(users)); size > MaxTable {
-		return fmt.Errorf("%s: %w: %d users need %d bytes in the log, but the limit is %d; remove some users from the file, "+
+		return fmt.Errorf("%s: %w: the %d users would take up %d bytes in the log, but the limit is %d; remove some users from the file, "+
 			"then run effectd policy apply",
 			h.UsersFile(), ErrTableTooLong, len(users), size, MaxTable)
 	}

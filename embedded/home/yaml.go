@@ -33,8 +33,7 @@ func parseYAML(file string, text []byte, into any, refuseAmbiguous bool) error {
 		return err
 	}
 	if line, by := operation.Comments(string(text)); by != "" {
-		return fmt.Errorf("%s:%d: %s is not a line break in YAML, so it does not end this comment; save the file with LF or "+
-			"CRLF line endings", file, line, by)
+		return fmt.Errorf("%s:%d: YAML does not treat %s as a line break, so the text after it is still part of the comment; save the file with LF or "+"CRLF line endings", file, line, by)
 	}
 	strict := []yaml.DecodeOption{yaml.Strict()}
 	if formatOf(text) > FileFormat {

@@ -19,7 +19,7 @@ const (
 // checkExpansion rejects a document that is nested too deeply or whose aliases expand too far.
 func checkExpansion(file string, text []byte) error {
 	if line, column, deeper := operation.Nested(string(text), maxNesting); deeper {
-		return fmt.Errorf("%s:%d:%d: nested more than %d levels deep", file, line, column, maxNesting)
+		return fmt.Errorf("%s:%d:%d: the YAML is nested more than %d levels deep", file, line, column, maxNesting)
 	}
 	if !bytes.ContainsRune(text, '*') {
 		return nil // no aliases
@@ -70,7 +70,7 @@ func (c *aliasCounter) Visit(n ast.Node) ast.Visitor {
 		c.repeated += c.sizes[name]
 		switch {
 		case c.open[name]:
-			c.at, c.problem = n, "the alias refers to an anchor that contains it"
+			c.at, c.problem = n, "the YAML alias is recursive: it refers to an anchor that contains the alias itself"
 		case c.repeated > maxAliasExpansion:
 			c.at, c.problem = n, fmt.Sprintf("aliases expand to more than %d bytes; use fewer or smaller aliases", maxAliasExpansion)
 		}

@@ -135,7 +135,7 @@ func describeTypeMismatch(n ast.Node, t reflect.Type) string {
 	case kind == reflect.String && !isScalar:
 		return "expected a string"
 	case kind == reflect.String && !isText && scalarText(n) != written:
-		return fmt.Sprintf("YAML reads %s as %s: put it in quotes", written, scalarText(n))
+		return fmt.Sprintf("YAML interprets %s as %s; put the value in quotes", written, scalarText(n))
 	}
 	return ""
 }

@@ -36,11 +36,12 @@ func (a Accounts) Validate() error {
 	for _, name := range []string{ledger, users} {
 		if !validAccount.MatchString(name) || slices.Contains(configKeywords, strings.ToLower(name)) {
 			return fmt.Errorf("account name %q: must be a letter followed by up to 127 characters from A-Z a-z 0-9 - _, "+
-				"and not a keyword of the NATS configuration", name)
+				"and must not be a NATS configuration keyword", name)
 		}
 	}
 	if strings.EqualFold(ledger, users) {
-		return fmt.Errorf("both accounts are named %s, but users who share the streams' account could write to the log", ledger)
+		return fmt.Errorf("both accounts are named %s; they must differ, because users in the same account as the streams "+
+			"could write to the log", ledger)
 	}
 	return natsconn.Settings{Domain: a.Domain}.Validate()
 }
@@ -145,6 +146,6 @@ func AccountsConfig(l Layout) (string, error) {
 		return "", err
 	}
 	return "# effectd's NATS accounts. Include this file inside your accounts block: accounts { include effectd.conf }\n" +
-		"# No other account may have either name, because the later definition would replace the earlier one.\n" +
+		"# Do not use either of these names for another account, because the later definition would replace the earlier one.\n" +
 		l.requirementsComment() + l.accountsText(members), nil
 }

@@ -48,14 +48,14 @@ func Config(l Layout) (string, error) {
 	fmt.Fprintf(&b, "# NATS server configuration for effectd.\n# Add your own listen and cluster settings.\nmax_payload: %d\n\n", MaxPayload)
 	b.WriteString(tlsText(l))
 	b.WriteString("jetstream {\n")
-	b.WriteString("  # An acknowledged entry must be on disk.\n  sync_interval: always\n")
+	b.WriteString("  # Sync every log entry to disk before acknowledging it.\n  sync_interval: always\n")
 	if l.Accounts.Domain != "" {
 		fmt.Fprintf(&b, "  domain: %q\n", l.Accounts.Domain)
 	}
 	if l.StoreDir != "" {
 		fmt.Fprintf(&b, "  store_dir: %s\n", strconv.Quote(l.StoreDir))
 	} else {
-		b.WriteString("  # Set store_dir, or the streams are stored in the temporary directory.\n  # store_dir: /var/lib/nats\n")
+		b.WriteString("  # Set store_dir. Otherwise, the streams are stored in the temporary directory.\n  # store_dir: /var/lib/nats\n")
 	}
 	b.WriteString("}\n\n")
 	b.WriteString(l.accountsBlock(members))

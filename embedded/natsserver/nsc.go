@@ -42,7 +42,8 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 		}
 		b.WriteString("\n")
 	}
-	b.WriteString("#!/bin/sh\n# Creates effectd's accounts and users under the current nsc operator. Run it again after a change.\n")
+	b.WriteString("#!/bin/sh\n# Creates effectd's accounts and users under the current nsc operator. Run this script again " +
+		"after each change.\n")
 	b.WriteString(l.requirementsComment())
 	controlLine := 0
 	for _, m := range members {

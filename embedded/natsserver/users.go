@@ -23,28 +23,28 @@ func CheckUsers(users []events.User) error {
 			addError("tenant: must be 1 to 64 characters from a-z 0-9 - _")
 		}
 		if !events.ValidToken(string(u.Principal)) || u.Principal == events.SystemPrincipal {
-			addError("principal: must be 1 to 64 characters from a-z 0-9 - _, and not a reserved name")
+			addError("principal: must be 1 to 64 characters from a-z 0-9 - _, and must not be a reserved name")
 		}
 		if Verbs(u.Role) == nil {
 			addError("role: unknown role")
 		}
 		if !nkeys.IsValidPublicUserKey(u.PublicKey) {
-			addError("public_key: must be the public key of a user nkey")
+			addError("public_key: must be a valid NATS user public key (nkey)")
 		}
 		if u.ID != "" && !nkeys.IsValidPublicUserKey(u.ID) {
 			addError("user_id: must be the user's original public key")
 		}
 		if u.FormerKey != "" && (!nkeys.IsValidPublicUserKey(u.FormerKey) || u.FormerKey == u.PublicKey || keys[u.FormerKey] || u.FormerUntil == 0) {
-			addError("former_key: must be a previous key of this user, and requires former_until")
+			addError("former_key: must be one of this user's previous keys, and former_until must also be set")
 		}
 		if keys[u.PublicKey] {
 			addError("public_key: already used by another user")
 		} else if ids[u.Identity()] {
-			addError("duplicate identity: this user and another user have the same original key as their public_key or user_id")
+			addError("duplicate identity: another user has the same original key (in public_key or user_id)")
 		}
 		ids[u.Identity()] = true
 		if name := events.ActorOf(u.Tenant, u.Principal); names[name] {
-			addError("principal: listed twice")
+			addError("principal: the same name is listed twice")
 		} else {
 			names[name] = true
 		}
@@ -53,13 +53,13 @@ func CheckUsers(users []events.User) error {
 			keys[u.FormerKey] = true
 		}
 		if len(u.Operations) > 0 && u.Role != events.RoleExecutor {
-			addError("operations: allowed only for an executor")
+			addError("operations: allowed only for users with the executor role")
 		}
 		if err := events.CheckGroups(u.Groups); err != nil {
 			addError("groups: %v", err)
 		}
 		if u.Log != nil && u.Role != events.RoleAuditor {
-			addError("log: allowed only for an auditor")
+			addError("log: allowed only for users with the auditor role")
 		}
 		for _, op := range u.Operations {
 			if op != AllOperations && !events.ValidToken(op) {

@@ -127,7 +127,7 @@ func (b *backupReader) next() ([]byte, error) {
 }
 
 func (b *backupReader) missing() error {
-	return &eventlog.Distrust{Seq: b.last + 1, Reason: "missing from the backup"}
+	return &eventlog.Distrust{Seq: b.last + 1, Reason: "the entry is missing from the backup"}
 }
 
 func (b *backupReader) message(h *natsarchive.Header) ([]byte, error) {
@@ -135,9 +135,9 @@ func (b *backupReader) message(h *natsarchive.Header) ([]byte, error) {
 	case h.Sequence != b.last+1 && (b.last > 0 || !b.anyFirst):
 		return nil, b.missing()
 	case h.Name != wire.LogSubject:
-		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "stored under the wrong subject"}
+		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "the entry is stored under the wrong NATS subject"}
 	case h.HeaderSize > maxLineBytes || h.PayloadSize > maxLineBytes:
-		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "larger than the maximum entry size"}
+		return nil, &eventlog.Distrust{Seq: h.Sequence, Reason: "the entry is larger than the maximum entry size"}
 	}
 	body := make([]byte, h.HeaderSize+h.PayloadSize)
 	if _, err := io.ReadFull(b.in, body); err != nil {

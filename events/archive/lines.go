@@ -22,11 +22,13 @@ var errTornMember = errors.New("the compressed file is truncated")
 
 // Errors for changes that text editors make to an export.
 var (
-	errCRLF          = errors.New("this copy was converted to CR LF line endings; use the original file, or convert CR LF to LF")
-	errByteOrderMark = errors.New("this copy was converted: it begins with a byte-order mark; use the original file, or save " +
-		"the copy as UTF-8 without the mark")
-	errUTF16 = errors.New("this copy was converted to UTF-16; use the original file")
-	errBlank = errors.New("this copy was edited: it contains an empty line; use the original file, or remove the empty line")
+	errCRLF = errors.New("this copy of the export was converted to CRLF line endings; use the original file, or " +
+		"convert the line endings back to LF")
+	errByteOrderMark = errors.New("this copy of the export was converted and begins with a byte-order mark; use the original file, or save " +
+		"the copy as UTF-8 without a byte-order mark")
+	errUTF16 = errors.New("this copy of the export was converted to UTF-16; use the original file")
+	errBlank = errors.New("this copy of the export was edited and contains an empty line; use the original file, or remove " +
+		"the empty line")
 )
 
 // A lineReader splits its input at each \n.

@@ -72,7 +72,7 @@ func AppendMessages(name string, end int64, messages []Message) (int64, error) {
 	}
 	info, err := f.Stat()
 	if err == nil && info.Size() < end { // writing would leave a hole of zero bytes
-		err = fmt.Errorf("%s is %d bytes long, but %d bytes were written to it", name, info.Size(), end)
+		err = fmt.Errorf("%s is only %d bytes long, although %d bytes were previously written to it", name, info.Size(), end)
 	}
 	if err == nil {
 		err = f.Truncate(end)

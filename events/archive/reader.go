@@ -59,7 +59,7 @@ func openFile(name string) (*Reader, error) {
 	}
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
-		err = fmt.Errorf("%s is not a file", name)
+		err = fmt.Errorf("%s is not a regular file", name)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", eventlog.ErrUnavailable, err), f.Close())
@@ -107,7 +107,7 @@ func (r *Reader) Entry() (events.Stored, error) {
 		reason := ""
 		switch {
 		case s.Seq != before.Seq+1:
-			reason = fmt.Sprintf("missing: entry %d comes after entry %d", s.Seq, before.Seq)
+			reason = fmt.Sprintf("missing or out of order: entry %d comes directly after entry %d", s.Seq, before.Seq)
 		case s.LedgerID != before.LedgerID:
 			reason = "the entry belongs to another ledger"
 		case s.Prev != before.SHA256:

@@ -16,7 +16,7 @@ import (
 )
 
 // errNotExport is returned to avoid overwriting an unrelated file.
-var errNotExport = errors.New("the file already exists and is not an export")
+var errNotExport = errors.New("the file already exists and is not a log export")
 
 // findResumePoint determines where to resume an existing export. It reads only the start and the
 // end of the file (R5).
@@ -44,7 +44,7 @@ func (w *Writer) checkHeader(size int64) error {
 		return nil
 	}
 	if detectCompression(in) != w.compression {
-		return fmt.Errorf("%w with the compression that its extension specifies", errNotExport)
+		return fmt.Errorf("%w in the compression format that its file extension indicates", errNotExport)
 	}
 	text, release, err := decompress(in, w.compression)
 	if err != nil {
@@ -76,7 +76,7 @@ func (w *Writer) resumePlain(size int64) error {
 	start := before + 1
 	found := tailOf(io.NewSectionReader(w.file, start, size-start))
 	if found.err != nil || found.end > 0 && found.last.Seq == 0 {
-		return errors.New("the last line is not a valid entry; export to another file")
+		return errors.New("the last line of the existing file is not a valid entry; export to another file")
 	}
 	w.last, w.resumeOffset, w.next = found.last, start+found.end, found.last.Seq+1
 	return nil
@@ -147,7 +147,7 @@ func (w *Writer) resumeCompressed(size int64, magic []byte, read memberReader) e
 			break
 		}
 		if t.torn || t.last.Seq == 0 {
-			return errors.New("a complete compressed member does not end with an entry; export to another file")
+			return errors.New("a compressed block in the existing file does not end with a complete entry; export to another file")
 		}
 		w.resumeOffset, w.next, at = end, w.last.Seq+1, end
 	}

@@ -190,13 +190,13 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	case err != nil:
 		return nil, err
 	case stored > 0 && (m == nil || stored > m.Last):
-		return nil, fmt.Errorf("manifest %s is missing; restore it from a copy of the archive or, if archiving was "+
+		return nil, fmt.Errorf("manifest %s is missing; restore it from a copy of the archive, or, if archiving was "+
 			"interrupted, run effectd archive run", manifestPath(dir, stored))
 	case m == nil:
 		return nil, fmt.Errorf("%s contains no segments", dir)
 	case !m.IsSignedBy(keys...):
 		return nil, fmt.Errorf("%w: manifest %s was altered, or was signed with another key; try the other keys "+
-			"that effectd keys prints", checkpoint.ErrInvalid, manifestPath(dir, m.First))
+			"that \"effectd keys\" prints", checkpoint.ErrInvalid, manifestPath(dir, m.First))
 	}
 	r := &Reader{read: &countingReader{}, size: int64(m.Last)}
 	next := NewSegments(dir).entryIterator(m.Event(dir), m.Last)

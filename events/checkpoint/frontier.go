@@ -77,7 +77,7 @@ func (f Frontier) MarshalText() ([]byte, error) {
 func (f *Frontier) UnmarshalText(text []byte) (err error) {
 	parts := strings.Split(string(text), " ")
 	if f.size, err = strconv.ParseInt(parts[0], 10, 64); err != nil || f.size < 0 || bits.OnesCount64(uint64(f.size)) != len(parts)-1 {
-		return errors.New("invalid tree frontier")
+		return errors.New("invalid encoding of the Merkle tree frontier")
 	}
 	f.peaks = make([]tlog.Hash, len(parts)-1)
 	for i := range f.peaks {

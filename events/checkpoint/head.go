@@ -49,7 +49,7 @@ func ParseText(text string) (Head, error) {
 	var err error
 	id, ours := strings.CutPrefix(lines[0], originPrefix)
 	if h.LedgerID = events.LedgerID(id); !ours || id == "" {
-		return bad("the origin is not an effectd ledger")
+		return bad("the origin line does not identify an effectd ledger")
 	}
 	if h.Size, err = strconv.ParseInt(lines[1], 10, 64); err != nil || h.Size < 1 || h.Size > MaxSize {
 		return bad("invalid size")
@@ -76,10 +76,10 @@ func ParseText(text string) (Head, error) {
 // `leaf`.
 func (h Head) Contains(leaf int64, body []byte, proof tlog.RecordProof) error {
 	if leaf < 0 || leaf >= h.Size {
-		return fmt.Errorf("%w: the head does not cover leaf %d", ErrInvalid, leaf)
+		return fmt.Errorf("%w: leaf %d is outside the range that the signed head covers", ErrInvalid, leaf)
 	}
 	if err := tlog.CheckRecord(proof, h.Size, h.Root, leaf, tlog.RecordHash(body)); err != nil {
-		return fmt.Errorf("%w: the event is not leaf %d of the signed log", ErrInvalid, leaf)
+		return fmt.Errorf("%w: the event does not match leaf %d of the signed log", ErrInvalid, leaf)
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (h Head) Continues(earlier Head, proof tlog.TreeProof) error {
 	case h.LedgerID != earlier.LedgerID:
 		return fmt.Errorf("%w: the heads belong to different ledgers", ErrInvalid)
 	case h.Size < earlier.Size:
-		return fmt.Errorf("%w: the log has %d events, but previously had %d", ErrInvalid, h.Size, earlier.Size)
+		return fmt.Errorf("%w: the log has %d events, but it previously had %d", ErrInvalid, h.Size, earlier.Size)
 	case h.Size == earlier.Size && h.Root != earlier.Root:
 		return fmt.Errorf("%w: two heads that both cover %d events have different root hashes", ErrInvalid, h.Size)
 	case h.Size == earlier.Size:

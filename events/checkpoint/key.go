@@ -71,7 +71,7 @@ func ParseVerifier(text string) (Verifier, error) {
 	text = strings.TrimSpace(text)
 	known, err := note.NewVerifier(text)
 	if err != nil {
-		return Verifier{}, fmt.Errorf("not a valid ledger public key; use the key that effectd keys prints")
+		return Verifier{}, fmt.Errorf("not a valid ledger public key; use the key that \"effectd keys\" prints")
 	}
 	id, ours := strings.CutPrefix(known.Name(), originPrefix)
 	if !ours || id == "" {
@@ -153,7 +153,7 @@ func successorText(next Verifier) string {
 // the new key.
 func (k *Key) Succeed(next Verifier) (string, error) {
 	if next.Ledger != k.Verifier.Ledger {
-		return "", fmt.Errorf("sign successor: the key belongs to another ledger")
+		return "", fmt.Errorf("sign the successor key: the new key belongs to another ledger")
 	}
 	return k.sign(successorText(next))
 }
@@ -167,7 +167,7 @@ func (v Verifier) Successor(statement string) (Verifier, error) {
 	_, key, _ := strings.Cut(text, "\n")
 	next, err := ParseVerifier(key)
 	if err != nil || successorText(next) != text || next.Ledger != v.Ledger {
-		return Verifier{}, fmt.Errorf("%w: not a valid key succession statement for this ledger", ErrInvalid)
+		return Verifier{}, fmt.Errorf("%w: the statement does not name a valid successor key for this ledger", ErrInvalid)
 	}
 	return next, nil
 }
@@ -185,7 +185,7 @@ func (v Verifier) Follow(statements []string) []Verifier {
 
 // OpenAny is like [Verifier.Open], but accepts a head signed by any of keys.
 func OpenAny(keys []Verifier, signed string) (h Head, err error) {
-	err = fmt.Errorf("%w: no key to verify with", ErrInvalid)
+	err = fmt.Errorf("%w: no public key is available to verify the signature", ErrInvalid)
 	for _, v := range keys {
 		if h, err = v.Open(signed); err == nil {
 			break

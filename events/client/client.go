@@ -238,7 +238,7 @@ func (c *Client) exchange(ctx context.Context, open *call, body []byte) (*nats.M
 	}()
 	m, err := c.link.RequestMsgWithContext(ctx, request)
 	if err != nil && errors.Is(context.Cause(ctx), ErrDenied) {
-		return nil, fmt.Errorf("%w: %s may not publish on %s", ErrDenied, events.ActorOf(c.tenant, c.principal), open.subject)
+		return nil, fmt.Errorf("%w: %s is not allowed to publish to %s", ErrDenied, events.ActorOf(c.tenant, c.principal), open.subject)
 	}
 	if errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), errConnectionLost) {
 		return nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)

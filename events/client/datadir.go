@@ -63,7 +63,7 @@ func findKeyFile(dir string, tenant events.Tenant, name events.Principal) (strin
 			return file, nil
 		}
 	}
-	return "", fmt.Errorf("no key for %s/%s in %s; specify the key file, or create the user with effectd user add %s", tenant, name, filepath.Join(dir, "keys"), name)
+	return "", fmt.Errorf("no key for %s/%s was found in %s; specify the key file, or create the user with effectd user add %s", tenant, name, filepath.Join(dir, "keys"), name)
 }
 
 // lookupPublicKey returns the user's public key from users.yaml, or "" if that file does not exist.
@@ -93,5 +93,5 @@ func lookupPublicKey(dir string, tenant events.Tenant, name events.Principal) (s
 			return u.PublicKey, nil
 		}
 	}
-	return "", fmt.Errorf("%s has no user %s/%s: see effectd user list", dir, tenant, name)
+	return "", fmt.Errorf("the ledger in %s has no user %s/%s; to list its users, run effectd user list", dir, tenant, name)
 }

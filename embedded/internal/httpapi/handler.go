@@ -43,10 +43,10 @@ func Handler(node Node) http.Handler {
 		case refusal != nil:
 		case !slices.Contains(verbs, verb):
 			refusal = wire.NewError(wire.UnknownVerb, "the path must be /v1/ followed by a verb, such as /v1/effect.submit; "+
-				"effectd schema --openapi lists the verbs")
+				"to list the verbs, run effectd schema --openapi")
 		case r.Method != http.MethodPost:
 			w.Header().Set("Allow", http.MethodPost)
-			refusal = wire.NewError(wire.MethodNotAllowed, "use POST for every verb")
+			refusal = wire.NewError(wire.MethodNotAllowed, "this API accepts only POST requests")
 		}
 		var body []byte
 		if refusal == nil {
@@ -65,8 +65,8 @@ func Handler(node Node) http.Handler {
 func bearerDigest(h http.Header) (events.Digest, *wire.Error) {
 	scheme, token, _ := strings.Cut(h.Get("Authorization"), " ")
 	if token = strings.TrimSpace(token); len(h["Authorization"]) != 1 || !strings.EqualFold(scheme, "Bearer") || token == "" {
-		return "", wire.NewError(wire.Unauthenticated, "send one header of the form Authorization: Bearer TOKEN; the ledger's owner "+
-			"creates a token with effectd user token NAME")
+		return "", wire.NewError(wire.Unauthenticated, "the request must have exactly one \"Authorization: Bearer TOKEN\" header; the ledger's owner "+
+			"can create a token with effectd user token NAME")
 	}
 	// Strip any byte-order mark, because a token file may start with one.
 	return events.DigestBytes(events.WithoutMark([]byte(token))), nil
@@ -93,9 +93,11 @@ func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *wir
 	body, err := io.ReadAll(io.LimitReader(r.Body, limit+1))
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, wire.NewError(wire.RequestTimeout, fmt.Sprintf("the body did not arrive within %v, so nothing was done; retry the request", TransferTimeout))
+		return nil, wire.NewError(wire.RequestTimeout, fmt.Sprintf("the request body did not arrive within %v, so nothing "+
+			"was done; retry the request", TransferTimeout))
 	case err != nil:
-		return nil, wire.NewError(wire.InvalidRequest, "the body is truncated or its chunks are malformed, so nothing was done")
+		return nil, wire.NewError(wire.InvalidRequest, "the request body is truncated or has malformed chunked encoding, so "+
+			"nothing was done")
 	case int64(len(body)) > limit:
 		return nil, tooLargeError(limit)
 	}

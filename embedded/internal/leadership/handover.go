@@ -53,7 +53,7 @@ func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 		cancel()
 	}()
 	if _, err := m.cfg.Peers.RequestWithContext(ctx, m.subject(wire.NodeHandOver), events.CanonicalOf(request)); err != nil {
-		m.cfg.Logger.Warn("the standby did not take over", "standby", to, "error", err)
+		m.cfg.Logger.Warn("the standby did not take over as the leader", "standby", to, "error", err)
 		m.roster.CancelCede()
 		return false
 	}

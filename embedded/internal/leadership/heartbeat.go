@@ -143,10 +143,10 @@ func (m *Member) onHeartbeat(msg *nats.Msg) {
 // afterStall is called when the roster detects that this process has stalled. Once all requests
 // that arrived during the stall have been read, afterStall notifies the roster.
 func (m *Member) afterStall() {
-	m.cfg.Logger.Warn("this process stalled; refusing the commands that arrived during the stall, because another node may " +
-		"now be the leader")
+	m.cfg.Logger.Warn("this process stalled, and another node may have become the leader; refusing the commands that arrived " +
+		"during the stall")
 	if err := m.cfg.FlushRequests(m.cfg.Timers.ProbeTimeout); err != nil {
-		m.cfg.Logger.Debug("cannot flush the connection after the stall", "error", err)
+		m.cfg.Logger.Debug("cannot flush the NATS connection after this process stalled", "error", err)
 	}
 	m.roster.Awake()
 }
@@ -187,7 +187,8 @@ func refusalForDuty(d roster.Duty, a *Authority) *wire.Error {
 	case roster.Late:
 		return wire.NewError(wire.CommitUnknown, "this node stalled, and another node may have committed the request; retry the same request")
 	case roster.Unknown:
-		return wire.NewError(wire.CommitUnknown, "the leader has not replied, and may have committed the request; retry the same request")
+		return wire.NewError(wire.CommitUnknown, "the leader has not replied, but it may have committed the request; retry "+
+			"the same request")
 	}
 	if a.HasWriter() || a.Distrusted() != "" {
 		return nil // the request's handler reports the specific reason

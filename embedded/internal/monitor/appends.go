@@ -46,7 +46,7 @@ func (a *Appends) Problems(last uint64) []Problem {
 	var cause string
 	switch waited := time.Since(a.pending); {
 	case !a.pending.IsZero() && waited > maxLogSilence:
-		cause = "an append has not been acknowledged for " + formatDuration(waited)
+		cause = "an append has been waiting for an acknowledgement for " + formatDuration(waited)
 	case a.cause != nil && last < a.seq && time.Since(a.failed) < refusalTTL:
 		// The failure expires after refusalTTL, because an unready node gets no requests and so
 		// would never have a successful append to clear it.

@@ -42,16 +42,17 @@ func (v *View) Findings() []Finding {
 	}
 	all = append(all, v.limitFindings()...)
 	for _, f := range Failing(v.State, v.Now) {
-		sends := fmt.Sprintf("the last %d sends got no usable response, starting", f.Sends)
+		since := formatTime(f.Since.Time())
+		sends := fmt.Sprintf("the last %d sends got no usable response, starting at %s", f.Sends, since)
 		if f.Sends == 1 {
-			sends = "the last send got no usable response"
+			sends = "the last send got no usable response at " + since
 		}
 		all = append(all, Finding{Alert: "EffectdOperationFails", Listed: true,
-			Message: fmt.Sprintf("%s: %s at %s: %s; %s", f.Operation, sends, formatTime(f.Since.Time()), f.Detail, words.AfterFailingSends)})
+			Message: fmt.Sprintf("%s: %s: %s; %s", f.Operation, sends, f.Detail, words.AfterFailingSends)})
 	}
 	for _, p := range v.State.AllPauses() {
 		all = append(all, Finding{Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,
-			Message: fmt.Sprintf("in tenant %s, %s has been paused since %s: %s; lift the pause with effectd resume", p.Tenant, p.Describe(), formatTime(p.Since.Time()), p.Reason)})
+			Message: fmt.Sprintf("in tenant %s, %s has been paused since %s: %s; to lift the pause, run effectd resume", p.Tenant, p.Describe(), formatTime(p.Since.Time()), p.Reason)})
 	}
 	return append(all, v.effectFindings()...)
 }
@@ -84,14 +85,14 @@ func (v *View) nodeFindings() (all []Finding) {
 	}
 	if !v.ClockTrusted {
 		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Dedicated: true,
-			Message: "the clock is not trusted; correct it or, if it is already correct, run effectd ledger confirm-clock"})
+			Message: "the clock is not trusted; correct the system time or, if it is already correct, run effectd ledger confirm-clock"})
 	}
 	if v.LogSilent > maxLogSilence {
 		all = append(all, Finding{Alert: "EffectdLogSilent", Unready: true,
-			Message: "the log has not responded for " + formatDuration(v.LogSilent) + ", so nothing can be decided or sent; check that a majority of its NATS servers are running"})
+			Message: "the log has not responded for " + formatDuration(v.LogSilent) + ", so no requests can be decided and no effects can be sent; check that a majority of the NATS servers that store the log are running"})
 	}
 	if v.Leaderless && v.Distrusted == "" && v.ClockTrusted {
-		all = append(all, Finding{Alert: "EffectdNoLeader", Unready: true, Message: "there is no leader, so no commands are " +
+		all = append(all, Finding{Alert: "EffectdNoLeader", Unready: true, Message: "the ledger has no leader, so no commands are being " +
 			"processed; check this node's log output to see why it has not become the leader"})
 	}
 	if v.Held != "" {
@@ -101,7 +102,7 @@ func (v *View) nodeFindings() (all []Finding) {
 		all = append(all, p.finding())
 	}
 	if v.BackupLate > 0 {
-		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Message: "the backup could not be written for " + formatDuration(v.BackupLate) + ": " + v.Backup.Error()})
+		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Message: "writing the backup has been failing for " + formatDuration(v.BackupLate) + ": " + v.Backup.Error()})
 	}
 	if left := v.Certificate.Sub(v.Now.Time()); !v.Certificate.IsZero() && left < certRenewalWindow {
 		f := Finding{Alert: "EffectdCertificateEnds", Warning: true, Message: "this node's certificate expires at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}
@@ -128,7 +129,7 @@ func (v *View) limitFindings() (all []Finding) {
 		if r := l.Ratio(); r >= 1 {
 			all = append(all, Finding{Alert: "EffectdLimitReached", Unready: l.PerNode, Local: l.PerNode, Message: l.Consequence + ": " + l.Usage + l.remedy()})
 		} else if r >= nearLimitRatio {
-			all = append(all, Finding{Alert: "EffectdNearLimit", Warning: true, Local: l.PerNode, Message: fmt.Sprintf("%d %% of the limit at which %s: %s%s", int(100*r), l.Consequence, l.Usage, l.remedy())})
+			all = append(all, Finding{Alert: "EffectdNearLimit", Warning: true, Local: l.PerNode, Message: fmt.Sprintf("usage has reached %d%% of the limit at which %s: %s%s", int(100*r), l.Consequence, l.Usage, l.remedy())})
 		}
 	}
 	return all
@@ -151,7 +152,7 @@ func (v *View) effectFindings() (all []Finding) {
 	}
 	if age := v.oldestAge(wire.StateUnknown); age > maxUnknownAge {
 		all = append(all, Finding{Alert: "EffectdUnknownForLong", Warning: true, Listed: true,
-			Message: "an effect has been unknown for " + formatDuration(age) + " and still reserves its budget; run effectd list --state unknown, then effectd reconcile"})
+			Message: "the outcome of an effect has been unknown for " + formatDuration(age) + ", and its budget is still reserved; run effectd list --state unknown, then effectd reconcile"})
 	}
 	if age := v.oldestAge(wire.StatePrepared); age > maxApprovalWait {
 		all = append(all, Finding{Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})

@@ -49,15 +49,19 @@ var durationBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 
 // New returns a monitor that calls view on each scrape.
 func New(view func() View) *Monitor {
 	m := &Monitor{view: view, registry: prometheus.NewRegistry(), claimed: map[events.EffectID]claimedEffect{}}
-	m.settled = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_settled_total", Help: "Effects settled with a proven outcome."}, []string{"operation", "outcome", "reason"})
-	m.unknown = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_unknown_total", Help: "Effects whose outcome became unknown."}, []string{"operation", "reason"})
-	m.refused = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_refused_total", Help: "Requests that were refused, by error code."}, []string{"code"})
-	m.duplicates = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_duplicates_total", Help: "Effects with a duplicate business key, by " +
-		"whether they were refused or approved."}, []string{"operation", "decision"})
-	m.webhooks = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_webhooks_total", Help: "Webhooks that this node has received, by result."}, []string{"operation", "result"})
+	m.settled = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_settled_total", Help: "Number of effects that were settled with a " +
+		"proven outcome."}, []string{"operation", "outcome", "reason"})
+	m.unknown = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_unknown_total", Help: "Number of effects whose outcome became unknown."}, []string{"operation", "reason"})
+	m.refused = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_refused_total", Help: "Number of requests that were refused, by error code."}, []string{"code"})
+	m.duplicates = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_duplicates_total", Help: "Number of effects with a duplicate business key, by " +
+		"decision (refused or approved)."}, []string{"operation", "decision"})
+	m.webhooks = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_webhooks_total", Help: "Number of webhooks that this node has " +
+		"received, by result."}, []string{"operation", "result"})
 	m.takeovers = prometheus.NewCounter(prometheus.CounterOpts{Name: "effectd_takeovers_total", Help: "Number of times that this node has become the leader."})
-	m.admit = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_admit_seconds", Help: "Time from an admission request to its durable decision.", Buckets: durationBuckets})
-	m.appends = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_append_seconds", Help: "Time from appending an entry to its acknowledgement.", Buckets: durationBuckets})
+	m.admit = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_admit_seconds", Help: "Time from receiving an admission request " +
+		"until the decision is durably stored.", Buckets: durationBuckets})
+	m.appends = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_append_seconds", Help: "Time from appending a log entry until the " +
+		"append is acknowledged.", Buckets: durationBuckets})
 	m.send = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "effectd_send_seconds", Help: "Time from claiming an effect to recording its result.", Buckets: durationBuckets}, []string{"operation"})
 	m.registry.MustRegister(m.settled, m.unknown, m.refused, m.duplicates, m.webhooks, m.takeovers, m.admit, m.appends, m.send, viewCollector{view},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

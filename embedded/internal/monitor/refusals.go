@@ -114,11 +114,11 @@ func (r *Refusals) Problems() (all []Problem) {
 	defer r.mu.Unlock()
 	if _, s, ok := firstStreak(r.full, 1); ok {
 		all = append(all, Problem{Check: "capacity", Message: fmt.Sprintf(
-			"new work was refused with %s at %s: %s; run effectd ledger usage to see which limit was reached", s.cause.Code, formatTime(s.last), s.cause.Message)})
+			"a new request was refused with %s at %s: %s; to see which limit was reached, run effectd ledger usage", s.cause.Code, formatTime(s.last), s.cause.Message)})
 	}
 	if verb, s, ok := firstStreak(r.unserved, minUnservedRequests); ok {
 		all = append(all, Problem{Check: "requests", Message: fmt.Sprintf(
-			"the last %d %s requests failed, the latest with %s at %s (%s); the node's log has the cause",
+			"the last %d %s requests failed, most recently with %s at %s (%s); see the node's log output for the cause",
 			s.count, verb, s.cause.Code, formatTime(s.last), s.cause.Message)})
 	}
 	return all

@@ -65,36 +65,41 @@ func newDesc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	descEffects = newDesc("effects", "Retained effects, by state and operation.", "state", "operation")
+	descEffects = newDesc("effects", "Number of retained effects, by state and operation.", "state", "operation")
 	descUnknown = newDesc("unknown_oldest_seconds", "Age of the oldest unknown effect that has not been acknowledged; 0 if "+
 		"there is none.")
-	descWaiting  = newDesc("approvals_waiting", "Effects awaiting approval.")
-	descApproval = newDesc("approval_oldest_seconds", "Longest time that an effect has been awaiting approval; 0 if there is none.")
-	descAdmitted = newDesc("admitted_oldest_seconds", "Longest time that an admitted effect has been waiting to be sent, "+
+	descWaiting  = newDesc("approvals_waiting", "Number of effects that are awaiting approval.")
+	descApproval = newDesc("approval_oldest_seconds", "How long the oldest effect that is awaiting approval has been "+
+		"waiting; 0 if there is none.")
+	descAdmitted = newDesc("admitted_oldest_seconds", "How long the oldest admitted effect has been waiting to be sent, "+
 		"excluding paused effects; 0 if there is none.")
 	descBudget    = newDesc("budget_ratio", "Fraction of the budget that is reserved or spent, for the root tasks with the highest usage.", "task", "unit")
-	descTaskLimit = newDesc("task_limit_ratio", "Fraction used of each time-window limit that applies to a whole root task, "+
-		"for the limits with the highest usage.", "task", "unit", "window", "over")
-	descLimit   = newDesc("limit_ratio", "Fraction used of each limit in effectd.yaml; at 1, requests are refused.", "limit")
-	descLog     = newDesc("log_bytes", "Size of the log.")
-	descSilent  = newDesc("log_silent_seconds", "Time since this node last received a reply from the log.")
+	descTaskLimit = newDesc("task_limit_ratio", "Fraction of a time-window limit that has been used. Reported only for the most heavily used "+
+		"of the limits that apply to a whole root task.", "task", "unit", "window", "over")
+	descLimit = newDesc("limit_ratio", "Fraction of each limit in effectd.yaml that has been used. Requests are refused "+
+		"when it reaches 1.", "limit")
+	descLog     = newDesc("log_bytes", "Size of the log in bytes.")
+	descSilent  = newDesc("log_silent_seconds", "Time since this node last received a reply from the NATS servers that store the log.")
 	descTrusted = newDesc("trusted", "1 if this node trusts the log, meaning that the log is consistent with the history "+
 		"that the node has seen.")
 	descClock       = newDesc("clock_trusted", "1 if this node's clock is trusted; 0 after a clock jump.")
 	descDispatching = newDesc("dispatching", "1 if this node is sending effects.")
-	descHeld        = newDesc("sends_held", "1 if this node has stopped sending because a write that must precede a send has failed.")
-	descLeader      = newDesc("leader", "1 if this node is the leader.")
-	descReady       = newDesc("ready", "1 if this node is ready, as reported by /readyz.")
-	descFeed        = newDesc("feed_behind_events", "Events not yet published to the feed.")
-	descFeedLate    = newDesc("feed_behind_seconds", "How long the oldest unpublished event has been waiting; 0 if the feed is up to date.")
-	descBackup      = newDesc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
+	descHeld        = newDesc("sends_held", "1 if this node has stopped sending effects because a write that is required "+
+		"before each send has failed.")
+	descLeader   = newDesc("leader", "1 if this node is the leader.")
+	descReady    = newDesc("ready", "1 if this node is ready, as reported by /readyz.")
+	descFeed     = newDesc("feed_behind_events", "Number of events that have not been published to the feed yet.")
+	descFeedLate = newDesc("feed_behind_seconds", "How long the oldest unpublished event has been waiting; 0 if the feed is up to date.")
+	descBackup   = newDesc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
 		"not configured.")
-	descFailing     = newDesc("failing_sends", "Consecutive sends that got no response that the contract expects.", "operation")
-	descPaused      = newDesc("paused", "Pauses in force; scope is tenant, operation, task or principal.", "tenant", "scope", "operation")
-	descCertificate = newDesc("certificate_expiry_seconds", "Time until this node's certificate expires; absent if it has none.")
-	descLedger      = newDesc("ledger_info", "Always 1; the label identifies this node's ledger.", "ledger")
-	descProblem     = newDesc("problem", "1 while a health check on this node is failing; effectd ledger status reports the cause.", "check", "level")
-	descriptions    = []*prometheus.Desc{descEffects, descUnknown, descWaiting, descApproval, descAdmitted, descBudget, descTaskLimit, descLimit, descLog, descSilent, descTrusted,
+	descFailing = newDesc("failing_sends", "Number of consecutive sends that did not receive any of the responses that "+
+		"the contract expects.", "operation")
+	descPaused      = newDesc("paused", "Number of active pauses. The scope label is one of tenant, operation, task or principal.", "tenant", "scope", "operation")
+	descCertificate = newDesc("certificate_expiry_seconds", "Time until this node's certificate expires. Not reported if the "+
+		"node does not have a certificate.")
+	descLedger   = newDesc("ledger_info", "Always 1. The ledger label identifies the ledger that this node belongs to.", "ledger")
+	descProblem  = newDesc("problem", "1 while a health check on this node is failing. To see the cause, run effectd ledger status.", "check", "level")
+	descriptions = []*prometheus.Desc{descEffects, descUnknown, descWaiting, descApproval, descAdmitted, descBudget, descTaskLimit, descLimit, descLog, descSilent, descTrusted,
 		descClock, descDispatching, descHeld, descLeader, descReady, descFeed, descFeedLate, descBackup, descFailing, descPaused, descCertificate, descProblem, descLedger}
 )
 

@@ -84,19 +84,20 @@ func isNearlySpent(used, budget int64) bool { return budget-used <= budget/10 }
 func (n *Notifier) currentConditions() map[string]*Notice {
 	all := map[string]*Notice{}
 	if why := n.Distrusted(); why != "" && slices.Contains(n.On, home.NotifyDistrust) {
-		all[home.NotifyDistrust] = &Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Text: "Nothing is written or sent: " + why, Link: n.Link("/"), At: n.Now()}
+		all[home.NotifyDistrust] = &Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Text: "Nothing is being written to the log or sent: " + why, Link: n.Link("/"), At: n.Now()}
 		return all
 	}
 	if n.Leads() && slices.Contains(n.On, home.NotifyUnknown) {
 		// Omit each failure's detail, because it may contain a resource name (N3).
 		for _, f := range monitor.Failing(n.State(), n.Now()) {
-			sends := fmt.Sprintf("The last %d sends of %s got no usable response, starting", f.Sends, f.Operation)
+			since := f.Since.Time().Format("2006-01-02 15:04 UTC")
+			sends := fmt.Sprintf("The last %d sends of %s got no usable response, starting at %s.", f.Sends, f.Operation, since)
 			if f.Sends == 1 {
-				sends = fmt.Sprintf("The last send of %s got no usable response", f.Operation)
+				sends = fmt.Sprintf("The last send of %s got no usable response at %s.", f.Operation, since)
 			}
 			all[fmt.Sprint(notifyFailing, " ", f.Operation, " ", f.Since.Time().UnixMilli())] = &Notice{On: notifyFailing, Title: "An operation is failing",
 				Operation: f.Operation, At: n.Now(), Link: n.Link("/"),
-				Text: fmt.Sprintf("%s at %s. effectd ledger status reports the cause.", sends, f.Since.Time().Format("2006-01-02 15:04 UTC"))}
+				Text: sends + " To see the cause, run \"effectd ledger status\"."}
 		}
 	}
 	if !n.Leads() || !slices.Contains(n.On, home.NotifyBudget) {

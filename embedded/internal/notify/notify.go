@@ -102,7 +102,7 @@ func (n *Notifier) Effects(ctx context.Context) {
 		if err := n.follow(ctx, subjects, out); err != nil && ctx.Err() == nil {
 			n.Logger.Debug("cannot read the feed for notifications", "error", err)
 			n.Problems.Raise(monitor.Problem{Check: checkFeed, After: feedGrace,
-				Message: "no notifications are sent, because the feed cannot be read: " + err.Error()})
+				Message: "notifications are not being sent, because the feed cannot be read: " + err.Error()})
 			wait.For(ctx, minBackoff)
 		}
 	}
@@ -181,7 +181,7 @@ func (n *Notifier) post(ctx context.Context, notice *Notice) error {
 	}
 	if cause := n.to.failure(); cause != nil {
 		n.Problems.Raise(monitor.Problem{Check: checkReceiver,
-			Message: "notifications are not delivered: " + cause.Error() + "; fix the receiver, or correct notify.url in effectd.yaml and restart the node"})
+			Message: "notifications are not being delivered: " + cause.Error() + "; fix the receiver, or correct notify.url in effectd.yaml and restart the node"})
 	} else {
 		n.Problems.Clear(checkReceiver)
 	}
@@ -229,7 +229,7 @@ func (n *Notifier) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 		notice.Text = fmt.Sprintf("%s%s needs approval by %s: %s", e.Operation(), who, e.ExpiresAt().Time().Format("2006-01-02 15:04 UTC"), e.ID)
 	case events.TypeUnknown:
 		notice.On, notice.Title = home.NotifyUnknown, "An effect may have happened"
-		notice.Text = fmt.Sprintf("The outcome of %s%s is unknown, and its budget stays reserved until it is settled: %s", e.Operation(), who, e.ID)
+		notice.Text = fmt.Sprintf("The outcome of %s%s is unknown, and its budget stays reserved until the effect is settled: %s", e.Operation(), who, e.ID)
 	default:
 		notice.On, notice.Title = home.NotifyRefused, "An effect was refused"
 		notice.Text = fmt.Sprintf("%s%s was refused (%s): %s", e.Operation(), who, e.Refused.Reason, e.ID)

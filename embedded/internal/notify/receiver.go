@@ -21,7 +21,7 @@ const (
 )
 
 // errBackoff is returned instead of posting to a receiver that has failed recently.
-var errBackoff = errors.New("waiting before the next attempt")
+var errBackoff = errors.New("the receiver failed recently; waiting before the next delivery attempt")
 
 // receiver posts messages to one URL, one at a time. All messages share its backoff (N4).
 type receiver struct {

@@ -11,7 +11,7 @@ import (
 
 // errNoConsumers is returned when the users were loaded into the log, but their stream consumers
 // could not be created yet.
-var errNoConsumers = errors.New("the users are in the log, but their stream consumers cannot be created yet")
+var errNoConsumers = errors.New("the users were recorded in the log, but their stream consumers cannot be created yet")
 
 // authorize gives the users in the log access to the server and the streams. The caller
 // must hold s.mu.
@@ -61,7 +61,7 @@ func (s *Syncer) FollowUsers(ctx context.Context) {
 			if err := s.authorizeUsersInLog(ctx); err == nil {
 				known = now
 			} else if ctx.Err() == nil {
-				s.cfg.Logger.Warn("cannot authorize the changed users yet; retrying", "error", err)
+				s.cfg.Logger.Warn("cannot update access for the changed users yet; retrying", "error", err)
 			}
 		}
 		wait.For(ctx, 100*time.Millisecond)

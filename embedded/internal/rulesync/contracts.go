@@ -72,7 +72,7 @@ func LoadRetired(h *home.Home, contracts []*operation.Contract, registered Regis
 	for _, r := range all {
 		proposed := func(c *operation.Contract) bool { return c.Name == r.Operation && c.Version == r.Version }
 		if known := r.Version > 0 && registered(r.Operation, r.Version) != ""; !known && !slices.ContainsFunc(contracts, proposed) {
-			errs = append(errs, fmt.Errorf("%s: no operation %s version %d is registered", h.RetiredFile(), r.Operation, r.Version))
+			errs = append(errs, fmt.Errorf("%s: operation %s version %d is not registered", h.RetiredFile(), r.Operation, r.Version))
 		}
 	}
 	return all, errors.Join(errs...)
@@ -90,7 +90,7 @@ func CheckVersions(contracts []*operation.Contract, registered Registry) error {
 	for _, c := range contracts {
 		v := version{c.Name, c.Version}
 		if known := registered(c.Name, c.Version); known != "" && known != c.Digest {
-			errs = append(errs, fmt.Errorf("%s: operation %s version %d is registered with another contract; increase the "+
+			errs = append(errs, fmt.Errorf("%s: operation %s version %d is already registered with a different contract; increase the "+
 				"version in this file", c.File, c.Name, c.Version))
 		} else if other, twice := proposed[v]; twice && other.Digest != c.Digest {
 			errs = append(errs, fmt.Errorf("%s: operation %s version %d is also defined, with a different contract, in %s", c.File, c.Name, c.Version, other.File))

@@ -32,7 +32,7 @@ func (s *Syncer) readFiles() (p proposal, err error) {
 	add(s.cfg.Home.NewerFiles())
 	tolerated, err := s.cfg.Home.Inherit()
 	if err != nil {
-		s.cfg.Logger.Warn("cannot record the configuration files inherited from an earlier version", "error", err)
+		s.cfg.Logger.Warn("cannot record which configuration files were inherited from an earlier version of effectd", "error", err)
 	}
 	for _, warning := range tolerated {
 		s.cfg.Logger.Warn("ambiguous value in a configuration file; the value keeps its previous meaning until the file is edited", "warning", warning)
@@ -106,7 +106,7 @@ func (s *Syncer) checkAnnotations(text []byte, file source) error {
 func (s *Syncer) checkOperatorRemains(users []events.User) error {
 	isOperator := func(u events.User) bool { return u.Role == events.RoleOperator }
 	if slices.ContainsFunc(s.cfg.Ledger.State().Users(), isOperator) && !slices.ContainsFunc(users, isOperator) {
-		return fmt.Errorf("%s: the change would remove the last operator; keep at least one", s.cfg.Home.UsersFile())
+		return fmt.Errorf("%s: the change would remove the last operator; keep at least one user with the operator role", s.cfg.Home.UsersFile())
 	}
 	return nil
 }

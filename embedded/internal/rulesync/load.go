@@ -41,7 +41,7 @@ func (s *Syncer) load(ctx context.Context) error {
 	}
 	for _, older := range []source{users, policy, files.limits} {
 		if older.isBehind() {
-			s.cfg.Logger.Warn("the log has a newer revision than this file, and that revision applies; to update the file: "+older.fetch, "file", older.file,
+			s.cfg.Logger.Warn("this file is out of date, so the newer revision in the log is used instead; to update the file: "+older.fetch, "file", older.file,
 				"revision", older.revision, "file_revision", older.base.Number)
 		}
 	}
@@ -58,7 +58,7 @@ func (s *Syncer) load(ctx context.Context) error {
 	if users.isChanged() {
 		for _, name := range reassignedNames(s.cfg.Ledger.State(), users.table) {
 			s.cfg.Logger.Warn("this name now belongs to a new user, who does not inherit the previous user's tasks, runs or "+
-				"effects; to replace an existing user's key, run effectd user rotate", "user", name)
+				"effects; to replace an existing user's key instead, run effectd user rotate", "user", name)
 		}
 		if err := s.submit(ctx, aggregate.ChangeAccess{Users: users.table, Replaces: users.revision}); err != nil {
 			return fmt.Errorf("%s: %w", users.file, err)
@@ -97,7 +97,8 @@ func (s *Syncer) loadLimits(ctx context.Context, limits events.Limits, file sour
 			return err
 		}
 	default:
-		s.cfg.Logger.Warn("the limits were not changed; once this node is the leader or the ledger is upgraded, run effectd policy apply", "file", file.file)
+		s.cfg.Logger.Warn("the limits were not changed; wait until this node is the leader or the ledger has been upgraded, "+
+			"then run effectd policy apply", "file", file.file)
 		return nil
 	}
 	s.result.AlsoChanged = append(s.result.AlsoChanged, "limits")

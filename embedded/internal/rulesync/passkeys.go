@@ -21,7 +21,7 @@ func (s *Syncer) Invitee(i home.Invitation) (events.User, bool) {
 func (s *Syncer) AddPasskey(ctx context.Context, i home.Invitation, p events.Passkey) error {
 	u, known := s.Invitee(i)
 	if !known {
-		return wire.NewError(wire.InvalidRequest, string(i.User)+" is no longer the user who was invited")
+		return wire.NewError(wire.InvalidRequest, "the user "+string(i.User)+" has been removed or replaced since the invitation was created")
 	}
 	p.InvitedBy = i.InvitedBy
 	if err := s.submit(ctx, aggregate.AddPasskey{User: i.User, UserID: u.Identity(), Passkey: p}); err != nil {

@@ -51,7 +51,7 @@ func (s source) checkBase() error {
 	if s.base.Number > 0 {
 		from = fmt.Sprintf("revision %d", s.base.Number)
 	}
-	return fmt.Errorf("%s: %w: the log has revision %d, and the file is based on %s. Nothing was changed. The file removes (-) and adds (+):\n%s\n"+"To update the file from the log: %s. To overwrite the log's revision with the file: effectd policy apply --replace",
+	return fmt.Errorf("%s: %w: the log has revision %d, but the file is based on %s. Nothing was changed. Applying the file would remove (-) and add (+) these lines:\n%s\n"+"To update the file from the log: %s. To overwrite the log's revision with the file: effectd policy apply --replace",
 		s.file, ErrOutdated, s.revision, from, formatDiff(s.lines()), s.fetch)
 }
 
@@ -76,7 +76,8 @@ func (s *Syncer) sources(ctx context.Context, p proposal) (files sources, err er
 			return strings.Split(text, "\n"), strings.Split(string(p.policy), "\n")
 		}, fetch: fetch}
 	files.limits = source{file: s.cfg.Home.ConfigFile(), digest: events.DigestOf(p.limits), logged: events.DigestOf(head.Limits), revision: max(head.LimitsRevision, 1), base: basis.Limits,
-		lines: func() (logged, file []string) { return limitLines(head.Limits), limitLines(p.limits) }, fetch: "copy the log's limits into the file"}
+		lines: func() (logged, file []string) { return limitLines(head.Limits), limitLines(p.limits) }, fetch: "copy the limits that are recorded in the " +
+			"log into the file"}
 	// Compare digests, because a format 1 log does not have revision numbers for limits.
 	if files.limits.base.SHA256 == files.limits.logged {
 		files.limits.base.Number = files.limits.revision
@@ -173,7 +174,7 @@ func (s *Syncer) eachEntry(ctx context.Context, f func(*events.Stored)) error {
 			return err
 		}
 		if len(entries) == 0 {
-			return fmt.Errorf("read the log: entry %d was not returned", next)
+			return fmt.Errorf("read the log: the read did not return entry %d", next)
 		}
 		for i := range entries {
 			f(&entries[i])

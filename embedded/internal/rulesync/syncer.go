@@ -88,7 +88,7 @@ func (s *Syncer) isShared() bool { return s.cfg.Server == nil }
 // Reload loads the files of a running node, and announces the result.
 func (s *Syncer) Reload(ctx context.Context) error {
 	if !s.cfg.Home.HoldsFiles() {
-		return fmt.Errorf("%s: this node has no configuration files; reload the node that has them", s.cfg.Home.Dir())
+		return fmt.Errorf("%s: this node has no configuration files; reload the configuration on the node that has them", s.cfg.Home.Dir())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -154,7 +154,7 @@ func (s *Syncer) LoadLate(ctx context.Context) {
 	}
 	s.announceStart(err)
 	if err := s.authorizeUsersInLog(ctx); err != nil {
-		s.cfg.Logger.Error("cannot authorize the users in the log", "error", err)
+		s.cfg.Logger.Error("cannot grant access to the users that are recorded in the log", "error", err)
 	}
 }
 
@@ -195,7 +195,7 @@ func (s *Syncer) announceStart(err error) {
 
 // recordRefusal records why the files were not loaded. The caller must hold s.mu.
 func (s *Syncer) recordRefusal(err error) {
-	s.cfg.Logger.Error("the configuration files were not loaded; the rules in the log remain in force", "error", err)
+	s.cfg.Logger.Error("the configuration files were not loaded; the rules that are already in the log still apply", "error", err)
 	s.result.Refused = err.Error()
 }
 

@@ -23,7 +23,7 @@ func (s *Syncer) revokeTokens(ctx context.Context) error {
 		}
 		var refusal *wire.Error
 		if t, known := s.cfg.Ledger.State().Token(c.Token.ID); !known || t.User != c.Token.User {
-			refusal = wire.NewError(wire.InvalidRequest, string(c.Token.User)+" has no token "+c.Token.ID)
+			refusal = wire.NewError(wire.InvalidRequest, string(c.Token.User)+" does not have a token with ID "+c.Token.ID)
 		} else if err := s.submit(ctx, aggregate.RemoveToken{User: t.User, ID: t.ID}); err != nil {
 			return err
 		}
@@ -70,7 +70,7 @@ func (s *Syncer) recordTokenResult(c wire.TokenChange, refusal *wire.Error) {
 	log := s.cfg.Logger.With("user", c.Token.User, "id", c.Token.ID)
 	switch {
 	case refusal != nil && c.Remove:
-		log.Warn("no token was revoked", "error", refusal)
+		log.Warn("cannot revoke a token", "error", refusal)
 	case refusal != nil:
 		log.Error("cannot add a token", "error", refusal)
 	case c.Remove:

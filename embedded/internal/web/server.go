@@ -56,7 +56,7 @@ func Start(c Config) (*Server, error) {
 		return nil, errors.Join(fmt.Errorf("load metrics token: %w", err), l.Close())
 	}
 	if err != nil { // the directory is read-only, so no remote client can have the token
-		c.Logger.Warn("cannot write the metrics token; metrics are readable only from this machine", "error", err)
+		c.Logger.Warn("cannot write the metrics token file; metrics can be read only from this machine", "error", err)
 	}
 	scheme := "http"
 	if c.TLS != nil {
@@ -132,7 +132,8 @@ func (s *Server) Only(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !s.Trusted(r) {
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "remote requests need the bearer token from keys/metrics.token in the node's data directory", http.StatusUnauthorized)
+			http.Error(w, "remote requests must include the bearer token that is stored in keys/metrics.token in the node's "+
+				"data directory", http.StatusUnauthorized)
 			return
 		}
 		h.ServeHTTP(w, r)

@@ -88,7 +88,7 @@ func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effe
 		return nil, nil, err
 	}
 	if e, c, err = h.findEffect(state, d); err == nil && e == nil && isAnyRunning(state, running) {
-		err = errors.New("no effect has this provider reference yet, but a send that may return the reference is still in flight")
+		err = errors.New("no effect has this provider reference yet, but a request that is still in flight may return it")
 	}
 	return e, c, err
 }
@@ -144,7 +144,8 @@ func (h *Handler) findEffect(s *aggregate.State, d *delivery) (*aggregate.Effect
 		case b.OperationDigest == c.Digest:
 			return candidates[0], c, nil
 		case slices.Contains(d.keyless, b.OperationDigest):
-			unverifiable = fmt.Errorf("the effect uses operation version %d, for which this node has no valid signing secret", b.OperationVersion)
+			unverifiable = fmt.Errorf("the effect uses version %d of the operation, and this node does not have a valid "+
+				"signing secret for that version", b.OperationVersion)
 		}
 	}
 	return nil, nil, unverifiable

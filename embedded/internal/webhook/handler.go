@@ -78,12 +78,12 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := events.OperationName(strings.TrimPrefix(r.URL.Path, Prefix))
 	versions := webhookVersions(h.cfg.Ledger.State(), name)
 	if len(versions) == 0 {
-		httpapi.RefuseUnread(w, r, wire.NewError(wire.UnknownOperation, "the path must be /hooks/ followed by an operation "+
+		httpapi.RefuseUnread(w, r, wire.NewError(wire.UnknownOperation, "the path must be /hooks/ followed by the name of an operation "+
 			"that declares a webhook"))
 		return
 	}
 	var body []byte
-	refusal := wire.NewError(wire.LedgerUnavailable, "too many webhooks are in progress; deliver the webhook again")
+	refusal := wire.NewError(wire.LedgerUnavailable, "too many webhooks are being processed; deliver the webhook again")
 	select {
 	case h.slots <- struct{}{}:
 		defer func() { <-h.slots }()
@@ -91,7 +91,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			body, refusal = httpapi.ReadBody(w, r, maxBody)
 		} else {
 			w.Header().Set("Allow", http.MethodPost)
-			refusal = wire.NewError(wire.MethodNotAllowed, "use POST for a webhook")
+			refusal = wire.NewError(wire.MethodNotAllowed, "webhooks must be sent with the POST method")
 		}
 	default:
 	}
@@ -156,7 +156,7 @@ func (h *Handler) receive(ctx context.Context, versions []*operation.Contract, h
 	d.request = operation.NewWebhookRequest(headers, body)
 	result, err := h.record(ctx, d)
 	if err != nil {
-		return "", wire.NewError(wire.LedgerUnavailable, "the result may not be recorded, so deliver the webhook again: "+err.Error())
+		return "", wire.NewError(wire.LedgerUnavailable, "the result may not have been recorded, so deliver the webhook again: "+err.Error())
 	}
 	return result, nil
 }
@@ -178,7 +178,7 @@ func (h *Handler) authenticate(c *operation.Contract, header http.Header, body [
 		}
 	}
 	if len(keys) == 0 {
-		return wire.NewError(wire.LedgerUnavailable, "this node has no valid signing secret for the operation; run \"effectd "+
+		return wire.NewError(wire.LedgerUnavailable, "this node does not have a valid signing secret for the operation; run \"effectd "+
 			"doctor\" to see which secret is missing")
 	}
 	if err := verify(signature, keys, header, body, h.cfg.Now()); err != nil {
