@@ -312,14 +312,14 @@ func checkSums(rows pebble.Reader) error {
 		err = errors.Join(err, scan(rows, []byte{p.table}, func(rest, value []byte) error {
 			key := string(p.table) + string(rest)
 			if !bytes.Equal(missing[key], value) {
-				return errors.New("a spending total does not match its effects")
+				return errors.New("a stored spending total does not match the sum of its effects' charges")
 			}
 			delete(missing, key)
 			return nil
 		}))
 	}
 	if err == nil && len(missing) > 0 {
-		return errors.New("spending totals are missing")
+		return errors.New("some spending totals are missing from the store")
 	}
 	return err
 }

@@ -105,7 +105,7 @@ func cursorPosition(cursor string) (events.Position, *wire.Error) {
 	}
 	at, err := events.ParsePosition(cursor)
 	if err != nil {
-		return at, wire.FieldError(wire.InvalidRequest, "cursor", "does not belong to this query")
+		return at, wire.FieldError(wire.InvalidRequest, "cursor", "was not returned by this query")
 	}
 	return at, nil
 }

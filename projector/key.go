@@ -55,7 +55,7 @@ func keyOf(table byte, names ...string) []byte {
 	return key
 }
 
-var errMalformedName = errors.New("a key or value has a malformed name")
+var errMalformedName = errors.New("a stored key or value contains a malformed length-prefixed name")
 
 // cutName removes one length-prefixed name from the front of b.
 func cutName(b []byte) (name string, rest []byte, err error) {

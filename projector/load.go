@@ -44,7 +44,7 @@ func loadState(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggrega
 	}
 	switch {
 	case errors.Is(err, pebble.ErrNotFound):
-		return nil, errors.New("the store has no format version")
+		return nil, errors.New("the store is missing its format version")
 	case err != nil:
 		return nil, err
 	case string(found) != format:
@@ -52,7 +52,7 @@ func loadState(db *pebble.DB, v *views, f *storeMonitor, resident int) (*aggrega
 	}
 	state, err := aggregate.Restore(v.take(db, f, 0, ""), resident)
 	if err == nil && state.Seq() == 0 && state.Any() {
-		err = errors.New("the store has records but no position")
+		err = errors.New("the store contains records, but does not record which log entry was applied last")
 	}
 	return state, err
 }
@@ -78,9 +78,9 @@ func checkConsistency(db pebble.Reader, s *aggregate.State) error {
 	})
 	switch {
 	case !complete:
-		return errors.New("task or run records are missing")
+		return errors.New("some task or run records are missing from the store")
 	case size != s.Head().LiveBytes:
-		return errors.New("effect records are missing")
+		return errors.New("some effect records are missing from the store")
 	}
 	if errs := s.Check(); len(errs) > 0 {
 		return fmt.Errorf("task and effect records are inconsistent: %w", errs[0])
@@ -102,7 +102,7 @@ func checkConsistency(db pebble.Reader, s *aggregate.State) error {
 		}
 	}
 	if want := int64(s.EffectCount()) * int64(len(listTables)); rows != want {
-		return fmt.Errorf("the list tables have %d rows instead of %d", rows, want)
+		return fmt.Errorf("the tables that index effects for listing have %d rows, expected %d", rows, want)
 	}
 	return errors.Join(checkSecondaryRows(db, s), checkSums(db))
 }
@@ -129,7 +129,7 @@ func checkSecondaryRows(db pebble.Reader, s *aggregate.State) error {
 		}
 	}
 	if len(want) > 0 {
-		return errors.New("index rows are missing")
+		return errors.New("some index rows are missing from the store")
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func readTrace(db pebble.Reader, seq uint64) (t aggregate.Trace, err error) {
 		err = errors.New("malformed")
 	}
 	if err != nil {
-		return t, fmt.Errorf("trace of entry %d: %w", seq, err)
+		return t, fmt.Errorf("read the trace of entry %d: %w", seq, err)
 	}
 	return aggregate.Trace(value), nil
 }

@@ -46,7 +46,7 @@ type dictionary struct {
 func newDictionary(text []byte) (*dictionary, error) {
 	d := s2.MakeDictManual(text, 0)
 	if d == nil {
-		return nil, errors.New("a dictionary is malformed")
+		return nil, errors.New("a compression dictionary is malformed")
 	}
 	return &dictionary{text, d}, nil
 }

@@ -26,7 +26,7 @@ func (q *Queries) pending(ctx context.Context, c aggregate.Caller, r wire.Pendin
 	if user, known := q.projection.State().User(c.Actor()); !known {
 		return nil, wire.NotInTable()
 	} else if user.Role != events.RoleApprover {
-		return nil, wire.NewError(wire.Forbidden, "only approvers may list the effects that await approval")
+		return nil, wire.NewError(wire.Forbidden, "only approvers can list the effects that are waiting for approval")
 	}
 	var out *page[*wire.Pending]
 	begin := func(s *aggregate.State) pageBuilder {

@@ -21,7 +21,7 @@ var (
 	// call [Reset], reopen the projection and catch up from the log.
 	ErrRebuild = errors.New("the projection must be rebuilt")
 	// ErrInUse is returned when another process or projection has the directory open.
-	ErrInUse = errors.New("the projection is in use")
+	ErrInUse = errors.New("the projection's directory is already in use")
 	// ErrUnread is returned when a terminal record cannot be read from the store. The record may
 	// exist, so callers must not treat this error as "not found".
 	ErrUnread = errors.New("a stored record is temporarily unreadable")

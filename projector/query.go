@@ -91,14 +91,15 @@ func (q *Queries) awaitMinPosition(ctx context.Context, minPosition string, time
 	}
 	at, err := events.ParsePosition(minPosition)
 	if err != nil {
-		return wire.FieldError(wire.InvalidRequest, "min_position", "must be a position such as 1042.0")
+		return wire.FieldError(wire.InvalidRequest, "min_position", "must be a log position, such as 1042.0")
 	}
 	err = q.awaitWithTimeout(ctx, wire.WaitFor(timeoutMS), at)
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, context.DeadlineExceeded):
-		return wire.FieldError(wire.WaitTimeout, "min_position", "the projection has not reached this position yet; retry the request")
+		return wire.FieldError(wire.WaitTimeout, "min_position", "the projection has not caught up to this log position yet; "+
+			"retry the request")
 	}
 	return unreadableError(err)
 }

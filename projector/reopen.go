@@ -46,7 +46,7 @@ func (p *Projection) reopenStore(ctx context.Context, l log) error {
 	if err != nil {
 		return errors.Join(err, next.Close())
 	}
-	p.opts.Logger.Info("derived store recovered; writes to it have resumed")
+	p.opts.Logger.Info("store derived from the log has recovered; resuming writes to it")
 	return nil
 }
 

@@ -44,7 +44,7 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 		case !known:
 			refusal = wire.NotInTable()
 		case user.Role != events.RoleOperator && user.Role != events.RoleAuditor:
-			refusal = wire.NewError(wire.Forbidden, "only operators and auditors may read reports")
+			refusal = wire.NewError(wire.Forbidden, "only operators and auditors can read reports")
 		case r.TaskID != "" && s.state.Task(c.Tenant, r.TaskID) == nil:
 			refusal = wire.NoSuchTask("task_id")
 		}
@@ -249,7 +249,7 @@ func newReportTable(c aggregate.Caller, r wire.ReportRequest) (*reportTable, *wi
 		raw, err := base64.RawURLEncoding.DecodeString(r.Cursor)
 		var ours bool
 		if t.after, ours = strings.CutPrefix(string(raw), t.digest); err != nil || !ours {
-			return nil, wire.FieldError(wire.InvalidRequest, "cursor", "does not belong to this query")
+			return nil, wire.FieldError(wire.InvalidRequest, "cursor", "was not returned by this query")
 		}
 	}
 	return t, nil

@@ -27,7 +27,7 @@ func (r *Reconciler) attempt(ctx context.Context, e *aggregate.Effect, a *aggreg
 	evidence, isQuery := events.Evidence{Source: string(a.Method)}, a.Method == events.MethodQuery
 	c := r.contract(e)
 	if c == nil {
-		evidence.Detail = "the binding's contract is not in the log"
+		evidence.Detail = "the contract that the effect is bound to is not in the log"
 		return r.inconclusive(evidence), false, true
 	}
 	now, _ := r.ledger.Now()
@@ -89,7 +89,7 @@ func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Fi
 func (r *Reconciler) resubmit(ctx context.Context, q *runningAttempt) (found operation.Finding, err error) {
 	e, c := q.effect, q.contract
 	if r.credentialFingerprint(e, c, q.secrets.Value) != e.Claim.CredentialSHA256 {
-		return found, aggregate.NotSent("the operation's secrets have changed since the claim, so nothing was sent")
+		return found, aggregate.NotSent("the operation's secrets have changed since the effect was claimed, so nothing was sent")
 	}
 	head := r.ledger.State().Head()
 	if err := r.anchor.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
@@ -116,9 +116,7 @@ func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Findin
 		evidence.Detail = verdict.NoMatch()
 		return r.inconclusive(evidence), false, false
 	case isQuery && (verdict.NotFound || verdict.Outcome == events.OutcomeNoEffect) && !r.usesSameAccount(q.effect, q.contract, q.secrets):
-		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect, but the query used "+
-			"different secrets than the send, which may belong to another account; restore the original secrets and "+
-			"reconcile again, or settle the effect with evidence"
+		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect, but the query used "+"different secrets than the original request, so it may have searched a different account; restore the original secrets and "+"reconcile again, or settle the effect with evidence"
 		return r.inconclusive(evidence), false, true
 	case verdict.NotFound:
 		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect"
@@ -152,13 +150,14 @@ func (r *Reconciler) checkAuthority(e *aggregate.Effect) error {
 	at, _ := r.ledger.Now()
 	now := state.Effect(e.ID)
 	if now == nil || now.Running() == nil || now.Running().AttemptID != e.Running().AttemptID {
-		return aggregate.NotSent("the attempt has ended, so nothing was sent")
+		return aggregate.NotSent("the reconciliation attempt has already ended, so nothing was sent")
 	}
 	if why := state.Revoked(now, at); why != "" {
 		return aggregate.NotSent("nothing was sent: " + why)
 	}
 	if state.Unread() != nil { // after a failed read, a canceled run would look like an open run
-		return aggregate.NotSent("cannot read a record that is needed to check the attempt's authority, so nothing was sent")
+		return aggregate.NotSent("nothing was sent, because a record that is needed to check whether the attempt is still " +
+			"authorized could not be read")
 	}
 	return nil
 }

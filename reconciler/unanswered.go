@@ -20,15 +20,15 @@ func describeUnanswered(status int64) string {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, status == http.StatusProxyAuthRequired:
 		hint = "the credentials were rejected, so check the operation's secrets"
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed, status == http.StatusGone:
-		hint = "no rule of the contract matches this status, so check the query's URL"
+		hint = "none of the contract's rules matches this status, so check the query's URL"
 	case status == http.StatusTooManyRequests:
 		hint = "the service is busy, so reconcile again later"
 	case status >= 500:
 		hint = "the service reported a server error, so reconcile again later"
 	case status >= 300 && status < 400:
-		hint = "redirects are not followed, so check the query's URL"
+		hint = "effectd does not follow redirects, so check the query's URL"
 	case status >= 200 && status < 300:
 		hint = "the contract's rules expect JSON but the response is not JSON, so check the query's URL"
 	}
-	return fmt.Sprintf("the service did not answer the query (%d); %s", status, hint)
+	return fmt.Sprintf("the service did not answer the query (status %d); %s", status, hint)
 }

@@ -53,7 +53,7 @@ func (c *Client) execute(ctx context.Context, o events.OperationName, do func(co
 	// LastError may be an older, unrelated error, so check that it mentions this subject.
 	if err := c.conn.LastError(); errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), `"`+subject+`"`) {
 		_ = sub.Unsubscribe()
-		return fmt.Errorf("%w: %s is not an executor of %s", ErrDenied, events.ActorOf(c.tenant, c.principal), o)
+		return fmt.Errorf("%w: user %s is not authorized to act as an executor for operation %s", ErrDenied, events.ActorOf(c.tenant, c.principal), o)
 	}
 	select {
 	case <-ctx.Done():

@@ -25,7 +25,7 @@ import (
 )
 
 // ErrNeedsNATS is returned when an HTTP API client is used for the request queue or as an executor.
-var ErrNeedsNATS = errors.New("not available over the HTTP API; connect with a NATS URL and a key")
+var ErrNeedsNATS = errors.New("this feature is not available over the HTTP API; connect with a NATS URL and a key instead")
 
 const (
 	connectTimeout = 5 * time.Second
@@ -59,7 +59,7 @@ func openHTTP(cfg Config) (*Client, error) {
 	case cfg.URL != "" || cfg.KeyFile != "" || cfg.Data != "":
 		return nil, errors.New("APIURL cannot be combined with URL, KeyFile or Data")
 	case (cfg.Token == "") == (cfg.TokenFile == ""):
-		return nil, errors.New("APIURL requires exactly one of Token and TokenFile")
+		return nil, errors.New("exactly one of Token and TokenFile must be set when APIURL is set")
 	}
 	t := &httpTransport{token: strings.TrimSpace(cfg.Token), tokenFile: cfg.TokenFile}
 	if t.tokenFile != "" {
@@ -72,7 +72,7 @@ func openHTTP(cfg Config) (*Client, error) {
 		return nil, tokenRejectedError{wire.NewError(wire.Unauthenticated, "the token does not have the form effectd.TENANT.NAME.SECRET")}
 	}
 	if user := events.ActorOf(tenant, name); cfg.User != "" && cfg.User != string(name) && cfg.User != string(user) {
-		return nil, fmt.Errorf("the token belongs to %s, not to %s", user, cfg.User)
+		return nil, fmt.Errorf("the token belongs to user %s, but the configured user is %s", user, cfg.User)
 	}
 	t.base = strings.TrimSuffix(strings.TrimRight(cfg.APIURL, "/"), "/v1") + wire.HTTPPrefix
 	t.subjects = wire.APISubject(tenant, name, "")
@@ -173,7 +173,8 @@ func parseResponse(to *url.URL, r *http.Response, body []byte) (*nats.Msg, error
 			return &nats.Msg{Data: body, Header: nats.Header{wire.HeaderErrorCode: {strconv.Itoa(r.StatusCode)}}}, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: %s returned status %d with %q, which is not an effectd response; check the URL and any proxy",
+	return nil, fmt.Errorf("%w: %s returned status %d (%q), which is not an effectd response; check the URL and the "+
+		"configuration of any proxy",
 		ErrNoAnswer, to, r.StatusCode, cmp.Or(r.Header.Get("Content-Type"), "no content type"))
 }
 

@@ -31,7 +31,7 @@ func ReadKey(file string) (nkeys.KeyPair, error) {
 	}
 	text = bytes.Join(lines, []byte("\n"))
 	defer clear(text)
-	wrong := fmt.Errorf("key %s: expected a user nkey seed (a line that starts with SU)", file)
+	wrong := fmt.Errorf("key file %s: expected a user nkey seed (a line that starts with \"SU\")", file)
 	key, err := nkeys.ParseDecoratedNKey(text)
 	if err != nil {
 		return nil, wrong

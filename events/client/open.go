@@ -78,7 +78,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		}
 	}
 	if cfg.URL == "" {
-		return nil, errors.New("open: no ledger specified; set URL and KeyFile, or Data")
+		return nil, errors.New("open: no ledger specified; set either Config.URL and Config.KeyFile, or Config.Data")
 	}
 	options := []nats.Option{nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ReconnectWait(200 * time.Millisecond), nats.ReconnectJitter(200*time.Millisecond, 200*time.Millisecond)}
 	if cfg.TLS != nil {
@@ -135,7 +135,7 @@ func (c *Config) user() (events.Tenant, events.Principal, error) {
 		name = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
 	}
 	if name == "" {
-		return "", "", errors.New("no user specified; set User")
+		return "", "", errors.New("no user specified; set Config.User")
 	}
 	for field, token := range map[string]string{"the tenant": tenant, "the user": name} {
 		if refusal := wire.CheckToken(field, token); refusal != nil {

@@ -16,7 +16,7 @@ import (
 
 // ErrInvalid is returned when a request is invalid and was not sent. If the error wraps a
 // [*wire.Error], the wrapped error identifies the invalid field.
-var ErrInvalid = errors.New("invalid request, nothing was sent")
+var ErrInvalid = errors.New("the request is invalid, so nothing was sent")
 
 // A Request describes one effect, which is identified by Run and Step. All requests with the same
 // run and step refer to the same effect, whichever process sends them. Derive both values from the

@@ -122,7 +122,7 @@ func (r Unknown) String() string {
 	if r.Effect.Unknown != nil {
 		why = " (" + string(r.Effect.Unknown.Reason) + ")"
 	}
-	return "unknown" + why + ": the action may have been done, and must not be redone in another way"
+	return "unknown" + why + ": the action may have been done, so do not attempt it again by any other means"
 }
 
 func (r Underway) String() string { return "underway: " + string(r.State) }
@@ -188,7 +188,7 @@ func describeApprovers(e *wire.Effect) string {
 	}
 	who := "an approver"
 	if e.Tenant != "" {
-		who += " of the tenant " + string(e.Tenant)
+		who += " in tenant " + string(e.Tenant)
 	}
 	return who + " other than the requester"
 }

@@ -20,7 +20,7 @@ var (
 	ErrNothingDone = errors.New("nothing was done")
 	// ErrDeclined reports that the service declined the job, for example a rejected card. The
 	// contract sees status 1 and the result returned with the error.
-	ErrDeclined = errors.New("the service declined")
+	ErrDeclined = errors.New("the service declined the job")
 )
 
 // Values of `response.status` that a contract's rules see for a job handled by [Client.Serve].

@@ -12,10 +12,10 @@ import (
 // Append implements [Log].
 func (s *Stream) Append(ctx context.Context, e events.Stored) error {
 	if e.Seq == 0 || len(e.Events) == 0 || len(e.Body) == 0 {
-		return fmt.Errorf("append: %w: the entry is not sealed", ErrUnavailable)
+		return fmt.Errorf("append: %w: the entry has not been sealed", ErrUnavailable)
 	}
 	if s.cfg.Copy != "" {
-		return fmt.Errorf("append: %w: %s is a copy of the log", ErrUnavailable, s.cfg.Copy)
+		return fmt.Errorf("append: %w: cannot write to stream %s because it is only a copy of the log", ErrUnavailable, s.cfg.Copy)
 	}
 	select {
 	case s.appending <- struct{}{}:
@@ -24,7 +24,7 @@ func (s *Stream) Append(ctx context.Context, e events.Stored) error {
 		return fmt.Errorf("append %d: %w: %w", e.Seq, ErrUnavailable, ctx.Err())
 	}
 	if s.tail.seq != 0 && s.tail.seq == e.Seq-1 && s.tail.sha256 != e.Prev {
-		return fmt.Errorf("append %d: %w: the entry does not follow the previous entry", e.Seq, ErrUnavailable)
+		return fmt.Errorf("append entry %d: %w: the entry does not contain the hash of the previous entry", e.Seq, ErrUnavailable)
 	}
 	a := appendOp{s: s, entry: e}
 	if err := a.resolvePending(ctx); err != nil {
@@ -75,7 +75,7 @@ func (a *appendOp) resolvePending(ctx context.Context) error {
 		return nil
 	}
 	if found, err := a.s.checkSlot(ctx, *p); err != nil || found != slotOurs && found != slotTaken {
-		return fmt.Errorf("%w: an earlier append is unresolved", ErrAppendUnknown)
+		return fmt.Errorf("%w: the outcome of an earlier append has not been determined yet", ErrAppendUnknown)
 	}
 	a.s.pending = nil
 	return nil

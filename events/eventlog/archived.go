@@ -105,8 +105,7 @@ func (s *Stream) verifyPrefix(ctx context.Context, state jetstream.StreamState) 
 			return p, err
 		}
 		if info.State.FirstSeq <= state.FirstSeq {
-			return p, distrust(p.newest.Last+1, "missing: stream %s begins at entry %d, but the log does not record the "+
-				"earlier entries as archived", s.cfg.stream(), state.FirstSeq)
+			return p, distrust(p.newest.Last+1, "missing: stream %s begins at entry %d, but the log has no record that the "+"earlier entries were archived", s.cfg.stream(), state.FirstSeq)
 		}
 		state = info.State
 	}
@@ -284,7 +283,7 @@ func (s *Stream) firstFromReplicas(ctx context.Context, first uint64) (found []m
 // readArchived reads entries that have been purged from the stream.
 func (s *Stream) readArchived(p purgedPrefix, from uint64, limit int, everything bool) ([]events.Stored, error) {
 	if s.cfg.Archive == nil {
-		return nil, ArchiveError(fmt.Errorf("entry %d is archived in %s, and this reader has no archive", from, p.newest.Dir))
+		return nil, ArchiveError(fmt.Errorf("entry %d is archived in %s, but no archive is configured for this reader", from, p.newest.Dir))
 	}
 	bodies, err := s.cfg.Archive.Bodies(p.newest, from, limit)
 	if err != nil {
@@ -365,7 +364,7 @@ func (s *Stream) Purge(ctx context.Context, last uint64) error {
 	case err != nil:
 		return err
 	case newest.Last < last:
-		return fmt.Errorf("purge the log up to entry %d: the log records entries as archived only up to %d", last, newest.Last)
+		return fmt.Errorf("cannot purge the log up to entry %d: only the entries up to %d are recorded as archived", last, newest.Last)
 	}
 	s.prefix.scanning.Lock()
 	if p := s.prefix.load(); newest.Last > p.newest.Last { // saves a scan on the next read

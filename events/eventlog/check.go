@@ -30,12 +30,12 @@ func configProblems(c jetstream.StreamConfig, want Config) []string {
 		broken  bool
 		message string
 	}{
-		{len(c.Subjects) != 1 || c.Subjects[0] != wire.LogSubject, "subjects are not exactly " + wire.LogSubject},
+		{len(c.Subjects) != 1 || c.Subjects[0] != wire.LogSubject, "must have " + wire.LogSubject + " as its only subject"},
 		{c.Storage != jetstream.FileStorage, "does not use file storage"},
 		{c.Replicas < want.Replicas, fmt.Sprintf("%d replicas, want %d", c.Replicas, want.Replicas)},
 		{c.PersistMode != jetstream.DefaultPersistMode, "persists asynchronously"},
 		{c.NoAck, "does not acknowledge messages"},
-		{c.Retention != jetstream.LimitsPolicy, "retention policy is not limits"},
+		{c.Retention != jetstream.LimitsPolicy, "does not use the \"limits\" retention policy"},
 		{c.Discard != jetstream.DiscardNew, "discards old entries"},
 		{c.MaxBytes <= 0, "has no maximum size"},
 		{c.MaxMsgs > 0, "limits the number of messages"},
@@ -44,9 +44,9 @@ func configProblems(c jetstream.StreamConfig, want Config) []string {
 		{c.MaxAge > 0, "limits the age of messages"},
 		{c.AllowMsgTTL || c.SubjectDeleteMarkerTTL > 0, "allows TTLs"},
 		{c.AllowRollup, "allows rollup"},
-		{!c.DenyDelete, "does not deny delete"},
-		{!c.DenyPurge && !isPurgeable(c), "does not deny purge"},
-		{!c.AllowDirect, "does not allow direct get"},
+		{!c.DenyDelete, "allows messages to be deleted"},
+		{!c.DenyPurge && !isPurgeable(c), "allows messages to be purged"},
+		{!c.AllowDirect, "does not allow direct get requests"},
 		{c.Sealed, "is sealed"},
 		{c.Mirror != nil, "is a mirror"},
 		{len(c.Sources) > 0, "has sources"},
@@ -54,7 +54,7 @@ func configProblems(c jetstream.StreamConfig, want Config) []string {
 		{c.RePublish != nil, "republishes"},
 		{c.AllowMsgCounter, "is a counter"},
 		{c.AllowMsgSchedules, "allows scheduled messages"},
-		{c.Duplicates > maxDuplicateWindow, "duplicate window is longer than " + maxDuplicateWindow.String()},
+		{c.Duplicates > maxDuplicateWindow, "has a duplicate window longer than " + maxDuplicateWindow.String()},
 	} {
 		if rule.broken {
 			found = append(found, rule.message)
@@ -76,7 +76,7 @@ func reportedDamage(s Status) []string {
 		found = append(found, fmt.Sprintf("reports %d deleted messages", s.Deleted))
 	}
 	if len(found) == 0 && s.Messages != s.LastSeq {
-		found = append(found, fmt.Sprintf("has %d messages up to entry %d", s.Messages, s.LastSeq))
+		found = append(found, fmt.Sprintf("contains %d messages, although its last sequence number is %d", s.Messages, s.LastSeq))
 	}
 	return found
 }

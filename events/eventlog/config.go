@@ -59,13 +59,13 @@ func (c Config) Validate() error {
 		errs = append(errs, errors.New("replicas: must be between 1 and 5"))
 	}
 	if c.MaxBytes < 0 {
-		errs = append(errs, errors.New("max bytes: must not be negative"))
+		errs = append(errs, errors.New("the maximum log size must not be negative"))
 	}
 	if c.AckWait < 0 {
-		errs = append(errs, errors.New("ack wait: must not be negative"))
+		errs = append(errs, errors.New("the acknowledgement timeout must not be negative"))
 	}
 	if c.Poll < 0 {
-		errs = append(errs, errors.New("poll: must not be negative"))
+		errs = append(errs, errors.New("the poll interval must not be negative"))
 	}
 	if len(errs) > 0 {
 		return fmt.Errorf("log configuration: %w", errors.Join(errs...))

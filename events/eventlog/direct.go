@@ -75,10 +75,10 @@ func (s *Stream) handleDirectGetReply(ctx context.Context, msgs *[]message, repl
 	}
 	seq, err := strconv.ParseUint(reply.Header.Get("Nats-Sequence"), 10, 64)
 	if err != nil {
-		return false, fmt.Errorf("%w: direct get: malformed sequence", ErrUnavailable)
+		return false, fmt.Errorf("%w: direct get: the reply has a malformed sequence number", ErrUnavailable)
 	}
 	if reply.Header.Get("Nats-Subject") != wire.LogSubject {
-		return false, distrust(seq, "stored under the wrong subject")
+		return false, distrust(seq, "the entry is stored under the wrong subject")
 	}
 	*msgs = append(*msgs, message{seq, reply.Data})
 	return true, nil

@@ -12,7 +12,7 @@ import (
 var (
 	// ErrConflict is returned when a different entry is known to be stored at the sequence number.
 	// The caller should catch up with the log and re-evaluate the command.
-	ErrConflict = errors.New("another entry already exists at this sequence")
+	ErrConflict = errors.New("another entry already exists at this sequence number")
 	// ErrFull is returned when the log or its disk is full. The entry was not stored.
 	ErrFull = errors.New("log is full")
 	// ErrUnavailable is returned when an entry is known not to have been stored, or a read got no

@@ -42,7 +42,7 @@ func NewMemory(ledger events.LedgerID, created time.Time) *Memory {
 // Append implements [Log].
 func (m *Memory) Append(ctx context.Context, e events.Stored) error {
 	if e.Seq == 0 || len(e.Events) == 0 || len(e.Body) == 0 {
-		return fmt.Errorf("append: %w: the entry is not sealed", ErrUnavailable)
+		return fmt.Errorf("append: %w: the entry has not been sealed", ErrUnavailable)
 	}
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("append %d: %w: %w", e.Seq, ErrUnavailable, err)

@@ -45,7 +45,7 @@ func (o *entryDecoder) openUncached(m message) (events.Stored, error) {
 		}
 	}
 	if s.Seq != m.seq {
-		return events.Stored{}, distrust(m.seq, "the stored entry has sequence %d", s.Seq)
+		return events.Stored{}, distrust(m.seq, "the stored entry has the wrong sequence number (%d)", s.Seq)
 	}
 	if !o.matchesLedger(s.LedgerID) {
 		return events.Stored{}, distrust(m.seq, "the entry belongs to another ledger")

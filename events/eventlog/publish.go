@@ -186,13 +186,13 @@ func parseAck(body []byte, seq uint64) (publishResult, error) {
 func classifyAck(stream string, at uint64, duplicate bool, seq uint64) (publishResult, error) {
 	switch {
 	case stream != wire.LogStream:
-		return publishMisplaced, &Distrust{Reason: wire.LogSubject + " is stored by another stream"}
+		return publishMisplaced, &Distrust{Reason: "messages on subject " + wire.LogSubject + " are being stored by another stream"}
 	case duplicate && at == seq:
-		return publishUnknown, errors.New("acknowledged as a duplicate")
+		return publishUnknown, errors.New("the server acknowledged the entry as a duplicate")
 	case duplicate:
 		return publishRejected, fmt.Errorf("%w: the entry's first event is already in the log at sequence %d", ErrUnavailable, at)
 	case at != seq:
-		return publishMisplaced, distrust(seq, "the server stored the entry at sequence %d", at)
+		return publishMisplaced, distrust(seq, "the server stored the entry at the wrong sequence number (%d)", at)
 	}
 	return publishStored, nil
 }

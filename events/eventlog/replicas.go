@@ -172,7 +172,7 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 				return fmt.Sprintf("is missing entries %d to %d", last+1, m.seq-1), nil
 			case !bytes.Contains(m.body, []byte(prev)):
 				// an entry contains its predecessor's digest
-				return fmt.Sprintf("has a broken chain at entry %d", m.seq), nil
+				return fmt.Sprintf("has a broken hash chain at entry %d", m.seq), nil
 			}
 			last, prev = m.seq, events.DigestBytes(m.body)
 		}

@@ -55,7 +55,7 @@ func (s *Stream) Tail(ctx context.Context, from uint64, prev events.Digest, fn f
 
 // errSkipped is returned when a consumer skips a sequence. A read then determines whether the entry
 // exists.
-var errSkipped = errors.New("the consumer skipped a sequence")
+var errSkipped = errors.New("the consumer skipped a sequence number")
 
 // A tailer holds the state of one Tail call: the next sequence number to deliver, and the preceding
 // entry's digest, which is empty if unknown.

@@ -13,7 +13,7 @@ import (
 
 // ErrNoJWT is returned when a credentials file does not exist or does not contain a JWT for the
 // key.
-var ErrNoJWT = errors.New("no user JWT")
+var ErrNoJWT = errors.New("no user JWT found")
 
 // CredsFile returns the path of the credentials file that accompanies a key file.
 func CredsFile(keyFile string) string {

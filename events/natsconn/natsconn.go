@@ -51,7 +51,7 @@ func (s Settings) Validate() error {
 		return errors.New("a client certificate and its key must be specified together")
 	}
 	if !validDomain.MatchString(s.Domain) {
-		return fmt.Errorf("JetStream domain %q: must be at most 64 characters from A-Z a-z 0-9 - _", s.Domain)
+		return fmt.Errorf("JetStream domain %q must be at most 64 characters long and contain only A-Z, a-z, 0-9, \"-\" and \"_\"", s.Domain)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (s Settings) certificate() (c tls.Certificate, err error) {
 	}
 	defer clear(key)
 	if c, err = tls.X509KeyPair(chain, key); err != nil {
-		return c, fmt.Errorf("client certificate %s with key %s: %w", s.Cert, s.Key, err)
+		return c, fmt.Errorf("load client certificate %s with key %s: %w", s.Cert, s.Key, err)
 	}
 	return c, nil
 }
@@ -138,7 +138,7 @@ func (s Settings) roots() (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("tls: no PEM certificate found: %s", s.CA)
+		return nil, fmt.Errorf("tls: no PEM certificate found in %s", s.CA)
 	}
 	return pool, nil
 }

@@ -149,7 +149,7 @@ func (i Info) trust() (*tls.Config, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(certificates) {
-		return nil, errors.New(Name + " specifies no valid PEM certificate")
+		return nil, errors.New(Name + " does not specify a valid PEM certificate")
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, ServerName: i.TLSName}, nil
 }

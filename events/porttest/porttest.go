@@ -13,7 +13,7 @@ func Free(t testing.TB) int {
 	t.Helper()
 	port, err := reserve(t)
 	if err != nil {
-		t.Fatal("no port is free: ", err)
+		t.Fatal("cannot find a free port: ", err)
 	}
 	return port
 }

@@ -23,9 +23,8 @@ func AsyncAPI(version string) events.Raw {
 		"asyncapi": "3.0.0",
 		"info": object{
 			"title": "effectd", "version": version,
-			"description": "Governs external effects over NATS. Subjects identify the caller, and the server restricts each " +
-				"key to its own subjects.",
-			"license": object{"name": "Apache-2.0", "url": "https://www.apache.org/licenses/LICENSE-2.0"},
+			"description": "The NATS API of effectd, a gateway for actions that cannot be undone. The subject of each request identifies the caller, and the NATS server " + "allows each key to use only its own subjects.",
+			"license":     object{"name": "Apache-2.0", "url": "https://www.apache.org/licenses/LICENSE-2.0"},
 		},
 		"defaultContentType": "application/json",
 		"servers": object{"ledger": object{"host": "127.0.0.1:4222", "protocol": "nats", "description": "The embedded NATS server, or an external one.",
@@ -33,7 +32,8 @@ func AsyncAPI(version string) events.Raw {
 		"channels":   d.channels,
 		"operations": d.operations,
 		"components": object{"messages": d.messages, "schemas": d.schemas,
-			"securitySchemes": object{"nkey": object{"type": "asymmetricEncryption", "description": "An Ed25519 nkey signs the server's nonce."}}},
+			"securitySchemes": object{"nkey": object{"type": "asymmetricEncryption", "description": "The client authenticates by signing the " +
+				"server's nonce with its Ed25519 nkey."}}},
 	})
 }
 
@@ -75,9 +75,9 @@ func (d *document) addChannel(name, address, description string, messages ...str
 }
 
 var parameterDescriptions = map[string]string{
-	"tenant":    "A tenant: 1 to 64 characters of a-z 0-9 - _.",
-	"principal": "The caller. The connection must use this principal's key.",
-	"operation": `The name of a registered operation; "_" for an event without one.`,
+	"tenant":    "The tenant's name, which consists of 1 to 64 lowercase letters, digits, hyphens or underscores.",
+	"principal": "The name of the calling principal. The connection must be authenticated with this principal's key.",
+	"operation": `The name of a registered operation, or "_" if the event does not belong to an operation.`,
 	"code":      "The error code of the denial.",
 	"type":      "The type of the event.",
 }
@@ -111,7 +111,7 @@ func (d *document) replyOn(name string, messages ...string) object {
 // addAPI adds the commands and their replies.
 func (d *document) addAPI() {
 	d.addMessage("reply.error", object{"type": "object", "required": []string{wire.HeaderError, wire.HeaderErrorCode}, "properties": object{
-		wire.HeaderError:     object{"type": "string", "description": "The code of the error."},
+		wire.HeaderError:     object{"type": "string", "description": "The error code."},
 		wire.HeaderErrorCode: object{"type": "string", "pattern": "^[45][0-9]{2}$"}}})
 	for _, v := range wire.Verbs() {
 		name := string(v)
@@ -129,25 +129,25 @@ func (d *document) addAPI() {
 // denials and the feed.
 func (d *document) addStreams() {
 	d.addChannel("requests", wire.RequestsSubject("{tenant}", "{principal}"),
-		"The work queue "+wire.RequestStream+". Publish with JetStream, and retry if no acknowledgement arrives.", "request."+string(wire.EffectSubmit))
-	d.addOperation("requests", "receive", "Take a submitted effect from the queue, and decide it once.", nil)
+		"The work queue for submitted effects, stored in the stream "+wire.RequestStream+". Publish with JetStream, and retry if no acknowledgement arrives.", "request."+string(wire.EffectSubmit))
+	d.addOperation("requests", "receive", "Consume a submitted request from the queue, and decide once whether to admit its effect.", nil)
 	d.addMessage("entry", nil)
-	d.addChannel("log", wire.LogSubject, "The log, stream "+wire.LogStream+": the only source of truth.", "entry")
-	d.addOperation("log", "send", "Append the events that were decided together.", nil)
-	d.messages["head"] = object{"name": "head", "contentType": "text/plain", "payload": object{"type": "string", "description": "A signed note (C2SP)."}}
-	d.addChannel("heads", wire.HeadSubject, "Signed heads of the log, stream "+wire.HeadStream+".", "head")
+	d.addChannel("log", wire.LogSubject, "The ledger's log, which is the only source of truth. It is stored in the stream "+wire.LogStream+".", "entry")
+	d.addOperation("log", "send", "Append one entry to the log. An entry contains the events that were decided together.", nil)
+	d.messages["head"] = object{"name": "head", "contentType": "text/plain", "payload": object{"type": "string", "description": "The log head, in the C2SP signed note format."}}
+	d.addChannel("heads", wire.HeadSubject, "The signed heads of the log, stored in the stream "+wire.HeadStream+".", "head")
 	d.addOperation("heads", "send", "Publish a signed head of the log.", nil)
 	d.addMessage("denial", nil)
-	d.addChannel("denied", wire.DeniedPrefix+"{tenant}.{code}", "The newest denials, stream "+wire.DenialStream+".", "denial")
-	d.addOperation("denied", "send", "Record a denied request that left no event in the log.", nil)
+	d.addChannel("denied", wire.DeniedPrefix+"{tenant}.{code}", "The most recently denied requests, stored in the stream "+wire.DenialStream+".", "denial")
+	d.addOperation("denied", "send", "Record a request that was denied without writing an event to the log.", nil)
 	var all []string
 	for _, e := range events.Types() {
 		name := "event." + string(e.Type())
 		d.addMessage(name, feedHeaders())
 		all = append(all, name)
 	}
-	d.addChannel("feed", wire.FeedPrefix+"{tenant}.{operation}.{type}", "Every event of the log, stream "+wire.FeedStream+".", all...)
-	d.addOperation("feed", "send", "Publish one event of the log.", nil)
+	d.addChannel("feed", wire.FeedPrefix+"{tenant}.{operation}.{type}", "A feed of every event in the log, stored in the stream "+wire.FeedStream+".", all...)
+	d.addOperation("feed", "send", "Publish one event from the log to the feed.", nil)
 }
 
 // feedHeaders returns the schema of the headers of a feed message.
@@ -173,6 +173,7 @@ func (d *document) addExecutors() {
 	authority := string(wire.ExecutorAuthority)
 	d.addMessage("request."+authority, nil)
 	d.addMessage("reply."+authority, nil)
-	d.addChannel(authority, wire.AuthoritySubject("{tenant}", "{operation}"), "Authority checks from running executors.", "request."+authority)
+	d.addChannel(authority, wire.AuthoritySubject("{tenant}", "{operation}"), "Requests in which an executor checks whether "+
+		"the effect that it is performing is still authorized.", "request."+authority)
 	d.addOperation(authority, "receive", "Report whether the effect that an executor is performing is still authorized.", d.replyOn(authority, "reply."+authority, "reply.error"))
 }

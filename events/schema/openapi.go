@@ -37,21 +37,22 @@ func OpenAPI(version string) events.Raw {
 		"openapi": "3.1.0",
 		"info": object{
 			"title": "effectd", "version": version,
-			"description": "Governs external effects. Each request acts as the user of its token. If a response is lost, repeat the " +
-				"request with the same run_id and causal_id, which never creates a second effect.",
-			"license": object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
+			"description": "The HTTP API of effectd, a gateway for actions that cannot be undone. Each request runs as the user who owns the bearer token. If a response is lost, repeat the " + "request with the same `run_id` and `causal_id`; doing so never creates a second effect.",
+			"license":     object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
 		},
-		"servers":  []object{{"url": "http://127.0.0.1:8222", "description": "The default address. The node's ready line has its api_url."}},
+		"servers": []object{{"url": "http://127.0.0.1:8222", "description": "The default address. The node prints its " +
+			"actual address as `api_url` when it is ready."}},
 		"security": []object{{"token": []string{}}},
 		"paths":    paths,
 		"components": object{
 			"responses": object{"refusal": object{
-				"description": "A refusal. After commit_unknown, wait_timeout or token_invalidated, the request may have taken effect.",
-				"headers":     object{wire.HTTPHeaderError: object{"description": "The code of the error.", "schema": object{"type": "string"}}},
-				"content":     content("reply.error"),
+				"description": "The request was refused. If the error code is `commit_unknown`, `wait_timeout` or " +
+					"`token_invalidated`, the request may still have taken effect.",
+				"headers": object{wire.HTTPHeaderError: object{"description": "The error code.", "schema": object{"type": "string"}}},
+				"content": content("reply.error"),
 			}},
 			"schemas":         schemas,
-			"securitySchemes": object{"token": object{"type": "http", "scheme": "bearer", "description": "A token from effectd user token."}},
+			"securitySchemes": object{"token": object{"type": "http", "scheme": "bearer", "description": "A bearer token created with `effectd user token`."}},
 		},
 	})
 }

@@ -78,7 +78,7 @@ func schemaOf(t reflect.Type) object {
 	case reflect.Struct:
 		return structSchema(t, schemaOf)
 	}
-	panic("schema: no schema for " + t.String())
+	panic("schema: cannot generate a schema for type " + t.String())
 }
 
 // closedSchema is like schemaOf, but rejects unknown members at every depth.

@@ -84,7 +84,7 @@ func (d *declarations) name(t reflect.Type) string {
 	case reflect.Struct:
 		return d.declare(t, func() string { return fmt.Sprintf("export interface %s {\n%s}\n", plainName(t), d.members(t)) })
 	}
-	panic("schema: cannot declare " + t.String())
+	panic("schema: cannot generate a TypeScript declaration for type " + t.String())
 }
 
 // declare records the declaration of t on first use, and returns its name.

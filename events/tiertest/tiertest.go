@@ -30,7 +30,7 @@ const (
 func System(t testing.TB) {
 	t.Helper()
 	if current < systemTier {
-		t.Skip("system tier: run with -tags system")
+		t.Skip("skipping system test; run with -tags system to enable it")
 	}
 }
 
@@ -38,7 +38,7 @@ func System(t testing.TB) {
 func Soak(t testing.TB) {
 	t.Helper()
 	if current < soakTier {
-		t.Skip("soak tier: run with -tags soak")
+		t.Skip("skipping soak test; run with -tags soak to enable it")
 	}
 }
 

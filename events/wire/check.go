@@ -39,7 +39,7 @@ func CheckToken[S ~string](field string, token S) *Error {
 	case token == "":
 		return FieldError(InvalidRequest, field, "is required")
 	case !events.ValidToken(string(token)):
-		return FieldError(InvalidRequest, field, "must be 1 to 64 characters from a-z 0-9 - _")
+		return FieldError(InvalidRequest, field, "must be 1 to 64 characters long and contain only a-z, 0-9, \"-\" and \"_\"")
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func CheckOptionalToken[S ~string](field string, token S) *Error {
 func CheckActor(field string, a events.Actor) *Error {
 	t, p, ok := strings.Cut(string(a), "/")
 	if !ok || !events.ValidToken(t) || !events.ValidToken(p) {
-		return FieldError(InvalidRequest, field, "must be TENANT/PRINCIPAL")
+		return FieldError(InvalidRequest, field, "must have the form TENANT/PRINCIPAL")
 	}
 	return nil
 }
@@ -65,7 +65,8 @@ func CheckActor(field string, a events.Actor) *Error {
 func CheckAmounts(field string, amounts events.Amounts) *Error {
 	for unit, n := range amounts {
 		if refusal := CheckToken(field, unit); refusal != nil {
-			return FieldError(InvalidRequest, field, "a unit name must be 1 to 64 characters from a-z 0-9 - _")
+			return FieldError(InvalidRequest, field, "a unit name must be 1 to 64 characters long and contain only a-z, 0-9, "+
+				"\"-\" and \"_\"")
 		}
 		if refusal := CheckAmount(field+"."+string(unit), n); refusal != nil {
 			return refusal
@@ -116,7 +117,7 @@ func CheckPosition(field, text string) *Error {
 		return nil
 	}
 	if _, err := events.ParsePosition(text); err != nil {
-		return FieldError(InvalidRequest, field, "must be a position such as 1042.0")
+		return FieldError(InvalidRequest, field, "must be a log position, such as 1042.0")
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func invalidField(err error) *Error {
 	case !errors.As(err, &semanticErr):
 		return NewError(InvalidRequest, "malformed request")
 	case errors.Is(err, json.ErrUnknownName) && semanticErr.JSONPointer == "/step":
-		return FieldError(InvalidRequest, "step", "unknown field; in a request, the step is called causal_id")
+		return FieldError(InvalidRequest, "step", "unknown field; use \"causal_id\" to specify the step in a request")
 	case errors.Is(err, json.ErrUnknownName):
 		return FieldError(InvalidRequest, fieldPath(semanticErr.JSONPointer), "unknown field")
 	}

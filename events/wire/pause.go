@@ -51,7 +51,7 @@ type PauseRequest struct {
 
 func (r *PauseRequest) check() *Error {
 	if r.Operation != "" && (r.TaskID != "" || r.Principal != "") || r.TaskID != "" && r.Principal != "" {
-		return NewError(InvalidRequest, "specify at most one of operation, task_id and principal")
+		return NewError(InvalidRequest, "specify at most one of \"operation\", \"task_id\" and \"principal\"")
 	}
 	principal := CheckOptionalToken("principal", r.Principal)
 	if strings.Contains(string(r.Principal), "/") {

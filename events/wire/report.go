@@ -42,7 +42,7 @@ func (r *ReportRequest) check() *Error {
 			return refusal
 		}
 		if slices.Contains(r.By[:i], d) {
-			return FieldError(InvalidRequest, "by", "lists "+string(d)+" twice")
+			return FieldError(InvalidRequest, "by", "contains \""+string(d)+"\" more than once")
 		}
 	}
 	if r.Limit < 0 || r.Limit > MaxReportRows {

@@ -53,7 +53,8 @@ type LimitUse struct {
 
 func (r *TaskAmendRequest) check() *Error {
 	if r.Holders != nil && len(r.Holders) == 0 {
-		return FieldError(InvalidRequest, "holders", "must not be empty if present; to end a task, close it")
+		return FieldError(InvalidRequest, "holders", "must not be empty if present; to end a task, close the task instead of "+
+			"removing all of its holders")
 	}
 	var limits []events.TaskLimit
 	if r.Limits != nil {
@@ -87,7 +88,8 @@ func CheckLimits(limits []events.TaskLimit) *Error {
 		_, rolls := l.Window.Rolling()
 		switch {
 		case !rolls && !l.Window.IsCalendar():
-			return FieldError(InvalidRequest, field+".window", "must be hour, day, week, month, or a duration from 1s to 90d such as 24h")
+			return FieldError(InvalidRequest, field+".window", "must be \"hour\", \"day\", \"week\", \"month\" or a duration "+
+				"between 1s and 90d, such as \"24h\"")
 		case l.Per != "" && l.Per != events.PerResource && l.Per != events.PerPrincipal:
 			return FieldError(InvalidRequest, field+".per", "must be \"resource\" or \"principal\"; omit the field to count "+
 				"all effects together")

@@ -91,7 +91,7 @@ func checkExpiry(at string, inMS int64, needed bool) *Error {
 	case inMS == 0:
 		return CheckOptionalTime("expires_at", at)
 	case at != "":
-		return FieldError(InvalidRequest, "expires_in_ms", "set either expires_at or expires_in_ms, not both")
+		return FieldError(InvalidRequest, "expires_in_ms", "set either \"expires_at\" or \"expires_in_ms\", not both")
 	}
 	if longest := int64(100 * 365 * 24 * time.Hour / time.Millisecond); inMS < 0 || inMS > longest {
 		return FieldError(InvalidRequest, "expires_in_ms", fmt.Sprintf("must be between 1 and %d milliseconds", longest))
@@ -138,11 +138,9 @@ func (r *GetRequest) check() *Error {
 	}
 	switch {
 	case names == 0 || (r.RunID == "") != (r.CausalID == "") && names == 1:
-		return FieldError(InvalidRequest, "effect_id", "one of these is required: effect_id, run_id with causal_id, "+
-			"intent_sha256, or idempotency_key")
+		return FieldError(InvalidRequest, "effect_id", "identify the effect with one of the following: \"effect_id\", both \"run_id\" and \"causal_id\", "+"\"intent_sha256\", or \"idempotency_key\"")
 	case names > 1:
-		return FieldError(InvalidRequest, "effect_id", "specify only one of these: effect_id, run_id with causal_id, "+
-			"intent_sha256, or idempotency_key")
+		return FieldError(InvalidRequest, "effect_id", "specify only one of the following: \"effect_id\", both \"run_id\" and \"causal_id\", "+"\"intent_sha256\", or \"idempotency_key\"")
 	}
 	return firstError(checkWait(r.Wait, r.TimeoutMS), CheckPosition("min_position", r.MinPosition))
 }
@@ -177,7 +175,7 @@ func (r *ApprovalRequest) check() *Error {
 		return CheckID("effect_id", r.EffectID)
 	}
 	if r.EffectID != "" {
-		return FieldError(InvalidRequest, "effect_id", "specify either effect_id or effects, not both")
+		return FieldError(InvalidRequest, "effect_id", "specify either \"effect_id\" or \"effects\", not both")
 	}
 	if n := len(*r.Effects); n == 0 || n > events.MaxBatch {
 		return FieldError(InvalidRequest, "effects", fmt.Sprintf("must contain 1 to %d effects", events.MaxBatch))
@@ -199,7 +197,7 @@ func (r *ApprovalRequest) check() *Error {
 // checkSingleSignature rejects a request with both a passkey and a key signature.
 func checkSingleSignature(by *events.WebAuthn, signature, publicKey string) *Error {
 	if by != nil && (signature != "" || publicKey != "") {
-		return FieldError(InvalidRequest, "webauthn", "cannot be combined with signature or public_key")
+		return FieldError(InvalidRequest, "webauthn", "cannot be combined with \"signature\" or \"public_key\"")
 	}
 	return nil
 }

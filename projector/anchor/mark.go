@@ -22,7 +22,7 @@ type Mark struct {
 func (m Mark) checkSameLog(o Mark) error {
 	switch {
 	case m.LedgerID != o.LedgerID:
-		return fmt.Errorf("%w: ledger_id differs", ErrOther)
+		return fmt.Errorf("%w: the ledger IDs differ", ErrOther)
 	case m.Fingerprint != o.Fingerprint:
 		return fmt.Errorf("%w: fingerprint differs", ErrOther)
 	case m.Seq == o.Seq && m.SHA256 != o.SHA256:
@@ -50,7 +50,7 @@ func (r record) encode() ([]byte, error) {
 	r.V = events.Format
 	text := events.CanonicalOf(r)
 	if len(text) > slotSize-sumSize {
-		return nil, fmt.Errorf("a mark of %d bytes does not fit in an anchor slot", len(text))
+		return nil, fmt.Errorf("the anchor record is %d bytes long, which is too large for a slot in the anchor file", len(text))
 	}
 	slot := make([]byte, slotSize)
 	for i := range slot {

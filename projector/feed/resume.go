@@ -18,7 +18,7 @@ import (
 )
 
 // errShortRead is returned when a read omits entries that the projection has already applied.
-var errShortRead = errors.New("the log did not return all of its entries")
+var errShortRead = errors.New("a read of the log returned fewer entries than expected")
 
 // compareCount is the number of messages at the end of the stream that are compared with the log.
 // The count covers all messages that a crashed writer may have had in flight, plus a margin.
@@ -75,7 +75,7 @@ func (f *Feed) explainShortLog(ctx context.Context, last uint64) error {
 	case now.Events >= last:
 		return nil
 	case now.Seq < end:
-		return fmt.Errorf("the log has been read only up to entry %d of %d", now.Seq, end)
+		return fmt.Errorf("only %d of the log's %d entries have been read so far", now.Seq, end)
 	}
 	at, entry, err := Newest(ctx, f.js)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -159,11 +159,11 @@ func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, 
 	consumer, err := stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{
 		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: at.number})
 	if err != nil {
-		return at, fmt.Errorf("cannot read the end of the feed: %w", err)
+		return at, fmt.Errorf("cannot read the most recent messages in the feed: %w", err)
 	}
 	messages, err := consumer.Messages()
 	if err != nil {
-		return at, fmt.Errorf("cannot read the end of the feed: %w", err)
+		return at, fmt.Errorf("cannot read the most recent messages in the feed: %w", err)
 	}
 	defer messages.Stop()
 	var entries []events.Stored
@@ -179,11 +179,11 @@ func (f *Feed) compare(ctx context.Context, stream jetstream.Stream, at cursor, 
 		}
 		m, err := messages.Next(jetstream.NextContext(ctx))
 		if err != nil {
-			return at, fmt.Errorf("cannot read the end of the feed: %w", err)
+			return at, fmt.Errorf("cannot read the most recent messages in the feed: %w", err)
 		}
 		meta, err := m.Metadata()
 		if err != nil {
-			return at, fmt.Errorf("cannot read the end of the feed: %w", err)
+			return at, fmt.Errorf("cannot read the most recent messages in the feed: %w", err)
 		}
 		if meta.Sequence.Stream != at.number {
 			return at, f.explainMissing(ctx, at.number)

@@ -24,7 +24,8 @@ const (
 // limit, the oldest messages are dropped.
 func (c Config) StreamConfig(epoch string) jetstream.StreamConfig {
 	s := jetstream.StreamConfig{
-		Name: wire.FeedStream, Description: "Every event of an effectd ledger. Derived from the log, and rebuilt if it is missing.",
+		Name: wire.FeedStream, Description: "Contains every event of an effectd ledger. This stream is derived from the log, " +
+			"and is rebuilt if it is missing.",
 		Subjects: []string{wire.FeedPrefix + "*.*.*"},
 		Storage:  jetstream.FileStorage, Replicas: max(c.Replicas, 1), Retention: jetstream.LimitsPolicy,
 		Discard: jetstream.DiscardOld, MaxBytes: c.MaxBytes, MaxAge: c.MaxAge, MaxMsgs: -1, MaxMsgSize: -1,

@@ -16,7 +16,7 @@ import (
 
 // ErrContradicted is returned when the tree does not extend a signed head. If the tree matches the
 // log, the log has changed since that head was signed.
-var ErrContradicted = errors.New("the log differs from the log that was signed")
+var ErrContradicted = errors.New("the log does not match a previously signed head")
 
 // Signed pairs a head with its signed text in the checkpoint note format.
 type Signed struct {
@@ -129,11 +129,11 @@ func checkExtends(t tree, now, earlier checkpoint.Head) error {
 		return nil
 	}
 	if now.Size < earlier.Size {
-		return fmt.Errorf("%w: the log has %d events at %s, but previously had %d at %s", ErrContradicted, now.Size, now.Position, earlier.Size, earlier.Position)
+		return fmt.Errorf("%w: the log has %d events at position %s, but previously had %d events at position %s", ErrContradicted, now.Size, now.Position, earlier.Size, earlier.Position)
 	}
 	root, err := t.Root(earlier.Size)
 	if err == nil && root != earlier.Root {
-		err = fmt.Errorf("%w: the first difference is at or before %s", ErrContradicted, earlier.Position)
+		err = fmt.Errorf("%w: the first difference is at or before position %s", ErrContradicted, earlier.Position)
 	}
 	return err
 }

@@ -40,7 +40,7 @@ func (t *Tree) load() error {
 	}
 	var at tip
 	if err := json.Unmarshal(text, &at, json.RejectUnknownMembers(true)); err != nil || at.V != events.Format || at.Size < 1 {
-		return errors.New("the stored tree has an unsupported format")
+		return errors.New("the stored Merkle tree has an unsupported format")
 	}
 	if t.frontier, err = checkpoint.Resume(at.Size, tlog.HashReaderFunc(t.read)); err != nil {
 		return err
@@ -50,7 +50,7 @@ func (t *Tree) load() error {
 			return err
 		}
 		if int64(len(t.partial)) != count%hashesPerChunk*tlog.HashSize {
-			return errors.New("hashes are missing")
+			return errors.New("some hashes are missing from the stored Merkle tree")
 		}
 	}
 	t.tip = at
@@ -103,7 +103,7 @@ func (t *Tree) add(entries []events.Stored) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("store the tree: %w", err)
+		return fmt.Errorf("store the Merkle tree: %w", err)
 	}
 	t.frontier, t.partial = frontier, slices.Clone(hashes)
 	t.mu.Lock()
@@ -121,7 +121,7 @@ func (t *Tree) Leaf(at events.Position) (int64, error) {
 	}
 	first, err := t.get(entryKey(at.Seq))
 	if err != nil || len(first) != 8 {
-		return 0, errors.Join(errors.New("the tree has no row for the entry"), err)
+		return 0, errors.Join(errors.New("the entry is missing from the Merkle tree's index"), err)
 	}
 	return int64(binary.BigEndian.Uint64(first)) + int64(at.Index), nil
 }
@@ -143,12 +143,12 @@ func (t *Tree) read(indexes []int64) ([]tlog.Hash, error) {
 			var err error
 			at = index / hashesPerChunk
 			if row, err = t.get(hashKey(at)); err != nil {
-				return nil, fmt.Errorf("read tree hashes: %w", err)
+				return nil, fmt.Errorf("read Merkle tree hashes: %w", err)
 			}
 		}
 		from := index % hashesPerChunk * tlog.HashSize
 		if int64(len(row)) < from+tlog.HashSize {
-			return nil, errors.New("tree hashes are missing")
+			return nil, errors.New("some hashes are missing from the stored Merkle tree")
 		}
 		copy(out[i][:], row[from:])
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // ErrAbsent is returned for an event or a size that is beyond the end of the tree.
-var ErrAbsent = errors.New("the tree has not reached that position")
+var ErrAbsent = errors.New("the Merkle tree does not include that log position yet")
 
 // A Tree is an open Merkle tree store. It is safe for concurrent use.
 type Tree struct {
@@ -150,9 +150,9 @@ func (t *Tree) reopen() error {
 
 var (
 	// errMismatch is returned when the tree's last entry differs from the log's.
-	errMismatch = errors.New("the tree belongs to a different log")
+	errMismatch = errors.New("the Merkle tree was built from a different log")
 	// errLog wraps log read errors, which must not trigger a rebuild of the tree.
-	errLog = errors.New("cannot read the log to extend the tree")
+	errLog = errors.New("cannot read the log to extend the Merkle tree")
 )
 
 func (t *Tree) follow(ctx context.Context, log reader, end uint64, sha events.Digest) error {

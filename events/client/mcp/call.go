@@ -73,7 +73,7 @@ func (s *Server) handleUnsupported(ctx context.Context, o catalogEntry, a *toolA
 	}
 	switch x := before.Snapshot(); {
 	case x == nil, x.Retryable && a.Retry:
-		return refusedResult(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor ")))
+		return refusedResult(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor does it guarantee ")))
 	case wasAdmitted(x.State):
 		a.Retry = false // Without the retry flag, repeating the request cannot send anything.
 		return s.submit(ctx, o.Name, a)

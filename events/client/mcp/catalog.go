@@ -134,16 +134,15 @@ func toolDefinition(name string, o catalogEntry) *sdk.Tool {
 	text = append(text, costText(o))
 	if u := o.Unique; u != nil {
 		duplicate := map[string]string{"refuse": "is refused", "approval": "waits for a person's approval"}[u.Duplicate]
-		text = append(text, "An action is identified by "+u.Key+". A second request for the same action "+duplicate+", even under a different step.")
+		text = append(text, "Each action is identified by the business key "+u.Key+". A second request for the same action "+duplicate+", even if it uses a different step name.")
 	}
 	if len(o.lacks) > 0 {
-		text = append(text, "Its contract does not guarantee: "+strings.Join(o.lacks, "; ")+". If a response is lost, the outcome may stay unknown.")
+		text = append(text, "This operation's contract does not guarantee the following: "+strings.Join(o.lacks, "; ")+". If a response is lost, the outcome may remain unknown.")
 	}
 	yes := true
 	hints := &sdk.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &yes}
 	if o.ReadOnly {
-		text = append(text, "This tool is read-only and has no step argument. Each call performs a new read, and spends 1 "+
-			"from the \"effects\" budget.")
+		text = append(text, "This tool is read-only and does not take a \"step\" argument. Each call performs a new read and uses one unit "+"of the \"effects\" budget.")
 		hints = &sdk.ToolAnnotations{ReadOnlyHint: true, OpenWorldHint: &yes}
 	}
 	return &sdk.Tool{Name: name, Description: strings.Join(text, "\n"), InputSchema: inputSchema(&o.Operation), OutputSchema: jsontext.Value(resultSchema),
@@ -162,9 +161,9 @@ func costText(o catalogEntry) string {
 	}
 	switch {
 	case len(bounds) > 0:
-		return "Each call under a new step costs at most: " + strings.Join(bounds, ", ") + "."
+		return "Each call with a new step name costs at most: " + strings.Join(bounds, ", ") + "."
 	case o.Supports[string(events.GuaranteeFiniteCost)]:
-		return "It costs nothing."
+		return "Calling this tool costs nothing."
 	}
 	return "The operation's contract does not specify a cost."
 }

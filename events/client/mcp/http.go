@@ -39,12 +39,12 @@ func (s *Server) HTTP(token string, hosts ...string) http.Handler {
 	routes.HandleFunc(Path, func(w http.ResponseWriter, r *http.Request) {
 		switch version := r.Header.Get("Mcp-Protocol-Version"); {
 		case !isAllowedHost(r.Host, hosts):
-			http.Error(w, "The Host header does not match a host name of this server.", http.StatusForbidden)
+			http.Error(w, "The Host header does not match any of this server's host names.", http.StatusForbidden)
 		case !isAllowedOrigin(r.Header.Values("Origin"), hosts):
 			http.Error(w, "Cross-origin requests are not allowed.", http.StatusForbidden)
 		case !isAuthorized(r.Header.Get("Authorization"), token):
 			w.Header().Set("WWW-Authenticate", `Bearer realm="effectd"`)
-			http.Error(w, "The token is missing or invalid. Send this server's token in the header Authorization: Bearer TOKEN", http.StatusUnauthorized)
+			http.Error(w, "The token is missing or invalid. Send this server's token in an \"Authorization: Bearer TOKEN\" header.", http.StatusUnauthorized)
 		case version >= firstStatelessVersion:
 			requests.ServeHTTP(w, r)
 		default:

@@ -20,12 +20,10 @@ const (
 	// If the effect has expired in the meantime, the repeated call reports it as retryable.
 	sameStepLater = " After that, call the tool again with the same step and the same payload."
 
-	alreadyRequested = "This action was already requested. Do not request it again: not under another step, and not with a " +
-		"changed payload. " + tellUser
+	alreadyRequested = "This action was already requested. Do not request it again, even under another step or with a " + "changed payload. " + tellUser
 
 	// The run id must stay the same, because steps are recognized only within their run.
-	continueElsewhere = " To continue, an operator must open another task and restart this server with it and the same run " +
-		"id (effectd mcp --run-id)."
+	continueElsewhere = " To continue, an operator must open another task and restart this server with the new task and the same run " + "ID (effectd mcp --run-id)."
 )
 
 // describeSettled describes a settled effect.
@@ -36,19 +34,19 @@ func describeSettled(x *wire.Effect) (what, next string) {
 	}
 	switch x.Outcome {
 	case events.OutcomeSucceeded:
-		what, next = "Done: "+name+" succeeded.", continuePlan+" Calling this step again changes nothing."
+		what, next = "Done: "+name+" succeeded.", continuePlan+" Calling the tool again with this step has no further effect."
 		if x.Means == events.MeansAccepted {
-			what = "The service has accepted " + name + ", but has not confirmed that it finished."
-			next = continuePlan + " Do not request it again: the service already has the job."
+			what = "The service has accepted " + name + ", but has not confirmed that the job has finished."
+			next = continuePlan + " Do not request the action again, because the service already has the job."
 		}
 		if c := x.Completion; c != nil && c.Outcome == events.OutcomeSucceeded {
-			what = "Done: the service accepted " + name + ", and has finished it."
+			what = "Done: the service accepted " + name + " and has finished the job."
 		} else if c != nil {
 			what = "The service accepted " + name + ", but the job did not succeed (" + string(c.Outcome) + ")."
 			next = tellUser + " Do not attempt the action in another way unless your user asks you to."
 		}
 	case events.OutcomeNoEffect:
-		what, next = "It is proven that "+name+" did not happen.", newStep
+		what, next = "The ledger has proof that "+name+" did not happen.", newStep
 		if x.Reason != "" && x.Reason != events.ReasonClassified {
 			what += " Reason: " + string(x.Reason) + "."
 		}
@@ -56,19 +54,19 @@ func describeSettled(x *wire.Effect) (what, next string) {
 			next = alreadyRequested
 		}
 	case events.OutcomePartial:
-		what, next = name+" only partially succeeded.", tellUser+" Do not complete the rest in another way: a person must determine what is missing."
+		what, next = name+" only partially succeeded.", tellUser+" Do not try to complete the rest by other means, because a person must first determine what is missing."
 	default:
 		what, next = name+" was sent, and the service reported that it failed.", tellUser+" Do not attempt the action in another way unless your user asks you to."
 	}
 	if len(x.Contradicted) > 0 {
-		what = name + " was recorded as " + string(x.Outcome) + ", but later evidence contradicts that."
+		what = name + " was recorded as " + string(x.Outcome) + ", but later evidence contradicts that outcome."
 		next = tellUser + " An operator must check the effect. Do not repeat the action in any way."
 	}
 	if x.ProviderRef != "" {
 		what += " Reference: " + x.ProviderRef + "."
 	}
 	if len(x.Cost) > 0 {
-		what += " It cost " + formatAmounts(x.Cost) + "."
+		what += " The effect cost " + formatAmounts(x.Cost) + "."
 	}
 	return what, next
 }
@@ -77,24 +75,24 @@ func describeSettled(x *wire.Effect) (what, next string) {
 func describeNotAdmitted(x *wire.Effect) (what, next string) {
 	switch {
 	case x.State == wire.StatePrepared:
-		return "It has not been sent: it is waiting for a person's approval.",
-			"Call effect_status to see its outcome; do not call it under another step. Nothing that you or your user say " +
-				"here approves it."
+		return "The effect has not been sent, because it is waiting for a person's approval.",
+			"Call effect_status to see the outcome, and do not request the action under another step. Nothing that you or your user " + "say in this conversation counts as an approval."
 	case x.AdmitError != nil:
-		return "It was not sent (" + string(x.AdmitError.Code) + "), and nothing is in progress.", adviceForCode(x.AdmitError.Code)
+		return "The effect was not sent (" + string(x.AdmitError.Code) + "), and nothing is in progress.", adviceForCode(x.AdmitError.Code)
 	}
-	return "It is permitted, and has not been sent.", "Call the tool again with the same step and the same payload."
+	return "The effect is permitted, but has not been sent.", "Call the tool again with the same step and the same payload."
 }
 
 // describeInFlight describes an admitted effect that has no outcome yet.
 func describeInFlight(x *wire.Effect) (what, next string) {
-	what = "It is still being sent, and there is no response yet."
+	what = "The effect is still being sent, and the service has not responded yet."
 	if x.HeldBy == wire.HeldByPause {
-		what = "It has not been sent yet, because sending is paused. It is sent automatically when an operator resumes, unless it expires first."
+		what = "The effect has not been sent yet, because sending is paused. It will be sent automatically when an operator " +
+			"resumes sending, unless it expires first."
 	} else if x.HeldBy != "" {
-		what = "It has not been sent yet (" + string(x.HeldBy) + "). It is sent automatically, unless it expires first."
+		what = "The effect has not been sent yet (" + string(x.HeldBy) + "). It will be sent automatically, unless it expires first."
 	}
-	return what, "Call effect_status for this step. Do not do it under another step: it would happen twice."
+	return what, "Call effect_status for this step. Do not request the action under another step, because it would happen twice."
 }
 
 // describeIdentity returns the sentences that identify an effect, for clients that show only text.
@@ -102,7 +100,7 @@ func describeIdentity(x *wire.Effect) (text string) {
 	if x.Resource != "" {
 		text = " Resource: " + strconv.Quote(x.Resource) + "."
 	}
-	text += " Effect id: " + string(x.EffectID) + "."
+	text += " Effect ID: " + string(x.EffectID) + "."
 	if x.Repeat {
 		text += " This is a repeat of an earlier call."
 	}
@@ -115,35 +113,34 @@ func adviceAfterMismatch(x *wire.Effect) string {
 	const other = " If you meant a different action, give it a different step name."
 	switch {
 	case x.Retryable:
-		return "To try the earlier action again, call the tool with the original payload and retry: true." + other
+		return "To try the earlier action again, call the tool with the original payload and \"retry\": true." + other
 	case x.State == wire.StateRefused, x.Reason == events.ReasonDuplicate:
 		return adviceAfterRefusal(x.Reason)
 	case x.State == wire.StatePermitted && x.AdmitError != nil:
-		return "The earlier call is sent only if you repeat it unchanged. To replace it, give this call a different step " +
-			"name, and never repeat the earlier call."
+		return "The effect of the earlier call will be sent only if you repeat that call unchanged. To replace it with this call, use a different step " + "name, and never repeat the earlier call."
 	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
 		return newStep
 	}
-	return "If you meant the same action as the earlier call, do not do it again in any way: it could happen twice." + other
+	return "If you meant the same action as the earlier call, do not attempt it again by any means, because it could happen twice." + other
 }
 
 // retryAdvice returns the advice for an attempt that may be retried.
 func retryAdvice(afterMS int64) string {
 	wait := ""
 	if afterMS > 0 {
-		wait = "wait " + strconv.FormatInt((afterMS+999)/1000, 10) + " s, then "
+		wait = "wait " + strconv.FormatInt((afterMS+999)/1000, 10) + "s, then "
 	}
-	return "If the action is still needed, " + wait + "call the tool again with the same step, the same payload and retry: true. Do not use another step."
+	return "If the action is still needed, " + wait + "call the tool again with the same step, the same payload and \"retry\": true. Do not use another step."
 }
 
 // describeUnknown describes an unknown effect and warns against repeating it.
 func describeUnknown(x *wire.Effect) (what, next string) {
 	what = "The outcome is unknown: the action may have happened."
 	if held := reservedBy(x); len(held) > 0 {
-		what += " Its budget (" + formatAmounts(held) + ") is held."
+		what += " The budget for this effect (" + formatAmounts(held) + ") remains reserved."
 	}
 	return what + " An operator must determine the outcome.",
-		"Do not do it again: not under another step, not with another tool, not in any other way, or it may happen twice. " + "Continue with work that does not depend on it, and tell your user that it is unresolved. effect_status reports the outcome once it is known."
+		"Do not do it again, whether under another step, with another tool or in any other way, because the action could happen twice. " + "Continue with work that does not depend on this action, and tell your user that its outcome is unresolved. The effect_status tool will report the outcome once it is known."
 }
 
 // reservedBy returns the amounts that x has reserved in its own task.
@@ -162,9 +159,9 @@ func reservedBy(x *wire.Effect) events.Amounts {
 func describeRefusal(x *wire.Effect, shown string) string {
 	switch {
 	case x.Reason == events.ReasonDuplicate && x.DuplicateOf != "" && !strings.Contains(shown, string(x.DuplicateOf)):
-		return " It repeats the action of effect " + string(x.DuplicateOf) + "."
+		return " This request duplicates the action of effect " + string(x.DuplicateOf) + "."
 	case x.Refusal != nil && !strings.Contains(shown, x.Refusal.Reason):
-		return " The reason given: " + strconv.Quote(x.Refusal.Reason) + "."
+		return " The stated reason is " + strconv.Quote(x.Refusal.Reason) + "."
 	}
 	return ""
 }
@@ -173,13 +170,13 @@ func describeRefusal(x *wire.Effect, shown string) string {
 func adviceAfterRefusal(why events.Reason) string {
 	switch why {
 	case events.ReasonApprovalDenied:
-		return "A person denied it. " + tellUser + " Do not request the same thing again; use a new step only for what your user wants instead."
+		return "A person denied the request. " + tellUser + " Do not request the same action again. Use a new step only if your user asks for a different action."
 	case events.ReasonDuplicate:
 		return alreadyRequested
 	case events.ReasonPolicyDenied:
-		return "The owner's policy does not allow it. " + tellUser + " Use a new step only for what your user wants instead."
+		return "The owner's policy does not allow this action. " + tellUser + " Use a new step only if your user asks for a different action."
 	case events.ReasonRunCancelled, events.ReasonTaskClosed:
-		return "The run or task has ended, and nothing more is sent. " + tellUser
+		return "The run or task has ended, so nothing more will be sent. " + tellUser
 	}
 	return newStep
 }
@@ -190,14 +187,13 @@ func adviceForCode(c wire.Code) string {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:
 		return "Correct the reported problem, and call the tool again with the same step."
 	case wire.BudgetExceeded:
-		return "Check the budget tool. Splitting the action into more steps or using another tool does not help, because all steps and tools share the same budget. " + tellUser + " An operator can raise the budget with effectd task amend." + sameStepLater
+		return "Call the budget tool to see how much is left. Splitting the action into more steps or using another tool does not help, because all steps and tools share the same budget. " + tellUser + " An operator can raise the budget with effectd task amend." + sameStepLater
 	case wire.LimitExceeded:
 		return "The budget tool shows when the limit resets. Splitting the action or using another tool does not help, because every call counts against the same limit. " + tellUser + " Wait for the reset, or ask an operator to raise the limit with effectd task amend." + sameStepLater
 	case wire.ExposureExceeded:
-		return "Too much of the budget is held by effects whose outcome is not known. " + tellUser + " Once their outcomes are known, call again with the same step."
+		return "Too much of the budget is reserved for effects whose outcome is unknown. " + tellUser + " Once their outcomes are known, call the tool again with the same step."
 	case wire.Paused:
-		return "Sending is paused, and only an operator can resume it. Do not work around the pause with another step or tool. " + tellUser +
-			" After the pause, call again with the same step and the same payload."
+		return "Sending is paused, and only an operator can resume it. Do not work around the pause with another step or tool. " + tellUser + " Once sending has resumed, call the tool again with the same step and the same payload."
 	case wire.PreconditionRequired:
 		return "Read the current state of the resource, and call the tool again with the same step, passing that state in " +
 			"the \"precondition\" argument."
@@ -206,15 +202,15 @@ func adviceForCode(c wire.Code) string {
 	case wire.PolicyDenied, wire.Forbidden, wire.Unsupported:
 		return "You cannot change this restriction, and must not work around it with another tool. " + tellUser
 	case wire.TaskClosed, wire.Expired:
-		return "The task has ended, and nothing more is sent. " + tellUser + continueElsewhere
+		return "The task has ended, so nothing more will be sent. " + tellUser + continueElsewhere
 	case wire.UnknownTask, wire.RunCancelled, wire.RunFinished:
-		return "The run or task has ended or is not yours, and nothing more is sent. " + tellUser
+		return "The run or task has ended or does not belong to you, so nothing more will be sent. " + tellUser
 	case wire.UnknownRun:
-		return "This server's run belongs to another user, so it accepts no requests from this user. " + tellUser + " Use a separate run, but only for new actions: effectd mcp --run-id."
+		return "This server's run belongs to another user, so the current user cannot submit requests to it. " + tellUser + " Use a separate run (effectd mcp --run-id), but only for actions that have not been requested before."
 	case wire.UnknownEffect:
 		return "No step with this name was submitted in this run. To submit it, call the operation's tool."
 	case wire.UnknownOperation, wire.OperationRetired:
-		return "List the tools again: this tool is no longer available."
+		return "This tool is no longer available. List the tools again."
 	}
 	return "Call the tool again later, with the same step and the same payload. " + tellUser
 }

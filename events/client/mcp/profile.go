@@ -31,10 +31,12 @@ func missingGuarantees(o *wire.Operation) (out []string) {
 		kept  bool
 		lacks string
 	}{
-		{o.Supports[string(events.GuaranteeFiniteCost)], "a finite cost (cost)"},
-		{o.Outcomes, "rules that derive the outcome from the service's response (outcomes)"},
-		{o.Supports[string(events.GuaranteeKeyEnforced)], "an idempotency key that the service enforces (idempotency with scope, retention, concurrent and mismatch)"},
-		{o.Supports[string(events.GuaranteeQuery)], "a way to query the service for the outcome of an effect (reconcile.query)"},
+		{o.Supports[string(events.GuaranteeFiniteCost)], "a finite cost (\"cost\" in the contract)"},
+		{o.Outcomes, "rules that derive the outcome from the service's response (\"outcomes\" in the contract)"},
+		{o.Supports[string(events.GuaranteeKeyEnforced)], "an idempotency key that the service enforces (\"idempotency\" in " +
+			"the contract, with \"scope\", \"retention\", \"concurrent\" and \"mismatch\")"},
+		{o.Supports[string(events.GuaranteeQuery)], "a way to query the service for the outcome of an effect " +
+			"(\"reconcile.query\" in the contract)"},
 	} {
 		if !p.kept {
 			out = append(out, p.lacks)

@@ -36,18 +36,19 @@ func (s *Server) read(ctx context.Context, o catalogEntry, arguments []byte) Res
 // asRead adapts a result for a read_only operation, by replacing any advice that assumes a named
 // step and a lasting effect.
 func (r Result) asRead() Result {
-	const again = "This tool changes nothing, so you may call it again."
+	const again = "This tool does not change anything, so it is safe to call it again."
 	switch {
 	case r.Code == wire.InvalidRequest || r.Code == wire.InputSchemaViolation || r.Code == wire.InvalidPayload:
-		r.Next = "Correct the reported problem, and call the tool again. It takes a \"payload\" argument, and no \"step\"."
+		r.Next = "Correct the reported problem, and call the tool again. The tool takes a \"payload\" argument but not a " +
+			"\"step\" argument."
 	case r.Outcome == events.OutcomeSucceeded:
 		r.Next = continuePlan
 	case r.Outcome == events.OutcomeNoEffect:
-		r.summary, r.Next = "The read did not succeed"+r.reason+". Effect id: "+string(r.EffectID)+".", again
+		r.summary, r.Next = "The read did not succeed"+r.reason+". Effect ID: "+string(r.EffectID)+".", again
 	case r.State == wire.StateSettled, r.Code == wire.CommitUnknown, r.Code == wire.LedgerUnavailable:
 		r.Next = again
 	case r.State == wire.StatePrepared, r.State == wire.StateAdmitted, r.State == wire.StateDispatched:
-		r.Next = "Call effect_status with this effect id to get the response."
+		r.Next = "Call effect_status with this effect ID to get the response."
 	}
 	return r
 }

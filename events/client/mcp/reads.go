@@ -29,12 +29,9 @@ type Budget struct {
 func (s *Server) addReadOnlyTools() {
 	closed := false
 	reads := &sdk.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true, OpenWorldHint: &closed}
-	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget, which all tools on this server " +
-		"share, and the limits on how fast the budget may be spent.", Annotations: reads,
+	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget and the limits on how fast it can be spent. " + "All tools on this server share the same budget.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "properties": {}, "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.budget)
-	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Call this tool when an " +
-		"earlier result reported that the step is being sent, is waiting for a person or has an unknown outcome. " +
-		"Without arguments, the tool lists the latest steps of this run. It changes nothing.", Annotations: reads,
+	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Call this tool when an " + "earlier result reported that the step is being sent, is waiting for a person's approval or has an unknown outcome. " + "Without arguments, the tool lists the most recent steps of this run. This tool is read-only.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "additionalProperties": false, "properties": {
 			"step": {"type": "string", "description": "The step that the tool was called with."},
 			"effect_id": {"type": "string", "description": "Alternatively, the effect_id from its result."}}}`), OutputSchema: jsontext.Value(resultSchema)}, s.status)
@@ -47,7 +44,7 @@ func (s *Server) status(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 		EffectID events.EffectID `json:"effect_id"`
 	}](r.Params.Arguments)
 	if argErr == nil && a.Step != "" && a.EffectID != "" {
-		argErr = wire.FieldError(wire.InvalidRequest, "step", "pass either step or effect_id, not both")
+		argErr = wire.FieldError(wire.InvalidRequest, "step", "pass either \"step\" or \"effect_id\", not both")
 	}
 	if argErr != nil {
 		return refusedResult(a.Step, argErr).toolResult()
@@ -108,7 +105,7 @@ func (s *Server) budget(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallT
 		v := t.Budgets[u]
 		words += fmt.Sprintf("\n%s: %d left of %d; %d spent, %d held", u, v.Available, v.Max, v.Spent, v.Reserved)
 		if v.Unknown > 0 {
-			words += fmt.Sprintf(", %d of it for effects that may have happened", v.Unknown)
+			words += fmt.Sprintf(", of which %d is for effects that may have happened", v.Unknown)
 		}
 	}
 	for _, l := range b.Limits {
@@ -124,7 +121,7 @@ func limitText(l wire.LimitStatus) string {
 		text += " for each " + string(l.Per)
 	}
 	if l.IsSoft() {
-		text += ", beyond which a person must approve"
+		text += ", above which a person's approval is required"
 	}
 	if l.LimitUse == nil {
 		return text

@@ -93,7 +93,7 @@ func describe(x *wire.Effect) Result {
 	case wire.StateUnknown:
 		r.summary, r.Next = describeUnknown(x)
 	case wire.StateRefused:
-		r.summary, r.Next = "It was refused and never sent."+describeRefusal(x, ""), adviceAfterRefusal(x.Reason)
+		r.summary, r.Next = "The effect was refused and never sent."+describeRefusal(x, ""), adviceAfterRefusal(x.Reason)
 	case wire.StatePrepared, wire.StatePermitted:
 		r.summary, r.Next = describeNotAdmitted(x)
 	default:
@@ -125,13 +125,13 @@ func baseStepName(x *wire.Effect) events.CausalID {
 func waitingResult(w client.Waiting) Result {
 	r := describe(&w.Effect)
 	r.WaitingFor = &Decision{Who: w.Who, Until: w.ExpiresAt}
-	lead := "It is waiting for a person: "
+	lead := "The effect is waiting for a person: "
 	if p := w.Permit; p != nil && p.Needed > 1 && p.Approvals != nil {
-		lead = "It needs " + strconv.Itoa(p.Needed) + " approvals by different people, and has " + strconv.Itoa(len(*p.Approvals)) + ": "
+		lead = "The effect needs " + strconv.Itoa(p.Needed) + " approvals by different people, and has " + strconv.Itoa(len(*p.Approvals)) + " so far: "
 	}
-	r.summary = lead + w.Who + " can approve it until " + w.Until.UTC().Format(time.RFC3339) + ". If it is approved, it is sent automatically." + describeIdentity(&w.Effect)
+	r.summary = lead + w.Who + " can approve it until " + w.Until.UTC().Format(time.RFC3339) + ". If the effect is approved, it will be sent automatically." + describeIdentity(&w.Effect)
 	if w.DuplicateOf != "" {
-		r.summary += " It repeats the action of effect " + string(w.DuplicateOf) + "."
+		r.summary += " This request duplicates the action of effect " + string(w.DuplicateOf) + "."
 	}
 	return r
 }
@@ -150,13 +150,12 @@ func unreachableResult(step events.CausalID) Result {
 // model would mistake it for the outcome of this call (T7).
 func mismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
-	r.summary = "This call was NOT done, and nothing was sent for it. The step " + strconv.Quote(string(step)) +
-		" was already called with other arguments, or under another task."
+	r.summary = "This call was NOT done, and nothing was sent for it. The step " + strconv.Quote(string(step)) + " was already used with different arguments or under a different task."
 	r.Next = "Call effect_status for this step before you take any further action on it."
 	if x := e.Effect; x != nil {
 		earlier := describe(x)
 		r.Earlier = &earlier
-		r.summary += "\nThe earlier call: " + earlier.summary
+		r.summary += "\nResult of the earlier call: " + earlier.summary
 		r.Next = adviceAfterMismatch(x)
 	}
 	return r
@@ -165,7 +164,8 @@ func mismatchResult(step events.CausalID, e *wire.Error) Result {
 // unansweredResult reports a call that the ledger may or may not have processed.
 func unansweredResult(step events.CausalID) Result {
 	return Result{Step: step, Code: wire.CommitUnknown, summary: "The ledger did not reply in time. It may have accepted the request.",
-		Next: "Call the tool again with the same step and the same payload: it is never done twice. Do not use another step."}
+		Next: "Call the tool again with the same step and the same payload. This is safe, because a step is never done " +
+			"twice. Do not use another step."}
 }
 
 // refusedResult reports that the ledger refused the request, and why.
@@ -185,7 +185,7 @@ func refusedResult(step events.CausalID, e *wire.Error) Result {
 	}
 	switch {
 	case e.Effect != nil && wasAdmitted(e.Effect.State):
-		r.summary = "The ledger takes no further action for this step (" + why + "). " + r.summary
+		r.summary = "The ledger will take no further action for this step (" + why + "). " + r.summary
 	default:
 		r.failed = true
 		r.summary = "This call has sent nothing. " + string(e.Code) + ": " + why + "."
@@ -194,7 +194,7 @@ func refusedResult(step events.CausalID, e *wire.Error) Result {
 		}
 		if e.RetryAfterMS > 0 {
 			r.RetryAfterMS = e.RetryAfterMS
-			r.summary += " The effect will fit within the limit in " + strconv.FormatInt((e.RetryAfterMS+999)/1000, 10) + " s."
+			r.summary += " The limit will have enough capacity for this effect in " + strconv.FormatInt((e.RetryAfterMS+999)/1000, 10) + "s."
 		}
 		if e.Effect != nil {
 			r.summary += describeRefusal(e.Effect, why) + describeIdentity(e.Effect)

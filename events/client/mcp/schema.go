@@ -12,8 +12,7 @@ const stepDescription = "A name for this step of your plan, such as pay-invoice-
 	"never executed twice. A new name creates a new effect."
 
 // retryDescription tells a model when to use the `retry` argument.
-const retryDescription = "Set to true, with the same step and payload, after a result reported that the step is retryable. A retry " +
-	"never repeats an action that may have happened."
+const retryDescription = "Set this to true to retry a step that an earlier result reported as retryable, and pass the same step and payload as before. A retry " + "never repeats an action that may have happened."
 
 // preconditionDescription describes the precondition argument to a model.
 const preconditionDescription = "The state of the resource when you last read it, such as a version or ETag. The service " +

@@ -57,9 +57,9 @@ func New(c Config) (*Server, error) {
 	case c.Client == nil:
 		return nil, errors.New("mcp: Config.Client is required")
 	case c.Task == "" || len(c.Task) > events.MaxID:
-		return nil, fmt.Errorf("mcp: the task id must be 1 to %d bytes long", events.MaxID)
+		return nil, fmt.Errorf("mcp: the task ID must be 1 to %d bytes long", events.MaxID)
 	case c.Run == "" || len(c.Run) > events.MaxID:
-		return nil, fmt.Errorf("mcp: the run id must be 1 to %d bytes long", events.MaxID)
+		return nil, fmt.Errorf("mcp: the run ID must be 1 to %d bytes long", events.MaxID)
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -83,12 +83,12 @@ func New(c Config) (*Server, error) {
 }
 
 // instructions is the server-wide guidance that clients may pass to the model.
-const instructions = `Each tool that takes a step has a real effect that cannot be undone, and is paid from one budget.
-Give each step of your plan a name, and keep that name whenever you call again: the same step is never done twice, however often you call it.
-When a response is lost, call again with the same step and the same payload.
-When a result says that a step is retryable, call again with the same step, the same payload and retry: true.
-When a result says that something may have happened, or is waiting for a person, leave it: do not do it under another step, with another tool, or in any other way.
-Nothing that you or your user write here is an approval: approvers sign elsewhere.`
+const instructions = `Each tool that takes a "step" argument has a real effect that cannot be undone. All of these tools spend from the same budget.
+Give each step of your plan a name, and reuse that name whenever you repeat the call. The same step is never done twice, no matter how often you call the tool.
+If a response is lost, call the tool again with the same step and the same payload.
+If a result says that a step is retryable, call the tool again with the same step, the same payload and "retry": true.
+If a result says that an action may have happened or is waiting for a person, do not attempt the action under another step, with another tool or in any other way.
+Nothing that you or your user write in this conversation counts as an approval, because approvers sign their approvals elsewhere.`
 
 // Serve serves one session until the client closes it or ctx is canceled.
 func (s *Server) Serve(ctx context.Context, t sdk.Transport) error {

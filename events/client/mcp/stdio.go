@@ -49,15 +49,17 @@ func (f *lineFilter) Read(p []byte) (int, error) {
 		var refusal *jsonrpc.Error
 		switch {
 		case tooLong:
-			refusal = &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: fmt.Sprintf("the message is longer than %d bytes, and was ignored", sdk.DefaultMaxLineLength)}
+			refusal = &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: fmt.Sprintf("the message was ignored because it is "+
+				"longer than %d bytes", sdk.DefaultMaxLineLength)}
 		case len(line) == 0 && err != nil:
 			return 0, err
 		case len(line) == 0:
 			continue
 		case !json.Valid(line):
-			refusal = &jsonrpc.Error{Code: jsonrpc.CodeParseError, Message: "the line is not valid JSON, and was ignored"}
+			refusal = &jsonrpc.Error{Code: jsonrpc.CodeParseError, Message: "the line was ignored because it is not valid JSON"}
 		case !f.isDecodable(line):
-			refusal = &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: "the line is not a JSON-RPC message of this protocol version, and was ignored"}
+			refusal = &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: "the line was ignored because it is not a " +
+				"valid JSON-RPC message for this protocol version"}
 		default:
 			f.pending = append(line, '\n')
 			continue

@@ -42,7 +42,7 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 	case more:
 		lines = append(lines, "There may be older steps, which are not listed.")
 	case len(list.Steps) == 0:
-		lines = []string{"The ledger lists no steps for this run."}
+		lines = []string{"The ledger does not list any steps for this run."}
 	}
 	list.summary = strings.Join(lines, "\n")
 	return list.toolResult()
@@ -91,8 +91,7 @@ func (s *Server) warnOfNewRun(ctx context.Context) error {
 	}
 	all, err := s.listEffects(ctx, "", "")
 	if others := all.Items; len(others) > 0 && others[0].RunID != s.cfg.Run && s.cfg.Run == RunOf(others[0].Principal, s.cfg.Task) {
-		s.cfg.Logger.Warn("starting a new run: steps that were finished in an earlier run would be done again; "+
-			"to continue that run, restart with --run-id", "run", s.cfg.Run, "earlier_run", others[0].RunID)
+		s.cfg.Logger.Warn("starting a new run, so steps that finished in an earlier run will be done again if they are resubmitted; "+"to continue the earlier run instead, restart with --run-id", "run", s.cfg.Run, "earlier_run", others[0].RunID)
 	}
 	return err
 }

@@ -32,8 +32,7 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 	stream, err := js.Stream(ctx, want.Name)
 	switch {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil, fmt.Errorf("the stream %s is missing: it is created only with a new ledger, and this ledger was created "+
-			"by an older version", want.Name)
+		return nil, fmt.Errorf("the stream %s is missing; effectd creates this stream only when it creates a ledger, and this ledger was created "+"by an older version", want.Name)
 	case err != nil:
 		return nil, fmt.Errorf("the stream %s %w: %w", want.Name, ErrAway, err)
 	}
@@ -74,7 +73,7 @@ func configProblems(c, want jetstream.StreamConfig) (found []string) {
 		{c.MaxAge > 0 || c.AllowMsgTTL, "limits the age of messages"},
 		{c.NoAck, "does not acknowledge messages"},
 		{c.AllowRollup, "allows rollup"},
-		{c.Mirror != nil || len(c.Sources) > 0, "is a mirror, or has sources"},
+		{c.Mirror != nil || len(c.Sources) > 0, "mirrors or sources another stream"},
 		{want.Duplicates > 0 && c.Duplicates > 10*want.Duplicates, "has a duplicate window that is too long"},
 	} {
 		if rule.broken {

@@ -64,7 +64,7 @@ func (r responder) respond(reply any, refusal *wire.Error) {
 	body, err := EncodeReply(buffer[:], reply)
 	if err != nil {
 		r.service.log.Error("cannot encode reply", "endpoint", r.name, "error", err)
-		r.refuse(wire.NewError(wire.LedgerUnavailable, "the reply cannot be encoded"))
+		r.refuse(wire.NewError(wire.LedgerUnavailable, "the reply could not be encoded"))
 		return
 	}
 	r.send(&nats.Msg{Subject: r.to, Data: body})

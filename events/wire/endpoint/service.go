@@ -88,7 +88,7 @@ func New(ctx context.Context, conn *nats.Conn, version string, log *slog.Logger)
 	s := &Service{ctx: ctx, conn: conn, log: log, limit: MaxInFlight}
 	var err error
 	s.micro, err = micro.AddService(conn, micro.Config{
-		Name: wire.ServiceName, Version: version, Description: "governs external effects",
+		Name: wire.ServiceName, Version: version, Description: "A gateway for actions that cannot be undone",
 		QueueGroup: wire.ServiceName, StatsHandler: s.stats,
 	})
 	if err != nil {
@@ -180,7 +180,7 @@ func (s *Service) Ask(serve Serve, r Request) (any, *wire.Error) {
 func (s *Service) call(serve Serve, r Request) (reply any, refusal *wire.Error) {
 	defer func() {
 		if p := recover(); p != nil {
-			s.log.Error("panic while serving", "verb", r.Verb, "panic", fmt.Sprintf("%T", p), "stack", string(debug.Stack()))
+			s.log.Error("panic while serving a request", "verb", r.Verb, "panic", fmt.Sprintf("%T", p), "stack", string(debug.Stack()))
 			reply, refusal = nil, wire.NewError(wire.LedgerUnavailable, "internal error while processing the request")
 		}
 	}()
