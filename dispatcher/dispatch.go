@@ -102,14 +102,14 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	b := &e.Prepared.Binding
 	o := s.Operation(b.Operation, b.OperationVersion)
 	if o == nil || o.Contract.Digest != b.OperationDigest {
-		return ready, errors.New("the binding's contract is not in the log")
+		return ready, errors.New("the operation contract that the effect is bound to is not in the log")
 	}
 	if b.Adapter != o.Contract.Adapter() {
-		return ready, fmt.Errorf("the binding requires adapter %s, but this version of effectd provides %s", b.Adapter.Build, o.Contract.Adapter().Build)
+		return ready, fmt.Errorf("the effect is bound to adapter %s, but this version of effectd provides %s", b.Adapter.Build, o.Contract.Adapter().Build)
 	}
 	adapter, ok := d.cfg.Adapters[o.Contract.Kind]
 	if !ok {
-		return ready, fmt.Errorf("this node has no adapter of kind %s", o.Contract.Kind)
+		return ready, fmt.Errorf("this node does not have an adapter of kind %s", o.Contract.Kind)
 	}
 	ready.contract = o.Contract
 	if ready.payload, err = d.cfg.Payload(ctx, e); err == nil {
@@ -133,7 +133,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 		}
 	}
 	if !isBound && !d.cfg.Last() {
-		return ready, errors.New("a secret on this node differs from the value that the permit was issued for")
+		return ready, errors.New("one of the operation's secrets has a different value on this node than when the permit was issued")
 	}
 	// the ledger terminates the effect if the claim's fingerprint differs from the permit's
 	if !isBound || ready.credential == "" {

@@ -96,13 +96,13 @@ func newEndpoint(serviceURL string, t *operation.Transport, secrets operation.He
 	ca := []byte(secrets[t.TLS.CA])
 	if t.TLS.CA != "" {
 		if client.RootCAs = x509.NewCertPool(); !client.RootCAs.AppendCertsFromPEM(ca) {
-			return nil, fmt.Errorf("tls.ca: secret %s contains no PEM certificate", t.TLS.CA)
+			return nil, fmt.Errorf("tls.ca: secret %s does not contain a PEM certificate", t.TLS.CA)
 		}
 	}
 	if t.TLS.Cert != "" {
 		pair, err := tls.X509KeyPair([]byte(secrets[t.TLS.Cert]), []byte(secrets[t.TLS.Key]))
 		if err != nil { // the error may quote the PEM
-			return nil, fmt.Errorf("tls: secrets %s and %s are not a PEM certificate and its private key", t.TLS.Cert, t.TLS.Key)
+			return nil, fmt.Errorf("tls: secrets %s and %s must contain a PEM certificate and its matching private key", t.TLS.Cert, t.TLS.Key)
 		}
 		client.Certificate = &pair
 	}

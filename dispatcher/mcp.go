@@ -131,13 +131,13 @@ func (c *toolCall) prepare(ctx context.Context, deadline time.Time) {
 // findTool returns the tool that the contract specifies. It fails if the tool is missing or its
 // schema differs from the pinned schema.
 func findTool(tools []mcpcall.Tool, want *operation.MCP) (found mcpcall.Tool, err error) {
-	err = fmt.Errorf("%sthe server does not list %s", operation.ToolChanged, want.Tool)
+	err = fmt.Errorf("%sthe server does not list a tool named %s", operation.ToolChanged, want.Tool)
 	for _, t := range tools {
 		if t.Name != want.Tool {
 			continue
 		}
 		if sum := t.SchemaSHA256(); want.SchemaSHA256 != "" && sum != want.SchemaSHA256 {
-			return t, fmt.Errorf("%sthe input schema of %s has the digest %s, which is not schema_sha256; import it again",
+			return t, fmt.Errorf("%sthe input schema of %s has the digest %s, which does not match schema_sha256; import it again",
 				operation.ToolChanged, want.Tool, sum)
 		}
 		found, err = t, nil

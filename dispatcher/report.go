@@ -108,7 +108,7 @@ type recordWriter interface{ Put(spool.Record) error }
 
 // errUnknownClaim is returned when the ledger has no claim for a result, which means that the claim
 // was lost from the log. The result is still evidence, so it stays in the spool.
-var errUnknownClaim = errors.New("the ledger has no such claim")
+var errUnknownClaim = errors.New("the ledger has no record of the claim for this result")
 
 // appendReport appends a result report to the log.
 func (d *Dispatcher) appendReport(ctx context.Context, r aggregate.Report) error {
@@ -119,7 +119,7 @@ func (d *Dispatcher) appendReport(ctx context.Context, r aggregate.Report) error
 	if o.Refusal == nil {
 		return nil
 	}
-	d.cfg.Logger.Error("the ledger refused a result", "effect_id", r.EffectID, "code", o.Refusal.Code, "message", o.Refusal.Message)
+	d.cfg.Logger.Error("the ledger refused to record an effect's result", "effect_id", r.EffectID, "code", o.Refusal.Code, "message", o.Refusal.Message)
 	switch o.Refusal.Code {
 	case wire.UnknownEffect, wire.Forbidden:
 		return errUnknownClaim
@@ -140,7 +140,7 @@ func (d *Dispatcher) Replay(ctx context.Context) error {
 		if record.Newer { // skipping the record would make its result look lost
 			return fmt.Errorf("spool: %s: %w", record.Name, events.ErrNewer)
 		}
-		d.cfg.Logger.Error("skipping a damaged spool record; it stays in the spool", "file", record.Name, "reason", record.Reason)
+		d.cfg.Logger.Error("skipping a damaged record and leaving it in the spool", "file", record.Name, "reason", record.Reason)
 	}
 	for _, r := range records {
 		if err := d.replay(ctx, r); err != nil && !errors.Is(err, errUnknownClaim) {
@@ -154,7 +154,7 @@ func (d *Dispatcher) Replay(ctx context.Context) error {
 func (d *Dispatcher) replay(ctx context.Context, r spool.Record) error {
 	var result aggregate.Result
 	if err := json.Unmarshal(r.Result, &result, json.RejectUnknownMembers(true)); err != nil {
-		d.cfg.Logger.Error("cannot decode a spooled result; it stays in the spool", "effect_id", r.EffectID, "error", err)
+		d.cfg.Logger.Error("cannot decode a spooled result; leaving it in the spool", "effect_id", r.EffectID, "error", err)
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)

@@ -31,7 +31,7 @@ func verify(s *aggregate.State, e *aggregate.Effect) error {
 		{"store_fingerprint", s.Head().Pinned(receipt.StoreFingerprint)},
 	} {
 		if !check.ok {
-			return fmt.Errorf("effect %s at %s: %s does not match the record", e.ID, a.Position, check.field)
+			return fmt.Errorf("effect %s at position %s: %s does not match the rest of the effect's record", e.ID, a.Position, check.field)
 		}
 	}
 	return nil
@@ -45,13 +45,13 @@ func verifyPayload(p *events.Prepared, c *operation.Contract, payload operation.
 	}
 	resource, err := c.Resource(payload)
 	if err != nil || resource != p.Binding.Resource {
-		return errors.New("the protected payload was altered: its resource differs from the binding")
+		return errors.New("the protected payload was altered: its resource differs from the one in the effect's binding")
 	}
 	if bound, err := c.Bound(payload); err != nil || !maps.Equal(bound, p.Binding.MaxCost) {
-		return errors.New("the protected payload was altered: its cost bound differs from the binding")
+		return errors.New("the protected payload was altered: its maximum cost differs from the one in the effect's binding")
 	}
 	if !bytes.Equal(events.CanonicalOf(c.Exposed(payload)), p.Exposed) {
-		return errors.New("the protected payload was altered: its exposed fields differ from the log")
+		return errors.New("the protected payload was altered: its exposed fields differ from those recorded in the log")
 	}
 	return nil
 }

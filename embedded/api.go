@@ -49,7 +49,8 @@ func (a apiNode) catchUp(ctx context.Context) *wire.Error {
 		err = n.store.projection.AwaitPosition(ctx, events.Position{Seq: last})
 	}
 	if err != nil {
-		return wire.NewError(wire.LedgerUnavailable, "this node cannot read the end of the log to check the token; retry the request")
+		return wire.NewError(wire.LedgerUnavailable, "this node cannot check the token because it cannot read the latest log "+
+			"entries; retry the request")
 	}
 	return nil
 }

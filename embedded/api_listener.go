@@ -42,7 +42,7 @@ func (d *directory) checkAPIAddress() error {
 	return nil
 }
 
-const apiNeedsTLSMessage = "other machines could reach this address without TLS; configure \"tls\" in effectd.yaml, set api.url to " +
+const apiNeedsTLSMessage = "other machines would be able to reach this address without TLS; configure \"tls\" in effectd.yaml, set api.url to " +
 	"the https:// URL of a proxy that terminates TLS, or listen on 127.0.0.1"
 
 // serveAPI starts the listener that serves only the API and health checks.
@@ -103,7 +103,8 @@ func (n *Node) mountAPI(s *web.Server, plainText bool) {
 		return
 	}
 	if plainText {
-		n.logger.Warn("serving the HTTP API without TLS for the proxy in effectd.yaml; make sure that only the proxy can reach this port",
+		n.logger.Warn("serving the HTTP API without TLS because effectd.yaml declares a proxy; make sure that only the proxy "+
+			"can reach this port",
 			"address", s.URL())
 	}
 	n.announcer.apiURL = cmp.Or(strings.TrimRight(n.dir.config.API.URL, "/"), n.urlWithCertHost(s.URL()))

@@ -49,7 +49,7 @@ func (n *Node) awaitFeedAndBackup(ctx context.Context, head aggregate.Head) erro
 		case s.Last >= head.Events:
 			return nil
 		case time.Since(began) > feedTimeout:
-			return fmt.Errorf("the entries have not been published to the feed yet: %s", cmp.Or(s.Reason, "it is catching up"))
+			return fmt.Errorf("the entries have not been published to the feed yet: %s", cmp.Or(s.Reason, "the feed is still catching up"))
 		case !wait.For(ctx, 20*time.Millisecond):
 			return ctx.Err()
 		}
@@ -68,7 +68,8 @@ func (c *checkpoints) currentSigningKey(ctx context.Context) (key *checkpoint.Ke
 	}
 	head := c.ledger.State().Head()
 	if public := key.Verifier.String(); c.signer == nil || public != c.signer.Verifier().String() || head.HeadKey() != "" && public != head.HeadKey() {
-		return nil, nil, fmt.Errorf("%s is not the key that signs the log's heads; copy the current key there, and restart this node", c.home.HeadKeyFile())
+		return nil, nil, fmt.Errorf("%s does not contain the key that signs the log's heads; copy the current signing key to "+
+			"that path and restart this node", c.home.HeadKeyFile())
 	}
 	for _, k := range head.Keys {
 		if k.Key == events.KeyOfHeads && k.Statement != "" {
@@ -85,7 +86,7 @@ const archiveReplyTimeout = 15 * time.Second
 // serveRun serves archive.run.
 func (a *archiver) serveRun(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	if user, known := a.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); !known || user.Role != events.RoleOperator {
-		return nil, wire.NewError(wire.Forbidden, "only an operator may archive the log")
+		return nil, wire.NewError(wire.Forbidden, "only an operator can archive the log")
 	}
 	request, refusal := wire.Decode[wire.ArchiveRunRequest](r.Body)
 	switch {
@@ -150,7 +151,7 @@ func archiveRefusal(err error) *wire.Error {
 // serveStatus serves archive.status.
 func (a *archiver) serveStatus(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	if user, known := a.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); !known || user.Role != events.RoleOperator && user.Role != events.RoleAuditor {
-		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor may read the archive's status")
+		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor can read the archive's status")
 	}
 	if _, refusal := wire.Decode[wire.EmptyRequest](r.Body); refusal != nil {
 		return nil, refusal

@@ -140,9 +140,9 @@ func (a *archiver) reportResult(err error) {
 		return
 	}
 	if a.failure.Swap(&err) == nil {
-		a.logger.Warn("cannot archive; no entries are removed from the stream", "error", err)
+		a.logger.Warn("cannot archive the log; entries will stay in the stream", "error", err)
 	}
-	a.problems.Raise(monitor.Problem{Check: archiveProblem, Warning: true, Message: "no entries are being archived: " + err.Error()})
+	a.problems.Raise(monitor.Problem{Check: archiveProblem, Warning: true, Message: "log entries are not being archived: " + err.Error()})
 }
 
 // runPass finishes any interrupted work. Then, if any entry was written at or before `due`, it
@@ -202,7 +202,8 @@ func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) error {
 	switch {
 	case c.Dir == "":
-		return wire.NewError(wire.Unsupported, "this node has no archive; set archive.dir in effectd.yaml, stop all nodes and run effectd archive enable")
+		return wire.NewError(wire.Unsupported, "no archive is configured on this node; set archive.dir in effectd.yaml, stop "+
+			"all nodes, and run effectd archive enable")
 	case format < 3:
 		return aggregate.ArchiveUnsupported()
 	case !stream.Purgeable:
@@ -235,8 +236,8 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 	}
 	if m != nil || !errors.Is(err, os.ErrNotExist) {
 		if err != nil {
-			return nil, fmt.Errorf("the archive contains an unusable segment after entry %d that is not recorded in the log: "+
-				"%w; if the directory belongs to this ledger, move that segment's files elsewhere", newest.Last, err)
+			return nil, fmt.Errorf("the archive segment that follows entry %d is unusable and is not recorded in the log: "+
+				"%w; if the archive directory belongs to this ledger, move that segment's files out of it", newest.Last, err)
 		}
 		return m, a.awaitFeedAndBackup(ctx, a.ledger.State().Head())
 	}
@@ -273,7 +274,7 @@ func (a *archiver) checkUnrecordedSegment(ctx context.Context, m *archive.Manife
 		return err
 	}
 	if !m.Follows(newest) {
-		return errors.New("the segment's manifest does not follow the previous segment")
+		return errors.New("the segment's manifest does not continue from the previous segment")
 	}
 	return archive.VerifySegment(ctx, a.config.Dir, m)
 }
@@ -388,7 +389,7 @@ func (a *archiver) verifyOrRewrite(ctx context.Context, newest events.Archived, 
 		if err != nil {
 			return errors.Join(damage, err)
 		}
-		a.logger.Warn("rewrote a damaged segment from the stream", "damage", damage)
+		a.logger.Warn("rewrote a damaged archive segment using the entries in the log stream", "damage", damage)
 		return archive.VerifySegment(ctx, dir, m)
 	})
 }

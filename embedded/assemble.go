@@ -107,7 +107,7 @@ func (n *Node) connect(ctx context.Context) (err error) {
 		return err
 	}
 	if pathExists(d.home.MigrationFile()) {
-		return fmt.Errorf("%s: %w; run it again", d.home.Dir(), ErrMigrating)
+		return fmt.Errorf("%s: %w; run that command again", d.home.Dir(), ErrMigrating)
 	}
 	if n.connections, err = connect(ctx, d.opts, d.home, d.config); err != nil {
 		return err
@@ -117,7 +117,7 @@ func (n *Node) connect(ctx context.Context) (err error) {
 		return err
 	}
 	if err = n.connections.checkMaxPayload(natsserver.MaxPayload); err != nil {
-		n.logger.Warn("the NATS server's max_payload is too small for a long user list", "error", err)
+		n.logger.Warn("the NATS server's max_payload is too small for a ledger with many users", "error", err)
 	}
 	if n.js, err = n.connections.jetStream(); err != nil || !n.connections.isShared() {
 		return err

@@ -67,7 +67,7 @@ func (b *backup) checkLogFile(ctx context.Context, path string) error {
 }
 
 func (b *backup) foreignBackupError() error {
-	return fmt.Errorf("backup directory %s belongs to a different log, or has entries that are missing from this log; "+
+	return fmt.Errorf("backup directory %s belongs to a different log, or contains entries that this ledger's log does not have; "+
 		"specify an empty directory", b.dir)
 }
 

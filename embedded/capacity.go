@@ -60,7 +60,7 @@ const measureInterval = time.Second
 
 // ErrStore is never returned. Earlier versions exited with this error when the store could not be
 // written; a node instead reopens its store automatically once there is free space.
-var ErrStore = errors.New("the disk was full or failed; free some space and restart the node")
+var ErrStore = errors.New("the disk was full or a disk error occurred; free some space and restart the node")
 
 // minFreeToReopen is the free disk space that the embedded server needs to reopen its store. If the
 // configured disk reserve is smaller, the reserve is used instead.
@@ -73,7 +73,7 @@ func (c *capacity) measure(ctx context.Context, places []watchedPath) {
 	for wait.For(ctx, measureInterval) {
 		c.measureOnce(ctx)
 		if path := firstRemoved(places); path != "" {
-			c.ledger.Distrust(path + " was removed or replaced while the node was running; data written there is lost")
+			c.ledger.Distrust(path + " was removed or replaced while the node was running, so the data that was written to it is lost")
 		}
 		c.reopenStore(ctx)
 	}
@@ -89,7 +89,7 @@ func (c *capacity) reopenStore(ctx context.Context) {
 		c.logger.Error("cannot reopen the store yet", "error", err)
 		return
 	}
-	c.logger.Warn("reopened the store after the disk was full or failed; the log accepts entries again")
+	c.logger.Warn("reopened the store after a full disk or a disk error; the log is accepting entries again")
 }
 
 func (c *capacity) measureOnce(ctx context.Context) {
@@ -166,7 +166,7 @@ func (c *capacity) isWritable() bool {
 // Admitted effects continue, using the reserve.
 func (c *capacity) fullReason() string {
 	if free := c.diskFree.Load(); 0 < free && free < int64(c.config.DiskReserve) {
-		return "free disk space is below the reserve"
+		return "free disk space is below the configured disk_reserve"
 	}
 	return ""
 }
@@ -182,11 +182,12 @@ func (c *capacity) logCapacity() ledger.Capacity {
 // heldReason returns why no effect can be claimed, or "" if nothing blocks claims.
 func (c *capacity) heldReason() string {
 	if c.server != nil && c.server.Stuck() {
-		return fmt.Sprintf("the disk was full or failed: the log is not accepting entries, and nothing is sent, until %d MiB are free in %s",
+		return fmt.Sprintf("the disk was full or a disk error occurred; the log will not accept entries and no effects will "+
+			"be sent until %d MiB are free in %s",
 			min(minFreeToReopen, int64(c.config.DiskReserve))>>20, c.home.Dir())
 	}
 	if why := c.health.anchorError.Load(); why != nil && *why != "" {
-		return "nothing is sent, because the anchor cannot be written: " + *why
+		return "no effects are being sent, because the anchor cannot be written: " + *why
 	}
 	return ""
 }
@@ -213,7 +214,7 @@ func (c *capacity) usage(ctx context.Context, r endpoint.Request) (any, *wire.Er
 	state := c.projection.State()
 	user, known := state.User(events.ActorOf(r.Tenant, r.Principal))
 	if !known || !canReadDenials(user.Role) {
-		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor may read the ledger's usage")
+		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor can read the ledger's usage")
 	}
 	if _, refusal := wire.Decode[wire.EmptyRequest](r.Body); refusal != nil {
 		return nil, refusal

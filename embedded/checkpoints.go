@@ -190,7 +190,7 @@ func (c *checkpoints) signHead(ctx context.Context, wanted bool) error {
 	}
 	last = c.signer.Last()
 	if now := c.tree.Size(); now < last.Size {
-		return fmt.Errorf("the log ends at event %d, but a head was signed for %d events", now, last.Size)
+		return fmt.Errorf("the log contains only %d events, but an earlier signed head covers %d events", now, last.Size)
 	}
 	if last.Size == 0 || last.Note == newest {
 		return nil
@@ -307,7 +307,8 @@ func (c *checkpoints) awaitHead(ctx context.Context, at events.Position, timeout
 			return nil
 		}
 		if c.ledger.Distrusted() != "" {
-			return wire.NewError(wire.LedgerUntrusted, "no signed head covers this position, and none will be signed: "+c.ledger.Distrusted())
+			return wire.NewError(wire.LedgerUntrusted, "no signed head covers this log position, and no more heads will be signed "+
+				"because the ledger is not trusted: "+c.ledger.Distrusted())
 		}
 		select {
 		case c.wanted <- struct{}{}:
@@ -351,7 +352,7 @@ func (c *checkpoints) proveInclusion(q *projector.Queries) endpoint.Serve {
 func (c *checkpoints) proveConsistency(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	user, known := c.projection.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known || user.Role != events.RoleOperator && user.Role != events.RoleAuditor {
-		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor may request a consistency proof")
+		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor can request a consistency proof")
 	}
 	request, refusal := wire.Decode[wire.ConsistencyRequest](r.Body)
 	if refusal == nil {

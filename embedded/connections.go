@@ -113,7 +113,7 @@ func dialExternal(ctx context.Context, o Options, t home.TLSConfig) (*connection
 		if l.settings.Creds != "" {
 			creds, err := natsserver.Credentials(l.settings.Creds, keys[s])
 			if err != nil {
-				return nil, fmt.Errorf("credentials for the node's %s connection: %w", s, err)
+				return nil, fmt.Errorf("load the credentials for the node's %s connection: %w", s, err)
 			}
 			options[s] = append(options[s], creds)
 		}
@@ -185,7 +185,7 @@ func (c *connections) describeStore(s eventlog.Status) events.Store {
 // checkMaxPayload returns [ErrPayload] if the server rejects messages of the given size.
 func (c *connections) checkMaxPayload(bytes int64) error {
 	if maxBytes := c.ledger.MaxPayload(); maxBytes < bytes {
-		return fmt.Errorf("%w: its max_payload is %d bytes, and the ledger needs %d; set max_payload: %d in the "+
+		return fmt.Errorf("%w: max_payload is %d bytes, but the ledger needs %d; set \"max_payload: %d\" in the "+
 			"configuration of every server",
 			ErrPayload, maxBytes, bytes, natsserver.MaxPayload)
 	}

@@ -71,7 +71,7 @@ func (cn consoleNode) Read(ctx context.Context, from uint64, limit int) ([]event
 // serveConsole adds the console to s, unless other machines could reach s without TLS.
 func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 	if insecure {
-		n.logger.Warn("the console is disabled because other machines could reach it without TLS; configure TLS in "+
+		n.logger.Warn("the console is disabled because other machines would be able to reach it without TLS; configure TLS in "+
 			"effectd.yaml, or listen on 127.0.0.1", "address", s.URL())
 		return nil
 	}
@@ -101,7 +101,7 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 	n.announcer.localConsoleURL = at.String()
 	n.announcer.consoleURL = cmp.Or(n.dir.config.Console.URL, n.announcer.localConsoleURL)
 	if left := usersWithForeignPasskeys(n.store.projection.State(), n.announcer.consoleURL); len(left) > 0 {
-		n.logger.Warn("these users registered their passkeys at a different console address, and cannot sign at the current "+
+		n.logger.Warn("some users cannot sign with their passkeys, because they registered them at a different console "+
 			"address; invite them again, or set console.url in effectd.yaml to the previous address", "address", n.announcer.consoleURL, "users", left)
 	}
 	return nil

@@ -62,7 +62,7 @@ func forwardError(err error) *wire.Error {
 		return wire.NewError(wire.LedgerUnavailable, "this node is a standby and is disconnected from the NATS server, so "+
 			"nothing was done; retry after the node has reconnected")
 	case errors.Is(err, nats.ErrMaxPayload):
-		return wire.NewError(wire.RecordTooLarge, "nothing was done: the request exceeds the maximum message size")
+		return wire.NewError(wire.RecordTooLarge, "nothing was done, because the request exceeds the maximum message size")
 	}
 	return wire.NewError(wire.CommitUnknown, "this node is a standby and the leader has not replied; the request may have "+
 		"taken effect, so check the current status before you retry")
@@ -100,8 +100,8 @@ func (n *Node) serveForwarded(m *nats.Msg, r wire.AskRequest) {
 	reply.Seq = n.ledger.State().Seq()
 	err := m.Respond(events.CanonicalOf(reply))
 	if errors.Is(err, nats.ErrMaxPayload) {
-		err = m.Respond(events.CanonicalOf(wire.AskReply{Refusal: wire.NewError(wire.RecordTooLarge, "the reply exceeds the maximum message size; "+
-			"use the leader's console")}))
+		err = m.Respond(events.CanonicalOf(wire.AskReply{Refusal: wire.NewError(wire.RecordTooLarge, "the reply is too large to be forwarded to this standby; "+
+			"use the console on the leader instead")}))
 	}
 	if err != nil {
 		n.logger.Warn("cannot reply to a console request forwarded by a standby", "verb", r.Verb, "error", err)

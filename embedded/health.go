@@ -85,7 +85,8 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	all := n.monitor.Current()
 	if err := n.store.projection.Fault(); err != nil {
 		all = append(all, monitor.Problem{Check: "projection",
-			Message: "the projection is being repaired from the log; until then, requests about finished effects may fail and histories are not served: " + err.Error()})
+			Message: "the projection is being repaired from the log; until the repair finishes, requests about finished effects " +
+				"may fail and histories are unavailable: " + err.Error()})
 	}
 	if !v.ExplainsAppends() && n.ledger.HasWriter() {
 		all = append(all, n.monitor.Appends.Problems(v.State.Seq())...)

@@ -66,7 +66,7 @@ func (inc *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *
 	}
 	caller := aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}
 	if u, ok := inc.ledger.State().User(caller.Actor()); !ok || u.Role != events.RoleOperator {
-		return nil, wire.NewError(wire.Forbidden, "only an operator may upgrade the ledger")
+		return nil, wire.NewError(wire.Forbidden, "only an operator can upgrade the ledger")
 	}
 	l := inc.ledger.Writer()
 	if l == nil {

@@ -84,7 +84,8 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	}
 	begin := home.InitOptions{Now: time.Now(), External: true, Joins: id, Settings: joinedNodeSettings(status.Replicas, o.CA)}
 	if o.Archive != "" {
-		begin.Settings += fmt.Sprintf("\n# Set keep as on the other nodes. Default: 30d.\narchive:\n  dir: %q\n", o.Archive)
+		begin.Settings += fmt.Sprintf("\n# Set \"keep\" to the same value as on the other nodes. The default is "+
+			"30d.\narchive:\n  dir: %q\n", o.Archive)
 	}
 	h, err := home.Init(o.Data, begin, func(h *home.Home) error { return anchor.Create(vfs.Default, h.AnchorDir(), mark) })
 	if err != nil {
@@ -95,11 +96,11 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 
 // joinedNodeSettings returns the initial effectd.yaml of a joined node.
 func joinedNodeSettings(replicas int, ca string) string {
-	text := fmt.Sprintf("# Settings of an additional node of a ledger. Every key is optional.\n\nreplicas: %d\n", replicas)
+	text := fmt.Sprintf("# Settings for a node that has joined an existing ledger. Every setting is optional.\n\nreplicas: %d\n", replicas)
 	if ca != "" {
 		text += fmt.Sprintf("tls:\n  ca: %q\n", ca)
 	}
-	return text + "\n# The node's name in the log, to which a unique ID is appended. Default: the host name.\n# node: node\n"
+	return text + "\n# The node's name in the log. effectd appends a unique ID to it. The default is the host name.\n# node: node\n"
 }
 
 // auditLog audits the whole log, and returns the mark m advanced to the end of the log.

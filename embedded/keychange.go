@@ -16,7 +16,7 @@ func (c *checkpoints) reloadKeys() {
 	key, keyErr := c.home.HeadKey()
 	changes, err := c.home.KeyChanges()
 	if err != nil {
-		c.logger.Error("cannot read the ledger's key changes, so they are not recorded in the log", "error", err)
+		c.logger.Error("cannot read the ledger's key changes, so they cannot be recorded in the log", "error", err)
 	}
 	c.mu.Lock()
 	// The `confirm-place` command records this change.
@@ -26,7 +26,7 @@ func (c *checkpoints) reloadKeys() {
 		return
 	}
 	if keyErr != nil {
-		c.logger.Error("cannot read the signing key; heads are still signed with the previous key", "error", keyErr)
+		c.logger.Error("cannot read the signing key; continuing to sign heads with the previous key", "error", keyErr)
 		return
 	}
 	c.signer.Renew(key)

@@ -66,13 +66,13 @@ func liveReserve(s *aggregate.State) int64 {
 func withReserve(l monitor.Limit, bytes int64) monitor.Limit {
 	if bytes > 0 {
 		l.Used += bytes
-		l.Usage += fmt.Sprintf(", and a new effect needs %d free", bytes)
+		l.Usage += fmt.Sprintf(", and a new effect needs %d free bytes", bytes)
 	}
 	return l
 }
 
 func newLimit(name string, used, bound int64, stops string) monitor.Limit {
-	return monitor.Limit{Name: name, Used: used, Bound: bound, Consequence: stops, Usage: fmt.Sprintf("%d of %d %s are used", used, bound, name)}
+	return monitor.Limit{Name: name, Used: used, Bound: bound, Consequence: stops, Usage: fmt.Sprintf("%d of %d %s are in use", used, bound, name)}
 }
 
 // maxPreparedPerUser returns the highest per-user count of effects that have not been admitted yet.
@@ -165,7 +165,8 @@ func queueLimit(ctx context.Context, s jetstream.Stream) monitor.Limit {
 	}
 	if i, err := s.Info(ctx, jetstream.WithSubjectFilter(wire.RequestPrefix+">")); err == nil {
 		for _, waiting := range i.State.Subjects {
-			one := monitor.Limit{Name: all.Name, Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Consequence: "the queue refuses one user's requests",
+			one := monitor.Limit{Name: all.Name, Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Consequence: "the queue refuses further requests from one " +
+				"of the users",
 				Usage: fmt.Sprintf("the user has %d queued requests, and the per-user limit derived from request_bytes is %d", waiting, i.Config.MaxMsgsPerSubject)}
 			if one.Ratio() > all.Ratio() {
 				all = one

@@ -25,7 +25,7 @@ import (
 const fencedSubject = wire.LogSubject + ".migrating"
 
 // ErrMigrating is returned when [EnableArchive] was interrupted on an external server.
-var ErrMigrating = errors.New("effectd archive enable has not finished")
+var ErrMigrating = errors.New("the command \"effectd archive enable\" has not finished")
 
 // A streamMigration replaces the stream on an external server, which cannot rename a stream. The
 // next call resumes after a crash at any step (M13):
@@ -104,7 +104,7 @@ func (m *streamMigration) replaceWithCopy(ctx context.Context, config jetstream.
 	d := m.node.dir
 	self := leadership.Identity{LedgerID: d.home.LedgerID(), Node: d.Name(), Incarnation: events.Incarnation(newID()), Program: Program}
 	if found, _ := leadership.HasLeader(ctx, leadership.NATS(m.node.connections.ledger), self, leadership.Timers{}); found {
-		return errors.New("a node of this ledger is running; stop all nodes first")
+		return errors.New("one of this ledger's nodes is still running; stop all nodes first")
 	}
 	if len(config.Subjects) == 1 && config.Subjects[0] == fencedSubject {
 		if !pathExists(m.plan) {
@@ -140,7 +140,7 @@ func (m *streamMigration) replaceWithCopy(ctx context.Context, config jetstream.
 		if _, failed := m.js.UpdateStream(context.WithoutCancel(ctx), config); failed != nil {
 			return errors.Join(err, failed)
 		}
-		return errors.Join(fmt.Errorf("copy the log; the ledger is unchanged: %w", err), m.removeFiles())
+		return errors.Join(fmt.Errorf("cannot copy the log, so the ledger was left unchanged: %w", err), m.removeFiles())
 	}
 	if err := m.step.after("copied", nil); err != nil {
 		return err

@@ -130,7 +130,7 @@ func (n *offlineNode) requireConfirmedPlace() error {
 	case err != nil:
 		return err
 	case mismatch != "":
-		return fmt.Errorf("%s: %s; confirm the location first: effectd ledger confirm-place --data %s", n.dir.home.Dir(), mismatch, n.dir.home.Dir())
+		return fmt.Errorf("%s: %s; confirm the directory's location first by running: effectd ledger confirm-place --data %s", n.dir.home.Dir(), mismatch, n.dir.home.Dir())
 	case recorded.Same(current):
 		return nil
 	}
@@ -155,7 +155,7 @@ func (n *offlineNode) copyTo(next, dir string) error {
 		return err
 	}
 	if from := n.dir.config.Archive.Dir; from != c.Archive.Dir && c.Archive.Dir != "" && !isInside(n.dir.home.Dir(), from) {
-		return fmt.Errorf("archive.dir would refer to %s instead of %s; set it to an absolute path in effectd.yaml", c.Archive.Dir, from)
+		return fmt.Errorf("after the move, archive.dir would refer to %s instead of %s; set it to an absolute path in effectd.yaml", c.Archive.Dir, from)
 	}
 	if err := h.SettleBeside(c, filepath.Base(dir), &home.Confirmation{Allowed: []events.OperationName{}}); err != nil {
 		return err
@@ -173,7 +173,7 @@ func finishMove(dir string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("the ledger was moved to %s and continues there, but the last step failed: %w", dir, err)
+		return fmt.Errorf("the ledger was moved to %s and must be used from there, but the last step of the move failed: %w", dir, err)
 	}
 	return nil
 }

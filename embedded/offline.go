@@ -162,7 +162,7 @@ func Rebuild(ctx context.Context, opts Options) (err error) {
 		return err
 	}
 	if err := checkSegments(ctx, log, n.dir.config); err != nil {
-		return fmt.Errorf("rebuild: the projection is unchanged: %w", err)
+		return fmt.Errorf("cannot rebuild the projection, so it was left unchanged: %w", err)
 	}
 	if err := projector.Reset(n.dir.home.ProjectionDir(), projector.Options{}); err != nil {
 		return fmt.Errorf("rebuild: %w", err)

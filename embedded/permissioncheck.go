@@ -135,7 +135,7 @@ func checkUser(ctx context.Context, conns *connections, key string, u, other eve
 	}
 	shared, err := sharesAccount(ctx, nc, conns.replies)
 	if shared {
-		excess = append(excess, "is in the same account as the log")
+		excess = append(excess, "is in the same NATS account as the log")
 	}
 	return excess, err
 }
@@ -164,5 +164,5 @@ func sharesAccount(ctx context.Context, user, node *nats.Conn) (bool, error) {
 			return false, fmt.Errorf("receive a request: %w", err)
 		}
 	}
-	return false, errors.New("the user's requests do not reach the ledger's account")
+	return false, errors.New("the user's requests do not reach the ledger's NATS account")
 }

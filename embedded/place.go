@@ -74,8 +74,8 @@ func (d *directory) detectRollback(head aggregate.Head, shared bool) error {
 	if err != nil || reached <= head.Seq || shared {
 		return err
 	}
-	d.mismatch = fmt.Sprintf("an older copy was restored over this directory: entry %d was recorded earlier, but the log "+
-		"ends at entry %d", reached, head.Seq)
+	d.mismatch = fmt.Sprintf("an older copy was restored over this directory: the log previously reached entry %d, but the "+
+		"restored log ends at entry %d", reached, head.Seq)
 	if err := d.home.Lose(d.config, head.Time); err != nil {
 		return err
 	}
@@ -92,7 +92,8 @@ func (d *directory) discardLossConfirmation() error {
 	if err := d.home.FormerHeadKey(current.Confirmed.HeadKey); err != nil {
 		return err
 	}
-	d.opts.Logger.Info("another node is the leader, so its log is complete; no effects become unknown, and the signing key is unchanged")
+	d.opts.Logger.Info("another node is the leader, so its log is complete; no effects will be marked unknown, and the " +
+		"signing key will not change")
 	return d.home.Settle(d.config, nil)
 }
 
@@ -100,7 +101,7 @@ func storeMovedError(h *home.Home, m *home.Moved) error {
 	if m == nil {
 		return nil
 	}
-	return fmt.Errorf("%s: the log of this ledger was moved to %s; specify that server with --nats and a key with --nkey", h.Dir(), m.To)
+	return fmt.Errorf("%s: this ledger's log was moved to %s; specify that server with --nats and a key with --nkey", h.Dir(), m.To)
 }
 
 // unconfirmedError returns an error that explains why writes and sends are blocked until the owner
@@ -116,11 +117,12 @@ func (d *directory) unconfirmedError(head aggregate.Head) error {
 	if reason == "" {
 		return nil
 	}
-	err := fmt.Errorf("%s; another copy of the ledger may have been used since then. If not, continue with this copy: "+
+	err := fmt.Errorf("%s; another copy of the ledger may have been used in the meantime. If you are sure that it has not, continue with this copy by running: "+
 		"effectd ledger confirm-place --data %s",
 		reason, d.home.Dir())
 	if d.canSetPlace {
-		err = fmt.Errorf("%w; if this is not a copy, for example in a new container, set \"place: NAME\" in %s and restart", err, d.home.ConfigFile())
+		err = fmt.Errorf("%w; if this directory is not a copy (for example, only the container is new), set \"place: NAME\" "+
+			"in %s and restart the node", err, d.home.ConfigFile())
 	}
 	return err
 }
@@ -231,7 +233,7 @@ func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err e
 	}
 	for _, name := range o.Allow {
 		if end.Operation(name, 0) == nil {
-			return r, fmt.Errorf("no operation %s is registered", name)
+			return r, fmt.Errorf("operation %s is not registered", name)
 		}
 	}
 	confirmation := home.Confirmation{}

@@ -314,7 +314,7 @@ func (rec *recovery) salvage(ctx context.Context) error {
 	}
 	// Fail, because skipping an entry in a newer format would lose it.
 	if errors.Is(err, events.ErrNewer) {
-		return fmt.Errorf("recover: the damaged store: %w", err)
+		return fmt.Errorf("recover: read the damaged store: %w", err)
 	}
 	if err != nil {
 		n.dir.opts.Logger.Warn("cannot salvage more entries from the damaged store", "error", err)
@@ -327,17 +327,17 @@ func (rec *recovery) salvage(ctx context.Context) error {
 // there are ignored.
 func (rec *recovery) validate() error {
 	if rec.last == 0 {
-		return distrust(1, "no entries of the log remain")
+		return distrust(1, "no log entries are left to recover")
 	}
 	for _, w := range rec.seen {
 		if rec.last < w.seq && !rec.acceptLoss {
-			return incompleteError{distrust(rec.last+1, fmt.Sprintf("%s ends at entry %d, but %s has recorded entry %d", rec.from, rec.last, w.source, w.seq))}
+			return incompleteError{distrust(rec.last+1, fmt.Sprintf("the %s ends at entry %d, but %s has recorded entry %d", rec.from, rec.last, w.source, w.seq))}
 		}
 	}
 	// The archive always lags far behind the log, so an anchor that is even older cannot prove that
 	// the log is complete.
 	if rec.last <= rec.archivedAhead && !rec.acceptLoss {
-		return incompleteError{distrust(rec.last+1, "the archive is ahead of the anchor, so the log had entries that are "+
+		return incompleteError{distrust(rec.last+1, "the archive contains later entries than the anchor has recorded, so the log must have had entries that are "+
 			"missing from every recovery source")}
 	}
 	if first := rec.audit.Report().First; first != nil && (rec.acceptLoss || first.Position.Seq > rec.seen[0].seq) {

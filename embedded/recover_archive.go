@@ -67,7 +67,7 @@ func (rec *recovery) appendRestored(ctx context.Context, log *eventlog.Stream, s
 		return err
 	}
 	if err := archive.Verify(ctx, dir, segment, status.FirstSeq); err != nil {
-		rec.node.dir.opts.Logger.Warn("keeping archived entries in the stream", "from", status.FirstSeq, "error", err)
+		rec.node.dir.opts.Logger.Warn("cannot verify the archive; keeping the archived entries in the stream", "from", status.FirstSeq, "error", err)
 		rec.keepsAll = true
 		return ctx.Err()
 	}

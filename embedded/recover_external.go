@@ -23,7 +23,8 @@ var ErrPartlyRestored = errors.New("the restore to the NATS server is incomplete
 
 // ErrAlreadyRestored is returned when the log on an external server is longer than the copy, as is
 // the case after a completed restore.
-var ErrAlreadyRestored = errors.New("recover: the NATS server already has this ledger's log, with newer entries than the copy")
+var ErrAlreadyRestored = errors.New("recover: the NATS server already has this ledger's log, and it contains newer entries " +
+	"than the copy being restored")
 
 // hasAnchoredEntry reports whether the log on the server contains the entry that the anchor
 // records.
@@ -38,7 +39,7 @@ func hasAnchoredEntry(ctx context.Context, js jetstream.JetStream, n *offlineNod
 
 // ErrIncomplete is returned when a copy of the log is missing entries that the ledger has seen, or
 // when the anchor cannot be read. [RecoverOptions.AcceptLoss] overrides it.
-var ErrIncomplete = errors.New("the copy is not proven to be complete")
+var ErrIncomplete = errors.New("cannot prove that the copy of the log is complete")
 
 // incompleteError adds [ErrIncomplete] to an error's chain without changing its text.
 type incompleteError struct{ error }
@@ -100,8 +101,8 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 }
 
 func serverOccupiedError(cause error) error {
-	return fmt.Errorf("the server already has a stream %s that cannot be reused: %w; restore to servers with empty stores, "+
-		"and keep the old stores",
+	return fmt.Errorf("the server already has a stream named %s, which cannot be reused: %w; restore to servers with empty stores, "+
+		"and do not delete the old stores",
 		wire.LogStream, cause)
 }
 

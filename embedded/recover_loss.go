@@ -17,7 +17,7 @@ import (
 )
 
 // errStopAfterFirstEntry stops the iteration over a copy after its first entry.
-var errStopAfterFirstEntry = errors.New("only the first entry was read")
+var errStopAfterFirstEntry = errors.New("stopped after reading the first entry")
 
 // restoreHome recreates a lost ledger's data directory when only its keys and configuration files
 // remain. It does nothing if the directory already contains a ledger.
@@ -32,7 +32,7 @@ func restoreHome(ctx context.Context, o RecoverOptions) error {
 		return errStopAfterFirstEntry
 	})
 	if of == "" {
-		return errors.Join(err, fmt.Errorf("%s is not a ledger, and the copy has no entries to recover from", o.Data))
+		return errors.Join(err, fmt.Errorf("%s is not a ledger, and the copy of the log does not contain any entries to recover", o.Data))
 	}
 	return home.Restore(o.Data, of, now().Wall)
 }

@@ -86,7 +86,7 @@ func (rs *requests) routes(a handlers) map[wire.Verb]endpoint.Serve {
 
 // serveUnsupported refuses the verbs that the protocol defines but this version does not serve.
 func serveUnsupported(context.Context, endpoint.Request) (any, *wire.Error) {
-	return nil, wire.NewError(wire.Unsupported, "this version of effectd does not serve this verb")
+	return nil, wire.NewError(wire.Unsupported, "this version of effectd does not support this type of request")
 }
 
 // observe reports the outcome of each request to the monitor.
@@ -103,7 +103,7 @@ func (rs *requests) observe(next endpoint.Serve) endpoint.Serve {
 func (rs *requests) limitInFlight(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		if !rs.acquire(r.Caller) {
-			return nil, wire.NewError(wire.QuotaExceeded, "the principal has reached its limit of requests in flight")
+			return nil, wire.NewError(wire.QuotaExceeded, "this user has reached the limit on concurrent requests")
 		}
 		defer rs.release(r.Caller)
 		return next(ctx, r)
@@ -180,8 +180,8 @@ func (rs *requests) awaitTakeOver(ctx context.Context) *wire.Error {
 	defer cancel()
 	for !rs.hasTakenOver() && rs.ledger.Distrusted() == "" {
 		if _, trusted := rs.ledger.Now(); !trusted {
-			return wire.NewError(wire.ClockUntrusted, "the node has not become the leader yet, because its clock is not "+
-				"trusted; wait, or confirm the clock")
+			return wire.NewError(wire.ClockUntrusted, "this node has not become the leader yet, because its clock is not "+
+				"trusted; wait until the clock is trusted, or confirm that it is correct")
 		}
 		if !wait.For(ctx, 20*time.Millisecond) {
 			return wire.NewError(wire.LedgerUnavailable, "the node has not become the leader yet")
@@ -232,7 +232,7 @@ func (rs *requests) serveLocalUntil(ctx context.Context, r endpoint.Request) (an
 		return nil, wire.NotInTable()
 	}
 	if !slices.Contains(natsserver.Verbs(u.Role), r.Verb) {
-		return nil, wire.NewError(wire.Forbidden, "the role "+string(u.Role)+" may not use "+string(r.Verb))
+		return nil, wire.NewError(wire.Forbidden, "the "+string(u.Role)+" role is not allowed to call "+string(r.Verb))
 	}
 	return rs.callHandler(ctx, rs.byVerb[r.Verb], r)
 }

@@ -92,7 +92,7 @@ func describeInsufficientLimits(l jetstream.AccountLimits, sizes map[string]int6
 		{"max_ack_pending", int64(l.MaxAckPending), minAckPending},
 	} {
 		if limit.have > 0 && limit.have < limit.need {
-			short = append(short, fmt.Sprintf("%s is %d, and the ledger needs %d", limit.name, limit.have, limit.need))
+			short = append(short, fmt.Sprintf("%s is %d, but the ledger needs %d", limit.name, limit.have, limit.need))
 		}
 	}
 	return short

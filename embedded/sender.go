@@ -132,7 +132,7 @@ func (s *sender) Recover(ctx context.Context) bool {
 			s.ledger.Distrust(err.Error())
 			return false
 		}
-		s.logger.Warn("cannot record send results from before the restart yet; retrying", "error", err)
+		s.logger.Warn("cannot yet record the results of effects that were sent before the restart; retrying", "error", err)
 		wait.For(ctx, time.Second)
 	}
 	return false
@@ -191,7 +191,7 @@ func secretReader(config string, log *slog.Logger) func(name string) (string, bo
 	return func(name string) (string, bool) {
 		v, err := home.Secret(filepath.Join(config, "secrets"), name)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			log.Warn("cannot read a secret; effects that need it are not sent", "secret", name, "error", err)
+			log.Warn("cannot read a secret; effects that need it will not be sent", "secret", name, "error", err)
 		}
 		return v, err == nil
 	}

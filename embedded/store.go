@@ -203,7 +203,7 @@ func checkAnchor(ctx context.Context, log eventlog.Log, mark anchor.Mark) (event
 		return status, err
 	}
 	if status.Fingerprint(mark.LedgerID) != mark.Fingerprint {
-		return status, distrust(0, "the stream's fingerprint differs from the anchor's, so the stream was recreated")
+		return status, distrust(0, "the log stream was recreated: its fingerprint differs from the one recorded in the anchor")
 	}
 	return status, checkMark(ctx, log, status.LastSeq, "the anchor", mark.Seq, mark.SHA256)
 }
@@ -260,7 +260,7 @@ func (s *store) markEnd(ctx context.Context) {
 	head := s.ledger.State().Head()
 	// Ignore cancellation, which would look like an unwritable anchor.
 	if err := s.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
-		s.logger.Error("cannot write the anchor; no effects are claimed", "error", err)
+		s.logger.Error("cannot write the anchor; no effects will be claimed until it can be written", "error", err)
 	} else if s.reached != head.Seq && s.home.Reach(head.Seq) == nil {
 		// If this write fails, the next call retries it.
 		s.reached = head.Seq

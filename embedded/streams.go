@@ -76,7 +76,7 @@ func canReadDenials(r events.Role) bool { return r == events.RoleOperator || r =
 func (q *queue) listDenials(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	user, known := q.projection.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known || !canReadDenials(user.Role) {
-		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor may read denials")
+		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor can read denials")
 	}
 	request, refusal := wire.Decode[wire.DenialListRequest](r.Body)
 	if refusal != nil {
@@ -90,7 +90,7 @@ func (q *queue) listDenials(ctx context.Context, r endpoint.Request) (any, *wire
 	page, err := q.denials.Read(ctx, r.Tenant, request)
 	if err != nil {
 		q.logger.Warn("cannot read denials", "error", err)
-		return nil, wire.NewError(wire.LedgerUnavailable, "denials are temporarily unavailable")
+		return nil, wire.NewError(wire.LedgerUnavailable, "the list of denials is temporarily unavailable")
 	}
 	page.Position = q.projection.State().Head().Last
 	return page, nil
@@ -103,7 +103,7 @@ func (q *queue) status(ctx context.Context) wire.Intake {
 		s.Reason = "the ledger is not trusted"
 	}
 	if !q.ledger.HasWriter() {
-		s.Reason = "this node is a standby: the leader processes queued requests"
+		s.Reason = "this node is a standby, and only the leader processes queued requests"
 	}
 	if s.Serving = s.Reason == ""; !s.Serving {
 		return s

@@ -20,7 +20,7 @@ type Call struct {
 // Validate returns an error if the call is malformed.
 func (c Call) Validate() error {
 	if len(c.Argv) == 0 || !filepath.IsAbs(c.Argv[0]) {
-		return errors.New("argv: an absolute path is required")
+		return errors.New("argv: the first element must be an absolute path")
 	}
 	return nil
 }

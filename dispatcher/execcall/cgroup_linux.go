@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var errNoCgroup = errors.New("this process is not in a cgroup v2 that allows it to create child groups")
+var errNoCgroup = errors.New("this process is not in a version 2 cgroup in which it can create child cgroups")
 
 // A cgroup is the control group for one run, nested in this process's group. A process cannot leave
 // the cgroup without write access to another group.

@@ -17,7 +17,7 @@ var (
 	errDeadline        = errors.New("the deadline passed before the program was started")
 	errStdoutTooLarge  = errors.New("stdout exceeds the size limit")
 	errStdoutOpen      = errors.New("stdout was not closed, because an unrelated process still has it open")
-	errProcessSurvived = errors.New("a process that the program left running could not be killed")
+	errProcessSurvived = errors.New("the program left behind a process that could not be killed")
 )
 
 // Do runs the program once and returns the proven result (X1 to X9). At the latest, it returns

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	errDigestMismatch = errors.New("the program's SHA-256 differs from adapter.sha256 in the contract")
+	errDigestMismatch = errors.New("the program's SHA-256 digest does not match adapter.sha256 in the operation's contract")
 	errNotRegular     = errors.New("the program is not a regular file")
 	errNotExecutable  = errors.New("no permission to execute the program")
 )

@@ -67,7 +67,7 @@ func do(ctx context.Context, w Write, opts Options, sync func(*target) error) An
 		return answerFor(newNotWrittenError(FaultInvalid, "now: a clock is required"), "")
 	}
 	if !filepath.IsLocal(w.Path) {
-		return answerFor(newNotWrittenError(FaultEscape, "path: leads outside the root"), "")
+		return answerFor(newNotWrittenError(FaultEscape, "path: must not point outside the root directory"), "")
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()

@@ -43,7 +43,7 @@ func (t *target) lockAcrossMachines(ctx context.Context) (*os.File, error) {
 	for {
 		file, err := t.parent.OpenFile(lockFileName, os.O_CREATE|os.O_RDWR|unix.O_NONBLOCK, 0o666)
 		if err != nil {
-			return nil, ioError("open "+lockFileName+" (it must be writable by every node that replaces files in this directory)", err)
+			return nil, ioError("cannot open "+lockFileName+" (it must be writable by every node that replaces files in this directory)", err)
 		}
 		if err := acquireLock(ctx, func() error { return lockRange(file) }); err != nil {
 			file.Close()
@@ -105,7 +105,7 @@ func acquireLock(ctx context.Context, try func() error) error {
 func classifyLockError(err error) error {
 	var errno unix.Errno
 	if !errors.As(err, &errno) {
-		return newNotWrittenError(FaultDeadline, "canceled while another writer held the directory lock")
+		return newNotWrittenError(FaultDeadline, "canceled while waiting for another writer to release the directory lock")
 	}
-	return ioError("lock the directory (mount its file system with lock support, or store the file elsewhere)", err)
+	return ioError("cannot lock the directory (mount its file system with lock support, or store the file elsewhere)", err)
 }

@@ -30,7 +30,7 @@ type target struct {
 func openTarget(w Write) (*target, error) {
 	root, err := os.OpenRoot(w.Root)
 	if err != nil {
-		return nil, ioError("open the root", err)
+		return nil, ioError("open the root directory", err)
 	}
 	defer root.Close()
 	parent, err := root.OpenRoot(filepath.Dir(w.Path))

@@ -93,12 +93,12 @@ func (w Write) Validate() error {
 	}
 	switch name := filepath.Base(w.Path); {
 	case IsLeftover(name):
-		errs = append(errs, errors.New("path: the name is reserved for temporary files"))
+		errs = append(errs, errors.New("path: this file name is reserved for temporary files"))
 	case name == lockFileName:
-		errs = append(errs, errors.New("path: the name is reserved for the directory's lock file"))
+		errs = append(errs, errors.New("path: this file name is reserved for the directory's lock file"))
 	}
 	if sum, err := hex.DecodeString(w.Expect); w.Expect != "" && (err != nil || len(sum) != 32 || strings.ToLower(w.Expect) != w.Expect) {
-		errs = append(errs, errors.New("expect: not a SHA-256 digest in lower-case hexadecimal"))
+		errs = append(errs, errors.New("expect: must be a SHA-256 digest in lowercase hexadecimal"))
 	}
 	if w.Mode&^fs.ModePerm != 0 {
 		errs = append(errs, errors.New("mode: only permission bits are allowed"))

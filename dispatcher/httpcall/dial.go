@@ -51,20 +51,20 @@ func (c *connection) tunnel(ctx context.Context, to origin, opts Options) error 
 		request += "Proxy-Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(auth)) + "\r\n"
 	}
 	if _, err := c.stream.Write([]byte(request + "\r\n")); err != nil {
-		return fmt.Errorf("CONNECT through the proxy: %w", err)
+		return fmt.Errorf("send CONNECT to the proxy: %w", err)
 	}
 	in := &limitedReader{r: c.stream, left: opts.MaxHead}
 	buffer := bufio.NewReader(in)
 	response, err := readFinalHead(buffer, http.MethodConnect)
 	switch {
 	case err != nil:
-		return fmt.Errorf("CONNECT through the proxy: %w", classifyReadError(in, err))
+		return fmt.Errorf("read the proxy's response to CONNECT: %w", classifyReadError(in, err))
 	case response.StatusCode == http.StatusProxyAuthRequired:
-		return errors.New("the proxy refused CONNECT with status 407; check proxy_auth")
+		return errors.New("the proxy refused the CONNECT request with status 407 (authentication required); check the proxy_auth setting")
 	case response.StatusCode > 299:
-		return fmt.Errorf("the proxy refused CONNECT with status %d", response.StatusCode)
+		return fmt.Errorf("the proxy refused the CONNECT request with status %d", response.StatusCode)
 	case buffer.Buffered() > 0:
-		return fmt.Errorf("CONNECT through the proxy: %w", errTrailingBytes)
+		return fmt.Errorf("read the proxy's response to CONNECT: %w", errTrailingBytes)
 	}
 	return nil
 }

@@ -122,7 +122,7 @@ func interruptReason(ctx context.Context, opts Options) (events.Reason, string) 
 	case opts.Shutdown != nil && errors.Is(cause, opts.Shutdown):
 		return events.ReasonShutdown, "the node shut down before the response was complete"
 	case errors.Is(ctx.Err(), context.Canceled):
-		return events.ReasonAdapterError, "canceled before the response was complete"
+		return events.ReasonAdapterError, "the request was canceled before the response was complete"
 	default:
 		return events.ReasonTimeout, "the deadline passed before the response was complete"
 	}

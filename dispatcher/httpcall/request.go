@@ -44,7 +44,7 @@ func (c Call) Validate() error {
 // sent.
 func encode(c Call, keepAlive bool) (*request, error) {
 	if !isToken(c.Method) || c.Method == http.MethodConnect {
-		return nil, errors.New("method: invalid or not supported")
+		return nil, errors.New("the HTTP method is invalid or not supported")
 	}
 	u, to, err := parseTarget(c.URL)
 	if err != nil {
@@ -61,7 +61,7 @@ func encode(c Call, keepAlive bool) (*request, error) {
 	}
 	wire := bytes.NewBuffer(make([]byte, 0, len(c.Body)+len(c.URL)+1024))
 	if err := req.Write(wire); err != nil {
-		return nil, errors.New("request: cannot be encoded")
+		return nil, errors.New("the HTTP request cannot be encoded")
 	}
 	return &request{origin: to, method: c.Method, wire: wire.Bytes()}, nil
 }
@@ -72,13 +72,13 @@ func parseTarget(raw string) (*url.URL, origin, error) {
 	case err != nil:
 		err = errors.New("malformed") // url.Error repeats the input
 	case u.Scheme != "http" && u.Scheme != "https":
-		err = errors.New("scheme is not http or https")
+		err = errors.New("the scheme must be http or https")
 	case u.User != nil:
-		err = errors.New("user information is not allowed")
+		err = errors.New("must not contain a user name or password")
 	case u.Hostname() == "" || !isVisibleASCII(u.Hostname()):
-		err = errors.New("host is missing or not ASCII")
+		err = errors.New("the host is missing or contains characters other than visible ASCII")
 	case !isVisibleASCII(u.RequestURI()):
-		err = errors.New("path or query is not escaped")
+		err = errors.New("the path or query contains characters that must be escaped")
 	default:
 		return u, originOf(u), nil
 	}
@@ -98,7 +98,7 @@ func headerOf(fields [][2]string) (http.Header, error) {
 		name := http.CanonicalHeaderKey(field[0])
 		switch {
 		case !isToken(field[0]):
-			return nil, errors.New("header: a name is malformed")
+			return nil, errors.New("a header name is malformed")
 		case reservedHeaders[name]:
 			return nil, fmt.Errorf("header %s: the name is reserved and cannot be set by a contract", name)
 		case !isValidHeaderValue(field[1]):

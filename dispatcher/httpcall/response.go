@@ -17,17 +17,17 @@ type responseError string
 func (e responseError) Error() string { return string(e) }
 
 const (
-	errMalformed     responseError = "the response is not well-formed HTTP/1.x"
+	errMalformed     responseError = "the response is not a well-formed HTTP/1.x message"
 	errHeadSize      responseError = "the response headers exceed the size limit"
 	errBodySize      responseError = "the response body exceeds the size limit"
-	errTrailingBytes responseError = "unexpected bytes follow the end of the response"
+	errTrailingBytes responseError = "received unexpected data after the end of the response"
 )
 
 // errTruncated is returned when the connection closes before the response is complete.
 var errTruncated = errors.New("the connection closed before the response was complete")
 
 // errClosedEarly is returned when the service responds or disconnects before the request is sent.
-var errClosedEarly = errors.New("the service responded or disconnected before the first byte was sent")
+var errClosedEarly = errors.New("the service responded or disconnected before the first byte of the request was sent")
 
 // A limitedReader reads a limited number of bytes and records the connection's error.
 type limitedReader struct {

@@ -215,7 +215,7 @@ func (p *process) exchange(ctx context.Context, id int64, body []byte, deadline 
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return p.interruptedAnswer(ctx)
 	case err != nil:
-		return lostAnswer(events.ReasonResponseLost, "the server closed its input during the request")
+		return lostAnswer(events.ReasonResponseLost, "the server closed its standard input while the request was being written")
 	case id == 0:
 		return Answer{Sent: Answered}
 	}
@@ -244,7 +244,7 @@ func (p *process) interruptedAnswer(ctx context.Context) Answer {
 	case p.pool.Shutdown != nil && errors.Is(context.Cause(ctx), p.pool.Shutdown):
 		return lostAnswer(events.ReasonShutdown, "the node shut down before the server responded")
 	case errors.Is(ctx.Err(), context.Canceled):
-		return lostAnswer(events.ReasonAdapterError, "canceled before the server responded")
+		return lostAnswer(events.ReasonAdapterError, "the request was canceled before the server responded")
 	}
 	return lostAnswer(events.ReasonTimeout, "the deadline passed before the server responded")
 }

@@ -167,5 +167,5 @@ func (s *Session) listTools(ctx context.Context, deadline time.Time) error {
 		}
 		params = object{"cursor": page.NextCursor}
 	}
-	return fmt.Errorf("tools/list: the list exceeds %d pages or %d MiB", maxToolPages, maxMessageBytes>>20)
+	return fmt.Errorf("tools/list: the server's tool list exceeds the limit of %d pages or %d MiB", maxToolPages, maxMessageBytes>>20)
 }

@@ -14,7 +14,7 @@ import (
 
 var (
 	errDeadline   = errors.New("the deadline passed before the request was published")
-	errNoExecutor = errors.New("no executor serves the operation")
+	errNoExecutor = errors.New("no executor is serving this operation")
 	errRefused    = errors.New("the NATS server denied permission for the request")
 )
 
@@ -131,7 +131,7 @@ func (s *session) wait(ctx context.Context, id events.EffectID, opts Options) An
 			continue // N4
 		}
 		if !r.hasStatus {
-			return invalidReply("the reply has no status")
+			return invalidReply("the executor's reply does not include a status")
 		}
 		return Answer{Sent: Answered, Status: r.status, Headers: flattenHeaders(m.Header), Body: m.Data}
 	}
@@ -153,12 +153,12 @@ func lostAnswer(ctx context.Context, err error, foreign int, opts Options) Answe
 	case opts.Shutdown != nil && errors.Is(cause, opts.Shutdown):
 		a.Reason, a.Detail = events.ReasonShutdown, "the node shut down before an executor replied"
 	case errors.Is(ctx.Err(), context.Canceled):
-		a.Reason, a.Detail = events.ReasonAdapterError, "canceled before an executor replied"
+		a.Reason, a.Detail = events.ReasonAdapterError, "the request was canceled before an executor replied"
 	default:
 		a.Reason, a.Detail = events.ReasonTimeout, "no executor replied by the deadline"
 	}
 	if foreign > 0 {
-		a.Detail += fmt.Sprintf("; replies ignored because they did not contain this effect's id: %d", foreign)
+		a.Detail += fmt.Sprintf("; replies ignored because they did not contain this effect's ID: %d", foreign)
 	}
 	a.Detail = truncateDetail(a.Detail)
 	return a

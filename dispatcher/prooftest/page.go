@@ -34,7 +34,7 @@ func Check(t *testing.T, adapter string, tests map[string]func(t *testing.T) str
 	}
 	_, table, found := strings.Cut(string(text), "\n### What failures of `"+adapter+"` prove\n")
 	if !found {
-		t.Fatal("docs/reference/adapters.md has no table for " + adapter)
+		t.Fatal("docs/reference/adapters.md does not have a table for adapter " + adapter)
 	}
 	table, _, _ = strings.Cut(table, "\n#")
 	rows := tableRowPattern.FindAllStringSubmatch(table, -1)
@@ -54,7 +54,7 @@ func Check(t *testing.T, adapter string, tests map[string]func(t *testing.T) str
 				t.Fatal("docs/reference/adapters.md has no row for this test")
 			}
 			if proven := test(t); proven != documented[name] {
-				t.Errorf("documented outcome is %q, observed %q", documented[name], proven)
+				t.Errorf("the documented outcome is %q, but the test observed %q", documented[name], proven)
 			}
 		})
 	}

@@ -31,7 +31,7 @@ const (
 // encodeRecord sets the version and checksum of a record and encodes it.
 func encodeRecord(r Record) (Record, []byte, error) {
 	if !isValidID(r.EffectID) {
-		return r, nil, errors.New("effect_id: not a valid effect id")
+		return r, nil, errors.New("effect_id: not a valid effect ID")
 	}
 	result, err := events.Canonicalize(r.Result)
 	if err != nil {
@@ -59,9 +59,9 @@ func decodeRecord(name string, body []byte) (Record, error) {
 	case r.V != events.Format:
 		return Record{}, fmt.Errorf("unknown version %d", r.V)
 	case r.Checksum != resealed.Checksum:
-		return Record{}, errors.New("checksum does not match")
+		return Record{}, errors.New("the record's checksum does not match its contents")
 	case !bytes.Equal(body, encoded):
-		return Record{}, errors.New("not in canonical form")
+		return Record{}, errors.New("the record is not in canonical form")
 	case name != recordFileName(r.EffectID):
 		return Record{}, errors.New("the record belongs to a different effect")
 	}

@@ -239,7 +239,7 @@ func (s *Spool) path(name string) string { return s.fs.PathJoin(s.dir, name) }
 func slotName(i int) string { return fmt.Sprintf("%s: slot %d", FileName, i) }
 
 // errUnreadable is returned for an I/O error. The data may still be a valid record.
-var errUnreadable = errors.New("cannot be read")
+var errUnreadable = errors.New("the record cannot be read")
 
 // read returns the record with the given name.
 func (s *Spool) read(name string, h indexEntry) (r Record, err error) {

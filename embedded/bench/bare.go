@@ -182,7 +182,7 @@ func (b *barePipeline) checkSettled(_ context.Context, effects int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if left, made := len(b.waiting), b.submitted.Load(); left > 0 || made != int64(effects) {
-		return fmt.Errorf("bare pipeline: %d requests, %d replies, %d pending", made, effects, left)
+		return fmt.Errorf("bare pipeline: not every request was completed: %d requests, %d replies, %d pending", made, effects, left)
 	}
 	return nil
 }

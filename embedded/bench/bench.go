@@ -142,7 +142,7 @@ func (b *bench) measureRow(ctx context.Context, n int) (Row, error) {
 }
 
 func (b *bench) runLedgerRound(ctx context.Context, n int, t *tally) error {
-	b.reportStep("%d in flight: effectd", n)
+	b.reportStep("measuring effectd with %d in flight", n)
 	return b.withScratchDir(func(dir string) error {
 		r, err := openLedgerPipeline(ctx, dir, b.sent)
 		if err != nil {
@@ -169,7 +169,7 @@ func (b *bench) runLedgerLoads(ctx context.Context, r *ledgerPipeline, n int, t 
 }
 
 func (b *bench) runBareRound(ctx context.Context, n int, t *tally) error {
-	b.reportStep("%d in flight: bare", n)
+	b.reportStep("measuring the bare pipeline with %d in flight", n)
 	return b.withScratchDir(func(dir string) error {
 		p, err := openBarePipeline(ctx, dir, b.shape)
 		if err != nil {

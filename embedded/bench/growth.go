@@ -131,7 +131,7 @@ func (g *growthRun) run(ctx context.Context) (out Growth, err error) {
 		}
 		out.Tenths = append(out.Tenths, tenth)
 	}
-	g.Progress("start and verify", tenths, tenths+1)
+	g.Progress("restarting and verifying", tenths, tenths+1)
 	if out.PeakResidentBytes, err = g.node.Peak(); err != nil {
 		return out, err
 	}
@@ -220,7 +220,7 @@ func (g *growthRun) settleWithWorkers(ctx context.Context, workers int, name str
 	s, err := load{clients: clients, inFlight: workers, wait: wire.WaitTerminal, name: name, distinct: g.distinct}.runFixedCount(ctx, effects)
 	g.settled += effects
 	if sends := g.sends.Load(); err == nil && sends != int64(g.settled) {
-		err = fmt.Errorf("%d effects were sent %d times", g.settled, sends)
+		err = fmt.Errorf("expected one send for each of the %d effects, got %d sends", g.settled, sends)
 	}
 	return s, err
 }

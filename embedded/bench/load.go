@@ -147,7 +147,7 @@ func (l load) check(e *wire.Effect) error {
 	case e.EffectID == "" || e.Repeat || e.Receipt == nil:
 		return fmt.Errorf("%w: expected a new effect with a receipt", errUnexpectedReply)
 	case l.wait == wire.WaitTerminal && (e.State != wire.StateSettled || e.Outcome != events.OutcomeSucceeded):
-		return fmt.Errorf("%w: the effect is %s %s", errUnexpectedReply, e.State, e.Outcome)
+		return fmt.Errorf("%w: the effect has state %q and outcome %q", errUnexpectedReply, e.State, e.Outcome)
 	}
 	return nil
 }

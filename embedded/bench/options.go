@@ -43,7 +43,7 @@ func (o Options) Validate() error {
 	var errs []error
 	for _, n := range o.InFlight {
 		if n < 1 || n > MaxInFlight {
-			errs = append(errs, fmt.Errorf("in flight: must be between 1 and %d", MaxInFlight))
+			errs = append(errs, fmt.Errorf("the number of requests in flight must be between 1 and %d", MaxInFlight))
 			break
 		}
 	}

@@ -146,11 +146,11 @@ func (lp *ledgerPipeline) checkSettled(ctx context.Context, effects int) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%d of %d effects are settled: %w", s.Effects[wire.StateSettled], effects, context.Cause(ctx))
+			return fmt.Errorf("only %d of %d effects were settled: %w", s.Effects[wire.StateSettled], effects, context.Cause(ctx))
 		}
 	}
 	if sends := lp.service.sends.Load(); sends != int64(effects) {
-		return fmt.Errorf("%d effects were sent %d times", effects, sends)
+		return fmt.Errorf("expected one send for each of the %d effects, got %d sends", effects, sends)
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (s *stream) append(ctx context.Context, body []byte) error {
 			} `json:"error"`
 		}
 		if err := json.Unmarshal(m.Data, &ack); err != nil || ack.Seq != s.seq+1 {
-			return fmt.Errorf("publish %d: acknowledged at %d: %s", s.seq+1, ack.Seq, ack.Error.Description)
+			return fmt.Errorf("publish message %d: unexpected acknowledgement with sequence number %d: %s", s.seq+1, ack.Seq, ack.Error.Description)
 		}
 		s.seq = ack.Seq
 		return nil

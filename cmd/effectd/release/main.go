@@ -21,7 +21,7 @@ import (
 
 func main() {
 	var p program
-	flag.StringVar(&p.binary, "binary", "", "binary to package")
+	flag.StringVar(&p.binary, "binary", "", "path of the binary to package")
 	flag.StringVar(&p.license, "license", "LICENSE", "license file")
 	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "target architecture, as in GOARCH")
 	flag.StringVar(&p.version, "version", "", "version for the image tag")

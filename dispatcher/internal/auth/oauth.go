@@ -109,7 +109,7 @@ var oauthErrorCodes = []string{"invalid_request", "invalid_client", "invalid_gra
 func (e *tokenTransport) failure() error {
 	switch {
 	case !e.called:
-		return errors.New("fetch the OAuth token: the request cannot be built; check auth.token_url and auth.key")
+		return errors.New("fetch the OAuth token: cannot build the token request; check auth.token_url and auth.key")
 	case e.last.Sent != httpcall.Answered:
 		return errors.New("fetch the OAuth token: " + e.last.Detail)
 	}
@@ -117,5 +117,5 @@ func (e *tokenTransport) failure() error {
 	if i := slices.IndexFunc(oauthErrorCodes, func(code string) bool { return bytes.Contains(e.last.Body, []byte(code)) }); i >= 0 {
 		return fmt.Errorf("%s (%s); check the operation's auth settings and secrets", status, oauthErrorCodes[i])
 	}
-	return errors.New(status + " and no usable access token")
+	return errors.New(status + " but did not return a usable access token")
 }

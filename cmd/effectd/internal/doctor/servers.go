@@ -30,7 +30,8 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	requested := doc.Replicas || doc.NATS != "" || doc.NKey != "" || doc.Settings != natsconn.Settings{} || len(doc.Monitors) > 0
 	if _, err := os.Stat(key); url == "" || err != nil {
 		if requested {
-			return []Diagnosis{fault("replicas", "not compared: the URL of the NATS servers or the ledger's key is unknown", "add --nats URL --nkey FILE")}
+			return []Diagnosis{fault("replicas", "the log replicas were not compared, because the NATS server URL or the "+
+				"ledger's key is not known", "add --nats URL --nkey FILE")}
 		}
 		return nil
 	}
@@ -45,7 +46,7 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 		unchecked = fault
 	}
 	if err != nil {
-		return append(found, unchecked("replicas", "not compared: "+err.Error(), ""))
+		return append(found, unchecked("replicas", "the log replicas were not compared: "+err.Error(), ""))
 	}
 	found = slices.Concat(found, checkPermissions(ctx, h, o), doc.checkSync(ctx, report.Replicas))
 	var intact []string
@@ -54,7 +55,8 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 		case r.Damage != "":
 			found = append(found, fault("replicas", "the log replica on NATS server "+r.Server+" "+r.Damage, embedded.ReplicaRepair))
 		case !r.Checked:
-			found = append(found, unchecked("replicas", "not compared: the NATS server "+r.Server+" is offline, is catching up, or did not respond",
+			found = append(found, unchecked("replicas", "the log replica on NATS server "+r.Server+" was not compared, because the server is offline, "+
+				"is catching up, or did not respond",
 				"do not restart any other server until this check passes"))
 		default:
 			intact = append(intact, r.Server)

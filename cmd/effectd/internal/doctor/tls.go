@@ -26,7 +26,7 @@ func checkTLS(h *home.Home, t home.TLSConfig, now time.Time) []Diagnosis {
 	}
 	c, err := t.LoadCertificate()
 	if err != nil {
-		return []Diagnosis{fault("tls", err.Error(), "fix the tls section in "+h.ConfigFile())}
+		return []Diagnosis{fault("tls", err.Error(), "fix the \"tls\" section in "+h.ConfigFile())}
 	}
 	subject, expiry := "the certificate for "+c.Name, c.NotAfter.UTC().Format(time.RFC3339)
 	message := subject + " is valid until " + expiry

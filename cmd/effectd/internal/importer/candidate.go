@@ -123,7 +123,7 @@ func findCandidates(all []*Candidate, flag string, names []string) (map[*Candida
 		case 1:
 			found[matches[0]] = true
 		default:
-			return nil, fmt.Errorf("%s: %q is ambiguous; use the name of an operation, such as %s or %s", flag, name, matches[0].Name, matches[1].Name)
+			return nil, fmt.Errorf("%s: %q is ambiguous; specify the operation name instead, such as %s or %s", flag, name, matches[0].Name, matches[1].Name)
 		}
 	}
 	return found, nil

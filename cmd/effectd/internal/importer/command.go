@@ -73,14 +73,14 @@ func splitWords(line string) (words []string, err error) {
 				words, word, inWord = append(words, string(word)), nil, false
 			}
 		case strings.IndexByte("|&;<>", c) >= 0:
-			return nil, fmt.Errorf("the command contains %q, but is not run by a shell; quote the character, or put the "+
-				"command into a script", c)
+			return nil, fmt.Errorf("the command contains the shell character %q, but it will not be run by a shell; quote the character, or put the "+
+				"command in a script", c)
 		default:
 			word, inWord = append(word, c), true
 		}
 	}
 	if quote != 0 {
-		return nil, fmt.Errorf("the command has an unclosed %c", quote)
+		return nil, fmt.Errorf("the command is missing a closing quote (%c)", quote)
 	}
 	if inWord {
 		words = append(words, string(word))

@@ -63,7 +63,7 @@ func ListTools(ctx context.Context, s Server, secrets operation.Held, timeout ti
 		{"adapter", append(s.adapter(), member{"tool", "any"})}})
 	contract, err := operation.Propose("", w.Bytes())
 	if faults, ok := errors.AsType[operation.Faults](err); ok {
-		return nil, fmt.Errorf("the server cannot be used in an operation file: %s: %s", faults[0].Key, faults[0].Message)
+		return nil, fmt.Errorf("the MCP server's settings are not valid in an operation file: %s: %s", faults[0].Key, faults[0].Message)
 	}
 	payload, payloadErr := operation.ParsePayload(events.Raw("{}"))
 	if err := cmp.Or(err, payloadErr); err != nil {

@@ -50,7 +50,7 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 	}
 	number, _ := root["openapi"].(float64)
 	if !strings.HasPrefix(stringValue(root["openapi"]), "3.") && int(number) != 3 {
-		return nil, errors.New(`the document has no "openapi" field with a 3.x version`)
+		return nil, errors.New(`the document is not OpenAPI 3: its "openapi" field is missing or is not a 3.x version`)
 	}
 	var all []*Candidate
 	paths, _ := root["paths"].(object)
@@ -95,17 +95,17 @@ func dereference(root, v any) (object, error) {
 			return nil, err
 		}
 	}
-	return nil, errors.New("the references form a cycle")
+	return nil, errors.New("the document's $ref references form a cycle")
 }
 
 func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, error) {
 	switch {
 	case e.op == nil:
-		return nil, errors.New("the operation is not an object")
+		return nil, errors.New("the endpoint's definition is not an object")
 	case !slices.Contains([]string{"GET", "PUT", "POST", "DELETE", "PATCH"}, e.method):
 		return nil, fmt.Errorf("the http adapter does not support the %s method", e.method)
 	case !strings.HasPrefix(e.path, "/") || len(e.path) > maxPathBytes:
-		return nil, errors.New("the path does not start with /, or is too long")
+		return nil, errors.New("the endpoint's path is too long or does not start with \"/\"")
 	}
 	base, err := e.baseURL()
 	if err != nil {
@@ -115,7 +115,8 @@ func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, erro
 	r.origin, r.succeeded = base.Scheme+"://"+base.Host, "response.status >= 200 && response.status < 300"
 	r.description = truncate(cmp.Or(stringValue(e.op["summary"]), stringValue(e.op["description"])), maxDescription)
 	if r.origin == PlaceholderOrigin {
-		r.notes = append(r.notes, "the document has no absolute server URL; set adapter.url, or import with --base-url")
+		r.notes = append(r.notes, "the document does not specify an absolute server URL; set adapter.url, or import the "+
+			"document with --base-url")
 	}
 	if err := r.addSecurity(base.Hostname()); err != nil {
 		return nil, err

@@ -81,9 +81,9 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 		if err := r.addParameter(p); err != nil && (p["required"] == true || p["in"] == "path") {
 			return nil, fmt.Errorf("the parameter %.100q %w", stringValue(p["name"]), err)
 		} else if err != nil && len(r.notes) == maxNotes {
-			r.notes = append(r.notes, "additional optional parameters are omitted")
+			r.notes = append(r.notes, "other optional parameters were also omitted")
 		} else if err != nil && len(r.notes) < maxNotes {
-			r.notes = append(r.notes, fmt.Sprintf("the optional parameter %.100q is omitted, because it %v", stringValue(p["name"]), err))
+			r.notes = append(r.notes, fmt.Sprintf("the optional parameter %.100q was omitted because it %v", stringValue(p["name"]), err))
 		}
 	}
 	path, err := r.pathTemplate()
@@ -167,11 +167,11 @@ func (r *requestBuilder) addParameter(p object) error {
 	}
 	switch {
 	case name == "" || r.fields[name] != nil:
-		return errors.New("has no name, or has the same name as another parameter")
+		return errors.New("is unnamed or has the same name as another parameter")
 	case len(r.fields) >= maxExposed-1:
-		return errors.New("exceeds the number of fields that can be exposed")
+		return errors.New("would exceed the maximum number of exposed fields")
 	case p["content"] != nil:
-		return errors.New("has a media type instead of a schema")
+		return errors.New("is defined with \"content\" instead of \"schema\"")
 	}
 	schema := r.schemas.convert(p["schema"], 1)
 	types := stringsOf(schema["type"])
@@ -191,13 +191,13 @@ func (r *requestBuilder) addParameter(p object) error {
 	case p["in"] == "header" && isSimple && isRequired:
 		r.headers = append(r.headers, member{name, "${" + celSelector(name, false) + "}"})
 	case p["in"] == "header" && isSimple:
-		return errors.New("is a header, and an operation cannot send a header conditionally")
+		return errors.New("is a header, and operations do not support optional headers")
 	case p["in"] == "query" && isForm && isList && p["explode"] == false:
 		r.params = append(r.params, celMapEntry(name)+`.optMap(items, items.map(item, string(item)).join(","))`)
 	case p["in"] == "query" && (isDeepObject(p) || isForm && !(isList && r.indexed)):
 		r.params = append(r.params, celMapEntry(name))
 	default:
-		return errors.New("has a location or a style that is not supported")
+		return errors.New("uses an unsupported location (\"in\") or serialization style")
 	}
 	if description := stringValue(p["description"]); description != "" && r.schemas.limit.described > 0 {
 		schema["description"] = truncate(description, maxDescription/2)
@@ -211,7 +211,7 @@ func (r *requestBuilder) addParameter(p object) error {
 // pathTemplate returns the URL path with each path parameter replaced by a template expression.
 func (r *requestBuilder) pathTemplate() (string, error) {
 	if strings.ContainsAny(r.path, "?#") {
-		return "", errors.New("the path contains a query or a fragment")
+		return "", errors.New("the endpoint's path contains a query string or a fragment")
 	}
 	var out strings.Builder
 	last := 0
@@ -239,7 +239,7 @@ func (r *requestBuilder) selectMediaType() (encoding, mediaType string, media ob
 	}
 	if r.method == "GET" {
 		if body["required"] == true {
-			err = errors.New("the endpoint requires a body with GET, which the http adapter does not support")
+			err = errors.New("the endpoint requires a GET request with a body, which the http adapter does not support")
 		}
 		return "", "", nil, err
 	}
@@ -277,7 +277,7 @@ func (r *requestBuilder) addBody(media object) (string, error) {
 		body = "payload"
 	case isFlat && len(body) <= maxBodyExpression:
 	case r.fields[bodyField] != nil:
-		return "", fmt.Errorf("the request body needs the payload field %q, but a parameter already has that name", bodyField)
+		return "", fmt.Errorf("cannot use the payload field %q for the request body, because a parameter already has that name", bodyField)
 	default:
 		r.fields[bodyField], r.required = schema, append(r.required, bodyField)
 		return celSelector(bodyField, false), nil

@@ -373,7 +373,7 @@ var pointerUnescaper = strings.NewReplacer("~1", "/", "~0", "~")
 func resolve(root any, ref string) (any, error) {
 	pointer, err := url.PathUnescape(ref)
 	if err != nil || pointer != "#" && !strings.HasPrefix(pointer, "#/") {
-		return nil, fmt.Errorf("the reference %.100q does not point into the same document", ref)
+		return nil, fmt.Errorf("the reference %.100q does not point to a location within this document", ref)
 	}
 	v := root
 	for _, token := range strings.Split(pointer, "/")[1:] {

@@ -157,7 +157,7 @@ func (es *Entries) eachInFile(ctx context.Context, from uint64, step func(done, 
 		case err != nil:
 			return err
 		case first && from > 0 && stored.Seq > from:
-			return &eventlog.Distrust{Seq: from, Reason: fmt.Sprintf("missing: the file begins at entry %d", stored.Seq)}
+			return &eventlog.Distrust{Seq: from, Reason: fmt.Sprintf("the entry is missing, because the file begins at entry %d", stored.Seq)}
 		}
 		if stored.Seq >= from {
 			if err := use(stored); err != nil {

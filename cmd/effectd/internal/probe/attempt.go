@@ -61,13 +61,13 @@ func (a attempt) String() string {
 	case a.err != nil:
 		return "got no response: " + a.err.Error()
 	case a.ref() != "":
-		return "succeeded as " + a.ref()
+		return "succeeded with reference " + a.ref()
 	case a.succeeded():
 		return fmt.Sprintf("succeeded with status %d", a.response.Status)
 	}
 	text := fmt.Sprintf("got status %d (%s)", a.response.Status, a.verdict.Outcome)
 	if a.verdict.Outcome == "" {
-		text = fmt.Sprintf("got status %d (no rule matches)", a.response.Status)
+		text = fmt.Sprintf("got status %d (no outcome rule matches)", a.response.Status)
 	}
 	if a.excerpt != "" {
 		text += ": " + a.excerpt

@@ -17,7 +17,7 @@ import (
 // key and secrets are left unset.
 func NewInput(c *operation.Contract, raw events.Raw, references events.References) (in operation.Input, err error) {
 	if c.Kind != operation.KindHTTP {
-		return in, fmt.Errorf("operation %s has adapter kind %s; only kind http is supported", c.Name, c.Kind)
+		return in, fmt.Errorf("operation %s uses the %s adapter, but this command supports only the http adapter", c.Name, c.Kind)
 	}
 	payload, err := operation.ParsePayload(raw)
 	if err != nil {

@@ -13,13 +13,14 @@ const concurrentSends = 4
 func (p *prober) unreliableRefsReason() string {
 	first := p.first()
 	if first.ref() == "" {
-		return "the success rule has no provider_ref, so a duplicate action cannot be detected"
+		return "the success rule does not set provider_ref, so the probe cannot detect a duplicate action"
 	}
 	switch control := p.control(); control.ref() {
 	case "":
-		return fmt.Sprintf("as a control, the payload was sent with a different key, and that request %s", control)
+		return fmt.Sprintf("for comparison, the probe sent the same payload with a different idempotency key, and that request %s", control)
 	case first.ref():
-		return fmt.Sprintf("a request with a different key also returned the reference %s, so the reference does not identify an action", first.ref())
+		return fmt.Sprintf("a request with a different idempotency key also returned the reference %s, so the reference does "+
+			"not identify a single action", first.ref())
 	}
 	return ""
 }
@@ -42,15 +43,16 @@ func (p *prober) checkSameKey() (Verdict, string) {
 	resubmits := p.Contract.Reconcile != nil && p.Contract.Reconcile.ResubmitSameKey
 	switch {
 	case createdSecondEffect(first, second):
-		return DoesNotHold, fmt.Sprintf("the same request with the same key succeeded twice, as %s and %s", first.ref(), second.ref())
+		return DoesNotHold, fmt.Sprintf("the same request with the same idempotency key succeeded twice, with references %s and %s", first.ref(), second.ref())
 	case second.isRefused():
 		if v, matched := p.Contract.ClassifyResubmit(second.response, second.in); resubmits && matched && !isSuccess(v) {
 			return DoesNotHold, fmt.Sprintf("repeating a successful request returned status %d, which resubmit_same_key "+
-				"would record as %s by %s",
+				"would record as %s according to rule %s",
 				second.response.Status, v.Outcome, v.Rule)
 		}
 		if control := p.control(); !control.succeeded() {
-			return CannotBeTold, fmt.Sprintf("the repeated request was refused, but the same payload with a different key %s", control)
+			return CannotBeTold, fmt.Sprintf("the repeated request was refused, but a request with the same payload and a "+
+				"different idempotency key %s", control)
 		}
 		return Holds, fmt.Sprintf("the repeated request was refused with status %d, and a request with a different key succeeded", second.response.Status)
 	case !second.succeeded() || first.ref() != second.ref():
@@ -59,7 +61,8 @@ func (p *prober) checkSameKey() (Verdict, string) {
 	if doubt := p.unreliableRefsReason(); doubt != "" {
 		return CannotBeTold, doubt
 	}
-	return Holds, fmt.Sprintf("the repeated request returned the same reference, %s, and a different key returned a new reference", first.ref())
+	return Holds, fmt.Sprintf("the repeated request returned the same reference (%s), and a request with a different "+
+		"idempotency key returned a new one", first.ref())
 }
 
 func (p *prober) checkConcurrentKey() (Verdict, string) {
@@ -92,7 +95,7 @@ func (p *prober) checkConcurrentKey() (Verdict, string) {
 			return CannotBeTold, fmt.Sprintf("one of %d concurrent requests %s", concurrentSends, a)
 		}
 	}
-	return Holds, fmt.Sprintf("%d concurrent requests with the same key returned only the reference %s", concurrentSends, refs[0])
+	return Holds, fmt.Sprintf("%d concurrent requests with the same key produced only one reference, %s", concurrentSends, refs[0])
 }
 
 func (p *prober) checkKeyMismatch() (Verdict, string) {
@@ -109,26 +112,29 @@ func (p *prober) checkKeyMismatch() (Verdict, string) {
 	promisesRejection := p.Contract.Idempotency.MismatchRejected
 	switch {
 	case createdSecondEffect(first, second):
-		return DoesNotHold, fmt.Sprintf("a different payload with the same key as %s succeeded as %s", first.ref(), second.ref())
+		return DoesNotHold, fmt.Sprintf("the first request returned reference %s, and a request with the same key but a "+
+			"different payload returned a new reference, %s", first.ref(), second.ref())
 	case second.isRefused():
 		if control := p.send(WithNewKey(other)); !control.succeeded() {
-			return CannotBeTold, fmt.Sprintf("the other payload was refused, but with a new key it %s", control)
+			return CannotBeTold, fmt.Sprintf("a request with a different payload and the same key was refused, but when it "+
+				"was sent with a new key, it %s", control)
 		}
 		if !promisesRejection {
-			return DoesNotHold, fmt.Sprintf("a different payload with a reused key was refused with status %d; declare "+
-				"\"mismatch: rejected\"", second.response.Status)
+			return DoesNotHold, fmt.Sprintf("a request with the same key but a different payload was refused with status %d; declare "+
+				"\"mismatch: rejected\" in the operation file", second.response.Status)
 		}
-		return Holds, fmt.Sprintf("a different payload was refused with status %d with a reused key, and succeeded with a new key", second.response.Status)
+		return Holds, fmt.Sprintf("a request with a different payload was refused with status %d when it reused the key, and "+
+			"succeeded with a new key", second.response.Status)
 	case !second.succeeded():
-		return CannotBeTold, fmt.Sprintf("a different payload with a reused key %s", second)
+		return CannotBeTold, fmt.Sprintf("a request with the same key but a different payload %s", second)
 	case promisesRejection:
-		return DoesNotHold, fmt.Sprintf("a different payload with a reused key was not refused: it %s. If the service "+
-			"replays its first response without acting, declare \"mismatch: replayed\"", second)
+		return DoesNotHold, fmt.Sprintf("a request with the same key but a different payload was not refused: it %s. If the service "+
+			"replays its first response without acting again, declare \"mismatch: replayed\"", second)
 	case first.ref() != second.ref():
-		return CannotBeTold, fmt.Sprintf("a different payload with a reused key %s", second)
+		return CannotBeTold, fmt.Sprintf("a request with the same key but a different payload %s", second)
 	}
 	if doubt := p.unreliableRefsReason(); doubt != "" {
 		return CannotBeTold, doubt
 	}
-	return Holds, fmt.Sprintf("a different payload with a reused key returned the first reference, %s", first.ref())
+	return Holds, fmt.Sprintf("a request with the same key but a different payload returned the first request's reference, %s", first.ref())
 }

@@ -20,7 +20,8 @@ func (p *prober) checkStalePrecondition() (Verdict, string) {
 		in.Precondition = p.fakePrecondition()
 	}
 	if bytes.Equal(in.Precondition, p.Input.Precondition) || p.Contract.CheckPrecondition(in.Precondition) != nil {
-		return CannotBeTold, "no stale precondition could be derived; pass --precondition with a string or a number that the service compares"
+		return CannotBeTold, "cannot generate a stale precondition to test with; pass --precondition with a string or a " +
+			"number that the service checks"
 	}
 	stale := p.send(in)
 	switch {
@@ -29,15 +30,17 @@ func (p *prober) checkStalePrecondition() (Verdict, string) {
 	case !stale.isRefused():
 		return CannotBeTold, fmt.Sprintf("a request with a stale precondition %s", stale)
 	case hasCurrent && p.first().succeeded():
-		return Holds, fmt.Sprintf("a stale precondition was refused with status %d, and the current one succeeded", stale.response.Status)
+		return Holds, fmt.Sprintf("a request with a stale precondition was refused with status %d, and a request with the "+
+			"current precondition succeeded", stale.response.Status)
 	case hasCurrent:
-		return CannotBeTold, fmt.Sprintf("a stale precondition was refused, but with --precondition the request %s", p.first())
+		return CannotBeTold, fmt.Sprintf("a request with a stale precondition was refused, but the request with the value "+
+			"from --precondition %s", p.first())
 	case stale.response.Status == http.StatusPreconditionFailed:
 		// Status 412 proves that the precondition caused the refusal, so no control request is
 		// needed.
-		return Holds, "a stale precondition was refused with status 412"
+		return Holds, "a request with a stale precondition was refused with status 412"
 	}
-	return CannotBeTold, fmt.Sprintf("a stale precondition was refused with status %d, which may have another cause; pass "+
+	return CannotBeTold, fmt.Sprintf("a request with a stale precondition was refused with status %d, but possibly for another reason; pass "+
 		"the current precondition with --precondition",
 		stale.response.Status)
 }

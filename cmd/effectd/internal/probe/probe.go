@@ -114,7 +114,7 @@ func checks(c *operation.Contract) []check {
 		{"concurrent_key", key.Concurrent, (*prober).checkConcurrentKey},
 		{"key_mismatch", key.MismatchHarmless(), (*prober).checkKeyMismatch},
 		{"key_retention", key.Retention > 0, func(*prober) (Verdict, string) {
-			return CannotBeTold, fmt.Sprintf("the probe does not wait for the retention period of %s", key.Retention)
+			return CannotBeTold, fmt.Sprintf("not tested, because the probe does not wait for the key's retention period (%s) to pass", key.Retention)
 		}},
 	}
 }
@@ -158,7 +158,7 @@ func (o Options) validate() error {
 	first, firstErr := bodyAndURL(o.Input, like)
 	other, otherErr := bodyAndURL(*o.Other, like)
 	if firstErr == nil && otherErr == nil && first == other {
-		return errors.New("--other-payload produces the same URL and body as --payload, so it cannot test a mismatch")
+		return errors.New("--other-payload produces the same URL and body as --payload, so it cannot be used to test a payload mismatch")
 	}
 	return nil
 }

@@ -50,20 +50,23 @@ func (p *prober) queryFindsEffect() (Verdict, string) {
 		case err != nil || !f.Matched:
 			return inconclusive(f, err)
 		case v.NotFound && r.NotFoundIsConclusive && age >= r.SettlingWindow:
-			return DoesNotHold, fmt.Sprintf("the request %s, but after the settling window the query does not find it, which would be recorded as no_effect", first)
+			return DoesNotHold, fmt.Sprintf("the request %s, but the query did not find the effect after the settling "+
+				"window, so effectd would record it as no_effect", first)
 		case v.NotFound && age < p.Wait && wait.For(p.ctx, min(queryInterval, p.Wait-age)):
 			continue
 		case v.NotFound:
-			return CannotBeTold, fmt.Sprintf("the query did not find the effect within %s, which the operation file allows; "+
-				"increase --wait to wait longer", p.Wait)
+			return CannotBeTold, fmt.Sprintf("the query did not find the effect within %s, but the operation file allows for such a delay; "+
+				"use a longer --wait", p.Wait)
 		case v.ProviderRef != "" && first.ref() != "" && v.ProviderRef != first.ref():
-			return DoesNotHold, fmt.Sprintf("the request %s, but the query returns %s by %s", first, v.ProviderRef, v.Rule)
+			return DoesNotHold, fmt.Sprintf("the request %s, but the query returned reference %s (rule %s)", first, v.ProviderRef, v.Rule)
 		case !isSuccess(v) && first.verdict.Means == events.MeansAccepted && v.Outcome != events.OutcomeNoEffect:
-			return CannotBeTold, fmt.Sprintf("the request was accepted, and the query concludes %s; try a payload whose job succeeds", v.Outcome)
+			return CannotBeTold, fmt.Sprintf("the request was accepted, but the query reported the outcome %s; try a payload "+
+				"for which the job succeeds", v.Outcome)
 		case !isSuccess(v):
-			return DoesNotHold, fmt.Sprintf("the request %s, but the query concludes %s by %s", first, v.Outcome, v.Rule)
+			return DoesNotHold, fmt.Sprintf("the request %s, but the query reported the outcome %s (rule %s)", first, v.Outcome, v.Rule)
 		case byRef:
-			return Holds, fmt.Sprintf("%s found the effect by its provider_ref, which is not known after a lost response", v.Rule)
+			return Holds, fmt.Sprintf("%s found the effect by its provider_ref, but that reference is not available if the "+
+				"response is lost", v.Rule)
 		}
 		return Holds, fmt.Sprintf("%s found the effect", v.Rule)
 	}
@@ -76,7 +79,7 @@ func (p *prober) queryIgnoresOthers() (Verdict, string) {
 	f, byRef, err := p.query(WithNewKey(p.Input), alterString(first.ref()))
 	switch {
 	case err == nil && f.Matched && !isAbsent(f):
-		return DoesNotHold, fmt.Sprintf("for an effect that was never sent, the query concludes %s by %s", f.Verdict.Outcome, f.Verdict.Rule)
+		return DoesNotHold, fmt.Sprintf("the query reported the outcome %s (rule %s) for an effect that was never sent", f.Verdict.Outcome, f.Verdict.Rule)
 	case !first.succeeded():
 		return p.firstAttemptFailure()
 	case !p.found:
@@ -84,7 +87,7 @@ func (p *prober) queryIgnoresOthers() (Verdict, string) {
 	case err == nil && isAbsent(f):
 		return Holds, fmt.Sprintf("%s reports \"not found\" for an effect that was never sent", f.Verdict.Rule)
 	case err == nil && byRef && f.Response.Status == 404:
-		return Holds, "a reference that was never issued gets status 404, and no rule matches"
+		return Holds, "a query for a reference that was never issued got status 404, and no rule matched the response"
 	}
 	return inconclusive(f, err)
 }

@@ -95,7 +95,8 @@ func (ar *auditRun) storeError(a *audit.Audit) error {
 // HintScratchSpace adds a next-step hint to a scratch store error. It returns nil if err is nil.
 func HintScratchSpace(err error) error {
 	if err != nil {
-		return clierr.Hint(err, "set TMPDIR to a directory with more free space; verification never needs more than the size of the log")
+		return clierr.Hint(err, "set TMPDIR to a directory with more free space; verification needs at most as much space as "+
+			"the log itself")
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func Keys(key string, t connect.Target) ([]checkpoint.Verifier, error) {
 			return keys, nil
 		}
 	}
-	return nil, clierr.Usage("the ledger's public key is required: --key KEY", next)
+	return nil, clierr.Usage("the ledger's public key is required; pass it with --key KEY", next)
 }
 
 // IsPassport reports whether a file starts with the prefix of a passport or receipt. It returns
@@ -157,7 +157,7 @@ func LatestHead(ctx context.Context, t connect.Target, anchorDir string) (signed
 		signed.Head, err = anchor.LoadHead(vfs.Default, cmp.Or(anchorDir, h.AnchorDir()))
 	}
 	if err == nil && signed.Head == "" {
-		err = errors.New("no signed head exists in this directory")
+		err = errors.New("this directory does not contain a signed head")
 	}
 	return signed, err
 }
