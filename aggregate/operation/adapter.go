@@ -96,12 +96,14 @@ func (c *compiler) adapter(out *Contract, s section, l *language) {
 			names = append(names, out.Precondition.Header)
 		}
 		if i := slices.IndexFunc(names, out.send.transport.Auth.setsHeader); i >= 0 {
-			c.errorf(n.get("auth"), "sets the header %s, which is already used for the idempotency key or the precondition", names[i])
+			c.errorf(n.get("auth"), "cannot set the header %s, because that header is already used for the idempotency key "+
+				"or the precondition", names[i])
 		}
 	}
 	for _, key := range []string{"outcomes", "audit", "cleanup"} {
 		if n := s.get(key); out.Kind == KindFile && n != nil {
-			c.errorf(n, "not allowed for the file adapter, which determines the outcome from the write itself")
+			c.errorf(n, "this setting is not allowed for the file adapter, because the outcome depends only on the result of "+
+				"writing the file")
 		}
 	}
 }
@@ -120,7 +122,7 @@ func (c *compiler) exec(n *node) *Exec {
 			c.errorf(item, "must be a string, got %s", item.shape)
 		}
 		if strings.Contains(item.text, "${") {
-			c.errorf(item, "arguments are literal and cannot contain ${…}; the program reads the payload from stdin")
+			c.errorf(item, "arguments are passed literally and cannot contain ${…}; the program receives the payload on standard input")
 		}
 		out.Argv = append(out.Argv, item.text)
 	}
@@ -142,7 +144,7 @@ func (c *compiler) checkEnvNames(secrets *node) {
 	}
 	for _, name := range secrets.items {
 		if name.text == "PATH" || name.text == "LANG" || strings.HasPrefix(name.text, "EFFECTD_") {
-			c.errorf(name, "PATH, LANG and EFFECTD_… are reserved in a program's environment; rename the secret")
+			c.errorf(name, "PATH, LANG and names that start with EFFECTD_ are reserved environment variables; rename the secret")
 		}
 	}
 }
@@ -203,7 +205,8 @@ func (c *compiler) fileWrite(n *node, l *language, exposes []string) *fileWrite 
 	s := c.section(n, "kind", "root", "path", "content", "mode")
 	out := &fileWrite{root: c.str(s.need("root")), mode: defaultMode}
 	if root := s.get("root"); out.root != "" && (!path.IsAbs(out.root) || path.Clean(out.root) != out.root || out.root == "/") {
-		c.errorf(root, "must be a clean absolute path to a directory")
+		c.errorf(root, "must be a clean absolute path to a directory other than \"/\", with no trailing slash and no empty, "+
+			"\".\" or \"..\" segments")
 	}
 	if n := s.need("path"); n != nil {
 		out.path = c.target(n, l, targetVars, exposes, segmentEscape)
@@ -215,7 +218,7 @@ func (c *compiler) fileWrite(n *node, l *language, exposes []string) *fileWrite 
 	if n := s.get("mode"); n != nil {
 		mode, err := strconv.ParseUint(n.text, 8, 32)
 		if err != nil || mode > 0o777 || !slices.Contains([]nodeKind{text, integer}, n.shape) {
-			c.errorf(n, "must be octal permission bits such as 0644")
+			c.errorf(n, "must be a file mode in octal, such as 0644")
 		}
 		out.mode = uint32(mode)
 	}

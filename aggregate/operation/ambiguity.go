@@ -24,8 +24,8 @@ func Ambiguity(t *token.Token) string {
 			return t.Value + " is ambiguous in YAML: write it without leading zeros or separators, or quote it if it is a string"
 		}
 		if thousandsPattern.MatchString(t.Value) {
-			return t.Value + " is ambiguous in YAML: write " + strings.ReplaceAll(t.Value, ".", "") + " or " +
-				strings.TrimSuffix(strings.TrimRight(t.Value, "0"), ".")
+			return t.Value + " is ambiguous in YAML: write either " + strings.ReplaceAll(t.Value, ".", "") + " or " +
+				strings.TrimSuffix(strings.TrimRight(t.Value, "0"), ".") + ", depending on which number you mean"
 		}
 	case token.StringType:
 		if countInnerTabs(t.Origin) > strings.Count(t.Value, "\t") {

@@ -75,7 +75,7 @@ func arithmeticOperators(exact bool) cel.EnvOption {
 		}
 		declared, err := decls.NewFunction(f.Name(), append(opts, decls.SingletonBinaryBinding(calculate, op.trait))...)
 		if err != nil {
-			panic("operation: arithmetic of CEL: " + err.Error()) // programming error
+			panic("operation: cannot declare a CEL arithmetic operator: " + err.Error()) // programming error
 		}
 		out = append(out, declared)
 	}

@@ -146,7 +146,7 @@ func (c *compiler) oauth(out *Auth, n *node, l *language) {
 		out.ClientAuth = cmp.Or(c.oneOf(s.get("client_auth"), ClientAuthBasic, ClientAuthBody), ClientAuthBasic)
 		for _, f := range c.mapFields(s.get("params"), maxNames) {
 			if slices.Contains(reservedOAuthParams, f.name) {
-				c.errorf(f.value, "this parameter is reserved, because effectd sets it")
+				c.errorf(f.value, "this OAuth parameter is reserved, because effectd sets it automatically")
 			}
 			out.Params = append(out.Params, [2]string{f.name, c.literal(f.value)})
 		}
@@ -160,7 +160,7 @@ func (c *compiler) oauth(out *Auth, n *node, l *language) {
 	if out.Grant == GrantJWTBearer {
 		out.Audience = cmp.Or(out.Audience, out.TokenURL)
 	}
-	out.Scopes = c.names(n.get("scopes"), maxNames, oauthScope.MatchString, "one scope, without spaces or quotes")
+	out.Scopes = c.names(n.get("scopes"), maxNames, oauthScope.MatchString, "a single OAuth scope, without spaces or quotes")
 	out.Header = c.headerName(n.get("header"), &headerNames{})
 	if strings.EqualFold(out.Header, "Authorization") {
 		out.Header = ""
@@ -178,7 +178,7 @@ func (c *compiler) identity(n *node, l *language) Identity {
 		return Identity{Secret: value}
 	}
 	if upperCaseName.MatchString(value) && strings.Contains(value, "_") {
-		c.warn(n, "looks like the name of a secret, but is sent literally", "if it is a secret, add its name to the \"secrets\" list")
+		c.warn(n, "this value looks like the name of a secret, but it will be sent literally", "if it is a secret, add its name to the \"secrets\" list")
 	}
 	return Identity{Literal: value}
 }
@@ -187,7 +187,7 @@ func (c *compiler) identity(n *node, l *language) Identity {
 func (c *compiler) literal(n *node) string {
 	value := c.str(n)
 	if strings.Contains(value, "${") {
-		c.errorf(n, "this value is literal and cannot contain ${…}")
+		c.errorf(n, "this value is used literally and cannot contain a ${…} expression")
 		return ""
 	}
 	return value

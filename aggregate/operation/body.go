@@ -48,7 +48,7 @@ func (c *compiler) body(r *request, s section, l *language, vars varSet, sendsPa
 		lists := s.get("form_lists")
 		r.repeatLists = c.oneOf(lists, "indexed", "repeat") == "repeat"
 		if lists != nil && r.encoding != encodingForm && s.get("params") == nil {
-			c.errorf(lists, "requires \"encoding: form\"")
+			c.errorf(lists, "this setting requires \"encoding: form\"")
 		}
 	}
 	switch {
@@ -103,7 +103,7 @@ func (r *request) renderBody(v *scope) ([]byte, error) {
 	case encodingRaw:
 		out, ok := bytesOf(value)
 		if !ok {
-			return nil, errors.New("raw encoding requires a string or bytes")
+			return nil, errors.New("raw encoding requires the body to evaluate to a string or bytes")
 		}
 		return limitBody(out, nil)
 	case encodingForm:
@@ -117,7 +117,7 @@ func (r *request) renderBody(v *scope) ([]byte, error) {
 	}
 }
 
-var errBodyTooLong = fmt.Errorf("longer than %d bytes", maxBodyBytes)
+var errBodyTooLong = fmt.Errorf("the request body is longer than %d bytes", maxBodyBytes)
 
 func limitBody(body []byte, err error) ([]byte, error) {
 	if err == nil && len(body) > maxBodyBytes {

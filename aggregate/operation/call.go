@@ -8,7 +8,7 @@ import (
 
 var (
 	// ErrUnsupported is returned when the contract does not declare the requested feature.
-	ErrUnsupported = errors.New("not declared by the contract")
+	ErrUnsupported = errors.New("the contract does not declare this feature")
 	// ErrPrecondition is returned when the contract accepts no precondition, or when the
 	// precondition has the wrong form.
 	ErrPrecondition = errors.New("precondition not supported")
@@ -38,7 +38,7 @@ type Call struct {
 // HTTPSend builds the request that performs an effect of kind http.
 func (c *Contract) HTTPSend(in Input) (Call, error) {
 	if c.send == nil {
-		return Call{}, fmt.Errorf("kind %s does not send HTTP requests: %w", c.Kind, ErrUnsupported)
+		return Call{}, fmt.Errorf("the %s adapter does not send HTTP requests: %w", c.Kind, ErrUnsupported)
 	}
 	call, err := c.send.build(c.scope(in))
 	if err != nil {
@@ -59,8 +59,8 @@ func (c *Contract) HTTPSend(in Input) (Call, error) {
 
 // ErrNameless is returned when a query identifies the effect only by provider_ref and no response
 // has provided that reference.
-var ErrNameless = errors.New("the query identifies the effect only by provider_ref, which is unknown because no response " +
-	"provided it; change the query to use idempotency_key")
+var ErrNameless = errors.New("the query identifies the effect only by provider_ref, but the service has not returned one for this effect; " +
+	"change the query to use idempotency_key")
 
 // HTTPQuery builds the query that reconciles an unknown effect.
 func (c *Contract) HTTPQuery(in Input) (Call, error) {

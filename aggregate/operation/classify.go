@@ -106,8 +106,8 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 	for i := range rules {
 		verdict, ok := rules[i].read(v, scrubber)
 		if ok && verdict.claimsAbsence() && v.response.aborted != "" {
-			return Verdict{Incomplete: v.response.aborted + ".when exceeds the limits of an expression on this response, " +
-				"so the response may contain the effect"}, false
+			return Verdict{Incomplete: v.response.aborted + ".when exceeded the expression evaluation limits on this response, " +
+				"so the response does not prove that the effect is absent"}, false
 		}
 		if ok && verdict.NotFound && (nameless != "" || v.response.garbled) {
 			break // the service may still have a record of the effect (O9)
@@ -133,7 +133,7 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 	if err != nil && v.response.isSuccess() && r.when.reads("response", "xml") {
 		// In XML, a single child and repeated children parse to different types, so the rule may
 		// have missed the effect (O9).
-		return Verdict{Nameless: r.name, Lacks: "when cannot be evaluated on the XML of the response"}, false
+		return Verdict{Nameless: r.name, Lacks: "when cannot be evaluated on the XML response"}, false
 	}
 	if err != nil || match != types.True {
 		return Verdict{}, false
@@ -147,7 +147,7 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 			out.ProviderRef, err = toProviderRef(ref, scrub)
 		}
 		if err != nil {
-			return Verdict{Nameless: r.name, Lacks: "provider_ref is not a valid reference"}, false
+			return Verdict{Nameless: r.name, Lacks: "provider_ref does not evaluate to a valid provider reference"}, false
 		}
 		named.ProviderRef = out.ProviderRef
 	}
@@ -169,7 +169,7 @@ func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool
 		named.cost(term.unit, amount)
 	}
 	if out.Named = named.raw(); out.Named == nil && len(r.audit)+len(r.cleanup) > 0 {
-		return Verdict{Nameless: r.name, Lacks: "audit is too long to record"}, false
+		return Verdict{Nameless: r.name, Lacks: "audit produces values that are too long to record in the log"}, false
 	}
 	if r.result != nil {
 		out.Result, out.ResultError = r.readResult(v, scrubber)
@@ -184,7 +184,7 @@ func (r *rule) readResult(v *scope, scrubber func(limit int) *Scrubber) (result 
 	}
 	native, err := toNative(value)
 	if err != nil {
-		return nil, r.name + ".result is not JSON, or has a number beyond ±(2^53−1)"
+		return nil, r.name + ".result is not a JSON value, or contains a number outside the range ±(2^53−1)"
 	}
 	if native == nil {
 		return nil, ""

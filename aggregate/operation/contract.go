@@ -388,7 +388,7 @@ func (c *Contract) Resource(p Payload) (string, error) {
 		return "", fmt.Errorf("resource: %w", err)
 	}
 	if len(out) > maxResourceLen {
-		return "", fmt.Errorf("resource: longer than %d bytes", maxResourceLen)
+		return "", fmt.Errorf("resource: the value is longer than %d bytes", maxResourceLen)
 	}
 	return out, nil
 }

@@ -11,7 +11,7 @@ import (
 
 // ErrUnbounded is returned when the cost bound of a payload is negative, fractional, infinite or
 // not computable.
-var ErrUnbounded = errors.New("cost is not bounded")
+var ErrUnbounded = errors.New("the maximum cost cannot be determined")
 
 // A costTerm is the cost expression for one unit.
 type costTerm struct {
@@ -32,7 +32,8 @@ func (c *compiler) costTerms(n *node, l *language, s varSet) []costTerm {
 		case events.Unit(f.name) == EffectsUnit:
 			c.errorf(f.value, "the unit \"effects\" is reserved, because the ledger counts it automatically")
 		case !events.ValidToken(f.name):
-			c.errorAt(f.line, f.column, f.value.key, "must be 1 to 64 characters from a-z 0-9 - _")
+			c.errorAt(f.line, f.column, f.value.key, "a unit name must be 1 to 64 characters long and contain only a-z, 0-9, "+
+				"\"-\" and \"_\"")
 		}
 		if p := c.expression(f.value, l, s, amountKinds...); p != nil {
 			out = append(out, costTerm{unit: events.Unit(f.name), program: p, source: f.value.text})
@@ -71,7 +72,7 @@ func (c *Contract) Bound(p Payload) (events.Amounts, error) {
 		}
 		amount, ok := toAmount(value)
 		if !ok {
-			return nil, fmt.Errorf("cost.%s: %w: not an integer from 0 to 2^53-1", term.unit, ErrUnbounded)
+			return nil, fmt.Errorf("cost.%s: %w: the result is not an integer from 0 to 2^53-1", term.unit, ErrUnbounded)
 		}
 		out[term.unit] = amount
 	}

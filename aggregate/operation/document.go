@@ -95,15 +95,15 @@ func (n *node) json() any {
 func (c *compiler) parse(source []byte) *node {
 	switch {
 	case len(source) > maxSourceSize:
-		c.errorAt(1, 1, "", "longer than %d bytes", maxSourceSize)
+		c.errorAt(1, 1, "", "the file is longer than %d bytes", maxSourceSize)
 		return nil
 	case !utf8.Valid(source), strings.ContainsRune(string(source), 0):
-		c.errorAt(1, 1, "", "not valid UTF-8 text")
+		c.errorAt(1, 1, "", "the file is not valid UTF-8 text")
 		return nil
 	}
 	tokens := lexer.Tokenize(string(source))
 	if line, column, deeper := findExcessNesting(tokens, maxDepth+1); deeper {
-		c.errorAt(line, column, "", "nested more than %d levels deep", maxDepth)
+		c.errorAt(line, column, "", "the document is nested more than %d levels deep", maxDepth)
 		return nil
 	}
 	if line, by := findFalseCommentBreak(tokens); by != "" && c.proposed {
@@ -160,7 +160,7 @@ func (c *compiler) document(file *ast.File) *node {
 		}
 		if root != nil {
 			line, column := positionOf(doc.Body)
-			c.errorAt(line, column, "", "found a second document; a file can contain only one contract")
+			c.errorAt(line, column, "", "found a second YAML document, but a file can contain only one contract")
 			return nil
 		}
 		root = c.node(doc.Body, "", 0)
@@ -197,7 +197,7 @@ func (c *compiler) node(n ast.Node, key string, depth int) *node {
 	line, column := positionOf(n)
 	out := &node{line: line, column: column, key: key}
 	if depth > maxDepth {
-		c.markInvalid(out, fmt.Sprintf("nested more than %d levels deep", maxDepth))
+		c.markInvalid(out, fmt.Sprintf("the document is nested more than %d levels deep", maxDepth))
 		return out
 	}
 	switch n := n.(type) {
@@ -270,7 +270,7 @@ func (c *compiler) scalar(out *node, n ast.Node) {
 	case *ast.StringNode:
 		out.shape, out.text, out.value = text, n.Value, n.Value
 		if c.proposed && n.Token.Type == token.StringType && hasSmartQuotes(n.Value) {
-			c.errorf(out, "typographic quotes would become part of the value: %s", events.Lookalike(n.Value))
+			c.errorf(out, "the value is enclosed in typographic quotes, which YAML treats as part of the value: %s", events.Lookalike(n.Value))
 		}
 	case *ast.LiteralNode:
 		out.shape, out.text, out.value = text, n.Value.Value, n.Value.Value
@@ -289,7 +289,7 @@ func (c *compiler) scalar(out *node, n ast.Node) {
 			c.markInvalid(out, "number beyond ±(2^53−1)")
 		}
 	default:
-		c.markInvalid(out, "anchors, aliases, tags and special numbers are not supported in contracts")
+		c.markInvalid(out, "YAML anchors, aliases, tags and special numbers such as .inf are not supported in contracts")
 	}
 }
 

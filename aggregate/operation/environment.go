@@ -119,7 +119,7 @@ func withSecrets(e *cel.Env, names []string) *cel.Env {
 
 func mustEnv(e *cel.Env, err error) *cel.Env {
 	if err != nil {
-		panic(fmt.Sprintf("operation: CEL environment: %v", err)) // programming error
+		panic(fmt.Sprintf("operation: cannot create the CEL environment: %v", err)) // programming error
 	}
 	return e
 }

@@ -17,7 +17,7 @@ func escapeQuery(s string) (string, error) { return url.QueryEscape(s), nil }
 func escapeLine(s string) (string, error) {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' && c != '\t' || c == 0x7f {
-			return "", errors.New("a control character, which is not allowed in a header")
+			return "", errors.New("contains a control character, which is not allowed in a header")
 		}
 	}
 	return s, nil
@@ -27,7 +27,7 @@ func escapeLine(s string) (string, error) {
 // reader: the separator, the percent sign, control characters and invisible formatting characters.
 func escapeSegment(s string) (string, error) {
 	if !utf8.ValidString(s) {
-		return "", errors.New("not valid UTF-8")
+		return "", errors.New("the value is not valid UTF-8")
 	}
 	clean := true
 	for _, r := range s {

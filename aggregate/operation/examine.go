@@ -138,9 +138,9 @@ func (s sample) describe() string {
 // hint suggests how to fix an expression that fails for the sample.
 func (s sample) hint() string {
 	if absent, ok := strings.CutPrefix(s.variation, "without "); ok {
-		return "check has(payload." + absent + ") first, or add the field to \"required\""
+		return "check has(payload." + absent + ") before reading the field, or add the field to \"required\" in the input schema"
 	}
-	return "handle every payload that the input schema allows, or make the schema stricter"
+	return "make the expression handle every payload that the input schema allows, or make the schema stricter"
 }
 
 // checkTarget evaluates the resource, the business key and the cost bound.
@@ -158,8 +158,8 @@ func (x *examiner) checkTarget(s sample) {
 		if err != nil {
 			x.reportDoubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
 		} else if _, ok := toAmount(value); !ok {
-			x.reportDoubt(key, "not an integer from 0 to 2^53−1 "+s.describe(), "round it up, as in int(payload.amount * 100 + "+
-				"0.999), or make the input schema stricter", false)
+			x.reportDoubt(key, "the cost is not an integer from 0 to 2^53−1 "+s.describe(), "round the cost up, as in int(payload.amount "+
+				"* 100 + 0.999), or make the input schema stricter", false)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func (x *examiner) reportRenderError(key string, err error, s sample) {
 	if i := strings.LastIndex(message, ": "); i >= 0 {
 		message = message[i+2:]
 	}
-	x.reportDoubt(key, "refused "+s.describe()+": "+message, "add a constraint such as \"minLength: 1\" to the input schema, so "+
+	x.reportDoubt(key, "the value is refused "+s.describe()+": "+message, "add a constraint such as \"minLength: 1\" to the input schema, so "+
 		"that callers get the error earlier", true)
 }
 
@@ -242,14 +242,15 @@ func (x *examiner) checkRequests(s sample) {
 		without.Precondition = nil
 		for key := range x.buildErrors(without) {
 			if len(failed) == 0 {
-				x.reportDoubt(key, "cannot be evaluated for a request without a precondition, so such a request settles as no_effect", "set precondition.required: true", true)
+				x.reportDoubt(key, "cannot be evaluated for a request without a precondition, so the outcome of such a "+
+					"request is always no_effect", "set \"precondition.required\" to true", true)
 			}
 		}
 	}
 	in.ProviderRef = ""
 	if _, err := x.HTTPQuery(in); errors.Is(err, ErrNameless) && x.Reconcile.AutoFor == 0 {
-		x.reportDoubt("reconcile.query", "identifies the effect only by provider_ref, which is not known if the response is lost, "+
-			"so such an effect stays unknown", "query by idempotency_key", true)
+		x.reportDoubt("reconcile.query", "the query identifies the effect only by provider_ref, which comes from the service's response; "+
+			"if that response is lost, the effect stays unknown", "change the query to use idempotency_key", true)
 	}
 }
 
@@ -337,7 +338,8 @@ func (x *examiner) checkExpression(key string, p *program, responses []Response,
 		}
 	}
 	if whole != nil && fraction != nil && fails(samples[0], *whole) != fails(samples[0], *fraction) {
-		x.reportDoubt(key, "cannot be evaluated for both an integer (20) and a fraction (20.5) in the response", "wrap the number in double(…)", false)
+		x.reportDoubt(key, "cannot be evaluated for both kinds of number that the response may contain, integers (20) and "+
+			"decimals (20.5)", "wrap the number in double(…)", false)
 	}
 }
 

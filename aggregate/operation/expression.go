@@ -168,7 +168,7 @@ func (l *language) checkSecrets(names []string, s varSet) error {
 	for _, name := range names {
 		switch {
 		case s&varSecrets == 0:
-			return fmt.Errorf("secrets can only be used in headers and body")
+			return fmt.Errorf("secrets can only be used in a request's headers and body")
 		case name == "":
 			return fmt.Errorf("a secret must be referenced as secret.NAME")
 		case !slices.Contains(l.secrets, name):
@@ -200,7 +200,7 @@ func (p *program) eval(v *scope) (ref.Val, error) {
 		return nil, err
 	}
 	if out == nil || types.IsUnknownOrError(out) {
-		return nil, fmt.Errorf("the expression has no value")
+		return nil, fmt.Errorf("the expression did not produce a value")
 	}
 	if p.convert {
 		out = plainValue(out, p.convertDeep)

@@ -21,7 +21,7 @@ type Write struct {
 // [ErrUnsendable].
 func (c *Contract) FileWrite(in Input) (Write, error) {
 	if c.file == nil {
-		return Write{}, fmt.Errorf("kind %s does not write files: %w", c.Kind, ErrUnsupported)
+		return Write{}, fmt.Errorf("the %s adapter does not write files: %w", c.Kind, ErrUnsupported)
 	}
 	v := c.scope(in)
 	out := Write{Root: c.file.root, Mode: c.file.mode}
@@ -30,7 +30,7 @@ func (c *Contract) FileWrite(in Input) (Write, error) {
 		return Write{}, fmt.Errorf("adapter.path: %w: %w", ErrUnsendable, err)
 	}
 	if !isLocalPath(out.Path) {
-		return Write{}, fmt.Errorf("adapter.path: %w: the path is outside the root", ErrUnsendable)
+		return Write{}, fmt.Errorf("adapter.path: %w: the path is outside the root directory", ErrUnsendable)
 	}
 	if out.Content, err = c.file.render(v); err != nil {
 		return Write{}, fmt.Errorf("adapter.content: %w: %w", ErrUnsendable, err)
@@ -65,7 +65,7 @@ func (f *fileWrite) render(v *scope) ([]byte, error) {
 		}
 	}
 	if len(out) > maxBodyBytes {
-		return nil, fmt.Errorf("longer than %d bytes", maxBodyBytes)
+		return nil, fmt.Errorf("the file content is longer than %d bytes", maxBodyBytes)
 	}
 	return out, nil
 }

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	errFormNotMap   = errors.New("form encoding requires a map")
+	errFormNotMap   = errors.New("form encoding requires the expression to evaluate to a map")
 	errNestedList   = errors.New("a form cannot contain a nested list (a list directly inside a list)")
 	errRepeatedMap  = errors.New("a form with \"form_lists: repeat\" cannot contain a map inside a list")
 	errFormBrackets = errors.New("a nested form field has an empty name, or a name that contains a bracket")

@@ -71,7 +71,7 @@ func (c *compiler) keyForm(n *node) *keyForm {
 	around := out.before + out.after
 	if err != nil || out.form == nil || len(around) > maxKeyAffixLen || strings.ContainsFunc(around, func(r rune) bool { return r < ' ' || r > '~' }) {
 		names := slices.Sorted(maps.Keys(forms))
-		c.errorf(n, "must be one of ${%s}, optionally surrounded by at most %d ASCII characters", strings.Join(names, "}, ${"), maxKeyAffixLen)
+		c.errorf(n, "must be one of ${%s}, with an optional prefix and suffix of at most %d ASCII characters in total", strings.Join(names, "}, ${"), maxKeyAffixLen)
 		return nil
 	}
 	return out

@@ -53,10 +53,10 @@ func (c *compiler) checkIneffectiveKeywords(schema *node) {
 			fault("%q is not supported; expected one of %s", f.value.text, strings.Join(can, ", "))
 		}
 		if of, some := keywordTypes[f.name]; some && len(types) > 0 && !slices.ContainsFunc(of, func(t string) bool { return slices.Contains(types, t) }) {
-			fault("has no effect on type %s; it applies only to %s", strings.Join(types, " or "), strings.Join(of, " or "))
+			fault("this keyword has no effect on values of type %s; it applies only to type %s", strings.Join(types, " or "), strings.Join(of, " or "))
 		}
 		if needs, some := companionKeywords[f.name]; some && !slices.ContainsFunc(needs, func(name string) bool { return schema.get(name) != nil }) {
-			fault("has no effect without %s", strings.Join(needs, " or "))
+			fault("this keyword has no effect without %s", strings.Join(needs, " or "))
 		}
 	}
 }

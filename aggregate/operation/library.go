@@ -76,7 +76,7 @@ func xmlChildren(element, name ref.Val) ref.Val {
 			children = append(children, child)
 		}
 	default:
-		return types.NewErr("not an XML element")
+		return types.NewErr("the value is not an XML element")
 	}
 	return types.NewRefValList(orderedMapAdapter{}, children)
 }

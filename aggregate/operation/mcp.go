@@ -50,7 +50,7 @@ func (c *compiler) mcp(n *node, top section, l *language) *MCP {
 	out := &MCP{}
 	switch command, url := n.get("command"), n.get("url"); {
 	case (command == nil) == (url == nil):
-		c.errorf(n, `must have either "command" (for a server that effectd starts) or "url"`)
+		c.errorf(n, `must set exactly one of "command" (for a server that effectd starts) and "url"`)
 	case url != nil:
 		s := c.section(n, slices.Concat(keys, transportKeys, []string{"url", "headers", "keep_alive"})...)
 		out.endpoint = &request{method: "POST"}
@@ -91,7 +91,8 @@ func (c *compiler) stdioServer(out *MCP, s, top section, l *language) {
 		case strings.Contains(n.text, "\x00"):
 			c.errorf(n, "contains a NUL character")
 		case strings.Contains(n.text, "${secret.") || strings.Contains(n.text, "${payload"):
-			c.errorf(n, "this value is literal; pass secrets with secrets_in: env, and the payload as the tool's arguments")
+			c.errorf(n, "this value is used literally; to pass secrets, set \"secrets_in: env\", and to pass the payload, "+
+				"use the tool's arguments")
 		}
 		return n.text
 	}
@@ -116,7 +117,8 @@ func (c *compiler) stdioServer(out *MCP, s, top section, l *language) {
 		out.Env = append(out.Env, f.name+"="+literal(f.value))
 	}
 	if n := top.get("reconcile").get("not_found_is_conclusive"); n != nil && n.value == true {
-		c.errorf(n, "not allowed with adapter.command, because the server keeps running and may read a call after its deadline")
+		c.errorf(n, "this setting is not allowed with adapter.command, because the MCP server keeps running and may process "+
+			"a tool call after the call's deadline")
 	}
 }
 
@@ -140,7 +142,7 @@ func (m *MCP) secrets(declared []string) (names []string) {
 func (c *Contract) ToolCall(in Input) (ToolCall, error) {
 	m := c.MCP
 	if m == nil {
-		return ToolCall{}, fmt.Errorf("kind %s does not call MCP tools: %w", c.Kind, ErrUnsupported)
+		return ToolCall{}, fmt.Errorf("the %s adapter does not call MCP tools: %w", c.Kind, ErrUnsupported)
 	}
 	v := c.scope(in)
 	var out ToolCall

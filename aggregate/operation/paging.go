@@ -62,7 +62,8 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 			}
 			return f, nil
 		case f.Pages == MaxPages:
-			return f.inconclusive(fmt.Sprintf("the effect is not on the first %d pages, and more remain; narrow the query, for example with sent_at", MaxPages)), nil
+			return f.inconclusive(fmt.Sprintf("the effect was not found in the first %d pages of results, and more pages "+
+				"remain; narrow the query, for example by filtering on sent_at", MaxPages)), nil
 		}
 		call.URL = next
 	}
@@ -70,7 +71,7 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 
 // describeUncertainPage returns a message explaining that the page in f may contain the effect.
 func (f Finding) describeUncertainPage() string {
-	doubt := fmt.Sprintf("page %d (status %d) does not show that the effect is absent", f.Pages, f.Response.Status)
+	doubt := fmt.Sprintf("page %d of the query results (status %d) does not prove that the effect is absent", f.Pages, f.Response.Status)
 	if f.Verdict.Nameless != "" || f.Verdict.Incomplete != "" {
 		doubt += ": " + f.Verdict.NoMatch()
 	}
@@ -150,7 +151,7 @@ func (v Verdict) claimsAbsence() bool {
 	return v.NotFound || v.Outcome == events.OutcomeNoEffect && v.ProviderRef == ""
 }
 
-var errPagesRemain = errors.New("the effect is not on this page, and more pages remain")
+var errPagesRemain = errors.New("the effect is not on this page of the results, and more pages remain")
 
 // nextPage returns the URL of the next page, or "" if the current page is the last. After an error,
 // more pages may remain. Errors never quote the response.
@@ -158,7 +159,7 @@ func (c *Contract) nextPage(current string, v *scope) (string, error) {
 	q := c.Reconcile.query
 	if q.next == nil {
 		if _, more := parseLinks(v.response.Headers["link"])["next"]; more {
-			return "", fmt.Errorf(`%w (Link: rel="next"); set reconcile.query.next in a new version of the operation`, errPagesRemain)
+			return "", fmt.Errorf(`%w (the response has a Link header with rel="next"); set reconcile.query.next in a new version of the operation`, errPagesRemain)
 		}
 		return "", nil
 	}
@@ -181,7 +182,7 @@ func (c *Contract) nextPage(current string, v *scope) (string, error) {
 	}
 	next = base.ResolveReference(next)
 	if next.User != nil || next.Opaque != "" || origin(next.Scheme, next.Host) != q.origin() {
-		return "", errors.New("reconcile.query.next evaluates to a URL outside of the query's origin, so the next page was not read")
+		return "", errors.New("reconcile.query.next evaluates to a URL outside the query's origin, so the next page was not fetched")
 	}
 	next.Host, next.Fragment, next.RawFragment = q.host, "", ""
 	return next.String(), nil

@@ -22,7 +22,7 @@ func (c *compiler) params(r *request, n *node, l *language, exposes []string) {
 // checkExposed reports an error for each unexposed payload field that an expression uses (O4).
 func (c *compiler) checkExposed(n *node, p *program, exposes []string) {
 	if p.usesWholePayload {
-		c.errorf(n, "cannot use the whole payload here; select each field, as in payload.account")
+		c.errorf(n, "cannot use the whole payload here; refer to individual fields, such as payload.account")
 	}
 	for _, name := range p.fields {
 		if !slices.Contains(exposes, name) {

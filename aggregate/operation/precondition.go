@@ -70,7 +70,7 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	members, _ := value.(map[string]any)
 	for _, name := range c.requiredFields() {
 		if _, ok := members[name]; !ok {
-			return incompleteError("the precondition is missing the field " + name + ", which the operation sends")
+			return incompleteError("the precondition is missing the field " + name + ", which the operation needs to send to the service")
 		}
 	}
 	if err := p.checkValue("the precondition's value", state); err != nil || c.send == nil || p.Header != "" {
@@ -162,7 +162,7 @@ func (c *Contract) precondition(raw events.Raw) (string, error) {
 		return "", fmt.Errorf("%w: precondition.from does not evaluate to a SHA-256 digest in lower-case hex", ErrPrecondition)
 	}
 	if _, err := escapeLine(state); err != nil {
-		return "", fmt.Errorf("%w: the value of precondition.from contains %w", ErrPrecondition, err)
+		return "", fmt.Errorf("%w: the value of precondition.from %w", ErrPrecondition, err)
 	}
 	return state, nil
 }

@@ -55,7 +55,7 @@ func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
 func (c *compiler) explanation(n *node) string {
 	text := c.str(n)
 	if c.proposed && len(text) > maxExplanationBytes {
-		c.errorf(n, "longer than %d bytes", maxExplanationBytes)
+		c.errorf(n, "the text is longer than %d bytes", maxExplanationBytes)
 	}
 	return text
 }
@@ -94,7 +94,7 @@ func (c *Contract) Show(r Response, in Input) (events.Raw, error) {
 	out, err := toCanonicalJSON(value)
 	switch {
 	case err != nil || string(out) == "null":
-		return nil, errors.New("preview.show has no value")
+		return nil, errors.New("preview.show did not produce a value")
 	case len(out) > maxPreviewSize:
 		return nil, fmt.Errorf("preview.show is larger than %d bytes", maxPreviewSize)
 	}

@@ -9,18 +9,20 @@ func (c *compiler) readOnly(out *Contract, s section) {
 		return
 	}
 	if cost := s.get("cost"); cost == nil || len(cost.fields) > 0 {
-		c.errorf(n, `requires "cost: {}", because nothing is charged for a read whose response is lost`)
+		c.errorf(n, `a read-only operation requires "cost: {}", because no budget is charged when the response to a read is lost`)
 	}
 	if s.get("unique") != nil {
-		c.errorf(n, "cannot be combined with \"unique\", because every read is a new effect; remove one of the two settings")
+		c.errorf(n, "cannot be combined with \"unique\", because each read creates a new effect and is never a duplicate; "+
+			"remove one of the two settings")
 	}
 	if s.get("pause_after_unknown") != nil {
-		c.errorf(n, "cannot be combined with pause_after_unknown, because a read is never unknown; remove one of the two settings")
+		c.errorf(n, "cannot be combined with \"pause_after_unknown\", because a read-only effect never has an unknown "+
+			"outcome; remove one of the two settings")
 	}
 	if out.Kind == KindFile {
-		c.errorf(n, "not allowed for the file adapter, which always writes")
+		c.errorf(n, "an operation that uses the file adapter cannot be read-only, because the adapter always writes a file")
 	}
 	if slices.ContainsFunc(out.allRules(), func(r rule) bool { return r.retry }) {
-		c.warn(n, "retry: true has no effect, because a read is never retryable", "remove the setting, and submit a new read instead")
+		c.warn(n, "\"retry: true\" has no effect, because a read-only effect cannot be retried", "remove the setting, and submit a new read instead")
 	}
 }

@@ -41,9 +41,9 @@ func (c *compiler) references(input, exposes *node) (names []string) {
 	for _, format := range c.refs {
 		switch {
 		case c.format < 2:
-			c.errorf(format, "not supported in log format 1; run effectd ledger upgrade first")
+			c.errorf(format, "references to other effects are not supported in log format 1; first run effectd ledger upgrade")
 		case !slices.Contains(here, format):
-			c.errorf(format, "%s is only allowed on a top-level field of the payload", effectRef)
+			c.errorf(format, "the format %s is only allowed on a top-level field of the payload", effectRef)
 		}
 	}
 	return names
@@ -66,7 +66,7 @@ var effectFormat = &jsonschema.Format{Name: effectRef, Validate: func(v any) err
 		return nil
 	}
 	if _, err := ulid.ParseStrict(text); err != nil || strings.ToUpper(text) != text {
-		return fmt.Errorf("not a valid effect id")
+		return fmt.Errorf("not a valid effect ID")
 	}
 	return nil
 }}

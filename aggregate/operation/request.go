@@ -145,7 +145,7 @@ func urlProblem(t *template) string {
 	first := t.parts[0].literal
 	scheme, rest, found := strings.Cut(first, "://")
 	if !found || scheme != "http" && scheme != "https" {
-		return "must start with a literal http:// or https:// and a host"
+		return "the URL must start with a literal http:// or https://, followed by a host"
 	}
 	authority, _, _ := strings.Cut(strings.ReplaceAll(rest, "?", "/"), "/")
 	if len(authority) == len(rest) && len(t.parts) > 1 {
@@ -162,11 +162,11 @@ func urlProblem(t *template) string {
 	case err != nil:
 		return "malformed URL"
 	case u.User != nil || strings.Contains(authority, "@"):
-		return "credentials in a URL are not allowed; use headers"
+		return "credentials in a URL are not allowed; send them in a header instead"
 	case strings.Contains(sample, "#"):
-		return "contains a fragment, which is never sent; remove it"
+		return "the URL contains a fragment (#…), which is never sent to the server; remove the fragment"
 	case u.Hostname() == "" || !validPort(u):
-		return "must have a host, optionally with a port from 1 to 65535"
+		return "the URL must have a host, and its port, if any, must be between 1 and 65535"
 	default:
 		return ""
 	}
@@ -219,7 +219,7 @@ func (c *compiler) headerName(n *node, taken *headerNames) string {
 	case !isToken(name):
 		c.errorf(n, "not a valid header name")
 	case slices.Contains(reservedHeaders, strings.ToLower(name)) || strings.HasPrefix(strings.ToLower(name), "proxy-"):
-		c.errorf(n, "header %s is reserved for the connection and cannot be set", name)
+		c.errorf(n, "header %s cannot be set, because it is reserved for managing the HTTP connection", name)
 	case !taken.add(name):
 		c.errorf(n, "header %s is set twice", name)
 	}

@@ -31,9 +31,9 @@ func (c *compiler) parseRequirements(out *Contract, s section) {
 	read := func(key string) []string {
 		n := s.get(key)
 		if n != nil && n.shape == list && len(n.items) == 0 {
-			c.errorf(n, "empty list; remove the key")
+			c.errorf(n, "the list is empty; remove this setting")
 		}
-		return c.names(n, maxRequirements, events.ValidToken, "1 to 64 characters from a-z 0-9 - _")
+		return c.names(n, maxRequirements, events.ValidToken, "1 to 64 characters long and contain only a-z, 0-9, \"-\" and \"_\"")
 	}
 	if c.format < 2 {
 		return
@@ -51,19 +51,19 @@ func (c *compiler) ruleRequirements(r *rule, s section, l *language, vars varSet
 	read := func(key string, names []string, needed bool, results []types.Kind) (out []requirement) {
 		n := s.get(key)
 		if n != nil && !success && r.outcome != "" {
-			c.errorf(n, "%s is only allowed with outcome succeeded", key)
+			c.errorf(n, "%q is only allowed with \"outcome: succeeded\"", key)
 			return nil
 		}
 		for _, f := range c.mapFields(n, maxRequirements) {
 			if !slices.Contains(names, f.name) {
-				c.errorAt(f.line, f.column, f.value.key, "not declared by the contract; add the name to the top-level %s list", key)
+				c.errorAt(f.line, f.column, f.value.key, "this name is not declared by the contract; add it to the top-level %q list", key)
 			}
 			out = append(out, requirement{f.name, c.expression(f.value, l, vars, results...)})
 		}
 		for _, name := range names {
 			if needed && !slices.ContainsFunc(out, func(d requirement) bool { return d.name == name }) {
-				c.errorAt(s.line, s.column, joinKey(joinKey(s.key, key), name), "missing; the contract requires this field "+
-					"for every success")
+				c.errorAt(s.line, s.column, joinKey(joinKey(s.key, key), name), "this field is missing; the contract "+
+					"requires it for every successful outcome")
 			}
 		}
 		return out
@@ -85,7 +85,7 @@ func (r *rule) extractRequired(v *scope, named *extractedValues, scrub func(stri
 			recorded, err = toTemplateText(value)
 		}
 		if recorded = scrub(recorded); err != nil || !isRecordable(recorded) {
-			return "audit." + d.name + " has no value that can be recorded"
+			return "audit." + d.name + " does not evaluate to a value that can be recorded"
 		}
 		if named.Audit == nil {
 			named.Audit = map[string]string{}
@@ -94,7 +94,7 @@ func (r *rule) extractRequired(v *scope, named *extractedValues, scrub func(stri
 	}
 	for _, d := range r.cleanup {
 		if done, err := d.program.eval(v); err != nil || done != types.True {
-			return "cleanup." + d.name + " is not true"
+			return "cleanup." + d.name + " does not evaluate to true"
 		}
 		if named.Cleanup == nil {
 			named.Cleanup = map[string]bool{}

@@ -26,8 +26,8 @@ var (
 )
 
 var (
-	errNotText = errors.New("not text, a number or a boolean")
-	errNotJSON = errors.New("not a JSON value")
+	errNotText = errors.New("the value is not a string, a number or a boolean")
+	errNotJSON = errors.New("the value cannot be represented as JSON")
 )
 
 // toAmount converts v to an amount. It returns false unless v is an integral number from 0 to

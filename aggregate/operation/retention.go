@@ -22,9 +22,9 @@ func (c *compiler) responseRetention(out *Contract, s section) {
 	out.ReturnResponse = c.boolean(returned)
 	switch {
 	case out.ReturnResponse && out.Kind == KindFile:
-		c.errorf(returned, "the file adapter has no response to return")
+		c.errorf(returned, "the file adapter does not produce a response that could be returned")
 	case out.ReturnResponse && out.ResponseKeep == 0:
-		c.errorf(returned, "requires response_keep to be greater than 0s")
+		c.errorf(returned, "this setting requires \"response_keep\" to be greater than 0s")
 	}
 }
 

@@ -58,7 +58,7 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 	if out.notFound {
 		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup", "retry", "result"} {
 			if extra := s.get(key); extra != nil {
-				c.errorf(extra, "a not_found rule has no outcome, so it cannot set %s", key)
+				c.errorf(extra, "a not_found rule does not determine an outcome, so it cannot set %q", key)
 			}
 		}
 		return out
@@ -69,8 +69,8 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 		out.means = events.MeansAccepted
 		// In a contract that is already registered, the value is silently downgraded to "accepted".
 		if means := s.get("means"); means != nil && c.proposed {
-			c.errorf(means, "a program's output alone does not prove \"completed\"; explain in adapter.guarantees why the "+
-				"output is reliable, or use \"accepted\"")
+			c.errorf(means, "a program's output alone does not prove that the action completed; either explain in adapter.guarantees why the "+
+				"output is reliable, or use \"means: accepted\"")
 		}
 	}
 	out.providerRef = c.expression(s.get("provider_ref"), l, vars, textKinds...)
@@ -101,7 +101,7 @@ func (c *compiler) means(n *node, outcome events.Outcome) events.Means {
 	}
 	means := events.Means(c.oneOf(n, string(events.MeansAccepted), string(events.MeansCompleted)))
 	if outcome != "" && outcome != events.OutcomeSucceeded {
-		c.errorf(n, "is allowed only with \"outcome: succeeded\"")
+		c.errorf(n, "this setting is allowed only with \"outcome: succeeded\"")
 	}
 	return means
 }
@@ -159,23 +159,23 @@ func (c *compiler) checkNeedsQuery(s section, r *Reconcile) {
 		return
 	}
 	if rules := s.get("rules"); rules != nil {
-		c.errorf(rules, "requires a query; declare reconcile.query")
+		c.errorf(rules, "this setting requires a query; declare one in reconcile.query")
 	}
 	if r.NotFoundIsConclusive {
-		c.errorf(s.get("not_found_is_conclusive"), "requires a query; declare reconcile.query")
+		c.errorf(s.get("not_found_is_conclusive"), "this setting requires a query; declare one in reconcile.query")
 	}
 	if r.AutoFor > 0 {
-		c.errorf(s.get("auto_for"), "requires a query; declare reconcile.query")
+		c.errorf(s.get("auto_for"), "this setting requires a query; declare one in reconcile.query")
 	}
 	if r.Auto {
-		c.errorf(s.get("auto"), "requires a query; declare reconcile.query")
+		c.errorf(s.get("auto"), "this setting requires a query; declare one in reconcile.query")
 	}
 }
 
 func (c *compiler) resubmission(out *Contract, s section, r *Reconcile, l *language) {
 	own := s.get("resubmit_rules")
 	if r.ResubmitSameKey && (out.Idempotency == nil || !out.Idempotency.coversResubmission) {
-		c.errorf(s.get("resubmit_same_key"), "requires an idempotency section with %s",
+		c.errorf(s.get("resubmit_same_key"), "this setting requires an \"idempotency\" section with %s",
 			strings.Join([]string{"scope", "retention", "concurrent: true", "mismatch_rejected: true (or mismatch: rejected or replayed)"}, ", "))
 	}
 	if own == nil {
@@ -183,7 +183,7 @@ func (c *compiler) resubmission(out *Contract, s section, r *Reconcile, l *langu
 		return
 	}
 	if !r.ResubmitSameKey {
-		c.errorf(own, "requires \"resubmit_same_key: true\"")
+		c.errorf(own, "this setting requires \"resubmit_same_key: true\"")
 	}
 	out.resubmitRules = c.rules(own, l, ruleOutcome)
 }

@@ -19,9 +19,9 @@ import (
 func (x *examiner) checkAmbiguousStatuses(s sample) {
 	for _, status := range []int64{408, 409, 500, 502, 503, 504} {
 		if rule := x.noEffectRule(status, s); rule != "" {
-			x.reportDoubt(rule+".when", fmt.Sprintf("matches status %d, which a service may also return during or after the "+
-				"action; recording no_effect would allow the action to be repeated", status),
-				"remove that status unless the service guarantees that it did nothing; the effect then stays unknown until "+
+			x.reportDoubt(rule+".when", fmt.Sprintf("the rule matches status %d, which a service can also return while or after it performs the "+
+				"action; recording no_effect in that case would allow the action to be repeated", status),
+				"remove that status from the rule, unless the service guarantees that it did nothing; without a matching rule, the effect stays unknown until "+
 					"it is reconciled", true)
 		}
 	}
@@ -36,8 +36,8 @@ func (x *examiner) checkRepeatedMethod(s sample) {
 	}
 	for _, status := range []int64{404, 410} {
 		if rule := x.noEffectRule(status, s); rule != "" {
-			x.add(rule+".when", fmt.Sprintf("concludes no_effect for status %d, but a proxy may retry a %s request, and the "+
-				"retry can return %[1]d after the first request took effect", status, x.send.method),
+			x.add(rule+".when", fmt.Sprintf("the rule records no_effect for status %d, but a proxy may retry a %s request, and the "+
+				"retry can return %[1]d even though the first request took effect", status, x.send.method),
 				"remove that status from the rule, so that the effect stays unknown until it is reconciled", true)
 			return
 		}
@@ -62,7 +62,8 @@ func (x *examiner) checkListRule(r *rule) {
 	if r.notFound {
 		return
 	}
-	const next = "select this effect's item, as in response.json.data.filter(item, item.key == idempotency_key)[0]"
+	const next = "select the list item that belongs to this effect, as in response.json.data.filter(item, item.key == " +
+		"idempotency_key)[0]"
 	providerRef := x.find(r.name + ".provider_ref")
 	when := analyzeListUse(x.find(r.name+".when"), providerRef)
 	for _, key := range slices.Sorted(maps.Keys(r.terms())) {
@@ -72,14 +73,15 @@ func (x *examiner) checkListRule(r *rule) {
 		}
 		when.any = when.any || use.any && !identifiesEffect(r.terms()[key])
 		if use.indexed && when.searched && !when.indexed && identifiesEffect(r.when) {
-			x.add(r.name+"."+key, "reads a list item by index, which may not be the item that the \"when\" condition matched", next, true)
+			x.add(r.name+"."+key, "the expression selects a list item by index, so it may read a different item from the one "+
+				"that the \"when\" condition matched", next, true)
 		}
 	}
 	// A provider_ref that selects the effect's item also acts as a condition, because the rule does
 	// not match without a provider reference (O9).
 	if when.any && !identifiesEffect(r.when) && !identifiesEffect(r.providerRef) {
-		x.add(r.name+".when", "derives the outcome from a list without comparing idempotency_key, effect_id or provider_ref, "+
-			"so it may match another effect's item if the service ignores the filter", next, true)
+		x.add(r.name+".when", "the rule reads the outcome from a list without checking idempotency_key, effect_id or provider_ref, "+
+			"so it may match another effect's item if the service ignores the query's filter", next, true)
 	}
 }
 

@@ -325,7 +325,7 @@ func (b sampleBuilder) eachVariant(v any, path string, depth int, schemas []*jso
 		}
 	case string:
 		for _, text := range candidateStrings(all)[1:] {
-			emit(text, describe(map[bool]string{true: "empty", false: "at its longest"}[text == ""]))
+			emit(text, describe(map[bool]string{true: "empty", false: "at its maximum length"}[text == ""]))
 		}
 	case json.Number:
 		for _, n := range candidateNumbers(all) {
@@ -335,7 +335,7 @@ func (b sampleBuilder) eachVariant(v any, path string, depth int, schemas []*jso
 	for _, s := range all {
 		if s.Enum != nil {
 			for _, other := range s.Enum.Values {
-				emit(other, describe("another allowed value"))
+				emit(other, describe("set to another allowed value"))
 			}
 		}
 		if s.Types != nil && slices.Contains(s.Types.ToStrings(), "null") {

@@ -164,14 +164,14 @@ func (c *compiler) checkKeyword(f field, kind keywordKind) {
 		case f.name == "$schema" && v.text != schemaDialect:
 			c.errorf(v, "must be %s", schemaDialect)
 		case (f.name == "$ref" || f.name == "$dynamicRef") && !strings.HasPrefix(v.text, "#"):
-			c.errorf(v, "must be a reference into this schema, such as #/$defs/name")
+			c.errorf(v, "must refer to a location within this schema, such as #/$defs/name")
 		}
 	}
 }
 
 func (c *compiler) checkPattern(n *node, expr string) {
 	if _, err := regexp.Compile(expr); err != nil {
-		c.errorf(n, "bad regular expression: %s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
+		c.errorf(n, "invalid regular expression: %s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 	}
 }
 
@@ -180,14 +180,14 @@ func (c *compiler) reportSchemaError(n *node, err error) {
 	var invalid *jsonschema.SchemaValidationError
 	var detail *jsonschema.ValidationError
 	if !errors.As(err, &invalid) || !errors.As(invalid.Err, &detail) {
-		c.errorf(n, "bad JSON Schema: %s", err)
+		c.errorf(n, "invalid JSON Schema: %s", err)
 		return
 	}
 	seen := map[*node]bool{}
 	for _, leaf := range leafErrors(detail, nil) {
 		at := n.descend(leaf.InstanceLocation)
 		if !seen[at] {
-			c.errorf(at, "bad JSON Schema: %s", describeViolation(leaf))
+			c.errorf(at, "invalid JSON Schema: %s", describeViolation(leaf))
 		}
 		seen[at] = true
 	}
@@ -256,7 +256,7 @@ func (c *Contract) violation(e *jsonschema.ValidationError) Violation {
 	path, message := e.InstanceLocation, describeViolation(e)
 	if c.Payload == PayloadProtected {
 		if _, ok := e.ErrorKind.(*kind.AdditionalProperties); ok {
-			message = "has unknown members"
+			message = "contains fields that the input schema does not allow"
 		}
 		if i := slices.IndexFunc(path, func(step string) bool { return !strings.Contains(string(c.Input), strconv.Quote(step)) }); i >= 0 {
 			path = path[:i]

@@ -46,14 +46,14 @@ func checkCertificates(value string, _ func(string) (string, bool)) error {
 		}
 		count++
 		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
-			return fmt.Errorf("has an unreadable certificate (number %d)", count)
+			return fmt.Errorf("contains a certificate that cannot be parsed (certificate number %d)", count)
 		}
 	}
 	switch begun := strings.Count(value, "-----BEGIN CERTIFICATE-----"); {
 	case begun == 0:
 		return errors.New("contains no PEM certificate; the secret must contain the PEM text, not a file name")
 	case begun > count: // pem.Decode skips malformed blocks
-		return errors.New("has a truncated or malformed PEM certificate")
+		return errors.New("contains a truncated or malformed PEM certificate")
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func privateKeyCheck(certName string) secretCheck {
 func checkRSAKey(value string, _ func(string) (string, bool)) error {
 	key, err := parsePrivateKey(value)
 	if _, ok := key.(*rsa.PrivateKey); err == nil && !ok {
-		return errors.New("is not an RSA key; jwt_bearer signs with RS256")
+		return errors.New("is not an RSA key, which jwt_bearer requires because it signs with RS256")
 	}
 	return err
 }
@@ -96,7 +96,7 @@ func parsePrivateKey(value string) (any, error) {
 		if key, err := x509.ParseECPrivateKey(block.Bytes); err == nil {
 			return key, nil
 		}
-		return nil, errors.New("has an unreadable private key; use an unencrypted PKCS #8, PKCS #1 or SEC 1 key")
+		return nil, errors.New("contains a private key that cannot be parsed; use an unencrypted PKCS #8, PKCS #1 or SEC 1 key")
 	}
 	return nil, errors.New("contains no PEM private key; the secret must contain the PEM text, not a file name")
 }
@@ -116,8 +116,6 @@ func checkUser(value string, _ func(string) (string, bool)) error {
 }
 
 func checkHeaderValue(value string, _ func(string) (string, bool)) error {
-	if _, err := escapeLine(value); err != nil {
-		return fmt.Errorf("contains %w", err)
-	}
-	return nil
+	_, err := escapeLine(value)
+	return err
 }

@@ -24,7 +24,7 @@ func (c *compiler) section(n *node, keys ...string) section {
 	}
 	for _, f := range n.fields {
 		if !slices.Contains(keys, f.name) {
-			c.errorAt(f.line, f.column, joinKey(n.key, f.name), "%s", events.WithLookalike("unknown key; known here: "+strings.Join(keys, ", "), f.name, 1))
+			c.errorAt(f.line, f.column, joinKey(n.key, f.name), "%s", events.WithLookalike("unknown key; expected one of "+strings.Join(keys, ", "), f.name, 1))
 		}
 	}
 	return section{n, c}
@@ -126,7 +126,7 @@ func (c *compiler) duration(n *node, low, high, absent time.Duration) time.Durat
 func (c *compiler) token(n *node) string {
 	s := c.str(n)
 	if s != "" && !events.ValidToken(s) {
-		c.errorf(n, "must be 1 to 64 characters from a-z 0-9 - _")
+		c.errorf(n, "must be 1 to 64 characters long and contain only a-z, 0-9, \"-\" and \"_\"")
 		return ""
 	}
 	return s
@@ -152,7 +152,7 @@ func (c *compiler) list(n *node, limit int) []*node {
 		return nil
 	}
 	if len(n.items) > limit {
-		c.errorf(n, "more than %d items", limit)
+		c.errorf(n, "must not have more than %d items", limit)
 		return nil
 	}
 	return n.items
@@ -186,7 +186,7 @@ func (c *compiler) mapFields(n *node, limit int) []field {
 		return nil
 	}
 	if len(n.fields) > limit {
-		c.errorf(n, "more than %d keys", limit)
+		c.errorf(n, "must not have more than %d keys", limit)
 		return nil
 	}
 	return n.fields

@@ -13,10 +13,10 @@ type templatePiece struct {
 }
 
 var (
-	errUnclosedExpression = errors.New("${ has no closing }")
-	errExpression         = errors.New("an expression cannot be computed") // for a template
+	errUnclosedExpression = errors.New("an expression that starts with \"${\" is missing its closing \"}\"")
+	errExpression         = errors.New("an expression in the template cannot be computed") // for a template
 	// used instead of errExpression when a key's whole value is an expression
-	errBody = errors.New("cannot be computed")
+	errBody = errors.New("the expression cannot be computed")
 )
 
 // splitTemplate splits a template into pieces. $${ is an escape for a literal ${. The end of an
@@ -191,7 +191,7 @@ func (t *template) render(v *scope, path *segmentChecker) (string, error) {
 		out = append(out, s...)
 		path.markValue()
 		if len(out) > maxRenderedBytes {
-			return "", fmt.Errorf("longer than %d bytes", maxRenderedBytes)
+			return "", fmt.Errorf("the rendered value is longer than %d bytes", maxRenderedBytes)
 		}
 	}
 	return string(out), path.end(out)

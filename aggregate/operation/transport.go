@@ -76,7 +76,7 @@ func (c *compiler) transport(s section, r, parent *request, l *language) *Transp
 		out.TLS = c.tls(n, l)
 		secureToken := out.Auth != nil && strings.HasPrefix(out.Auth.TokenURL, "https:")
 		if out.TLS != (TLS{}) && r.scheme == "http" && !secureToken {
-			c.errorf(n, "has no effect on an http:// URL; use https://")
+			c.errorf(n, "TLS settings have no effect on an http:// URL; use an https:// URL")
 		}
 	}
 	if n := s.get("proxy"); n != nil {
@@ -133,7 +133,7 @@ func (c *compiler) proxy(n *node) string {
 		c.errorf(n, "credentials in a URL are not allowed; store user:password in a secret, and set proxy_auth to the secret's name")
 	case err != nil || u.Scheme != "http" || u.Hostname() == "" || !validPort(u) ||
 		strings.ContainsAny(source, "?#$") || u.Path != "" && u.Path != "/":
-		c.errorf(n, "must be a literal http://HOST:PORT")
+		c.errorf(n, "must be a literal URL of the form http://HOST:PORT")
 	default:
 		return origin(u.Scheme, u.Host)
 	}
@@ -165,7 +165,7 @@ func (c *compiler) secret(n *node, l *language, check secretCheck) string {
 	if !slices.Contains(l.secrets, name) {
 		next := "add the name to \"secrets\", and put the value in a file or an environment variable with that name"
 		if strings.Contains(name, "${") {
-			next = "write only the name, without ${secret.…}"
+			next = "write only the secret's name, without the surrounding ${secret.…}"
 		}
 		c.errorf(n, "must be the name of a secret that is listed in \"secrets\": %s", next)
 		return ""

@@ -93,9 +93,9 @@ func (c *Contract) BusinessKey(p Payload) (string, error) {
 	case err != nil:
 		return "", fmt.Errorf("unique.key: %w", err)
 	case key == "":
-		return "", errors.New("unique.key: is empty")
+		return "", errors.New("unique.key: the key is empty")
 	case len(key) > maxBusinessKeyLen:
-		return "", fmt.Errorf("unique.key: longer than %d bytes", maxBusinessKeyLen)
+		return "", fmt.Errorf("unique.key: the key is longer than %d bytes", maxBusinessKeyLen)
 	}
 	return key, nil
 }
@@ -125,7 +125,7 @@ func foldCherokee(r rune) rune {
 func normalizeKeyValue(value string) (string, error) {
 	value, err := normalizeKeyPart(value)
 	if err == nil && value == "" {
-		return "", errors.New("a value is empty")
+		return "", errors.New("one of the values that make up the key is empty")
 	}
 	return value, err
 }
@@ -137,7 +137,7 @@ func normalizeKeyPart(text string) (string, error) {
 	text = NormalizeKey(text)
 	for _, r := range text {
 		if events.IsInvisible(r) || !unicode.IsGraphic(r) {
-			return "", errors.New("contains an invisible or unassigned character")
+			return "", errors.New("the key contains an invisible or unassigned Unicode character")
 		}
 	}
 	return text, nil

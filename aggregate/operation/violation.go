@@ -22,29 +22,29 @@ func describeViolation(e *jsonschema.ValidationError) string {
 	case *kind.Type:
 		return "must be of type " + strings.Join(k.Want, " or ")
 	case *kind.Enum:
-		return "not one of the allowed values"
+		return "must be one of the values that the schema allows"
 	case *kind.Const:
-		return "not the required value"
+		return "must equal the constant that the schema specifies"
 	case *kind.Minimum, *kind.ExclusiveMinimum:
-		return "below the minimum"
+		return "is below the minimum that the schema allows"
 	case *kind.Maximum, *kind.ExclusiveMaximum:
-		return "above the maximum"
+		return "is above the maximum that the schema allows"
 	case *kind.MinLength, *kind.MinItems, *kind.MinProperties:
 		return "too short"
 	case *kind.MaxLength, *kind.MaxItems, *kind.MaxProperties:
 		return "too long"
 	case *kind.Format:
 		if k.Want == effectRef {
-			return "must be an effect id (26 characters)"
+			return "must be an effect ID (26 characters)"
 		}
 		return "must be a valid " + k.Want
 	case *kind.Pattern:
-		return "does not match the pattern"
+		return "does not match the pattern in the schema"
 	case *kind.FalseSchema:
 		return "not allowed"
 	}
 	if path := e.ErrorKind.KeywordPath(); len(path) > 0 {
-		return "does not satisfy " + path[0]
+		return "does not satisfy the schema keyword " + path[0]
 	}
 	return "does not match the schema"
 }

@@ -29,10 +29,10 @@ func (c *compiler) checkSecretsUsed(out *Contract, n *node) {
 	switch {
 	case len(unused) == 0:
 	case out.Kind == KindExec, out.MCP != nil && out.MCP.Command != nil:
-		c.warn(n, "the program does not receive "+names, "set adapter.secrets_in: env to pass secrets as environment variables")
+		c.warn(n, "the program does not receive these secrets: "+names, "set \"adapter.secrets_in\" to \"env\" to pass secrets as environment variables")
 	case out.Kind == KindHTTP, out.Kind == KindMCP:
-		c.warn(n, "no request uses "+names, "use the secret in \"auth\", \"tls\", a header or the body, or remove it from \"secrets\"")
+		c.warn(n, "these secrets are not used by any request: "+names, "use the secret in \"auth\", \"tls\", a header or the body, or remove it from \"secrets\"")
 	default:
-		c.warn(n, "the "+out.Kind+" adapter passes no secrets, and no query uses "+names, "remove the secret from \"secrets\"")
+		c.warn(n, "the "+out.Kind+" adapter does not use secrets, and no query uses "+names, "remove the secret from \"secrets\"")
 	}
 }

@@ -45,7 +45,7 @@ func (s WebhookSignature) Key(secret string) ([]byte, error) {
 	}
 	key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.TrimPrefix(secret, "whsec_"), "="))
 	if err != nil || len(key) == 0 {
-		return nil, errors.New("is not a Standard Webhooks secret, which is whsec_ followed by base64")
+		return nil, errors.New("is not a valid Standard Webhooks secret; expected \"whsec_\" followed by a base64-encoded key")
 	}
 	return key, nil
 }
@@ -84,7 +84,7 @@ func (c *compiler) webhookSignature(n *node, l *language) (out WebhookSignature)
 	if out.Scheme != SchemeHMAC {
 		for _, key := range []string{"header", "prefix", "encoding"} {
 			if extra := s.get(key); extra != nil && out.Scheme != "" {
-				c.errorf(extra, "is allowed only with \"scheme: hmac_sha256\"")
+				c.errorf(extra, "this setting is allowed only with \"scheme: hmac_sha256\"")
 			}
 		}
 		return out
@@ -106,11 +106,10 @@ func (c *compiler) checkWebhookRule(r *rule, s section) {
 	final := c.boolean(s.get("final"))
 	switch {
 	case r.outcome == events.OutcomeNoEffect:
-		c.errorf(s.get("outcome"), "cannot be no_effect, because a webhook does not prove that nothing happened; use "+
-			"reconcile.query instead")
+		c.errorf(s.get("outcome"), "cannot be no_effect, because a webhook cannot prove that the action did not happen; use "+"reconcile.query instead")
 	case r.outcome == events.OutcomeFailed && !final:
-		c.errorf(s.get("outcome"), "\"failed\" requires \"final: true\", because many services report a failed attempt "+
-			"before a success; set \"final\" only if the service never succeeds after this event")
+		c.errorf(s.get("outcome"), "\"failed\" requires \"final: true\", because many services report a failed attempt and then "+
+			"succeed on a later one; set \"final\" only if the action can never succeed after this event")
 	case final && r.means == events.MeansAccepted:
 		c.errorf(s.get("final"), "cannot be combined with \"means: accepted\"")
 	}

@@ -118,7 +118,7 @@ func (nc *nameChecker) checkAccess(p policySpan, n ast.StrOpNode) {
 	}
 	hint := "expected one of " + strings.Join(known, ", ")
 	if len(known) == 0 {
-		hint = "it has no attributes"
+		hint = "it does not have any attributes"
 	}
 	line := nc.lineOf(p, owner+"."+name, owner+" has "+name, owner+`["`+name+`"]`, "."+name, name)
 	nc.faults.add(line, "unknown attribute %s of %s; %s", name, owner, hint)

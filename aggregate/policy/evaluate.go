@@ -131,7 +131,7 @@ func (x *evaluation) value(n ast.IsNode) (types.Value, *evalError) {
 	case ast.NodeTypeExtensionCall:
 		return x.call(n)
 	case ast.NodeTypeHasTag, ast.NodeTypeGetTag:
-		return nil, newEvalError("tags are not supported")
+		return nil, newEvalError("entity tags are not supported")
 	case ast.NodeTypeIsEmpty:
 		v, f := x.value(n.Arg)
 		if f != nil {
@@ -147,7 +147,7 @@ func (x *evaluation) value(n ast.IsNode) (types.Value, *evalError) {
 func (x *evaluation) binary(n ast.IsNode) (types.Value, *evalError) {
 	sides, operator := operands(n)
 	if operator == "" {
-		return nil, newEvalError("the expression is not supported")
+		return nil, newEvalError("this kind of expression is not supported")
 	}
 	a, f := x.value(sides.Left)
 	if f != nil && !f.foreign {

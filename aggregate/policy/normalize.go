@@ -152,7 +152,7 @@ func patternParts(p types.Pattern) []any {
 		err = json.Unmarshal(raw, &parts)
 	}
 	if err != nil {
-		panic("policy: convert a pattern to JSON: " + err.Error()) // programming error
+		panic("policy: cannot convert a pattern to JSON: " + err.Error()) // programming error
 	}
 	for i, part := range parts {
 		if literal, ok := part.(map[string]any); ok {

@@ -103,12 +103,12 @@ func compare(operator string, a, b types.Value) (types.Value, *evalError) {
 	} else {
 		other, ok := a.(orderedValue)
 		if !ok || m != nil || n != nil {
-			return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " cannot be compared")
+			return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " is not a valid comparison")
 		}
 		below, err := other.LessThan(b)
 		within, _ := other.LessThanOrEqual(b)
 		if err != nil {
-			return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " cannot be compared")
+			return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " is not a valid comparison")
 		}
 		less, equal = below, within && !below
 	}
@@ -129,7 +129,7 @@ func compare(operator string, a, b types.Value) (types.Value, *evalError) {
 func calculate(operator string, a, b types.Value) (types.Value, *evalError) {
 	m, n := toRat(a), toRat(b)
 	if m == nil || n == nil {
-		return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " cannot be calculated")
+		return nil, newEvalError(typeOf(a), " ", operator, " ", typeOf(b), " is not a valid arithmetic operation")
 	}
 	switch operator {
 	case "+":

@@ -98,7 +98,7 @@ func (x *evaluation) has(n ast.NodeTypeHas) (types.Value, *evalError) {
 	case types.EntityUID:
 		return types.False, nil
 	default:
-		return nil, newEvalError("has cannot be applied to ", typeOf(of))
+		return nil, newEvalError("the \"has\" operator cannot be applied to ", typeOf(of))
 	}
 }
 
@@ -141,13 +141,13 @@ func (x *evaluation) in(n ast.BinaryNode) (types.Value, *evalError) {
 		for item := range of.All() {
 			parent, ok := item.(types.EntityUID)
 			if !ok {
-				return nil, newEvalError("in cannot be applied to a set that contains ", typeOf(item))
+				return nil, newEvalError("the \"in\" operator cannot be applied to a set that contains ", typeOf(item))
 			}
 			found = found || within(parent)
 		}
 		return types.Boolean(found), nil
 	default:
-		return nil, newEvalError("in cannot be applied to ", typeOf(of))
+		return nil, newEvalError("the \"in\" operator cannot be applied to ", typeOf(of))
 	}
 }
 
@@ -158,7 +158,7 @@ func (x *evaluation) like(n ast.NodeTypeLike) (types.Value, *evalError) {
 	}
 	s, ok := textOf(v)
 	if !ok {
-		return nil, newEvalError("like cannot be applied to ", typeOf(v))
+		return nil, newEvalError("the \"like\" operator cannot be applied to ", typeOf(v))
 	}
 	pattern := n.Value
 	if x.folded {
@@ -211,7 +211,7 @@ func evalSetMethod(operator string, in, arg types.Value) (types.Value, *evalErro
 	}
 	items, ok := arg.(types.Set)
 	if !ok {
-		return nil, newEvalError(operator, " needs a set as its argument, not ", typeOf(arg))
+		return nil, newEvalError(operator, " requires a set as its argument, but got ", typeOf(arg))
 	}
 	all, some := true, false
 	for item := range items.All() {
@@ -248,7 +248,7 @@ func (x *evaluation) call(n ast.NodeTypeExtensionCall) (types.Value, *evalError)
 	}
 	v, err := eval.Eval(ast.NodeTypeExtensionCall{Name: n.Name, Args: given}, eval.Env{})
 	if err != nil { // Cedar's error may quote a value (P6)
-		return nil, newEvalError(string(n.Name), " cannot be computed")
+		return nil, newEvalError(string(n.Name), " cannot be computed with the given arguments")
 	}
 	return normalizeNumber(v), nil
 }

@@ -42,10 +42,10 @@ var errBase64URL = errors.New("must be base64url without padding, as returned by
 func CheckPasskey(p events.Passkey) error {
 	// the limit in the WebAuthn standard
 	if id, err := fromBase64URL(p.ID); err != nil || len(id) == 0 || len(id) > 1023 {
-		return errors.New("credential_id: must be 1 to 1023 bytes in base64url")
+		return errors.New("credential_id: must be 1 to 1023 bytes, encoded as base64url")
 	}
 	if host, err := originHost(p.Origin); err != nil || host != p.RPID {
-		return errors.New("rp_id: must be the host of the origin")
+		return errors.New("rp_id: must match the host name in \"origin\"")
 	}
 	_, err := parsePasskeyKey(p.PublicKey)
 	return err
@@ -62,7 +62,7 @@ func originHost(origin string) (string, error) {
 
 // parsePasskeyKey parses a public key and requires its canonical encoding.
 func parsePasskeyKey(text string) (crypto.PublicKey, error) {
-	unknown := errors.New("public_key: must be one of ES256, EdDSA or RS256, as SubjectPublicKeyInfo in base64url")
+	unknown := errors.New("public_key: must be an ES256, EdDSA or RS256 key in SubjectPublicKeyInfo format, encoded as base64url")
 	der, err := fromBase64URL(text)
 	if err != nil || len(der) > maxWebAuthn {
 		return nil, unknown
@@ -93,7 +93,7 @@ func parsePasskeyKey(text string) (crypto.PublicKey, error) {
 // the device verified the user (WebAuthn, section 7.2). The result depends only on the arguments.
 func VerifyPasskey(text string, w events.WebAuthn, p events.Passkey) error {
 	if w.CredentialID != p.ID {
-		return errors.New("webauthn.credential_id: not one of the signer's passkeys")
+		return errors.New("webauthn.credential_id: does not match any of the signer's passkeys")
 	}
 	client, err := fromBase64URL(w.ClientDataJSON)
 	if err != nil {
@@ -139,7 +139,7 @@ func checkClientData(client []byte, wantType, text, origin string) error {
 	case clientData.Type != wantType:
 		return errors.New("webauthn.client_data_json: type must be " + wantType)
 	case clientData.Challenge != Challenge(text):
-		return errors.New("webauthn.client_data_json: the challenge is not the SHA-256 of the statement")
+		return errors.New("webauthn.client_data_json: the challenge is not the SHA-256 digest of the statement")
 	case clientData.Origin != origin || clientData.CrossOrigin:
 		return errors.New("webauthn.client_data_json: origin must be " + origin)
 	}
@@ -158,9 +158,10 @@ func checkAuthenticator(data []byte, rpID string) error {
 	host := sha256.Sum256([]byte(rpID))
 	switch {
 	case len(data) < minAuthDataSize || !bytes.Equal(data[:flagsOffset], host[:]):
-		return errors.New("webauthn.authenticator_data: RP ID must be " + rpID)
+		return errors.New("webauthn.authenticator_data: the relying party ID must be " + rpID)
 	case data[flagsOffset]&userPresent == 0 || data[flagsOffset]&userVerified == 0:
-		return errors.New("webauthn.authenticator_data: the authenticator did not verify the user; request user verification")
+		return errors.New("webauthn.authenticator_data: the authenticator did not verify the user; require user verification " +
+			"in the WebAuthn request")
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		v.check(p, policyEndOffset(list, i, len(text)))
 		out.addQuorum(string(id), p)
 		if ids[id] {
-			v.faults.add(p.Position().Line, "duplicate policy id %q", id)
+			v.faults.add(p.Position().Line, "duplicate policy ID %q", id)
 		}
 		ids[id] = true
 		if id == "" || len(id) > events.MaxID {
@@ -177,7 +177,7 @@ func rewordMissingToken(message string) string {
 	case m == nil:
 		return message
 	case m[2] == "":
-		return m[1] + ": " + m[3] + " is missing before the end of the text"
+		return m[1] + ": " + m[3] + " is missing at the end of the policy text"
 	}
 	return m[1] + ": " + m[3] + " is missing before " + m[2]
 }

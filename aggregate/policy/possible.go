@@ -13,7 +13,7 @@ type unknownValue struct {
 
 // newUndecidedError returns the error for a condition that depends on an unknownValue.
 func newUndecidedError() *evalError {
-	return &evalError{message: "it depends on the request", open: true}
+	return &evalError{message: "the result depends on request values that are not known yet", open: true}
 }
 
 // Possible reports whether the policy might allow some request for an operation. It ignores the

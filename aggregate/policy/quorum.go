@@ -76,8 +76,8 @@ func (p *Policy) UnmetQuorums(users []events.User) (faults Faults) {
 		if q.Group != "" {
 			group, flag = " in the group "+q.Group, " --group "+q.Group
 		}
-		faults.add(n.policy.Position().Line, "too few approvers%s: this policy needs %d and the user list has %d, so its effects "+
-			"cannot be approved; add one: effectd user add NAME --role approver%s", group, q.Count, most, flag)
+		faults.add(n.policy.Position().Line, "too few approvers%s: this policy requires %d but the user list has %d, so the effects that it covers "+
+			"cannot be approved; to add an approver, run effectd user add NAME --role approver%s", group, q.Count, most, flag)
 	}
 	return faults.sorted()
 }
@@ -100,7 +100,7 @@ func (p *Policy) addQuorum(id string, one *cedar.Policy) {
 	case q.Count < 1 || q.Count > MaxApprovals || hasCount && strconv.Itoa(q.Count) != string(count):
 		p.quorumFaults.add(line, `@approvals: must be a whole number from 1 to %d, such as @approvals("2")`, MaxApprovals)
 	case hasGroup && !events.ValidToken(q.Group):
-		p.quorumFaults.add(line, `@approvers: must be a single group name of 1 to 64 characters from a-z 0-9 - _, such as @approvers("finance")`)
+		p.quorumFaults.add(line, `@approvers: must be a single group name, such as @approvers("finance"); a name is 1 to 64 characters long and contains only a-z, 0-9, "-" and "_"`)
 	default:
 		if p.quorums == nil {
 			p.quorums = map[string]Quorum{}

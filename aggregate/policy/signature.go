@@ -37,7 +37,7 @@ func Sign(seed []byte, text string) (Signed, error) {
 		return Signed{}, fmt.Errorf("sign: %w", err)
 	}
 	if !nkeys.IsValidPublicUserKey(public) {
-		return Signed{}, errors.New("sign: the seed is not a user key")
+		return Signed{}, errors.New("cannot sign: the seed does not belong to a user key")
 	}
 	signature, err := pair.Sign([]byte(text))
 	if err != nil {
@@ -135,9 +135,9 @@ func VerifySettlement(s Signed, keys Keys, want Settlement) (Settlement, error) 
 func (s Signed) checkNonce(nonce string) error {
 	switch {
 	case s.WebAuthn == nil && nonce != "":
-		return errors.New("nonce: only allowed in a statement that is signed with a passkey")
+		return errors.New("nonce: is only allowed in a statement that is signed with a passkey")
 	case s.WebAuthn != nil && !isValidNonce(nonce) && (s.Batch == "" || nonce != ""):
-		return errors.New("nonce: must be 32 random bytes in hexadecimal or base64url")
+		return errors.New("nonce: must be 32 random bytes, encoded as hexadecimal or base64url")
 	}
 	return nil
 }
@@ -146,24 +146,24 @@ func (s Signed) checkNonce(nonce string) error {
 // signature, so that the log stores exactly the bytes that were checked.
 func (s Signed) verify(keys Keys) error {
 	if len(s.Statement) > maxStatementBytes || len(s.Batch) > maxStatementBytes {
-		return fmt.Errorf("statement: longer than %d bytes", maxStatementBytes)
+		return fmt.Errorf("statement: must not be longer than %d bytes", maxStatementBytes)
 	}
 	if s.WebAuthn != nil {
 		p, known := keys.passkey(s.WebAuthn.CredentialID)
 		if !known || s.PublicKey != p.PublicKey || s.Signature != "" {
-			return errors.New("webauthn.credential_id: not one of the signer's registered passkeys")
+			return errors.New("webauthn.credential_id: does not match any of the signer's registered passkeys")
 		}
 		return VerifyPasskey(cmp.Or(s.Batch, s.Statement), *s.WebAuthn, p)
 	}
 	if s.Batch != "" {
-		return errors.New("webauthn: a decision on several effects must be signed with a passkey")
+		return errors.New("webauthn: a decision that covers several effects must be signed with a passkey")
 	}
 	if s.PublicKey != keys.Public || !nkeys.IsValidPublicUserKey(keys.Public) {
-		return errors.New("public_key: not the signer's registered key")
+		return errors.New("public_key: does not match the signer's registered key")
 	}
 	pair, err := nkeys.FromPublicKey(keys.Public)
 	if err != nil {
-		return errors.New("public_key: malformed")
+		return errors.New("public_key: the key is malformed")
 	}
 	signature, err := base64.StdEncoding.Strict().DecodeString(s.Signature)
 	if err != nil || base64.StdEncoding.EncodeToString(signature) != s.Signature {

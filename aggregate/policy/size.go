@@ -12,7 +12,7 @@ const maxComparisons = 500_000
 
 // ErrTooComplex is returned if a payload's exposed fields are so complex that every policy decision
 // about the payload would be slow.
-var ErrTooComplex = errors.New("the exposed fields are too complex for the policy; send fewer array items")
+var ErrTooComplex = errors.New("the payload's exposed fields are too complex for the policy to evaluate; send fewer array items")
 
 // CheckFields returns [ErrTooComplex] if converting a payload's exposed arrays to Cedar sets
 // requires more than a fixed number of comparisons. The result depends only on the fields.

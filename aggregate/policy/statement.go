@@ -93,7 +93,7 @@ const maxStatementBytes = 16 << 10
 func parseStrict[S any](text string) (S, error) {
 	var s S
 	if len(text) > maxStatementBytes {
-		return s, fmt.Errorf("longer than %d bytes", maxStatementBytes)
+		return s, fmt.Errorf("the statement is longer than %d bytes", maxStatementBytes)
 	}
 	if _, err := events.Canonicalize([]byte(text)); err != nil {
 		return s, err

@@ -26,8 +26,8 @@ func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 		line := n.policy.Position().Line
 		eachString(tree, func(s string) {
 			if !norm.NFC.IsNormalString(s) {
-				out.add(line, "%s contains the string \"%s\", which is not in Unicode's composed form (NFC), the form that "+
-					"keyboards produce", n.id, Legible(s))
+				out.add(line, "%s contains the string \"%s\", which is not in composed form (Unicode NFC), so it may differ from the same text "+
+					"typed on a keyboard", n.id, Legible(s))
 			} else if Legible(s) != s {
 				out.add(line, "%s contains the string \"%s\", which has invisible characters", n.id, Legible(s))
 			}
@@ -40,11 +40,11 @@ func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 					})
 				}
 				for _, message := range unsafeReads(tree, o, payloads[i], had) {
-					out.add(line, "%s cannot be evaluated for %s %s; a forbid policy that fails denies the request, and a "+
-						"permit policy that fails is ignored", n.id, o.Name, message)
+					out.add(line, "%s cannot be evaluated for %s %s; when evaluation fails, a \"forbid\" policy denies the request and a "+
+						"\"permit\" policy is ignored", n.id, o.Name, message)
 				}
 				for _, message := range typeMismatches(tree, payloads[i]) {
-					out.add(line, "%s compares %s; for %s they are never equal", n.id, message, o.Name)
+					out.add(line, "%s compares %s, so the two values are never equal for operation %s", n.id, message, o.Name)
 				}
 			}
 		}
@@ -97,12 +97,12 @@ func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field 
 			switch {
 			case payload.Lacks(field):
 				if isSingleOperation(tree.Resource) || had(field) {
-					out = append(out, "because it has no field "+field)
+					out = append(out, "because the operation's payload does not have the field "+field)
 				}
 			case !slices.Contains(o.Exposes, field):
-				out = append(out, "because it does not expose "+field)
+				out = append(out, "because the operation does not expose the field "+field)
 			case !payload.Requires(field):
-				out = append(out, "when "+field+" is absent (check it with \"has\" first)")
+				out = append(out, "when the field "+field+" is absent (check for it with \"has\" first)")
 			}
 		}
 		sides, operator := operands(n)
@@ -112,7 +112,7 @@ func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field 
 		for _, side := range []ast.IsNode{sides.Left, sides.Right} {
 			if field, ok := payloadFieldOf(side); ok && !payload.Lacks(field) {
 				if t := payload.TypeOf(field); t != "" && t != "number" && t != "integer" {
-					out = append(out, "because "+field+" is of type "+t+", and "+operator+" compares numbers")
+					out = append(out, "because "+field+" is of type "+t+", but the "+operator+" operator only compares numbers")
 				}
 			}
 		}
@@ -131,7 +131,7 @@ func typeMismatches(tree *ast.Policy, payload Payload) (out []string) {
 		}
 		t := payload.TypeOf(field)
 		if wants := jsonType(constant.Value); wants != "" && t != "" && t != wants && !(t == "integer" && wants == "number") {
-			out = append(out, field+", of type "+t+", with "+typeOf(constant.Value))
+			out = append(out, field+" (of type "+t+") with "+typeOf(constant.Value))
 		}
 	}
 	for _, c := range tree.Conditions {

@@ -92,7 +92,7 @@ func (f *Fold) finishEntry() error {
 func (f *Fold) checkPointsInRange(e *events.Stored) error {
 	for i, p := range f.points {
 		if _, reached := p.eventsUpTo(e); reached && f.moments[i].State == nil {
-			return &BeyondError{fmt.Sprintf("%s: entry %d ends with event %d.%d", p, e.Seq, e.Seq, len(e.Events)-1)}
+			return &BeyondError{fmt.Sprintf("position %s does not exist, because entry %d ends with event %d.%d", p, e.Seq, e.Seq, len(e.Events)-1)}
 		}
 	}
 	return nil
@@ -118,7 +118,7 @@ func (f *Fold) captureMoment(i int) {
 func (f *Fold) Moments() ([]Moment, error) {
 	for i, p := range f.points {
 		if f.moments[i].State == nil && p.kind == position {
-			return nil, &BeyondError{fmt.Sprintf("%s: the log ends at %s", p, f.state.Head().Last)}
+			return nil, &BeyondError{fmt.Sprintf("position %s does not exist, because the log ends at %s", p, f.state.Head().Last)}
 		}
 	}
 	return f.Cut(), nil

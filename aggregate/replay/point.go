@@ -51,7 +51,7 @@ func ParsePoint(text string) (Point, error) {
 	}
 	at, err := events.ParseTime(text)
 	if err != nil {
-		return Point{}, errors.New("must be a position such as 1042 or 1042.3, a date, or an RFC 3339 time")
+		return Point{}, errors.New("must be a log position such as 1042 or 1042.3, a date, or an RFC 3339 time")
 	}
 	return AsOf(at), nil
 }

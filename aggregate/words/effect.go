@@ -34,7 +34,7 @@ func State(x *wire.Effect) string {
 		return "dispatched, no response yet"
 	case wire.StateRefused:
 		if x.AdmitError != nil && x.Reason == events.ReasonExpired {
-			return "refused: expired, not admitted because of " + string(x.AdmitError.Code)
+			return "refused: expired after admission failed with " + string(x.AdmitError.Code)
 		}
 		if x.Detail != "" {
 			return "refused: " + string(x.Reason) + ", " + x.Detail
@@ -88,11 +88,11 @@ func describeCleanup(c *events.Cleanup) string {
 	case c == nil:
 		return ""
 	case !c.Over:
-		return "some of its processes may still be running"
+		return "some of the program's processes may still be running"
 	case c.Killed > 0:
 		return "leftover processes killed: " + Number(int64(c.Killed))
 	}
-	return "all of its processes have exited"
+	return "all of the program's processes have exited"
 }
 
 // describeDocument describes an operator's evidence document by its source, reference and observer.
@@ -119,7 +119,7 @@ func describeDocument(e *events.Evidence) string {
 // Attempt describes an attempt's result, including the details of an inconclusive attempt.
 func Attempt(a *wire.Attempt, result string) string {
 	if a.Unanswered {
-		result = "unanswered, does not count toward the limit"
+		result = "unanswered, so it does not count toward the attempt limit"
 	}
 	if a.Evidence != nil && a.Evidence.Detail != "" {
 		result += ": " + a.Evidence.Detail

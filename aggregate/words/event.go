@@ -18,7 +18,7 @@ func Event(ev *events.Event) string {
 	case events.Permitted:
 		return describeAuthorization(d.Permit.Authorization) + describeDuplicate(d.Permit.Authorization.Lifts.OrZero())
 	case events.Approved:
-		return "by " + string(ev.Actor) + ", more approvals are needed"
+		return "by " + string(ev.Actor) + "; more approvals are needed"
 	case events.Refused:
 		return joinNonEmpty(string(d.Reason), d.Detail, describeRefusal(d.Refusal), aggregate.ErrorWords(d.PolicyErrors()))
 	case events.Admitted:
@@ -49,7 +49,7 @@ func Event(ev *events.Event) string {
 	case events.Completed:
 		return joinNonEmpty(string(d.Outcome)+describeCost(d.Cost), describeStatus(d.Evidence.Status), d.Evidence.Detail) + describeDocument(&d.Evidence)
 	case events.Spooled:
-		return joinNonEmpty(cmp.Or(string(d.Outcome), "nothing proven")+", reported late from the spool", describeStatus(d.Evidence.Status), d.Evidence.Detail)
+		return joinNonEmpty(cmp.Or(string(d.Outcome), "no proven outcome")+", reported late from the spool", describeStatus(d.Evidence.Status), d.Evidence.Detail)
 	case events.Acknowledged:
 		return joinNonEmpty("by "+string(d.By), d.Reason)
 	case events.Contradicted:
@@ -68,7 +68,7 @@ func describeLedgerEvent(ev *events.Event) string {
 		}
 		return "by " + joinNonEmpty(d.Node, d.Program)
 	case events.LedgerRecovered:
-		return "from " + d.From + ", last good " + d.LastGood.String()
+		return "from " + d.From + ", last good position " + d.LastGood.String()
 	case events.OperationRegistered:
 		return string(ev.Operation) + " v" + Number(d.Version)
 	case events.OperationRetired:

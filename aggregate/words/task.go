@@ -10,7 +10,7 @@ import (
 // describeLimit describes a limit, such as "limit usd_cents=5000/day".
 func describeLimit(l events.TaskLimit) string {
 	if l.IsSoft() {
-		return "approval above " + l.String()
+		return "approval required above " + l.String()
 	}
 	return "limit " + l.String()
 }

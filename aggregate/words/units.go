@@ -85,7 +85,7 @@ func (u Units) Parse(unit events.Unit, text string) (int64, error) {
 	c, _ := u.Currency(unit)
 	m := decimalPattern.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil || len(m[2]) > c.Exponent {
-		return 0, fmt.Errorf("%q is not a valid amount; write it like %s, without separators", text, u.Decimal(unit, 125000))
+		return 0, fmt.Errorf("%q is not a valid amount; use a format such as %s, without thousands separators", text, u.Decimal(unit, 125000))
 	}
 	n, err := strconv.ParseInt(m[1]+m[2]+strings.Repeat("0", c.Exponent-len(m[2])), 10, 64)
 	if err != nil || n > events.MaxAmount {

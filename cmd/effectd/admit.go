@@ -15,7 +15,7 @@ type admitCmd struct {
 	target
 	provenance
 	Effect        string `arg:"" optional:"" help:"Effect ID. Omit it to identify the effect by --run-id and --step."`
-	BindingDigest string `name:"binding-digest" placeholder:"SHA256" help:"Expected digest of the binding (default: the digest stored in the ledger)."`
+	BindingDigest string `name:"binding-digest" placeholder:"SHA256" help:"Digest that the effect's binding must match (default: the digest stored in the ledger)."`
 }
 
 // Validate checks that the arguments identify an effect. kong calls it.

@@ -99,8 +99,9 @@ func (ref *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor
 	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
 	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !matchesShownDuplicate(s.Lifts.OrZero(), &list.Pending[0]) {
-		return nil, clierr.Hint(fmt.Errorf("the ledger's approval statement does not match the decision by %s, so nothing was signed", approver), "check that this program and the node have "+
-			"the same version: effectd ledger status")
+		return nil, clierr.Hint(fmt.Errorf("the approval statement returned by the ledger does not match the decision that "+
+			"%s is making, so nothing was signed", approver), "check that this program and the node are "+
+			"the same version by running effectd ledger status")
 	}
 	return &approvalOffer{list.Pending[0], s}, nil
 }
@@ -143,7 +144,7 @@ func (e *env) confirm(yes bool, show func(*page)) error {
 	_, _ = fmt.Fprint(e.err, "Sign this? [y/N] ")
 	answer, err := bufio.NewReader(e.in).ReadString('\n')
 	if answer == "" && errors.Is(err, io.EOF) && !isTerminal(e.in) {
-		e.note("yes (no terminal and no input)")
+		e.note("yes (assumed, because standard input is empty and is not a terminal)")
 		return nil
 	}
 	switch strings.ToLower(strings.TrimSpace(answer)) {
@@ -230,7 +231,8 @@ func (e *env) reportDecided(l *client.Client, id events.EffectID, decision strin
 		// still pending, but not on this approver
 		refusal = wire.NotEligible(*x.Permit.Quorums)
 		refusal.Effect = &x
-		return clierr.Hint(refusal, "ask a member of that group to decide; to list the users and their groups: effectd user list")
+		return clierr.Hint(refusal, "ask a member of the required group to approve or deny the effect; to list the users and "+
+			"their groups, run effectd user list")
 	}
 	refusal.Effect = &x
 	return refusal

@@ -40,7 +40,7 @@ func (c *archiveEnableCmd) Run(e *env) error {
 	bars.close()
 	switch {
 	case errors.Is(err, home.ErrLocked):
-		return clierr.Hint(err, "stop all nodes of the ledger, and run the command again")
+		return clierr.Hint(err, "stop all of the ledger's nodes, then run the command again")
 	case errors.Is(err, embedded.ErrMigrating):
 		return clierr.Hint(err, "do not delete the data directory, because it may contain the only copy of the log; fix the "+
 			"cause, and run the same command again")
@@ -59,7 +59,7 @@ func (c *archiveEnableCmd) Run(e *env) error {
 			p.line("Archiving was already enabled.")
 			return
 		}
-		p.line("Archiving is enabled. Give every node the same archive setting, and start the nodes.")
+		p.line("Archiving is enabled. Use the same \"archive\" setting on every node, then start the nodes.")
 	})
 	return nil
 }
@@ -67,7 +67,7 @@ func (c *archiveEnableCmd) Run(e *env) error {
 // archiveRunCmd archives log entries on demand.
 type archiveRunCmd struct {
 	target
-	Keep string `placeholder:"30d" help:"Keep entries newer than this duration in the stream (default: archive.keep in effectd.yaml)."`
+	Keep string `placeholder:"30d" help:"How long entries stay in the stream before they are archived (default: archive.keep in effectd.yaml)."`
 }
 
 // Run implements the command.

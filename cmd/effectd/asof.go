@@ -16,7 +16,7 @@ import (
 // asOf holds the --as-of flag, which makes a read command replay the log up to a given point. The
 // caller needs an auditor's key and can see every tenant.
 type asOf struct {
-	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Show the state at this log position, at this time, or this long ago, by replaying the log."`
+	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Replay the log to show a past state. Specify a log position, a time, or a duration such as 1h for one hour ago."`
 }
 
 // loadState returns the ledger state at the log position or time given by --as-of.
@@ -104,7 +104,7 @@ func (e *env) reportDamage(d *eventlog.Distrust) error {
 		next = clierr.StartNewer
 	}
 	if d.Seq > 0 {
-		next = "the output covers only the log before entry " + number(int64(d.Seq)) + "; " + next
+		next = "the output only covers the part of the log before entry " + number(int64(d.Seq)) + "; " + next
 	}
 	e.printError(refusal, true, next)
 	return code

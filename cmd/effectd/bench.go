@@ -18,14 +18,14 @@ import (
 // benchCmd runs benchmarks in temporary directories.
 type benchCmd struct {
 	InFlight    []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Concurrency levels to measure. Each level produces one row (default: ${default})."`
-	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long to measure effectd and the baseline for each row (default: ${default})."`
-	Effects     int           `placeholder:"N" help:"Instead of comparing with a baseline, grow one ledger to N settled effects, and report throughput, memory and disk use at every 10%. The node runs in a separate process and sends to an HTTP service."`
+	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long to run effectd and the baseline at each concurrency level (default: ${default})."`
+	Effects     int           `placeholder:"N" help:"Instead of comparing with a baseline, fill one ledger with N settled effects, and report throughput, memory and disk use after each tenth of them. The node runs in a separate process and sends the effects to an HTTP service."`
 	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: compression algorithm for the log (default: ${default})."`
 	Archive     bool          `help:"With --effects: archive the log while it grows, and compare with an unarchived ledger."`
 	Service     string        `placeholder:"http|https" help:"Send effects to a local web server, and compare with a plain HTTP client that opens a new connection for each effect."`
-	KeepAlive   bool          `name:"keep-alive" help:"With --service: set keep_alive in the operation."`
+	KeepAlive   bool          `name:"keep-alive" help:"With --service: reuse connections by enabling the operation's keep_alive setting."`
 	API         bool          `name:"api" help:"Submit effects through the HTTP API, and compare with submitting them through NATS."`
-	Controls    bool          `help:"Measure the overhead of business keys and limits, by comparing a ledger that uses both for every effect with a ledger that uses neither. Each ledger grows to --effects (default: 20000)."`
+	Controls    bool          `help:"Measure the overhead of business keys and limits, by comparing a ledger that uses both for every effect with a ledger that uses neither. Use --effects to set the number of effects per ledger (default: 20000)."`
 	Dir         string        `placeholder:"DIR" type:"existingdir" help:"Directory for temporary data, on the disk that you want to measure (default: the system's temporary directory)."`
 }
 
@@ -113,7 +113,7 @@ func (c *benchCmd) runTransportBench(e *env, o bench.Options) error {
 				fmt.Sprintf("%.3f", row.ConnectionsPerEffect), fmt.Sprintf("%.3f", row.FullHandshakesPerEffect))
 		}
 		p.line("")
-		p.line("Plain HTTP opens a new connection for each effect. The web server runs in this process.")
+		p.line("The plain HTTP client opens a new connection for each effect. The web server runs in this process.")
 	})
 	return nil
 }
@@ -151,7 +151,8 @@ func (c *benchCmd) runControlsBench(e *env) error {
 			p.row([]string{"none", "keys and limits"}[i], formatRate(r.EffectsPerS), formatMilliseconds(r.SettledMS.P50), formatMilliseconds(r.SettledMS.P99), size(r.PeakResidentBytes))
 		}
 		p.line("")
-		p.line(fmt.Sprintf("Ratio: %.2f. Each ledger settled %d effects with distinct invoices and accounts, %d in flight.",
+		p.line(fmt.Sprintf("Throughput ratio: %.2f. Each ledger settled %d effects, all with different invoices and "+
+			"accounts, with %d in flight at a time.",
 			result.Ratio, result.Effects, result.InFlight))
 	})
 	return nil
@@ -179,12 +180,11 @@ func (c *benchCmd) runGrowthBench(e *env) error {
 	}
 	e.show(result, func(p *page) {
 		printGrowthRows(p, result.Tenths)
-		p.line(fmt.Sprintf("%d in flight. After a kill, the node restarts in %.0f ms; a bare NATS server takes %.0f ms on "+
+		p.line(fmt.Sprintf("Measured with %d in flight. After being killed, the node restarts in %.0f ms, compared with %.0f ms for a bare NATS server on "+
 			"the same store. Verifying the log takes %.1f s.",
 			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
 		p.line(fmt.Sprintf("For comparison, an empty ledger settles %s effects per second. The node's peak memory use was "+
-			"%s. The log uses %s of disk per effect (compression: %s); DISK also includes the feed, the projection "+
-			"and the Merkle tree.",
+			"%s. The log uses %s of disk space per effect (compression: %s). The DISK column also includes the feed, the projection "+"and the Merkle tree.",
 			formatRate(result.FreshPerS), size(result.PeakResidentBytes), size(int64(result.LogBytesPerEffect)), c.Compression))
 	})
 	return nil
@@ -200,12 +200,12 @@ func printGrowthRows(p *page, tenths []bench.Tenth) {
 
 func printArchiveBench(p *page, r *bench.ArchiveGrowth) {
 	printGrowthRows(p, r.Tenths)
-	p.field("rate", fmt.Sprintf("%s/s, %.2f of the %s/s without archiving, with %d in flight", formatRate(r.EffectsPerS), r.Ratio, formatRate(r.UnarchivedPerS), r.InFlight))
+	p.field("rate", fmt.Sprintf("%s/s, which is %.2f times the rate without archiving (%s/s), with %d in flight", formatRate(r.EffectsPerS), r.Ratio, formatRate(r.UnarchivedPerS), r.InFlight))
 	p.field("largest stream", size(r.MaxStreamBytes))
 	p.field("archive", size(int64(r.ArchiveBytesPerEffect))+" per effect")
 	p.field("projection, tree", size(int64(r.OtherBytesPerEffect))+" per effect")
 	p.field("peak memory", size(r.PeakResidentBytes))
-	p.field("restart after kill", fmt.Sprintf("%.0f ms at the end, %.0f ms after the first tenth", r.StartMS, r.FirstStartMS))
+	p.field("restart after kill", fmt.Sprintf("%.0f ms at the end of the run, %.0f ms after the first 10%% of the effects", r.StartMS, r.FirstStartMS))
 	p.field("verify", fmt.Sprintf("%.1f s", r.VerifyMS/1000))
 }
 
@@ -218,7 +218,7 @@ func printBenchResult(p *page, r *bench.Result) {
 			fmt.Sprintf("%.3f", row.EntriesPerEffect), size(int64(row.LogBytesPerEffect)))
 	}
 	p.line("")
-	p.line("Sequential durable publishes: " + formatRate(r.RawPublishPerS) + "/s. BARE is the same pipeline without rules, digests, policy or projection.")
+	p.line("Sequential durable publishes: " + formatRate(r.RawPublishPerS) + "/s. BARE is the baseline, which runs the same pipeline as effectd but without rules, digests, policy or projection.")
 }
 
 func formatRate(v float64) string { return fmt.Sprintf("%.0f", v) }

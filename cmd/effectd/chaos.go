@@ -23,9 +23,9 @@ type chaosCmd struct {
 	Contract     string `placeholder:"FILE" type:"existingfile" help:"Operation file to test. About 40 effects are sent to its service, so use a sandbox (default: a built-in payment service)."`
 	Payload      string `placeholder:"JSON" help:"With --contract: payload of each effect, as JSON or @FILE."`
 	Precondition string `placeholder:"JSON" help:"With --contract: precondition of each effect, as JSON or @FILE."`
-	Secrets      string `placeholder:"DIR" type:"existingdir" help:"Directory with a file for each secret that is not set in the environment."`
+	Secrets      string `placeholder:"DIR" type:"existingdir" help:"Directory that contains one file per secret. It is used for secrets that are not set in the environment."`
 	Out          string `placeholder:"FILE" type:"path" help:"Write the signed report to this file."`
-	SignWith     string `placeholder:"FILE" type:"existingfile" help:"File with the nkey seed to sign the report with (default: a key generated for this run)."`
+	SignWith     string `placeholder:"FILE" type:"existingfile" help:"File that contains the nkey seed used to sign the report (default: a key generated for this run)."`
 	Check        string `placeholder:"FILE" type:"existingfile" help:"Verify an existing report's signature and print the report, without running any tests."`
 	Keep         bool   `help:"Keep the temporary directory and print its path."`
 }
@@ -170,8 +170,8 @@ func printChaosReport(p *page, r *chaos.Report, signer string) {
 	p.field("sent twice", strconv.Itoa(r.SentTwice))
 	p.field("lost", strconv.Itoa(r.Lost))
 	p.field("misjudged", strconv.Itoa(r.Misjudged))
-	p.field("unknown", fmt.Sprintf("%d, budget held because no outcome is proven", r.Unknown))
-	p.field("reconciled", fmt.Sprintf("%d, proven by querying the service", r.Reconciled))
+	p.field("unknown", fmt.Sprintf("%d (their budget stays reserved, because no outcome has been proven)", r.Unknown))
+	p.field("reconciled", fmt.Sprintf("%d (their outcomes were proven by querying the service)", r.Reconciled))
 	p.field("budget leaked", cmp.Or(formatAmounts(r.Leaked), "0"))
 	p.field("log", fmt.Sprintf("%s audited, %s", count(r.Entries, "entry", "entries"), count(r.Violations, "violation", "violations")))
 	if r.First != nil {
@@ -202,7 +202,7 @@ func describeVerdict(t *chaos.Tried) string {
 	case t.Error != "":
 		return string(t.Verdict) + ": " + t.Error
 	case !t.Reached:
-		return string(t.Verdict) + ", boundary not reached"
+		return string(t.Verdict) + ", the fault injection point was not reached"
 	}
 	return string(t.Verdict)
 }

@@ -31,17 +31,17 @@ type cli struct {
 	Response responseCmd `cmd:"" group:"effects" help:"Show the service's response to an effect, if it was stored."`
 	Receipt  receiptCmd  `cmd:"" group:"effects" help:"Get proof that an effect was admitted. Anyone with the ledger's public key can verify it."`
 	Run      runCmd      `cmd:"" group:"effects" help:"Show, cancel and finish runs."`
-	Denials  denialsCmd  `cmd:"" group:"effects" help:"List denied requests that were not recorded in the log, newest first."`
-	MCP      mcpCmd      `cmd:"" name:"mcp" group:"effects" help:"Serve one task's operations to an agent over the Model Context Protocol."`
+	Denials  denialsCmd  `cmd:"" group:"effects" help:"List requests that were denied without being recorded in the log, newest first."`
+	MCP      mcpCmd      `cmd:"" name:"mcp" group:"effects" help:"Run a Model Context Protocol server that lets an agent use one task's operations."`
 
 	Console     consoleCmd     `cmd:"" group:"people" help:"Open the web console to review unknown effects, pending approvals and past decisions."`
 	Pending     pendingCmd     `cmd:"" group:"people" help:"List effects that are waiting for approval, newest first."`
 	Approve     approveCmd     `cmd:"" group:"people" help:"Approve a pending effect with your signature."`
 	Deny        denyCmd        `cmd:"" group:"people" help:"Deny a pending effect with your signature, so that it is never sent."`
 	Task        taskCmd        `cmd:"" group:"people" help:"Open, show and close tasks, which hold the budgets for effects."`
-	Report      reportCmd      `cmd:"" group:"people" help:"Sum the amounts spent and held, by day, month, task, operation or principal."`
+	Report      reportCmd      `cmd:"" group:"people" help:"Show the total amounts spent and reserved, by day, month, task, operation or principal."`
 	Pause       pauseCmd       `cmd:"" group:"people" help:"Pause new requests and sends for the whole tenant, or for one operation, task or producer."`
-	Resume      resumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Use the flags that created the pause."`
+	Resume      resumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause."`
 	Revoke      revokeCmd      `cmd:"" group:"people" help:"Cancel any user's effect before it is sent."`
 	Reconcile   reconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
 	Settle      settleCmd      `cmd:"" group:"people" help:"Record the outcome of an unknown effect, with evidence."`
@@ -50,19 +50,19 @@ type cli struct {
 
 	Operation operationCmd `cmd:"" group:"owner" help:"List, check, test and retire operations."`
 	Policy    policyCmd    `cmd:"" group:"owner" help:"Show, check, test and apply the policy."`
-	User      userCmd      `cmd:"" group:"owner" help:"Manage users, their keys, passkeys and tokens."`
+	User      userCmd      `cmd:"" group:"owner" help:"Manage users and their keys, passkeys and tokens."`
 	Payload   payloadCmd   `cmd:"" group:"owner" help:"Shred protected payloads."`
-	Chaos     chaosCmd     `cmd:"" group:"owner" help:"Test an operation by injecting faults at every stage of an effect, and sign a report."`
+	Chaos     chaosCmd     `cmd:"" group:"owner" help:"Test an operation by injecting faults at every stage of an effect, and produce a signed report."`
 
 	Watch   watchCmd   `cmd:"" group:"log" help:"Print events as they are appended to the log."`
 	Verify  verifyCmd  `cmd:"" group:"log" help:"Verify the whole log: hash chain, digests, decisions and budgets."`
 	Replay  replayCmd  `cmd:"" group:"log" help:"Show the ledger's state at any point in the log, or test another policy against the log."`
 	Diff    diffCmd    `cmd:"" group:"log" help:"Show what changed between two points in the log."`
-	Export  exportCmd  `cmd:"" group:"log" help:"Export the log exactly as it is stored, or one effect's events with proofs (its passport)."`
+	Export  exportCmd  `cmd:"" group:"log" help:"Export the log exactly as it is stored, or export a passport (one effect's events with proofs)."`
 	Witness witnessCmd `cmd:"" group:"log" help:"Track the log's signed heads to detect a fork or a rollback."`
 	Keys    keysCmd    `cmd:"" group:"log" help:"Show and rotate the ledger's own keys."`
 
-	Join       joinCmd       `cmd:"" group:"node" help:"Create the data directory for an additional node of a ledger on an external NATS server."`
+	Join       joinCmd       `cmd:"" group:"node" help:"Create a data directory for a new node that joins a ledger on an external NATS server."`
 	NATSConfig natsConfigCmd `cmd:"" name:"nats-config" group:"node" help:"Print the configuration for an external NATS server."`
 	Move       moveCmd       `cmd:"" group:"node" help:"Move a ledger to another directory or machine, and disable the original directory."`
 	Recover    recoverCmd    `cmd:"" group:"node" help:"Restore a damaged store from a copy of the log. The node must be stopped."`
@@ -99,7 +99,7 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 	parser, err := kong.New(c, append(options,
 		kong.Name("effectd"),
 		kong.Description("A gateway for actions that cannot be undone. effectd authorizes each effect, sends it at most "+
-			"once, and records its outcome as proven or unknown."),
+			"once, and records either a proven outcome or that the outcome is unknown."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, WrapUpperBound: 120}),
 		kong.ExplicitGroups(helpGroups()),
 		kong.Vars{"data": defaultDataDir},
@@ -109,7 +109,7 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 		kong.TypeMapper(reflect.TypeFor[events.Amounts](), amountsMapper{}),
 	)...)
 	if err != nil {
-		return nil, fmt.Errorf("build command-line parser: %w", err)
+		return nil, fmt.Errorf("cannot build the command-line parser: %w", err)
 	}
 	for _, command := range parser.Model.Leaves(false) {
 		for _, flag := range command.Flags {

@@ -132,7 +132,7 @@ func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealin
 func (s *Store) put(ctx context.Context, at *attachment, subject string, payload events.Raw) *wire.Error {
 	body, err := at.key.seal(payload)
 	if err != nil {
-		return wire.NewError(wire.LedgerUnavailable, "the payload cannot be sealed")
+		return wire.NewError(wire.LedgerUnavailable, "the payload could not be encrypted")
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
@@ -223,7 +223,7 @@ func (s *Store) decrypt(ctx context.Context, at *attachment, e *aggregate.Effect
 		return unsealedPayload{}, err
 	}
 	if err != nil {
-		return unsealedPayload{}, errors.New("the protected payload was altered: it cannot be decrypted")
+		return unsealedPayload{}, errors.New("the protected payload cannot be decrypted, because it has been altered")
 	}
 	c := &e.Prepared.Context
 	for key != nil && key.digest(aggregate.Caller{Tenant: e.Tenant}, c.RunID, e.FirstCausalID(), raw) != e.Prepared.Binding.PayloadSHA256 {
@@ -269,7 +269,7 @@ func (a *attachment) find(ctx context.Context, subject string, replicas int) (*j
 	return m, nil
 }
 
-var errGone = errors.New("the protected payload is gone: it was shredded or lost")
+var errGone = errors.New("the protected payload is gone, because it was either shredded or lost")
 
 // Usage returns the stream's size and, if protected payloads are unavailable, the reason.
 func (s *Store) Usage(ctx context.Context) wire.Payloads {
