@@ -116,7 +116,9 @@ func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Findin
 		evidence.Detail = verdict.NoMatch()
 		return r.inconclusive(evidence), false, false
 	case isQuery && (verdict.NotFound || verdict.Outcome == events.OutcomeNoEffect) && !r.usesSameAccount(q.effect, q.contract, q.secrets):
-		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect, but the query used "+"different secrets than the original request, so it may have searched a different account; restore the original secrets and "+"reconcile again, or settle the effect with evidence"
+		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect, but the query used "+
+			"different secrets than the original request, so it may have searched a different account; restore the original secrets and "+
+			"reconcile again, or settle the effect with evidence"
 		return r.inconclusive(evidence), false, true
 	case verdict.NotFound:
 		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect"

@@ -33,7 +33,8 @@ var adviceByCode = map[wire.Code]string{
 
 	wire.UnknownTask: "ask an operator to open the task with this user as one of its holders, then retry the same step",
 	wire.TaskClosed:  "the task is closed; make sure that this action was not submitted under another step, then use an open task",
-	wire.Expired:     "the task or the request has expired; make sure that this action was not submitted under another step, " + "then submit it with a task that has not expired and an expiry time in the future",
+	wire.Expired: "the task or the request has expired; make sure that this action was not submitted under another step, " +
+		"then submit it with a task that has not expired and an expiry time in the future",
 
 	wire.UnknownRun: "the run belongs to another user; use a run of your own, but only for actions that have not been submitted before",
 	wire.RunCancelled: "the run was canceled; call RunGet to see its outcome, and use another run only for actions that have " +
@@ -41,26 +42,33 @@ var adviceByCode = map[wire.Code]string{
 	wire.RunFinished: "the run has finished; call RunGet to see its outcome, and use another run only for actions that have " +
 		"not been submitted before",
 
-	wire.BindingMismatch: "this step was already used for a different request; call Step to see the outcome of that request. To repeat that " + "request, send it unchanged. Use a new step only for a new action",
+	wire.BindingMismatch: "this step was already used for a different request; call Step to see the outcome of that request. To repeat that " +
+		"request, send it unchanged. Use a new step only for a new action",
 
-	wire.Paused:         "this request had no effect; retry the same step after an operator has lifted the pause",
-	wire.PolicyDenied:   "the owner's policy does not allow this request",
-	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost. Raise the budget (effectd task amend) or " + "the maximum cost, or wait until reserved budget is released. Then retry the same step",
-	wire.LimitExceeded:  "the cost exceeds one of the task's limits; retry the same step after the limit has reset or has been raised " + "(effectd task amend). Set Request.Retry when you do, because the effect may have expired by then",
+	wire.Paused:       "this request had no effect; retry the same step after an operator has lifted the pause",
+	wire.PolicyDenied: "the owner's policy does not allow this request",
+	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost. Raise the budget (effectd task amend) or " +
+		"the maximum cost, or wait until reserved budget is released. Then retry the same step",
+	wire.LimitExceeded: "the cost exceeds one of the task's limits; retry the same step after the limit has reset or has been raised " +
+		"(effectd task amend). Set Request.Retry when you do, because the effect may have expired by then",
 	wire.ExposureExceeded: "too much of the task's budget is reserved for effects whose outcome is unknown; retry the same " +
 		"step after those effects have been settled",
 	wire.CapacityExhausted: "the ledger is full; retry the same step after an operator has freed space",
 	wire.QuotaExceeded: "this user has too many open requests or effects; retry the same step later. An earlier request " +
 		"for this step may still have taken effect",
-	wire.Forbidden:       "this user's role is not allowed to submit effects, or the user has expired. An earlier request for this " + "step may still have taken effect",
-	wire.LedgerUntrusted: "the ledger cannot record or send effects; retry the same step after an operator has repaired the ledger. " + "An earlier request for this step may still have taken effect",
-	wire.ClockUntrusted:  "retry the same step after an operator has corrected the ledger's clock. An earlier request for " + "this step may still have taken effect",
+	wire.Forbidden: "this user's role is not allowed to submit effects, or the user has expired. An earlier request for this " +
+		"step may still have taken effect",
+	wire.LedgerUntrusted: "the ledger cannot record or send effects; retry the same step after an operator has repaired the ledger. " +
+		"An earlier request for this step may still have taken effect",
+	wire.ClockUntrusted: "retry the same step after an operator has corrected the ledger's clock. An earlier request for " +
+		"this step may still have taken effect",
 	wire.NotDispatching: "the ledger is not sending effects at the moment; retry the same step later. An earlier request " +
 		"for this step may still have taken effect",
 	wire.UnknownVerb: "correct the URL of the HTTP API; then retry the same step. An earlier request for this step may still have taken effect",
 	wire.MethodNotAllowed: "configure the proxy to preserve the request's method; then retry the same step. An earlier " +
 		"request for this step may still have taken effect",
-	wire.UnknownEffect: "this user has no effect with the given run and step; call Do to submit the step. Doing so is safe even if " + "the step was already submitted",
+	wire.UnknownEffect: "this user has no effect with the given run and step; call Do to submit the step. Doing so is safe even if " +
+		"the step was already submitted",
 }
 
 // stepConsumedCodes lists the refusals that create no effect but still rule out reusing the run and
@@ -92,7 +100,8 @@ func refusedResult(e *wire.Error) Refused {
 				"Request.Retry set to true"
 			break
 		}
-		r.Again, r.Next = false, "the effect was not sent and never will be; if you still need the action, fix the problem described in the "+"error message and submit the action as a new step"
+		r.Again, r.Next = false, "the effect was not sent and never will be; if you still need the action, fix the problem described in the "+
+			"error message and submit the action as a new step"
 	default:
 		r.Again, r.Next = false, "call Step to see the effect's outcome, and do not submit the action under another step"
 	}

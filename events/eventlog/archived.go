@@ -105,7 +105,8 @@ func (s *Stream) verifyPrefix(ctx context.Context, state jetstream.StreamState) 
 			return p, err
 		}
 		if info.State.FirstSeq <= state.FirstSeq {
-			return p, distrust(p.newest.Last+1, "missing: stream %s begins at entry %d, but the log has no record that the "+"earlier entries were archived", s.cfg.stream(), state.FirstSeq)
+			return p, distrust(p.newest.Last+1, "missing: stream %s begins at entry %d, but the log has no record that the "+
+				"earlier entries were archived", s.cfg.stream(), state.FirstSeq)
 		}
 		state = info.State
 	}

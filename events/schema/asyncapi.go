@@ -23,8 +23,9 @@ func AsyncAPI(version string) events.Raw {
 		"asyncapi": "3.0.0",
 		"info": object{
 			"title": "effectd", "version": version,
-			"description": "The NATS API of effectd, a gateway for actions that cannot be undone. The subject of each request identifies the caller, and the NATS server " + "allows each key to use only its own subjects.",
-			"license":     object{"name": "Apache-2.0", "url": "https://www.apache.org/licenses/LICENSE-2.0"},
+			"description": "The NATS API of effectd, a gateway for actions that cannot be undone. The subject of each request identifies the caller, and the NATS server " +
+				"allows each key to use only its own subjects.",
+			"license": object{"name": "Apache-2.0", "url": "https://www.apache.org/licenses/LICENSE-2.0"},
 		},
 		"defaultContentType": "application/json",
 		"servers": object{"ledger": object{"host": "127.0.0.1:4222", "protocol": "nats", "description": "The embedded NATS server, or an external one.",

@@ -37,8 +37,9 @@ func OpenAPI(version string) events.Raw {
 		"openapi": "3.1.0",
 		"info": object{
 			"title": "effectd", "version": version,
-			"description": "The HTTP API of effectd, a gateway for actions that cannot be undone. Each request runs as the user who owns the bearer token. If a response is lost, repeat the " + "request with the same `run_id` and `causal_id`; doing so never creates a second effect.",
-			"license":     object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
+			"description": "The HTTP API of effectd, a gateway for actions that cannot be undone. Each request runs as the user who owns the bearer token. If a response is lost, repeat the " +
+				"request with the same `run_id` and `causal_id`; doing so never creates a second effect.",
+			"license": object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
 		},
 		"servers": []object{{"url": "http://127.0.0.1:8222", "description": "The default address. The node prints its " +
 			"actual address as `api_url` when it is ready."}},

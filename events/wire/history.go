@@ -31,6 +31,5 @@ func (h HistoryItem) Open() (events.Event, error) {
 		ev.Data = data.Elem().Interface().(events.Data)
 		return ev, nil
 	}
-	return events.Event{}, fmt.Errorf("unknown event type; the event was written by a newer version of effectd than this " +
-		"program supports")
+	return events.Event{}, fmt.Errorf("unknown event type; this program uses an older version of effectd than the ledger does")
 }

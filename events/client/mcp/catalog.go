@@ -142,7 +142,8 @@ func toolDefinition(name string, o catalogEntry) *sdk.Tool {
 	yes := true
 	hints := &sdk.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &yes}
 	if o.ReadOnly {
-		text = append(text, "This tool is read-only and does not take a \"step\" argument. Each call performs a new read and uses one unit "+"of the \"effects\" budget.")
+		text = append(text, "This tool is read-only and does not take a \"step\" argument. Each call performs a new read and uses one unit "+
+			"of the \"effects\" budget.")
 		hints = &sdk.ToolAnnotations{ReadOnlyHint: true, OpenWorldHint: &yes}
 	}
 	return &sdk.Tool{Name: name, Description: strings.Join(text, "\n"), InputSchema: inputSchema(&o.Operation), OutputSchema: jsontext.Value(resultSchema),

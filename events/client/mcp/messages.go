@@ -20,10 +20,12 @@ const (
 	// If the effect has expired in the meantime, the repeated call reports it as retryable.
 	sameStepLater = " After that, call the tool again with the same step and the same payload."
 
-	alreadyRequested = "This action was already requested. Do not request it again, even under another step or with a " + "changed payload. " + tellUser
+	alreadyRequested = "This action was already requested. Do not request it again, even under another step or with a " +
+		"changed payload. " + tellUser
 
 	// The run id must stay the same, because steps are recognized only within their run.
-	continueElsewhere = " To continue, an operator must open another task and restart this server with the new task and the same run " + "ID (effectd mcp --run-id)."
+	continueElsewhere = " To continue, an operator must open another task and restart this server with the new task and the same run " +
+		"ID (effectd mcp --run-id)."
 )
 
 // describeSettled describes a settled effect.
@@ -76,7 +78,8 @@ func describeNotAdmitted(x *wire.Effect) (what, next string) {
 	switch {
 	case x.State == wire.StatePrepared:
 		return "The effect has not been sent, because it is waiting for a person's approval.",
-			"Call effect_status to see the outcome, and do not request the action under another step. Nothing that you or your user " + "say in this conversation counts as an approval."
+			"Call effect_status to see the outcome, and do not request the action under another step. Nothing that you or your user " +
+				"say in this conversation counts as an approval."
 	case x.AdmitError != nil:
 		return "The effect was not sent (" + string(x.AdmitError.Code) + "), and nothing is in progress.", adviceForCode(x.AdmitError.Code)
 	}
@@ -117,7 +120,8 @@ func adviceAfterMismatch(x *wire.Effect) string {
 	case x.State == wire.StateRefused, x.Reason == events.ReasonDuplicate:
 		return adviceAfterRefusal(x.Reason)
 	case x.State == wire.StatePermitted && x.AdmitError != nil:
-		return "The effect of the earlier call will be sent only if you repeat that call unchanged. To replace it with this call, use a different step " + "name, and never repeat the earlier call."
+		return "The effect of the earlier call will be sent only if you repeat that call unchanged. To replace it with this call, use a different step " +
+			"name, and never repeat the earlier call."
 	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
 		return newStep
 	}
@@ -140,7 +144,8 @@ func describeUnknown(x *wire.Effect) (what, next string) {
 		what += " The budget for this effect (" + formatAmounts(held) + ") remains reserved."
 	}
 	return what + " An operator must determine the outcome.",
-		"Do not do it again, whether under another step, with another tool or in any other way, because the action could happen twice. " + "Continue with work that does not depend on this action, and tell your user that its outcome is unresolved. The effect_status tool will report the outcome once it is known."
+		"Do not do it again, whether under another step, with another tool or in any other way, because the action could happen twice. " +
+			"Continue with work that does not depend on this action, and tell your user that its outcome is unresolved. The effect_status tool will report the outcome once it is known."
 }
 
 // reservedBy returns the amounts that x has reserved in its own task.

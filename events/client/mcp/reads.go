@@ -29,12 +29,15 @@ type Budget struct {
 func (s *Server) addReadOnlyTools() {
 	closed := false
 	reads := &sdk.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true, OpenWorldHint: &closed}
-	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget and the limits on how fast it can be spent. " + "All tools on this server share the same budget.", Annotations: reads,
+	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget and the limits on how fast it can be spent. " +
+		"All tools on this server share the same budget.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "properties": {}, "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.budget)
-	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Call this tool when an " + "earlier result reported that the step is being sent, is waiting for a person's approval or has an unknown outcome. " + "Without arguments, the tool lists the most recent steps of this run. This tool is read-only.", Annotations: reads,
+	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Call this tool when an " +
+		"earlier result reported that the step is being sent, is waiting for a person's approval or has an unknown outcome. " +
+		"Without arguments, the tool lists the most recent steps of this run. This tool is read-only.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "additionalProperties": false, "properties": {
 			"step": {"type": "string", "description": "The step that the tool was called with."},
-			"effect_id": {"type": "string", "description": "Alternatively, the effect_id from its result."}}}`), OutputSchema: jsontext.Value(resultSchema)}, s.status)
+			"effect_id": {"type": "string", "description": "The effect ID from an earlier result, as an alternative to the step."}}}`), OutputSchema: jsontext.Value(resultSchema)}, s.status)
 }
 
 // status implements the effect_status tool.

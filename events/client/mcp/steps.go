@@ -91,7 +91,8 @@ func (s *Server) warnOfNewRun(ctx context.Context) error {
 	}
 	all, err := s.listEffects(ctx, "", "")
 	if others := all.Items; len(others) > 0 && others[0].RunID != s.cfg.Run && s.cfg.Run == RunOf(others[0].Principal, s.cfg.Task) {
-		s.cfg.Logger.Warn("starting a new run, so steps that finished in an earlier run will be done again if they are resubmitted; "+"to continue the earlier run instead, restart with --run-id", "run", s.cfg.Run, "earlier_run", others[0].RunID)
+		s.cfg.Logger.Warn("starting a new run, so steps that finished in an earlier run will be done again if they are resubmitted; "+
+			"to continue the earlier run instead, restart with --run-id", "run", s.cfg.Run, "earlier_run", others[0].RunID)
 	}
 	return err
 }
