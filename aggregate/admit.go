@@ -34,7 +34,7 @@ func (c Admit) decide(t *draft) *wire.Error {
 		return RefusalError(e.Refused.Reason)
 	}
 	if c.Request.BindingDigest != e.Prepared.BindingDigest {
-		return wire.FieldError(wire.BindingMismatch, "binding_digest", "does not match this effect's binding")
+		return wire.FieldError(wire.BindingMismatch, "binding_digest", "the digest does not match this effect's binding")
 	}
 	switch {
 	case e.State == wire.StatePermitted:
@@ -97,7 +97,7 @@ func (t *draft) consumePermit(e *Effect) *wire.Error {
 // such a log recomputes them into [Effect.AdmitError], so they are part of the state digest.
 func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Error) {
 	if run := t.s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Outcome != "" {
-		return admitted, wire.FieldError(wire.RunFinished, "run_id", t.refusalText("the run has its outcome", "the run is already finished"))
+		return admitted, wire.FieldError(wire.RunFinished, "run_id", t.refusalText("the run has its outcome", "the run has already finished"))
 	}
 	chain := t.s.ancestry(e.Tenant, e.TaskID())
 	lines, refusal := t.reserve(e, chain)
@@ -118,7 +118,7 @@ func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Er
 	if len(lines) > maxUncheckedLines && t.exceedsRecordLimit(t.size(subject{actor: e.Actor(), effect: e}, admitted)) {
 		return admitted, wire.NewError(wire.RecordTooLarge, t.refusalText(
 			"the reservation in task and ancestors exceeds the record limit of the ledger",
-			"the reservation in the task and its ancestors exceeds the ledger's record size limit"))
+			"the record that reserves budget in the task and its ancestors would exceed the ledger's record size limit"))
 	}
 	return admitted, nil
 }

@@ -94,7 +94,8 @@ func (c AmendTask) checkProducer(t *draft, chain []*Task) *wire.Error {
 	case task.Amended != nil && task.Amended.ByOperator:
 		return wire.FieldError(wire.Forbidden, "task_id", "an operator has amended the task, so only an operator can amend it again")
 	case !t.s.Holds(chain[1], c.Actor()):
-		return wire.FieldError(wire.Forbidden, "task_id", "a producer can amend a task only while it holds the task's parent")
+		return wire.FieldError(wire.Forbidden, "task_id", "a producer can amend a task only while that producer is a holder "+
+			"of the parent task")
 	}
 	return nil
 }
@@ -146,12 +147,15 @@ func (c AmendTask) check(t *draft, user events.User, chain []*Task, d *events.Ta
 		return refusal
 	}
 	if d.ExpiresAt != 0 && d.ExpiresAt <= t.in.At {
-		return wire.FieldError(wire.InvalidRequest, "expires_at", "must be later than the current ledger time; to end a task, close it")
+		return wire.FieldError(wire.InvalidRequest, "expires_at", "must be later than the current ledger time; to end the "+
+			"task immediately, close it instead")
 	}
 	for _, u := range sortedUnits(d.Budgets) {
 		if a := chain[0].Accounts[u]; d.Budgets[u] < a.Spent+a.Reserved {
-			return wire.FieldError(wire.BudgetExceeded, "budgets."+string(u), fmt.Sprintf("the maximum cannot be less than %d, "+
-				"because the task has spent %d and holds %d", a.Spent+a.Reserved, a.Spent, a.Reserved))
+			return wire.FieldError(wire.BudgetExceeded, "budgets."+string(u), fmt.Sprintf(
+				"the budget cannot be less than %d, because the task has already spent %d and holds %d for "+
+					"unsettled effects",
+				a.Spent+a.Reserved, a.Spent, a.Reserved))
 		}
 	}
 	if len(chain) == 1 {

@@ -162,7 +162,8 @@ func (t *draft) verifyStatement(c Caller, user events.User, e *Effect, signed po
 		return got, wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
 	if !t.s.isLiftable(e, got) {
-		return got, wire.FieldError(wire.ApprovalInvalid, "statement", "\"lifts\" lists a control that this decision cannot lift")
+		return got, wire.FieldError(wire.ApprovalInvalid, "statement", "the statement's \"lifts\" field lists a limit or "+
+			"duplicate check that this decision cannot override")
 	}
 	return got, nil
 }

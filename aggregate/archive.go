@@ -13,7 +13,8 @@ type RecordArchived struct{ Segment events.Archived }
 
 // ArchiveUnsupported returns the error for archiving a log older than format 3.
 func ArchiveUnsupported() *wire.Error {
-	return wire.NewError(wire.Unsupported, "archiving needs log format 3; run effectd ledger upgrade once every node runs this version")
+	return wire.NewError(wire.Unsupported, "archiving requires log format 3; once every node is running this version, run "+
+		"effectd ledger upgrade")
 }
 
 func (c RecordArchived) decide(t *draft) *wire.Error {
@@ -22,13 +23,15 @@ func (c RecordArchived) decide(t *draft) *wire.Error {
 	case t.s.Format() < 3:
 		return ArchiveUnsupported()
 	case !events.ValidDigest(string(s.LastSHA256)) || !events.ValidDigest(string(s.ManifestSHA256)):
-		return wire.NewError(wire.InvalidRequest, "the segment has an invalid digest")
+		return wire.NewError(wire.InvalidRequest, "the archive segment has an invalid digest")
 	case s.ManifestSHA256 == newest.ManifestSHA256:
 		t.d.Repeat = true
 		return nil
 	case s.First != newest.Last+1 || s.Last < s.First || s.Last > t.s.head.Seq:
-		return wire.NewError(wire.IllegalTransition, fmt.Sprintf("cannot record entries %d to %d as archived: the archive ends at "+
-			"entry %d, and the log at entry %d", s.First, s.Last, newest.Last, t.s.head.Seq))
+		return wire.NewError(wire.IllegalTransition, fmt.Sprintf(
+			"cannot record entries %d to %d as archived: the archive ends at entry %d, and the log ends at "+
+				"entry %d",
+			s.First, s.Last, newest.Last, t.s.head.Seq))
 	}
 	t.emit(systemSubject, s)
 	return nil

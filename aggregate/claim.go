@@ -23,7 +23,8 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 	}
 	if t.s.incarnationEnded(c.Dispatcher) {
 		// The claim would immediately count as orphaned, even while the node is sending.
-		return wire.NewError(wire.NotDispatching, "this incarnation of the node is not in the log yet, or has been superseded")
+		return wire.NewError(wire.NotDispatching, "this node's process has not been recorded in the log yet, or has been "+
+			"superseded by a newer process")
 	}
 	if reason := t.s.endReason(e, t.in.At); reason != "" {
 		t.end(e, events.SystemActor, reason)
@@ -33,8 +34,8 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	if e.hasDifferentCredential(c.CredentialSHA256) {
-		t.endWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "a secret of the operation changed after the permit "+
-			"was issued; a new request is permitted with the new secret")
+		t.endWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "a secret of the operation changed after the "+
+			"permit was issued; a new request gets a permit for the new secret")
 		return nil
 	}
 	claim := events.Dispatched{Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, Receipt: e.Admission.Receipt,
@@ -74,7 +75,7 @@ func (c Report) decide(t *draft) *wire.Error {
 		return wire.NoSuchEffect()
 	}
 	if DigestNonce(c.Nonce) != e.Claim.NonceSHA256 {
-		return wire.NewError(wire.Forbidden, "the report does not come from the dispatcher that won the claim")
+		return wire.NewError(wire.Forbidden, "the result was reported by a dispatcher other than the one that claimed the effect")
 	}
 	t.d.EffectID, t.d.Repeat = e.ID, true
 	over := c.Result.isQuiescent()
@@ -226,9 +227,9 @@ func sameEvidence(a, b events.Evidence) bool {
 // markLost marks an effect as unknown because its dispatcher will not report a result in time.
 func (t *draft) markLost(e *Effect) {
 	ended := t.s.incarnationEnded(e.Claim.Dispatcher)
-	detail := "no report by the deadline"
+	detail := "the dispatcher did not report a result before the deadline"
 	if ended {
-		detail = "the claiming process has ended"
+		detail = "the process that claimed the effect has exited"
 	}
 	evidence := events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}
 	if t.s.isReadOnly(e) {

@@ -249,7 +249,7 @@ func (s *State) checkCounters() (errs []error) {
 	}
 	for key, difference := range want {
 		if difference != 0 {
-			errs = append(errs, fmt.Errorf("limit counter %q differs from the unsettled effects by %d", key, difference))
+			errs = append(errs, fmt.Errorf("limit counter %q differs by %d from the total of the unsettled effects", key, difference))
 		}
 	}
 	return errs

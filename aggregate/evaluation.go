@@ -118,11 +118,11 @@ func (c Prepare) computeTerms(contract *operation.Contract, references events.Re
 	}
 	resource, err := contract.Resource(payload)
 	if err != nil {
-		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "the resource cannot be computed: "+err.Error())}
+		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "cannot compute the resource from the payload: "+err.Error())}
 	}
 	key, err := contract.BusinessKey(payload)
 	if err != nil {
-		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "the business key cannot be computed: "+err.Error())}
+		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "cannot compute the business key from the payload: "+err.Error())}
 	}
 	bound, err := contract.Bound(payload)
 	if err != nil {

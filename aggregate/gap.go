@@ -37,7 +37,8 @@ func (c ConfirmPlace) decide(t *draft) *wire.Error {
 	h := t.s.head
 	if t.s.Format() < 2 {
 		if c.HistoryMissing || len(c.Place.Allowed) > 0 {
-			return wire.NewError(wire.Unsupported, "log format 1 cannot record missing history; run effectd ledger upgrade")
+			return wire.NewError(wire.Unsupported, "recording a gap in the ledger's history requires log format 2; run "+
+				"effectd ledger upgrade")
 		}
 		return nil // the location is only informational
 	}

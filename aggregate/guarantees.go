@@ -41,7 +41,7 @@ func describeMissing(c *operation.Contract, lacks []events.Guarantee, chain []*T
 // log format cannot record them.
 func (t *draft) checkGuaranteesSupported(wanted []events.Guarantee) *wire.Error {
 	if len(wanted) > 0 && t.s.Format() < 2 {
-		return wire.FieldError(wire.Unsupported, "require", "needs log format 2; run effectd ledger upgrade")
+		return wire.FieldError(wire.Unsupported, "require", "requesting guarantees requires log format 2; run effectd ledger upgrade")
 	}
 	return nil
 }

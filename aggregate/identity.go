@@ -146,8 +146,9 @@ func (r *rules) withTenures(d events.AccessChanged, until events.Position, at ev
 func (s *State) checkIdentities(users []events.User) *wire.Error {
 	if s.Format() < 2 {
 		if slices.ContainsFunc(users, func(u events.User) bool { return u.Log != nil || u.ID != "" || u.ExpiresAt != 0 || u.FormerKey != "" }) {
-			return wire.FieldError(wire.Unsupported, "users", "log, user_id, expires_at and former_key need log format 2; "+
-				"remove these fields, or run effectd ledger upgrade once every node runs this version")
+			return wire.FieldError(wire.Unsupported, "users", "the fields \"log\", \"user_id\", \"expires_at\" and "+
+				"\"former_key\" require log format 2; remove them or, once every node is running this version, run "+
+				"effectd ledger upgrade")
 		}
 		return nil
 	}
@@ -163,7 +164,7 @@ func (s *State) checkIdentities(users []events.User) *wire.Error {
 				continue
 			}
 			if who, known := whose[key]; known && who != u.Identity() {
-				return wire.FieldError(wire.InvalidRequest, "users", "key "+key+" of "+string(name)+" belongs or belonged to another user; create a new key or, if this is the same user, set user_id: "+who)
+				return wire.FieldError(wire.InvalidRequest, "users", "key "+key+" of user "+string(name)+" is already associated with another current or former user; create a new key or, if both are the same user, set user_id: "+who)
 			}
 			whose[key] = u.Identity()
 		}

@@ -38,15 +38,16 @@ func (s *State) Check() []error {
 		for u, got := range t.Accounts {
 			expected := want[taskKey(t.Tenant, t.ID)][u]
 			if got.Reserved != expected.Reserved || got.Unknown != expected.Unknown || !collected && got.Spent != expected.Spent {
-				errs = append(errs, fmt.Errorf("task %s unit %s: account is %+v, but the effects sum to %+v", t.ID, u, got, expected))
+				errs = append(errs, fmt.Errorf("task %s, unit %s: the account is %+v, but the task's effects add up to %+v", t.ID, u, got, expected))
 			}
 			if got.Reserved < 0 || got.Unknown < 0 || got.Unknown > got.Reserved {
-				errs = append(errs, fmt.Errorf("task %s unit %s: invalid account %+v", t.ID, u, got))
+				errs = append(errs, fmt.Errorf("task %s, unit %s: invalid account %+v", t.ID, u, got))
 			}
 			// After a gap, the reservations also cover what another copy of the ledger may have
 			// spent, so they can exceed the budget.
 			if s.head.Gap == nil && got.Reserved+got.Spent-got.Overrun > got.Max {
-				errs = append(errs, fmt.Errorf("task %s unit %s: reserved %d + spent %d exceed %d without overrun", t.ID, u, got.Reserved, got.Spent, got.Max))
+				errs = append(errs, fmt.Errorf("task %s, unit %s: %d reserved plus %d spent exceeds the budget of %d, and no "+
+					"overrun accounts for the excess", t.ID, u, got.Reserved, got.Spent, got.Max))
 			}
 		}
 		return true

@@ -47,7 +47,7 @@ func (c ChangeLimits) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	case t.s.Format() < 2:
-		return wire.NewError(wire.Unsupported, "changing the limits needs log format 2; run effectd ledger upgrade")
+		return wire.NewError(wire.Unsupported, "changing the ledger's limits requires log format 2; run effectd ledger upgrade")
 	}
 	if refusal := checkRevision(h.LimitsRevision, c.Replaces, "limits"); refusal != nil {
 		return refusal
@@ -60,7 +60,7 @@ func (c ChangeLimits) decide(t *draft) *wire.Error {
 func (c ChangeKey) decide(t *draft) *wire.Error {
 	h := t.s.head
 	if t.s.Format() < 2 {
-		return wire.NewError(wire.Unsupported, "rotating a key needs log format 2; run effectd ledger upgrade")
+		return wire.NewError(wire.Unsupported, "rotating a key requires log format 2; run effectd ledger upgrade")
 	}
 	if t.d.Repeat = slices.Contains(h.Keys, c.KeyChanged); !t.d.Repeat {
 		t.emit(systemSubject, c.KeyChanged)
@@ -74,12 +74,13 @@ func (c EnterStandby) decide(t *draft) *wire.Error {
 	h := t.s.head
 	switch known := h.Nodes[c.Node]; {
 	case t.s.Format() < 2:
-		return wire.NewError(wire.Unsupported, "a standby needs log format 2; run effectd ledger upgrade")
+		return wire.NewError(wire.Unsupported, "running a standby node requires log format 2; run effectd ledger upgrade")
 	case known.Incarnation == c.Incarnation:
 		t.d.Repeat = true
 		return nil
 	case known.Incarnation != "" && known == h.Writer():
-		return wire.NewError(wire.NotDispatching, "the leader has the same node name, so another process is running as this node")
+		return wire.NewError(wire.NotDispatching, "the leader has the same node name as this node, which means that another "+
+			"process is already running under that name")
 	}
 	t.emit(systemSubject, events.LedgerOpened{Format: h.Format, LedgerID: h.LedgerID, Writer: c.Incarnation, Node: c.Node, Program: c.Program,
 		Limits: h.Limits, Standby: true, StoreFingerprint: h.Fingerprint})
@@ -97,7 +98,8 @@ func (c RegisterOperation) decide(t *draft) *wire.Error {
 		return nil
 	}
 	if _, err := operation.CompileIn(t.s.Format(), c.Contract.File, []byte(c.Contract.Text)); err != nil {
-		return wire.FieldError(wire.Unsupported, "operation", fmt.Sprintf("%s needs log format %d, but the log is in format %d; run effectd ledger upgrade, or remove the setting: %v",
+		return wire.FieldError(wire.Unsupported, "operation", fmt.Sprintf("%s requires log format %d, but the log is in "+
+			"format %d; run effectd ledger upgrade, or remove the unsupported setting: %v",
 			name, c.Contract.MinFormat(), t.s.Format(), err))
 	}
 	about := systemSubject
@@ -130,15 +132,16 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 		return nil
 	}
 	if len(c.Text) > policy.MaxTextBeforeFormat3 && t.s.Format() < 3 {
-		return wire.FieldError(wire.Unsupported, "policy", "a policy file longer than 48 KiB needs log format 3; run effectd ledger upgrade")
+		return wire.FieldError(wire.Unsupported, "policy", "a policy file larger than 48 KiB requires log format 3; run "+
+			"effectd ledger upgrade")
 	}
 	parsed, err := policy.Parse([]byte(c.Text), nil)
 	if err != nil {
 		return wire.FieldError(wire.InvalidRequest, "policy", err.Error())
 	}
 	if parsed.ReadsGuarantees() && t.s.Format() < 2 {
-		return wire.FieldError(wire.Unsupported, "policy", "a policy that reads context.supports needs log format 2; run "+
-			"effectd ledger upgrade")
+		return wire.FieldError(wire.Unsupported, "policy", "a policy that uses \"context.supports\" requires log format 2; "+
+			"run effectd ledger upgrade")
 	}
 	if refusal := t.s.checkQuorums(parsed); refusal != nil {
 		return refusal
@@ -166,8 +169,9 @@ const MaxRules = 2<<20 - 4<<10
 func (t *draft) emitRules(about subject, field string, d events.Data) *wire.Error {
 	c := t.encodeEvent(about, d)
 	if size := len(c.encoded); size > MaxRules {
-		return wire.FieldError(wire.RecordTooLarge, field, fmt.Sprintf("the encoded record is %d bytes long, but a log entry "+
-			"is limited to %d", size, MaxRules))
+		return wire.FieldError(wire.RecordTooLarge, field, fmt.Sprintf(
+			"the encoded record is %d bytes long, but a log entry is limited to %d bytes",
+			size, MaxRules))
 	}
 	t.push(c)
 	return nil

@@ -87,12 +87,13 @@ func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
 		return RefusalError(events.ReasonDuplicate)
 	}
 	if len(signed.Lifts.OrZero().Limits) > 0 && !t.s.mayRequestApproval(e) {
-		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement lifts a soft limit, but the policy does not permit "+
-			"request_approval for this effect; review the pending effect again, and sign its current statement")
+		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement overrides a soft limit, but the policy does "+
+			"not allow the \"request_approval\" action for this effect; review the pending effect again and sign its "+
+			"current statement")
 	}
 	if !signed.Lifts.OrZero().Covers(t.s.liftsFor(e, t.in.At)) {
-		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement does not list every control that this "+
-			"approval must lift; review the pending effect again, and sign its current statement")
+		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement does not list every limit or duplicate "+
+			"check that this approval must override; review the pending effect again and sign its current statement")
 	}
 	return nil
 }
@@ -103,12 +104,12 @@ func liftReason(p *wire.Pending) string {
 	if d == nil {
 		return ""
 	}
-	reason := "it duplicates effect " + string(d.EffectID) + ", which has the same business key"
+	reason := "this effect duplicates effect " + string(d.EffectID) + ", which has the same business key"
 	if d.Unsettled {
-		reason = "an earlier effect is unsettled and may still take effect: " + reason
+		reason = "an earlier effect has not been settled and may still take effect: " + reason
 	}
 	if !d.Approvable {
-		reason += "; the operation refuses duplicates, so an approval ends it"
+		reason += "; the operation does not allow duplicates, so approving this effect will cause it to be refused"
 	}
 	return reason
 }

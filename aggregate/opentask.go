@@ -56,7 +56,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	if known != nil && known.wasOpenedAs(&opened) && (user.Role == events.RoleOperator || t.s.isOpener(known, c.Actor()) || t.s.Holds(known, c.Actor())) {
 		if slices.ContainsFunc(known.Holders, func(h events.Actor) bool { return !t.s.isOwnerSince(h, known.grantedAt(h)) }) {
 			return wire.FieldError(wire.TaskExists, "holders", "the task was opened for a former user with the same name; "+
-				"open a task with a different task_id for the current user")
+				"for the current user, open a new task with a different \"task_id\"")
 		}
 		t.d.TaskID, t.d.Repeat = r.TaskID, true
 		return nil
@@ -65,7 +65,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	if known != nil {
-		return wire.FieldError(wire.TaskExists, "task_id", "a different task already has this id")
+		return wire.FieldError(wire.TaskExists, "task_id", "a different task already has this ID")
 	}
 	if c.ExpiresAt <= t.in.At {
 		return wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
@@ -107,7 +107,8 @@ func (t *draft) checkWithinParent(user events.User, parent *Task, budgets events
 	}
 	for _, h := range holders {
 		if user.Role == events.RoleProducer && !t.s.Holds(parent, h) {
-			return wire.FieldError(wire.InvalidRequest, "holders", "every holder of a child task must also hold its parent")
+			return wire.FieldError(wire.InvalidRequest, "holders", "every holder of a child task must also be a holder of "+
+				"the parent task")
 		}
 	}
 	return nil
@@ -116,7 +117,7 @@ func (t *draft) checkWithinParent(user events.User, parent *Task, budgets events
 func checkHolderTenants(want events.Tenant, holders []events.Actor) *wire.Error {
 	for i, h := range holders {
 		if tenant, principal, _ := strings.Cut(string(h), "/"); tenant != string(want) || !events.ValidToken(principal) {
-			return wire.FieldError(wire.InvalidRequest, "holders", "entry "+strconv.Itoa(i)+" must be <tenant>/<principal> with the caller's tenant")
+			return wire.FieldError(wire.InvalidRequest, "holders", "entry "+strconv.Itoa(i)+" must have the form <tenant>/<principal>, where <tenant> is the caller's tenant")
 		}
 	}
 	return nil

@@ -24,21 +24,24 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 		return nil
 	}
 	if e.State != wire.StateUnknown && !completable && e.Completion == nil {
-		return wire.NewError(wire.IllegalTransition, "an operator can settle only an unknown effect")
+		return wire.NewError(wire.IllegalTransition, "an operator can settle an effect only if its outcome is unknown")
 	}
 	evidence := c.Evidence
 	evidence.Source, evidence.Who, evidence.At = sourceOperator, c.Actor(), t.in.At
 	evidence.SHA256 = events.DigestBytes(evidence.Named)
 	if n := len(evidence.Named); n > MaxEvidence {
-		return wire.FieldError(wire.RecordTooLarge, "evidence", fmt.Sprintf("the document is %d bytes long, but the limit is "+
-			"%d; store the document elsewhere and give its location as the reference", n, MaxEvidence))
+		return wire.FieldError(wire.RecordTooLarge, "evidence", fmt.Sprintf(
+			"the evidence document is %d bytes long, but the limit is %d bytes; store the document elsewhere "+
+				"and use its location as the reference",
+			n, MaxEvidence))
 	}
 	if len(events.CanonicalOf(evidence)) > maxSettledProof {
-		return wire.FieldError(wire.RecordTooLarge, "evidence.reference", "is too long to be stored together with the document")
+		return wire.FieldError(wire.RecordTooLarge, "evidence.reference", "the reference is too long to be stored together "+
+			"with the evidence document")
 	}
 	if lacks := t.s.missingEvidence(e, c.Outcome, "", evidence.Named); lacks != "" {
-		return wire.FieldError(wire.InvalidRequest, "evidence."+lacks, "the operation requires this field for every success; "+
-			"an audit field must be a string, and a cleanup field must be true")
+		return wire.FieldError(wire.InvalidRequest, "evidence."+lacks, "the operation requires this field before an effect "+
+			"can be settled as succeeded; an audit field must be a string, and a cleanup field must be true")
 	}
 	if c.Signed != nil {
 		signed := c.Signed.By(t.signingKeys(user, *c.Signed))
@@ -69,7 +72,8 @@ const sourceOperator = "operator"
 func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect, evidence events.Digest) *wire.Error {
 	if c.Signed == nil {
 		if c.Outcome == events.OutcomeNoEffect {
-			return wire.FieldError(wire.ApprovalInvalid, "statement", "a no_effect settlement must be signed by the operator")
+			return wire.FieldError(wire.ApprovalInvalid, "statement", "settling an effect as \"no_effect\" requires the "+
+				"operator's signature")
 		}
 		return nil
 	}

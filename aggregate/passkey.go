@@ -33,7 +33,8 @@ func (s *State) HolderOf(passkey string) (events.User, bool) {
 // decide adds a passkey to a user.
 func (c AddPasskey) decide(t *draft) *wire.Error {
 	if t.s.Format() < 2 {
-		return wire.NewError(wire.Unsupported, "passkeys need log format 2; run effectd ledger upgrade once every node runs this version")
+		return wire.NewError(wire.Unsupported, "passkeys require log format 2; once every node is running this version, run "+
+			"effectd ledger upgrade")
 	}
 	u, known := t.s.User(c.User)
 	switch {
@@ -51,7 +52,7 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 			t.d.Repeat = true
 			return nil
 		}
-		return wire.FieldError(wire.InvalidRequest, "passkey", "is already registered for "+string(events.ActorOf(holder.Tenant, holder.Principal)))
+		return wire.FieldError(wire.InvalidRequest, "passkey", "the passkey is already registered for "+string(events.ActorOf(holder.Tenant, holder.Principal)))
 	}
 	for _, other := range t.s.Users() { // one key must not count as two approvers
 		if other.Identity() != u.Identity() && t.s.rules.hasSigningKey(other, c.Passkey.PublicKey, true) {
@@ -74,7 +75,7 @@ func Signs(r events.Role) bool { return r == events.RoleApprover || r == events.
 func (c RemovePasskey) decide(t *draft) *wire.Error {
 	u, known := t.s.User(c.User)
 	if !known {
-		return wire.FieldError(wire.InvalidRequest, "user", "there is no user "+string(c.User))
+		return wire.FieldError(wire.InvalidRequest, "user", "user "+string(c.User)+" does not exist")
 	}
 	has := t.s.rules.passkeys[u.Identity()]
 	left := slices.DeleteFunc(slices.Clone(has), func(p events.Passkey) bool { return p.ID == c.ID })

@@ -51,8 +51,10 @@ func (c Pause) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	if (key.scope.TaskID != "" || key.scope.Principal != "") && len(t.s.Pauses(c.Tenant)) >= MaxPauses {
-		return wire.NewError(wire.QuotaExceeded, fmt.Sprintf("the tenant already has %d pauses; lift some of them, or pause "+
-			"an operation or the whole tenant instead", MaxPauses))
+		return wire.NewError(wire.QuotaExceeded, fmt.Sprintf(
+			"the tenant already has %d active pauses; lift some of them, or pause an operation or the whole "+
+				"tenant instead",
+			MaxPauses))
 	}
 	t.emit(key.subject(c.Actor()), events.Paused{Principal: key.scope.Principal, Reason: c.Reason})
 	return nil
@@ -77,7 +79,7 @@ func (t *draft) pauseKey(c Caller, scope wire.PauseScope, reason string) (pauseK
 		return pauseKey{}, refusal
 	}
 	if t.s.Format() < 3 {
-		return pauseKey{}, wire.NewError(wire.Unsupported, "pausing needs log format 3; run effectd ledger upgrade")
+		return pauseKey{}, wire.NewError(wire.Unsupported, "pausing requires log format 3; run effectd ledger upgrade")
 	}
 	scope.Principal = events.Principal(strings.TrimPrefix(string(scope.Principal), string(c.Tenant)+"/"))
 	return pauseKey{c.Tenant, scope}, checkReason(reason)

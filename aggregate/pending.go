@@ -66,7 +66,7 @@ func (s *State) approvalReason(producer events.User, contract *operation.Contrac
 	if len(commit.Determining) > 0 {
 		return "approval is required by " + policyNames(commit.Determining)
 	}
-	return "approval may be requested under " + policyNames(approval.Determining)
+	return "the request for approval is allowed by " + policyNames(approval.Determining)
 }
 
 // policyNames formats policy IDs so that they cannot be mistaken for approver names.

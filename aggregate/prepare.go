@@ -22,7 +22,7 @@ func (c Prepare) decide(t *draft) *wire.Error {
 		return wire.NewError(wire.Forbidden, "the request was queued by a former user with the same name")
 	}
 	if c.Retry && t.s.Format() < 3 {
-		return wire.FieldError(wire.Unsupported, "retry", "retries need log format 3; run effectd ledger upgrade")
+		return wire.FieldError(wire.Unsupported, "retry", "retries require log format 3; run effectd ledger upgrade")
 	}
 	known := t.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
 	switch {
@@ -32,14 +32,15 @@ func (c Prepare) decide(t *draft) *wire.Error {
 		return wire.NoSuchRun()
 	case known.Retry != nil:
 		return wire.FieldError(wire.BindingMismatch, "causal_id", "this ID is reserved for a retry attempt; submit the "+
-			"request with the step's original causal_id")
+			"request with the step's original \"causal_id\"")
 	}
 	attempts := t.s.step(known)
 	if !c.matches(t.s, attempts) {
 		if t.d.Seal = c.Sealing.PayloadSHA256 == "" && t.s.Protects(c.Request.Operation); t.d.Seal {
 			return nil
 		}
-		return wire.FieldError(wire.BindingMismatch, "causal_id", "run_id and causal_id are already used by a different request")
+		return wire.FieldError(wire.BindingMismatch, "causal_id", "this combination of \"run_id\" and \"causal_id\" has "+
+			"already been used by a different request")
 	}
 	if previous := t.s.attemptToRetry(c, attempts, t.in.At); previous != nil {
 		return c.retry(t, user, previous, len(attempts))
@@ -148,30 +149,30 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	op := t.s.Operation(r.Operation, r.Version)
 	switch {
 	case op == nil && len(t.s.rules.versions[r.Operation]) > 0 && r.Version == 0:
-		return nil, wire.FieldError(wire.OperationRetired, "operation", "every version of the operation is retired")
+		return nil, wire.FieldError(wire.OperationRetired, "operation", "every version of this operation has been retired")
 	case op == nil:
 		return nil, wire.FieldError(wire.UnknownOperation, "operation", "no such operation or version is registered")
 	case op.Retired:
-		return nil, wire.FieldError(wire.OperationRetired, "operation", "the operation version is retired")
+		return nil, wire.FieldError(wire.OperationRetired, "operation", "this version of the operation has been retired")
 	}
 	if r.Subject != nil && t.s.Format() < 2 {
-		return nil, wire.FieldError(wire.Unsupported, "subject", "needs log format 2; run effectd ledger upgrade")
+		return nil, wire.FieldError(wire.Unsupported, "subject", "specifying a subject requires log format 2; run effectd ledger upgrade")
 	}
 	recognized := t.s.Recognized(op.Contract)
 	if recognized <= t.in.At && op.Contract.Unique != nil {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, including the business keys from that period; the owner can accept the risk of duplicates with effectd ledger confirm-place --allow "+string(op.Contract.Name))
 	}
 	if recognized <= t.in.At {
-		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so the service could repeat an effect from that period; the owner can accept this risk with effectd ledger confirm-place --allow "+string(op.Contract.Name))
+		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so this request could repeat an effect from that period at the service; the owner can accept this risk with effectd ledger confirm-place --allow "+string(op.Contract.Name))
 	}
 	if c.Queued != 0 && t.s.head.Gap.deduplicatedUntil(op.Contract, c.Queued) <= t.in.At {
-		return nil, wire.FieldError(wire.Unsupported, "operation", "the request was queued when part of the ledger's history "+
-			"was lost, so it may already have taken effect; check with the service, and resubmit the request only if "+
-			"it did not take effect")
+		return nil, wire.FieldError(wire.Unsupported, "operation", "the request was already in the queue when part of the "+
+			"ledger's history was lost, so it may have taken effect; check with the service, and resubmit the "+
+			"request only if it did not take effect")
 	}
 	// report an oversized payload before any other payload error
 	if t.exceedsRecordLimit(int64(len(r.Payload))) {
-		return nil, wire.FieldError(wire.RecordTooLarge, "payload", "exceeds the ledger's record size limit")
+		return nil, wire.FieldError(wire.RecordTooLarge, "payload", "the payload exceeds the ledger's record size limit")
 	}
 	contract := op.Contract
 	wanted := requiredGuarantees(r.Require, chain)
@@ -204,8 +205,8 @@ func (c Prepare) bind(t *draft, user events.User, chain []*Task) (*events.Prepar
 	if r.MaxCost != nil {
 		for _, u := range sortedUnits(bound) {
 			if bound[u] > r.MaxCost[u] {
-				return nil, wire.FieldError(wire.BudgetExceeded, "max_cost."+string(u), "is lower than the operation's maximum cost "+
-					"for this payload")
+				return nil, wire.FieldError(wire.BudgetExceeded, "max_cost."+string(u), "the amount is lower than the operation's "+
+					"maximum cost for this payload")
 			}
 		}
 	}
@@ -337,13 +338,13 @@ func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequ
 	case t.exceedsRecordLimit(largest):
 		return wire.FieldError(wire.RecordTooLarge, "payload", "the encoded record exceeds the ledger's record size limit")
 	case limits.EffectRecords > 0 && t.s.records >= limits.EffectRecords:
-		return wire.NewError(wire.CapacityExhausted, "the ledger has reached its limit of effect records")
+		return wire.NewError(wire.CapacityExhausted, "the ledger has reached its maximum number of effect records")
 	case limits.LiveBytes > 0 && live > limits.LiveBytes-t.s.backlogReserve(e.Actor()):
 		return liveBytesError()
 	}
 	held, _ := t.s.prepared.Get(string(e.Actor()))
 	if limits.PreparedPerPrincipal > 0 && held >= limits.PreparedPerPrincipal {
-		return wire.NewError(wire.QuotaExceeded, "the principal has reached its limit of prepared effects")
+		return wire.NewError(wire.QuotaExceeded, "the principal has reached its maximum number of prepared effects")
 	}
 	return nil
 }

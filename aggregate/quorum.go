@@ -210,7 +210,8 @@ func (s *State) addApprovalsToView(e *Effect, p *wire.Permit, at events.Instant)
 // @approvers annotations.
 func (s *State) checkQuorums(p *policy.Policy) *wire.Error {
 	if p.HasQuorums() && s.Format() < 3 {
-		return wire.FieldError(wire.Unsupported, "policy", "@approvals and @approvers need log format 3; run effectd ledger upgrade")
+		return wire.FieldError(wire.Unsupported, "policy", "the @approvals and @approvers annotations require log format 3; "+
+			"run effectd ledger upgrade")
 	}
 	if err := p.CheckQuorums(); err != nil {
 		return wire.FieldError(wire.InvalidRequest, "policy", err.Error())
@@ -222,7 +223,7 @@ func (s *State) checkQuorums(p *policy.Policy) *wire.Error {
 func (s *State) checkGroups(users []events.User) *wire.Error {
 	for _, u := range users {
 		if len(u.Groups) > 0 && s.Format() < 3 {
-			return wire.FieldError(wire.Unsupported, "users", "groups need log format 3; run effectd ledger upgrade")
+			return wire.FieldError(wire.Unsupported, "users", "user groups require log format 3; run effectd ledger upgrade")
 		}
 		if err := events.CheckGroups(u.Groups); err != nil {
 			return wire.FieldError(wire.InvalidRequest, "users", string(events.ActorOf(u.Tenant, u.Principal))+": groups: "+err.Error())

@@ -43,7 +43,7 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 	case e.Running() != nil:
 		return wire.NewError(wire.AttemptInProgress, "a reconciliation attempt is already running")
 	case e.countedAttempts() >= MaxAttempts:
-		return wire.NewError(wire.ReconciliationUnsupported, "the effect has reached its limit of reconciliation attempts")
+		return wire.NewError(wire.ReconciliationUnsupported, "the effect has reached the maximum number of reconciliation attempts")
 	}
 	deadline := DefaultAttemptDeadline
 	if c.DeadlineMS > 0 {
@@ -56,7 +56,7 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 	method = cmp.Or(method, events.MethodQuery)
 	contract := t.s.contract(&e.Prepared.Binding)
 	if contract == nil {
-		return wire.NewError(wire.ReconciliationUnsupported, "the contract is not registered")
+		return wire.NewError(wire.ReconciliationUnsupported, "the effect's contract is not registered")
 	}
 	end := t.in.At.Add(deadline)
 	if user.ExpiresAt != 0 && t.s.Format() >= 3 {
@@ -78,7 +78,7 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 			end = min(end, task.ExpiresAt)
 		}
 	default:
-		return wire.FieldError(wire.InvalidRequest, "method", "must be query or resubmit_same_key")
+		return wire.FieldError(wire.InvalidRequest, "method", "must be \"query\" or \"resubmit_same_key\"")
 	}
 	t.emitAttemptStart(e, c.Actor(), method, c.Dispatcher, end)
 	return nil

@@ -17,8 +17,8 @@ func (t *draft) resolveReferences(c Prepare, contract *operation.Contract) (even
 	for _, r := range contract.References(contract.Exposed(c.Payload)) {
 		named := t.s.Effect(r.Effect)
 		if !t.s.MaySee(c.Caller, named) {
-			return nil, wire.FieldError(wire.UnknownEffect, "payload/"+r.Field, "does not refer to one of your effects, or "+
-				"the effect has been garbage-collected")
+			return nil, wire.FieldError(wire.UnknownEffect, "payload/"+r.Field, "the value does not refer to one of your "+
+				"effects, or that effect has been garbage-collected")
 		}
 		if !contract.ReadsReferences() {
 			continue

@@ -17,10 +17,10 @@ import (
 func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at events.Instant) *wire.Error {
 	o := s.contract(&e.Prepared.Binding)
 	if o == nil {
-		return wire.NewError(wire.ReconciliationUnsupported, "the contract is not registered")
+		return wire.NewError(wire.ReconciliationUnsupported, "the effect's contract is not registered")
 	}
 	if allowed, _ := s.authorize(policy.ActionResubmit, operator, o.Contract, s.policyContext(e, o.Contract)); !allowed.Allow {
-		return wire.FieldError(wire.PolicyDenied, "method", `the owner's policy does not allow resubmit; it must permit Action::"resubmit" separately, because a resubmission may be the first request to reach the service`)
+		return wire.FieldError(wire.PolicyDenied, "method", `the owner's policy does not allow resubmitting this effect; the policy must permit Action::"resubmit" separately, because the resubmitted request may be the first one to reach the service`)
 	}
 	reason := s.closeReason(e, at)
 	if run := s.Run(e.Tenant, e.Prepared.Context.RunID); reason == "" && run != nil && run.Outcome == events.RunOutcomeCancelled {
@@ -38,7 +38,7 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 		return pausedError(s.PauseOf(e))
 	}
 	refusal := RefusalError(reason)
-	return wire.FieldError(refusal.Code, "method", refusal.Message+"; reconcile it with the query method, or settle it with evidence")
+	return wire.FieldError(refusal.Code, "method", refusal.Message+"; reconcile the effect with the \"query\" method, or settle it with evidence")
 }
 
 // checkResubmittable checks that the contract and the claim allow sending the same key again before
@@ -46,7 +46,8 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 func (t *draft) checkResubmittable(e *Effect, c *operation.Contract, deadline events.Instant, credential events.Digest) *wire.Error {
 	switch {
 	case !c.Supports()["resubmit_same_key"]:
-		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the operation does not declare same-key resubmission")
+		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the operation does not declare that an effect can "+
+			"be resubmitted with the same idempotency key")
 	case e.Claim == nil || e.Unknown.Reason == events.ReasonHistoryMissing:
 		return wire.FieldError(wire.ReconciliationUnsupported, "method", "another copy of the ledger may have sent the "+
 			"effect; query the service instead")

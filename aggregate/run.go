@@ -17,8 +17,8 @@ func (c CancelRun) decide(t *draft) *wire.Error {
 	switch {
 	case !run.Cancelled && run.Outcome == events.RunOutcomeCancelled && t.s.hasUnclaimed(c.Tenant, c.RunID, t.in.At):
 		// Before format 3, finishing a run as cancelled did not end its admitted effects.
-		return wire.FieldError(wire.RunFinished, "run_id", "the run was finished without being cancelled, and has admitted "+
-			"effects that can still be sent; withdraw each of them")
+		return wire.FieldError(wire.RunFinished, "run_id", "the run has already finished without being cancelled, so its "+
+			"admitted effects can still be sent; withdraw each of them individually")
 	case run.Cancelled || run.Outcome == events.RunOutcomeCancelled:
 		t.d.Repeat = true
 		return nil
@@ -54,7 +54,7 @@ func (c FinishRun) decide(t *draft) *wire.Error {
 	case run.Outcome != "":
 		return wire.FieldError(wire.RunFinished, "run_id", "the run has already finished with a different outcome")
 	case run.Cancelled && c.Outcome != events.RunOutcomeCancelled:
-		return wire.FieldError(wire.RunCancelled, "outcome", "a cancelled run can finish only as cancelled")
+		return wire.FieldError(wire.RunCancelled, "outcome", "the run was cancelled, so its outcome must be \"cancelled\"")
 	}
 	if refusal := t.checkRunOutcome(c); refusal != nil {
 		return refusal
@@ -89,12 +89,12 @@ func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 	against := func(code wire.Code, message string) *wire.Error { return wire.FieldError(code, "outcome", message) }
 	switch {
 	case c.Outcome == events.RunSucceeded && run.open > 0:
-		return against(wire.RunUnresolved, "the run has an effect that is not settled")
+		return against(wire.RunUnresolved, "one of the run's effects has not been settled yet")
 	case t.s.Format() < 2:
 		return nil
 	case c.Outcome == events.RunSucceeded && run.incomplete > 0:
-		return against(wire.OutcomeMismatch, "the run cannot finish as succeeded, because the result of one of its effects "+
-			"was spooled outside the log")
+		return against(wire.OutcomeMismatch, "the run cannot finish as \"succeeded\", because the result of one of its "+
+			"effects had to be saved in a local spool outside the log")
 	case c.Outcome == events.RunSucceeded && run.ends[events.OutcomeSucceeded] == 0 && run.ends[events.OutcomeFailed]+run.ends[events.OutcomePartial] > 0:
 		return against(wire.OutcomeMismatch, "one of the run's effects has failed, and none has succeeded")
 	case c.Outcome == events.RunRejected && run.held > 0:

@@ -70,9 +70,9 @@ func (s *State) mayRequestApproval(e *Effect) bool {
 func limitReason(p *wire.Pending) string {
 	var reasons []string
 	for _, l := range p.Limits {
-		text := fmt.Sprintf("it exceeds %s, of which %d is used", limitName(&l), l.Used)
+		text := fmt.Sprintf("this effect would exceed %s, of which %d has already been used", limitName(&l), l.Used)
 		if !p.Lifts.OrZero().HasLimit(l.TaskID, l.TaskLimit) {
-			text += ", and an approval does not lift that"
+			text += ", and an approval does not override this limit"
 		}
 		reasons = append(reasons, text)
 	}
@@ -186,5 +186,5 @@ func (t *draft) requireFormat3(field string) *wire.Error {
 	if t.s.Format() >= 3 {
 		return nil
 	}
-	return wire.FieldError(wire.Unsupported, field, "this needs log format 3; run effectd ledger upgrade")
+	return wire.FieldError(wire.Unsupported, field, "this feature requires log format 3; run effectd ledger upgrade")
 }

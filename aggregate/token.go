@@ -50,14 +50,15 @@ func (s *State) Bearer(sha256 events.Digest, at events.Instant) (events.User, *w
 	case t.Expired(at):
 		return events.User{}, wire.NewError(wire.Unauthenticated, "the token expired at "+t.ExpiresAt.String())
 	case u.Expired(at):
-		return events.User{}, wire.NewError(wire.Unauthenticated, "the token's user expired at "+u.ExpiresAt.String())
+		return events.User{}, wire.NewError(wire.Unauthenticated, "the user that the token belongs to expired at "+u.ExpiresAt.String())
 	}
 	return u, nil
 }
 
 // TokensUnsupported returns the error for using bearer tokens with a log older than format 3.
 func TokensUnsupported() *wire.Error {
-	return wire.NewError(wire.Unsupported, "tokens need log format 3; run effectd ledger upgrade once every node runs this version")
+	return wire.NewError(wire.Unsupported, "tokens require log format 3; once every node is running this version, run "+
+		"effectd ledger upgrade")
 }
 
 func (c AddToken) decide(t *draft) *wire.Error {
@@ -68,16 +69,16 @@ func (c AddToken) decide(t *draft) *wire.Error {
 	existing, taken := t.s.Token(c.Token.ID)
 	switch {
 	case !known || u.Identity() != c.UserID:
-		return wire.FieldError(wire.InvalidRequest, "user", string(c.Token.User)+" is not in the ledger's user list with this key; load the user list with effectd policy apply")
+		return wire.FieldError(wire.InvalidRequest, "user", "the ledger's user list does not contain "+string(c.Token.User)+" with this key; load the current user list with effectd policy apply")
 	case !events.ValidDigest(string(c.Token.SHA256)) || c.Token.ID != events.TokenID(c.Token.SHA256):
 		return wire.FieldError(wire.InvalidRequest, "token", "the token ID must be a prefix of the token's SHA-256 digest")
 	case taken && existing == c.Token:
 		t.d.Repeat = true
 		return nil
 	case taken:
-		return wire.FieldError(wire.InvalidRequest, "token", "another token has this id; create a new token")
+		return wire.FieldError(wire.InvalidRequest, "token", "another token already has this ID; create a new token")
 	case c.Token.Expired(t.in.At):
-		return wire.FieldError(wire.InvalidRequest, "expires_at", "the token has already expired; choose a later time")
+		return wire.FieldError(wire.InvalidRequest, "expires_at", "the token's expiry time is in the past; choose a later time")
 	case u.Expired(t.in.At):
 		return wire.UserExpired(u.ExpiresAt)
 	}

@@ -41,7 +41,7 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 		t.d.Repeat = true
 		return nil
 	case !e.isBeforeClaim():
-		return wire.NewError(wire.TooLate, "the effect has already been claimed or has ended; nothing was undone")
+		return wire.NewError(wire.TooLate, "the effect has already been claimed for sending or has ended, so nothing was undone")
 	}
 	t.endWithDetail(e, actor, reason, why)
 	return nil

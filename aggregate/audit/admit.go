@@ -11,7 +11,7 @@ import (
 // conditions in SPEC 7.
 func (a *Audit) checkAdmitted(ev *events.Event, e *effectRecord, d events.Admitted, s *eventDigests) {
 	first := !e.Admitted
-	a.checkFreshID(string(d.ReservationID), "the reservation id")
+	a.checkFreshID(string(d.ReservationID), "the reservation ID")
 	a.checkIntent(ev, e, d, s)
 	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the effect was admitted by an actor other than its producer")
 	a.checkAuthority(e)
@@ -29,13 +29,14 @@ func (a *Audit) checkAdmitted(ev *events.Event, e *effectRecord, d events.Admitt
 // checkIntent recomputes the digests that an admission commits to.
 func (a *Audit) checkIntent(ev *events.Event, e *effectRecord, d events.Admitted, s *eventDigests) {
 	i := d.Intent
-	a.check(ruleDigests, i.V == events.Format, UnknownVersion, "the intent has an unknown version")
-	a.check(rulePairs, ev.IntentSHA256 == s.intent, IntentMismatch, "intent_sha256 does not match the intent")
+	a.check(ruleDigests, i.V == events.Format, UnknownVersion, "the admission's intent has an unknown version")
+	a.check(rulePairs, ev.IntentSHA256 == s.intent, IntentMismatch, "\"intent_sha256\" does not match the digest of the "+
+		"admission's intent")
 	a.check(ruleDigests, i.BindingDigest == e.Prepared.BindingDigest && i.ContextSHA256 == e.Prepared.Binding.ContextSHA256 &&
-		i.IdempotencyKey == e.Prepared.Binding.IdempotencyKey, DigestMismatch, "the intent refers to a different binding, "+
-		"context or idempotency key")
+		i.IdempotencyKey == e.Prepared.Binding.IdempotencyKey, DigestMismatch, "the binding, context or idempotency key in "+
+		"the admission's intent does not match the effect")
 	a.check(ruleReservations, d.ReservationID == i.Reservation.ReservationID && slices.Equal(d.Reservation, i.Reservation.Lines), ReservationWrong,
-		"the reservation does not match the intent")
+		"the admission's reservation differs from the reservation in its intent")
 	if e.Permit == nil {
 		return // already reported as an illegal transition
 	}
@@ -43,7 +44,8 @@ func (a *Audit) checkIntent(ev *events.Event, e *effectRecord, d events.Admitted
 		e.permitSums = digestPermit(e.Permit)
 	}
 	a.check(ruleDigests, d.PermitID == e.Permit.ID && i.PermitSHA256 == e.permitSums.permit &&
-		i.AuthorizationSHA256 == e.permitSums.authorization, DigestMismatch, "the intent refers to a different permit")
+		i.AuthorizationSHA256 == e.permitSums.authorization, DigestMismatch, "the admission's intent does not refer to the "+
+		"permit that was issued for the effect")
 }
 
 // checkAuthority checks that an effect is still authorized.
@@ -51,9 +53,10 @@ func (a *Audit) checkAuthority(e *effectRecord) {
 	reason := a.lapseReason(e)
 	a.check(ruleAuthority, reason == "", Unauthorized, "the effect was admitted after it had lost its authorization: "+string(reason))
 	a.checkQuorums(e, e.Permit)
-	a.check(ruleAuthority, !a.isDenied(e), Unauthorized, "the logged policy does not allow the effect")
+	a.check(ruleAuthority, !a.isDenied(e), Unauthorized, "the policy recorded in the log does not allow the effect")
 	if e.Prepared.Binding.Retry != nil {
-		a.check(ruleTransitions, !a.isStepContradicted(e), RetryUnfounded, "an earlier attempt of the step was contradicted")
+		a.check(ruleTransitions, !a.isStepContradicted(e), RetryUnfounded, "new evidence contradicted the outcome of an "+
+			"earlier attempt of the step")
 	}
 }
 
@@ -74,14 +77,14 @@ func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Disp
 	a.check(ruleAuthority, ev.Actor == events.SystemActor, Unauthorized, "the claim was granted by an actor other than the ledger")
 	a.checkAuthority(e)
 	a.checkNotPaused(e, "claimed")
-	a.check(ruleDigests, events.ValidDigest(string(d.NonceSHA256)), ClaimMismatch, "nonce_sha256 is not a valid digest")
+	a.check(ruleDigests, events.ValidDigest(string(d.NonceSHA256)), ClaimMismatch, "\"nonce_sha256\" is not a valid digest")
 	if e.Permit != nil && e.Permit.CredentialSHA256 != "" {
-		a.check(ruleAuthority, d.CredentialSHA256 == e.Permit.CredentialSHA256, ClaimMismatch, "the claim uses different secrets than the "+
-			"permit was issued for")
+		a.check(ruleAuthority, d.CredentialSHA256 == e.Permit.CredentialSHA256, ClaimMismatch, "the effect was claimed with secrets other "+
+			"than the ones that its permit was issued for")
 	}
 	now, known := a.head.Nodes[d.Dispatcher.Node]
 	a.check(ruleAuthority, d.DeadlineMS > 0 && d.Dispatcher.Incarnation != "" && (!known || now == d.Dispatcher.Incarnation), ClaimMismatch,
-		"the claim has no deadline, or belongs to a process that had exited")
+		"the claim is missing its deadline, or was made by a process that had already exited")
 	var until events.Instant
 	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && c.Idempotency != nil && c.Idempotency.Retention > 0 {
 		firstClaim := a.now
@@ -90,7 +93,8 @@ func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Disp
 		}
 		until = firstClaim.Add(c.Idempotency.Retention)
 	}
-	a.check(ruleContracts, d.IdempotencyUntil == until, ClaimMismatch, "idempotency_until does not match the contract's retention")
+	a.check(ruleContracts, d.IdempotencyUntil == until, ClaimMismatch, "\"idempotency_until\" does not match the contract's "+
+		"retention period for idempotency keys")
 	if e.Claim == nil {
 		e.Claim, e.Claimed = &d, a.now
 	}

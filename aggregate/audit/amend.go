@@ -21,14 +21,15 @@ func (a *Audit) checkTaskAmended(ev *events.Event, d events.TaskAmended) {
 	a.check(ruleAuthority, u.Role == events.RoleOperator || len(chain) > 1 && a.openedBy(t, ev.Actor) && !t.Locked && a.mayUse(chain[1], ev.Actor),
 		Unauthorized, "the actor is not allowed to amend the task")
 	t.Amendments, t.Locked = t.Amendments+1, t.Locked || u.Role == events.RoleOperator
-	a.check(ruleChanges, d.Revision == t.Amendments+1, RevisionGap, "the amendment does not have the task's next revision")
+	a.check(ruleChanges, d.Revision == t.Amendments+1, RevisionGap, "the amendment's revision number does not directly "+
+		"follow the task's current revision")
 	if len(chain) > 1 {
 		a.checkWithinParent(chain[1], u, d.Budgets, d.Holders, d.ExpiresAt)
 	}
 	for unit, limit := range d.Budgets {
 		c := t.account(unit)
-		a.check(ruleBudget, limit >= c.Spent+c.Reserved && limit <= events.MaxAmount, BudgetOverdrawn, "the new budget is less than the "+
-			"spent and reserved amounts, or is not a valid amount")
+		a.check(ruleBudget, limit >= c.Spent+c.Reserved && limit <= events.MaxAmount, BudgetOverdrawn, "the new budget is not a valid amount, or is "+
+			"less than the task has already spent and reserved")
 		c.Max = limit
 	}
 	if len(d.Exposure) > 0 {
@@ -68,7 +69,7 @@ func (a *Audit) setHolders(tenant events.Tenant, t *task, holders []events.Actor
 		}
 	}
 	for _, name := range holders {
-		a.check(ruleAuthority, strings.HasPrefix(string(name), string(tenant)+"/"), Unauthorized, "a holder belongs to a different tenant")
+		a.check(ruleAuthority, strings.HasPrefix(string(name), string(tenant)+"/"), Unauthorized, "one of the task's holders belongs to a different tenant")
 		if !a.mayUse(t, name) {
 			t.Holders[name], t.Granted[name] = a.rules.generation(name), a.at
 		}

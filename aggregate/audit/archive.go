@@ -13,8 +13,8 @@ func (a *Audit) checkArchived(ev *events.Event, d events.Archived) {
 	a.check(ruleAuthority, ev.Tenant == events.SystemTenant && ev.Actor == events.SystemActor, Unauthorized,
 		"entries were archived by an actor other than the ledger")
 	a.check(ruleSequence, d.First == a.head.Archived+1 && d.First <= d.Last && d.Last < a.at.Seq, SequenceGap,
-		fmt.Sprintf("the event archives entries %d to %d, but the archive ends at entry %d", d.First, d.Last, a.head.Archived))
+		fmt.Sprintf("the event records entries %d to %d as archived, but the archive previously ended at entry %d", d.First, d.Last, a.head.Archived))
 	a.check(ruleDigests, events.ValidDigest(string(d.LastSHA256)) && events.ValidDigest(string(d.ManifestSHA256)), DigestMismatch,
-		"the segment has an invalid digest")
+		"the archive segment has an invalid digest")
 	a.head.Archived = d.Last
 }

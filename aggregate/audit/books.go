@@ -122,7 +122,7 @@ func (a *Audit) applyReservation(e *effectRecord, want, lines []events.Reservati
 		return cmp.Or(cmp.Compare(x.TaskID, y.TaskID), cmp.Compare(x.Unit, y.Unit))
 	})
 	a.check(ruleReservations, len(want) > 0 && slices.Equal(want, lines), ReservationWrong,
-		"the reservation does not equal the maximum cost in the task and every ancestor")
+		"the reservation does not hold exactly the effect's maximum cost in the effect's task and in each of its ancestors")
 	e.Lines, e.Reserved = lines, a.now
 	a.reserveInLimits(e, +1)
 	a.books.add(e.Tenant, lines, func(c *account, n int64) { c.Reserved += n })
@@ -171,7 +171,8 @@ func (a *Audit) checkBalances(e *effectRecord) {
 		for u, c := range t.Accounts {
 			a.checkLazy(ruleBudget, c.Reserved >= 0 && c.Reserved+c.Spent-c.Overrun-t.Beyond[u] <= c.Max, BudgetOverdrawn,
 				func() string {
-					return fmt.Sprintf("task %s: reserved and spent %s exceed the budget without a recorded overrun", ids[i], u)
+					return fmt.Sprintf("task %s: the total %s reserved and spent exceeds the budget, and no recorded overrun "+
+						"accounts for the excess", ids[i], u)
 				})
 		}
 	}

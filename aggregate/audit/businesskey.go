@@ -83,7 +83,7 @@ func (a *Audit) isDuplicate(e *effectRecord) bool {
 func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 	if d, ok := ev.Data.(events.Completed); ok && d.ZeroCost {
 		a.check(ruleBudget, e.Prepared.Binding.BusinessKey != "" && d.Outcome == events.OutcomeFailed && len(d.Cost) == 0 && !d.CostInvalid,
-			CostMismatch, "zero_cost is set, but the job has no business key, did not fail, or had a nonzero cost")
+			CostMismatch, "\"zero_cost\" is set, but it is valid only for a job that has a business key, failed, and cost nothing")
 	}
 	if e.Prepared.Binding.BusinessKey == "" {
 		return
@@ -93,8 +93,8 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 		held, approved, retaken := a.keyStatus(e, a.approvedDuplicateOf(e))
 		a.check(ruleUnique, !held || approved || ev.Type == events.TypeDispatched, DuplicateBusinessKey,
 			"another effect holds the business key, and no approval allows a duplicate of that effect")
-		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "another effect holds the business key again, because new "+
-			"evidence contradicted that effect's outcome")
+		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "another effect has reacquired the business key, because new "+
+			"evidence contradicted that effect's recorded outcome")
 	}
 	if slices.Contains([]events.Type{events.TypeAdmitted, events.TypeUnknown, events.TypeSettled, events.TypeCompleted, events.TypeContradicted}, ev.Type) {
 		a.updateHold(ev, e)
@@ -154,6 +154,6 @@ func (a *Audit) checkLifts(p *events.Permit) {
 	}
 	if p.Authorization.Lifts != nil || signed.Lifts != nil {
 		a.check(ruleDigests, p.Authorization.Kind == events.AuthorizationApproval && reflect.DeepEqual(p.Authorization.Lifts, signed.Lifts),
-			SignatureInvalid, "the controls that the permit lifts do not match the approver's statement")
+			SignatureInvalid, "the permit does not override the same limits and duplicate checks as the approver's signed statement")
 	}
 }

@@ -37,16 +37,18 @@ func newHead() head {
 func (a *Audit) checkChain(e *events.Stored, sha events.Digest) {
 	h := &a.head
 	a.checkLazy(ruleSequence, e.Seq == h.Seq+1, SequenceGap,
-		func() string { return fmt.Sprintf("entry %d follows entry %d", e.Seq, h.Seq) })
-	a.check(ruleChain, e.Prev == h.SHA256, ChainBroken, "prev does not match the hash of the previous entry")
-	a.check(ruleChain, e.SHA256 == sha, ChainBroken, "the entry's hash does not match its bytes")
+		func() string {
+			return fmt.Sprintf("entry %d is out of sequence: the previous entry is %d", e.Seq, h.Seq)
+		})
+	a.check(ruleChain, e.Prev == h.SHA256, ChainBroken, "the entry's \"prev\" field does not match the hash of the previous entry")
+	a.check(ruleChain, e.SHA256 == sha, ChainBroken, "the entry's hash does not match its contents")
 	if h.Ledger == "" && len(e.Events) > 0 {
 		opened, ok := e.Events[0].Data.(events.LedgerOpened)
 		a.check(ruleLedger, ok && e.Seq == 1, ForeignLedger, "the log does not begin with an event that opens a ledger")
 		h.Ledger = opened.LedgerID
 	}
 	a.check(ruleLedger, e.LedgerID == h.Ledger, ForeignLedger, "the entry belongs to a different ledger")
-	a.check(ruleTime, e.Time >= h.Time, TimeReversed, "the entry's time is earlier than the previous entry's")
+	a.check(ruleTime, e.Time >= h.Time, TimeReversed, "the entry's timestamp is earlier than the previous entry's timestamp")
 	h.Seq, h.SHA256, h.Time = e.Seq, sha, max(h.Time, e.Time)
 }
 
@@ -54,7 +56,7 @@ func (a *Audit) checkChain(e *events.Stored, sha events.Digest) {
 func (a *Audit) checkEnvelope(e *events.Stored, ev *events.Event) {
 	a.checkLazy(ruleLedger, ev.V == events.Format, UnknownVersion,
 		func() string { return fmt.Sprintf("the event has unknown version %d", ev.V) })
-	a.check(ruleTime, ev.Time == e.Time, TimeReversed, "the event's time differs from its entry's time")
+	a.check(ruleTime, ev.Time == e.Time, TimeReversed, "the event's timestamp differs from the timestamp of the entry that contains it")
 	a.check(ruleLedger, ev.Data != nil && ev.Type == ev.Data.Type(), EnvelopeMismatch, "the event's type does not match its data")
 	a.checkEventID(ev)
 }
@@ -65,7 +67,7 @@ func (a *Audit) checkEventID(ev *events.Event) {
 	id, err := ulid.ParseStrict(string(ev.ID))
 	ms := uint64(ev.Time) / 1e6
 	if !a.check(ruleIDs, err == nil && id.String() == string(ev.ID) && id.Time() == ms, EventIDInvalid,
-		"the event id is not a ULID whose timestamp matches the event's time, so the id may not be unique") {
+		"the event ID may not be unique, because it is not a ULID whose timestamp matches the event's time") {
 		return
 	}
 	h := &a.head
@@ -73,7 +75,7 @@ func (a *Audit) checkEventID(ev *events.Event) {
 		clear(h.IDs)
 		h.IDsOf = ms
 	}
-	a.check(ruleIDs, !h.IDs[ev.ID], DuplicateEventID, "the event id is already used by another event")
+	a.check(ruleIDs, !h.IDs[ev.ID], DuplicateEventID, "the event ID is already used by another event")
 	h.IDs[ev.ID] = true
 }
 
@@ -82,5 +84,5 @@ func (a *Audit) checkEventID(ev *events.Event) {
 func (a *Audit) checkFreshID(id string, what string) {
 	parsed, err := ulid.ParseStrict(id)
 	a.check(ruleIDs, err == nil && parsed.String() == id && parsed.Time() == uint64(a.now)/1e6, EventIDInvalid,
-		what+" is not a ULID whose timestamp matches the event's time, so it may not be unique")
+		what+" may not be unique, because it is not a ULID whose timestamp matches the event's time")
 }

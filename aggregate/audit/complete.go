@@ -29,8 +29,8 @@ func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Compl
 	if d.Reason == events.ReasonOperatorEstablished {
 		a.checkOperatorSettlement(ev, e, events.Settled{Outcome: d.Outcome, Evidence: d.Evidence, Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn})
 	} else {
-		a.check(ruleTransitions, d.Reason == events.ReasonReconciled && d.Evidence.Source != "operator", IllegalTransition, "the completion does not come from a "+
-			"reconciliation attempt or an operator")
+		a.check(ruleTransitions, d.Reason == events.ReasonReconciled && d.Evidence.Source != "operator", IllegalTransition, "the job's completion was not established by "+
+			"a reconciliation attempt or by an operator")
 	}
 	a.checkRequiredEvidence(e, d.Outcome, "", d.Evidence.Named)
 	a.checkWebhook(e, d.Outcome, &d.Evidence)
@@ -51,13 +51,13 @@ func (a *Audit) checkAdmissionRefused(e *effectRecord, d events.AdmissionRefused
 	a.requireFormat2("a refused admission")
 	e.Refusals++
 	a.check(ruleTransitions, e.Refusals <= aggregate.MaxAdmissionRefusals && (d.Code != e.Refusal.Code || d.Field != e.Refusal.Field), IllegalTransition,
-		"the admission refusal duplicates the previous refusal, or the effect has too many refusals")
+		"the admission was refused for the same reason as the previous time, or the effect has too many recorded refusals")
 	e.Refusal = d
 }
 
 // checkCleanupEvidence checks that a log in format 1 contains no cleanup evidence.
 func (a *Audit) checkCleanupEvidence(e *events.Evidence) {
 	if e != nil && e.Cleanup != nil {
-		a.requireFormat2("evidence about a program's remaining processes")
+		a.requireFormat2("evidence about processes that a program left running")
 	}
 }

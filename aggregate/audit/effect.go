@@ -228,8 +228,8 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 
 // checkTransition checks that an event is allowed in the effect's stage and is not a duplicate.
 func (a *Audit) checkTransition(ev *events.Event, e *effectRecord) {
-	a.check(ruleTransitions, !e.Astray || isGapUnknown(ev), IllegalTransition, "another copy of the ledger may have sent "+
-		"the effect, but it was not marked unknown")
+	a.check(ruleTransitions, !e.Astray || isGapUnknown(ev), IllegalTransition, "the effect was not marked as unknown, even "+
+		"though another copy of the ledger may have sent it")
 	rule, happened := transitions[ev.Type], e.hasEvent(ev.Type)
 	if rule.once != "" {
 		a.checkLazy(ruleUnique, !happened, rule.once,
@@ -237,7 +237,9 @@ func (a *Audit) checkTransition(ev *events.Event, e *effectRecord) {
 	}
 	if !happened || rule.once == "" {
 		a.checkLazy(ruleTransitions, slices.Contains(rule.from, e.Stage) || isGapUnknown(ev), IllegalTransition,
-			func() string { return fmt.Sprintf("%s is not allowed for an effect that is %s", ev.Type, e.Stage) })
+			func() string {
+				return fmt.Sprintf("the %s event is not allowed for an effect that is %s", ev.Type, e.Stage)
+			})
 	}
 }
 
@@ -256,11 +258,12 @@ func (a *Audit) checkExists(ev *events.Event, e *effectRecord) bool {
 // checkCommonFields checks an event's envelope against its effect.
 func (a *Audit) checkCommonFields(ev *events.Event, e *effectRecord) {
 	c, b := &e.Prepared.Context, &e.Prepared.Binding
-	a.check(rulePairs, ev.Operation == b.Operation, OperationMismatch, "the event's operation does not match the effect")
+	a.check(rulePairs, ev.Operation == b.Operation, OperationMismatch, "the event's operation does not match the effect's operation")
 	a.check(rulePairs, ev.Tenant == e.Tenant && ev.TaskID == b.TaskID && ev.RunID == c.RunID && ev.CausalID == c.CausalID, EnvelopeMismatch,
-		"the event's tenant, task, run or causal id does not match the effect")
+		"the event's tenant, task, run or causal ID does not match the effect")
 	if ev.Type != events.TypeAdmitted {
-		a.check(rulePairs, ev.IntentSHA256 == e.Intent, IntentMismatch, "intent_sha256 does not match the admission")
+		a.check(rulePairs, ev.IntentSHA256 == e.Intent, IntentMismatch, "the event's \"intent_sha256\" does not match the "+
+			"digest that was recorded when the effect was admitted")
 	}
 }
 
@@ -269,7 +272,7 @@ func (a *Audit) checkCommonFields(ev *events.Event, e *effectRecord) {
 func (a *Audit) checkCollected(d events.Collected) {
 	for _, id := range d.Effects {
 		e := a.effects.get(string(id))
-		if !a.check(ruleCollected, e != nil, IllegalTransition, "the garbage-collected effect does not exist") {
+		if !a.check(ruleCollected, e != nil, IllegalTransition, "the event garbage-collects an effect that does not exist") {
 			continue
 		}
 		a.check(rulePairs, !e.Admitted || e.Stage == settled, IntentNoResult, "an admitted effect was garbage-collected "+

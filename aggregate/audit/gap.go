@@ -54,22 +54,22 @@ func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 			"admission has already reserved it")
 		return
 	}
-	a.check(ruleTransitions, e.Astray, IllegalTransition, "the effect was not open when the history gap began")
+	a.check(ruleTransitions, e.Astray, IllegalTransition, "the effect was not open when the gap in the ledger's history began")
 	e.Astray, e.Lost = false, true
 	if e.Admitted {
 		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the event reserves budget, but the effect's "+
 			"admission has already reserved it")
 		return
 	}
-	if !a.check(ruleReservations, d.Reservation != nil, ReservationWrong, "another copy of the ledger may have sent the "+
-		"effect, but no budget is reserved for the effect") {
+	if !a.check(ruleReservations, d.Reservation != nil, ReservationWrong, "no budget is reserved for the effect, even though "+
+		"another copy of the ledger may have sent it") {
 		return
 	}
 	want := a.expectedLines(e)
 	if a.needsAmendment(e) {
 		e.Reserved = a.now
-		a.check(ruleReservations, len(d.Reservation.Lines) == 0, ReservationWrong, "the effect has a reservation, although the logged "+
-			"budgets could never have covered it")
+		a.check(ruleReservations, len(d.Reservation.Lines) == 0, ReservationWrong, "the effect has a reservation, even though "+
+			"the budgets recorded in the log could never have covered its cost")
 	} else {
 		a.applyReservation(e, want, d.Reservation.Lines)
 	}

@@ -63,8 +63,10 @@ func headDigest(h checkpoint.Head) []byte {
 func (a *Audit) recordHeadMatch(same bool) {
 	s := &a.want
 	s.reached = true
-	a.check(ruleHead, same, HeadMismatch, fmt.Sprintf("the log does not match the head that was signed at %s; the first "+
-		"difference is at or before this position", s.head.Position))
+	a.check(ruleHead, same, HeadMismatch, fmt.Sprintf(
+		"the log does not match the head that was signed at position %s; the first difference is at or "+
+			"before this position",
+		s.head.Position))
 }
 
 // reportUnreachedHead adds a finding to r if the log ends before the signed head.
@@ -73,7 +75,7 @@ func (a *Audit) reportUnreachedHead(r *Report) {
 		return
 	}
 	f := &Finding{Code: HeadMismatch, Position: a.at, Message: fmt.Sprintf("the log ends after %d events, but the signed "+
-		"head covers %d events, up to %s",
+		"head covers %d events, up to position %s",
 		a.report.Events, a.want.head.Size, a.want.head.Position)}
 	if a.isPartial {
 		f.Message = "only a log that starts at entry 1 can be verified against a signed head"

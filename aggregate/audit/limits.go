@@ -36,7 +36,7 @@ type expiringAmount struct {
 // changes. The usage of a new limit starts with the reservations of the unsettled effects.
 func (a *Audit) setLimits(key taskKey, t *task, terms []events.TaskLimit) {
 	a.requireFormat3("a limit on a task")
-	if !a.check(ruleBudget, wire.CheckLimits(terms) == nil, LimitOverdrawn, "a limit is malformed") {
+	if !a.check(ruleBudget, wire.CheckLimits(terms) == nil, LimitOverdrawn, "one of the task's limits is malformed") {
 		return
 	}
 	var next, added []limit
@@ -138,7 +138,9 @@ func (a *Audit) checkLimits(e *effectRecord) {
 	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
 		lifted := e.Permit != nil && l.Terms.IsSoft() && e.Permit.Authorization.Lifts.OrZero().HasLimit(id, l.Terms)
 		a.checkLazy(ruleBudget, lifted || !a.wouldExceedLimit(e, l), LimitOverdrawn,
-			func() string { return fmt.Sprintf("the admission exceeds the limit %s of task %s", l.Terms, id) })
+			func() string {
+				return fmt.Sprintf("admitting the effect exceeded the limit %s of task %s", l.Terms, id)
+			})
 	})
 }
 

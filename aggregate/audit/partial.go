@@ -20,11 +20,12 @@ func (a *Audit) checkPartialEntry(d *Digested) {
 	if h.Seq == 0 {
 		h.Ledger, a.report.Begins = e.LedgerID, e.Seq
 	} else {
-		if a.check(ruleSequence, e.Seq == h.Seq+1, SequenceGap, fmt.Sprintf("entry %d follows entry %d", e.Seq, h.Seq)) {
-			a.check(ruleChain, e.Prev == h.SHA256, ChainBroken, "prev does not match the hash of the previous entry")
+		if a.check(ruleSequence, e.Seq == h.Seq+1, SequenceGap, fmt.Sprintf("entry %d is out of sequence: the previous entry is %d", e.Seq, h.Seq)) {
+			a.check(ruleChain, e.Prev == h.SHA256, ChainBroken, "the entry's \"prev\" field does not match the hash of the "+
+				"previous entry")
 		}
 		a.check(ruleLedger, e.LedgerID == h.Ledger, ForeignLedger, "the entry belongs to a different ledger")
-		a.check(ruleTime, e.Time >= h.Time, TimeReversed, "the entry's time is earlier than the previous entry's")
+		a.check(ruleTime, e.Time >= h.Time, TimeReversed, "the entry's timestamp is earlier than the previous entry's timestamp")
 	}
 	h.Format = e.V
 	h.Seq, h.SHA256, h.Time = e.Seq, d.sha256, max(h.Time, e.Time)
@@ -42,21 +43,23 @@ func (a *Audit) checkSelfContained(ev *events.Event, s *eventDigests) {
 	case events.OperationRegistered:
 		c, err := operation.CompileIn(a.head.Format, "contract", []byte(d.Contract))
 		if a.check(ruleChanges, err == nil, RulesInvalid, "the contract does not compile") {
-			a.check(ruleDigests, c.Digest == d.Digest, DigestMismatch, "the digest does not match the contract")
+			a.check(ruleDigests, c.Digest == d.Digest, DigestMismatch, "the recorded digest does not match the contract's text")
 		}
 	case events.PolicyChanged:
-		a.check(ruleDigests, d.PolicySHA256 == events.DigestBytes([]byte(d.Policy)), DigestMismatch, "policy_sha256 does not match the policy")
+		a.check(ruleDigests, d.PolicySHA256 == events.DigestBytes([]byte(d.Policy)), DigestMismatch, "\"policy_sha256\" does not match the digest "+
+			"of the policy text")
 	case events.Prepared:
 		a.checkBindingDigests(ev, &d, s)
 	case events.Admitted:
-		a.check(rulePairs, ev.IntentSHA256 == s.intent, IntentMismatch, "intent_sha256 does not match the intent")
+		a.check(rulePairs, ev.IntentSHA256 == s.intent, IntentMismatch, "\"intent_sha256\" does not match the digest of the "+
+			"admission's intent")
 		a.check(ruleReservations, d.ReservationID == d.Intent.Reservation.ReservationID && slices.Equal(d.Reservation, d.Intent.Reservation.Lines),
-			ReservationWrong, "the reservation does not match the intent")
+			ReservationWrong, "the admission's reservation differs from the reservation in its intent")
 	case events.Dispatched:
 		r := d.Receipt
 		r.ReceiptID = ""
 		a.check(ruleReceipts, d.Receipt.ReceiptID == events.ReceiptID("rc_"+events.DigestOf(r)) && r.EffectID == ev.EffectID && r.IntentSHA256 == ev.IntentSHA256,
-			ReceiptMismatch, "the receipt's id does not match its digest, or the receipt belongs to a different admission")
+			ReceiptMismatch, "the receipt's ID does not match its digest, or the receipt belongs to a different admission")
 	default: // other events can be checked only against earlier entries
 	}
 }

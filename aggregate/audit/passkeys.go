@@ -14,7 +14,7 @@ func (a *Audit) checkPasskeysChanged(d events.PasskeysChanged) {
 	a.requireFormat2("a passkey")
 	u, known := a.rules.users[d.User]
 	a.check(ruleChanges, known && len(d.Passkeys) <= aggregate.MaxPasskeys, RulesInvalid, "the passkeys belong to an unknown user, or "+
-		"there are too many")
+		"the user has too many passkeys")
 	others := map[string]bool{}
 	for whose, has := range a.rules.passkeys {
 		for _, p := range has {

@@ -107,16 +107,17 @@ func (a *Audit) checkOrder(before, at *wire.Included) {
 	} else {
 		ok = ok && before.EntrySHA256 != at.EntrySHA256 && between > int64(at.Position.Index)
 	}
-	a.check(ruleSequence, ok, SequenceGap, fmt.Sprintf("event %d cannot be at %s when event %d is at %s", at.Leaf, at.Position, before.Leaf, before.Position))
+	a.check(ruleSequence, ok, SequenceGap, fmt.Sprintf("event %d cannot be at position %s, because event %d is at position %s", at.Leaf, at.Position, before.Leaf, before.Position))
 }
 
 // checkReceiptEvent checks an admission event in isolation, without the effect's other events.
 func (a *Audit) checkReceiptEvent(ev *events.Event) *effectRecord {
 	d, admission := ev.Data.(events.Admitted)
-	if !a.check(ruleReceipts, admission, ReceiptMismatch, "the receipt's event is not an admission") {
+	if !a.check(ruleReceipts, admission, ReceiptMismatch, "the event that the receipt refers to is not an admission") {
 		return nil
 	}
-	a.check(rulePairs, ev.IntentSHA256 == events.DigestOf(d.Intent), IntentMismatch, "intent_sha256 does not match the intent")
+	a.check(rulePairs, ev.IntentSHA256 == events.DigestOf(d.Intent), IntentMismatch, "\"intent_sha256\" does not match the digest "+
+		"of the admission's intent")
 	return &effectRecord{ID: ev.EffectID, Admitted: true, Receipt: a.expectedReceipt(ev)}
 }
 
@@ -134,7 +135,7 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		a.checkBindingDigests(ev, &d, &s)
 		return &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Prepared: d, Since: ev.Time}
 	}
-	if !a.check(ruleTransitions, e != nil, IllegalTransition, "the effect was not prepared") {
+	if !a.check(ruleTransitions, e != nil, IllegalTransition, "the event refers to an effect that was never prepared") {
 		return nil
 	}
 	a.checkCommonFields(ev, e)
@@ -162,8 +163,8 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		e.Completed, e.Conclusive = &d, ""
 	case events.ReconcileStarted:
 		a.countAttempt(ev, e, d)
-		a.check(ruleTransitions, e.Stage != settled || e.isAccepted(), IllegalTransition, "a settled effect was reconciled, but it is "+
-			"not an accepted job")
+		a.check(ruleTransitions, e.Stage != settled || e.isAccepted(), IllegalTransition, "the effect was reconciled after it had been "+
+			"settled, which is allowed only for an accepted job")
 	case events.ReconcileEnded:
 		a.checkAttemptEnded(e, d)
 	default: // covered by the transition check
@@ -177,7 +178,8 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 func (a *Audit) checkPassportPermit(e *effectRecord, p *events.Permit) {
 	a.check(ruleDigests, p.BindingDigest == e.Prepared.BindingDigest && p.EffectID == e.ID, DigestMismatch, "the permit belongs to a different effect or binding")
 	if auth := &p.Authorization; auth.Kind == events.AuthorizationApproval {
-		a.check(ruleDigests, auth.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "statement_sha256 does not match the statement")
+		a.check(ruleDigests, auth.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "\"statement_sha256\" does not match the "+
+			"digest of the signed statement")
 		signed := approvalOf(p)
 		_, err := policy.Verify(signed, signed.Named(), a.expectedStatement(e, auth.Approver, policy.DecisionApprove), e.Since)
 		a.check(ruleDigests, err == nil, SignatureInvalid, "the approval is not signed by the specified key, or does not "+

@@ -24,10 +24,10 @@ func scopeKey(tenant events.Tenant, o events.OperationName, task events.TaskID, 
 // the contract requires.
 func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
 	p, key := &a.head.Pauses, a.pauseScope(ev, d.Principal)
-	a.check(ruleTransitions, !p.InForce[key], IllegalTransition, "the scope is already paused")
+	a.check(ruleTransitions, !p.InForce[key], IllegalTransition, "the event pauses a scope that is already paused")
 	if ev.Actor == events.SystemActor || d.AfterUnknown != 0 {
 		a.check(ruleAuthority, ev.Actor == events.SystemActor && key == p.due && d.AfterUnknown == p.Unknowns[key], ReasonUnfounded,
-			"the log does not contain the consecutive unknown outcomes that the pause gives as its reason")
+			"the pause is attributed to consecutive unknown outcomes, but the log does not contain those outcomes")
 		p.due = ""
 	} else {
 		a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
@@ -41,7 +41,7 @@ func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
 // checkResumed checks that a resume was requested by an operator, and that the scope was paused.
 func (a *Audit) checkResumed(ev *events.Event, d events.Resumed) {
 	p, key := &a.head.Pauses, a.pauseScope(ev, d.Principal)
-	a.check(ruleTransitions, p.InForce[key], IllegalTransition, "the resumed scope is not paused")
+	a.check(ruleTransitions, p.InForce[key], IllegalTransition, "the event resumes a scope that is not paused")
 	a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
 	delete(p.InForce, key)
 	delete(p.Unknowns, key)
@@ -54,7 +54,8 @@ func (a *Audit) pauseScope(ev *events.Event, p events.Principal) string {
 	for _, name := range []string{string(ev.Operation), string(ev.TaskID), string(p)} {
 		selectors += min(len(name), 1)
 	}
-	a.check(rulePairs, selectors <= 1 && ev.EffectID == "", EnvelopeMismatch, "the pause has more than one selector, or refers to an effect")
+	a.check(rulePairs, selectors <= 1 && ev.EffectID == "", EnvelopeMismatch, "the pause specifies more than one of "+
+		"operation, task and principal, or refers to a single effect")
 	return scopeKey(ev.Tenant, ev.Operation, ev.TaskID, p)
 }
 
@@ -105,7 +106,7 @@ func (a *Audit) checkDuePause(e *events.Stored, i int) {
 		return
 	}
 	follows := i+1 < len(e.Events) && e.Events[i+1].Type == events.TypePaused
-	if !a.check(ruleAuthority, follows, PauseIgnored, "the operation has reached pause_after_unknown, but was not paused") {
+	if !a.check(ruleAuthority, follows, PauseIgnored, "the operation reached its \"pause_after_unknown\" threshold, but was not paused") {
 		p.due = ""
 	}
 }

@@ -14,33 +14,35 @@ import (
 // checkPermitted re-evaluates the logged policy, and verifies the signature of an approval.
 func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permitted) {
 	p, auth := d.Permit, &d.Permit.Authorization
-	a.checkFreshID(string(p.ID), "the permit id")
+	a.checkFreshID(string(p.ID), "the permit ID")
 	a.check(ruleDigests, p.BindingDigest == e.Prepared.BindingDigest && p.EffectID == e.ID, DigestMismatch, "the permit belongs to a different effect or binding")
 	a.check(ruleDigests, p.V == events.Format && auth.V == events.Format, UnknownVersion, "the permit or its authorization has an unknown version")
-	a.check(ruleDigests, auth.PolicySHA256 == a.rules.digest, DigestMismatch, "policy_sha256 does not match the active policy")
+	a.check(ruleDigests, auth.PolicySHA256 == a.rules.digest, DigestMismatch, "\"policy_sha256\" does not match the digest "+
+		"of the active policy")
 	a.check(ruleAuthority, auth.PolicyRevision == a.rules.revision && auth.Decision == "allow", Unauthorized, "the authorization does not record an "+
 		"\"allow\" decision by the active policy revision")
-	a.check(ruleAuthority, maps.Equal(p.MaxCost, e.Prepared.Binding.MaxCost), Unauthorized, "the permit's max_cost does not match the binding")
+	a.check(ruleAuthority, maps.Equal(p.MaxCost, e.Prepared.Binding.MaxCost), Unauthorized, "the permit's \"max_cost\" differs from the "+
+		"maximum cost in the effect's binding")
 	c := a.rules.contractOf(&e.Prepared.Binding)
-	a.check(ruleAuthority, p.CredentialSHA256 == "" || a.head.Format >= 2 && c != nil && c.ShowsSecrets(), Unauthorized, "the permit binds a credential, but the "+
-		"operation sends no secrets")
+	a.check(ruleAuthority, p.CredentialSHA256 == "" || a.head.Format >= 2 && c != nil && c.ShowsSecrets(), Unauthorized, "the permit is tied to a credential, but the "+
+		"operation does not send any secrets")
 	a.checkPermitExpiry(e, &p)
 	a.checkLifts(&p)
 	if len(auth.Lifts.OrZero().Limits) > 0 {
-		a.check(ruleBudget, a.rules.allows(policy.ActionRequestApproval, e.actor(), e), LimitOverdrawn, "the permit lifts a soft limit, "+
-			"but the logged policy does not allow the request_approval action")
+		a.check(ruleBudget, a.rules.allows(policy.ActionRequestApproval, e.actor(), e), LimitOverdrawn, "the permit overrides a soft limit, but the "+
+			"policy recorded in the log does not allow the \"request_approval\" action")
 	}
 	a.check(ruleAuthority, a.lapseReason(e) == "", Unauthorized, "the permit was issued after the effect had lost its authorization")
 	switch auth.Kind {
 	case events.AuthorizationPolicy:
-		a.check(ruleAuthority, ev.Actor == events.SystemActor, Unauthorized, "a policy permit was issued by an actor other "+
-			"than the ledger")
+		a.check(ruleAuthority, ev.Actor == events.SystemActor, Unauthorized, "the permit is based on the policy, but was "+
+			"issued by an actor other than the ledger")
 		a.reevaluatePolicy(e, auth, "commit")
 	case events.AuthorizationApproval:
 		a.reevaluatePolicy(e, auth, "request_approval", "commit")
 		a.checkApproval(ev, e, &p)
 	default:
-		a.check(ruleAuthority, false, Unauthorized, "the authorization has an unknown kind")
+		a.check(ruleAuthority, false, Unauthorized, "the permit's authorization is of an unknown kind")
 	}
 	a.checkQuorums(e, &p)
 	a.checkEarlierApprovals(ruleAuthority, e, &p)
@@ -84,12 +86,12 @@ func (a *Audit) reevaluatePolicy(e *effectRecord, auth *events.Authorization, ac
 		if action == policy.ActionCommit {
 			a.rules.commits[e.ID] = d.Allow
 		}
-		a.check(ruleAuthority, d.Allow, Unauthorized, "the logged policy does not allow the "+action+" action")
-		a.check(ruleAuthority, slices.Equal(d.Determining, auth.Determining), Unauthorized, "the recorded determining policies do not "+
-			"match the policy's decision")
+		a.check(ruleAuthority, d.Allow, Unauthorized, "the policy recorded in the log does not allow the "+action+" action")
+		a.check(ruleAuthority, slices.Equal(d.Determining, auth.Determining), Unauthorized, "the permit does not list the policies that "+
+			"actually determined the decision")
 		return
 	}
-	a.check(ruleAuthority, false, Unauthorized, "the recorded policy request does not match the effect")
+	a.check(ruleAuthority, false, Unauthorized, "the policy request recorded in the permit does not match the effect")
 }
 
 // checkApproval checks that a registered approver signed exactly this binding.
@@ -97,7 +99,8 @@ func (a *Audit) checkApproval(ev *events.Event, e *effectRecord, p *events.Permi
 	u, ok := a.checkRole(p.Authorization.Approver, e.Tenant, events.RoleApprover)
 	a.check(ruleAuthority, ev.Actor == p.Authorization.Approver && !e.ownedBy(u), Unauthorized, "the effect was approved by its own "+
 		"producer, or the event's actor is not the approver")
-	a.check(ruleDigests, p.Authorization.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "statement_sha256 does not match the statement")
+	a.check(ruleDigests, p.Authorization.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "\"statement_sha256\" does not match the "+
+		"digest of the signed statement")
 	if ok {
 		a.checkEligible(e, u)
 		a.verifyStatement(e, u, approvalOf(p), policy.DecisionApprove)
@@ -114,7 +117,7 @@ func approvalOf(p *events.Permit) policy.Signed {
 func (a *Audit) verifyStatement(e *effectRecord, u events.User, s policy.Signed, decision string) {
 	signed, err := policy.Verify(s, a.signingKeys(u, s.PublicKey), a.expectedStatement(e, events.ActorOf(u.Tenant, u.Principal), decision), e.Since)
 	if signed.Lifts != nil {
-		a.requireFormat3("a statement that lifts a control")
+		a.requireFormat3("a statement that overrides a limit or duplicate check")
 	}
 	a.check(ruleAuthority, err == nil, SignatureInvalid, "the statement is not signed by the approver, or does not match this effect")
 }
@@ -153,11 +156,11 @@ func (a *Audit) checkRefusal(e *effectRecord, d events.Refused) {
 		want = a.rules.policy.Refusal(a.rules.policyRequest(policy.ActionCommit, e.actor(), e, c), approvable)
 	}
 	if d.Refusal != nil {
-		a.requireFormat3("a refusal that names its policies")
+		a.requireFormat3("a refusal that lists the policies that caused it")
 	}
 	if want != nil || d.Refusal != nil {
-		a.check(ruleAuthority, reflect.DeepEqual(want, d.Refusal), ReasonUnfounded, "the refusal does not match the ids and "+
-			"reasons of the policies that forbid the effect")
+		a.check(ruleAuthority, reflect.DeepEqual(want, d.Refusal), ReasonUnfounded, "the refusal does not list the IDs and "+
+			"reasons of the policies that actually forbid the effect")
 	}
 }
 

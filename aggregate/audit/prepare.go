@@ -20,8 +20,9 @@ func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDiges
 		e.TaskExpires = t.Expires
 	}
 	a.checkFreshID(string(ev.EffectID), "effect_id")
-	a.check(ruleUnique, a.effects.get(string(ev.EffectID)) == nil, DuplicateEffect, "the effect id has already been prepared")
-	a.check(ruleUnique, !a.before.useName(ev.Tenant, d.Context.RunID, d.Context.CausalID), DuplicateCausalID, "run_id and causal_id are already used by another effect")
+	a.check(ruleUnique, a.effects.get(string(ev.EffectID)) == nil, DuplicateEffect, "an effect with this ID has already been prepared")
+	a.check(ruleUnique, !a.before.useName(ev.Tenant, d.Context.RunID, d.Context.CausalID), DuplicateCausalID, "this combination of \"run_id\" and "+
+		"\"causal_id\" has already been used by another effect")
 	a.checkBindingDigests(ev, &d, s)
 	a.checkProducer(ev, e)
 	a.checkNotPaused(e, "prepared")
@@ -44,18 +45,22 @@ func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDiges
 func (a *Audit) checkBindingDigests(ev *events.Event, d *events.Prepared, s *eventDigests) {
 	b, c := &d.Binding, &d.Context
 	if d.PayloadRef == "" {
-		a.check(ruleDigests, b.PayloadSHA256 == s.payload, DigestMismatch, "payload_sha256 does not match the payload")
+		a.check(ruleDigests, b.PayloadSHA256 == s.payload, DigestMismatch, "\"payload_sha256\" does not match the digest of the payload")
 	} else { // the digest is salted, so recomputing it needs the payload and the ledger's key
-		a.check(ruleDigests, d.PayloadRef == wire.PayloadSubject(ev.Tenant, b.PayloadSHA256), DigestMismatch, "payload_ref does not match payload_sha256")
+		a.check(ruleDigests, d.PayloadRef == wire.PayloadSubject(ev.Tenant, b.PayloadSHA256), DigestMismatch, "\"payload_ref\" does not correspond to the "+
+			"digest in \"payload_sha256\"")
 	}
-	a.check(ruleDigests, b.ContextSHA256 == s.context, DigestMismatch, "context_sha256 does not match the context")
-	a.check(ruleDigests, d.BindingDigest == s.binding, DigestMismatch, "binding_digest does not match the binding")
-	a.check(ruleDigests, b.IdempotencyKey == a.idempotencyKey(b, c), DigestMismatch, "idempotency_key is not derived from the request")
-	a.check(ruleDigests, events.ValidDigest(string(d.RequestSHA256)), DigestMismatch, "request_sha256 is not a valid digest")
+	a.check(ruleDigests, b.ContextSHA256 == s.context, DigestMismatch, "\"context_sha256\" does not match the digest of the "+
+		"effect's context")
+	a.check(ruleDigests, d.BindingDigest == s.binding, DigestMismatch, "\"binding_digest\" does not match the digest of the "+
+		"effect's binding")
+	a.check(ruleDigests, b.IdempotencyKey == a.idempotencyKey(b, c), DigestMismatch, "\"idempotency_key\" does not match the key "+
+		"derived from the request")
+	a.check(ruleDigests, events.ValidDigest(string(d.RequestSHA256)), DigestMismatch, "\"request_sha256\" is not a valid digest")
 	a.check(ruleDigests, b.V == events.Format && c.V == events.Format, UnknownVersion, "the binding or its context has an unknown version")
 	a.check(rulePairs, b.EffectID == ev.EffectID && b.Operation == ev.Operation && b.TaskID == ev.TaskID && c.Tenant == ev.Tenant &&
-		c.RunID == ev.RunID && c.CausalID == ev.CausalID && ev.IntentSHA256 == "", EnvelopeMismatch, "the event's common fields do not match the "+
-		"binding and the context")
+		c.RunID == ev.RunID && c.CausalID == ev.CausalID && ev.IntentSHA256 == "", EnvelopeMismatch, "the identifying fields in the event's "+
+		"envelope do not match the effect's binding and context")
 }
 
 // idempotencyKey recomputes the key from the ledger, tenant, run and causal id or, in format 1,
@@ -85,16 +90,18 @@ func (a *Audit) format1IdempotencyKey(b *events.Binding) events.IdempotencyKey {
 // checkProducer checks that the producer was allowed to make the request at the time of the event.
 func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 	b := &e.Prepared.Binding
-	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the event's actor differs from the producer that the effect's binding records")
+	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the event's actor is not the producer recorded in the effect's binding")
 	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleProducer)
-	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.userID(u), Unauthorized, "user_id does not match the principal's current user")
+	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.userID(u), Unauthorized, "\"user_id\" does not identify the user who "+
+		"currently has this principal name")
 	_, tasks := a.books.chain(ev.Tenant, b.TaskID)
-	a.check(ruleAuthority, len(tasks) > 0 && a.mayUse(tasks[0], ev.Actor), Unauthorized, "the producer does not hold the task")
+	a.check(ruleAuthority, len(tasks) > 0 && a.mayUse(tasks[0], ev.Actor), Unauthorized, "the producer is not a holder of the task")
 	a.check(ruleAuthority, taskEndReason(tasks, a.now) == "", Unauthorized, "the task or one of its ancestors is closed or has expired")
 	a.check(ruleAuthority, b.PolicyRevision == a.rules.revision, Unauthorized, "the binding's policy revision is not the active revision")
 	a.check(ruleContracts, b.ExpiresAt > a.now, ContractMismatch, "the binding had already expired when it was created")
 	if u := a.rules.users[ev.Actor]; u.ExpiresAt != 0 {
-		a.check(ruleAuthority, b.ExpiresAt <= u.ExpiresAt, Unauthorized, "the binding expires later than its user")
+		a.check(ruleAuthority, b.ExpiresAt <= u.ExpiresAt, Unauthorized, "the binding expires later than the user who "+
+			"requested the effect")
 	}
 	for _, t := range tasks {
 		a.check(ruleContracts, b.ExpiresAt <= t.Expires, ContractMismatch, "the binding expires later than its task")
@@ -108,10 +115,11 @@ func (a *Audit) checkContract(e *effectRecord) {
 	if !a.check(ruleContracts, c != nil, OperationMismatch, "no contract with this digest is registered") {
 		return
 	}
-	a.check(ruleAuthority, !c.retired, Unauthorized, "the operation version is retired")
-	a.check(ruleContracts, b.ExpiresAt <= a.before.state.Recognized(c.Contract), ContractMismatch, "the service could repeat an effect from the "+
-		"missing history, and the owner has not allowed the operation")
-	a.check(ruleContracts, b.Adapter.Kind == c.Kind, ContractMismatch, "the adapter does not match the contract")
+	a.check(ruleAuthority, !c.retired, Unauthorized, "the effect uses a version of the operation that has been retired")
+	a.check(ruleContracts, b.ExpiresAt <= a.before.state.Recognized(c.Contract), ContractMismatch, "the effect could repeat an effect from the "+
+		"missing part of the ledger's history, and the owner has not accepted that risk for this operation")
+	a.check(ruleContracts, b.Adapter.Kind == c.Kind, ContractMismatch, "the binding's adapter differs from the adapter that "+
+		"the contract specifies")
 	a.check(ruleContracts, b.ExpiresAt <= a.now.Add(c.Lifetime(b.Precondition != nil)), ContractMismatch, "the binding expires later than the contract allows")
 	a.check(ruleContracts, c.CheckPreconditionIn(a.head.Format, b.Precondition) == nil, ContractMismatch, "the contract does not support the precondition")
 	a.checkGuarantees(e, c)
@@ -146,7 +154,8 @@ func (a *Audit) checkContract(e *effectRecord) {
 		return
 	}
 	bound, err := c.Bound(payload)
-	a.check(ruleContracts, err == nil && maps.Equal(bound, b.MaxCost), ContractMismatch, "max_cost does not match the contract's cost bound")
+	a.check(ruleContracts, err == nil && maps.Equal(bound, b.MaxCost), ContractMismatch, "\"max_cost\" does not match the maximum "+
+		"cost that the contract computes for the payload")
 }
 
 // checkGuarantees checks that the contract provides the effect's required guarantees, and that
@@ -176,7 +185,7 @@ func (a *Audit) checkPreview(e *effectRecord, c *contract) {
 			"preview was fetched")
 		return
 	}
-	if !a.check(ruleContracts, c.Preview != nil, ContractMismatch, "the contract declares no preview") {
+	if !a.check(ruleContracts, c.Preview != nil, ContractMismatch, "the effect records a preview, but its contract does not declare one") {
 		return
 	}
 	a.check(ruleContracts, (shown == nil) == (read.Failed != ""), ContractMismatch, "the effect must have either a preview or a "+
@@ -184,6 +193,7 @@ func (a *Audit) checkPreview(e *effectRecord, c *contract) {
 	if shown != nil {
 		a.check(ruleContracts, read.Guarantees == c.Preview.Guarantees && read.CheckedAgain == c.Preview.CheckedAgain, ContractMismatch,
 			"the preview's guarantees do not match the contract")
-		a.check(ruleAuthority, a.rules.allows(policy.ActionPreview, e.actor(), e), Unauthorized, "the logged policy does not allow the preview action")
+		a.check(ruleAuthority, a.rules.allows(policy.ActionPreview, e.actor(), e), Unauthorized, "the policy recorded in the log does not "+
+			"allow the \"preview\" action")
 	}
 }

@@ -38,16 +38,16 @@ func signatureOf(d events.Approved) policy.Signed {
 
 // checkPartialApproval checks an approval that leaves the effect waiting for further approvals.
 func (a *Audit) checkPartialApproval(ev *events.Event, e *effectRecord, d events.Approved) {
-	a.requireFormat3("an approval without a permit")
+	a.requireFormat3("an approval that does not immediately result in a permit")
 	a.checkAuthority(e)
 	if u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleApprover); ok {
 		a.check(ruleAuthority, d.UserID == u.Identity() && !e.ownedBy(u), Unauthorized, "the effect was approved by its own "+
-			"producer, or user_id does not match the approver")
+			"producer, or \"user_id\" does not match the approver")
 		a.checkEligible(e, u)
 		a.verifyStatement(e, u, signatureOf(d), policy.DecisionApprove)
 		_, again := a.signers(e, liftsOf(d))[u.Identity()]
-		a.check(ruleTransitions, !again && a.missingQuorum(e, u, liftsOf(d)) != "", IllegalTransition, "the approver had already signed, or no "+
-			"permit was issued although the approval completed every quorum")
+		a.check(ruleTransitions, !again && a.missingQuorum(e, u, liftsOf(d)) != "", IllegalTransition, "the approver had already approved this "+
+			"effect, or the approval satisfied every quorum but no permit was issued")
 	}
 	e.addApproval(ev.Actor, d)
 }
@@ -131,8 +131,8 @@ func (a *Audit) checkEarlierApprovals(r ruleID, e *effectRecord, p *events.Permi
 		i := slices.IndexFunc(e.Approvals, func(x approval) bool { return x.Statement == digest })
 		ok := i >= 0 && p.Authorization.Kind == events.AuthorizationApproval && !names[e.Approvals[i].By] && !keys[e.Approvals[i].Key] &&
 			e.Approvals[i].Lifts.OrZero().Covers(p.Authorization.Lifts.OrZero())
-		if a.check(r, ok, TooFewApprovers, "the permit counts an approver twice, or lists an approval that is not in the log "+
-			"or does not lift every required control") {
+		if a.check(r, ok, TooFewApprovers, "the permit counts an approver twice, lists an approval that is not in the log, "+
+			"or lists one that does not override every required limit and duplicate check") {
 			names[e.Approvals[i].By], keys[e.Approvals[i].Key] = true, true
 		}
 	}

@@ -22,10 +22,10 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 	switch {
 	case a.rules.contractOf(&e.Prepared.Binding) == nil && isOneRead && len(d.Overrun) == 0:
 	case a.isReadOnly(e) && e.Claim != nil:
-		a.check(ruleBudget, isOneRead && len(d.Overrun) == 0, CostMismatch, "a claimed read must spend exactly 1 from the "+
-			"\"effects\" budget")
+		a.check(ruleBudget, isOneRead && len(d.Overrun) == 0, CostMismatch, "a read-only effect that has been claimed must "+
+			"spend exactly 1 from the \"effects\" budget")
 	default:
-		a.check(ruleBudget, isFree && len(d.Overrun) == 0, CostMismatch, "the outcome is no_effect, but a cost was charged")
+		a.check(ruleBudget, isFree && len(d.Overrun) == 0, CostMismatch, "the outcome is \"no_effect\", but a cost was charged")
 	}
 }
 
@@ -33,7 +33,7 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 	if d.Reason == events.ReasonDispatcherLost {
 		a.check(ruleContracts, a.isReadOnly(e) && d.Outcome == events.OutcomeNoEffect, ContractMismatch,
-			"the effect was settled after its response was lost, but the contract is not read_only")
+			"the effect was settled even though its response was lost, which is allowed only if the contract sets \"read_only\"")
 	}
 }
 
@@ -41,6 +41,7 @@ func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 // history.
 func (a *Audit) checkUnknownRead(e *effectRecord, d events.Unknown) {
 	if a.isReadOnly(e) {
-		a.check(ruleContracts, d.Reason == events.ReasonHistoryMissing, ContractMismatch, "a read without a response must end as no_effect")
+		a.check(ruleContracts, d.Reason == events.ReasonHistoryMissing, ContractMismatch, "a read-only effect that receives no "+
+			"response must be settled as \"no_effect\"")
 	}
 }

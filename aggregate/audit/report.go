@@ -161,22 +161,22 @@ var ruleNames = [ruleCount]string{
 
 // ruleTitles describe the rules in text output.
 var ruleTitles = [ruleCount]string{
-	ruleSequence:     "the sequence has no gap",
+	ruleSequence:     "the sequence of entries has no gaps",
 	ruleChain:        "every entry contains the hash of the previous entry",
-	ruleLedger:       "all entries have the same ledger and a valid format",
-	ruleTime:         "ledger time never goes back",
-	ruleIDs:          "every event id is unique and matches its time",
+	ruleLedger:       "all entries belong to one ledger and have a valid format",
+	ruleTime:         "ledger time never goes backward",
+	ruleIDs:          "every event ID is unique and matches the event's timestamp",
 	ruleDigests:      "every digest matches its content",
 	ruleChanges:      "rule changes are valid and in order",
-	ruleAuthority:    "every decision is allowed by the logged rules",
+	ruleAuthority:    "every decision is allowed by the rules recorded in the log",
 	ruleContracts:    "every binding matches its contract and payload",
-	ruleTransitions:  "every effect, run and task makes only legal transitions",
+	ruleTransitions:  "all state changes of effects, runs and tasks are valid",
 	ruleUnique:       "permits, admissions, claims, settlements and steps are unique",
 	rulePairs:        "every result matches the intent of an admission",
 	ruleReceipts:     "every receipt matches its admission",
-	ruleReservations: "every reservation equals the cost bound in all its tasks",
-	ruleBudget:       "no account is overdrawn at any position",
-	ruleCollected:    "no record is collected while it may still be needed",
+	ruleReservations: "every effect reserves exactly its maximum cost in each task",
+	ruleBudget:       "no budget is overdrawn at any point in the log",
+	ruleCollected:    "no record is garbage-collected while it may still be needed",
 	ruleHead:         "the log matches the signed head",
 }
 

@@ -36,8 +36,8 @@ func (a *Audit) checkResult(e *effectRecord, evidence *events.Evidence) {
 	}
 	a.requireFormat3("a result")
 	c := a.rules.contractOf(&e.Prepared.Binding)
-	a.check(ruleContracts, c != nil && c.HasResult(), ContractMismatch, "the evidence contains a result, but no contract "+
-		"rule declares a result")
+	a.check(ruleContracts, c != nil && c.HasResult(), ContractMismatch, "the evidence contains a result, but none of the "+
+		"contract's rules declares one")
 	fits := evidence.ResultSealed == "" && len(evidence.Result) <= events.MaxResult
 	if e.Prepared.PayloadRef != "" {
 		fits = len(evidence.Result) == 0 && len(evidence.ResultSealed) <= events.MaxSealedResult

@@ -40,9 +40,10 @@ type ruleChange struct {
 func (a *Audit) Save() ([]byte, error) {
 	switch {
 	case a.report.First != nil || a.isPartial || a.resumeSeq != 0:
-		return nil, errors.New("cannot save an audit that is partial, is still resuming or has findings")
+		return nil, errors.New("cannot save the audit's progress: the audit covers only part of the log, is still resuming, " +
+			"or has found problems")
 	case !a.store.isUsable():
-		return nil, errors.New("cannot save an audit without a working store")
+		return nil, errors.New("cannot save the audit's progress: its store is missing or has failed")
 	}
 	a.store.resident = 0
 	a.effects.evict()
@@ -66,8 +67,8 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 		return nil, err
 	}
 	if s.V != savedAuditVersion || state.Seq() != s.Head.Seq || state.Head().SHA256 != s.Head.SHA256 || len(s.Report.Rules) != int(ruleCount) {
-		return nil, fmt.Errorf("the saved progress is incomplete or from another version (format %d, saved at entry %d, "+
-			"state at entry %d)", s.V, s.Head.Seq, state.Seq())
+		return nil, fmt.Errorf("the saved progress is incomplete or was written by another version "+
+			"(it has format %d and ends at entry %d; the state is at entry %d)", s.V, s.Head.Seq, state.Seq())
 	}
 	a := New()
 	a.Keep(in, resident)
@@ -122,8 +123,9 @@ func (a *Audit) recheckVerified(e *events.Stored) bool {
 	}
 	before := a.lastReread
 	if a.lastReread = (entryRef{e.Seq, e.SHA256}); before.Seq != 0 && e.Seq <= a.resumeSeq {
-		a.check(ruleSequence, e.Seq == before.Seq+1, SequenceGap, fmt.Sprintf("entry %d follows entry %d", e.Seq, before.Seq))
-		a.check(ruleChain, e.Prev == before.SHA256, ChainBroken, "prev does not match the hash of the previous entry")
+		a.check(ruleSequence, e.Seq == before.Seq+1, SequenceGap, fmt.Sprintf("entry %d is out of sequence: the previous entry is %d", e.Seq, before.Seq))
+		a.check(ruleChain, e.Prev == before.SHA256, ChainBroken, "the entry's \"prev\" field does not match the hash of the "+
+			"previous entry")
 	}
 	if e.Seq < a.resumeSeq {
 		return true

@@ -60,7 +60,7 @@ func (a *Audit) checkRetry(e *effectRecord) {
 		"retryable outcome")
 	require(!previous.Retried, "the previous attempt has already been retried")
 	require(!a.isStepContradicted(previous), "new evidence contradicted the outcome of an earlier attempt of the step")
-	require(previous.Gaps == a.head.Gaps, "the step began before a gap in the history")
+	require(previous.Gaps == a.head.Gaps, "the step cannot be retried, because it began before a gap in the ledger's history")
 	previous.Retried = true
 
 	before := &previous.Prepared
@@ -72,11 +72,12 @@ func (a *Audit) checkRetry(e *effectRecord) {
 	if want.FirstClaimAt == 0 {
 		want.FirstClaimAt = previous.Claimed
 	}
-	require(*link == want && link.Number <= events.MaxStepAttempts, "the retry link does not match the previous attempt, or "+
-		"the step has too many attempts")
+	require(*link == want && link.Number <= events.MaxStepAttempts, "the retry does not refer to the previous attempt "+
+		"correctly, or the step has too many attempts")
 	require(e.actor() == previous.actor() && e.Owner == previous.Owner && e.Prepared.Context.RunID == before.Context.RunID &&
-		e.Prepared.Context.CausalID == aggregate.AttemptName(link.FirstCausalID, link.Number), "the attempt has the wrong producer, run or name")
+		e.Prepared.Context.CausalID == aggregate.AttemptName(link.FirstCausalID, link.Number), "the retry has the wrong producer, run or "+
+		"causal ID for its step")
 	require(b.OperationDigest == before.Binding.OperationDigest && b.PayloadSHA256 == before.Binding.PayloadSHA256 &&
 		b.IdempotencyKey == before.Binding.IdempotencyKey && bytes.Equal(b.Precondition, before.Binding.Precondition) &&
-		reflect.DeepEqual(b.References, before.Binding.References), "the attempt's request differs from the previous attempt's")
+		reflect.DeepEqual(b.References, before.Binding.References), "the retry does not make the same request as the previous attempt")
 }

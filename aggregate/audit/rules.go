@@ -56,7 +56,8 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 		a.checkLedgerOpened(d)
 	case events.LimitsChanged:
 		a.check(ruleLedger, a.head.Format >= 2, UnknownVersion, "this event type is not allowed in log format 1")
-		a.check(ruleChanges, d.Revision == a.rules.limitsRevision+1, RevisionGap, fmt.Sprintf("limits revision %d follows %d", d.Revision, a.rules.limitsRevision))
+		a.check(ruleChanges, d.Revision == a.rules.limitsRevision+1, RevisionGap, fmt.Sprintf("revision %d of the ledger's limits is out "+
+			"of sequence: the previous revision is %d", d.Revision, a.rules.limitsRevision))
 		a.rules.limits, a.rules.limitsRevision = d.Limits, d.Revision
 	case events.KeyChanged:
 		a.check(ruleLedger, a.head.Format >= 2, UnknownVersion, "this event type is not allowed in log format 1")
@@ -65,12 +66,12 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 			if err == nil {
 				former, err = former.Successor(d.Statement)
 			}
-			a.check(ruleAuthority, err == nil && former.String() == d.PublicKey, SignatureInvalid, "the new head-signing key is not signed by "+
-				"the previous key")
+			a.check(ruleAuthority, err == nil && former.String() == d.PublicKey, SignatureInvalid, "the new key for signing log heads is not "+
+				"signed by the previous key")
 		}
 	case events.LedgerRecovered:
 		a.check(ruleLedger, d.OldFingerprint == a.head.Store, ForeignLedger, "the ledger was recovered from a store other "+
-			"than the pinned store")
+			"than the one recorded in the log")
 		a.check(ruleLedger, d.Confirmed != nil || d.LastGood.Seq+1 == a.at.Seq, SequenceGap, "the recovery is not recorded directly after "+
 			"the last good entry")
 		a.check(ruleLedger, d.Confirmed == nil || d.OldFingerprint == d.NewFingerprint, ForeignLedger, "the event that confirms the ledger's "+
@@ -83,8 +84,8 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 		a.checkOperationRegistered(ev, d)
 	case events.OperationRetired:
 		c := a.rules.contracts[contractVersion{ev.Operation, d.Version}]
-		if a.check(ruleTransitions, c != nil && !c.retired, IllegalTransition, "the retired version is not registered, or "+
-			"was already retired") {
+		if a.check(ruleTransitions, c != nil && !c.retired, IllegalTransition, "the event retires an operation version that "+
+			"is not registered or has already been retired") {
 			c.retired = true
 		}
 	case events.PolicyChanged:
@@ -105,16 +106,17 @@ func (a *Audit) checkLedgerOpened(d events.LedgerOpened) {
 	a.check(ruleLedger, d.LedgerID == a.head.Ledger, ForeignLedger, "the event opens a different ledger")
 	if a.head.Store != "" {
 		a.check(ruleLedger, d.StoreFingerprint == a.head.Store, ForeignLedger, "the store's fingerprint does not match the "+
-			"pinned fingerprint")
+			"fingerprint recorded earlier in the log")
 	}
 	a.head.Store = d.StoreFingerprint
 	format := max(d.Format, 1)
 	a.check(ruleLedger, format >= a.head.Format && d.Format != 1, UnknownVersion, "the log format was downgraded")
 	a.check(ruleLedger, !d.Standby || format >= 2 && d.Limits == a.rules.limits, UnknownVersion, "a standby changed the ledger's limits, or "+
 		"joined a ledger that uses log format 1")
-	a.check(ruleLedger, d.Store == events.Store{} || format >= 2 && !d.Standby, UnknownVersion, "the store settings were recorded by a "+
-		"standby, or in log format 1")
-	a.check(ruleLedger, a.head.Format < 2 || d.Limits == a.rules.limits, RulesInvalid, "the event that opens the ledger also changes the limits")
+	a.check(ruleLedger, d.Store == events.Store{} || format >= 2 && !d.Standby, UnknownVersion, "the store's settings can be recorded only "+
+		"by the leader, and only in log format 2 or later")
+	a.check(ruleLedger, a.head.Format < 2 || d.Limits == a.rules.limits, RulesInvalid, "the event that opens the ledger is not "+
+		"allowed to change the ledger's limits")
 	if a.head.Format, a.rules.format = format, format; len(a.rules.generations) == 0 {
 		a.rules.recordNewUsers(nil)
 	}
@@ -127,12 +129,12 @@ func (a *Audit) checkLedgerOpened(d events.LedgerOpened) {
 
 func (a *Audit) checkOperationRegistered(ev *events.Event, d events.OperationRegistered) {
 	key := contractVersion{ev.Operation, d.Version}
-	a.check(ruleUnique, a.rules.contracts[key] == nil, DuplicateOperation, "the version is already registered")
+	a.check(ruleUnique, a.rules.contracts[key] == nil, DuplicateOperation, "this version of the operation is already registered")
 	c, err := operation.CompileIn(a.head.Format, "contract", []byte(d.Contract))
 	if !a.check(ruleChanges, err == nil, RulesInvalid, "the contract does not compile") {
 		return
 	}
-	a.check(ruleDigests, c.Digest == d.Digest, DigestMismatch, "the digest does not match the contract")
+	a.check(ruleDigests, c.Digest == d.Digest, DigestMismatch, "the recorded digest does not match the contract's text")
 	a.check(ruleChanges, c.Name == ev.Operation && c.Version == d.Version, OperationMismatch, "the contract's name or version does not match the event")
 	if a.rules.contracts[key] == nil {
 		a.rules.contracts[key] = &contract{Contract: c}
@@ -141,13 +143,15 @@ func (a *Audit) checkOperationRegistered(ev *events.Event, d events.OperationReg
 }
 
 func (a *Audit) checkPolicyChanged(d events.PolicyChanged) {
-	a.check(ruleDigests, d.PolicySHA256 == events.DigestBytes([]byte(d.Policy)), DigestMismatch, "policy_sha256 does not match the policy")
-	a.check(ruleChanges, d.Revision == a.rules.revision+1, RevisionGap, fmt.Sprintf("policy revision %d follows %d", d.Revision, a.rules.revision))
+	a.check(ruleDigests, d.PolicySHA256 == events.DigestBytes([]byte(d.Policy)), DigestMismatch, "\"policy_sha256\" does not match the digest "+
+		"of the policy text")
+	a.check(ruleChanges, d.Revision == a.rules.revision+1, RevisionGap, fmt.Sprintf("policy revision %d is out of sequence: the "+
+		"previous revision is %d", d.Revision, a.rules.revision))
 	if len(d.Policy) > policy.MaxTextBeforeFormat3 {
 		a.requireFormat3("a policy longer than 48 KiB")
 	}
 	p, err := policy.Parse([]byte(d.Policy), nil)
-	a.check(ruleChanges, err == nil, RulesInvalid, "the policy does not parse")
+	a.check(ruleChanges, err == nil, RulesInvalid, "the policy cannot be parsed")
 	a.rules.revision, a.rules.digest, a.rules.policy = d.Revision, d.PolicySHA256, p
 	if a.rules.hasQuorums = a.head.Format >= 3 && p.HasQuorums(); a.rules.hasQuorums {
 		a.check(ruleChanges, p.CheckQuorums() == nil, RulesInvalid, "the policy has an invalid @approvals or @approvers annotation")
@@ -155,7 +159,8 @@ func (a *Audit) checkPolicyChanged(d events.PolicyChanged) {
 }
 
 func (a *Audit) checkAccessChanged(d events.AccessChanged) {
-	a.check(ruleChanges, d.Revision == a.rules.access+1, RevisionGap, fmt.Sprintf("access revision %d follows %d", d.Revision, a.rules.access))
+	a.check(ruleChanges, d.Revision == a.rules.access+1, RevisionGap, fmt.Sprintf("revision %d of the user list is out of "+
+		"sequence: the previous revision is %d", d.Revision, a.rules.access))
 	a.rules.access = d.Revision
 	before, who := a.rules.users, map[string]bool{}
 	a.rules.users = make(map[events.Actor]events.User, len(d.Users))
@@ -166,11 +171,11 @@ func (a *Audit) checkAccessChanged(d events.AccessChanged) {
 			"a principal is listed twice, or uses a reserved name")
 		a.rules.users[actor] = u
 		if u.ID != "" || u.Log != nil || u.ExpiresAt != 0 {
-			a.requireFormat2("a user with user_id, expires_at or log")
+			a.requireFormat2("a user with a \"user_id\", \"expires_at\" or \"log\" field")
 		}
 		a.check(ruleChanges, a.rules.format < 2 || !who[u.Identity()], RulesInvalid, "two principals have the same user identity")
 		if len(u.Groups) > 0 {
-			a.requireFormat3("a user with groups")
+			a.requireFormat3("a user who belongs to a group")
 		}
 		who[u.Identity()] = true
 		a.check(ruleChanges, a.rules.claimKeys(u), RulesInvalid, "a key was moved from one user to another")

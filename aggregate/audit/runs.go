@@ -88,16 +88,16 @@ func (a *Audit) checkRunFinished(ev *events.Event, d events.RunFinished) {
 		return
 	}
 	a.check(ruleTransitions, r.Outcome == "" && d.Outcome != "", IllegalTransition, "the run has already finished, or the event "+
-		"has no outcome")
-	a.check(ruleTransitions, !r.Cancelled || d.Outcome == events.RunOutcomeCancelled, IllegalTransition, "a cancelled run finished with an outcome "+
-		"other than cancelled")
+		"does not specify an outcome")
+	a.check(ruleTransitions, !r.Cancelled || d.Outcome == events.RunOutcomeCancelled, IllegalTransition, "the run was cancelled, but finished with an "+
+		"outcome other than \"cancelled\"")
 	a.check(ruleTransitions, a.head.Format < 3 || d.Outcome != events.RunOutcomeCancelled || r.Cancelled, IllegalTransition,
-		"the run finished as cancelled without having been cancelled")
+		"the run finished with the outcome \"cancelled\", but it was never cancelled")
 	if d.Outcome == events.RunSucceeded {
 		for id := range r.Open {
 			e := a.effects.get(string(id))
-			a.check(ruleTransitions, e != nil && e.Stage < admitted && a.lapseReason(e) != "", IllegalTransition, "the run finished as succeeded, but has an "+
-				"effect that is not settled")
+			a.check(ruleTransitions, e != nil && e.Stage < admitted && a.lapseReason(e) != "", IllegalTransition, "the run finished as \"succeeded\", but one "+
+				"of its effects has not been settled")
 		}
 	}
 	if a.head.Format >= 2 {
@@ -111,17 +111,17 @@ func (a *Audit) checkRunFinished(ev *events.Event, d events.RunFinished) {
 func (a *Audit) checkRunOutcome(r *run, o events.RunOutcome) {
 	switch o {
 	case events.RunSucceeded:
-		a.check(ruleTransitions, r.Marked == 0, IllegalTransition, "the run finished as succeeded, but a result was spooled "+
-			"outside the log")
+		a.check(ruleTransitions, r.Marked == 0, IllegalTransition, "the run finished as \"succeeded\", but the result of one "+
+			"of its effects had been saved in a local spool outside the log")
 		a.check(ruleTransitions, r.Ends[events.OutcomeSucceeded] > 0 || r.Ends[events.OutcomeFailed]+r.Ends[events.OutcomePartial] == 0,
-			IllegalTransition, "the run finished as succeeded, but an effect failed and none succeeded")
+			IllegalTransition, "the run finished as \"succeeded\", but one of its effects failed and none of them succeeded")
 	case events.RunRejected:
 		for id := range r.Open {
 			e := a.effects.get(string(id))
-			a.check(ruleTransitions, e != nil && e.Stage < admitted, IllegalTransition, "the run finished as rejected, but one of "+
-				"its effects may have been executed")
+			a.check(ruleTransitions, e != nil && e.Stage < admitted, IllegalTransition, "the run finished as \"rejected\", but one "+
+				"of its effects may have been executed")
 		}
 		a.check(ruleTransitions, r.Ends[events.OutcomeSucceeded]+r.Ends[events.OutcomePartial] == 0, IllegalTransition,
-			"the run finished as rejected, but one of its effects was executed")
+			"the run finished as \"rejected\", but one of its effects was executed")
 	}
 }

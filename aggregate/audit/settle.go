@@ -41,13 +41,13 @@ func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
 	a.check(ruleTransitions, d.Outcome == events.OutcomeSucceeded || d.Outcome == events.OutcomeFailed || d.Outcome == events.OutcomePartial ||
 		d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was settled without a proven outcome")
 	a.check(ruleTransitions, e.Stage != admitted || d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was never claimed, so its "+
-		"outcome must be no_effect")
+		"outcome must be \"no_effect\"")
 	a.check(ruleTransitions, d.Reason != events.ReasonOperatorEstablished || e.Stage == admitted || e.Stage == unknown, IllegalTransition,
-		"an operator settled an effect that was not unknown")
-	a.check(ruleTransitions, e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition, "the effect was settled while an attempt was "+
-		"running, or attempt_id does not identify the conclusive attempt")
-	a.check(ruleTransitions, !d.Late || e.Stage == unknown, IllegalTransition, "the settlement is marked late, but the "+
-		"effect was not unknown")
+		"an operator settled an effect that was not in the \"unknown\" state")
+	a.check(ruleTransitions, e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition, "the effect was settled while a "+
+		"reconciliation attempt was running, or \"attempt_id\" does not identify the attempt that determined the outcome")
+	a.check(ruleTransitions, !d.Late || e.Stage == unknown, IllegalTransition, "the settlement is marked as late, but the "+
+		"effect was not in the \"unknown\" state")
 	a.checkRequiredEvidence(e, d.Outcome, d.Means, d.Evidence.Named)
 	a.checkCost(e, d)
 }
@@ -57,7 +57,7 @@ func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
 func (a *Audit) checkRequiredEvidence(e *effectRecord, o events.Outcome, m events.Means, named events.Raw) {
 	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil && o == events.OutcomeSucceeded {
 		lacks := c.Lacking(m, named)
-		a.check(ruleContracts, lacks == "", ContractMismatch, "the effect was settled as succeeded without "+lacks+", which the contract requires")
+		a.check(ruleContracts, lacks == "", ContractMismatch, "the effect was settled as \"succeeded\", but its evidence is missing "+lacks+", which the contract requires")
 	}
 }
 
@@ -82,8 +82,8 @@ func (a *Audit) checkCost(e *effectRecord, d events.Settled) {
 		_, charged := d.Cost[u]
 		ok = ok && charged
 	}
-	a.check(ruleBudget, ok, CostMismatch, "the cost is missing a unit, is not a valid amount, or exceeds the bound without a "+
-		"matching overrun")
+	a.check(ruleBudget, ok, CostMismatch, "the cost omits one of the effect's units, is not a valid amount, or exceeds the "+
+		"maximum cost without a matching overrun")
 }
 
 // spentAmounts returns the amounts charged for an outcome, including the "effects" unit.
@@ -116,7 +116,7 @@ func (a *Audit) checkOperatorSettlement(ev *events.Event, e *effectRecord, d eve
 // action, and that the effect is not the operator's own.
 func (a *Audit) checkOperator(ev *events.Event, e *effectRecord, action string) (events.User, bool) {
 	u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleOperator)
-	allowed := a.check(ruleAuthority, !e.ownedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the logged policy does not allow the "+action+" action")
+	allowed := a.check(ruleAuthority, !e.ownedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the policy recorded in the log does not allow the "+action+" action")
 	return u, ok && allowed
 }
 
@@ -150,9 +150,10 @@ func (a *Audit) checkContradicted(e *effectRecord, d events.Contradicted) {
 func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	a.checkFreshID(string(d.AttemptID), "attempt_id")
 	a.check(ruleTransitions, e.Stage != settled || a.head.Format >= 2 && e.isAccepted() && d.Method == events.MethodQuery, IllegalTransition,
-		"a settled effect was reconciled, but the attempt is not a query about an accepted job")
+		"the effect was reconciled after it had been settled, which is allowed only to query the status of an accepted job")
 	a.countAttempt(ev, e, d)
-	a.check(ruleAuthority, d.AuthorizedBy == ev.Actor, Unauthorized, "authorized_by is not the actor that started the attempt")
+	a.check(ruleAuthority, d.AuthorizedBy == ev.Actor, Unauthorized, "\"authorized_by\" does not match the actor that "+
+		"started the reconciliation attempt")
 	switch {
 	case e.Polling:
 		a.checkPoll(e)
@@ -161,15 +162,16 @@ func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.
 	default:
 		operator, _ := a.checkOperator(ev, e, "reconcile")
 		a.check(ruleAuthority, a.head.Format < 3 || operator.ExpiresAt == 0 || d.Deadline <= operator.ExpiresAt, Unauthorized,
-			"the attempt's deadline is later than the expiry of the operator who authorized it")
+			"the operator who authorized the reconciliation attempt expires before the attempt's deadline")
 	}
 	a.check(ruleTransitions, d.Deadline > a.now && d.Deadline <= a.now.Add(aggregate.MaxAttemptDeadline), IllegalTransition, "the attempt's deadline is in the past or "+
 		"too far in the future")
 	if c := a.rules.contractOf(&e.Prepared.Binding); c != nil {
-		a.check(ruleContracts, c.Supports()[string(d.Method)], ContractMismatch, "the contract does not declare the method")
+		a.check(ruleContracts, c.Supports()[string(d.Method)], ContractMismatch, "the contract does not declare this "+
+			"reconciliation method")
 		if d.Method == events.MethodResubmitSameKey && e.Claim != nil {
-			a.check(ruleContracts, d.Deadline < e.Claim.IdempotencyUntil, ContractMismatch, "the effect was resubmitted when its "+
-				"idempotency key may have expired at the service")
+			a.check(ruleContracts, d.Deadline < e.Claim.IdempotencyUntil, ContractMismatch, "the effect was resubmitted at a time when "+
+				"its idempotency key may already have expired at the service")
 			a.checkResubmission(ev, e, d)
 		}
 	}
@@ -207,8 +209,8 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	a.checkOperator(ev, e, policy.ActionResubmit)
 	a.checkNotPaused(e, "resubmitted")
 	_, _, retaken := a.keyStatus(e, "")
-	a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the effect was resubmitted although another effect held the "+
-		"business key again after a contradiction")
+	a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the effect was resubmitted even though new evidence had caused "+
+		"another effect to reacquire the business key")
 	a.check(ruleAuthority, a.closeReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authorization")
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt's deadline is later than its task's expiry")
@@ -219,20 +221,23 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 func (a *Audit) checkAutoAttempt(e *effectRecord, d events.ReconcileStarted) {
 	c := a.rules.contractOf(&e.Prepared.Binding)
 	a.check(ruleAuthority, c != nil && c.Reconcile != nil && c.Reconcile.Auto && d.Method == events.MethodQuery && e.Auto < aggregate.MaxAutoAttempts,
-		Unauthorized, "the contract does not allow this automatic attempt, or the limit on automatic attempts was exceeded")
+		Unauthorized, "the contract does not allow this automatic reconciliation attempt, or the effect has had too many "+
+			"automatic attempts")
 	e.Auto++
 }
 
 func (a *Audit) checkAttemptEnded(e *effectRecord, d events.ReconcileEnded) {
-	a.check(ruleTransitions, e.Running != "" && d.AttemptID == e.Running, IllegalTransition, "the attempt is not running")
+	a.check(ruleTransitions, e.Running != "" && d.AttemptID == e.Running, IllegalTransition, "the event ends a reconciliation attempt "+
+		"that is not running")
 	e.Running, e.Conclusive = "", ""
 	e.Resubmitted = e.Resubmitted || e.Method == events.MethodResubmitSameKey && !d.Unanswered
 	if d.Result == events.AttemptConclusive {
 		e.Conclusive = d.AttemptID
 	}
 	if d.Unanswered {
-		a.requireFormat2("an unanswered attempt")
-		a.check(ruleTransitions, d.Result == events.AttemptInconclusive, IllegalTransition, "an unanswered attempt is not marked inconclusive")
+		a.requireFormat2("a reconciliation attempt that is marked as unanswered")
+		a.check(ruleTransitions, d.Result == events.AttemptInconclusive, IllegalTransition, "the reconciliation attempt received no "+
+			"response, but its result is not \"inconclusive\"")
 		if !e.Polling {
 			e.Attempts--
 		}

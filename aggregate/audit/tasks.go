@@ -11,7 +11,7 @@ import (
 // checkTaskOpened checks a new task against the parent task and the user who opened it.
 func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 	key := taskKey{ev.Tenant, ev.TaskID}
-	if !a.check(ruleUnique, a.books[key] == nil && ev.TaskID != "", DuplicateTask, "the task already exists, or has no id") {
+	if !a.check(ruleUnique, a.books[key] == nil && ev.TaskID != "", DuplicateTask, "the task already exists, or its ID is missing") {
 		return
 	}
 	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator, events.RoleProducer)
@@ -19,14 +19,15 @@ func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 	a.check(ruleTransitions, d.ExpiresAt > ev.Time, IllegalTransition, "the task had already expired when it was opened")
 	for _, h := range d.Holders {
 		tenant, _, _ := strings.Cut(string(h), "/")
-		a.check(ruleAuthority, tenant == string(ev.Tenant), Unauthorized, "a holder belongs to a different tenant")
+		a.check(ruleAuthority, tenant == string(ev.Tenant), Unauthorized, "one of the task's holders belongs to a different tenant")
 	}
 	if d.Parent != "" {
 		a.checkChildTask(ev, d, u)
 	}
 	if d.ExpiresInMS != 0 {
-		a.requireFormat2("a task with expires_in_ms")
-		a.check(ruleTransitions, d.ExpiresInMS > 0 && d.ExpiresAt <= ev.Time.Add(time.Duration(d.ExpiresInMS)*time.Millisecond), IllegalTransition, "the task's expiry is later than expires_in_ms allows")
+		a.requireFormat2("a task with an \"expires_in_ms\" field")
+		a.check(ruleTransitions, d.ExpiresInMS > 0 && d.ExpiresAt <= ev.Time.Add(time.Duration(d.ExpiresInMS)*time.Millisecond), IllegalTransition, "the task expires later than its "+
+			"\"expires_in_ms\" field allows")
 	}
 	if len(d.Require) > 0 {
 		a.requireFormat2("a task with required guarantees")
@@ -36,7 +37,7 @@ func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 		t.Holders[h] = a.rules.generation(h)
 	}
 	for unit, limit := range d.Budgets {
-		a.check(ruleBudget, limit >= 0 && limit <= events.MaxAmount, BudgetOverdrawn, "a budget is not a valid amount")
+		a.check(ruleBudget, limit >= 0 && limit <= events.MaxAmount, BudgetOverdrawn, "one of the task's budgets is not a valid amount")
 		t.account(unit).Max = limit
 	}
 	if d.Zone != nil {
@@ -69,7 +70,7 @@ func (a *Audit) checkWithinParent(parent *task, by events.User, budgets events.A
 	a.check(ruleBudget, expires <= parent.Expires, BudgetOverdrawn, "the child task expires later than its parent")
 	for unit, limit := range budgets {
 		c := parent.Accounts[unit]
-		a.check(ruleBudget, limit == 0 || c != nil && limit <= c.Max, BudgetOverdrawn, "the child's budget exceeds its parent's")
+		a.check(ruleBudget, limit == 0 || c != nil && limit <= c.Max, BudgetOverdrawn, "the child task's budget exceeds its parent's budget")
 	}
 	if by.Role == events.RoleProducer {
 		for _, h := range holders {

@@ -13,10 +13,10 @@ func (a *Audit) checkTokenAdded(t events.Token) {
 	u, known := a.rules.users[t.User]
 	a.check(ruleChanges, known && !u.Expired(a.now), RulesInvalid, "the token belongs to an unknown or expired user")
 	a.check(ruleChanges, events.ValidDigest(string(t.SHA256)) && t.ID == events.TokenID(t.SHA256), RulesInvalid,
-		"the token ID is not a prefix of a valid digest")
+		"the token's digest is invalid, or the token ID is not a prefix of that digest")
 	a.check(ruleChanges, !t.Expired(a.now), RulesInvalid, "the token has already expired")
 	_, taken := a.rules.tokens[t.ID]
-	a.check(ruleChanges, !taken, RulesInvalid, "another token has this id")
+	a.check(ruleChanges, !taken, RulesInvalid, "another token already has this ID")
 	count := 0
 	for id, other := range a.rules.tokens {
 		switch {

@@ -13,7 +13,8 @@ import (
 // if one exists.
 func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error {
 	if r.Retry { // a redelivered request could create a second attempt
-		return wire.FieldError(wire.InvalidRequest, "retry", "is not supported for queued requests; use effect.submit")
+		return wire.FieldError(wire.InvalidRequest, "retry", "retries are not supported for queued requests; use "+
+			"\"effect.submit\" instead")
 	}
 	cmd, refusal := e.prepareCommand(ctx, c, r, true)
 	cmd.Queued = since

@@ -233,7 +233,7 @@ func (e *Endpoints) refuseIfFull(cmd aggregate.Prepare) *wire.Error {
 }
 
 func unreadableRecordError() *wire.Error {
-	return unavailableError("cannot read a record that is required for the request right now; nothing was written")
+	return unavailableError("a record that this request depends on cannot be read right now; nothing was written")
 }
 
 // bind submits a Prepare command, and resubmits the command after performing each preview,

@@ -97,7 +97,7 @@ func (e *Endpoints) evaluate(cmd *aggregate.Prepare) (refusal *wire.Error) {
 	ran := e.evaluations.run(cmd.Actor(), maxEvaluationWait, func() {
 		var err error
 		if cmd.Payload, err = operation.ParsePayload(cmd.Request.Payload); err != nil {
-			refusal = wire.FieldError(wire.InvalidPayload, "payload", "is not valid JSON")
+			refusal = wire.FieldError(wire.InvalidPayload, "payload", "the payload is not valid JSON")
 			return
 		}
 		*cmd = e.ledger.State().Evaluate(*cmd)

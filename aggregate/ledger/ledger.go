@@ -148,10 +148,11 @@ func (l *Ledger) Distrust(reason string) {
 		return
 	}
 	if eventlog.SaysNewer(reason) {
-		l.cfg.Logger.Error("this version is too old for the ledger, so writes and dispatch have stopped; start the newer version", "reason", reason)
+		l.cfg.Logger.Error("this version of effectd is too old for the ledger, so this node has stopped writing to the log "+
+			"and sending effects; start the newer version", "reason", reason)
 		return
 	}
-	l.cfg.Logger.Error("the ledger is untrusted, so writes and dispatch have stopped", "reason", reason)
+	l.cfg.Logger.Error("the ledger is untrusted, so this node has stopped writing to the log and sending effects", "reason", reason)
 }
 
 // Distrusted returns the reason why writes have stopped, or "" while the log is trusted.
@@ -200,7 +201,7 @@ func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 		}
 	}
 	if l.queue.abandon(p) {
-		return Outcome{}, unavailableError("timed out waiting for the writer; nothing was written")
+		return Outcome{}, unavailableError("timed out waiting for the ledger to start processing the request; nothing was written")
 	}
 	select {
 	case o := <-p.reply:

@@ -38,8 +38,8 @@ func parseOperatorEvidence(document events.Raw) (events.Evidence, *wire.Error) {
 			"and \"reference\" fields are strings")
 	}
 	if fields.Source == "" && fields.Reference == "" {
-		return events.Evidence{}, wire.FieldError(wire.InvalidRequest, "evidence", "must have a source or a reference that "+
-			"shows how the outcome was determined")
+		return events.Evidence{}, wire.FieldError(wire.InvalidRequest, "evidence", "must include a \"source\" or \"reference\" "+
+			"field that shows how the outcome was determined")
 	}
 	return events.Evidence{Named: document, Reference: fields.Reference}, nil
 }
@@ -47,7 +47,7 @@ func parseOperatorEvidence(document events.Raw) (events.Evidence, *wire.Error) {
 // acknowledge records that an operator accepts the risk of an unknown effect.
 func (e *Endpoints) acknowledge(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
 	if r.Reason == "" {
-		return nil, wire.FieldError(wire.InvalidRequest, "reason", "is required; explain why the risk is accepted")
+		return nil, wire.FieldError(wire.InvalidRequest, "reason", "a reason is required; explain why you accept the risk")
 	}
 	return e.doAndReply(ctx, c, aggregate.Acknowledge{Caller: c, EffectID: r.EffectID, Reason: r.Reason})
 }

@@ -12,7 +12,7 @@ import (
 // approve issues permits based on signed statements.
 func (e *Endpoints) approve(ctx context.Context, c aggregate.Caller, r wire.ApprovalRequest) (any, *wire.Error) {
 	if r.Reason != "" {
-		return nil, wire.FieldError(wire.InvalidRequest, "reason", "is allowed only for a denial")
+		return nil, wire.FieldError(wire.InvalidRequest, "reason", "a reason can be given only when denying an effect")
 	}
 	return decideEach(r, func(one wire.Stated, signed policy.Signed) (*wire.Effect, *wire.Error) {
 		cmd := aggregate.Approve{Caller: c, EffectID: one.EffectID, Signed: signed}

@@ -10,7 +10,7 @@ import (
 // runCancel stops further admissions in a run.
 func (e *Endpoints) runCancel(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
 	if r.Outcome != "" {
-		return nil, wire.FieldError(wire.InvalidRequest, "outcome", "is allowed only in run.finish")
+		return nil, wire.FieldError(wire.InvalidRequest, "outcome", "an outcome is allowed only in a \"run.finish\" request")
 	}
 	return e.doAndReplyWithRun(ctx, c, aggregate.CancelRun{Caller: c, RunID: r.RunID, Reason: r.Reason})
 }
@@ -18,7 +18,7 @@ func (e *Endpoints) runCancel(ctx context.Context, c aggregate.Caller, r wire.Ru
 // runFinish records the final outcome of a run.
 func (e *Endpoints) runFinish(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
 	if r.Reason != "" {
-		return nil, wire.FieldError(wire.InvalidRequest, "reason", "is allowed only in run.cancel")
+		return nil, wire.FieldError(wire.InvalidRequest, "reason", "a reason is allowed only in a \"run.cancel\" request")
 	}
 	return e.doAndReplyWithRun(ctx, c, aggregate.FinishRun{Caller: c, RunID: r.RunID, Outcome: r.Outcome})
 }

@@ -250,7 +250,7 @@ func (l *Ledger) fail(batch []*pendingCommand, err error) {
 	default:
 		refusal = wire.NewError(wire.CommitUnknown, "the log has not acknowledged the write; retry the same request")
 	}
-	l.cfg.Logger.Warn("entry not acknowledged", "error", err, "code", refusal.Code)
+	l.cfg.Logger.Warn("the log did not acknowledge an entry", "error", err, "code", refusal.Code)
 	failAll(batch, refusal)
 }
 

@@ -72,7 +72,7 @@ func (w *worker) processNext(ctx, removal context.Context) (found bool, err erro
 			return true, nil
 		}
 		if n == 0 && ctx.Err() == nil {
-			w.log.Warn("cannot remove a decided request; retrying", "principal", w.caller.Actor(), "request", m.Sequence, "error", err)
+			w.log.Warn("cannot remove a processed request from the queue; retrying", "principal", w.caller.Actor(), "request", m.Sequence, "error", err)
 		}
 		if err := backoff(ctx, n); err != nil {
 			return true, err
@@ -121,7 +121,7 @@ func (w *worker) decide(ctx context.Context, header nats.Header, body []byte, at
 			refusal = wire.NewError(wire.LedgerUnavailable, "cannot store the denial: "+err.Error())
 		}
 		if n == 0 {
-			w.log.Warn("cannot decide a queued request yet; retrying", "principal", w.caller.Actor(), "request", seq, "code", refusal.Code, "message", refusal.Message)
+			w.log.Warn("the ledger cannot process a queued request yet; retrying", "principal", w.caller.Actor(), "request", seq, "code", refusal.Code, "message", refusal.Message)
 		}
 		// retry often enough to notice within a second that the pause was lifted
 		if refusal.Code == wire.Paused {

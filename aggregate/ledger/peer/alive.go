@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNobody is returned when no leader responds to a probe.
-var ErrNobody = errors.New("no ledger leader is responding")
+var ErrNobody = errors.New("no leader is responding for this ledger")
 
 // Alive replies to liveness probes as the leader until ctx is canceled.
 func Alive(ctx context.Context, conn *nats.Conn, of events.LedgerID, self wire.AliveReply) error {

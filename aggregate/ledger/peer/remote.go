@@ -89,7 +89,8 @@ func (r *Remote) Distrust(reason string) {
 		return
 	}
 	if eventlog.SaysNewer(reason) {
-		r.cfg.Logger.Error("this version is too old for the ledger, so this node has stopped claiming effects; start the newer version", "reason", reason)
+		r.cfg.Logger.Error("this version of effectd is too old for the ledger, so this node has stopped claiming effects; "+
+			"start the newer version", "reason", reason)
 		return
 	}
 	r.cfg.Logger.Error("the ledger is untrusted, so this node has stopped claiming effects", "reason", reason)
@@ -111,7 +112,8 @@ func (r *Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 		return ledger.Outcome{}, f
 	}
 	if who != events.SystemActor {
-		return ledger.Outcome{}, wire.NewError(wire.Forbidden, "a peer can send only the ledger's own commands")
+		return ledger.Outcome{}, wire.NewError(wire.Forbidden, "a peer node can forward only the ledger's internal commands, "+
+			"not commands from users")
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 	defer cancel()
@@ -136,7 +138,7 @@ func (r *Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 			return r.request(ctx, wire.NodeSubject(id, wire.NodePropose), events.CanonicalOf(p))
 		}
 	}
-	return ledger.Outcome{}, wire.NewError(wire.Unsupported, "a peer cannot forward this command")
+	return ledger.Outcome{}, wire.NewError(wire.Unsupported, "this command cannot be forwarded to the leader")
 }
 
 // claim requests a claim, and reports it as won only if the local state contains the claim with the

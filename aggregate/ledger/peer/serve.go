@@ -128,13 +128,13 @@ func (s *server) decodeCommand(verb wire.NodeVerb, body []byte) (aggregate.Comma
 		}
 		return commandFromProposal(r)
 	}
-	return nil, wire.NewError(wire.Unsupported, "peers cannot send this request")
+	return nil, wire.NewError(wire.Unsupported, "this request is not supported between nodes")
 }
 
 // checkLedger refuses a request that is addressed to a different ledger.
 func (s *server) checkLedger(about wire.NodeEffect, refusal *wire.Error) *wire.Error {
 	if refusal == nil && about.LedgerID != s.ledger.State().Head().LedgerID {
-		return wire.FieldError(wire.InvalidRequest, "ledger_id", "does not match this ledger")
+		return wire.FieldError(wire.InvalidRequest, "ledger_id", "the ID does not match this ledger's ID")
 	}
 	return refusal
 }

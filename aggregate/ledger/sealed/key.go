@@ -45,7 +45,7 @@ func ParseKey(text []byte) (*Key, error) {
 	return first, nil
 }
 
-var errNoSeed = errors.New("expected the seed of a curve nkey")
+var errNoSeed = errors.New("expected the seed of a NATS curve (X25519) key")
 
 func parseSeed(seed []byte) (*Key, error) {
 	prefix, raw, err := nkeys.DecodeSeed(seed)

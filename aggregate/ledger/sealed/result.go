@@ -56,7 +56,7 @@ func (s *Store) OpenResult(ctx context.Context, e *aggregate.Effect, sealed stri
 	}
 	result, err := aead.Open(nil, nil, ciphertext, []byte(e.ID))
 	if err != nil {
-		return nil, errors.New("the sealed result does not belong to the stored payload")
+		return nil, errors.New("the sealed result cannot be decrypted with the key derived from the stored payload")
 	}
 	return result, nil
 }

@@ -40,7 +40,7 @@ func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, request endpoint.Request) (any, *wire.Error) {
 		role, allowed := r.role(request.Caller)
 		if !allowed {
-			return nil, wire.NewError(wire.Forbidden, "only operators and the effect's producer may read the response")
+			return nil, wire.NewError(wire.Forbidden, "only operators and the effect's producer can read the response")
 		}
 		if _, refusal := wire.Decode[wire.ResponseRequest](request.Body); refusal != nil {
 			return nil, refusal
@@ -53,14 +53,14 @@ func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 		kept, err := r.read(ctx, request.Tenant, e)
 		switch {
 		case errors.Is(err, errNoResponse):
-			return nil, wire.NewError(wire.NoResponse, "no response is stored for this effect: the response was never "+
-				"received or stored, has expired, or was shredded. Responses to successful effects and to effects with "+
-				"protected payloads are stored only if the operation sets return_response")
+			return nil, wire.NewError(wire.NoResponse, "no response is stored for this effect: it was never received or "+
+				"stored, has expired, or was shredded. If an effect succeeded or has a protected payload, its response "+
+				"is stored only if the operation sets \"return_response\"")
 		case err != nil:
 			return nil, wire.NewError(wire.LedgerUnavailable, "cannot read the stored response: "+err.Error())
 		case role == events.RoleProducer && !kept.Returned:
-			return nil, wire.NewError(wire.Forbidden, "only an operator may read this response, because the operation does "+
-				"not set return_response")
+			return nil, wire.NewError(wire.Forbidden, "only an operator can read this response, because the operation does "+
+				"not set \"return_response\"")
 		}
 		return kept.reply(), nil
 	}
