@@ -65,6 +65,9 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 			return r, ErrAlreadyRestored
 		}
 		if err == nil {
+			err = f.checkAnchorIsCurrent()
+		}
+		if err == nil {
 			err = f.upload(ctx, js, o, last)
 		}
 		if err != nil {
@@ -87,6 +90,9 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	}
 	if err == nil {
 		err = f.validate()
+	}
+	if err == nil {
+		err = f.checkAdoptable(ctx)
 	}
 	if err != nil {
 		return r, fmt.Errorf("recover from the %s: %w", f.from, err)

@@ -234,27 +234,34 @@ func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error
 }
 
 // checkArchiveEnd returns a distrust error if the archive contains entries that are missing from
-// the log (M12). It reads only the newest manifest, and leaves it to the archiver to report an
-// unreadable one.
+// the log (invariant M12). It reads no segments, and leaves it to the archiver to report a damaged
+// manifest.
 func checkArchiveEnd(ctx context.Context, log eventlog.Log, stream eventlog.Status, dir string, h *home.Home) error {
-	m := newestSegment(dir, h)
-	if m == nil || m.Last < stream.FirstSeq {
+	m := findNewestManifest(dir, h, stream.FirstSeq)
+	if m == nil {
 		return nil
 	}
 	return checkMark(ctx, log, stream.LastSeq, "the archive in "+dir, m.Last, m.LastSHA256)
 }
 
-// newestSegment returns the ledger's newest manifest in dir, or nil if no manifest is readable. It
-// verifies the manifest's signature if this node has the ledger's key.
-func newestSegment(dir string, h *home.Home) *archive.Manifest {
+// findNewestManifest returns the ledger's newest intact manifest in dir. It returns nil if there is
+// none, or if that manifest's segment ends before entry minLast. Damaged manifests are skipped, so
+// that one of them cannot hide the fact that the log was rolled back. Signatures are verified only
+// if this node has the ledger's key.
+func findNewestManifest(dir string, h *home.Home, minLast uint64) *archive.Manifest {
 	if dir == "" {
 		return nil
 	}
-	m, _ := archive.Newest(dir)
-	if keys, err := h.HeadKeys(); m == nil || m.LedgerID != h.LedgerID() || err == nil && !m.IsSignedBy(keys...) {
-		return nil
+	keys, keyErr := h.HeadKeys()
+	for m := range archive.NewestFirst(dir) {
+		if m.Last < minLast {
+			break
+		}
+		if m.LedgerID == h.LedgerID() && (keyErr != nil || m.IsSignedBy(keys...)) {
+			return m
+		}
 	}
-	return m
+	return nil
 }
 
 // checkSegments verifies the segments that are needed to read a log from its beginning.

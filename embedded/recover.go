@@ -121,7 +121,7 @@ func (n *offlineNode) newRecovery(from string, acceptLoss bool) (*recovery, anch
 	}
 	if err == nil {
 		f.seen, f.anchored = n.seenEntries(mark), mark.Fingerprint
-		if m := newestSegment(n.dir.config.Archive.Dir, n.dir.home); m != nil {
+		if m := findNewestManifest(n.dir.config.Archive.Dir, n.dir.home, 1); m != nil {
 			f.seen = append(f.seen, seenEntry{"the archive", m.Last, m.LastSHA256})
 			if m.Last > mark.Seq {
 				f.archivedAhead = m.Last

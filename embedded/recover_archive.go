@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -25,7 +26,7 @@ func (n *offlineNode) continueInArchive(source entrySource) entrySource {
 		if err := source(ctx, func(s events.Stored) error { last, sha = s.Seq, s.SHA256; return use(s) }); err != nil {
 			return err
 		}
-		m, _ := archive.Newest(dir)
+		m := findNewestManifest(dir, n.dir.home, last+1)
 		keys, _ := n.dir.home.HeadKeys()
 		if m == nil || !m.IsSignedBy(keys...) {
 			return nil
@@ -48,6 +49,33 @@ func (n *offlineNode) continueInArchive(source entrySource) entrySource {
 		}
 		return ctx.Err()
 	}
+}
+
+// checkAnchorIsCurrent returns [ErrIncomplete] if the node's anchor is behind the archive, unless
+// the owner has accepted a loss. Such an anchor was either rolled back or belongs to a node that
+// has not been the leader for a long time, so it cannot prove that a restored log is complete
+// (invariant M12).
+func (rec *recovery) checkAnchorIsCurrent() error {
+	if rec.archivedAhead == 0 || rec.acceptLoss {
+		return nil
+	}
+	return incompleteError{fmt.Errorf("this node's anchor is older than the archive, which ends at entry %d, so the node cannot "+
+		"check that the log is complete; if the ledger has other nodes, first recover the one that was the leader last",
+		rec.archivedAhead)}
+}
+
+// checkAdoptable is like [recovery.checkAnchorIsCurrent], but accepts an outdated anchor if another
+// node has already checked the restored log and recorded the recovery in it.
+func (rec *recovery) checkAdoptable(ctx context.Context) error {
+	status, err := rec.log.Status(ctx)
+	if err != nil {
+		return err
+	}
+	store := status.Fingerprint(rec.node.dir.home.LedgerID())
+	if rec.audit.State().Head().Fingerprint == store && rec.anchored != store {
+		return nil
+	}
+	return rec.checkAnchorIsCurrent()
 }
 
 // appendRestored appends an entry to a log that is being restored. It replays any purge that the

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -149,26 +151,41 @@ func readPinned(dir string, first uint64, sha events.Digest) (*Manifest, error) 
 // Newest returns the manifest with the highest sequence number in a directory, or nil if there is
 // none. It does not verify that the manifest is authentic.
 func Newest(dir string) (*Manifest, error) {
-	first, err := highestFirstSeq(dir, manifestSuffix)
-	if err != nil || first == 0 {
+	firsts, err := listFirstSeqs(dir, manifestSuffix)
+	if err != nil || len(firsts) == 0 {
 		return nil, err
 	}
-	return ReadManifest(dir, first)
+	return ReadManifest(dir, firsts[0])
 }
 
-// highestFirstSeq returns the highest starting sequence number among the files with the given
-// suffix, or 0 if there are none.
-func highestFirstSeq(dir, suffix string) (highest uint64, err error) {
+// NewestFirst yields the readable manifests in a directory, starting with the newest. It skips
+// damaged manifests, and does not verify that the others are authentic.
+func NewestFirst(dir string) iter.Seq[*Manifest] {
+	return func(yield func(*Manifest) bool) {
+		firsts, _ := listFirstSeqs(dir, manifestSuffix) // an unreadable directory has nothing to yield
+		for _, first := range firsts {
+			if m, err := ReadManifest(dir, first); err == nil && !yield(m) {
+				return
+			}
+		}
+	}
+}
+
+// listFirstSeqs returns the starting sequence numbers of the files with the given suffix, in
+// descending order.
+func listFirstSeqs(dir, suffix string) (firsts []uint64, err error) {
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
 		if name, ok := strings.CutSuffix(f.Name(), suffix); ok {
 			digits, _, _ := strings.Cut(name, "-")
-			if first, err := strconv.ParseUint(digits, 10, 53); err == nil && digits == namePrefix(first) {
-				highest = max(highest, first)
+			if first, err := strconv.ParseUint(digits, 10, 53); err == nil && first > 0 && digits == namePrefix(first) {
+				firsts = append(firsts, first)
 			}
 		}
 	}
-	return highest, err
+	slices.Sort(firsts)
+	slices.Reverse(firsts)
+	return firsts, err
 }
 
 // openRegular opens a regular file and also returns its size. The `what` argument describes the

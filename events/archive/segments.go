@@ -185,13 +185,13 @@ func OpenSegments(dir string, keys []checkpoint.Verifier) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	stored, err := highestFirstSeq(dir, segmentSuffix)
+	stored, err := listFirstSeqs(dir, segmentSuffix)
 	switch {
 	case err != nil:
 		return nil, err
-	case stored > 0 && (m == nil || stored > m.Last):
+	case len(stored) > 0 && (m == nil || stored[0] > m.Last):
 		return nil, fmt.Errorf("manifest %s is missing; restore it from a copy of the archive, or, if archiving was "+
-			"interrupted, run effectd archive run", manifestPath(dir, stored))
+			"interrupted, run effectd archive run", manifestPath(dir, stored[0]))
 	case m == nil:
 		return nil, fmt.Errorf("%s contains no segments", dir)
 	case !m.IsSignedBy(keys...):

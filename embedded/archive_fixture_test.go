@@ -1,0 +1,255 @@
+package embedded_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// An archivingRig is a rig with archiving enabled. It tracks the effects that the test has sent.
+type archivingRig struct {
+	*rig
+	service *service
+	archive string
+	effects []wire.Effect
+}
+
+// withArchiveSetting adds an archive to the settings of a stopped node, and sends one effect.
+func withArchiveSetting(r *rig, s *service, settings string) *archivingRig {
+	r.Helper()
+	a := &archivingRig{rig: r, service: s, archive: filepath.Join(r.TempDir(), "archive")}
+	r.write("effectd.yaml", settings+"archive: {dir: "+a.archive+"}\n")
+	r.start()
+	r.openTask("shop", 1_000_000)
+	a.charge(1)
+	r.stop()
+	return a
+}
+
+// startArchiving starts a ledger on the embedded server, with archiving enabled.
+func startArchiving(t *testing.T, settings string) *archivingRig {
+	t.Helper()
+	s := newService(t)
+	a := withArchiveSetting(newRig(t, s), s, settings)
+	a.enable()
+	a.start()
+	return a
+}
+
+// onEachServer runs a test against each kind of server, using a stopped ledger with an archive
+// configured. The cluster is tested only in the soak tier. The `external` function selects the tier
+// for the single external server.
+func onEachServer(t *testing.T, external func(testing.TB), test func(t *testing.T, create func() *archivingRig)) {
+	t.Run("embedded", func(t *testing.T) {
+		t.Parallel()
+		test(t, func() *archivingRig { s := newService(t); return withArchiveSetting(newRig(t, s), s, "") })
+	})
+	t.Run("external", func(t *testing.T) {
+		external(t)
+		t.Parallel()
+		test(t, func() *archivingRig {
+			s := newService(t)
+			r := newRig(t, s)
+			r.moveToExternal()
+			t.Cleanup(r.stop) // stop the node before the server
+			return withArchiveSetting(r, s, "replicas: 1\n")
+		})
+	})
+	t.Run("cluster", func(t *testing.T) {
+		tiertest.Soak(t)
+		test(t, func() *archivingRig {
+			s := newService(t)
+			r, _ := newClusterRig(t, s)
+			r.opts.FailoverTimeout = noFailover
+			return withArchiveSetting(r, s, "")
+		})
+	})
+}
+
+func (a *archivingRig) enable() embedded.Migration {
+	a.Helper()
+	m, err := embedded.EnableArchive(a.Context(), a.opts)
+	if err != nil {
+		a.Fatal(err)
+	}
+	return m
+}
+
+// chargeAccount returns a charge of 5 cents to an account that is named after the causal ID.
+func chargeAccount(run, causal string) wire.PrepareRequest {
+	r := charge(run, causal, 5)
+	r.Payload = events.Raw(fmt.Sprintf(`{"account":"a-%s","amount":5}`, causal))
+	return r
+}
+
+// uniqueAccounts edits the contract so that the account is the business key.
+var uniqueAccounts = []string{"concurrency: 32", "concurrency: 32\nunique: {key: \"account/${payload.account}\"}"}
+
+// submit submits a charge and retries while the result is unknown, as clients do during a leader
+// change.
+func (a *archivingRig) submit(run, causal string) (e wire.Effect) {
+	a.Helper()
+	var err error
+	eventually(a, "the ledger replies", func() bool {
+		e, err = a.trySubmit(chargeAccount(run, causal), wire.WaitTerminal)
+		return codeOf(err) != wire.CommitUnknown
+	})
+	if err != nil {
+		a.Fatal(err)
+	}
+	return e
+}
+
+func (a *archivingRig) charge(n int) {
+	a.Helper()
+	for range n {
+		a.effects = append(a.effects, a.submit("r", fmt.Sprint(len(a.effects))))
+		wantSettled(a, a.effects[len(a.effects)-1], events.OutcomeSucceeded)
+	}
+}
+
+func (a *archivingRig) tryArchive() (s wire.Archive, err error) {
+	for s.More = true; s.More && err == nil; {
+		s, err = a.as("operator").ArchiveRun(a.Context(), wire.ArchiveRunRequest{KeepMS: new(int64)})
+	}
+	return s, err
+}
+
+// archiveAll archives every entry except for the trailing `archived` events.
+func (a *archivingRig) archiveAll() wire.Archive {
+	a.Helper()
+	s, err := a.tryArchive()
+	if err != nil || s.Reason != "" || s.Archived == 0 || s.FirstSeq != s.Archived+1 {
+		a.Fatalf("%+v, %v", s, err)
+	}
+	return s
+}
+
+func (a *archivingRig) archiveStatus() wire.Archive {
+	a.Helper()
+	s, err := a.as("auditor").ArchiveStatus(a.Context())
+	if err != nil {
+		a.Fatal(err)
+	}
+	return s
+}
+
+// checkRepeats checks that repeating each request returns the original effect, and that each effect
+// was sent once.
+func (a *archivingRig) checkRepeats() {
+	a.Helper()
+	for i, was := range a.effects {
+		if is := a.submit("r", fmt.Sprint(i)); !is.Repeat || is.EffectID != was.EffectID || *is.Receipt != *was.Receipt {
+			a.Fatalf("request %d returns %s, want %s", i, show(is), show(was))
+		}
+	}
+	a.service.checkSends(a, len(a.effects))
+}
+
+// checkKeyAndTotals checks that the first effect still holds its business key, and that a report
+// counts every effect. The contract must have [uniqueAccounts].
+func (a *archivingRig) checkKeyAndTotals() {
+	a.Helper()
+	var err error
+	run := rand.Text() // a repeated request would return the earlier refusal
+	eventually(a, "the ledger replies", func() bool {
+		_, err = a.trySubmit(chargeAccount(run, "0"), wire.WaitTerminal)
+		return codeOf(err) != wire.CommitUnknown
+	})
+	var refusal *wire.Error
+	if !errors.As(err, &refusal) || refusal.Code != wire.DuplicateEffect || refusal.Effect.DuplicateOf != a.effects[0].EffectID {
+		a.Fatalf("%v, want a duplicate of %s", err, a.effects[0].EffectID)
+	}
+	n := int64(len(a.effects))
+	eventually(a, "the report counts every effect", func() bool {
+		report, err := a.as("operator").Report(a.Context(), wire.ReportRequest{})
+		return err == nil && slices.Contains(report.Totals, wire.Spending{Unit: "usd_cents", Count: n, Spent: 5 * n})
+	})
+	a.service.checkSends(a, len(a.effects))
+}
+
+// wholeLog reads and audits the running node's entire log, including the archived entries.
+func (a *archivingRig) wholeLog() []events.Stored {
+	a.Helper()
+	js, err := jetstream.New(a.as("auditor").Conn())
+	if err != nil {
+		a.Fatal(err)
+	}
+	log, err := eventlog.Attach(a.Context(), js, eventlog.Config{Archive: archive.NewSegments("")})
+	if err != nil {
+		a.Fatal(err)
+	}
+	entries, checked := readAll(a, log), audit.New()
+	for _, e := range entries {
+		checked.Entry(e)
+	}
+	if f := checked.Report().First; f != nil {
+		a.Fatalf("%+v", *f)
+	}
+	return entries
+}
+
+// exportLog reads the log of the stopped node, through the archive.
+func (a *archivingRig) exportLog() []events.Stored {
+	a.Helper()
+	log, release, err := embedded.OpenLog(a.Context(), a.opts)
+	if err != nil {
+		a.Fatal(err)
+	}
+	defer release()
+	return readAll(a, log)
+}
+
+func (a *archivingRig) readFirstHistory() error {
+	_, err := client.Call[wire.HistoryRequest, wire.History](a.Context(), a.as("operator"), wire.EffectHistory, wire.HistoryRequest{EffectID: a.effects[0].EffectID})
+	return err
+}
+
+// files returns the files in the archive that match a pattern.
+func (a *archivingRig) files(pattern string) []string {
+	found, _ := filepath.Glob(filepath.Join(a.archive, pattern))
+	return found
+}
+
+var errCrash = errors.New("crash")
+
+// crashAt simulates a crash at the given step of the next archiving run or migration. The returned
+// flag is set once the step is reached.
+func (a *archivingRig) crashAt(step string) *atomic.Bool {
+	reached := new(atomic.Bool)
+	a.opts.OnStep(func(at string) error {
+		if at == step || reached.Load() { // a crashed node does not retry
+			reached.Store(true)
+			return errCrash
+		}
+		return nil
+	})
+	return reached
+}
+
+func entriesOf(all []events.Stored) func(context.Context, func(events.Stored) error) error {
+	return func(_ context.Context, use func(events.Stored) error) error {
+		for _, e := range all {
+			if err := use(e); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}

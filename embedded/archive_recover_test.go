@@ -1,0 +1,196 @@
+package embedded_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// M12: a log that is missing archived entries is not trusted, and recovery restores those entries
+// from the archive.
+func TestArchiveAheadOfLog(t *testing.T) {
+	t.Parallel()
+	a := startArchiving(t, "")
+	a.stop()
+	snapshot := filepath.Join(t.TempDir(), "snapshot")
+	if err := os.CopyFS(snapshot, os.DirFS(a.dir)); err != nil {
+		t.Fatal(err)
+	}
+	old := a.readStored()
+	a.start()
+	for range 2 {
+		a.charge(1)
+		a.archiveAll()
+	}
+	a.stop()
+	for _, name := range []string{"nats", "anchor", "projection", "tree"} {
+		if err := errors.Join(os.RemoveAll(filepath.Join(a.dir, name)), os.Rename(filepath.Join(snapshot, name), filepath.Join(a.dir, name))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// A damaged newest manifest does not hide the rollback.
+	newest := slices.Max(a.files("*.json"))
+	intact, err := os.ReadFile(newest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range [][]byte{intact[1:], bytes.Replace(intact, []byte(`"signature":"`), []byte(`"signature":"A`), 1), intact} {
+		if err := os.WriteFile(newest, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		a.start()
+		if ready := a.node.Ready(); ready.Trusted || !strings.Contains(ready.Reason, "the archive in "+a.archive) {
+			t.Fatalf("%+v", ready)
+		}
+		a.stop()
+	}
+
+	// If the archive is mounted only after startup, the archiver detects the mismatch.
+	if err := os.Rename(a.archive, a.archive+".away"); err != nil {
+		t.Fatal(err)
+	}
+	a.start()
+	if err := os.Rename(a.archive+".away", a.archive); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.tryArchive(); err == nil || a.node.Ready().Trusted {
+		t.Fatalf("%v, %+v", err, a.node.Ready())
+	}
+	a.stop()
+
+	// The archive lacks the newest entries, so a recovery must record a loss.
+	o := embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(old)}
+	if _, err := embedded.Recover(t.Context(), o); !errors.Is(err, embedded.ErrIncomplete) {
+		t.Fatal(err)
+	}
+	o.AcceptLoss = true
+	r, err := embedded.Recover(t.Context(), o)
+	if m, _ := archive.Newest(a.archive); err != nil || r.LastGood.Seq != m.Last || !r.Unconfirmed {
+		t.Fatalf("%+v, %v", r, err)
+	}
+}
+
+// M12: an anchor that is behind the archive cannot prove a copy complete, even if the copy ends
+// after the archive.
+func TestRecoveryWithAnchorBehindArchive(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	a := startArchiving(t, "")
+	a.stop()
+	anchor, snapshot := filepath.Join(a.dir, "anchor"), filepath.Join(t.TempDir(), "anchor")
+	if err := os.CopyFS(snapshot, os.DirFS(anchor)); err != nil {
+		t.Fatal(err)
+	}
+	a.start()
+	a.charge(1)
+	a.archiveAll()
+	entries := a.wholeLog()
+	a.charge(1) // the copy lacks this effect
+	a.stop()
+	if err := errors.Join(os.RemoveAll(a.home().NATSDir()), os.RemoveAll(a.home().ProjectionDir()), os.RemoveAll(anchor), os.Rename(snapshot, anchor)); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(entries)}); err != nil || !r.Unconfirmed {
+		t.Fatalf("%+v, %v", r, err)
+	}
+}
+
+// A restore replays the recorded purges unless a segment is damaged, in which case the archiver
+// later rewrites that segment.
+func TestRestoreWithArchive(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	a := startArchiving(t, "")
+	s := a.archiveAll()
+	a.charge(1)
+	for _, damaged := range []bool{false, true} {
+		a.stop()
+		entries, want := a.exportLog(), s.FirstSeq
+		err := os.RemoveAll(a.home().NATSDir())
+		if damaged {
+			want, err = 1, os.Remove(a.files("*.zst")[0])
+		}
+		if err == nil {
+			_, err = embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(entries)})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if is, err := embedded.ArchiveStatus(t.Context(), a.opts); err != nil || is.FirstSeq != want {
+			t.Fatalf("%+v, %v, want the stream to begin at %d", is, err, want)
+		}
+		a.start()
+		a.checkRepeats()
+	}
+	a.archiveAll()
+	a.wholeLog()
+}
+
+// On an external server, a node whose anchor is behind the archive cannot vouch for a copy of the
+// log. It can adopt the log once a node with a current anchor has recovered it (invariant M12).
+func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	s := newService(t)
+	_, leader, standby := newPair(t, s)
+	a := &archivingRig{rig: leader, service: s, archive: filepath.Join(t.TempDir(), "archive")}
+	standby.stop()
+	leader.stop()
+	for _, r := range []*rig{leader, standby} {
+		r.write("effectd.yaml", "replicas: 1\narchive: {dir: "+a.archive+"}\n")
+	}
+	a.enable()
+	a.start()
+	a.charge(1)
+	a.archiveAll()
+	incomplete := a.wholeLog()
+	a.charge(1)
+	a.stop()
+	complete := a.exportLog()
+
+	empty := newExternalServer(t, leader.home(), t.TempDir())
+	leader.opts.NATSURL, standby.opts.NATSURL = empty.server.ClientURL(), empty.server.ClientURL()
+	t.Cleanup(func() { standby.stop(); leader.stop() }) // stop the nodes before the server
+	wantRefused := func(_ embedded.Recovered, err error) {
+		t.Helper()
+		if !errors.Is(err, embedded.ErrIncomplete) || !strings.Contains(err.Error(), "anchor is older than the archive") {
+			t.Fatalf("got %v, want a refusal because of the outdated anchor", err)
+		}
+	}
+	wantRefused(embedded.Recover(t.Context(), embedded.RecoverOptions{Options: standby.opts, From: "export", Entries: entriesOf(incomplete)}))
+
+	// Interrupt the leader's restore, so that the server has only the incomplete copy.
+	reads := 0
+	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: leader.opts, From: "export",
+		Entries: func(ctx context.Context, use func(events.Stored) error) error {
+			if reads++; reads == 1 { // the first read only checks the copy
+				return entriesOf(complete)(ctx, use)
+			}
+			return errors.Join(entriesOf(incomplete)(ctx, use), errCrash)
+		}})
+	if !errors.Is(err, embedded.ErrPartlyRestored) {
+		t.Fatal(err)
+	}
+	wantRefused(embedded.Adopt(t.Context(), standby.opts))
+
+	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: leader.opts, From: "export", Entries: entriesOf(complete)}); err != nil || r.Unconfirmed {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	if r, err := embedded.Adopt(t.Context(), standby.opts); err != nil || r.Unconfirmed {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	a.rig = standby
+	a.start()
+	eventually(t, "the standby leads", standby.node.Writes)
+	a.checkRepeats()
+}
