@@ -11,8 +11,8 @@ import (
 // The heap may grow to five times its live size between garbage collections, subject to a soft
 // memory limit. The limit is at least memoryFloor, and grows with the live heap.
 const (
-	gcPercent      = 400
-	memoryHeadroom = 20 << 20 // headroom on top of 1.5 times the live heap
+	gcPercent       = 400
+	runtimeOverhead = 20 << 20 // allowance for stacks and the runtime's own data
 )
 
 var memoryFloor atomic.Int64
@@ -35,10 +35,10 @@ func limitMemory() {
 	debug.SetGCPercent(gcPercent)
 	debug.SetMemoryLimit(memoryFloor.Load())
 	go func() {
-		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+		heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 		for limit := memoryFloor.Load(); ; time.Sleep(time.Second) {
-			metrics.Read(live)
-			want := max(memoryFloor.Load(), int64(live[0].Value.Uint64())*3/2+memoryHeadroom)
+			metrics.Read(heap)
+			want := max(memoryFloor.Load(), memoryLimitForHeap(int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64())))
 			// Skip small decreases, because changing the limit briefly stops the world.
 			if want > limit || want < limit-limit/8 {
 				limit = want
@@ -46,4 +46,11 @@ func limitMemory() {
 			}
 		}
 	}()
+}
+
+// memoryLimitForHeap returns a memory limit that leaves enough headroom for garbage between
+// collections. The cost of a collection depends on the part of the heap that contains pointers, so
+// plain byte buffers, such as the NATS server's block caches, need less headroom than other data.
+func memoryLimitForHeap(live, scannable int64) int64 {
+	return live + max(live/4, min(scannable, live)/2) + runtimeOverhead
 }
