@@ -5,7 +5,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// NotAdmitted is the last recorded refusal to admit a permitted effect.
+// NotAdmitted describes the most recent recorded refusal to admit an effect that has a permit.
 type NotAdmitted struct {
 	events.AdmissionRefused
 	At    events.Instant `json:"at"`
@@ -79,7 +79,7 @@ func (c RefuseForRoom) decide(t *draft) *wire.Error {
 				e = t.s.Effect(attempts.latest().EffectID)
 			}
 		}
-	default: // other commands admit nothing
+	default: // no other command admits an effect
 	}
 	if e == nil || e.State != wire.StatePermitted {
 		return c.Why

@@ -6,8 +6,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxUncheckedLines is the maximum number of lines that a reservation can have without its encoded
-// size being checked against the record limit. A typical task tree stays within this number.
+// maxUncheckedLines is the largest number of lines for which a reservation skips the size check. A
+// reservation with more lines is encoded to check that it fits in a log record. Typical task trees
+// do not produce that many lines.
 const maxUncheckedLines = 6
 
 // decide consumes the permit of a prepared effect (SPEC 7).
@@ -48,8 +49,9 @@ func (c Admit) decide(t *draft) *wire.Error {
 	return wire.NewError(wire.PermitRequired, "the effect is waiting for approval")
 }
 
-// recordLapse ends an effect that has expired or whose task, operation or run was closed. Reads
-// already show such an effect as ended, so a command must not end it for a different reason.
+// recordLapse ends an effect if it has expired or if its task, operation or run has been closed.
+// Queries already report such an effect as ended, so the log must record the same reason rather
+// than let a command end the effect for a different one.
 func (t *draft) recordLapse(e *Effect) *Effect {
 	if !e.isBeforeAdmission() {
 		return e
@@ -74,9 +76,11 @@ func (t *draft) admit(e *Effect) *wire.Error {
 	return t.consumePermit(e)
 }
 
-// consumePermit admits an authorized effect if its run, the budgets and the limits allow the
-// admission, and otherwise records the refusal. It ends an unapproved duplicate, because the
-// effect's only permit does not allow duplication.
+// consumePermit admits an authorized effect, provided that its run, budgets and limits allow it.
+// Otherwise it records why admission was refused.
+//
+// If the effect is a duplicate that has not been approved, consumePermit ends it. An effect gets
+// only one permit, and this effect's permit does not cover a duplicate.
 func (t *draft) consumePermit(e *Effect) *wire.Error {
 	if t.s.isUnapprovedDuplicate(e, t.in.At) {
 		t.end(e, events.SystemActor, events.ReasonDuplicate)
@@ -93,8 +97,9 @@ func (t *draft) consumePermit(e *Effect) *wire.Error {
 
 // admission builds the event that admits a permitted effect, without emitting it.
 //
-// Do not reword the errors that this method and [draft.reserve] return in log format 1. Replaying
-// such a log recomputes them into [Effect.AdmitError], so they are part of the state digest.
+// Do not reword the errors that this method and [draft.reserve] return for log format 1. When a
+// format 1 log is replayed, these errors are recomputed and stored in [Effect.AdmitError], so their
+// text is part of the state digest.
 func (t *draft) admission(e *Effect) (admitted events.Admitted, refusal *wire.Error) {
 	if run := t.s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Outcome != "" {
 		return admitted, wire.FieldError(wire.RunFinished, "run_id", t.refusalText("the run has its outcome", "the run has already finished"))
@@ -166,9 +171,9 @@ func (s *State) isForbidden(e *Effect, at events.Instant) bool {
 	return !waitsOrApproved || !approval.Allow
 }
 
-// lapseReason is like [State.endReason], but returns only irreversible reasons, which reads can
-// show before the log records them. It ignores the policy, because a policy change may be reverted
-// before the effect's end is recorded.
+// lapseReason is like [State.endReason], but returns only reasons that are permanent, which makes
+// them safe to report in queries before they are recorded in the log. It ignores the policy,
+// because a policy change could be reverted before the log records that the effect has ended.
 func (s *State) lapseReason(e *Effect, at events.Instant) events.Reason {
 	if at >= e.ExpiresAt() {
 		return events.ReasonExpired

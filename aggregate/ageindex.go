@@ -7,8 +7,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// updateAgeIndex tracks when each open effect entered its state. before is nil for a new effect,
-// and after is nil for a collected effect.
+// updateAgeIndex updates the index that records when each open effect entered its current state.
+// The before argument is nil if the effect is new, and after is nil if the effect has been
+// collected.
 func (s *State) updateAgeIndex(before, after *Effect) {
 	if before != nil && after != nil && before.State == after.State {
 		return
@@ -44,8 +45,8 @@ func ageIndexKey(s wire.State, at events.Instant, id events.EffectID) string {
 	return string(s) + "\x00" + dueKey(at, id)
 }
 
-// Longest calls f for the effects in a non-terminal state, longest-waiting first, until f returns
-// false.
+// Longest calls f for each effect that is in the given non-terminal state, starting with the effect
+// that has been in that state the longest. It stops when f returns false.
 func (s *State) Longest(in wire.State, f func(e *Effect, since events.Instant) bool) {
 	prefix := string(in) + "\x00"
 	s.since.Ascend(prefix, func(key string, id events.EffectID) bool {

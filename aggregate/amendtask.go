@@ -14,7 +14,7 @@ import (
 type AmendTask struct {
 	Caller
 	Request   wire.TaskAmendRequest
-	ExpiresAt events.Instant // zero if the request keeps the expiry
+	ExpiresAt events.Instant // zero if the request does not change the expiry
 	// Location is the time zone specified in the request, falling back to the task's time zone. It
 	// is nil if neither is set.
 	Location *time.Location
@@ -27,8 +27,8 @@ type Amendments struct {
 	ByOperator bool  `json:"by_operator,omitzero"` // an operator has amended the task
 	// Original contains the terms with which the task was opened.
 	Original events.TaskOpened `json:"original"`
-	// Granted and Removed contain the log positions at which each name was last added to and last
-	// removed from the task's holders.
+	// Granted maps each user to the log position at which the user was last added as a holder of
+	// the task. Removed maps each user to the position at which the user was last removed.
 	Granted map[events.Actor]events.Position `json:"granted,omitempty"`
 	Removed map[events.Actor]events.Position `json:"removed,omitempty"`
 }
@@ -205,7 +205,8 @@ func (s *State) amendTask(ev *events.Event, pos events.Position, d events.TaskAm
 	s.countUnsettled(s.Task(ev.Tenant, ev.TaskID), added)
 }
 
-// withPosition returns a copy of positions in which each selected name maps to pos.
+// withPosition returns a copy of the positions map in which every name that satisfies the selects
+// predicate is set to pos.
 func withPosition(positions map[events.Actor]events.Position, names []events.Actor, pos events.Position, selects func(events.Actor) bool) map[events.Actor]events.Position {
 	next := map[events.Actor]events.Position{}
 	maps.Copy(next, positions)

@@ -73,7 +73,7 @@ func TestOpenIsRepeatedAfterAmendments(t *testing.T) {
 	mustSucceed(t, s.Do(opens[0]))
 	for i, id := range []events.TaskID{"first", "second"} {
 		child := s.OpenTask(rehearsal.Producer, id, "root", usd(10))
-		child.ExpiresAt = s.At.Add(1000 * time.Hour) // capped by the parent
+		child.ExpiresAt = s.At.Add(1000 * time.Hour) // the parent task's expiry caps this value
 		mustSucceed(t, s.Do(child))
 		opens = append(opens, child)
 		for _, task := range []events.TaskID{"root", id} {

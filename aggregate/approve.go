@@ -23,7 +23,7 @@ func (c Approve) decide(t *draft) *wire.Error {
 	case e.State == wire.StateRefused:
 		return RefusalError(e.Refused.Reason)
 	case e.Permit != nil && e.Permit.Authorization.Kind == events.AuthorizationApproval:
-		// the permit is issued only once
+		// The effect has already been approved, and a permit is issued only once.
 		t.d.Repeat = true
 		return nil
 	case e.State != wire.StatePrepared:
@@ -51,7 +51,7 @@ func (c Approve) decide(t *draft) *wire.Error {
 	permit.Authorization.Approvals = votes.digestsExcept(user)
 	e = t.emitFor(e, c.Actor(), events.Permitted{Permit: *permit})
 	if e.Prepared.OnPermit == events.OnPermitAdmit {
-		_ = t.consumePermit(e) // a refusal is recorded in the log
+		_ = t.consumePermit(e) // if admission is refused, consumePermit records the refusal
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ func (t *draft) approvalPermit(e *Effect, c Approve, statement policy.Statement)
 	contract := t.s.contract(&e.Prepared.Binding).Contract
 	seen := t.s.policyContext(e, contract)
 	decision, request := t.s.authorize(policy.ActionRequestApproval, producer, contract, seen)
-	if !decision.Allow { // the policy has since changed to allow the commit directly
+	if !decision.Allow { // the policy has changed and allows the commit without approval
 		decision, request = t.s.authorize(policy.ActionCommit, producer, contract, seen)
 	}
 	permit := t.permit(e, t.s.ancestry(e.Tenant, e.TaskID()), c.Credential, events.Authorization{
@@ -92,7 +92,7 @@ func (t *draft) approvalPermit(e *Effect, c Approve, statement policy.Statement)
 	return permit
 }
 
-// decide refuses an effect that is waiting for approval.
+// decide handles an approver's denial by refusing the effect, which must be waiting for approval.
 func (c Deny) decide(t *draft) *wire.Error {
 	e, user, refusal := t.approvableEffect(c.Caller, c.EffectID)
 	if refusal != nil {
@@ -127,7 +127,8 @@ func (c Deny) decide(t *draft) *wire.Error {
 // maxApprovers limits the number of approvers that a reply lists.
 const maxApprovers = 16
 
-// approvers returns up to maxApprovers users whose approval an effect is waiting for.
+// approvers returns the users who can provide an approval that the effect is waiting for. It
+// returns at most maxApprovers users.
 func (s *State) approvers(e *Effect, b ballot, at events.Instant) (out []events.Actor) {
 	for _, u := range s.Users() {
 		if u.Role == events.RoleApprover && u.Tenant == e.Tenant && !u.Expired(at) && !e.ownedBy(u) && len(out) < maxApprovers &&

@@ -8,10 +8,11 @@ import (
 )
 
 // RecordArchived is the command that records a new archive segment. It is a no-op if the segment is
-// already recorded as the newest.
+// the one that was recorded most recently.
 type RecordArchived struct{ Segment events.Archived }
 
-// ArchiveUnsupported returns the error for archiving a log older than format 3.
+// ArchiveUnsupported returns the error that is reported when archiving is requested for a log whose
+// format is older than 3.
 func ArchiveUnsupported() *wire.Error {
 	return wire.NewError(wire.Unsupported, "archiving requires log format 3; once every node is running this version, run "+
 		"effectd ledger upgrade")

@@ -7,16 +7,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// autoAttemptDelays are the delays before the automatic reconciliation attempts. Each delay is
-// measured from the previous attempt or the end of the settling window. The list is shorter than
-// [MaxAttempts], so that some attempts remain for operators.
+// autoAttemptDelays lists how long to wait before each automatic reconciliation attempt. Each delay
+// is measured from the previous attempt or from the end of the settling window. The list has fewer
+// than [MaxAttempts] entries, so that operators can still make attempts after the automatic ones.
 var autoAttemptDelays = [...]time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, 30 * time.Minute}
 
 // MaxAutoAttempts is the maximum number of automatic reconciliation attempts for an effect.
 const MaxAutoAttempts = len(autoAttemptDelays)
 
-// AutoAttempt starts the next automatic reconciliation attempt for an effect whose contract allows
-// it (SPEC 9).
+// AutoAttempt is the command that starts an effect's next automatic reconciliation attempt. The
+// effect's contract must allow automatic attempts (SPEC 9).
 type AutoAttempt struct {
 	EffectID   events.EffectID
 	Dispatcher events.Dispatcher

@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// unknownCharge returns an unknown effect whose contract allows automatic attempts after a settling
-// window of 5 s.
+// unknownCharge creates a charge in the `unknown` state and returns its effect ID. The charge's
+// contract allows automatic reconciliation attempts after a settling window of 5 seconds.
 func unknownCharge(t *testing.T, w *rehearsal.World, causal string) events.EffectID {
 	t.Helper()
 	id := mustSucceed(t, w.Do(charge(causal))).EffectID

@@ -8,10 +8,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The ledger pauses a tenant's operation when the number of consecutive unknown outcomes reaches
-// the contract's pause_after_unknown. Only the first result of each send counts. A later
-// reconciliation does not reset the count, because reconciling an old send does not show that new
-// sends would work.
+// unknownsKey returns the key under which [Head.Unknowns] counts the consecutive unknown outcomes
+// of a tenant's operation. The ledger pauses the operation when this count reaches the contract's
+// `pause_after_unknown` setting.
+//
+// Only the first result of each send is counted. A later reconciliation does not reset the count,
+// because reconciling an old send does not show that new sends would work.
 
 func unknownsKey(t events.Tenant, o events.OperationName) string { return string(t) + "/" + string(o) }
 

@@ -2,8 +2,8 @@ package aggregate
 
 import "github.com/effectd/effectd/events"
 
-// smallBacklog is the maximum number of unsettled effects at which a principal may still use the
-// reserved capacity; see [State.BacklogReserve].
+// smallBacklog is the largest backlog that counts as small. A principal with at most this many
+// unsettled effects is allowed to use the reserved capacity; see [State.BacklogReserve].
 const smallBacklog = 32
 
 // countBacklog updates a principal's count of unsettled effects when an effect changes. Either
@@ -25,9 +25,9 @@ func (s *State) countBacklog(before, after *Effect) {
 	}
 }
 
-// backlogReserve returns the part of live_bytes that a principal's new effects must leave free for
-// other principals. Without this reserve, one producer with a slow service could use up the
-// ledger's whole capacity.
+// backlogReserve returns how many bytes of the `live_bytes` limit are reserved for other
+// principals, and so are unavailable to the given principal's new effects. Without this reserve, a
+// single producer that calls a slow service could use up the ledger's entire capacity.
 func (s *State) backlogReserve(principal events.Actor) int64 {
 	if count, _ := s.backlog.Get(string(principal)); count <= smallBacklog || s.Format() < 3 {
 		return 0
@@ -35,8 +35,9 @@ func (s *State) backlogReserve(principal events.Actor) int64 {
 	return s.head.Limits.LiveBytes / 8
 }
 
-// BacklogReserve returns the part of live_bytes that the principal with the most unsettled effects
-// must leave free. It returns 0 if every principal has only a small backlog.
+// BacklogReserve returns how many bytes of the `live_bytes` limit are unavailable to the principal
+// with the most unsettled effects, because they are reserved for other principals. It returns 0 if
+// no principal has a large backlog.
 func (s *State) BacklogReserve() (bytes int64) {
 	s.backlog.Scan(func(principal string, _ int64) bool {
 		bytes = s.backlogReserve(events.Actor(principal))

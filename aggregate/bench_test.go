@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// BenchmarkEffectLifecycle measures the time to decide all commands for one effect. The submit, the
-// claim and the report each get a separate entry.
+// BenchmarkEffectLifecycle measures the time that it takes to decide all the commands for one
+// effect. The submit, claim and report commands each produce a separate log entry.
 func BenchmarkEffectLifecycle(b *testing.B) {
 	b.ReportAllocs()
 	limits := rehearsal.Limits
@@ -33,8 +33,8 @@ func BenchmarkEffectLifecycle(b *testing.B) {
 	}
 }
 
-// BenchmarkLoadOperations loads rules with many contracts, as a node does at startup. It reports
-// the load time per contract, relative to the time of a single compilation.
+// BenchmarkLoadOperations loads rules that contain many contracts, as a node does at startup. It
+// reports the load time per contract, relative to the time that it takes to compile one contract.
 func BenchmarkLoadOperations(b *testing.B) {
 	const contracts = 200
 	text := func(i int) string {

@@ -34,8 +34,8 @@ func TestBranchIsIsolatedFromOrigin(t *testing.T) {
 	}
 }
 
-// The writer and a role change on the same node may branch a published state concurrently. This
-// test relies on the race detector.
+// It is safe to branch a published state from several goroutines at once, which happens when a node
+// changes its role while its writer is running. This test relies on the race detector.
 func TestConcurrentBranchesOfSharedState(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 3)).IntN
@@ -65,8 +65,8 @@ func TestConcurrentBranchesOfSharedState(t *testing.T) {
 	}
 }
 
-// Sharing a buffer does not change the encoded events, and decisions do not overwrite each other's
-// events.
+// Decisions that share a buffer encode the same events as they would without the buffer, and do not
+// overwrite each other's events.
 func TestDecisionsShareABuffer(t *testing.T) {
 	w := rehearsal.New()
 	plain, buffered, buffer := w.State.Branch(), w.State.Branch(), make([]byte, 0, 16)

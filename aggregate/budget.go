@@ -11,10 +11,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// reserve computes an effect's reservation in its task and every ancestor, or returns an error for
-// the first shortfall. Tasks are checked from the effect's own task up to the root, and units in
-// name order. For each unit, the budget is checked before the exposure cap. See [draft.admission]
-// before rewording the error messages.
+// reserve computes an effect's reservation in its task and every ancestor. If a budget or an
+// exposure cap cannot cover the reservation, it returns an error for the first check that fails.
+//
+// Tasks are checked from the effect's own task up to the root, and each task's units are checked in
+// order of name. For each unit, the budget is checked before the exposure cap. See
+// [draft.admission] before rewording the error messages.
 func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wire.Error) {
 	lines := linesInChainOrder(e, chain)
 	for i, task := range chain {
@@ -33,7 +35,8 @@ func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wi
 	return sortLines(lines), nil
 }
 
-// reservationLines returns an effect's reservation in its task and every ancestor, in log order.
+// reservationLines returns the lines of an effect's reservation for its task and every ancestor,
+// sorted in the order in which the log stores them.
 func reservationLines(e *Effect, chain []*Task) []events.ReservationLine {
 	return sortLines(linesInChainOrder(e, chain))
 }
@@ -52,7 +55,8 @@ func linesInChainOrder(e *Effect, chain []*Task) (lines []events.ReservationLine
 	return lines
 }
 
-// sortLines sorts lines into log order, which is by task id and then by unit.
+// sortLines sorts reservation lines by task ID and then by unit, which is the order in which the
+// log stores them.
 func sortLines(lines []events.ReservationLine) []events.ReservationLine {
 	slices.SortFunc(lines, func(a, b events.ReservationLine) int {
 		return cmp.Or(cmp.Compare(a.TaskID, b.TaskID), cmp.Compare(a.Unit, b.Unit))
@@ -104,8 +108,9 @@ func availableBudget(chain []*Task, u events.Unit) int64 {
 	return max(0, left)
 }
 
-// chargedCost converts the measured cost into the charged cost. A unit whose measurement is missing
-// or invalid is charged at its maximum.
+// chargedCost computes the cost to charge for an effect from the cost that was measured in r. If
+// the measurement for a unit is missing or invalid, the effect's maximum cost in that unit is
+// charged.
 func chargedCost(e *Effect, r Result) (cost, overrun events.Amounts, invalid bool) {
 	if r.Outcome == events.OutcomeNoEffect {
 		return events.Amounts{}, nil, false
@@ -116,7 +121,7 @@ func chargedCost(e *Effect, r Result) (cost, overrun events.Amounts, invalid boo
 	}
 	for u, measured := range r.Cost {
 		if u == UnitEffects {
-			continue // the ledger itself counts admissions
+			continue // the ledger counts effects itself, so ignore a reported count
 		}
 		if measured < 0 || measured > events.MaxAmount {
 			invalid = true

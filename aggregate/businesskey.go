@@ -11,12 +11,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A businessKey is the record of one business key within a tenant and operation (A11). The record
-// is self-contained, so it remains usable after the key's effects are garbage-collected.
+// A businessKey records which effects hold one business key within a tenant and operation
+// (invariant A11). The record is self-contained, so it remains usable after those effects have been
+// garbage-collected.
 type businessKey struct {
-	// Holders are the effects with this key that may have happened, in the order in which they
-	// acquired the key. A key has several holders only after an approved duplicate, a contradiction
-	// or a gap in the history.
+	// Holders lists the effects that have this key and may have been carried out, in the order in
+	// which they acquired the key. There is normally at most one holder. There can be several only
+	// after an approved duplicate, a contradiction or a gap in the history.
 	Holders []keyHolder `json:"holders,omitempty"`
 	changed uint64
 }
@@ -34,18 +35,21 @@ type keyHolder struct {
 
 func (h keyHolder) holdsAt(at events.Instant) bool { return h.Until == 0 || at < h.Until }
 
-// Duplicate identifies the effect that held the business key when a later effect was refused as a
-// duplicate, or was approved as a deliberate duplicate.
+// Duplicate identifies the earlier effect that a later effect duplicates. The earlier effect is the
+// one that held the business key when the later effect was either refused as a duplicate or
+// approved as an intentional one.
 type Duplicate struct {
 	Of events.EffectID `json:"of"`
-	// SameProducer reports whether the producer of the later effect may read the earlier effect.
+	// SameProducer reports whether both effects were requested by the same producer, who is
+	// therefore allowed to read the earlier effect.
 	SameProducer bool `json:"same_producer,omitzero"`
 }
 
 // BusinessKey returns the effect's normalized business key, or "" if its contract declares none.
 func (e *Effect) BusinessKey() string { return e.Prepared.Binding.BusinessKey }
 
-// keyRecordID returns the id of the record of e's business key. A key cannot contain NUL.
+// keyRecordID returns the ID of the record for e's business key. The parts of the ID are separated
+// by NUL bytes, which a business key cannot contain.
 func (e *Effect) keyRecordID() string {
 	return string(e.Tenant) + "\x00" + string(e.Operation()) + "\x00" + e.BusinessKey()
 }
@@ -78,15 +82,15 @@ func (s *State) isUnapprovedDuplicate(e *Effect, at events.Instant) bool {
 	return len(others) > 0 && !slices.ContainsFunc(others, func(h keyHolder) bool { return h.EffectID == e.lifted().DuplicateOf })
 }
 
-// isKeyReacquired reports whether another effect has reacquired e's business key through a
-// contradiction since e was prepared. In that case, e's producer and approvers acted without
-// knowing the contradicting evidence.
+// isKeyReacquired reports whether another effect has reacquired e's business key since e was
+// prepared, because new evidence contradicted that effect's outcome. If so, e was requested and
+// approved without knowledge of that evidence.
 func (s *State) isKeyReacquired(e *Effect, at events.Instant) bool {
 	return slices.ContainsFunc(s.otherHolders(e, at), func(h keyHolder) bool { return e.PreparedIn.Less(h.Contradicted) })
 }
 
-// foldBusinessKey folds an event about e, whose record already reflects it, into the record of e's
-// business key.
+// foldBusinessKey updates the record of e's business key in response to an event about e. The event
+// must already have been applied to e.
 func (s *State) foldBusinessKey(e *Effect, ev *events.Event, pos events.Position) {
 	if e.BusinessKey() == "" {
 		return
@@ -106,7 +110,7 @@ func (s *State) foldBusinessKey(e *Effect, ev *events.Event, pos events.Position
 		}
 		s.updateHolder(e, ev.Time, events.Position{})
 	case events.Unknown:
-		if e.Admission == nil { // another copy of the ledger may have admitted it
+		if e.Admission == nil { // another copy of the ledger may have admitted the effect
 			s.updateHolder(e, ev.Time, events.Position{})
 		}
 	case events.Admitted, events.Completed:
@@ -118,8 +122,8 @@ func (s *State) foldBusinessKey(e *Effect, ev *events.Event, pos events.Position
 	}
 }
 
-// recordDuplicate records in e the effect that e duplicates: the key holder whose id is `named`, or
-// the first holder if `named` is empty.
+// recordDuplicate sets e.Duplicate to identify the effect that e duplicates. That effect is the key
+// holder whose ID is `named`, or the first holder if `named` is empty.
 func (s *State) recordDuplicate(e *Effect, named events.EffectID, at events.Instant) {
 	for _, h := range s.otherHolders(e, at) {
 		if named == "" || h.EffectID == named {
@@ -129,9 +133,9 @@ func (s *State) recordDuplicate(e *Effect, named events.EffectID, at events.Inst
 	}
 }
 
-// updateHolder adds e to the holders of its business key, or removes e from them, according to e's
-// state. `contradicted` is the event's position if the event is a contradiction, and zero
-// otherwise.
+// updateHolder adds e to the holders of its business key or removes it, depending on e's state. If
+// the event being applied is a contradiction, `contradicted` is the event's log position. Otherwise
+// it is zero.
 func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.Position) {
 	id, next := e.keyRecordID(), &businessKey{changed: s.head.Last.Seq}
 	if old := findRecord(s, s.keys, KindBusinessKey, id); old != nil {
@@ -235,9 +239,9 @@ func isZero(cost events.Amounts) bool {
 	return true
 }
 
-// DuplicateOf returns the id of the effect that e duplicates, or "" if there is no such effect or
-// the caller may not read it. If e is waiting for approval, the result is the current holder of e's
-// business key.
+// DuplicateOf returns the ID of the effect that e duplicates. It returns "" if there is no such
+// effect or the caller is not allowed to read it. If e is waiting for approval, the result is the
+// effect that currently holds e's business key.
 func (s *State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID {
 	d := s.duplicate(e, at)
 	switch {
@@ -248,7 +252,7 @@ func (s *State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.Effec
 	}
 	first := s.Effect(d.Of)
 	if user, _ := s.User(c.Actor()); first == nil && user.Role != events.RoleProducer || s.MaySee(c, first) {
-		return d.Of // the effect was collected, so only its id remains
+		return d.Of // if the effect was collected, only its ID remains
 	}
 	return ""
 }
@@ -262,8 +266,8 @@ func (s *State) duplicate(e *Effect, at events.Instant) *Duplicate {
 	return waiting.Duplicate
 }
 
-// pendingDuplicate describes the first holder of e's business key to an approver. It returns nil if
-// no other effect holds the key.
+// pendingDuplicate returns the information that an approver sees about the first effect that holds
+// e's business key. It returns nil if no other effect holds the key.
 func (s *State) pendingDuplicate(c Caller, e *Effect, at events.Instant) *wire.Duplicate {
 	others := s.otherHolders(e, at)
 	if len(others) == 0 {

@@ -13,15 +13,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The versions of [rehearsal.Bill].
+// These constants identify the versions of the [rehearsal.Bill] contract.
 const (
 	refusingBill = iota + 1
 	askingBill
 	permanentBill
 )
 
-// billWorld is a world with the operation "bill". All requests in the world use the same account,
-// and thus the same business key.
+// billWorld is a test ledger in which the "bill" operation is registered. All of its requests use
+// the same account, and thus the same business key.
 type billWorld struct {
 	retryWorld
 	steps int
@@ -91,8 +91,8 @@ func TestOutcomeDeterminesBusinessKeyRelease(t *testing.T) {
 		name    string
 		version int64
 		end     func(*billWorld, events.EffectID)
-		// whether the key is held right after the effect ends, and after the contract's `within`
-		// period
+		// held is whether the key is still held after the effect ends, and heldWithin is whether it
+		// is still held once the contract's `within` period has passed.
 		held, heldWithin bool
 	}{
 		{"unknown", refusingBill, result("", nil), true, true},
@@ -115,7 +115,8 @@ func TestOutcomeDeterminesBusinessKeyRelease(t *testing.T) {
 			w := newBillWorld(t)
 			c.end(w, w.sent(c.version))
 			ended := w.At
-			w.At = ended.Add(rehearsal.BillWithin - 2*time.Millisecond) // a command takes 1 ms
+			// each command advances the clock by 1 ms
+			w.At = ended.Add(rehearsal.BillWithin - 2*time.Millisecond)
 			if held, heldWithin := w.isHeld(), w.isHeld(); held != c.held || heldWithin != c.heldWithin {
 				t.Errorf("held just before and at the end of within: %v, %v; want %v, %v", held, heldWithin, c.held, c.heldWithin)
 			}
@@ -303,8 +304,9 @@ func TestRefusalListsPoliciesAndReasons(t *testing.T) {
 	wantRefusal(t, old.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)}), wire.Unsupported)
 }
 
-// A resubmission may be the first request to reach the service, so resubmitting a duplicate could
-// repeat the contradicted effect.
+// A duplicate must not be resubmitted once evidence shows that the original effect happened after
+// all. The resubmission could be the duplicate's first request to reach the service, in which case
+// the action would be performed twice.
 func TestContradictionStopsResubmissionOfADuplicate(t *testing.T) {
 	w := newBillWorld(t)
 	first := w.sent(refusingBill)

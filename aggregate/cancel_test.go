@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// No effect of a run is claimed after run.cancel has succeeded, even if the run was finished first.
+// Once `run.cancel` has succeeded, none of the run's effects can be claimed, even if the run had
+// already finished when it was canceled.
 func TestCancelAfterFinishPreventsClaims(t *testing.T) {
 	finish := aggregate.FinishRun{Caller: rehearsal.Producer, RunID: "run", Outcome: events.RunOutcomeCancelled}
 	cancel := aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "run"}

@@ -8,16 +8,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// These constants are the numbers of bytes that the live state reserves for an effect's future
-// events, assuming the maximum size of each event (A9). Log format 1 reserves nothing.
+// These constants define how many bytes the live state reserves for each of an effect's future
+// events, assuming that every event has its maximum size (invariant A9). No space is reserved in
+// log format 1.
 const (
 	endBytes        = 4 << 10                 // a refusal before admission, with its reason
 	claimBytes      = 2 << 10                 // a claim
-	unknownBytes    = 1<<10 + maxUnknownProof // an unknown event, or the end of an attempt
+	unknownBytes    = 1<<10 + maxUnknownProof // an Unknown event, or the event that ends an attempt
 	settledBytes    = 2<<10 + maxSettledProof // a settlement, or the completion of an accepted job
-	costBytes       = 200                     // per measured unit
-	maxUnknownProof = 3 << 10                 // encoded inconclusive evidence
-	maxSettledProof = MaxEvidence + (2 << 10) // encoded conclusive evidence
+	costBytes       = 200                     // the cost in one measured unit
+	maxUnknownProof = 3 << 10                 // maximum encoded size of inconclusive evidence
+	maxSettledProof = MaxEvidence + (2 << 10) // maximum encoded size of conclusive evidence
 )
 
 // reservedSpace returns the number of bytes that the effect's future events may need.
@@ -26,7 +27,8 @@ func (e *Effect) reservedSpace() int64 {
 		return 0
 	}
 	c := &e.Prepared.Context
-	ids := 2 * int64(len(c.RunID)+len(c.CausalID)+len(e.TaskID())) // quotes are escaped
+	// doubled, because escaping a quote takes two bytes
+	ids := 2 * int64(len(c.RunID)+len(c.CausalID)+len(e.TaskID()))
 	settled := settledBytes + ids + costBytes*int64(len(e.Prepared.Binding.MaxCost)) + e.resultSpace()
 	running := int64(0)
 	if e.Running() != nil {
@@ -70,9 +72,9 @@ func (s *State) Held() int64 {
 	return s.head.LiveBytes + s.reservedSpace
 }
 
-// maxHeld returns the limit on [State.Held] for a command that increases the held bytes. New work
-// must leave 1/16 of the capacity free for attempts, acknowledgements and contradictions, because
-// the number of those events is unpredictable.
+// maxHeld returns the value that [State.Held] must not exceed after command c increases it.
+// Commands that add new work must leave 1/16 of the capacity free. That space is kept for attempts,
+// acknowledgements and contradictions, because the number of those events is unpredictable.
 func (s *State) maxHeld(c Command) int64 {
 	limit := s.head.Limits.LiveBytes
 	if limit <= 0 || s.Format() < 2 {
@@ -135,10 +137,12 @@ func (s *State) fork() State {
 	return before
 }
 
-// bounded returns a copy of r without the parts that cannot or must not be logged for the effect.
+// bounded returns a copy of r that is safe to write to the log. It omits the parts of r that are
+// too large or are not allowed to be recorded for this effect.
 func (s *State) bounded(e *Effect, r Result) Result {
 	result, sealed := r.Evidence.Result, r.Evidence.ResultSealed
-	r.Evidence.Result, r.Evidence.ResultSealed = nil, "" // the result fields have separate limits
+	// these two fields are checked against their own size limits below
+	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
 	if r = r.bounded(); s.Format() >= 2 {
 		r = r.trimmedTo(maxSettledProof)
 	}
@@ -163,7 +167,8 @@ func (s *State) trimInconclusive(r Result) Result {
 
 // trimPolicyErrors drops policy errors from the end of a refusal until the event fits in endBytes.
 func trimPolicyErrors(d events.Refused) events.Refused {
-	// size of the rest of the event, excluding the ids, whose space is reserved separately
+	// envelopeBytes is the size of the rest of the event. It excludes the IDs, because space for
+	// them is reserved separately.
 	const envelopeBytes = 1 << 10
 	for d.Errors != nil && encodedSize(&d) > endBytes-envelopeBytes {
 		kept := (*d.Errors)[:len(*d.Errors)-1]
@@ -180,8 +185,8 @@ func encodedSize(v any) (size int) {
 	return size
 }
 
-// trimmedTo drops parts of the evidence and the provider reference until they encode to at most
-// limit bytes. It keeps the outcome.
+// trimmedTo returns a copy of r whose evidence and provider reference encode to at most limit
+// bytes, dropping parts of them as necessary. The outcome is always preserved.
 func (r Result) trimmedTo(limit int) Result {
 	e := &r.Evidence
 	for _, shorten := range []func(){

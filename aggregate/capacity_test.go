@@ -41,8 +41,9 @@ func checkWithinLimit(t rapid.TB, s *aggregate.State, limit int64) {
 	}
 }
 
-// TestLiveBytesStayWithinLimit runs random commands with long evidence. Only contradictions and
-// late spooled results, which are never dropped, may exceed the limit. Every admitted effect can
+// TestLiveBytesStayWithinLimit runs random commands with large evidence and checks that the live
+// state stays within its size limit. The only exceptions are contradictions and late spooled
+// results, because they must never be dropped. The test also checks that every admitted effect can
 // still be settled (SPEC 5, 14).
 func TestLiveBytesStayWithinLimit(t *testing.T) {
 	full := 0
@@ -160,7 +161,7 @@ func TestOversizedEvidenceIsTrimmed(t *testing.T) {
 	id := mustSucceed(t, w.Do(charge("1"))).EffectID
 	mustSucceed(t, w.Do(w.Claim(id)))
 	report := w.Report(id, events.OutcomeSucceeded, events.Amounts{"usd_cents": 3})
-	escaped := strings.Repeat("\x01", 1000) // six times as long in JSON
+	escaped := strings.Repeat("\x01", 1000) // JSON escaping makes this string six times as long
 	report.Result.Evidence.Detail, report.Result.Evidence.Rule, report.Result.Evidence.Named = escaped, "outcomes[0]", events.CanonicalOf(escaped)
 	report.Result.ProviderRef = "ch_1"
 	d := mustSucceed(t, w.Do(report))

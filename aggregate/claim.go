@@ -22,7 +22,8 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 		return nil
 	}
 	if t.s.incarnationEnded(c.Dispatcher) {
-		// The claim would immediately count as orphaned, even while the node is sending.
+		// A claim by this dispatcher would be treated as orphaned immediately, even though the node
+		// would still be sending the effect.
 		return wire.NewError(wire.NotDispatching, "this node's process has not been recorded in the log yet, or has been "+
 			"superseded by a newer process")
 	}
@@ -107,16 +108,19 @@ const maxConfirmDelay = 5 * time.Second
 
 // wasStoredLate reports whether a spooled result that is already in the log was stored late.
 //
-// The entry's timestamp does not reveal the delay, because an entry that was decided just before an
-// outage keeps that timestamp even if the entry is stored after the outage. A spooled report from a
-// dispatcher that is still running shows that the dispatcher has been waiting until now. A
-// dispatcher that has restarted may merely have failed to delete the spooled copy.
+// The entry's timestamp does not reveal the delay, because it records when the entry was decided.
+// An entry can be decided just before an outage and stored only afterward.
+//
+// Instead, the method relies on the dispatcher. If the dispatcher that reports the spooled result
+// is still running, it must have been waiting for the log's acknowledgement all this time. The same
+// does not follow if the dispatcher has restarted, because it may simply have failed to delete the
+// spooled copy.
 func (t *draft) wasStoredLate(e *Effect, r Result) bool {
 	return t.s.Format() >= 3 && !t.s.incarnationEnded(e.Claim.Dispatcher) && t.in.At.Sub(r.Evidence.At) >= maxConfirmDelay
 }
 
-// markSpooled records that an effect's result was spooled outside the log, unless the effect is
-// already marked.
+// markSpooled records that an effect's result had to be stored in the local spool before it reached
+// the log. It does nothing if this has already been recorded for the effect.
 func (t *draft) markSpooled(e *Effect, o events.Outcome, evidence events.Evidence) {
 	if t.s.Format() < 2 || e.AuditIncomplete() {
 		return
@@ -154,7 +158,7 @@ func (t *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as s
 	}
 	cost, overrun, invalid := chargedCost(e, r)
 	if r.Outcome == events.OutcomeNoEffect && e.Claim != nil && t.s.isReadOnly(e) {
-		// charge a failed read too, so that the budget limits the number of reads
+		// Charge for a read even if it failed, so that the budget limits the number of reads.
 		cost[UnitEffects] = 1
 	}
 	settled := events.Settled{Outcome: r.Outcome, Means: r.Means, Reason: r.Reason, Evidence: r.Evidence, Cost: cost,
@@ -173,7 +177,7 @@ func (t *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as s
 // recordContradiction records evidence that disagrees with the settled outcome. Any additional cost
 // that the evidence proves is charged as overrun.
 func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
-	// a late response to a read does not show a change
+	// A read changes nothing, so a late response to a read is never a contradiction.
 	if e.isConsistentWith(r) || t.s.isReadOnly(e) {
 		return
 	}

@@ -11,8 +11,8 @@ import (
 // decision fast and the resulting event small.
 const MaxCollected = 256
 
-// decide removes terminal records whose horizon has passed, oldest horizon first. Open and unknown
-// effects have no horizon.
+// decide removes terminal records whose retention period has ended (see [State.horizon]), starting
+// with the oldest. Open and unknown effects are never removed.
 func (c Collect) decide(t *draft) *wire.Error {
 	about := systemSubject
 	if c.Caller != (Caller{}) {
@@ -35,10 +35,12 @@ func (c Collect) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// horizon returns the time after which nothing can refer to a terminal record, because the binding
-// and task have expired and the service has discarded the idempotency key. It returns zero for a
-// non-terminal record. The computation uses the task's expiry as of the effect's preparation, so
-// that amending the task does not invalidate the horizon index.
+// horizon returns the time after which a terminal record can be removed. By then nothing can refer
+// to the record, because its binding and task have expired and the service has discarded the
+// idempotency key. It returns zero for a non-terminal record.
+//
+// The computation uses the expiry that the task had when the effect was prepared, so that amending
+// the task does not invalidate the horizon index.
 func (s *State) horizon(e *Effect) events.Instant {
 	if e == nil || !e.isFinished() {
 		return 0
@@ -58,14 +60,15 @@ func (s *State) horizon(e *Effect) events.Instant {
 	return at
 }
 
-// byHorizon yields the terminal effects in order of their horizons, each with its time-index key.
+// byHorizon returns an iterator over the terminal effects, ordered by the time at which they can be
+// collected. It yields each effect's key in the time index and the effect's ID.
 func (s *State) byHorizon() iter.Seq2[string, events.EffectID] {
 	return func(yield func(string, events.EffectID) bool) {
 		it := s.horizons.Iter()
 		more := it.First()
 		for r := range s.rows(KindHorizon, "") {
 			id := events.EffectID(r.ID[8:])
-			// the in-memory index covers this effect
+			// Skip effects that are in memory, because the in-memory index already includes them.
 			if _, held := s.effects.Get(string(id)); held {
 				continue
 			}
@@ -86,7 +89,8 @@ func (s *State) byHorizon() iter.Seq2[string, events.EffectID] {
 	}
 }
 
-// NextCollectable returns the earliest horizon of any terminal record, or zero if there is none.
+// NextCollectable returns the earliest time at which a terminal record can be collected, or zero if
+// there are no terminal records.
 func (s *State) NextCollectable() events.Instant {
 	for k := range s.byHorizon() {
 		return indexKeyInstant(k)
@@ -94,7 +98,8 @@ func (s *State) NextCollectable() events.Instant {
 	return 0
 }
 
-// Collectable returns the number of terminal records whose horizon has passed at the given time.
+// Collectable returns the number of terminal records that are old enough to be collected at the
+// given time.
 func (s *State) Collectable(at events.Instant) (n int64) { return s.CollectableAt(at)[0] }
 
 // CollectableAt returns [State.Collectable] for each of the given instants, which must be in

@@ -31,19 +31,21 @@ func (c Caller) Actor() events.Actor { return events.ActorOf(c.Tenant, c.Princip
 type (
 	// OpenLedger creates the ledger, or records that a new writer has taken over.
 	OpenLedger struct {
-		LedgerID    events.LedgerID
-		Writer      events.Incarnation // this incarnation of the node
-		Node        string
-		Program     string
-		Limits      events.Limits // used for a new ledger, and on every open in log format 1
+		LedgerID events.LedgerID
+		Writer   events.Incarnation // this incarnation of the node
+		Node     string
+		Program  string
+		// applied to a new ledger; in log format 1, applied every time the ledger is opened
+		Limits      events.Limits
 		Fingerprint events.Digest
 		Store       events.Store // not recorded in log format 1
 		// Upgrade switches the log to the newest format that this program writes. Older programs
 		// can then no longer read the log. A new log always starts in the newest format.
 		Upgrade bool
 	}
-	// EnterStandby records a standby's incarnation. Because the standby's process holds the lock on
-	// the node's data directory, the record proves that earlier incarnations have exited.
+	// EnterStandby records that a new incarnation of a node has started as a standby. The record
+	// proves that the node's earlier incarnations have exited, because the new process holds the
+	// lock on the node's data directory.
 	EnterStandby struct {
 		Node        string
 		Incarnation events.Incarnation
@@ -71,8 +73,8 @@ type (
 	}
 	// ChangeKey records the rotation of one of the ledger's own keys.
 	ChangeKey struct{ events.KeyChanged }
-	// AddPasskey registers a passkey for the user who was invited as UserID. The passkey's AddedAt
-	// is set to the time of the decision.
+	// AddPasskey registers a passkey for a user. UserID is the ID that the user had when the
+	// invitation was issued. The passkey's AddedAt field is set to the time of the decision.
 	AddPasskey struct {
 		User    events.Actor
 		UserID  string
@@ -88,7 +90,7 @@ type (
 	ConfirmPlace struct {
 		Place          events.PlaceConfirmed
 		HistoryMissing bool
-		Since          events.Instant // time of the last entry before the gap
+		Since          events.Instant // time of the last entry before the gap in the history
 	}
 	// LoseTrack marks up to Limit effects as unknown because another copy of the ledger may have
 	// sent them.
@@ -98,18 +100,19 @@ type (
 		Limits   events.Limits
 		Replaces int64 // see [ChangePolicy.Replaces]
 	}
-	// Sweep records the expiries, lost dispatchers and interrupted attempts that are due at ledger
-	// time. If Recheck is set, it also ends effects that a rule change has invalidated. A sweep
-	// changes at most Limit effects, and examines only a bounded number of effects.
+	// Sweep processes the timeouts that are due at the current ledger time: it records expired
+	// effects, lost dispatchers and interrupted attempts. If Recheck is set, it also ends effects
+	// that a rule change has invalidated. A single sweep changes at most Limit effects, and the
+	// number of effects that it examines is bounded too.
 	Sweep struct {
 		Limit   int
 		Recheck bool
 		// From is the effect at which a recheck resumes; see [Decision.Next].
 		From events.EffectID
 	}
-	// Collect removes terminal records whose horizon has passed from the live state. It removes at
-	// most Limit records, and never more than [MaxCollected]. A zero Caller means the ledger
-	// itself.
+	// Collect removes terminal records from the live state once their retention period has ended.
+	// It removes at most Limit records, and never more than [MaxCollected]. If Caller is zero, the
+	// command was issued by the ledger itself.
 	Collect struct {
 		Caller
 		Limit int
@@ -135,17 +138,17 @@ type (
 	// it is permitted.
 	Prepare struct {
 		Caller
-		Request       wire.PrepareRequest // Payload and Precondition in canonical form
+		Request       wire.PrepareRequest // its Payload and Precondition must be in canonical form
 		RequestSHA256 events.Digest
 		ExpiresAt     events.Instant // zero if the request sets no expiry
 		Queued        events.Instant // when the request was queued; zero if it was not
 		Payload       operation.Payload
 		Sealing       Sealing    // needed if the payload is protected
 		Reading       Reading    // the preview, if the contract has one
-		Credential    Credential // the credential that the permit binds
+		Credential    Credential // the credential to which the permit is bound
 		Admit         bool
-		Traceparent   string // the request's span; may be empty
-		Tracestate    string // accompanies Traceparent
+		Traceparent   string // trace context of the request; may be empty
+		Tracestate    string // W3C tracestate value that accompanies Traceparent
 		// Retry requests a new attempt of the step. The flag is ignored unless the latest attempt
 		// is retryable.
 		Retry bool
@@ -153,7 +156,7 @@ type (
 		// another attempt.
 		Decided bool
 
-		previous   *Effect     // the attempt that is retried; set while the command is decided
+		previous   *Effect     // the attempt being retried; set while the command is being decided
 		evaluation *evaluation // set by [State.Evaluate]
 	}
 	// Admit consumes the permit of a prepared effect.
@@ -172,7 +175,7 @@ type (
 		Caller
 		EffectID   events.EffectID
 		Signed     policy.Signed
-		Credential Credential // the credential that the permit binds
+		Credential Credential // the credential to which the permit is bound
 	}
 	// Deny refuses an effect that is waiting for approval, based on a signed statement.
 	Deny struct {
@@ -181,13 +184,14 @@ type (
 		Signed   policy.Signed
 		Reason   string // free text, not covered by the signature
 	}
-	// Revoke cancels any effect in the caller's tenant that has not been claimed yet.
+	// Revoke cancels an effect that has not been claimed yet. The effect can belong to any producer
+	// in the caller's tenant.
 	Revoke struct {
 		Caller
 		EffectID events.EffectID
 		Reason   string
 	}
-	// StartAttempt authorizes one bounded reconciliation attempt.
+	// StartAttempt authorizes a single reconciliation attempt, which must finish within a deadline.
 	StartAttempt struct {
 		Caller
 		EffectID   events.EffectID
@@ -246,7 +250,8 @@ type (
 		IntentSHA256 events.Digest
 		Detail       string
 	}
-	// Report carries the result of a claimed send. Nonce is the claim's secret.
+	// Report delivers the result of sending a claimed effect. Nonce is the secret that proves that
+	// the reporting dispatcher is the one that claimed the effect.
 	Report struct {
 		EffectID        events.EffectID
 		IntentSHA256    events.Digest

@@ -29,8 +29,9 @@ func (r Result) isFinal() bool {
 	return r.Outcome != events.OutcomeUnknown && r.Means != events.MeansAccepted
 }
 
-// isConsistentWith reports whether a result is consistent with a settled effect. An acceptance is
-// compared with the settled outcome, and a final result with the completion.
+// isConsistentWith reports whether r agrees with what has been recorded for a settled effect. If r
+// is the final result of a job that has already completed, it is compared with the job's
+// completion. Any other result is compared with the settled outcome.
 func (e *Effect) isConsistentWith(r Result) bool {
 	if e.Completion != nil && r.isFinal() {
 		return r.Outcome == e.Completion.Outcome
@@ -54,8 +55,9 @@ func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptio
 	t.d.Repeat = false
 }
 
-// additionalCost returns the cost of a completion beyond the amounts already charged. An unmeasured
-// unit adds nothing, and an invalid measurement is charged at the maximum.
+// additionalCost returns how much more a completed job costs than has already been charged for it.
+// Units that were not measured add nothing. If the measurement is invalid, the effect's maximum
+// cost is used instead.
 func additionalCost(e *Effect, r Result) events.Amounts {
 	cost := r.Cost
 	if r.CostInvalid {
@@ -84,8 +86,8 @@ func (e *Effect) countedAttempts() (n int) {
 	return n
 }
 
-// maxUnansweredAttempts is the maximum number of polls and unanswered operator queries that an
-// effect's record keeps. The log contains all of them.
+// maxUnansweredAttempts limits how many polls and unanswered operator queries are kept in an
+// effect's record. The log still contains all of them.
 const maxUnansweredAttempts = 8
 
 // endAttempt applies a ReconcileEnded event to the effect.

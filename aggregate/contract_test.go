@@ -25,8 +25,8 @@ adapter: {kind: nats}
 `))
 }
 
-// Every reader interprets a contract by the format in which it was registered, even after the log
-// is upgraded (O11).
+// A contract is always interpreted according to the log format in which it was registered, even
+// after the log has been upgraded (invariant O11).
 func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 	w := rehearsal.NewInFormat1()
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: parcelContract("2")}))

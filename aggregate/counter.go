@@ -27,9 +27,9 @@ type LimitScope struct {
 
 func (e *Effect) limitScope() LimitScope { return LimitScope{e.Prepared.Binding.Resource, e.Principal} }
 
-// subject returns the resource or principal whose counter applies, or "" if the limit has a single
-// counter. A resource name is normalized, because a service may accept several spellings of the
-// same resource.
+// subject returns the name of the resource or principal that selects the limit's counter, or "" if
+// the limit has only one counter. Resource names are normalized, because a service may accept
+// several spellings of the same resource.
 func (l *Limit) subject(of LimitScope) string {
 	switch l.Per {
 	case events.PerResource:
@@ -49,7 +49,7 @@ type counter struct {
 	changed uint64   // sequence number of the last change
 }
 
-// A bucket is the sum of the settled costs that leave a limit's window at the same time.
+// A bucket is the sum of all settled costs that stop counting against a limit at the same time.
 type bucket struct {
 	Until  events.Instant `json:"until"`
 	Amount int64          `json:"amount"`
@@ -88,7 +88,8 @@ func (c *counter) usageFallsTo(amount int64, at events.Instant) events.Instant {
 	return at
 }
 
-// add adds a settled cost, and drops the buckets that have left the window.
+// add adds a settled cost to the counter, and drops the buckets that are no longer within the
+// limit's window.
 func (c *counter) add(cost bucket, at events.Instant) {
 	c.Buckets = slices.Clone(c.current(at))
 	if cost.Amount <= 0 || cost.Until <= at {
@@ -142,9 +143,9 @@ func (e *Effect) heldAmount(u events.Unit) int64 {
 	return e.maxAmount(u)
 }
 
-// admittedAt returns the time at which the effect's cost counts against limits, which is normally
-// the admission time. For an effect that can only have been admitted by another copy of the ledger,
-// it returns the time at which the outcome became unknown.
+// admittedAt returns the time from which the effect's cost counts against limits, which is normally
+// the time of admission. If this log contains no admission but another copy of the ledger may have
+// admitted the effect, it returns the time at which the outcome became unknown.
 func (e *Effect) admittedAt() events.Instant {
 	switch {
 	case e.Admission != nil:
@@ -218,8 +219,8 @@ func (s *State) countUnsettled(task *Task, added []Limit) {
 	}
 }
 
-// checkCounters verifies that the held amount in each counter of a current limit matches the
-// unsettled effects.
+// checkCounters verifies the counters of every limit that is currently in force. Each counter's
+// held amount must equal the total reserved by the unsettled effects that it covers.
 func (s *State) checkCounters() (errs []error) {
 	want, current := map[string]int64{}, map[string]bool{}
 	s.EachTask(func(t *Task) bool {

@@ -5,10 +5,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Credential is a keyed fingerprint of the secrets that are presented to the service. It never
-// contains the secrets themselves. The permit records the fingerprint, so that an effect permitted
-// for one account is not sent with another account's token. [State.Decide] requests the fingerprint
-// through [Decision.Credential] after the effect has passed all other checks.
+// Credential is a keyed fingerprint of the secrets that are sent to the service. It never contains
+// the secrets themselves. The permit records the fingerprint, so that an effect that was permitted
+// for one account cannot be sent with another account's token.
+//
+// Once an effect has passed all other checks, [State.Decide] asks its caller for the fingerprint by
+// setting [Decision.Credential].
 type Credential struct {
 	By     events.Digest // digest of the contract that lists the secrets
 	SHA256 events.Digest // empty if this node has no fingerprint key

@@ -12,7 +12,8 @@ import (
 // Input contains the external values that a decision depends on.
 type Input struct {
 	At events.Instant // ledger time
-	// ID is the base for new ids. The k-th id of the decision is ID + k.
+	// ID is the base value from which new IDs are generated. The k-th ID that the decision
+	// generates is ID + k.
 	ID ulid.ULID
 	// Seq and Index are the log position of the decision's first event.
 	Seq   uint64
@@ -28,8 +29,8 @@ type Decision struct {
 	Events  []events.Event
 	Encoded [][]byte // canonical form of each event
 	Refusal *wire.Error
-	// These ids identify the object that the reply describes. Look the object up in the state after
-	// the events are applied.
+	// These IDs identify the object that the reply should describe. Callers look the object up in
+	// the state after the events have been applied.
 	EffectID  events.EffectID
 	AttemptID events.AttemptID
 	TaskID    events.TaskID
@@ -39,29 +40,30 @@ type Decision struct {
 	Collected *Causal
 	// Repeat reports that the request repeated an earlier one and created nothing new.
 	Repeat bool
-	// Frozen reports that the request is a repeat whose context differs from the sealed context.
-	// Such a request does not advance the effect, so the caller has nothing to wait for.
+	// Frozen reports that the request repeats an earlier one, but with a context that differs from
+	// the one that was sealed when the effect was prepared. Such a request does not move the effect
+	// forward, so the caller should not wait for a result.
 	Frozen bool
-	// Seal asks the caller to perform the next step of [Prepare.Sealing] for a protected payload
-	// and resubmit the command. Nothing was decided.
+	// Seal reports that the command cannot be decided yet because its payload is protected. The
+	// caller must perform the next step of [Prepare.Sealing] and then resubmit the command.
 	Seal bool
-	// SealAs is the digest under which the payload must be stored. It is set for a retry, which
-	// shares the sealed payload of the first attempt.
+	// SealAs is the digest under which the payload must be stored. It is set only for a retry,
+	// because a retry shares the sealed payload of the step's first attempt.
 	SealAs events.Digest
-	// References contains the values that the Preview contract's expressions read from referenced
-	// effects.
+	// References contains the values from referenced effects that are needed to evaluate the
+	// expressions of the contract in [Decision.Preview].
 	References events.References
-	// Preview, if set, asks the caller to fetch this contract's preview into [Prepare.Reading] and
-	// resubmit the command. Nothing was decided.
+	// Preview, if set, means that the command cannot be decided yet. The caller must fetch this
+	// contract's preview, store it in [Prepare.Reading] and resubmit the command.
 	Preview *operation.Contract
-	// Credential, if set, asks the caller to compute this contract's [Credential] and resubmit the
-	// command. Nothing was decided.
+	// Credential, if set, means that the command cannot be decided yet. The caller must compute the
+	// [Credential] for this contract and resubmit the command.
 	Credential *operation.Contract
 	// Claimed reports that this command won the claim.
 	Claimed bool
 	// Next is the effect at which a recheck resumes. It is empty when the recheck is complete.
 	Next events.EffectID
-	// ID is the last id used.
+	// ID is the last ID that the decision used.
 	ID ulid.ULID
 }
 
@@ -91,7 +93,7 @@ type draft struct {
 	verdict *verdict // the policy verdict for the effect being prepared, if any
 }
 
-// nextID returns the next unused id.
+// nextID returns the next unused ID.
 func (t *draft) nextID() string {
 	for i := len(t.d.ID) - 1; i >= 6; i-- { // the 80 bits after the timestamp
 		t.d.ID[i]++
@@ -136,7 +138,7 @@ func (t *draft) encodeEvent(about subject, data events.Data) encodedEvent {
 	return encodedEvent{ev, slices.Clip((*t.in.Buffer)[begin:])}
 }
 
-// event builds an event without an id.
+// event builds an event without assigning it an ID.
 func (t *draft) event(about subject, data events.Data) events.Event {
 	ev := events.Event{V: events.Format, Type: data.Type(), Time: t.in.At, Tenant: about.tenant, Actor: about.actor, Operation: about.operation, TaskID: about.task, RunID: about.run, Data: data}
 	if e := about.effect; e != nil {
@@ -194,7 +196,8 @@ func (t *draft) user(c Caller, roles ...events.Role) (events.User, *wire.Error) 
 	return u, wire.NewError(wire.Forbidden, "the "+string(u.Role)+" role is not allowed to make this request")
 }
 
-// ownEffect returns one of the caller's own effects. Other effects are reported as nonexistent.
+// ownEffect returns the effect with the given ID if it belongs to the caller. An effect that
+// belongs to anyone else is reported as nonexistent.
 func (t *draft) ownEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
 	e := t.s.Effect(id)
 	if e == nil || e.Tenant != c.Tenant || e.Principal != c.Principal || !t.s.Owned(e) {
@@ -204,7 +207,7 @@ func (t *draft) ownEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
 	return e, nil
 }
 
-// tenantEffect returns an effect of the caller's tenant.
+// tenantEffect returns the effect with the given ID if it belongs to the caller's tenant.
 func (t *draft) tenantEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
 	e := t.s.Effect(id)
 	if e == nil || e.Tenant != c.Tenant {

@@ -19,7 +19,8 @@ type Effect struct {
 	Approvals    []Approval     `json:"approvals,omitempty"` // at most one per user
 	Permit       *events.Permit `json:"permit,omitzero"`
 	PermitSHA256 events.Digest  `json:"permit_sha256,omitzero"`
-	// why the approval did not admit the effect; log format 1 only
+	// AdmitError explains why the effect could not be admitted when it was approved. It is used
+	// only in log format 1.
 	AdmitError  *wire.AdmitError `json:"admit_error,omitzero"`
 	NotAdmitted *NotAdmitted     `json:"not_admitted,omitzero"`
 	Admission   *Admission       `json:"admission,omitzero"`
@@ -35,7 +36,8 @@ type Effect struct {
 	Acknowledged *wire.Acknowledged    `json:"acknowledged,omitzero"`
 	Contradicted []events.Contradicted `json:"contradicted,omitempty"`
 
-	// PreparedIn is the position of the prepared event. It is zero before log format 3.
+	// PreparedIn is the log position of the effect's Prepared event. It is zero in log formats 1
+	// and 2.
 	PreparedIn events.Position `json:"prepared_in,omitzero"`
 	// TaskExpiresAt is the task's expiry at the time the effect was prepared. It is set only if the
 	// task had been amended by then.
@@ -91,7 +93,7 @@ type Attempt struct {
 // Grace is how long the ledger keeps waiting for a report after the deadline has passed.
 const Grace = 2 * time.Second
 
-// TaskID returns the id of the task to which the effect is charged.
+// TaskID returns the ID of the task to which the effect is charged.
 func (e *Effect) TaskID() events.TaskID { return e.Prepared.Binding.TaskID }
 
 // Operation returns the name of the effect's operation.
@@ -108,8 +110,8 @@ func (e *Effect) IntentSHA256() events.Digest {
 	return e.Admission.IntentSHA256
 }
 
-// FirstID returns the id of the first attempt of the effect's step. Contract expressions see this
-// id as `effect_id`, so that the service receives the same request in every attempt.
+// FirstID returns the effect ID of the first attempt at this effect's step. Contract expressions
+// see this ID as `effect_id`, so that every attempt sends the same request to the service.
 func (e *Effect) FirstID() events.EffectID {
 	if r := e.Prepared.Binding.Retry; r != nil {
 		return r.FirstEffectID
@@ -117,7 +119,7 @@ func (e *Effect) FirstID() events.EffectID {
 	return e.ID
 }
 
-// FirstCausalID returns the causal id that the producer chose for the effect's step.
+// FirstCausalID returns the causal ID that the producer chose for the effect's step.
 func (e *Effect) FirstCausalID() events.CausalID {
 	if r := e.Prepared.Binding.Retry; r != nil {
 		return r.FirstCausalID
@@ -145,7 +147,8 @@ func (e *Effect) ProviderRef() string {
 	return ""
 }
 
-// SealedResult returns the encrypted result of an effect with a protected payload, or "".
+// SealedResult returns the effect's encrypted result, or "" if there is none. Only an effect with a
+// protected payload can have an encrypted result.
 func (e *Effect) SealedResult() string { return e.resultEvidence().ResultSealed }
 
 // resultEvidence returns the evidence that contains the effect's current result. For a completed
@@ -164,7 +167,8 @@ func (e *Effect) resultEvidence() *events.Evidence {
 
 func hasResult(e *events.Evidence) bool { return len(e.Result) > 0 || e.ResultSealed != "" }
 
-// ExpiresAt returns the expiry of the permit or, if there is no permit, of the binding.
+// ExpiresAt returns the time at which the effect's permit expires. If the effect does not have a
+// permit, it returns the time at which the binding expires.
 func (e *Effect) ExpiresAt() events.Instant {
 	if e.Permit != nil {
 		return e.Permit.ExpiresAt
@@ -172,7 +176,8 @@ func (e *Effect) ExpiresAt() events.Instant {
 	return e.Prepared.Binding.ExpiresAt
 }
 
-// AuditIncomplete reports whether a result of the effect was spooled outside the log.
+// AuditIncomplete reports whether any of the effect's results had to be stored in the local spool
+// before it could be written to the log.
 func (e *Effect) AuditIncomplete() bool {
 	return e.Spooled || e.Unknown != nil && e.Unknown.AuditIncomplete || e.Settled != nil && e.Settled.AuditIncomplete
 }
@@ -232,8 +237,8 @@ func dueKey(at events.Instant, id events.EffectID) string {
 	return string(b[:]) + string(id)
 }
 
-// Causal maps a (tenant, run_id, causal_id) to its effect. It keeps the effect's Outcome and State
-// after the effect is collected.
+// A Causal record maps a (tenant, run_id, causal_id) triple to its effect. The record outlives the
+// effect, and retains the effect's Outcome and State after the effect has been collected.
 type Causal struct {
 	Tenant        events.Tenant    `json:"tenant"`
 	RunID         events.RunID     `json:"run_id"`
@@ -256,7 +261,7 @@ type Causal struct {
 	changed      uint64
 }
 
-// causal returns the [Causal] of an effect that has not been collected.
+// causal builds the [Causal] record for an effect that has not been collected.
 func (e *Effect) causal() *Causal {
 	c := &e.Prepared.Context
 	return &Causal{Tenant: e.Tenant, RunID: c.RunID, CausalID: c.CausalID, EffectID: e.ID, Principal: e.Principal, RequestSHA256: e.Prepared.RequestSHA256,
@@ -272,7 +277,8 @@ func (e *Effect) isFinished() bool {
 	return e.State.Terminal() && e.Running() == nil && e.Polling == nil
 }
 
-// Run is the record of one invocation.
+// Run is the record of one invocation of a program or agent, which groups the effects that the
+// invocation requested.
 type Run struct {
 	Tenant    events.Tenant     `json:"tenant"`
 	ID        events.RunID      `json:"id"`

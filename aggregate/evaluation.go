@@ -36,9 +36,10 @@ type contractTerms struct {
 
 // A verdict is the policy's decision about a new effect.
 type verdict struct {
-	commit          policy.Decision
-	request         events.Raw           // the logged request, if commit is allowed
-	approvalRequest *policy.Request      // set if the effect waits for an approval
+	commit policy.Decision
+	// the policy request to record in the log; set if the commit is allowed
+	request         events.Raw
+	approvalRequest *policy.Request      // set if the effect must wait for approval
 	errors          []events.PolicyError // set if the effect is denied
 	refusal         *events.Refusal      // set if a policy forbids the effect
 }
@@ -163,7 +164,7 @@ func (c Prepare) evaluatePolicy(s *State, user events.User, e *Effect, contract 
 }
 
 // denialErrors returns the policy evaluation errors to record when e is denied by the policy. It
-// returns nil for any other reason.
+// returns nil if e is being ended for any other reason.
 func (t *draft) denialErrors(e *Effect, reason events.Reason) []events.PolicyError {
 	switch {
 	case reason != events.ReasonPolicyDenied:

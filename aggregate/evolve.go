@@ -151,7 +151,7 @@ func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared
 	s.causal.Set(e.causalKey(), e.causal())
 	if old := s.Run(ev.Tenant, d.Context.RunID); old == nil {
 		s.changeRun(ev, pos, e.Principal, func(r *Run) { r.hints.markUsed(d.Context.CausalID, pos.Seq) })
-	} else { // only the in-memory hints change, so the stored record is not touched
+	} else { // only the in-memory hints change, so the stored record does not need to be rewritten
 		run := *old
 		run.hints.markUsed(d.Context.CausalID, pos.Seq)
 		s.runs.Set(runKey(run.Tenant, run.ID), &run)
@@ -159,7 +159,7 @@ func (s *State) prepare(ev *events.Event, pos events.Position, d events.Prepared
 	s.replaceEffect(nil, e, size)
 }
 
-// changeEffect folds an event about an existing effect.
+// changeEffect applies an event to the existing effect that the event refers to.
 func (s *State) changeEffect(ev *events.Event, pos events.Position, entryTime events.Instant, size int) {
 	old := s.loadForUpdate(ev.EffectID)
 	if old == nil {
@@ -250,7 +250,8 @@ func (e *Effect) reservation() []events.ReservationLine {
 	return nil
 }
 
-// receipt builds the receipt that proves an admission by its log position.
+// receipt builds the receipt for an admission. The receipt proves the admission by referring to its
+// position in the log.
 func (s *State) receipt(ev *events.Event, pos events.Position, committed events.Instant) events.Receipt {
 	r := events.Receipt{V: events.Format, EffectID: ev.EffectID, IntentSHA256: ev.IntentSHA256, RunID: ev.RunID, CausalID: ev.CausalID,
 		Stream: wire.LogStream, DurablePosition: pos, StoreFingerprint: s.head.Fingerprint, CommittedAt: committed}
@@ -298,7 +299,8 @@ func (s *State) reindex(before, after *Effect) {
 	}
 }
 
-// moveIndexEntry updates an effect's entry in a time index. A zero instant means no entry.
+// moveIndexEntry moves an effect's entry in a time index from one time to another. If `from` is
+// zero, there is no old entry to delete, and if `to` is zero, no new entry is added.
 func moveIndexEntry(index *btree.Map[string, events.EffectID], before *Effect, from events.Instant, after *Effect, to events.Instant) {
 	if from == to {
 		return
@@ -317,7 +319,7 @@ func (s *State) countPrepared(e *Effect, n int64) {
 	s.prepared.Set(key, count+n)
 }
 
-// collect removes terminal records, and keeps their [Causal] records.
+// collect removes the records of the given terminal effects, but keeps their [Causal] records.
 func (s *State) collect(ids []events.EffectID) {
 	for _, id := range ids {
 		e := s.Effect(id)

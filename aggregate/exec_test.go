@@ -27,7 +27,8 @@ reconcile:
   resubmit_same_key: true
 `
 
-// In every log format, a send stays open while the program's child processes are running.
+// A send by the exec adapter does not count as ended while any of the program's child processes are
+// still running. This applies in every log format.
 func TestSurvivingProcessesKeepSendOpen(t *testing.T) {
 	for name, w := range map[string]*rehearsal.World{"format 1": rehearsal.NewInFormat1(), "format 2": rehearsal.New()} {
 		for _, over := range []bool{true, false} {
@@ -43,8 +44,8 @@ func TestSurvivingProcessesKeepSendOpen(t *testing.T) {
 	}
 }
 
-// A program can outlive its node, so "not found" is conclusive only after the program's exit has
-// been reported.
+// A program started by the exec adapter can keep running after its node dies. A "not found" result
+// is therefore conclusive only after the program's exit has been reported.
 func TestProgramOutlivesItsNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(*rehearsal.World, events.EffectID)

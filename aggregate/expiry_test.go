@@ -79,8 +79,8 @@ func TestOperatorExpiryRevokesAttempt(t *testing.T) {
 	}
 }
 
-// A permit expires with its user, even if the owner shortens the user's validity while the effect
-// is waiting for approval.
+// A permit expires no later than the user who requested the effect, even if the owner moves the
+// user's expiry to an earlier time while the effect is waiting for approval.
 func TestPermitExpiresWithItsUser(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "wire", plainPayload, "run", "w"))).EffectID

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Failing describes an operation's consecutive failed sends since the last expected response from
-// the service.
+// Failing describes an operation's current run of consecutive failed sends. The run ends when the
+// service returns an expected response.
 type Failing struct {
 	Sends  int64          `json:"sends"`
 	Since  events.Instant `json:"since"`
@@ -21,8 +21,8 @@ type Failing struct {
 	Detail string         `json:"detail,omitzero"` // description of the last failure
 }
 
-// An operation counts as failing after failureThreshold consecutive failed sends, until a send
-// succeeds or failureTTL passes without a send.
+// An operation is considered to be failing after failureThreshold consecutive sends have failed. It
+// stays in that state until a send succeeds, or until nothing has been sent for failureTTL.
 const (
 	failureThreshold = 3
 	failureTTL       = time.Hour
@@ -34,15 +34,15 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 	proof = cmp.Or(proof, &events.Evidence{})
 	switch {
 	case was.State != wire.StateDispatched && reason != events.ReasonUnsendable:
-		// not the result of a send
+		// The event is not the result of a send.
 		return
 	case reason == events.ReasonDispatcherLost, reason == events.ReasonShutdown, reason == events.ReasonHistoryMissing:
-		// not caused by the service
+		// The failure was not caused by the service.
 		return
 	}
 	before, known := h.Failing[ev.Operation]
-	// A response that matches no rule, such as "no such file", counts as expected if it settled the
-	// effect. Only read-only operations are settled by such a response.
+	// A response that does not match any of the contract's rules, such as "no such file", still
+	// counts as expected if it settled the effect. This can happen only for a read-only operation.
 	isExpected := reason == events.ReasonClassified || reason == events.ReasonUnclassified && ev.Type == events.TypeSettled
 	works := isExpected && !isServiceFailure(proof.Status)
 	if works && !known {
@@ -65,8 +65,8 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 	h.Failing[ev.Operation] = Failing{Sends: before.Sends + 1, Since: before.Since, Last: ev.Time, Status: proof.Status, Detail: detail}
 }
 
-// isServiceFailure reports whether an HTTP status concerns the credentials or the service itself,
-// rather than the individual request.
+// isServiceFailure reports whether an HTTP status indicates a problem with the credentials or the
+// service itself, rather than with the individual request.
 func isServiceFailure(status int64) bool {
 	return status == 401 || status == 403 || status == 407 || status == 429 || 500 <= status && status < 600
 }

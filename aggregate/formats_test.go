@@ -87,7 +87,8 @@ func checkFormatStaysReadable(t *testing.T, format int, absent ...events.Type) {
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) { walk(t, uniformPicker(t)) })
-	// a few walks may miss the rare types
+	// A small number of random walks may miss the rare event types, so run more until enough types
+	// have been seen.
 	for seed := uint64(1); len(seen) < want && seed < 1000; seed++ {
 		random := rand.New(rand.NewPCG(seed, seed))
 		walk(t, random.IntN)

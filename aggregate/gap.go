@@ -10,23 +10,24 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Gap describes history that is missing from the log, because another copy of the ledger may have
-// kept running or part of the log was lost (A9).
+// Gap describes a period of history that is missing from the log, either because another copy of
+// the ledger may have kept running or because part of the log was lost (invariant A9).
 type Gap struct {
 	// Position is the position of the event that records the gap. Effects that were open at that
 	// point may have been sent.
 	Position events.Position `json:"position"`
 	From     events.Instant  `json:"from"` // time of the last entry before the gap
-	// fingerprint of the store used after the gap
+	// Store is the fingerprint of the store that is used after the gap.
 	Store events.Digest `json:"store"`
 	// Confirmed is set once the owner has confirmed that the ledger may resume.
 	Confirmed bool           `json:"confirmed,omitzero"`
 	Since     events.Instant `json:"since,omitzero"` // time of the confirmation
-	// Allowed lists the operations that accept new effects after this gap or an earlier one, even
-	// though a duplicate would go undetected.
+	// Allowed lists the operations for which the owner has chosen to accept new effects, even
+	// though a duplicate of a request from this gap or an earlier one would go undetected.
 	Allowed []events.OperationName `json:"allowed,omitempty"`
-	// OtherKeys is set if the missing history used log format 1, in which the same request gets a
-	// different idempotency key.
+	// OtherKeys is set if the missing history was written in log format 1. That format derives
+	// idempotency keys differently, so a repeated request would not get the key that it had
+	// originally.
 	OtherKeys bool `json:"other_keys,omitzero"`
 	// Before is the previous gap, which still applies.
 	Before *Gap `json:"before,omitzero"`
@@ -132,12 +133,13 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 }
 
 // decide marks an effect as unknown if another copy of the ledger may have sent it. Each such
-// effect reserves its maximum cost, even beyond the budget, because the other copy may have spent
-// that amount.
+// effect reserves its maximum cost, even if that exceeds the budget, because the other copy may
+// have spent that amount.
 //
-// An effect that could have been admitted only after a task amendment reserves nothing. If such an
-// effect was sent, its cost was covered by a budget increase that is missing from this log, so
-// reserving the cost against the old budget would needlessly block the task.
+// The exception is an effect that could have been admitted only after its task was amended. If that
+// effect was sent, its cost was covered by a budget increase that is missing from this log.
+// Reserving the cost against the old budget would block the task unnecessarily, so nothing is
+// reserved.
 func (c LoseTrack) decide(t *draft) *wire.Error {
 	for _, id := range t.s.Astray(c.Limit) {
 		e := t.s.Effect(id)
@@ -157,13 +159,14 @@ func (c LoseTrack) decide(t *draft) *wire.Error {
 // Never is an instant that is never reached.
 const Never events.Instant = math.MaxInt64
 
-// Recognized returns the time until which an operation's service deduplicates requests from the
-// missing history. After that time the operation accepts no new effects, because the service could
-// execute a request twice.
+// Recognized returns the time until which an operation's service can be relied on to deduplicate
+// requests that were first sent during a gap in the history. After that time the ledger refuses new
+// effects for the operation, because the service could execute a request twice.
 //
-// The result is the start of the gap if the service guarantees no deduplication, or if the
-// operation has business keys, because the keys acquired during the gap are lost. The result is
-// [Never] if there is no gap or the owner has allowed the operation.
+// If the service does not guarantee deduplication, Recognized returns the start of the gap. It does
+// the same if the operation uses business keys, because the keys that were acquired during the gap
+// are lost. If there is no gap, or the owner has explicitly allowed the operation, it returns
+// [Never].
 func (s *State) Recognized(c *operation.Contract) events.Instant {
 	return s.head.Gap.deduplicatedUntil(c, Never)
 }
@@ -176,10 +179,12 @@ func (s *State) WouldRecognize(c *operation.Contract, since events.Instant, allo
 	return gap.deduplicatedUntil(c, Never)
 }
 
-// deduplicatedUntil implements [State.Recognized]. It checks the newest gap first, because an
-// operation that is allowed after that gap is also allowed after earlier gaps. The exemption
-// applies only to requests made after the owner's confirmation, because an earlier request was
-// already queued and another copy of the ledger may have processed it.
+// deduplicatedUntil implements [State.Recognized]. It walks the gaps from newest to oldest, and
+// stops at the first one for which the owner has allowed the operation, because that exemption also
+// covers all earlier gaps.
+//
+// The exemption applies only to requests that were made after the owner's confirmation. An earlier
+// request was already in the queue, so another copy of the ledger may have processed it.
 func (g *Gap) deduplicatedUntil(c *operation.Contract, requested events.Instant) events.Instant {
 	until := Never
 	for ; g != nil && (requested < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {

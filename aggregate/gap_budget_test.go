@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// After a gap in the history, an effect that could have been admitted only through a lost amendment
-// becomes unknown, but reserves no budget. A later top-up does not cause the effect to be sent.
-// Each charge has a maximum cost of 100.
+// After a gap in the history, an effect that is too expensive to have been admitted without
+// amending its task becomes unknown, but does not reserve any budget. Topping up the budget later
+// does not cause the effect to be sent. Each charge in this test has a maximum cost of 100.
 func TestGapHoldsOnlyAdmissibleEffects(t *testing.T) {
 	t.Parallel()
 	cents := func(n int64) events.Amounts { return events.Amounts{"usd_cents": n} }

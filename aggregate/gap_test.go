@@ -15,9 +15,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An effect that was open at a gap may have been sent by another copy of the ledger, so the effect
-// becomes unknown, reserves its maximum cost and is never claimed. New requests are accepted only
-// if the service would deduplicate them (A9).
+// An effect that was open when a gap in the history began may have been sent by another copy of the
+// ledger. The effect therefore becomes unknown, reserves its maximum cost and is never claimed. New
+// requests are accepted only if the service would deduplicate them (invariant A9).
 func TestGapMakesOpenEffectsUnknown(t *testing.T) {
 	w := rehearsal.New()
 	submit := func(operation events.OperationName, causal events.CausalID) events.EffectID {
@@ -79,8 +79,8 @@ func TestGapMakesOpenEffectsUnknown(t *testing.T) {
 	}
 }
 
-// checkAuditAndDigest checks that the audit has no findings and computes the same state as the
-// world.
+// checkAuditAndDigest audits the log of w. It checks that the audit finds no violations, and that
+// it arrives at the same state digest as w.
 func checkAuditAndDigest(t rapid.TB, w *rehearsal.World) {
 	t.Helper()
 	a := audit.New()
@@ -92,13 +92,15 @@ func checkAuditAndDigest(t rapid.TB, w *rehearsal.World) {
 	}
 }
 
-// confirmGap returns a command that confirms missing history since the given time.
+// confirmGap returns a command by which the owner confirms that the history since the given time is
+// missing.
 func confirmGap(since events.Instant, allow ...events.OperationName) aggregate.ConfirmPlace {
 	return aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: allow}, HistoryMissing: true, Since: since}
 }
 
-// In log format 1, idempotency keys are derived from effect ids. After a gap in such a log, a
-// repeated request would get a new key that the service does not recognize.
+// In log format 1, idempotency keys are derived from effect IDs. After a gap in such a log, a
+// repeated request would get a new key that the service does not recognize, so new effects are
+// refused.
 func TestGapInFormat1BlocksNewEffects(t *testing.T) {
 	w := rehearsal.NewInFormat1()
 	since := w.State.Head().Time
@@ -169,7 +171,8 @@ func TestLaterGapKeepsEarlierGap(t *testing.T) {
 	checkAuditAndDigest(t, w)
 }
 
-// Allowing an operation covers only the gaps that existed at the time.
+// When the owner allows an operation despite a gap in the history, the exemption covers only the
+// gaps that already exist, and not any later ones.
 func TestAllowDoesNotCoverLaterGaps(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(confirmGap(w.State.Head().Time, "note")))
@@ -181,9 +184,10 @@ func TestAllowDoesNotCoverLaterGaps(t *testing.T) {
 	checkAuditAndDigest(t, w)
 }
 
-// The service eventually discards the idempotency keys from the missing history. A new request
-// could then duplicate a lost request, so new requests are refused until the owner allows the
-// operation. Effects that were prepared earlier expire before the keys are discarded.
+// The service eventually discards the idempotency keys that were used during a gap in the history.
+// From then on a new request could duplicate a lost one, so new requests are refused until the
+// owner allows the operation. Effects that were prepared before that point expire before the keys
+// are discarded.
 func TestGapBlocksEffectsAfterKeyRetention(t *testing.T) {
 	w := rehearsal.New()
 	since := w.State.Head().Time
@@ -215,9 +219,11 @@ func TestGapBlocksEffectsAfterKeyRetention(t *testing.T) {
 	checkAuditAndDigest(t, w)
 }
 
-// After a gap, the reserved amount can exceed the maximum amount, and must be stored exactly.
+// After a gap in the history, a task's total reservation can exceed [events.MaxAmount]. The total
+// must still be stored without loss of precision.
 func TestGapReservationCanExceedMaxAmount(t *testing.T) {
-	// later formats reserve nothing for an effect that exceeds its budget
+	// Use format 2, because later formats do not reserve anything for an effect that exceeds its
+	// budget.
 	w := rehearsal.NewInFormat(2)
 	for i, amount := range []int64{events.MaxAmount, 2} {
 		cmd := rehearsal.Prepare(rehearsal.Producer, "charge", fmt.Sprintf(`{"account":"a","amount":%d}`, amount), "run", events.CausalID(fmt.Sprint(i)))

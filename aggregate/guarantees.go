@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// requiredGuarantees returns the sorted union of the guarantees that a request and its tasks
-// require. A child task therefore never requires less than its ancestors.
+// requiredGuarantees returns the sorted union of the guarantees that are required by a request, its
+// task and the task's ancestors. As a result, a child task always requires at least the guarantees
+// that its ancestors do.
 func requiredGuarantees(request []events.Guarantee, chain []*Task) []events.Guarantee {
 	all := slices.Clone(request)
 	for _, task := range chain {

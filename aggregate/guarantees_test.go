@@ -36,7 +36,8 @@ func (g guaranteeSet) contract(name string) aggregate.RegisterOperation {
 	return aggregate.RegisterOperation{Contract: rehearsal.Contract(text)}
 }
 
-// guaranteePolicies includes policies that read a contract's guarantees.
+// guaranteePolicies lists the Cedar policies that the test chooses from. Some of them depend on a
+// contract's guarantees.
 var guaranteePolicies = []string{
 	`permit(principal, action, resource);`,
 	`permit(principal, action == Action::"request_approval", resource);`,
@@ -45,11 +46,11 @@ var guaranteePolicies = []string{
 	rehearsal.DenyAll,
 }
 
-// strictTask is the id of a task that requires two guarantees for itself and its descendants.
+// strictTask is the ID of a task that requires two guarantees for itself and its descendants.
 const strictTask events.TaskID = "strict"
 
-// TestRequiredGuarantees combines policies, tasks, requests and contracts at random, and checks
-// every admission against its contract's intended guarantees.
+// TestRequiredGuarantees generates random combinations of policies, tasks, requests and contracts.
+// It checks that an effect is admitted only if its contract provides the required guarantees.
 func TestRequiredGuarantees(t *testing.T) {
 	admitted, withheld := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -148,8 +149,8 @@ func TestRequiredGuarantees(t *testing.T) {
 	}
 }
 
-// The audit detects an effect that was prepared without its task's required guarantees. Log format
-// 1 refuses required guarantees.
+// The audit detects an effect that was prepared without the guarantees that its task requires. In
+// log format 1, a request that requires guarantees is refused.
 func TestRequiredGuaranteesAreAudited(t *testing.T) {
 	w := rehearsal.New()
 	open := w.OpenTask(rehearsal.Operator, strictTask, "", events.Amounts{"usd_cents": 100}, rehearsal.Producer)

@@ -2,9 +2,10 @@ package aggregate
 
 import "github.com/effectd/effectd/events"
 
-// idempotencyKey derives the idempotency key from the ledger, tenant, run and causal id. A
-// restored, moved or copied ledger therefore reuses the original key even for a request that is
-// missing from its log. Log format 1 derives the key from the effect id and the payload.
+// idempotencyKey derives the idempotency key from the ledger ID, tenant, run ID and causal ID. A
+// ledger that was restored, moved or copied therefore reuses the original key, even for a request
+// that is missing from its log. In log format 1, the key is derived from the effect ID and the
+// payload instead.
 func (s *State) idempotencyKey(id events.EffectID, payload events.Digest, c *events.Context) events.IdempotencyKey {
 	if s.Format() < 2 {
 		return hashIdempotencyKey(struct {

@@ -12,17 +12,18 @@ import (
 // effects, runs or tasks. Log format 1 does not distinguish between users who have had the same
 // name.
 
-// Tenure records a past assignment of a name to a user, which ended when the name was reassigned or
-// removed from the user list.
+// A Tenure records a period during which a name belonged to a particular user. The period ended
+// when the name was reassigned or removed from the user list.
 type Tenure struct {
 	UserID string          `json:"user_id"`
 	Until  events.Position `json:"until"`
-	At     events.Instant  `json:"at"` // ledger time of the change
+	At     events.Instant  `json:"at"` // ledger time at which the tenure ended
 }
 
-// isSameUser reports whether the first tenure of the name that matches the predicate belongs to the
-// name's current user. It returns true if no tenure matches, because the name has then not been
-// reassigned.
+// isSameUser reports whether a name still belongs to the user who had it at some point in the past.
+// The `past` predicate identifies that point: the first [Tenure] that it matches is compared with
+// the name's current user. If no tenure matches, the name has not been reassigned since, and
+// isSameUser returns true.
 func (s *State) isSameUser(name events.Actor, past func(Tenure) bool) bool {
 	former := s.rules.former[name]
 	i := slices.IndexFunc(former, past)
@@ -33,8 +34,9 @@ func (s *State) isSameUser(name events.Actor, past func(Tenure) bool) bool {
 	return known && u.Identity() == former[i].UserID
 }
 
-// identityPosition returns pos. In log format 1 it returns zero, because that format does not
-// distinguish between users who have had the same name.
+// identityPosition returns the log position to record for later ownership checks, which is normally
+// pos. In log format 1 it returns zero, because that format does not distinguish between users who
+// have had the same name.
 func (s *State) identityPosition(pos events.Position) events.Position {
 	if s.Format() < 2 {
 		return events.Position{}
@@ -42,15 +44,15 @@ func (s *State) identityPosition(pos events.Position) events.Position {
 	return pos
 }
 
-// isOwnerSince reports whether an object that was assigned to a name at the given log position
-// belongs to the name's current user. An object assigned while the name had no user belongs to the
-// next user.
+// isOwnerSince reports whether a name's current user owns an object, such as a task, that was
+// assigned to the name at the given log position. If the name did not belong to anyone at that
+// position, the object is owned by the next user who was given the name.
 func (s *State) isOwnerSince(name events.Actor, got events.Position) bool {
 	return s.isSameUser(name, func(t Tenure) bool { return got.Less(t.Until) })
 }
 
-// isRequester reports whether a request made under a name at the given time came from the name's
-// current user.
+// isRequester reports whether the user who currently has the name is the same user who made a
+// request under that name at the given time.
 func (s *State) isRequester(name events.Actor, at events.Instant) bool {
 	return s.isSameUser(name, func(t Tenure) bool { return at <= t.At })
 }
@@ -70,18 +72,19 @@ func (e *Effect) ownedBy(u events.User) bool {
 	return e.Tenant == u.Tenant && (e.Principal == u.Principal || e.Prepared.Context.Auth.UserID == u.Identity())
 }
 
-// Holds reports whether the name's current user may use a task.
+// Holds reports whether the user who currently has the given name is allowed to use the task.
 func (s *State) Holds(t *Task, name events.Actor) bool {
 	granted := t.grantedAt(name)
 	return t.Holds(name) && s.isOwnerSince(name, granted) && !isRemovedAfter(s.ancestry(t.Tenant, t.Parent), name, granted)
 }
 
-// holders returns the names whose current users may use a task.
+// holders returns the names of the task's holders, omitting any name whose current user is not
+// allowed to use the task.
 func (s *State) holders(t *Task) []events.Actor {
 	return slices.DeleteFunc(slices.Clone(t.Holders), func(h events.Actor) bool { return !s.Holds(t, h) })
 }
 
-// isOpener reports whether the name's current user opened a task.
+// isOpener reports whether the task was opened by the user who currently has the given name.
 func (s *State) isOpener(t *Task, name events.Actor) bool {
 	return t.OpenedBy == name && s.isOwnerSince(name, t.Opened)
 }
@@ -131,7 +134,8 @@ func (r *rules) withTenures(d events.AccessChanged, until events.Position, at ev
 			n.former = map[events.Actor][]Tenure{}
 		}
 		before := n.former[name]
-		// the name had been reassigned back to the same user
+		// If the previous tenure belongs to the same user, the name was given back to that user, so
+		// replace that tenure.
 		if last := len(before) - 1; last >= 0 && before[last].UserID == u.Identity() {
 			before = before[:last]
 		}
@@ -140,9 +144,10 @@ func (r *rules) withTenures(d events.AccessChanged, until events.Position, at ev
 	return &n
 }
 
-// checkIdentities rejects a user list in which two names share one identity, or in which a key has
-// moved to another user, who could then approve requests made with that key. In log format 1, it
-// also rejects fields that the format cannot store.
+// checkIdentities validates a new user list. It rejects the list if two names share one identity.
+// It also rejects the list if a key has moved to another user, because that user could then approve
+// requests that were made with the same key. In log format 1, fields that the format cannot store
+// are rejected too.
 func (s *State) checkIdentities(users []events.User) *wire.Error {
 	if s.Format() < 2 {
 		if slices.ContainsFunc(users, func(u events.User) bool { return u.Log != nil || u.ID != "" || u.ExpiresAt != 0 || u.FormerKey != "" }) {

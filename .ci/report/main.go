@@ -1,10 +1,10 @@
-// Command report reads the output of go test -json, prints it like plain go test, and fails if a
-// test failed or was skipped without permission.
+// Command report reads the output of `go test -json` and prints it in the format of plain `go
+// test`. It exits with an error if any test failed or was skipped unexpectedly.
 //
 //	go test -json ./... | report ALLOWED-SKIPS
 //
-// A test may skip because it belongs to the soak tier, or because a line of the file ALLOWED-SKIPS
-// starts with its package and name.
+// A test is allowed to skip if it belongs to the soak tier, or if the file ALLOWED-SKIPS has a line
+// that starts with the test's package and name.
 package main
 
 import (
@@ -19,10 +19,11 @@ import (
 
 const module = "github.com/effectd/effectd/"
 
-// soakSkip is the message of tiertest.Soak.
+// soakSkip is the message that tiertest.Soak prints when it skips a test.
 const soakSkip = "soak tier: run with -tags soak"
 
-// slowSeconds is the minimum duration at which a passing test is listed.
+// slowSeconds is the threshold for slow tests. A passing test is listed in the output only if it
+// ran for at least this many seconds.
 const slowSeconds = 20
 
 type event struct {
@@ -48,7 +49,8 @@ func main() {
 	}
 }
 
-// parseAllowed returns the set of "package test" that the lines of text start with.
+// parseAllowed parses the list of tests that are allowed to skip. It returns a set whose keys are
+// the first two fields of each line: the package and the test name, separated by a space.
 func parseAllowed(text string) map[string]bool {
 	allowed := map[string]bool{}
 	for line := range strings.Lines(text) {
@@ -59,8 +61,8 @@ func parseAllowed(text string) map[string]bool {
 	return allowed
 }
 
-// report copies the output of packages and of failed tests to w, and returns one line for each
-// failure and for each skip that is not allowed.
+// report reads test events from r, and writes package-level output and the output of failed tests
+// to w. It returns a one-line description of each failure and each unexpected skip.
 func report(w io.Writer, r io.Reader, allowed map[string]bool) (problems []string, err error) {
 	output := map[string]string{} // output of the running tests
 	for events := json.NewDecoder(bufio.NewReader(r)); events.More(); {
