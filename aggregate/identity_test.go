@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// withKey returns a user list in which the user `who` has another caller's key and the given
-// user_id.
+// withKey returns a command that changes the user list so that the user `who` has the given user ID
+// and the public key of the test caller `key`.
 func withKey(who, key aggregate.Caller, id string) aggregate.ChangeAccess {
 	users := rehearsal.Users()
 	for i := range users {
@@ -34,8 +34,8 @@ var (
 	fourthKey = aggregate.Caller{Tenant: "main", Principal: "fourth-key"}
 )
 
-// userListSequences contains sequences of user lists. Each case also records whether the
-// producer's name still belongs to its original user at the end.
+// userListSequences contains test cases that each apply a sequence of user lists. The `same` field
+// is true if, after the last list, the producer's name still belongs to the original user.
 var userListSequences = map[string]struct {
 	tables []aggregate.ChangeAccess
 	same   bool
@@ -171,8 +171,8 @@ func TestRequestQueuedByFormerUserIsRefused(t *testing.T) {
 	}
 }
 
-// An attempt is revoked when its operator is removed, even if the operator's name is reassigned to
-// another user.
+// A reconciliation attempt is revoked when the operator who started it is removed, even if the
+// operator's name is then given to another user.
 func TestReplacingOperatorRevokesAttempt(t *testing.T) {
 	w := rehearsal.New()
 	id := unknownCharge(t, w, "1")
@@ -187,8 +187,8 @@ func TestReplacingOperatorRevokesAttempt(t *testing.T) {
 	}
 }
 
-// Repeating the request to open a task fails if the opener's name has been reassigned, and does not
-// transfer the task to the new user.
+// If a holder's name has been reassigned to a new user, repeating the request that opened the task
+// fails, and the new user does not become a holder of the task.
 func TestReopeningTaskDoesNotTransferIt(t *testing.T) {
 	w := rehearsal.New()
 	open := w.OpenTask(rehearsal.Operator, "shop", "", nil, rehearsal.Producer)
@@ -218,8 +218,8 @@ func TestNamesCannotShareIdentity(t *testing.T) {
 	wantRefusal(t, w.Do(table), wire.InvalidRequest)
 }
 
-// A current or retired key cannot be moved to another user, who could then approve requests made
-// with that key. The audit enforces the same rule.
+// A current or retired key cannot be moved to another user, because that user could then approve
+// requests that were made with the same key. The audit enforces this rule too.
 func TestKeyCannotMoveBetweenUsers(t *testing.T) {
 	first, approver := publicKey(rehearsal.Producer), publicKey(rehearsal.Approver)
 	for name, c := range map[string]struct {
@@ -239,7 +239,7 @@ func TestKeyCannotMoveBetweenUsers(t *testing.T) {
 		}, true},
 		"its own key again": {func(p, _ *events.User) { p.PublicKey, p.ID = first, "" }, true},
 	} {
-		// whether an earlier user list retired the key
+		// If `between` is true, the key is retired by an intermediate user list.
 		for _, between := range []bool{false, true} {
 			w := rehearsal.New()
 			table := withKey(rehearsal.Producer, secondKey, first)
@@ -262,8 +262,9 @@ func findUser(users []events.User, who aggregate.Caller) *events.User {
 	return &users[slices.IndexFunc(users, func(u events.User) bool { return events.ActorOf(u.Tenant, u.Principal) == who.Actor() })]
 }
 
-// Log format 1 records only user names. After an upgrade, a name's current user keeps the existing
-// effects and tasks, but a later user with the same name does not inherit them.
+// Log format 1 identifies users only by name. After an upgrade, the user who has a name at that
+// time keeps the effects and tasks recorded under it, but a user who is given the name later does
+// not inherit them.
 func TestUserIdentityAcrossFormat1Upgrade(t *testing.T) {
 	for name, c := range map[string]struct {
 		next aggregate.ChangeAccess
@@ -321,8 +322,8 @@ func TestRenamedUserCannotApproveOwnEffect(t *testing.T) {
 	}
 }
 
-// The user who opened a child task may close it without being a holder, and the audit accepts the
-// closure.
+// The user who opened a child task can close it even if that user is not one of the task's holders,
+// and the audit accepts this.
 func TestOpenerMayCloseTask(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(w.OpenTask(rehearsal.Producer, "child", "t", nil, rehearsal.Other)))

@@ -10,10 +10,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Check recomputes A1, A5 and A6 from the effects and returns every discrepancy in the task
-// accounts and in the amounts that limits hold. It checks spent amounts only if nothing has been
-// collected, because the costs of collected effects are no longer available.
-// It also checks that no record of a business key was lost (A11).
+// Check verifies the state against invariants A1, A5 and A6. It uses the effects to recompute the
+// task accounts and the amounts reserved against limits, and returns an error for every
+// discrepancy. It also verifies that no record of a business key has been lost (invariant A11).
+//
+// Spent amounts are checked only if no effect has been collected, because the costs of collected
+// effects are not available.
 func (s *State) Check() []error {
 	var errs []error
 	want := map[string]map[events.Unit]Account{}
@@ -43,8 +45,8 @@ func (s *State) Check() []error {
 			if got.Reserved < 0 || got.Unknown < 0 || got.Unknown > got.Reserved {
 				errs = append(errs, fmt.Errorf("task %s, unit %s: invalid account %+v", t.ID, u, got))
 			}
-			// After a gap, the reservations also cover what another copy of the ledger may have
-			// spent, so they can exceed the budget.
+			// If part of the log's history is missing, the reservations also cover what another
+			// copy of the ledger may have spent, so they can exceed the budget.
 			if s.head.Gap == nil && got.Reserved+got.Spent-got.Overrun > got.Max {
 				errs = append(errs, fmt.Errorf("task %s, unit %s: %d reserved plus %d spent exceeds the budget of %d, and no "+
 					"overrun accounts for the excess", t.ID, u, got.Reserved, got.Spent, got.Max))
@@ -55,7 +57,8 @@ func (s *State) Check() []error {
 	return append(errs, s.checkCounters()...)
 }
 
-// addExpected adds an effect's reserved and spent amounts to want, for its task and every ancestor.
+// addExpected adds an effect's reserved and spent amounts to the expected accounts in `want`, for
+// the effect's task and each of that task's ancestors.
 func (s *State) addExpected(want map[string]map[events.Unit]Account, e *Effect) {
 	add := func(id events.TaskID, u events.Unit, f func(*Account)) {
 		key := taskKey(e.Tenant, id)

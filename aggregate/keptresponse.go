@@ -30,7 +30,8 @@ func KeptResponse(c *operation.Contract, r operation.Response, truncated bool, o
 const (
 	// encodingBytes are the characters that can occur in base64 and in escape sequences.
 	encodingBytes = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/-_%\\&#;\r\n"
-	// maxExpansion bounds the encoded length of one byte: base64, then a JSON or XML escape.
+	// maxExpansion is the maximum number of bytes that one byte can expand to when it is
+	// base64-encoded and then escaped for JSON or XML.
 	maxExpansion = 8
 )
 

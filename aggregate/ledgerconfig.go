@@ -107,8 +107,8 @@ func (c RegisterOperation) decide(t *draft) *wire.Error {
 	return t.emitRules(about, "operation", events.OperationRegistered{Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
 }
 
-// decide retires a version. It emits a single event, regardless of how many effects use the
-// version.
+// decide retires a version of an operation. It emits a single event, regardless of how many effects
+// use that version.
 func (c RetireOperation) decide(t *draft) *wire.Error {
 	known := t.s.Operation(c.Name, c.Version)
 	if known == nil || c.Version == 0 {
@@ -202,7 +202,8 @@ func (c ChangeAccess) decide(t *draft) *wire.Error {
 	return t.emitRules(systemSubject, "users", events.AccessChanged{Revision: t.s.rules.access.Revision + 1, Users: users})
 }
 
-// checkUsers refuses a sorted user list that has an invalid name, an unknown role or a duplicate.
+// checkUsers returns an error if the user list contains an invalid name, an unknown role or a
+// duplicate user. The list must be sorted.
 func checkUsers(users []events.User) *wire.Error {
 	roles := []events.Role{events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor}
 	for i, u := range users {

@@ -10,16 +10,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Some of the owner's controls, such as soft limits and business keys, make an effect wait for
-// approval even if the policy allows the effect. The approver's signed statement lists the controls
-// that the approval lifts (overrides), and the permit records the same list.
+// Some of the controls that the ledger's owner configures, such as soft limits and business keys,
+// make an effect wait for approval even if the policy allows the effect. The approver's signed
+// statement lists the controls that the approval lifts (overrides), and the permit records the same
+// list.
 //
-// The controls are checked when the effect is prepared, approved and admitted. Only the last check
-// is atomic with the admission. If the effect then violates a control that the permit does not
-// lift, the effect is refused, because an effect never gets a second permit.
+// The controls are checked three times: when the effect is prepared, when it is approved and when
+// it is admitted. Only the last check is atomic with the admission. If that check finds that the
+// effect violates a control that its permit does not lift, the effect is refused. It cannot go back
+// for another approval, because an effect never gets a second permit.
 
-// A controlsResult is the result of applying the owner's controls to a new effect that the policy
-// does not deny.
+// A controlsResult is the result of checking a new effect against controls such as soft limits and
+// business keys. Only effects that the policy has not denied are checked.
 type controlsResult struct {
 	refusal events.Reason // if set, the effect is refused for this reason
 	waits   bool          // the effect needs an approval even if the policy allows it
@@ -31,8 +33,8 @@ func (t *draft) applyControls(e *Effect, producer events.User) controlsResult {
 	if len(t.s.otherHolders(e, t.in.At)) == 0 {
 		return controlsResult{waits: len(t.s.liftableLimits(e, t.in.At)) > 0}
 	}
-	// If the contract allows duplicates, the effect may wait for approval unless a policy
-	// explicitly forbids requesting one.
+	// If the contract allows duplicates, the duplicate waits for approval, unless a policy
+	// explicitly forbids requesting approval for it.
 	if asked, _ := t.s.requestApproval(e, producer); !t.s.allowsDuplicates(e) || !asked.Allow && len(asked.Determining) > 0 {
 		return controlsResult{refusal: events.ReasonDuplicate}
 	}
@@ -78,9 +80,10 @@ func (s *State) isLiftable(e *Effect, signed policy.Statement) bool {
 	return s.Format() >= 3 && signed.Decision == policy.DecisionApprove
 }
 
-// checkLifts applies the owner's controls to an approval of e. It ends e if e is a duplicate that
-// no approval can allow. If the statement does not override every control that blocks e, the effect
-// keeps waiting.
+// checkLifts checks an approval of e against controls such as soft limits and business keys. If e
+// is a duplicate and its contract does not allow duplicates, e is refused. If the signed statement
+// does not override every control that blocks e, checkLifts returns an error and e keeps waiting
+// for approval.
 func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
 	if !t.s.allowsDuplicates(e) && t.s.isUnapprovedDuplicate(e, t.in.At) {
 		t.end(e, events.SystemActor, events.ReasonDuplicate)
@@ -98,7 +101,8 @@ func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
 	return nil
 }
 
-// liftReason explains why a duplicate needs an approval, or returns "".
+// liftReason explains why a duplicate effect needs an approval. It returns "" if the pending effect
+// is not a duplicate.
 func liftReason(p *wire.Pending) string {
 	d := p.Duplicate
 	if d == nil {

@@ -14,13 +14,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// note returns a command that prepares an effect with size bytes of unexposed payload.
+// note returns a command that prepares a "note" effect whose payload has an unexposed text field of
+// the given size in bytes.
 func note(causal string, size int) aggregate.Prepare {
 	return rehearsal.Prepare(rehearsal.Producer, "note", `{"text":"`+strings.Repeat("x", size)+`"}`, "run", events.CausalID(causal))
 }
 
-// reloadedWorld returns a world whose state is loaded from w's records, after the `change` callback
-// has modified them.
+// reloadedWorld returns a new [rehearsal.World] whose state is loaded from w's records. Each record
+// is passed through the `change` callback, which can modify it before loading it.
 func reloadedWorld(t *testing.T, w *rehearsal.World, change func(aggregate.Key, []byte, func(aggregate.Key, []byte))) *rehearsal.World {
 	t.Helper()
 	s := aggregate.New()
@@ -58,7 +59,8 @@ func TestRecordCountLimitIsExact(t *testing.T) {
 		if k.Kind != aggregate.KindEffect {
 			return
 		}
-		for n := range 9998 { // owned by another principal, to avoid the quota
+		// The copies belong to another principal, so they do not use up the producer's quota.
+		for n := range 9998 {
 			other := ulid.MustNew(uint64(n), nil).String()
 			copied := bytes.ReplaceAll(b, []byte(id), []byte(other))
 			copied = bytes.Replace(copied, []byte(`"causal_id":"1"`), fmt.Appendf(nil, `"causal_id":"of-%d"`, n), 1)
@@ -75,7 +77,8 @@ func TestRecordCountLimitIsExact(t *testing.T) {
 	}
 }
 
-// In log format 1, a new effect may bring the live records to exactly 64 MiB but no more.
+// In log format 1, a new effect is accepted if it brings the total size of the live records to
+// exactly 64 MiB, and is refused if the total would be any larger.
 func TestLiveBytesLimitInFormat1(t *testing.T) {
 	w := rehearsal.NewInFormat1()
 	before := w.State.Head().LiveBytes
@@ -97,8 +100,8 @@ func TestLiveBytesLimitInFormat1(t *testing.T) {
 	wantRefusal(t, with(64<<20-size+1).Do(note("2", 0)), wire.CapacityExhausted)
 }
 
-// A limits change must be based on the current revision. Only in log format 1 does opening the
-// ledger change the limits.
+// A change to the ledger's limits must be based on the current revision. Opening the ledger with
+// different limits changes them only in log format 1.
 func TestLimitsChangeRequiresCurrentRevision(t *testing.T) {
 	w := rehearsal.New()
 	more := rehearsal.Limits

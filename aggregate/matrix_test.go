@@ -11,14 +11,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// matrix lists the result of every command in every state. A cell contains the events in order,
-// followed by "=" for a repeat or by "!" and the refusal. "." means that nothing happens.
+// matrix lists the expected result of every command in every effect state. Each cell has one letter
+// for each emitted event, in order. The letters are followed by "=" if the command is a repeat, or
+// by "!" and a short name for the error if the command is refused. A "." means that nothing
+// happens. The letters stand for these events:
 //
 //	P prepared   G permitted  R refused     A admitted    D dispatched  S settled   U unknown
 //	a, e reconcile-started, -ended          K acknowledged               X contradicted
 //	C run-cancelled   F run-finished   c collected   r admission-refused   E completed
 //
-// "!ended" is the error for the reason with which the effect was refused.
+// "!ended" means that the effect has already been refused, and that the command returns the error
+// for that refusal.
 const matrix = `
 # producer
            prepare  prepare*   submit   admit     admit/ctx  admit/dig  withdraw  cancel  finish
@@ -123,7 +126,7 @@ func formatCell(d aggregate.Decision) string {
 	case len(d.Events) == 0:
 		return "."
 	case d.Repeat:
-		b.WriteString("=") // a bug, because a repeat must not have events
+		b.WriteString("=") // This indicates a bug, because a repeated command must not emit events.
 	}
 	return b.String()
 }
@@ -157,20 +160,20 @@ func TestEveryCommandInEveryState(t *testing.T) {
 	}
 }
 
-// matrixWorld is a world with one effect in a given state.
+// matrixWorld is a test ledger that contains one effect in a given state.
 type matrixWorld struct {
 	rehearsal.World
 	id events.EffectID
 }
 
 func decideCell(from matrixWorld, command func(*matrixWorld) aggregate.Command) string {
-	w := from // copy the world; its state is never modified
+	w := from // A shallow copy is enough, because commands never modify the original state.
 	return formatCell(w.Do(command(&w)))
 }
 
 const plainPayload, otherPayload = `{"account":"a","amount":100}`, `{"account":"a","amount":101}`
 
-// worldsByState returns a world for each state in the matrix.
+// worldsByState returns a test ledger for each effect state in the matrix, keyed by state name.
 func worldsByState() map[string]matrixWorld {
 	none := matrixWorld{World: *rehearsal.New(), id: "01K000000000000000000NEVER"}
 	after := func(from matrixWorld, command func(*matrixWorld) aggregate.Command) matrixWorld {
@@ -213,7 +216,8 @@ func worldsByState() map[string]matrixWorld {
 	}
 }
 
-// operation returns the operation of the world's effect, or "charge" if there is no effect yet.
+// operation returns the operation name of the effect under test, or "charge" if that effect does
+// not exist yet.
 func (w *matrixWorld) operation() events.OperationName {
 	if e := w.State.Effect(w.id); e != nil {
 		return e.Operation()

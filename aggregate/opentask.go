@@ -123,9 +123,9 @@ func checkHolderTenants(want events.Tenant, holders []events.Actor) *wire.Error 
 	return nil
 }
 
-// capsFor returns the caps that the parent task imposes on a child task. The parent may be nil. For
-// an existing child, it returns the caps that applied when the child was opened, so that a repeated
-// request still matches the child.
+// capsFor returns the upper bounds that a parent task imposes on a child task's expiry and number
+// of effects. The parent may be nil. If the child already exists, capsFor returns the bounds that
+// applied when the child was opened, so that a repeated request to open the child still matches it.
 func capsFor(parent, child *Task) *ChildCaps {
 	switch {
 	case parent == nil:

@@ -59,7 +59,8 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 		t.complete(e, c.Actor(), result, as)
 		return nil
 	}
-	t.d.Repeat = true // in case the evidence against an existing completion is a duplicate
+	// The command is a repeat if it resubmits known evidence against an existing completion.
+	t.d.Repeat = true
 	t.settleWithEvidence(e, c.Actor(), result, as)
 	return nil
 }

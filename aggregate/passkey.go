@@ -20,7 +20,7 @@ func (t *draft) signingKeys(u events.User, s policy.Signed) policy.Keys {
 	return policy.Keys{Public: u.KeyNamed(s.PublicKey, t.in.At), Passkeys: t.s.Passkeys(u)}
 }
 
-// HolderOf returns the user who owns the passkey with the given id.
+// HolderOf returns the user who owns the passkey with the given ID.
 func (s *State) HolderOf(passkey string) (events.User, bool) {
 	for _, u := range s.Users() {
 		if slices.ContainsFunc(s.rules.passkeys[u.Identity()], func(p events.Passkey) bool { return p.ID == passkey }) {
@@ -54,7 +54,8 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 		}
 		return wire.FieldError(wire.InvalidRequest, "passkey", "the passkey is already registered for "+string(events.ActorOf(holder.Tenant, holder.Principal)))
 	}
-	for _, other := range t.s.Users() { // one key must not count as two approvers
+	// Users cannot share a key, or one key could count as two approvers.
+	for _, other := range t.s.Users() {
 		if other.Identity() != u.Identity() && t.s.rules.hasSigningKey(other, c.Passkey.PublicKey, true) {
 			return wire.FieldError(wire.InvalidRequest, "passkey", "the public key is already registered for "+string(events.ActorOf(other.Tenant, other.Principal)))
 		}
@@ -68,7 +69,7 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// Signs reports whether users with the role sign statements.
+// Signs reports whether users with role r can sign statements, such as approvals and settlements.
 func Signs(r events.Role) bool { return r == events.RoleApprover || r == events.RoleOperator }
 
 // decide removes a user's passkey, for example after the device is lost.

@@ -15,7 +15,8 @@ const consoleOrigin = "https://ledger.example.org"
 
 var phone = rehearsal.NewDevice("phone", consoleOrigin)
 
-// newWorldWithPasskey returns a world whose approver has registered a phone.
+// newWorldWithPasskey returns a test ledger in which the approver has registered a passkey that is
+// stored on `phone`.
 func newWorldWithPasskey(t *testing.T) *rehearsal.World {
 	t.Helper()
 	w := rehearsal.New()
@@ -39,7 +40,7 @@ func submitWire(t *testing.T, w *rehearsal.World, step string) events.EffectID {
 	return d.EffectID
 }
 
-// A passkey signature approves exactly the effect that it covers, and invalid signatures are
+// A passkey signature approves only the effect that it was created for. Invalid signatures are
 // refused.
 func TestApproveWithPasskey(t *testing.T) {
 	w := newWorldWithPasskey(t)
@@ -61,7 +62,8 @@ func TestApproveWithPasskey(t *testing.T) {
 			t.Errorf("%s: %v", name, d.Refusal)
 		}
 	}
-	wantRefusal(t, approve(other, good), wire.ApprovalInvalid) // replayed for another effect
+	// A signature cannot be reused for another effect.
+	wantRefusal(t, approve(other, good), wire.ApprovalInvalid)
 	altered := good
 	altered.Statement += " "
 	wantRefusal(t, approve(id, altered), wire.ApprovalInvalid)
@@ -100,11 +102,11 @@ func TestPasskeyLifecycle(t *testing.T) {
 	if d := w.Do(w.AddPasskey(rehearsal.Approver, phone)); !d.Repeat || has() != 1 {
 		t.Errorf("registered again: %d, %v", has(), d.Refusal)
 	}
-	// already registered for the approver
+	// The operator cannot register a passkey that is already registered to the approver.
 	wantRefusal(t, w.Do(w.AddPasskey(rehearsal.Operator, phone)), wire.InvalidRequest)
-	// producers do not sign
+	// A producer cannot register a passkey, because producers do not sign statements.
 	wantRefusal(t, w.Do(w.AddPasskey(rehearsal.Producer, rehearsal.NewDevice("x", consoleOrigin))), wire.InvalidRequest)
-	// invited as a different user
+	// The passkey is refused if the invitation was issued for a different user ID.
 	wantRefusal(t, w.Do(aggregate.AddPasskey{User: "main/approver", UserID: "U", Passkey: phone.Passkey()}), wire.InvalidRequest)
 	users := rehearsal.Users()
 	mustSucceed(t, w.Do(aggregate.ChangeAccess{Users: users[:len(users)-1]}))
@@ -117,7 +119,7 @@ func TestPasskeyLifecycle(t *testing.T) {
 	wantRefusal(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed}), wire.ApprovalInvalid)
 	mustSucceed(t, w.Do(w.AddPasskey(rehearsal.Approver, phone)))
 	mustSucceed(t, w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed}))
-	// the phone was stolen
+	// Remove the passkey, as if the phone had been stolen.
 	mustSucceed(t, w.Do(aggregate.RemovePasskey{User: "main/approver", ID: phone.ID}))
 	if w.Do(w.Claim(id)); w.State.Effect(id).State != wire.StateSettled {
 		t.Error("an effect approved by a removed passkey was claimed: ", w.State.Effect(id).State)

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// controlsWorld is a world with pauses and multiple approvers.
+// controlsWorld is a test fixture for pauses and for approvals that require several approvers.
 type controlsWorld struct {
 	*testing.T
 	*rehearsal.World
@@ -23,8 +23,8 @@ func newControlsWorld(t *testing.T) *controlsWorld {
 	return &controlsWorld{T: t, World: rehearsal.New().AddControls()}
 }
 
-// want decides a command, and checks that it is refused with the given code. If code is empty, the
-// command must succeed.
+// want runs a command and checks that it is refused with the given code. If code is empty, want
+// checks that the command succeeds instead.
 func (w *controlsWorld) want(code wire.Code, c aggregate.Command) aggregate.Decision {
 	w.Helper()
 	d := w.Do(c)
@@ -68,7 +68,8 @@ func resumeCommand(s wire.PauseScope) aggregate.Resume {
 	return aggregate.Resume{Caller: rehearsal.Operator, Scope: s}
 }
 
-// A pause stops exactly the effects in its scope, until the same scope is resumed (A14).
+// A pause blocks the effects in its scope, and no others, until that scope is resumed (invariant
+// A14).
 func TestPauseStopsOnlyEffectsInScope(t *testing.T) {
 	for _, scope := range []wire.PauseScope{{}, {Operation: "charge"}, {TaskID: "child"}, {Principal: "producer"}, {Principal: "main/producer"}} {
 		w := newControlsWorld(t)
@@ -167,6 +168,7 @@ func TestConsecutiveUnknownsPauseOperation(t *testing.T) {
 	wantPauses(0)
 	w.want("", w.Claim(w.submit("charge", "a")))
 	w.Tick(time.Minute)
-	w.want("", aggregate.Sweep{Limit: 10}) // The sweep marks the effect's dispatcher as lost.
+	// The sweep treats the effect as lost, so it becomes unknown.
+	w.want("", aggregate.Sweep{Limit: 10})
 	wantPauses(1)
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Pending returns an approver's view of an effect at the given ledger time, including the approve
-// and deny statements to sign. It returns nil unless the effect is waiting for an approval that the
-// caller may give.
+// Pending returns an approver's view of an effect at the given ledger time. The view includes the
+// statements that the approver signs to approve or deny the effect. Pending returns nil unless the
+// effect is waiting for approval and the caller is eligible to approve it.
 func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	approver, known := s.User(c.Actor())
 	if e == nil || e.State != wire.StatePrepared || e.Tenant != c.Tenant || !known || e.ownedBy(approver) || s.endReason(e, at) != "" {
@@ -49,8 +49,8 @@ func exposedFields(seen policy.Context) events.Raw {
 }
 
 // approvalReason explains why the policy requires an approval, or returns "" if no approval is
-// required. It uses the reasons given by the determining policies, and falls back to the policies'
-// names.
+// required. The explanation comes from the policies that determined the decision. If those policies
+// do not state a reason, it lists their names instead.
 func (s *State) approvalReason(producer events.User, contract *operation.Contract, seen policy.Context) string {
 	commit, _ := s.authorize(policy.ActionCommit, producer, contract, seen)
 	if commit.Allow {

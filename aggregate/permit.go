@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// policyPermit returns the permit for a new effect, or nil if the verdict does not allow it.
+// policyPermit returns a permit for a new effect if the policy allows the effect to be committed.
+// Otherwise it returns nil.
 func (t *draft) policyPermit(e *Effect, chain []*Task, secrets Credential) *events.Permit {
 	decision := t.verdict.commit
 	if !decision.Allow {
@@ -20,7 +21,7 @@ func (t *draft) policyPermit(e *Effect, chain []*Task, secrets Credential) *even
 	})
 }
 
-// permit builds the single-use permit for exactly this effect and binding.
+// permit builds a single-use permit that is valid only for the given effect and its binding.
 func (t *draft) permit(e *Effect, chain []*Task, secrets Credential, a events.Authorization) *events.Permit {
 	expires := e.Prepared.Binding.ExpiresAt
 	if ttl := t.s.head.Limits.PermitTTLMS; ttl > 0 {

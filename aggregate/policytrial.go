@@ -22,7 +22,8 @@ func (s *State) JudgeBy(e *Effect, other *policy.Policy) (logged, otherwise wire
 		decision, request := s.authorize(action, user, op.Contract, seen)
 		mergeVerdict(&logged, action, decision)
 		decision = other.Decide(request)
-		// this action is evaluated only if the previous one was denied
+		// Report errors only if every earlier action was denied, because the ledger would not
+		// evaluate this action otherwise.
 		if otherwise.Decision == decisionDeny {
 			failed = append(failed, decision.Failed...)
 		}
@@ -47,14 +48,15 @@ func (s *State) Judge(e *Effect, other *policy.Policy) (logged, otherwise wire.V
 	return logged, otherwise
 }
 
-// decisionDeny is the decision when neither action is allowed.
+// decisionDeny is the decision when the policy allows neither committing the effect nor requesting
+// approval for it.
 const decisionDeny = "deny"
 
 func denyVerdict() wire.Verdict { return wire.Verdict{Decision: decisionDeny, Determining: []string{}} }
 
-// mergeVerdict merges the policy's decision about one action into v. The first allowed action
-// becomes the verdict. While no action is allowed, v lists the policies that forbade the first
-// forbidden action.
+// mergeVerdict merges the policy's decision about one action into v. The first action that is
+// allowed becomes the verdict. Until an action is allowed, v lists the policies responsible for the
+// first explicit denial.
 func mergeVerdict(v *wire.Verdict, action string, d policy.Decision) {
 	switch {
 	case v.Decision != decisionDeny:

@@ -21,8 +21,8 @@ const maxPollDelay = time.Hour
 // job's acceptance and the first poll.
 func PollDelay(n int) time.Duration { return min(time.Second<<min(n, 12), maxPollDelay) }
 
-// startPolling returns the schedule for an effect that was settled at the given time, or nil if
-// the effect is not polled.
+// startPolling returns the initial polling schedule for an effect that was settled at the given
+// time, or nil if the effect does not need to be polled.
 func (s *State) startPolling(e *Effect, at events.Instant) *Polling {
 	if !e.Accepted() {
 		return nil
@@ -35,9 +35,9 @@ func (s *State) startPolling(e *Effect, at events.Instant) *Polling {
 	return &Polling{Next: min(at.Add(PollDelay(0)), until), Until: until}
 }
 
-// afterPoll returns the remaining schedule once a poll has started at the given time. Polling stops
-// with the first poll at or after Until, so a node that was down at the deadline still polls one
-// last time.
+// afterPoll returns the schedule that remains after a poll has started at the given time, or nil if
+// that poll is the last one. The last poll is the first one that starts at or after `Until`, so a
+// node that was down at the deadline still polls one more time.
 func (p *Polling) afterPoll(at events.Instant) *Polling {
 	if p == nil || at >= p.Until {
 		return nil

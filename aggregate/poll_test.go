@@ -46,7 +46,7 @@ func TestAcceptedJobIsPolledWithBackoff(t *testing.T) {
 func TestPollingSurvivesEvictionAndEndsAtCompletion(t *testing.T) {
 	w := newRetryWorld(t)
 	id := w.accepted()
-	w.Tick(48 * time.Hour) // the node was down
+	w.Tick(48 * time.Hour) // Simulate two days of downtime.
 	w.must(aggregate.Collect{Limit: 10})
 	stored := map[aggregate.Key]string{}
 	storeRecords(w.State, keysOf(w.State), stored)

@@ -262,7 +262,8 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
 	t.verdict = c.evaluatePolicy(t.s, user, about, t.s.contract(&p.Binding).Contract)
 	permit, approvalRequest := t.policyPermit(about, chain, c.Credential), t.verdict.approvalRequest
-	// the refusal reason, used if the effect gets neither a permit nor an approval request
+	// `ends` is the reason for refusing the effect if it neither gets a permit nor waits for
+	// approval.
 	ends := events.ReasonPolicyDenied
 	if permit != nil || approvalRequest != nil {
 		if passage := t.applyControls(about, user); passage.refusal != "" {
@@ -273,7 +274,7 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 		}
 	}
 	var needsPreview *operation.Contract
-	// the effect will be reviewed before it is committed
+	// Attach a preview if someone will review the effect before it is committed.
 	if approvalRequest != nil || permit != nil && !c.Admit {
 		needsPreview = c.attachPreview(t, user, about)
 	}
@@ -292,7 +293,8 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 		return nil
 	}
 	if p.PayloadRef != "" {
-		denied := permit == nil && approvalRequest == nil // the payload will never be needed
+		// A denied effect is never sent, so its payload is not needed.
+		denied := permit == nil && approvalRequest == nil
 		if t.d.Seal = !c.Sealing.Stored && !denied; t.d.Seal {
 			return nil
 		}
@@ -314,23 +316,26 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 	}
 	t.push(permitted)
 	if c.Admit {
-		return t.consumePermit(t.s.Effect(e.ID)) // the other admission checks have just passed
+		// The other admission checks have already passed above.
+		return t.consumePermit(t.s.Effect(e.ID))
 	}
 	return nil
 }
 
-// checkCapacity checks the limits and quotas for a new effect, given the sizes of its prepared and
-// permitted events. Live records are never removed to free space, and the events after the permit
-// are never refused for lack of space.
+// checkCapacity checks that a new effect fits within the ledger's limits and quotas, given the
+// sizes of its `prepared` and `permitted` events. The ledger never removes live records to free
+// space. Once an effect has a permit, its later events are never refused for lack of space.
 func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequest *policy.Request) *wire.Error {
 	limits, live := t.s.head.Limits, t.s.Held()+prepared+permitted+t.s.admissionSpace(e)
 	largest := max(prepared, permitted)
-	// the approval will contain the policy request and an escaped statement
+	// Estimate the size of the approval record, which will contain the policy request and an
+	// escaped copy of the approver's statement.
 	if approvalRequest != nil {
 		statement := t.s.approvalStatement(e, policy.DecisionApprove, "", 0).Text()
 		size := len(approvalRequest.JSON()) + 2*len(statement) + 8192
 		if limits := t.s.liftableLimits(e, t.in.At); len(limits) > 0 {
-			size += 3 * encodedSize(limits) // in the statement and in the authorization
+			// The lifted limits appear in both the statement and the authorization.
+			size += 3 * encodedSize(limits)
 		}
 		largest = max(largest, int64(size))
 	}
@@ -352,7 +357,8 @@ func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequ
 // authentication is the method by which the NATS server authenticates every principal.
 var authentication = events.Auth{Source: "nkey", Strength: "signature"}
 
-// sealContext combines the identity from the user list with the provenance from the request.
+// sealContext builds an effect's sealed context. The caller's identity comes from the user list,
+// and the provenance fields, such as the run ID, come from the request.
 func (s *State) sealContext(u events.User, c wire.SealedContext) events.Context {
 	ctx := events.Context{V: events.Format, Tenant: u.Tenant, Principal: u.Principal,
 		Auth: authentication, RunID: *c.RunID, CausalID: *c.CausalID}
@@ -370,8 +376,9 @@ func (s *State) sealContext(u events.User, c wire.SealedContext) events.Context 
 	return ctx
 }
 
-// sealedEqual reports whether the request repeats every sealed field exactly. An absent field
-// differs from a present one.
+// sealedEqual reports whether every field of the request's context c is identical to the
+// corresponding field of the sealed context ctx. A field that is present in only one of them counts
+// as a difference.
 func sealedEqual(ctx *events.Context, c wire.SealedContext) bool {
 	same := func(sealed string, given *string) bool {
 		return given == nil && sealed == "" || given != nil && sealed != "" && *given == sealed

@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Reading contains a service's preview of an effect that is being prepared (SPEC 13).
-// [State.Decide] requests the preview through [Decision.Preview] if the effect is otherwise allowed
-// and will be reviewed before being committed.
+// Reading contains a service's preview of an effect that is being prepared (SPEC 13). If the effect
+// passes all other checks and will be reviewed before it is committed, [State.Decide] sets
+// [Decision.Preview] to ask its caller to fetch the preview.
 type Reading struct {
 	By     events.Digest // digest of the contract that defines the preview
 	At     events.Instant
@@ -17,10 +17,12 @@ type Reading struct {
 	Failed string        // why there is no preview
 }
 
-// attachPreview attaches the preview to the prepared event or, if the preview is unavailable, the
-// reason. An unavailable preview does not block the effect, because the reviewer sees the reason.
-// If the preview has not been fetched yet, the method returns the contract that defines the
-// preview.
+// attachPreview attaches the preview to the effect's `prepared` event. If the preview is
+// unavailable, it attaches the reason instead, and the effect proceeds because the reviewer will
+// see that reason.
+//
+// If the preview has not been fetched yet, attachPreview returns the contract that defines the
+// preview, so that the caller can fetch it.
 func (c Prepare) attachPreview(t *draft, user events.User, e *Effect) *operation.Contract {
 	contract := t.s.contract(&e.Prepared.Binding).Contract
 	if contract.Preview == nil {

@@ -15,8 +15,8 @@ func transfer(causal string) aggregate.Prepare {
 	return rehearsal.Prepare(rehearsal.Producer, "transfer", `{"from":"a-1"}`, "run", events.CausalID(causal))
 }
 
-// An effect that is reviewed before it is committed gets a preview first. The preview is stored
-// with the binding and shown to the producer and approvers (SPEC 13).
+// If an effect will be reviewed before it is committed, a preview is fetched first. The preview is
+// stored with the binding and shown to the producer and to approvers (SPEC 13).
 func TestPreview(t *testing.T) {
 	for name, policy := range map[string]string{"reviewed by the producer": `permit(principal, action, resource);`, "reviewed by an approver": approvalPolicy} {
 		w := rehearsal.TransferWorld(policy)

@@ -22,7 +22,8 @@ func TestAllControlsHoldTogether(t *testing.T) {
 		storeRecords(w.State, keysOf(w.State), stored)
 		for range 500 {
 			known := len(w.Entries)
-			// a real node marks the lost effects before doing anything else
+			// When history is missing, a real node first marks the effects that another copy may
+			// have sent as unknown, so do not submit a bill until that has been done.
 			if w.Pick(2) == 0 && len(w.State.Astray(1)) == 0 {
 				w.Do(w.Billing())
 			} else {

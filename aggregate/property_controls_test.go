@@ -15,9 +15,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// TestPausesAndQuorumsHold runs random commands with pauses and multiple approvers, interleaved
-// with crashes, takeovers, restores and clock steps, using a one-record cache. It then checks that
-// the log satisfies A14 and A15 and passes the audit.
+// TestPausesAndQuorumsHold runs random commands that involve pauses and multiple approvers,
+// interleaved with crashes, takeovers, restores and clock jumps. The state caches only one record.
+// The test then checks that the log satisfies invariants A14 and A15 and passes the audit.
 func TestPausesAndQuorumsHold(t *testing.T) {
 	seen := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
@@ -63,8 +63,9 @@ func TestPausesAndQuorumsHold(t *testing.T) {
 	}
 }
 
-// controlsChecker checks A14 and A15 using only the log. It shares no code with the rules or the
-// audit, and recognizes the policies of [rehearsal.Quorums] by their text.
+// controlsChecker checks the invariants for pauses (A14) and quorums (A15) using only the log. It
+// shares no code with the ledger's rules or with the audit, so it recognizes the policies in
+// [rehearsal.Quorums] by matching their text.
 type controlsChecker struct {
 	seen     map[string]int
 	pauses   map[[4]string]bool // tenant, operation, task, principal
@@ -138,7 +139,7 @@ func (c *controlsChecker) checkEvent(t rapid.TB, ev *events.Event) {
 			c.unknowns[ev.Tenant]++
 		}
 		delete(c.sending, ev.EffectID)
-		if c.unknowns[ev.Tenant] >= 2 { // whether or not the ledger records the pause
+		if c.unknowns[ev.Tenant] >= 2 { // Expect a pause even if the ledger has not recorded one.
 			c.pauses[[4]string{string(ev.Tenant), "charge"}] = true
 		}
 	case events.Settled:

@@ -14,12 +14,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// keyChecker checks A11 using only the events. It derives each effect's business key from the
-// payload, and reads approvals from the signed statements.
+// keyChecker checks the business key invariant (A11) using only the logged events. It derives each
+// effect's business key from the payload, and reads approvals from the signed statements.
 type keyChecker struct {
-	bills   map[events.EffectID]*checkedBill
-	blocked bool // history is missing, and the operation is not allowed yet
-	clock   int  // number of events so far
+	bills map[events.EffectID]*checkedBill
+	// part of the log's history is missing, and the "bill" operation has not been allowed again
+	blocked bool
+	clock   int // number of events so far
 	seen    map[string]int
 }
 
@@ -161,7 +162,7 @@ func TestBusinessKeyAllowsOnlyOneEffect(t *testing.T) {
 				w.Restart()
 			case n < 6:
 				w.Tick(rehearsal.BillWithin)
-			case n < 8: // a crash, after which the state is loaded from its records
+			case n < 8: // Simulate a crash by reloading the state from its stored records.
 				restored, err := aggregate.Restore(snapshotOf(w.State, stored), 1)
 				if err != nil {
 					t.Fatal(err)

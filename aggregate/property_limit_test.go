@@ -16,9 +16,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A12 holds under random commands with many amendments, takeovers, crashes, missing history and
-// clock steps, using a one-record cache. Replaying and auditing the log both reproduce the writer's
-// state.
+// Limits over time (invariant A12) hold under random commands that include many amendments,
+// takeovers, crashes, losses of history and clock jumps, even when the state caches only one
+// record. Both replaying and auditing the resulting log reproduce the writer's state.
 func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 	t.Parallel()
 	var tight, refused int
@@ -60,7 +60,7 @@ func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 	}
 }
 
-// randomStep performs one random step of a walk. It appends at most one entry.
+// randomStep performs one step of a random walk, which appends at most one entry to the log.
 func randomStep(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]string) {
 	switch pick := w.Pick(200); {
 	case len(w.State.Astray(1)) > 0:
@@ -68,7 +68,7 @@ func randomStep(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]stri
 	case pick == 0:
 		w.Do(aggregate.ConfirmPlace{HistoryMissing: true, Since: w.State.Head().Time,
 			Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"charge", "note", "wire"}}})
-	case pick < 4: // a crash: the next incarnation starts from the stored records
+	case pick < 4: // Simulate a crash by restarting from the stored records.
 		var err error
 		if w.State, err = aggregate.Restore(snapshotOf(w.State, stored), 1); err != nil {
 			t.Fatal(err)
@@ -87,14 +87,16 @@ func randomStep(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]stri
 	}
 }
 
-// limitOracle checks limits using only the log. Instead of using buckets and counters, it sums the
-// effects in the exact window at each admission.
+// limitOracle checks limits using only the log. Unlike the ledger, which keeps counters in time
+// buckets, it recomputes the usage at each admission by summing the effects in the limit's exact
+// window.
 type limitOracle struct {
 	tasks   map[events.TaskID]*oracleTask
 	effects map[events.EffectID]*oracleEffect
 	events  int // the number of the current event
 
-	tight, refused int // admissions that use more than half of a limit, and checked refusals
+	// the number of admissions that left a limit more than half used, and of refusals checked
+	tight, refused int
 }
 
 type oracleTask struct {
@@ -191,7 +193,7 @@ func (e *oracleEffect) lifts(id events.TaskID, l oracleLimit) bool {
 	})
 }
 
-// taskAncestry returns the ids of an effect's task and its ancestors.
+// taskAncestry returns the IDs of an effect's task and of that task's ancestors.
 func (o *limitOracle) taskAncestry(e *oracleEffect) (ids []events.TaskID) {
 	for id := e.prepared.Binding.TaskID; id != ""; id = o.tasks[id].parent {
 		ids = append(ids, id)
@@ -220,8 +222,9 @@ func (o *limitOracle) usage(id events.TaskID, l oracleLimit, e *oracleEffect, co
 	return sum
 }
 
-// inWindow reports whether two times fall in the same window of a limit. A rolling window is
-// extended by the given number of buckets.
+// inWindow reports whether two times fall in the same window of a limit. If the window is a rolling
+// one, inWindow first widens it by the given number of buckets, each a sixtieth of the window's
+// length.
 func (t *oracleTask) inWindow(l oracleLimit, earlier, now events.Instant, buckets time.Duration) bool {
 	if length, err := time.ParseDuration(string(l.Window)); err == nil {
 		return now.Sub(earlier) <= length+buckets*length/60
@@ -238,8 +241,8 @@ func (o *limitOracle) checkAdmission(e *oracleEffect, now events.Instant) error 
 				continue
 			}
 			used := o.usage(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
-				// a cost keeps the calendar boundary of the time zone that applied when the cost
-				// was counted
+				// A cost belongs to a calendar window in the time zone that applied when the cost
+				// was counted, so skip calendar costs from before the last time zone change.
 				return task.inWindow(l, other.admitted, now, 0) && (cost.event > task.zoneSince || !l.Window.IsCalendar())
 			})
 			if used > l.Max {
@@ -253,7 +256,7 @@ func (o *limitOracle) checkAdmission(e *oracleEffect, now events.Instant) error 
 	return nil
 }
 
-// checkRefusal checks that some limit justifies a refusal.
+// checkRefusal checks that a refused effect would really have exceeded at least one limit.
 func (o *limitOracle) checkRefusal(e *oracleEffect, now events.Instant) error {
 	o.refused++
 	for _, id := range o.taskAncestry(e) {

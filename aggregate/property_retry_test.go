@@ -10,23 +10,25 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// stepName identifies a step in every copy of a ledger.
+// stepName identifies a step in a way that is the same across all copies of a ledger.
 type stepName struct {
 	tenant events.Tenant
 	run    events.RunID
 	first  events.CausalID
 }
 
-// sendChecker checks A10 using only the events, from the service's point of view.
+// sendChecker checks that at most one attempt of each step takes effect (invariant A10). It uses
+// only the logged events, and takes the point of view of the service that receives the requests.
 type sendChecker struct {
 	prepared map[events.EffectID]events.Prepared
-	// possible contains each step's attempts that may have taken effect. The map is kept across a
-	// restore, because restoring the ledger does not affect the service.
+	// `possible` maps each step to its attempts that may have taken effect. The map is kept across
+	// a restore, because restoring the ledger does not undo anything at the service.
 	possible map[stepName]map[events.EffectID]bool
-	// known contains the effects in the current log.
+	// `known` is the set of effects that appear in the current log.
 	known map[events.EffectID]bool
 
-	retries, resent int // number of claims for retries, and for steps that a restore had lost
+	// the number of claimed retries, and of claimed steps that had been lost in a restore
+	retries, resent int
 }
 
 func newSendChecker() *sendChecker {
@@ -124,7 +126,7 @@ func TestAtMostOneAttemptHappens(t *testing.T) {
 				w.Restore(max(oldest, known-w.Pick(30)))
 				seen.forgetLostEffects(w.Entries)
 				known, oldest = len(w.Entries), len(w.Entries)
-				// producers repeat their requests
+				// After the restore, the producers repeat their requests.
 				before.EachEffect(func(e *aggregate.Effect) bool {
 					if e.Claim != nil {
 						w.Do(w.Claim(w.Do(rehearsal.Retry(e, e.TaskID())).EffectID))

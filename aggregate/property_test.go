@@ -12,8 +12,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestRulesHoldUnderRandomCommands runs random commands and checks every state and decision against
-// A1 to A8 and A10, with and without eviction.
+// TestRulesHoldUnderRandomCommands runs random commands and checks that every state and decision
+// satisfies invariants A1 to A8 and A10. It runs once with all records in memory and once with
+// eviction enabled.
 func TestRulesHoldUnderRandomCommands(t *testing.T) {
 	t.Run("in memory", func(t *testing.T) { rapid.Check(t, func(t *rapid.T) { checkRandomWalk(t, false) }) })
 	t.Run("evicted", func(t *testing.T) { rapid.Check(t, func(t *rapid.T) { checkRandomWalk(t, true) }) })
@@ -26,11 +27,13 @@ func checkRandomWalk(t *rapid.T, evicts bool) {
 	once, stored := newUniquenessChecker(), map[aggregate.Key]string{}
 	storeRecords(w.State, keysOf(w.State), stored)
 	attempts := newSendChecker()
-	var snapshot *memSnapshot // the stored records lag behind the state
+	// The snapshot is refreshed only occasionally, so it lags behind the state.
+	var snapshot *memSnapshot
 	whole := w.Pick(100)
 	for step := range 20 + w.Pick(250) {
 		before, known := w.State, len(w.Entries)
-		// an occasional full check is enough, because errors persist
+		// With eviction, it is enough to run the full check occasionally, because an error in the
+		// state would persist until the next check.
 		checkAll := !evicts || w.Pick(16) == 0
 		var digest events.Digest
 		if checkAll {
@@ -79,7 +82,8 @@ func checkRandomWalk(t *rapid.T, evicts bool) {
 	}
 }
 
-// TestDecisionsAreDeterministic decides the same random command on two branches.
+// TestDecisionsAreDeterministic checks that a random command produces the same decision on two
+// independent branches of the same state.
 func TestDecisionsAreDeterministic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
@@ -104,8 +108,9 @@ func keysOf(s *aggregate.State) (keys []aggregate.Key) {
 	return keys
 }
 
-// storeRecords copies the records with the given keys into a map, as a projection does, and deletes
-// the records that are no longer in the state.
+// storeRecords copies the records with the given keys from the state into a map, just as a
+// projection would store them. If the state does not contain one of the keys, that key is deleted
+// from the map.
 func storeRecords(s *aggregate.State, keys []aggregate.Key, into map[aggregate.Key]string) {
 	for _, k := range keys {
 		if b, ok := s.Record(k); ok {
@@ -128,7 +133,8 @@ func uniformPicker(t *rapid.T) func(n int) int {
 	}
 }
 
-// uniquenessChecker checks A2, A3 and A4 using only the log.
+// uniquenessChecker checks that events which must be unique occur at most once in the log
+// (invariants A2, A3 and A4). It does not use the ledger's state.
 type uniquenessChecker struct {
 	seen map[string]bool
 	ids  map[events.EventID]bool
@@ -170,7 +176,8 @@ func (o *uniquenessChecker) checkFirstOccurrence(t *rapid.T, what string) {
 	o.seen[what] = true
 }
 
-// checkWellFormed checks the invariants of a decision, and that the views can be built.
+// checkWellFormed checks that a decision is well formed, and that views can be built from the
+// resulting state.
 func checkWellFormed(t *rapid.T, s *aggregate.State, d aggregate.Decision) {
 	if len(d.Events) != len(d.Encoded) {
 		t.Fatal("not every event is encoded")
@@ -201,8 +208,8 @@ func checkWellFormed(t *rapid.T, s *aggregate.State, d aggregate.Decision) {
 	}
 }
 
-// checkCollection checks that only terminal effects past their horizon are collected, and that
-// their causal records keep the outcome.
+// checkCollection checks that an effect is collected only if it is terminal and its retention
+// period has passed, and that its outcome is preserved in its causal record.
 func checkCollection(t *rapid.T, before, after *aggregate.State, d aggregate.Decision) {
 	for _, ev := range d.Events {
 		gone, ok := ev.Data.(events.Collected)
@@ -228,7 +235,9 @@ func checkCollection(t *rapid.T, before, after *aggregate.State, d aggregate.Dec
 	}
 }
 
-// checkFold checks that Fold(prefix) + suffix == Fold(all) == the decided state (A8).
+// checkFold checks that the state can be rebuilt from the log (invariant A8). Folding the whole
+// log, and resuming the fold from the state after the first `cut` entries, must both reproduce the
+// writer's state.
 func checkFold(t *rapid.T, w *rehearsal.World, cut int) {
 	prefix := aggregate.New()
 	for i := range w.Entries[:cut] {
@@ -250,8 +259,8 @@ func checkFold(t *rapid.T, w *rehearsal.World, cut int) {
 	}
 }
 
-// checkRestore checks that a state restored from its records equals the original (A8), has the same
-// derived indexes and makes the same decisions.
+// checkRestore checks that a state restored from its records equals the original (invariant A8).
+// The restored state must also have the same derived indexes and make the same decisions.
 func checkRestore(t *rapid.T, s *aggregate.State) {
 	back := restoreFromRecords(t, s)
 	if back.Digest() != s.Digest() {

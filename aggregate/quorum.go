@@ -18,7 +18,7 @@ type Approval struct {
 	PublicKey       string        `json:"public_key"`
 	Passkey         bool          `json:"passkey,omitzero"`
 	StatementSHA256 events.Digest `json:"statement_sha256"`
-	// the controls that the statement overrides
+	// Lifts lists the controls, such as soft limits, that the signed statement overrides.
 	Lifts *events.Lifts `json:"lifts,omitzero"`
 }
 
@@ -26,7 +26,8 @@ type Approval struct {
 // user. A user can approve again only if the earlier approval has become invalid.
 func (e *Effect) addApproval(by events.Actor, d events.Approved) {
 	others := slices.DeleteFunc(slices.Clone(e.Approvals), func(a Approval) bool { return a.UserID == d.UserID })
-	signed, _ := policy.ParseStatement(d.Statement) // an invalid statement lifts nothing
+	// An invalid statement does not override any controls, so the error can be ignored.
+	signed, _ := policy.ParseStatement(d.Statement)
 	e.Approvals = append(others, Approval{Approver: by, UserID: d.UserID, PublicKey: d.PublicKey, Passkey: d.WebAuthn != nil,
 		StatementSHA256: events.DigestBytes([]byte(d.Statement)), Lifts: signed.Lifts})
 }
@@ -49,12 +50,12 @@ func (s *State) quorums(e *Effect) []policy.Quorum {
 // not enforced because the policy was logged before format 3.
 func (s *State) IgnoresQuorums() bool { return s.rules.policy.HasQuorums() && !s.rules.hasQuorums }
 
-// A ballot contains an effect's quorums and its valid approvals, under the current policy and user
-// list.
+// A ballot contains the quorums that an effect requires and the valid approvals that it has
+// received. Both are determined by the current policy and user list.
 type ballot struct {
 	quorums   []policy.Quorum
 	approvals []Approval
-	signers   []events.User // the user of each approval; distinct by identity
+	signers   []events.User // the user who gave each approval; no user appears twice
 }
 
 // ballot returns the ballot of an effect at the given time. The ballot excludes the final approval,
@@ -66,9 +67,9 @@ func (s *State) ballot(e *Effect, at events.Instant) ballot {
 	return s.ballotLifting(e, at, s.liftsFor(e, at))
 }
 
-// ballotLifting returns the ballot for a permit that overrides the given controls. An approval
-// counts only if its statement lists all of those controls, because an approver cannot consent to
-// an override that was not shown.
+// ballotLifting returns an effect's ballot, assuming that its permit will override the given
+// controls. An approval counts only if its statement lists all of those controls, because an
+// approver cannot consent to an override without having seen it.
 func (s *State) ballotLifting(e *Effect, at events.Instant, lifts events.Lifts) ballot {
 	b := ballot{quorums: s.quorums(e)}
 	for _, a := range e.Approvals {
@@ -155,7 +156,8 @@ func approversOf(approvals []Approval) []events.Actor {
 	return names
 }
 
-// checkEligible refuses an approver who is in none of the groups that the effect needs.
+// checkEligible returns an error if the approver does not belong to any of the groups whose
+// approval the effect requires.
 func (b ballot) checkEligible(u events.User) *wire.Error {
 	if b.isEligible(u) {
 		return nil
@@ -169,7 +171,8 @@ func (s *State) lacksQuorum(e *Effect, approver events.User, at events.Instant) 
 	return s.rules.hasQuorums && !s.ballot(e, at).isCompleteWith(approver)
 }
 
-// recordApproval records a verified approval that does not complete the quorums.
+// recordApproval records a verified approval for an effect that will still need more approvals
+// afterwards.
 func (t *draft) recordApproval(e *Effect, c Approve, u events.User, b ballot) {
 	if t.d.Repeat = b.hasSigned(u); !t.d.Repeat {
 		t.emitFor(e, c.Actor(), events.Approved{UserID: u.Identity(), Statement: c.Signed.Statement, Signature: c.Signed.Signature,
@@ -219,7 +222,8 @@ func (s *State) checkQuorums(p *policy.Policy) *wire.Error {
 	return nil
 }
 
-// checkGroups refuses a user list with invalid groups, or with groups that the log cannot store.
+// checkGroups returns an error if the user list contains an invalid group, or if it uses groups and
+// the log format does not support them.
 func (s *State) checkGroups(users []events.User) *wire.Error {
 	for _, u := range users {
 		if len(u.Groups) > 0 && s.Format() < 3 {

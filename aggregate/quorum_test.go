@@ -22,8 +22,8 @@ func (w *controlsWorld) wantApprovals(id events.EffectID, state wire.State, need
 	}
 }
 
-// changeCommittee replaces the user list. The `change` callback can modify the entries for Ann,
-// Ben, Cal and Dee.
+// changeCommittee replaces the user list, after letting the `change` callback modify the entries
+// for the test approvers Ann, Ben, Cal and Dee.
 func (w *controlsWorld) changeCommittee(change func(users []events.User)) {
 	w.Helper()
 	users := rehearsal.Committee()
@@ -31,8 +31,8 @@ func (w *controlsWorld) changeCommittee(change func(users []events.User)) {
 	w.want("", aggregate.ChangeAccess{Users: append(rehearsal.Users(), users...)})
 }
 
-// A permit requires approvals from distinct members of every group (A15). Approvers may sign with a
-// key, a passkey or a batch statement.
+// A permit requires approvals from enough distinct members of every required group (invariant A15).
+// Approvers can sign with a key, a passkey or a batch statement.
 func TestQuorumNeedsDistinctGroupMembers(t *testing.T) {
 	ann, ben, cal, dee := rehearsal.Ann, rehearsal.Ben, rehearsal.Cal, rehearsal.Dee
 	w, phone := newControlsWorld(t), rehearsal.NewDevice("phone", "https://ledger.example.org")
@@ -58,7 +58,7 @@ func TestQuorumNeedsDistinctGroupMembers(t *testing.T) {
 	w.want("", w.Approve(cal, id))
 	w.wantApprovals(id, wire.StateAdmitted, 3, ann, ben, cal)
 
-	w.want("", w.Approve(dee, other)) // a member of both groups
+	w.want("", w.Approve(dee, other)) // Dee is a member of both groups.
 	w.wantApprovals(other, wire.StateAdmitted, 2, ann, dee)
 
 	denied := w.submit("wire", "a")
@@ -111,8 +111,8 @@ func TestQuorumIsCheckedAgain(t *testing.T) {
 	}
 }
 
-// After the policy lowers the required number of approvals, an approver who has already signed can
-// complete the approval.
+// If a policy change lowers the required number of approvals, an approver who has already signed
+// can sign again to complete the approval.
 func TestLoweredQuorumCanBeCompleted(t *testing.T) {
 	w := newControlsWorld(t)
 	id := w.submit("wire", "a")

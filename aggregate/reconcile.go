@@ -23,7 +23,8 @@ const (
 // that a rule extracts from a response.
 const MaxEvidence = 8 << 10
 
-// decide authorizes one bounded reconciliation attempt for an unknown effect.
+// decide authorizes a single, time-limited reconciliation attempt for an effect whose outcome is
+// unknown.
 func (c StartAttempt) decide(t *draft) *wire.Error {
 	user, refusal := t.user(c.Caller, events.RoleOperator)
 	if refusal != nil {
@@ -84,21 +85,24 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// queriesCompletion reports whether an attempt queries the final result of an accepted job. An
-// accepted job is never resubmitted.
+// queriesCompletion reports whether a reconciliation attempt with method m is a query for the final
+// result of an accepted job. It returns false for a resubmission, because an accepted job is never
+// resubmitted.
 func (t *draft) queriesCompletion(e *Effect, m events.Method) bool {
 	op := t.s.contract(&e.Prepared.Binding)
 	return t.s.isCompletable(e) && m != events.MethodResubmitSameKey && op != nil && op.Contract.Supports()["query"]
 }
 
-// emitAttemptStart emits the start of an attempt that has already been authorized.
+// emitAttemptStart emits the event that starts a reconciliation attempt. The attempt must already
+// have been authorized.
 func (t *draft) emitAttemptStart(e *Effect, by events.Actor, m events.Method, d events.Dispatcher, deadline events.Instant) {
 	t.d.AttemptID = events.AttemptID(t.nextID())
 	t.emitFor(e, by, events.ReconcileStarted{AttemptID: t.d.AttemptID, Method: m, AuthorizedBy: by, Dispatcher: d, Deadline: deadline})
 }
 
-// operatorEffect returns an effect of the caller's tenant, if the policy allows the action and the
-// effect is not the caller's own.
+// operatorEffect looks up the effect that an operator wants to act on, within the operator's
+// tenant. It returns an error if the policy does not allow the action, or if the operator is the
+// user who requested the effect.
 func (t *draft) operatorEffect(c Caller, user events.User, id events.EffectID, action string) (*Effect, *wire.Error) {
 	e, refusal := t.tenantEffect(c, id)
 	if refusal != nil {
@@ -133,7 +137,8 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 		result.Outcome, result.Reason = events.OutcomeNoEffect, events.ReasonReconciled
 	}
 	evidence := t.s.trimInconclusive(result).Evidence
-	evidence.Result, evidence.ResultSealed = nil, "" // a result is stored only with the settlement
+	// The service's result is stored only in the `settled` event.
+	evidence.Result, evidence.ResultSealed = nil, ""
 	if result.Outcome == events.OutcomeUnknown || settled && !result.isFinal() {
 		t.emitFor(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
 			Unanswered: c.Unanswered && t.s.Format() >= 2})
@@ -172,7 +177,10 @@ func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
 	}
 }
 
-// isNotFoundConclusive checks the three conditions under which "not found" proves no_effect.
+// isNotFoundConclusive reports whether a "not found" response proves that the effect did not
+// happen. Three conditions must hold: the contract must declare such a response conclusive, no
+// request for the effect can still reach the service, and the settling window must have passed
+// since then.
 func (t *draft) isNotFoundConclusive(e *Effect) bool {
 	op := t.s.contract(&e.Prepared.Binding)
 	if op == nil || op.Contract.Reconcile == nil || !op.Contract.Reconcile.NotFoundIsConclusive {
@@ -221,7 +229,8 @@ func (s *State) copiesEndedAt(e *Effect) (over events.Instant, known bool) {
 }
 
 // hasProgramExited reports whether the subprocess that executed the effect is known to have exited.
-// A subprocess can outlive its node, so only a reported result proves the exit.
+// A subprocess can outlive the node that started it, so the only proof that it has exited is a
+// result reported by that node.
 func hasProgramExited(e *Effect) bool {
 	return e.Unknown.SendEnded && e.Unknown.Reason != events.ReasonDispatcherLost &&
 		!slices.ContainsFunc(e.Attempts, func(a Attempt) bool { return a.Method == events.MethodResubmitSameKey })

@@ -13,7 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A claim, abandon or report command is ignored unless it specifies the admitted intent (SPEC 3).
+// A command to claim an effect, abandon it or report its result is refused unless it identifies the
+// exact intent that was admitted (SPEC 3).
 func TestCommandsRequireAdmittedIntent(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(charge("1"))).EffectID
@@ -35,7 +36,8 @@ func TestCommandsRequireAdmittedIntent(t *testing.T) {
 	mustSucceed(t, w.Do(w.Report(id, events.OutcomeSucceeded, nil)))
 }
 
-// A spooled result marks the effect as spooled even if the result is inconclusive (SPEC 8).
+// If a result had to be spooled, the effect records that fact even when the result is inconclusive
+// (SPEC 8).
 func TestInconclusiveSpooledResultMarksEffect(t *testing.T) {
 	for _, spooled := range []bool{true, false} {
 		w := rehearsal.New()
@@ -51,7 +53,8 @@ func TestInconclusiveSpooledResultMarksEffect(t *testing.T) {
 	}
 }
 
-// A report of any size is trimmed to fit in a record without losing the outcome (SPEC 13, 14).
+// However large a reported result is, its evidence is trimmed to fit in a record and its outcome is
+// preserved (SPEC 13, 14).
 func TestEvidenceIsBounded(t *testing.T) {
 	for _, outcome := range []events.Outcome{events.OutcomeSucceeded, events.OutcomeUnknown} {
 		w := rehearsal.New()
@@ -76,7 +79,7 @@ func TestEvidenceIsBounded(t *testing.T) {
 	}
 }
 
-// Follows accepts only the next entry of the same log.
+// [aggregate.Follows] accepts an entry only if it is the next entry of the same log.
 func TestFollowsAcceptsOnlyNextEntry(t *testing.T) {
 	w := rehearsal.New()
 	before := w.State
@@ -184,7 +187,8 @@ func TestCollectWaitsForKeyRetention(t *testing.T) {
 	}
 }
 
-// A recheck resumes until it has ended every invalidated effect, even with a small limit.
+// When a policy change invalidates more effects than one sweep can handle, each sweep resumes where
+// the previous one stopped, until all of those effects have been ended.
 func TestRecheckResumes(t *testing.T) {
 	w := rehearsal.New()
 	for _, causal := range []string{"1", "2", "3", "4", "5"} {
@@ -207,8 +211,8 @@ func TestRecheckResumes(t *testing.T) {
 	}
 }
 
-// A recheck examines a bounded number of effects even if it ends none, so it cannot block other
-// commands.
+// A sweep that rechecks open effects examines only a limited number of them, even if they are all
+// still valid, so that it cannot block other commands.
 func TestRecheckIsBounded(t *testing.T) {
 	w := rehearsal.New()
 	for i := range 40 {

@@ -21,29 +21,39 @@ type Kind byte
 
 // The kinds of records that make up a state. See [Kinds] for the loading order.
 const (
-	KindHead   Kind = 'h'
-	KindRules  Kind = 'l'
-	KindTask   Kind = 't'
-	KindRun    Kind = 'r'
-	KindCausal Kind = 'c' // stored only for collected effects; derived for live ones
+	KindHead  Kind = 'h'
+	KindRules Kind = 'l'
+	KindTask  Kind = 't'
+	KindRun   Kind = 'r'
+	// KindCausal records are stored only for collected effects. For a live effect, the causal
+	// record is derived from the effect's own record.
+	KindCausal Kind = 'c'
 	KindEffect Kind = 'e'
-	// KindBusinessKey records the effects that hold a business key
+	// KindBusinessKey is the kind of record that lists the effects holding a business key.
 	KindBusinessKey Kind = 'k'
-	// KindTotal and KindTally can be derived from the log, but not from the other records
+	// Records of kind KindTotal and KindTally can be derived from the log, but not from the other
+	// records.
 	KindTotal Kind = 's'
 	KindTally Kind = 'y'
-	// KindCounter records the usage of one limit of a task.
+	// KindCounter is the kind of record that tracks a task's usage of one of its limits.
 	KindCounter Kind = 'm'
 )
 
-// The kinds of index rows, which locate records that are not in memory.
+// These are the kinds of index rows. Index rows are used to find records that are not in memory.
 const (
-	KindName      Kind = 'N' // maps run and causal id to the effect id
-	KindOpen      Kind = 'A' // unfinished effects
-	KindHorizon   Kind = 'H' // (horizon, effect) of finished effects
-	KindOpenTask  Kind = 'U' // (expiry, task) of tasks that are not closed
-	KindSealed    Kind = 'Y' // (protected payload reference, effect)
-	KindReference Kind = 'F' // (operation, digest of the provider reference, effect), for webhooks
+	// KindName rows map a run ID and a causal ID to an effect ID.
+	KindName Kind = 'N'
+	// KindOpen rows list the effects that have not finished.
+	KindOpen Kind = 'A'
+	// KindHorizon rows list finished effects, ordered by the time when they can be collected.
+	KindHorizon Kind = 'H'
+	// KindOpenTask rows list the tasks that have not been closed, ordered by expiry time.
+	KindOpenTask Kind = 'U'
+	// KindSealed rows index effects by the reference to their protected payload.
+	KindSealed Kind = 'Y'
+	// KindReference rows index effects by operation and by the digest of their provider reference,
+	// so that a webhook can be matched to its effect.
+	KindReference Kind = 'F'
 )
 
 // Kinds lists every kind of record in loading order.
@@ -126,7 +136,7 @@ func (s *State) UseRecord(k Key, use func([]byte)) bool {
 		return useRecord(t, use)
 	case KindTally:
 		return useRecord(findRecord(s, s.tallies, k.Kind, k.ID), use)
-	default: // an index row
+	default: // Any other kind is an index row, not a record.
 	}
 	return false
 }
@@ -161,7 +171,7 @@ func (s *State) Leads(k Key) (all []Key) {
 		if t := findRecord(s, s.tasks, k.Kind, k.ID); t != nil && t.Closed == nil {
 			all = append(all, Key{KindOpenTask, dueKey(t.ExpiresAt, "") + k.ID})
 		}
-	default: // found directly by its id
+	default: // Other records are looked up directly by ID, so they do not need index rows.
 	}
 	return all
 }
@@ -172,7 +182,7 @@ func (s *State) rulesRecord() rulesRecord {
 	for _, o := range s.Operations() {
 		format := o.Contract.Format
 		if format == 1 {
-			format = 0 // matches the projections of version 0.1.0
+			format = 0 // Version 0.1.0 omits this field, and the stored record must stay identical.
 		}
 		l.Operations = append(l.Operations, operationRecord{Name: o.Contract.Name, Retired: o.Retired, Format: format,
 			OperationRegistered: events.OperationRegistered{Version: o.Contract.Version, Digest: o.Contract.Digest, Contract: o.Contract.Text}})
@@ -292,8 +302,8 @@ func (s *State) eachRecord(f func(Key, []byte)) {
 	visitRecords(s, s.keys, KindBusinessKey, visit, f)
 }
 
-// visitRecords visits the records of one kind in id order. It calls visit with the key of each
-// in-memory record, and f with the stored bytes of each evicted record.
+// visitRecords visits the records of one kind in order of ID. It calls `visit` with the key of each
+// in-memory record, and calls f with the stored bytes of each evicted record.
 func visitRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, visit func(Key), f func(Key, []byte)) {
 	it := held.Iter()
 	more := it.First()
@@ -301,7 +311,8 @@ func visitRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, visit
 		for ; more && it.Key() < r.ID; more = it.Next() {
 			visit(Key{kind, it.Key()})
 		}
-		if !more || it.Key() != r.ID { // the copy in memory may be newer
+		// Skip records that are also in memory, where they may be newer.
+		if !more || it.Key() != r.ID {
 			f(Key{kind, r.ID}, r.Value)
 		}
 	}
@@ -353,7 +364,8 @@ func (s *State) digestBatches(yield func(encodedRecords) bool) {
 	}
 }
 
-// digestLines returns the key and the value digest of each record, as input to the state digest.
+// digestLines returns the bytes that a batch of records contributes to the state digest: each
+// record's key, followed by the digest of its value.
 func digestLines(part encodedRecords) (lines []byte) {
 	begin := 0
 	for i, k := range part.keys {

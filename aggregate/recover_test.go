@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A recovery pins the new store once. The ledger then opens only on that store, earlier receipts
-// stay valid, and the audit has no findings.
+// A recovery pins the ledger to the new store and can be recorded only once. Afterwards, the ledger
+// can be opened only on that store, earlier receipts remain valid, and the audit finds no problems.
 func TestRecoveryPinsNewStore(t *testing.T) {
 	w := rehearsal.New()
 	before := mustSucceed(t, w.Do(charge("1"))).EffectID

@@ -29,7 +29,8 @@ func (t *draft) resolveReferences(c Prepare, contract *operation.Contract) (even
 			value.ProviderRef = named.ProviderRef()
 		}
 		if readsResult && named.Settled != nil {
-			value.Result = named.resultEvidence().Result // absent if the result is sealed
+			// This is nil if the result is stored encrypted.
+			value.Result = named.resultEvidence().Result
 		}
 		if all == nil {
 			all = events.References{}
@@ -48,7 +49,8 @@ func (s *State) referencedViews(e *Effect, contract *operation.Contract, at even
 			shown.State, shown.Operation, shown.Resource, shown.Outcome, shown.Cost, shown.ProviderRef = x.State, x.Operation, x.Resource, x.Outcome, x.Cost, x.ProviderRef
 		}
 		if bound := e.Prepared.Binding.References[r.Field].ProviderRef; bound != "" {
-			shown.ProviderRef = bound // the value that will be sent
+			// Show the value from the binding, because that is what will be sent.
+			shown.ProviderRef = bound
 		}
 		out = append(out, shown)
 	}

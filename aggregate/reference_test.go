@@ -25,8 +25,8 @@ adapter: {kind: http, method: POST, url: "http://127.0.0.1:9/refunds"}
 outcomes: [{when: response.status == 201, outcome: succeeded}]
 `
 
-// A payload may refer only to an effect that the caller can see, and approvers are shown that
-// effect.
+// A payload can refer to another effect only if the caller is allowed to see that effect. Approvers
+// are shown the referenced effect.
 func TestReference(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(refundContract)}))

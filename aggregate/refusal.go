@@ -5,8 +5,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// policyRefusal returns the policies that refuse e, with their reasons. It returns nil if no policy
-// forbids the effect, or if the log format cannot record them.
+// policyRefusal returns the policies that forbid e, together with their reasons. It returns nil if
+// no policy forbids the effect, or if the log format is too old to record this information.
 func (t *draft) policyRefusal(e *Effect) *events.Refusal {
 	if t.verdict != nil && t.d.EffectID == e.ID {
 		return t.verdict.refusal

@@ -7,10 +7,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A resubmission may be the first request that reaches the service, so it must pass the same checks
-// as a claim, both when it is authorized and just before it is sent. The permit and the binding are
-// allowed to have expired. Instead, an operator must authorize the resubmission, and the service
-// must still retain the idempotency key.
+// If the original request never arrived, a resubmission is the first request to reach the service.
+// A resubmission must therefore pass the same checks as a claim, both when it is authorized and
+// just before it is sent.
+//
+// The one exception is that the permit and the binding are allowed to have expired. In place of
+// that check, an operator must authorize the resubmission, and the service must still retain the
+// idempotency key.
 
 // checkResubmitAuthority checks that the effect is still authorized and that the operator may
 // resubmit it.
@@ -41,8 +44,8 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 	return wire.FieldError(refusal.Code, "method", refusal.Message+"; reconcile the effect with the \"query\" method, or settle it with evidence")
 }
 
-// checkResubmittable checks that the contract and the claim allow sending the same key again before
-// the deadline.
+// checkResubmittable checks that the effect's contract and original claim allow it to be
+// resubmitted with the same idempotency key before the deadline.
 func (t *draft) checkResubmittable(e *Effect, c *operation.Contract, deadline events.Instant, credential events.Digest) *wire.Error {
 	switch {
 	case !c.Supports()["resubmit_same_key"]:

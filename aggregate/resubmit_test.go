@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// withoutUsers returns the user list without the given users.
+// withoutUsers returns a command that replaces the user list with the default test users, minus the
+// given ones.
 func withoutUsers(gone ...aggregate.Caller) aggregate.ChangeAccess {
 	return aggregate.ChangeAccess{Users: slices.DeleteFunc(rehearsal.Users(), func(u events.User) bool {
 		return slices.Contains(gone, aggregate.Caller{Tenant: u.Tenant, Principal: u.Principal})
@@ -45,7 +46,7 @@ func revocations() map[string]struct {
 }
 
 // A resubmission may be the first request to reach the service, so it requires the same
-// authorization as a claim. A query does not.
+// authorization as a claim. A query does not require that authorization.
 func TestResubmitNeedsAuthority(t *testing.T) {
 	for name, ending := range revocations() {
 		t.Run(name, func(t *testing.T) {
@@ -58,8 +59,9 @@ func TestResubmitNeedsAuthority(t *testing.T) {
 	}
 }
 
-// A running resubmission ends when its authorization is revoked, and any attempt ends when its
-// operator is removed. A late result is still recorded.
+// A running resubmission ends when its authorization is revoked, and any reconciliation attempt
+// ends when the operator who started it is removed. A result that arrives after that is still
+// recorded.
 func TestAttemptEndsWithAuthority(t *testing.T) {
 	all := revocations()
 	all["operator removed"] = struct {
@@ -81,7 +83,8 @@ func TestAttemptEndsWithAuthority(t *testing.T) {
 					t.Fatalf("revoked: %q", why)
 				}
 				if name == "run finished as cancelled" {
-					// This revocation ends no other effect, so it does not trigger a recheck.
+					// Finishing the run does not end any other effect, so it does not trigger a
+					// recheck.
 					return
 				}
 				mustSucceed(t, w.Do(aggregate.Sweep{Limit: 10, Recheck: true}))

@@ -14,19 +14,20 @@ type Result struct {
 	Means    events.Means    `json:"means,omitzero"`
 	Reason   events.Reason   `json:"reason"`
 	Evidence events.Evidence `json:"evidence"`
-	// measured cost; unmeasured units are absent
+	// Cost is the measured cost. Units that were not measured are omitted.
 	Cost        events.Amounts `json:"cost,omitempty"`
 	CostInvalid bool           `json:"cost_invalid,omitzero"`
 	ProviderRef string         `json:"provider_ref,omitzero"`
-	// Retry reports that the matched rule, which Evidence.Rule identifies, has "retry: true".
+	// Retry is true if the outcome rule that matched specifies "retry: true". `Evidence.Rule`
+	// identifies that rule.
 	Retry bool `json:"retry,omitzero"`
 	// RetryAfterMS is the delay that the service requested, or 0.
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 }
 
-// In returns the result without the fields that the given log format cannot store. Evidence of
-// still-running processes is always kept, so that an older reader rejects the result instead of
-// overlooking those processes.
+// In returns a copy of the result without the fields that the given log format cannot store. The
+// exception is evidence that processes are still running. That evidence is always kept, so that an
+// older version of effectd rejects the result instead of overlooking those processes.
 func (r Result) In(format int) Result {
 	if format < 2 && r.isQuiescent() {
 		r.Evidence.Cleanup = nil
@@ -71,7 +72,8 @@ func (r Result) Kept(c *operation.Contract, p operation.Payload, secrets []strin
 		result := r.Evidence.Result
 		r = r.Scrubbed(c.Hidden(p))
 		r.Evidence.Result = result
-		r.Evidence.SHA256 = "" // the digest of a response or file could confirm a guessed payload
+		// The digest of a response or file could be used to confirm a guess about the payload.
+		r.Evidence.SHA256 = ""
 	}
 	return r
 }
@@ -116,15 +118,16 @@ func scrubJSON(raw events.Raw, quoted string) events.Raw {
 // maxEvidenceString is the maximum length in bytes of each string in a result's evidence.
 const maxEvidenceString = 1 << 10
 
-// bounded truncates a result's evidence to fit in a record, so that an admitted effect can always
-// be settled (SPEC 13, 14). It keeps the outcome.
+// bounded returns a copy of the result whose evidence is truncated to fit in a record, so that an
+// admitted effect can always be settled (SPEC 13, 14). The outcome is never changed.
 func (r Result) bounded() Result {
 	for _, text := range []*string{&r.Evidence.Detail, &r.Evidence.Reference, &r.Evidence.Rule, &r.Evidence.Source} {
 		if len(*text) > maxEvidenceString {
 			*text = strings.ToValidUTF8((*text)[:maxEvidenceString], "")
 		}
 	}
-	if len(r.ProviderRef) > MaxEvidence { // a truncated reference would identify something else
+	// Drop the reference, because a truncated one could identify something else.
+	if len(r.ProviderRef) > MaxEvidence {
 		r.ProviderRef = ""
 	}
 	if len(r.Evidence.Named) > MaxEvidence {

@@ -35,8 +35,8 @@ func TestResultIsRecordedForEveryOutcome(t *testing.T) {
 
 var deepResult = events.Raw(strings.Repeat("[", events.MaxDepth-1) + strings.Repeat("]", events.MaxDepth-1))
 
-// A deeply nested result is dropped before it is reported, because the leader would refuse such a
-// report from a standby.
+// A result that is nested too deeply is dropped before it is reported. Otherwise, if a standby sent
+// the report, the leader would reject the whole message.
 func TestDeepResultIsDroppedBeforeItIsReported(t *testing.T) {
 	r := aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Result: deepResult}}
 	request := wire.ResultRequest{Nonce: "n", Result: wire.SendResult(r.In(events.NewestLogFormat)),
@@ -75,7 +75,7 @@ func TestReferencesAreFixedAtPrepare(t *testing.T) {
 	request := func(charge events.EffectID) aggregate.Prepare {
 		return withRetry(rehearsal.Submit(rehearsal.Producer, "refund", `{"charge":"`+string(charge)+`"}`, "run", "refund"))
 	}
-	// the referenced effect has no values yet
+	// The request is refused because the referenced effect does not have a result yet.
 	wantRefusal(t, w.Do(request(w.submit())), wire.InputSchemaViolation)
 
 	charged := w.accepted()

@@ -10,14 +10,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A step is the list of attempts that share one causal id, oldest first (A10).
+// A step is the list of attempts that were requested under one causal ID, oldest first (invariant
+// A10).
 //
-// The list is not stored. Instead, each retry's binding links to the first attempt, and the retry's
-// [Causal] keeps that link after collection. An attempt's causal id is used only to look up a
-// candidate, which is then confirmed by checking the link.
+// The list itself is not stored. Instead, each retry's binding links to the first attempt, and the
+// retry's [Causal] record preserves that link after the retry is collected. To rebuild the list,
+// the ledger looks up each candidate attempt by the causal ID that it would have, and then checks
+// that the candidate links to the first attempt.
 type step []*Causal
 
-// AttemptName returns the causal id of a step's nth attempt. n must be at least 2.
+// AttemptName returns the causal ID of a step's nth attempt, where n must be at least 2.
 func AttemptName(first events.CausalID, n int) events.CausalID {
 	return first + "#" + events.CausalID(strconv.Itoa(n))
 }
@@ -76,7 +78,7 @@ func (s *State) endedRetryably(e *Effect, at events.Instant) bool {
 	case e.Settled == nil || e.Settled.Outcome != events.OutcomeNoEffect:
 		return false
 	case e.Settled.AttemptID == "" && e.wasResubmitted():
-		return false // a late result of the send proves nothing about the resubmission
+		return false // A late result for the original send proves nothing about the resubmission.
 	}
 	switch e.Settled.Reason {
 	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged:
@@ -97,8 +99,8 @@ func (s *State) isRetryable(p step, e *Effect, at events.Instant) bool {
 	if p.latest().EffectID != e.ID || len(p) == events.MaxStepAttempts || !s.endedRetryably(e, at) {
 		return false
 	}
-	// A step is never retried across a gap, so if e was prepared before the gap, all earlier
-	// attempts were too.
+	// An attempt that was prepared before a gap in the log's history is never retried. Checking e
+	// is enough, because a step's attempts are all on the same side of the gap.
 	if gap := s.head.Gap; gap != nil && e.PreparedIn.Less(gap.Position) {
 		return false
 	}
@@ -113,7 +115,8 @@ func (s *State) addRetryFields(e *Effect, v *wire.Effect, at events.Instant) {
 	if r := e.Prepared.Binding.Retry; r != nil {
 		v.RetryNumber = r.Number
 	}
-	if !s.endedRetryably(e, at) { // no later attempt can exist
+	// The effect cannot be retried, so it cannot have a later attempt.
+	if !s.endedRetryably(e, at) {
 		return
 	}
 	p := s.step(e.causal())
@@ -136,7 +139,8 @@ func (s *State) Repeated(c Prepare, at events.Instant) (latest *Causal, retries 
 	return p.latest(), s.attemptToRetry(c, p, at) != nil
 }
 
-// attemptToRetry returns the attempt that c retries, or nil if c is only a repeat.
+// attemptToRetry returns the attempt that command c retries, or nil if c merely repeats an earlier
+// request and does not create a new attempt.
 func (s *State) attemptToRetry(c Prepare, p step, at events.Instant) *Effect {
 	if !c.Retry || c.Decided {
 		return nil
@@ -186,7 +190,8 @@ func (c Prepare) retry(t *draft, user events.User, previous *Effect, n int) *wir
 	c.previous = t.recordLapse(previous)
 	b := &previous.Prepared.Binding
 	c.Request.CausalID, c.Request.Version = &name, b.OperationVersion
-	if previous.Prepared.PayloadRef != "" { // the key may have been rotated since
+	// Reuse the digest, because the payload key may have been rotated.
+	if previous.Prepared.PayloadRef != "" {
 		c.Sealing.PayloadSHA256, t.d.SealAs = b.PayloadSHA256, b.PayloadSHA256
 	}
 	return c.create(t, user)
@@ -204,8 +209,9 @@ func (e *Effect) nextRetry() *events.Retry {
 	return next
 }
 
-// endUnclaimedAttempt ends the latest attempt of e's step after e has been contradicted, unless
-// that attempt is already claimed. The step's other attempts have already ended.
+// endUnclaimedAttempt ends the latest attempt of e's step, unless that attempt has already been
+// claimed. It is called when new evidence contradicts e's recorded outcome. Only the latest attempt
+// is affected, because all earlier attempts have already ended.
 func (t *draft) endUnclaimedAttempt(e *Effect) {
 	latest := t.s.Effect(t.s.step(e.causal()).latest().EffectID)
 	if latest.isBeforeClaim() {
@@ -231,8 +237,8 @@ func (s *State) evidenceOwner(e *Effect, r Result) *Effect {
 	return e
 }
 
-// allowsRetry reports whether a result proves no_effect through a contract rule that allows a
-// retry.
+// allowsRetry reports whether a result proves that the effect did not happen, and whether the
+// contract rule that matched the result allows a retry. It returns true only if both hold.
 func (s *State) allowsRetry(e *Effect, r Result) bool {
 	if !r.Retry || r.Outcome != events.OutcomeNoEffect || e.Claim == nil ||
 		r.Reason != events.ReasonClassified && r.Reason != events.ReasonReconciled {

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// retryWorld is a world with [rehearsal.RetryingCharge], and helpers for the step "pay".
+// retryWorld is a test fixture in which the [rehearsal.RetryingCharge] operation is registered. Its
+// helper methods all act on a step named "pay".
 type retryWorld struct {
 	*rehearsal.World
 	t *testing.T
@@ -72,7 +73,8 @@ func (w retryWorld) openTask(id events.TaskID, d time.Duration) {
 	w.must(open)
 }
 
-// changedRetry returns a retry of the step whose request is modified by the `change` callback.
+// changedRetry returns a command that retries the "pay" step, after applying the `change` callback
+// to its request.
 func changedRetry(change func(*wire.PrepareRequest)) aggregate.Prepare {
 	r := charge("pay").Request
 	change(&r)
@@ -323,7 +325,8 @@ func TestContradictionEndsTheStep(t *testing.T) {
 	})
 }
 
-// A query for the first attempt returns late, and has found the payment made by the second attempt.
+// A query for the first attempt can return late and find the payment that the second attempt made.
+// That evidence must be attributed to the second attempt.
 func TestEvidenceByKeyBelongsToTheLatestClaimedAttempt(t *testing.T) {
 	for name, advance := range map[string]func(retryWorld, events.EffectID){
 		"dispatched": func(retryWorld, events.EffectID) {},
@@ -374,8 +377,8 @@ func TestRetryAndCollection(t *testing.T) {
 	wantRefusal(t, w.Do(charge("pay#3")), wire.BindingMismatch)
 }
 
-// A retry reads the earlier attempts from the snapshot, and shares the first sealed payload even
-// if the payload key was rotated in between.
+// A retry loads the earlier attempts from the snapshot and reuses the first attempt's encrypted
+// payload, even if the payload key has been rotated since that attempt.
 func TestRetryOfAProtectedPayload(t *testing.T) {
 	w := newRetryWorld(t)
 	text := strings.Replace(rehearsal.RetryingCharge().Text, "version: 3", "version: 4\npayload: protected", 1)

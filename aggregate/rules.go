@@ -13,13 +13,16 @@ import (
 
 // rules contains the logged contracts, policy, users and pauses. It is immutable.
 type rules struct {
-	users    map[events.Actor]events.User
-	access   events.AccessChanged
-	former   map[events.Actor][]Tenure             // oldest first; since format 2
-	keys     map[string]string                     // retired keys and their users; since format 2
-	passkeys map[string][]events.Passkey           // by user identity; since format 2
-	tokens   map[string]events.Token               // bearer tokens by id; since format 3
-	versions map[events.OperationName][]*Operation // by version, oldest first
+	users  map[events.Actor]events.User
+	access events.AccessChanged
+	// previous users of each name, oldest first (since log format 2)
+	former map[events.Actor][]Tenure
+	// maps each retired key to its user (since log format 2)
+	keys     map[string]string
+	passkeys map[string][]events.Passkey // keyed by user identity (since log format 2)
+	// bearer tokens, keyed by ID (since log format 3)
+	tokens   map[string]events.Token
+	versions map[events.OperationName][]*Operation // each operation's versions, oldest first
 	pauses   map[pauseKey]*wire.Pause              // since format 3
 	revision int64
 	digest   events.Digest // digest of the policy text
@@ -93,9 +96,9 @@ func (r *rules) withUsers(d events.AccessChanged) *rules {
 	return n.withoutOrphanedPasskeys().withoutTokensOfFormerUsers(r)
 }
 
-// withPolicy returns a copy of the rules with a new policy. A policy that fails to parse denies
-// everything, because the log is authoritative even if this program cannot interpret the logged
-// policy.
+// withPolicy returns a copy of the rules with a new policy. The log is authoritative, so the new
+// policy replaces the old one even if this program cannot parse it. In that case, every request is
+// denied.
 func (r *rules) withPolicy(d events.PolicyChanged, enforceQuorums bool) *rules {
 	n := *r
 	n.revision, n.digest, n.text = d.Revision, d.PolicySHA256, d.Policy
@@ -154,9 +157,9 @@ func (s *State) authorize(action string, who events.User, o *operation.Contract,
 	return s.rules.policy.DecideIn(s.Format(), r), r
 }
 
-// MayAsk reports whether there may be any payload for which the policy lets the producer commit the
-// operation or request approval. If it returns false, the policy denies the operation for every
-// payload.
+// MayAsk reports whether the policy might allow the producer to commit the operation, or to request
+// approval for it, with at least one payload. If MayAsk returns false, the policy denies the
+// operation regardless of the payload.
 func (s *State) MayAsk(who events.User, o *Operation) bool {
 	k := o.Contract
 	if s.Format() < 2 { // format 1 uses plain Cedar, which skips policies that fail to evaluate
@@ -182,7 +185,8 @@ func (s *State) loggableErrors(errors []events.PolicyError) []events.PolicyError
 	return policy.Loggable(errors)
 }
 
-// policyErrors returns the policies that fail to evaluate for an effect, in their logged form.
+// policyErrors returns an error for each policy that cannot be evaluated for an effect, in the form
+// in which such errors are stored in the log.
 func (s *State) policyErrors(e *Effect) []events.PolicyError {
 	user, _ := s.User(e.Actor())
 	contract := s.contract(&e.Prepared.Binding)

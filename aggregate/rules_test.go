@@ -80,7 +80,7 @@ func TestQuotaIsPerPrincipal(t *testing.T) {
 	first := mustSucceed(t, hold(rehearsal.Producer, "1"))
 	wantRefusal(t, hold(rehearsal.Producer, "2"), wire.QuotaExceeded)
 	mustSucceed(t, hold(rehearsal.Other, "1"))
-	// admitted effects do not count
+	// Admitted effects do not count toward the quota.
 	mustSucceed(t, w.Do(w.Admit(rehearsal.Producer, first.EffectID)))
 	mustSucceed(t, hold(rehearsal.Producer, "3"))
 }
@@ -107,7 +107,8 @@ func TestRecordsAreBounded(t *testing.T) {
 	wantRefusal(t, w.Do(big), wire.RecordTooLarge)
 }
 
-// If an effect is accepted for approval, the later approval is guaranteed to fit in a record.
+// If the ledger lets an effect wait for approval, the approval is guaranteed to fit in a record
+// when it arrives.
 func TestApprovalFitsARecord(t *testing.T) {
 	w := rehearsal.New()
 	for n := 50_000; n < 64_000; n += 500 {
@@ -125,7 +126,7 @@ func TestApprovalFitsARecord(t *testing.T) {
 	}
 }
 
-// An admission with many reservation lines is checked against the record limit.
+// An admission that reserves budget in many nested tasks is checked against the record size limit.
 func TestDeepReservationFitsARecord(t *testing.T) {
 	limits := rehearsal.Limits
 	limits.RecordBytes = 12_000
@@ -246,7 +247,8 @@ func TestInvalidUserListIsRefused(t *testing.T) {
 	mustSucceed(t, w.Do(aggregate.ChangeAccess{Users: append(rehearsal.Users(), row)}))
 }
 
-// A node cannot open the log of a different ledger, or a log in a different store.
+// A node refuses to open a log that belongs to a different ledger, or that has been moved to a
+// different store.
 func TestOpenRefusesForeignLedgerOrStore(t *testing.T) {
 	w := rehearsal.New()
 	open := w.Takeover().(aggregate.OpenLedger)
@@ -259,7 +261,8 @@ func TestOpenRefusesForeignLedgerOrStore(t *testing.T) {
 	wantRefusal(t, w.Do(aggregate.RegisterOperation{Contract: changed}), wire.InvalidRequest)
 }
 
-// The logged rules have revisions and digests.
+// The state reports the revision and digest of the logged policy, and the digest of each registered
+// contract.
 func TestRevisionsAndDigests(t *testing.T) {
 	w := rehearsal.New()
 	text, digest, revision := w.State.Policy()

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide stops further admissions in a run.
+// decide cancels a run, so that no more of its effects can be admitted.
 func (c CancelRun) decide(t *draft) *wire.Error {
 	run, refusal := t.ownRun(c.Caller, c.RunID)
 	if refusal != nil {
@@ -32,7 +32,7 @@ func (c CancelRun) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// hasUnclaimed reports whether a run has an admitted effect that is not claimed yet.
+// hasUnclaimed reports whether a run has an admitted effect that has not been claimed yet.
 func (s *State) hasUnclaimed(tenant events.Tenant, run events.RunID, at events.Instant) bool {
 	return slices.ContainsFunc(s.countEndings(tenant, run, at), func(e Ending) bool { return e.State == wire.StateAdmitted && e.Effects > 0 })
 }
@@ -109,7 +109,7 @@ func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 type runSummary struct {
 	open       int64 // neither settled nor refused
 	held       int64 // admitted, dispatched or unknown
-	incomplete int64 // a result was spooled outside the log
+	incomplete int64 // effects whose result was spooled outside the log
 	ends       map[events.Outcome]int64
 }
 
@@ -128,8 +128,9 @@ func (r *runSummary) add(e Ending) {
 	r.ends[e.finalOutcome()] += e.Effects
 }
 
-// countEndings counts the effects of a run by state and outcome at the given ledger time. A lapsed
-// effect counts as refused.
+// countEndings counts a run's effects by state and outcome at the given ledger time. An effect that
+// has lapsed, for example by expiring, is counted as refused even if the log has not recorded the
+// refusal yet.
 func (s *State) countEndings(tenant events.Tenant, run events.RunID, at events.Instant) []Ending {
 	var all Tally
 	if t := findRecord(s, s.tallies, KindTally, runKey(tenant, run)); t != nil {

@@ -6,13 +6,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// runHints lets the state skip snapshot reads that would find nothing. Hints are never stored, and
-// exist only for runs that have been in memory since they started. With the zero value, every read
-// goes to the snapshot.
+// runHints lets the state skip snapshot lookups that are certain to find nothing. Hints are never
+// stored, so they exist only for runs that have been in memory since they started. The zero value
+// does not skip any lookups.
 type runHints struct {
-	// unused is an inverted Bloom filter of the run's causal ids. Each id clears two bits.
+	// `unused` is a Bloom filter of the run's causal IDs, with its bits inverted: adding an ID
+	// clears two bits instead of setting them.
 	unused    [4]uint64
-	untallied bool   // no effect of the run has ended
+	untallied bool   // true if none of the run's effects has ended yet
 	lastUsed  uint64 // the last entry that added an effect to the run
 }
 
@@ -22,20 +23,23 @@ func newRunHints() runHints {
 	return runHints{unused: [...]uint64{all, all, all, all}, untallied: true}
 }
 
-// filterBits returns the position of a causal id in the filter.
+// filterBits returns the word index and the bit mask that represent a causal ID in the Bloom
+// filter.
 func filterBits(id events.CausalID) (word uint32, bits uint64) {
 	h := crc32.ChecksumIEEE([]byte(id))
 	return h % 4, 1<<(h>>8%64) | 1<<(h>>16%64)
 }
 
-// markUsed records that entry seq added an effect with the given causal id.
+// markUsed records that the log entry with sequence number seq added an effect with the given
+// causal ID.
 func (r *runHints) markUsed(id events.CausalID, seq uint64) {
 	word, bits := filterBits(id)
 	r.unused[word] &^= bits
 	r.lastUsed = seq
 }
 
-// isDefinitelyUnused reports whether the run definitely has no effect with this causal id (A4).
+// isDefinitelyUnused reports whether it is certain that none of the run's effects has this causal
+// ID (invariant A4).
 func (r *runHints) isDefinitelyUnused(id events.CausalID) bool {
 	word, bits := filterBits(id)
 	return r.unused[word]&bits != 0

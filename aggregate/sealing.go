@@ -9,10 +9,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Sealing describes a protected payload, which is evaluated but not written to the log (SPEC 14).
-// [State.Decide] requests the sealing through [Decision.Seal] in two steps. The first step computes
-// the digests. The second step stores the payload durably, once the effect has passed all other
-// checks.
+// Sealing describes a protected payload, which the ledger evaluates but does not write to the log
+// (SPEC 14).
+//
+// [State.Decide] sets [Decision.Seal] to ask its caller to seal the payload, and does so in two
+// steps. In the first step, the caller computes the digests. In the second step, which happens only
+// after the effect has passed all other checks, the caller stores the payload durably.
 type Sealing struct {
 	PayloadSHA256 events.Digest // salted, so that payloads cannot be guessed from the log
 	RequestSHA256 events.Digest // digest of the request, computed with PayloadSHA256
@@ -21,7 +23,8 @@ type Sealing struct {
 	Former []events.Digest
 	// FormerPayloads contains PayloadSHA256 as computed with each previous key.
 	FormerPayloads []events.Digest
-	Stored         bool // the sealed payload is durable under [wire.PayloadSubject]
+	// true once the sealed payload is durably stored under [wire.PayloadSubject]
+	Stored bool
 }
 
 // payloadFields returns a prepared event with only its payload fields set. A plain payload is
@@ -49,7 +52,8 @@ func (e *Effect) PlainPayload() (operation.Payload, error) {
 	return e.WithReferences(payload), nil
 }
 
-// WithReferences returns the effect's payload together with the reference values of its binding.
+// WithReferences returns the given payload combined with the values that the effect's binding has
+// recorded from the effects it refers to.
 func (e *Effect) WithReferences(payload operation.Payload) operation.Payload {
 	if references := e.Prepared.Binding.References; len(references) > 0 {
 		return payload.WithReferences(references)

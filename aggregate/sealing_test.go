@@ -44,7 +44,8 @@ func TestProtectedPayload(t *testing.T) {
 		}
 	}
 
-	// A repeat needs only the digests, which the rules request if they are missing.
+	// A repeated request needs only the payload's digests, and the ledger asks for them if they are
+	// missing.
 	again := letter("hush", "1")
 	cmd = again
 	wantSealRequest("a repeat without digests")
