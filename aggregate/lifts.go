@@ -101,8 +101,8 @@ func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
 	return nil
 }
 
-// liftReason explains why a duplicate effect needs an approval. It returns "" if the pending effect
-// is not a duplicate.
+// liftReason explains why a duplicate needs an approval, or returns "" if the effect is not a
+// duplicate. The text must not contain a semicolon, which separates the reasons for an approval.
 func liftReason(p *wire.Pending) string {
 	d := p.Duplicate
 	if d == nil {
@@ -113,7 +113,7 @@ func liftReason(p *wire.Pending) string {
 		reason = "an earlier effect has not been settled and may still take effect: " + reason
 	}
 	if !d.Approvable {
-		reason += "; the operation does not allow duplicates, so approving this effect will cause it to be refused"
+		reason += ", and the operation does not allow duplicates, so this effect will be refused even if it is approved"
 	}
 	return reason
 }

@@ -76,5 +76,5 @@ func (e *env) printMCPReady(url string) {
 		}{true, url})
 		return
 	}
-	e.printf("effectd is serving agents on %s", url)
+	e.printf("effectd serves agents on %s", url)
 }

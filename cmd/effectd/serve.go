@@ -171,7 +171,8 @@ func (e *env) printReady(r embedded.Ready) {
 
 // readyLine formats the node's addresses and status as one line.
 func readyLine(r embedded.Ready) string {
-	text := fmt.Sprintf("effectd is serving ledger %s on %s", r.LedgerID, r.NATSURL)
+	// Scripts wait for a line that starts with these words, so they must not change.
+	text := fmt.Sprintf("effectd serves ledger %s on %s", r.LedgerID, r.NATSURL)
 	if r.Standby {
 		text += " as a standby (another node is the leader)"
 	}

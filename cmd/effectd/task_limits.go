@@ -106,7 +106,7 @@ func printLimits(p *page, t *wire.Task, now time.Time) {
 		return
 	}
 	p.line("")
-	p.row("LIMIT", "BEYOND IT", "USED", "(HELD)", "FREE", "RESETS")
+	p.row("LIMIT", "IF EXCEEDED", "USED", "(HELD)", "FREE", "RESETS")
 	var unselected []events.LimitScope
 	for _, l := range all {
 		name, beyond := l.TaskLimit.String(), "refused"

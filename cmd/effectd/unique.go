@@ -91,10 +91,10 @@ func printDuplicate(p *page, d *wire.Duplicate, now time.Time) {
 	}
 	p.field("duplicate of", string(d.EffectID)+", "+state+", requested by "+string(d.Principal))
 	if x := d.Effect; x != nil {
-		p.field("its request", display.Fields(d.Exposed))
-		p.field("its cost", formatAmounts(x.Cost))
-		p.field("its reference", x.ProviderRef)
-		p.field("its time", formatTime(x.CreatedAt, now))
+		p.field("earlier request", display.Fields(d.Exposed))
+		p.field("earlier cost", formatAmounts(x.Cost))
+		p.field("earlier reference", x.ProviderRef)
+		p.field("earlier time", formatTime(x.CreatedAt, now))
 	}
 	if d.Others > 0 {
 		p.field("also held by", count(d.Others, "other effect", "other effects"))

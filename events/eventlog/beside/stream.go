@@ -32,8 +32,8 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 	stream, err := js.Stream(ctx, want.Name)
 	switch {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil, fmt.Errorf("the stream %s is missing; effectd creates this stream only when it creates a ledger, and this ledger was created "+
-			"by an older version", want.Name)
+		return nil, fmt.Errorf("the stream %s is missing; either it was deleted, or this ledger was created by an older version "+
+			"that did not have this stream", want.Name)
 	case err != nil:
 		return nil, fmt.Errorf("the stream %s %w: %w", want.Name, ErrAway, err)
 	}

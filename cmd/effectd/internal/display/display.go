@@ -65,7 +65,7 @@ func Intake(i *wire.Intake) string {
 		text = words.Number(int64(i.Waiting)) + " waiting"
 	}
 	if i.DenialsDropped > 0 {
-		text += "; " + words.Number(int64(i.DenialsDropped)) + " denials dropped"
+		text += "; " + words.Count(i.DenialsDropped, "denial", "denials") + " dropped"
 	}
 	return text
 }
@@ -74,7 +74,7 @@ func Intake(i *wire.Intake) string {
 func Feed(f *wire.Feed) string {
 	text := "up to date"
 	if f.Behind > 0 {
-		text = words.Number(int64(f.Behind)) + " events behind"
+		text = words.Count(f.Behind, "event", "events") + " behind"
 	}
 	if f.Reason != "" {
 		text += ": " + f.Reason
