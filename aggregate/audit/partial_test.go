@@ -18,8 +18,9 @@ func runPartialAudit(entries []events.Stored) audit.Report {
 	return a.Report()
 }
 
-// A valid partial log has no findings, and rules that need the start of the log have nothing to
-// check (U1, U4). A missing entry is reported at its position.
+// Auditing part of a valid log produces no findings, and the rules that depend on the start of the
+// log are reported as having nothing to check (invariants U1 and U4). If an entry is missing, the
+// audit reports the position of the gap.
 func TestPartialValidLogHasNoFindings(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}

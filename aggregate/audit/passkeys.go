@@ -28,7 +28,7 @@ func (a *Audit) checkPasskeysChanged(d events.PasskeysChanged) {
 	a.rules.passkeys[u.Identity()] = d.Passkeys
 }
 
-// retainPasskeys drops the passkeys of all users except the given identities.
+// retainPasskeys deletes the passkeys of every user whose identity is not in `left`.
 func (r *rules) retainPasskeys(left map[string]bool) {
 	maps.DeleteFunc(r.passkeys, func(whose string, _ []events.Passkey) bool { return !left[whose] })
 }
@@ -42,8 +42,8 @@ func (r *rules) hasSigningKey(u events.User, key string, isPasskey bool) bool {
 	return slices.ContainsFunc(r.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == key })
 }
 
-// signingKeys returns the keys that a user may currently sign with, given the public key that the
-// signature specifies.
+// signingKeys returns the keys and passkeys that u is currently allowed to sign with. The `named`
+// argument is the public key that the signature claims to have been made with.
 func (a *Audit) signingKeys(u events.User, named string) policy.Keys {
 	return policy.Keys{Public: u.KeyNamed(named, a.now), Passkeys: a.rules.passkeys[u.Identity()]}
 }

@@ -17,7 +17,7 @@ import (
 // having nothing to check.
 func Passport(p *wire.Passport, key checkpoint.Verifier) Report {
 	a := New()
-	// the newest format's rules cover the earlier formats
+	// Assume the newest log format, because its rules also accept the earlier formats.
 	a.head.Ledger, a.head.Format = key.Ledger, events.NewestLogFormat
 	head, ok := a.verifySignatures(p, key)
 	if !ok {
@@ -97,8 +97,8 @@ func (a *Audit) verifyInclusion(p *wire.Passport, n int, head checkpoint.Head) (
 	return ev, a.check(rulePairs, ev.EffectID == p.Proof.EffectID, EnvelopeMismatch, "the event belongs to a different effect")
 }
 
-// checkOrder checks that the positions and leaf numbers of two events could both come from the same
-// log.
+// checkOrder checks that two events are in a possible order: their log positions must be consistent
+// with their leaf indexes in the Merkle tree.
 func (a *Audit) checkOrder(before, at *wire.Included) {
 	between := at.Leaf - before.Leaf
 	ok := before.Position.Less(at.Position) && before.EntryTime <= at.EntryTime
@@ -121,14 +121,15 @@ func (a *Audit) checkReceiptEvent(ev *events.Event) *effectRecord {
 	return &effectRecord{ID: ev.EffectID, Admitted: true, Receipt: a.expectedReceipt(ev)}
 }
 
-// applyPassportEvent advances an effect by one event, and checks the event against the earlier
-// ones.
+// applyPassportEvent checks ev against the effect's earlier events, and then applies it to the
+// effect's record.
 func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRecord {
 	s := digestEvent(ev.Data)
 	if d, first := ev.Data.(events.Prepared); first {
 		a.check(ruleUnique, e == nil, DuplicateEffect, "the effect has already been prepared")
 		a.checkFreshID(string(ev.EffectID), "effect_id")
-		// Only the idempotency key reveals the log format.
+		// A passport does not state the log format, so infer it from how the idempotency key was
+		// derived.
 		if a.head.Format = 2; d.Binding.IdempotencyKey == a.format1IdempotencyKey(&d.Binding) {
 			a.head.Format = 1
 		}
@@ -167,14 +168,15 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 			"settled, which is allowed only for an accepted job")
 	case events.ReconcileEnded:
 		a.checkAttemptEnded(e, d)
-	default: // covered by the transition check
+	default: // Other event types only need the state transition check.
 	}
 	e.advance(ev.Type)
 	return e
 }
 
-// checkPassportPermit checks a permit against its effect. An approval is verified with the public
-// key given in the approval. Proving that this key belongs to the approver requires the whole log.
+// checkPassportPermit checks that a permit matches its effect. If the permit contains an approval,
+// the signature is verified with the public key that the approval itself specifies. A passport
+// cannot prove that this key belongs to the approver, because that would require the whole log.
 func (a *Audit) checkPassportPermit(e *effectRecord, p *events.Permit) {
 	a.check(ruleDigests, p.BindingDigest == e.Prepared.BindingDigest && p.EffectID == e.ID, DigestMismatch, "the permit belongs to a different effect or binding")
 	if auth := &p.Authorization; auth.Kind == events.AuthorizationApproval {
@@ -190,7 +192,8 @@ func (a *Audit) checkPassportPermit(e *effectRecord, p *events.Permit) {
 	e.Permit = p
 }
 
-// ReadPassport parses a passport strictly, except that whitespace is ignored.
+// ReadPassport parses a passport from JSON. Parsing is strict, but the text can have any whitespace
+// between tokens.
 func ReadPassport(text []byte) (*wire.Passport, error) {
 	if err := events.Newer(text, events.Format); err != nil {
 		return nil, fmt.Errorf("passport: %w", err)

@@ -54,7 +54,8 @@ func (x *passportIssuer) ReadHashes(indexes []int64) (out []tlog.Hash, _ error) 
 	return out, nil
 }
 
-// passport returns the passport of an effect, or only the receipt of its admission.
+// passport builds the passport of an effect. If receipt is true, the passport contains only the
+// receipt for the effect's admission.
 func (x *passportIssuer) passport(id events.EffectID, receipt bool) *wire.Passport {
 	x.Helper()
 	p := &wire.Passport{V: 1, Proof: wire.Inclusion{V: 1, LedgerID: rehearsal.LedgerID, EffectID: id, Key: x.key.Verifier.Name(), Head: x.signed, Complete: !receipt}}
@@ -99,14 +100,15 @@ func (x *passportIssuer) sign(p *wire.Passport) {
 	}
 }
 
-// U7: the passport of every effect in a valid log has no findings, for any outcome.
+// Every effect in a valid log has a passport that verifies without findings, whatever the effect's
+// outcome (invariant U7).
 func TestValidPassportsHaveNoFindings(t *testing.T) {
 	s := newStory()
 	x := newPassportIssuer(t, s.Entries)
 	for name, id := range map[string]events.EffectID{"early": s.early, "sent": s.sent, "wired": s.wired, "denied": s.denied, "lost": s.lost, "settled by an operator": s.byOperator, "closed": s.closed, "open": s.open} {
 		for _, receipt := range []bool{false, true} {
 			if receipt && id == s.denied {
-				continue // never admitted
+				continue // a denied effect is never admitted, so it does not have a receipt
 			}
 			r := audit.Passport(x.passport(id, receipt), x.key.Verifier)
 			if r.First != nil || r.Events == 0 {
@@ -121,7 +123,7 @@ func TestValidPassportsHaveNoFindings(t *testing.T) {
 	}
 }
 
-// U7: changing any value of a passport is detected.
+// Verification detects a change to any value in a passport (invariant U7).
 func TestChangeToAnyPassportMemberIsDetected(t *testing.T) {
 	s := newStory()
 	x := newPassportIssuer(t, s.Entries)
@@ -147,8 +149,8 @@ func TestChangeToAnyPassportMemberIsDetected(t *testing.T) {
 	}
 }
 
-// U7: a falsified passport is detected if it contradicts the effect's events, even if it is signed
-// with the ledger's key.
+// Verification rejects a falsified passport that contradicts the effect's events, even if the
+// passport is signed with the ledger's key (invariant U7).
 func TestFalseSignedPassportsAreDetected(t *testing.T) {
 	s := newStory()
 	x := newPassportIssuer(t, s.Entries)

@@ -9,10 +9,11 @@ import (
 // pauses is the audit's record of the active pauses. The map keys come from [scopeKey].
 type pauses struct {
 	InForce map[string]bool `json:"in_force,omitempty"`
-	// number of consecutive unknown outcomes, keyed by the operation's scope
+	// Unknowns counts each operation's consecutive unknown outcomes. It is keyed by the operation's
+	// [scopeKey].
 	Unknowns map[string]int64 `json:"unknowns,omitempty"`
-	// due is the scope that the next event must pause, or "" if no automatic pause is due. It is
-	// always empty between entries.
+	// due is the key of the scope that must be paused automatically by the next event, or "" if
+	// there is none. That event must be in the same entry, so due is always empty between entries.
 	due string
 }
 
@@ -75,8 +76,9 @@ func (a *Audit) checkNotPaused(e *effectRecord, action string) {
 	a.check(ruleAuthority, !paused, PauseIgnored, "the effect was "+action+" while a pause applied to it")
 }
 
-// countSendResult updates the operation's count of consecutive unknown outcomes with the first
-// result of a send. It must be called before the effect advances to its next stage.
+// countSendResult updates an operation's count of consecutive unknown outcomes. Only the first
+// result recorded after a send affects the count, so countSendResult must be called before the
+// effect advances to its next stage.
 func (a *Audit) countSendResult(ev *events.Event, e *effectRecord) {
 	p, b := &a.head.Pauses, &e.Prepared.Binding
 	switch {

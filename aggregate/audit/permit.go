@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// checkPermitted re-evaluates the logged policy, and verifies the signature of an approval.
+// checkPermitted checks a `permitted` event. It re-evaluates the policy that is recorded in the log
+// and, if the permit came from an approval, verifies the approver's signature.
 func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permitted) {
 	p, auth := d.Permit, &d.Permit.Authorization
 	a.checkFreshID(string(p.ID), "the permit ID")
@@ -49,8 +50,8 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 	e.Permit, e.fields = &p, nil
 }
 
-// checkPermitExpiry checks that a permit's expiry does not exceed any of the upper bounds in SPEC
-// 11.
+// checkPermitExpiry checks that a permit expires no later than section 11 of the specification
+// allows.
 func (a *Audit) checkPermitExpiry(e *effectRecord, p *events.Permit) {
 	latest := e.Prepared.Binding.ExpiresAt
 	if ttl := a.rules.limits.PermitTTLMS; ttl > 0 {
@@ -70,7 +71,7 @@ func (a *Audit) checkPermitExpiry(e *effectRecord, p *events.Permit) {
 		"than allowed")
 }
 
-// reevaluatePolicy repeats the policy decision that an authorization records.
+// reevaluatePolicy evaluates the policy again to confirm the decision that is recorded in auth.
 func (a *Audit) reevaluatePolicy(e *effectRecord, auth *events.Authorization, actions ...string) {
 	c := a.rules.contractOf(&e.Prepared.Binding)
 	if c == nil {
@@ -94,7 +95,8 @@ func (a *Audit) reevaluatePolicy(e *effectRecord, auth *events.Authorization, ac
 	a.check(ruleAuthority, false, Unauthorized, "the policy request recorded in the permit does not match the effect")
 }
 
-// checkApproval checks that a registered approver signed exactly this binding.
+// checkApproval checks that a permit's approval was signed by a registered approver, and that it
+// covers exactly the effect's binding.
 func (a *Audit) checkApproval(ev *events.Event, e *effectRecord, p *events.Permit) {
 	u, ok := a.checkRole(p.Authorization.Approver, e.Tenant, events.RoleApprover)
 	a.check(ruleAuthority, ev.Actor == p.Authorization.Approver && !e.ownedBy(u), Unauthorized, "the effect was approved by its own "+
@@ -130,7 +132,7 @@ func (a *Audit) expectedStatement(e *effectRecord, approver events.Actor, decisi
 		Resource: b.Resource, MaxCost: b.MaxCost, ExpiresAt: b.ExpiresAt, Decision: decision, Approver: approver, IssuedAt: a.now}
 }
 
-// checkRefused checks that the recorded reason for a refusal applies.
+// checkRefused checks that the reason recorded in a `refused` event really applies to the effect.
 func (a *Audit) checkRefused(ev *events.Event, e *effectRecord, d events.Refused) {
 	a.checkRefusal(e, d)
 	switch d.Reason {
@@ -147,7 +149,8 @@ func (a *Audit) checkRefused(ev *events.Event, e *effectRecord, d events.Refused
 	}
 }
 
-// checkRefusal checks the policies and the reason recorded in a refusal by recomputing them.
+// checkRefusal recomputes which policies refuse the effect and why, and checks that the event
+// records the same result.
 func (a *Audit) checkRefusal(e *effectRecord, d events.Refused) {
 	var want *events.Refusal
 	c := a.rules.contractOf(&e.Prepared.Binding)
@@ -164,7 +167,8 @@ func (a *Audit) checkRefusal(e *effectRecord, d events.Refused) {
 	}
 }
 
-// checkEndReason checks the recorded reason for ending an unclaimed effect.
+// checkEndReason checks that an effect that ended before it was claimed really qualifies for the
+// reason that the event records.
 func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.Reason) {
 	ok := false
 	switch reason {

@@ -46,7 +46,9 @@ func (a *Audit) checkBindingDigests(ev *events.Event, d *events.Prepared, s *eve
 	b, c := &d.Binding, &d.Context
 	if d.PayloadRef == "" {
 		a.check(ruleDigests, b.PayloadSHA256 == s.payload, DigestMismatch, "\"payload_sha256\" does not match the digest of the payload")
-	} else { // the digest is salted, so recomputing it needs the payload and the ledger's key
+	} else {
+		// The digest is salted, so it cannot be recomputed without the payload and the ledger's
+		// key.
 		a.check(ruleDigests, d.PayloadRef == wire.PayloadSubject(ev.Tenant, b.PayloadSHA256), DigestMismatch, "\"payload_ref\" does not correspond to the "+
 			"digest in \"payload_sha256\"")
 	}
@@ -63,8 +65,8 @@ func (a *Audit) checkBindingDigests(ev *events.Event, d *events.Prepared, s *eve
 		"envelope do not match the effect's binding and context")
 }
 
-// idempotencyKey recomputes the key from the ledger, tenant, run and causal id or, in format 1,
-// from the effect.
+// idempotencyKey recomputes an effect's idempotency key. The key is derived from the ledger ID,
+// tenant, run ID and causal ID, except in log format 1, where it is derived from the effect itself.
 func (a *Audit) idempotencyKey(b *events.Binding, c *events.Context) events.IdempotencyKey {
 	if a.head.Format < 2 {
 		return a.format1IdempotencyKey(b)
@@ -108,7 +110,8 @@ func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 	}
 }
 
-// checkContract re-evaluates the contract on the payload.
+// checkContract evaluates the operation's contract against the payload again, and checks that the
+// effect's binding matches the result.
 func (a *Audit) checkContract(e *effectRecord) {
 	b := &e.Prepared.Binding
 	c := a.rules.contractOf(b)
@@ -144,10 +147,14 @@ func (a *Audit) checkContract(e *effectRecord) {
 		payload = payload.WithReferences(b.References)
 	}
 	a.checkBusinessKey(e, c, payload)
-	resource, err := c.Resource(payload) // depends only on exposed fields
+	// The resource depends only on exposed fields, so it can be checked even if the payload is
+	// protected.
+	resource, err := c.Resource(payload)
 	a.check(ruleContracts, err == nil && resource == b.Resource, ContractMismatch, "the binding's resource does not match the "+
 		"resource computed from the payload")
-	if protected { // the other fields are outside the log, and may have been shredded
+	// Only the exposed fields can be checked. The rest of the payload is stored outside the log,
+	// and may have been shredded.
+	if protected {
 		a.check(ruleContracts, string(events.CanonicalOf(c.Exposed(payload))) == string(kept), ContractMismatch, "the log contains payload fields that the "+
 			"contract does not expose")
 		a.report.Protected++
@@ -158,8 +165,8 @@ func (a *Audit) checkContract(e *effectRecord) {
 		"cost that the contract computes for the payload")
 }
 
-// checkGuarantees checks that the contract provides the effect's required guarantees, and that
-// those guarantees include everything required by the effect's task and all ancestor tasks.
+// checkGuarantees checks that the contract provides every guarantee that the effect requires. It
+// also checks that the effect requires every guarantee that its task or an ancestor task demands.
 func (a *Audit) checkGuarantees(e *effectRecord, c *contract) {
 	wanted := e.Prepared.Require
 	if len(wanted) > 0 {

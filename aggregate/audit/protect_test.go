@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A log can be verified without its protected payloads, and must contain exactly the fields that
-// the contract exposes.
+// A log can be verified without access to the protected payloads. For each such payload, the log
+// must contain exactly the fields that the contract exposes.
 func TestProtectedPayload(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*events.Prepared)

@@ -25,9 +25,10 @@ func (e *effectRecord) addApproval(by events.Actor, d events.Approved) {
 			Lifts: liftsOf(d)})
 }
 
-// liftsOf returns the controls that an approval's statement overrides, or nil.
+// liftsOf returns the soft limits and duplicate checks that an approval's signed statement
+// overrides, or nil if it does not override any.
 func liftsOf(d events.Approved) *events.Lifts {
-	// the signature check reports an invalid statement
+	// The error can be ignored here, because the signature check reports invalid statements.
 	signed, _ := policy.ParseStatement(d.Statement)
 	return signed.Lifts
 }
@@ -77,8 +78,8 @@ func isMember(u events.User, group string) bool {
 	return group == "" || slices.Contains(u.Groups, group)
 }
 
-// signers returns the users whose recorded approvals are still valid and override all of the given
-// controls. The map is keyed by user identity.
+// signers returns the users whose approvals of e still count, keyed by user identity. An approval
+// counts if it is still valid and overrides every limit and duplicate check listed in `lifts`.
 func (a *Audit) signers(e *effectRecord, lifts *events.Lifts) map[string]events.User {
 	all := map[string]events.User{}
 	for _, x := range e.Approvals {
@@ -91,8 +92,9 @@ func (a *Audit) signers(e *effectRecord, lifts *events.Lifts) map[string]events.
 	return all
 }
 
-// missingQuorum describes a quorum that is still unmet after adding the approval of `last` to the
-// approvals that are valid for the given overrides. It returns "" if every quorum is met.
+// missingQuorum returns a description of a quorum that e has not reached, or "" if e has reached
+// every quorum. It counts the approval by `last`, and each earlier approval that is still valid and
+// covers the overrides in `lifts`.
 func (a *Audit) missingQuorum(e *effectRecord, last events.User, lifts *events.Lifts) string {
 	quorums := a.rules.quorums(e)
 	if len(quorums) == 0 {
@@ -123,8 +125,9 @@ func (a *Audit) checkQuorums(e *effectRecord, p *events.Permit) {
 	}
 }
 
-// checkEarlierApprovals checks that a permit lists only recorded approvals, each by a different
-// user. It needs only the effect's own events.
+// checkEarlierApprovals checks that every approval listed in a permit was recorded earlier, and
+// that no two of the approvals come from the same user. The check relies only on the effect's own
+// events, so it also works for a passport.
 func (a *Audit) checkEarlierApprovals(r ruleID, e *effectRecord, p *events.Permit) {
 	names, keys := map[events.Actor]bool{p.Authorization.Approver: true}, map[string]bool{p.PublicKey: true}
 	for _, digest := range p.Authorization.Approvals {
@@ -138,8 +141,8 @@ func (a *Audit) checkEarlierApprovals(r ruleID, e *effectRecord, p *events.Permi
 	}
 }
 
-// checkPassportApproval verifies an approval with the public key given in the approval; see
-// [Audit.checkPassportPermit].
+// checkPassportApproval verifies the signature of an approval in a passport, using the public key
+// that the approval itself specifies. See [Audit.checkPassportPermit] for the limits of this check.
 func (a *Audit) checkPassportApproval(ev *events.Event, e *effectRecord, d events.Approved) {
 	signed := signatureOf(d)
 	_, err := policy.Verify(signed, signed.Named(), a.expectedStatement(e, ev.Actor, policy.DecisionApprove), e.Since)
@@ -148,7 +151,8 @@ func (a *Audit) checkPassportApproval(ev *events.Event, e *effectRecord, d event
 	e.addApproval(ev.Actor, d)
 }
 
-// checkPassportDenial is like [Audit.checkPassportApproval] for a denial.
+// checkPassportDenial is like [Audit.checkPassportApproval], but verifies an approver's signed
+// denial.
 func (a *Audit) checkPassportDenial(ev *events.Event, e *effectRecord, d events.Refused) {
 	if d.Reason != events.ReasonApprovalDenied {
 		return

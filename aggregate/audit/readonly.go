@@ -7,15 +7,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// isReadOnly reports whether the effect's contract has read_only: true.
+// isReadOnly reports whether the effect's contract sets `read_only: true`.
 func (a *Audit) isReadOnly(e *effectRecord) bool {
 	c := a.rules.contractOf(&e.Prepared.Binding)
 	return c != nil && c.ReadOnly
 }
 
-// checkNoEffectCost checks the cost of a no_effect outcome. A claimed read-only effect spends one
-// unit of "effects", and any other effect spends nothing. If the contract is unavailable, as in a
-// passport, both costs are accepted.
+// checkNoEffectCost checks the cost that was charged for a `no_effect` outcome. A read-only effect
+// that has been claimed spends 1 from the `effects` budget, and any other effect spends nothing. If
+// the contract is not available, for example when verifying a passport, either cost is accepted.
 func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 	isFree := len(d.Cost) == 0
 	isOneRead := e.Claim != nil && maps.Equal(d.Cost, events.Amounts{aggregate.UnitEffects: 1})
@@ -29,7 +29,8 @@ func (a *Audit) checkNoEffectCost(e *effectRecord, d events.Settled) {
 	}
 }
 
-// checkLostSend checks that only read-only effects are settled as a result of a lost dispatcher.
+// checkLostSend checks that an effect that was settled with the reason `dispatcher_lost` is
+// read-only. Any other effect must become unknown when its dispatcher is lost.
 func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 	if d.Reason == events.ReasonDispatcherLost {
 		a.check(ruleContracts, a.isReadOnly(e) && d.Outcome == events.OutcomeNoEffect, ContractMismatch,
@@ -37,8 +38,8 @@ func (a *Audit) checkLostSend(e *effectRecord, d events.Settled) {
 	}
 }
 
-// checkUnknownRead checks that a read-only effect becomes unknown only because of a gap in the
-// history.
+// checkUnknownRead checks the reason why a read-only effect became unknown. The only valid reason
+// is that part of the ledger's history is missing.
 func (a *Audit) checkUnknownRead(e *effectRecord, d events.Unknown) {
 	if a.isReadOnly(e) {
 		a.check(ruleContracts, d.Reason == events.ReasonHistoryMissing, ContractMismatch, "a read-only effect that receives no "+

@@ -20,8 +20,8 @@ adapter: {kind: mcp, command: [/bin/server], tool: look}
 outcomes: [{when: response.status == 0, outcome: succeeded}]
 `
 
-// readLog is a valid log with read-only effects that ended in every possible way, and with a charge
-// whose send was lost.
+// readLog is a valid log that contains one read-only effect for each way in which a read can end.
+// It also contains a charge that was dispatched but never received a result.
 type readLog struct {
 	*rehearsal.World
 	timedOut, orphaned, unsent, charge events.EffectID
@@ -55,7 +55,8 @@ func newReadLog(t *testing.T) readLog {
 	must(w.Report(l.timedOut, events.OutcomeUnknown, nil))
 	w.Tick(time.Minute)
 	must(aggregate.Sweep{Limit: 10})
-	must(w.Report(l.orphaned, events.OutcomeSucceeded, nil)) // arrives late
+	// this result arrives after the effect has been settled
+	must(w.Report(l.orphaned, events.OutcomeSucceeded, nil))
 	return l
 }
 

@@ -12,27 +12,31 @@ type Code string
 
 // Finding codes.
 const (
-	CorruptEntry      Code = "corrupt_entry"      // the entry is malformed
-	UnknownVersion    Code = "unknown_version"    // unknown format version
-	SequenceGap       Code = "sequence_gap"       // an entry is missing or duplicated
-	ChainBroken       Code = "chain_broken"       // prev is not the previous entry's hash
-	ForeignLedger     Code = "foreign_ledger"     // the entry has a different ledger id, or none
-	TimeReversed      Code = "time_reversed"      // ledger time goes backward
-	EventIDInvalid    Code = "event_id_invalid"   // not a ULID with the event's time
-	DuplicateEventID  Code = "duplicate_event_id" //
-	DigestMismatch    Code = "digest_mismatch"    // a digest does not match its content
-	EnvelopeMismatch  Code = "envelope_mismatch"  // common fields contradict the data or the effect
-	RevisionGap       Code = "revision_gap"       // the policy or user list skips a revision
-	RulesInvalid      Code = "law_invalid"        // an invalid contract, policy or user list
-	OperationMismatch Code = "operation_mismatch" // not the registered contract version
-	// the resource, cost bound, payload or expiry violates the contract
+	CorruptEntry   Code = "corrupt_entry"   // the entry is malformed
+	UnknownVersion Code = "unknown_version" // unknown format version
+	SequenceGap    Code = "sequence_gap"    // an entry is missing or duplicated
+	ChainBroken    Code = "chain_broken"    // `prev` does not match the previous entry's hash
+	ForeignLedger  Code = "foreign_ledger"  // the entry's ledger ID is wrong or missing
+	TimeReversed   Code = "time_reversed"   // ledger time goes backward
+	// the event ID is not a ULID with the event's timestamp
+	EventIDInvalid   Code = "event_id_invalid"
+	DuplicateEventID Code = "duplicate_event_id" //
+	DigestMismatch   Code = "digest_mismatch"    // a digest does not match its content
+	// the event's envelope contradicts its data or its effect
+	EnvelopeMismatch Code = "envelope_mismatch"
+	RevisionGap      Code = "revision_gap" // the policy or user list skips a revision
+	RulesInvalid     Code = "law_invalid"  // an invalid contract, policy or user list
+	// the operation does not match the registered contract
+	OperationMismatch Code = "operation_mismatch"
+	// The effect's resource, maximum cost, payload or expiry violates its contract.
 	ContractMismatch Code = "contract_mismatch"
 	Unauthorized     Code = "unauthorized" // the logged rules did not allow the event
-	// a statement has a bad signature or wrong content
-	SignatureInvalid   Code = "signature_invalid"
-	ReasonUnfounded    Code = "reason_unfounded"    // the recorded end reason does not apply
+	// A signed statement has an invalid signature, or its content is not what was expected.
+	SignatureInvalid Code = "signature_invalid"
+	// the log does not support the reason that the event gives
+	ReasonUnfounded    Code = "reason_unfounded"
 	IllegalTransition  Code = "illegal_transition"  //
-	DuplicateEffect    Code = "duplicate_effect"    // an effect id is prepared twice
+	DuplicateEffect    Code = "duplicate_effect"    // the same effect ID is prepared twice
 	DuplicateCausalID  Code = "duplicate_causal_id" //
 	DuplicatePermit    Code = "duplicate_permit"    //
 	DuplicateAdmission Code = "duplicate_admission" //
@@ -44,20 +48,22 @@ const (
 	ReceiptMismatch    Code = "receipt_mismatch"    // the receipt does not match the admission
 	ClaimMismatch      Code = "claim_mismatch"      // the contract or rules do not allow the claim
 	// a pause was ignored, or a required pause is missing
-	PauseIgnored      Code = "pause_ignored"
-	TooFewApprovers   Code = "too_few_approvers" // a policy requires more distinct approvers
-	ResultNoIntent    Code = "result_without_intent"
-	IntentNoResult    Code = "intent_without_result" // collected before it was settled
-	IntentMismatch    Code = "intent_commitment_mismatch"
-	ReservationWrong  Code = "reservation_mismatch" // wrong tasks, units or amounts
-	BudgetOverdrawn   Code = "budget_overdrawn"     //
-	ExposureOverdrawn Code = "exposure_overdrawn"   //
-	LimitOverdrawn    Code = "limit_overdrawn"      // a windowed limit is exceeded or malformed
+	PauseIgnored    Code = "pause_ignored"
+	TooFewApprovers Code = "too_few_approvers" // a policy requires more distinct approvers
+	ResultNoIntent  Code = "result_without_intent"
+	// an effect was garbage-collected before it was settled
+	IntentNoResult Code = "intent_without_result"
+	IntentMismatch Code = "intent_commitment_mismatch"
+	// a reservation has the wrong tasks, units or amounts
+	ReservationWrong  Code = "reservation_mismatch"
+	BudgetOverdrawn   Code = "budget_overdrawn"   //
+	ExposureOverdrawn Code = "exposure_overdrawn" //
+	LimitOverdrawn    Code = "limit_overdrawn"    // a windowed limit is exceeded or malformed
 	// the charged cost contradicts the cost bound or the outcome
 	CostMismatch Code = "cost_mismatch"
-	// the state's accounts differ from those recomputed from the log
+	// The budget accounts in the ledger's state differ from the accounts recomputed from the log.
 	BooksDiffer Code = "books_differ"
-	// a record was collected while it could still be referenced
+	// A record was garbage-collected while later events could still refer to it.
 	CollectedEarly Code = "collected_early"
 	// another effect held the business key, and no approval allowed the duplicate
 	DuplicateBusinessKey Code = "duplicate_business_key"
@@ -72,7 +78,7 @@ type Finding struct {
 	Message  string          `json:"message"`
 }
 
-// Rule is one kind of check, with its results.
+// A Rule summarizes the results of one kind of check in a [Report].
 type Rule struct {
 	Name       string   `json:"name"`
 	Checked    int64    `json:"checked"` // 0 if there was nothing to check
@@ -91,12 +97,12 @@ func (r Rule) Verdict() string {
 	return "ok"
 }
 
-// Report is the result of an audit up to the last entry read.
+// A Report contains the results of an audit, covering all entries that have been read so far.
 type Report struct {
 	Entries int64    `json:"entries"`
 	Events  int64    `json:"events"`
 	Rules   []Rule   `json:"rules"`
-	First   *Finding `json:"first,omitzero"` // earliest in log order
+	First   *Finding `json:"first,omitzero"` // the earliest finding in the log, if any
 	// Open counts the admitted effects that are not settled. A nonzero count is normal while
 	// effects are in flight.
 	Open int64 `json:"open"`
@@ -107,9 +113,11 @@ type Report struct {
 
 	// digest of the final state; empty for a partial log
 	Digest events.Digest `json:"digest,omitzero"`
-	// last entry that an earlier audit checked; if set, Digest is empty
+	// Before is the sequence number of the last entry that an earlier audit verified. If it is
+	// nonzero, Digest is empty.
 	Before uint64 `json:"verified_before,omitzero"`
-	// first entry of a partial log; 0 for a whole log
+	// Begins is the sequence number of the first entry if only part of the log was audited, and 0
+	// otherwise.
 	Begins uint64           `json:"begins,omitzero"`
 	State  *aggregate.State `json:"-"`
 }

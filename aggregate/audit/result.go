@@ -28,8 +28,8 @@ func evidenceOf(data events.Data) *events.Evidence {
 	}
 }
 
-// checkResult checks that the contract declares a recorded result, and that the result is sealed if
-// and only if the payload is protected.
+// checkResult checks the result in an event's evidence, if there is one. The contract must declare
+// a result, and the result must be encrypted if and only if the payload is protected.
 func (a *Audit) checkResult(e *effectRecord, evidence *events.Evidence) {
 	if evidence == nil || len(evidence.Result) == 0 && evidence.ResultSealed == "" {
 		return
@@ -59,9 +59,11 @@ func (a *Audit) checkRetryRule(e *effectRecord, d events.Settled) {
 		"the contract has no rule that allows a retry after this outcome")
 }
 
-// checkReferences checks that the payload refers only to the same producer's effects, and that the
-// binding contains exactly the values that the contract reads from those effects. A retry reuses
-// the previous attempt's references, so it is checked by [Audit.checkRetry] instead.
+// checkReferences checks a payload's references to other effects. The referenced effects must
+// belong to the same producer, and the binding must contain exactly the values that the contract
+// reads from them.
+//
+// A retry reuses the references of the previous attempt, so [Audit.checkRetry] checks it instead.
 func (a *Audit) checkReferences(e *effectRecord, c *contract) {
 	b := &e.Prepared.Binding
 	if b.Retry != nil {
@@ -83,8 +85,8 @@ func (a *Audit) checkReferences(e *effectRecord, c *contract) {
 	}), ContractMismatch, "the binding's references do not match the effects that the payload refers to")
 }
 
-// reference returns the values that the contract reads from e when the given payload field refers
-// to e.
+// reference builds the reference that a binding should contain if the given payload field refers to
+// e. The reference consists of the values that contract c reads from e.
 func (e *effectRecord) reference(c *operation.Contract, field string) events.Reference {
 	r := events.Reference{EffectID: e.ID}
 	if e.Settled == nil {

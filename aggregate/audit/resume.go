@@ -58,9 +58,10 @@ func (a *Audit) Save() ([]byte, error) {
 	return text, errors.Join(err, a.Unread())
 }
 
-// Resume continues a saved audit. `state` must be the stored state after the last saved entry. The
-// caller must first pass that entry to the audit again, so that the audit can confirm that the log
-// is the same.
+// Resume restores an audit that was serialized by [Audit.Save]. The `state` argument must be the
+// ledger's state as of the last entry that the saved audit checked. The caller must pass that entry
+// to the audit again before any newer entries, so that the audit can confirm that it is still
+// reading the same log.
 func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit, error) {
 	var s savedAudit
 	if err := json.Unmarshal(text, &s, json.RejectUnknownMembers(true)); err != nil {
@@ -87,12 +88,12 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 	}
 	a.state, a.report, a.head, a.want.tree, a.ruleChanges = state, s.Report, s.Head, s.Tree, s.Rules
 	a.at, a.want.verified = events.Position{}, s.Tree.Size()
-	// the saved result was for a different head
+	// Discard the saved result of the signed-head check, because it applied to a different head.
 	a.report.Rules[ruleHead] = Rule{Name: ruleNames[ruleHead]}
 	a.effects.resume(s.Lives)
 	a.runs.resume(s.Runs)
-	a.keys.resume(nil)   // all records are in the store
-	a.usages.resume(nil) // all records are in the store
+	a.keys.resume(nil)   // business keys are saved only in the store
+	a.usages.resume(nil) // usage records are saved only in the store
 	a.resumeSeq, a.report.Before = s.Head.Seq, s.Head.Seq
 	return a, nil
 }
@@ -106,8 +107,9 @@ type entryRef struct {
 	SHA256 events.Digest
 }
 
-// Knows makes a new audit report a finding unless entry seq still has the given hash. It must be
-// called before the first entry is checked.
+// Knows records that an earlier audit saw the given hash at entry seq. This audit then reports a
+// finding if the entry is missing or has a different hash. Knows must be called before the first
+// entry is checked.
 func (a *Audit) Knows(seq uint64, sha256 events.Digest) { a.earlier = entryRef{seq, sha256} }
 
 const differentLogMessage = "this is not the log that was verified earlier: the entry at this position has changed"
@@ -135,15 +137,17 @@ func (a *Audit) recheckVerified(e *events.Stored) bool {
 		if e.Seq == a.head.Seq+1 && e.Prev == a.head.SHA256 {
 			a.compareVerifiedHead()
 		}
-		return false // the caller reports a gap unless this is the next entry
+		// the caller checks whether e is the next entry, and reports a gap if it is not
+		return false
 	}
 	a.check(ruleChain, e.SHA256 == a.head.SHA256, ChainBroken, differentLogMessage)
 	a.compareVerifiedHead()
 	return true
 }
 
-// compareVerifiedHead checks a signed head that refers to a previously verified entry. It does
-// nothing after a finding, because the store may then describe a different log.
+// compareVerifiedHead checks the signed head if it refers to an entry that was verified before the
+// audit was saved. The check is skipped once the audit has a finding, because the data in the store
+// might then belong to a different log.
 func (a *Audit) compareVerifiedHead() {
 	head := a.want.head
 	if head.Size == 0 || head.Size > a.want.tree.Size() || a.report.First != nil || !a.store.isUsable() {

@@ -60,7 +60,8 @@ func TestResumedAuditMatchesFullAudit(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 		want.State, want.Digest, got.Before = nil, "", 0
-		for i := range got.Rules { // the repeated entry is checked twice
+		// The resumed audit rechecks the last saved entry, so ignore the number of checks.
+		for i := range got.Rules {
 			want.Rules[i].Checked = got.Rules[i].Checked
 		}
 		if !reflect.DeepEqual(want, got) {
@@ -124,7 +125,8 @@ func TestResumeDetectsDifferentLog(t *testing.T) {
 	}
 }
 
-// A new audit also detects that the log differs from the one verified earlier.
+// An audit that starts from the beginning, instead of resuming, also detects that the log differs
+// from the log that was verified earlier.
 func TestNewAuditDetectsDifferentLog(t *testing.T) {
 	s := newStory()
 	n := len(s.Entries)

@@ -13,7 +13,8 @@ func (a *Audit) requireFormat3(what string) {
 	a.check(ruleLedger, a.head.Format >= 3, UnknownVersion, what+" is not allowed before log format 3")
 }
 
-// firstID returns the id of the first attempt of the effect's step.
+// firstID returns the effect ID of the first attempt in e's step. If e is not a retry, that is e's
+// own ID.
 func (e *effectRecord) firstID() events.EffectID {
 	if r := e.Prepared.Binding.Retry; r != nil {
 		return r.FirstEffectID

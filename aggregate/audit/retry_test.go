@@ -11,8 +11,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// retryLog is a valid log with a three-attempt step and a refund that refers to the step's last
-// attempt. That attempt is an accepted job that was polled once.
+// retryLog is a valid log that contains a step with three attempts, followed by a refund that
+// refers to the last attempt. The service accepted the last attempt as a job, and the job's status
+// was polled once.
 type retryLog struct {
 	*damaged
 	first, second, third, refund events.EffectID
@@ -74,7 +75,8 @@ func positionOf[T events.Data](l retryLog, id events.EffectID) events.Position {
 	return position(locate[T](l.damaged, id, 0))
 }
 
-// contradict adds a contradiction of the first attempt at the end of an entry.
+// contradict appends a `contradicted` event for the first attempt to the log entry at the given
+// index.
 func (l retryLog) contradict(entry int) {
 	i, j := locate[events.Settled](l.damaged, l.first, 0)
 	ev := l.log[i].Events[j]

@@ -9,23 +9,27 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// rules contains the contracts, policy, users and limits as logged before the current event.
+// rules contains the contracts, policy, users and limits that are in force when the current event
+// is checked. They are reconstructed from the earlier events in the log.
 type rules struct {
 	format         int // the log format, which affects policy evaluation
 	limits         events.Limits
 	limitsRevision int64 // revision of the limits
 	users          map[events.Actor]events.User
-	generations    map[events.Actor][]string // the successive users of each name; since format 2
-	// the owner of each current or retired key; since format 2
+	// generations lists, in order, the users who have had each principal name. It is used in log
+	// format 2 and later.
+	generations map[events.Actor][]string
+	// keys maps each current or retired public key to the identity of its owner. It is used in log
+	// format 2 and later.
 	keys     map[string]string
-	passkeys map[string][]events.Passkey // by user identity; since format 2
-	tokens   map[string]events.Token     // bearer tokens by id; since format 3
+	passkeys map[string][]events.Passkey // keyed by user identity (log format 2 and later)
+	tokens   map[string]events.Token     // bearer tokens, keyed by ID (log format 3 and later)
 	access   int64                       // revision of the user list
 	revision int64                       // revision of the policy
 	digest   events.Digest
 	policy   *policy.Policy
-	// hasQuorums is true if the policy has @approvals or @approvers, and was logged in a format
-	// that enforces those annotations.
+	// hasQuorums is true if the policy uses the `@approvals` or `@approvers` annotation, and the
+	// log format at the time of the policy change enforces those annotations.
 	hasQuorums bool
 	contracts  map[contractVersion]*contract
 	versions   map[events.OperationName]operation.Versions
@@ -212,7 +216,8 @@ func (r *rules) policyRequest(action string, who events.Actor, e *effectRecord, 
 			Exposed: func() map[string]any { return e.exposed(c) }, Lacks: r.versions[c.Name].Lack, Free: r.versions[c.Name].Free, Supports: r.visibleGuarantees(c)}}
 }
 
-// visibleGuarantees returns the contract's guarantees as the policy sees them.
+// visibleGuarantees returns the contract's guarantees that are passed to the policy. Before log
+// format 2, policies cannot see any guarantees.
 func (r *rules) visibleGuarantees(c *contract) []events.Guarantee {
 	if r.format < 2 {
 		return nil

@@ -4,21 +4,24 @@ import "github.com/effectd/effectd/events"
 
 // run is the audit's record of one run and the outcomes of its effects.
 type run struct {
-	Principal events.Principal         `json:"principal"`
-	Owner     int                      `json:"owner"` // user generation of Principal
+	Principal events.Principal `json:"principal"`
+	// distinguishes successive users who had the name in Principal
+	Owner     int                      `json:"owner"`
 	Cancelled bool                     `json:"cancelled,omitzero"`
 	Outcome   events.RunOutcome        `json:"outcome,omitzero"`
-	Open      map[events.EffectID]bool `json:"open,omitempty"`  // non-terminal effects
-	Ends      map[events.Outcome]int   `json:"ends,omitempty"`  // number of effects per outcome
-	Marked    int                      `json:"marked,omitzero"` // effects with a spooled result
-	// Contradicted is the set of steps that have a contradicted attempt, keyed by the id of each
-	// step's first attempt.
+	Open      map[events.EffectID]bool `json:"open,omitempty"` // non-terminal effects
+	Ends      map[events.Outcome]int   `json:"ends,omitempty"` // number of effects per outcome
+	// number of effects whose result was spooled
+	Marked int `json:"marked,omitzero"`
+	// Contradicted is the set of steps in which an attempt was contradicted. Each step is
+	// identified by the effect ID of its first attempt.
 	Contradicted map[events.EffectID]bool `json:"contradicted,omitempty"`
 }
 
 func (r *run) isIdle() bool { return len(r.Open) == 0 }
 
-// countedStatus is the status under which an effect is currently counted in its run.
+// countedStatus records how an effect currently contributes to its run's counters, so that the
+// counters can be adjusted when the effect changes.
 type countedStatus struct {
 	End        events.Outcome `json:"end,omitzero"`
 	Incomplete bool           `json:"incomplete,omitzero"`

@@ -27,8 +27,8 @@ func finishedRun(t *testing.T, w *rehearsal.World, o events.Outcome, spooled boo
 	return s
 }
 
-// The audit detects a run outcome that contradicts the log, except in format 1, which allowed such
-// outcomes (SPEC 15).
+// The audit detects a run outcome that contradicts the rest of the log. Logs in format 1 are
+// exempt, because that format allowed such outcomes (see section 15 of the specification).
 func TestContradictedRunOutcomeIsFound(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -86,8 +86,9 @@ func TestSpooledResultIsMarkedOnce(t *testing.T) {
 	}
 }
 
-// When an effect is collected in format 1, the run does not record that the effect had a spooled
-// result. The run may therefore succeed only if the effect was collected before the upgrade.
+// If an effect is garbage-collected while the log is in format 1, its run does not record that the
+// effect's result was spooled. The run is therefore allowed to succeed, but only if the effect was
+// collected before the log was upgraded to a newer format.
 func TestEffectCollectedInFormat1LeavesNoSpoolMark(t *testing.T) {
 	for _, before := range []bool{true, false} {
 		w := rehearsal.NewInFormat1()

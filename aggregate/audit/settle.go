@@ -34,7 +34,8 @@ func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled
 	}
 }
 
-// checkOutcome performs the settlement checks that need only the effect's own events.
+// checkOutcome performs the settlement checks that depend only on the effect's own events, and not
+// on the rest of the log.
 func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
 	a.checkCleanupEvidence(&d.Evidence)
 	a.checkWebhook(e, d.Outcome, &d.Evidence)
@@ -61,8 +62,9 @@ func (a *Audit) checkRequiredEvidence(e *effectRecord, o events.Outcome, m event
 	}
 }
 
-// checkCost checks the charged cost. An outcome other than no_effect must charge every reserved
-// unit, and record any excess over the bound as overrun.
+// checkCost checks the cost that a settlement charged. Unless the outcome is `no_effect`, the cost
+// must include an amount for every reserved unit, and anything above the effect's maximum cost must
+// be recorded as an overrun.
 func (a *Audit) checkCost(e *effectRecord, d events.Settled) {
 	bound := e.Prepared.Binding.MaxCost
 	if d.Outcome == events.OutcomeNoEffect {
@@ -112,8 +114,8 @@ func (a *Audit) checkOperatorSettlement(ev *events.Event, e *effectRecord, d eve
 	a.check(ruleAuthority, err == nil, SignatureInvalid, "the statement is not signed by the operator, or does not match this settlement")
 }
 
-// checkOperator checks that the actor is an operator of the tenant, that the policy allows the
-// action, and that the effect is not the operator's own.
+// checkOperator checks that the event's actor is an operator in the effect's tenant, that the
+// policy allows the action, and that the operator did not request the effect.
 func (a *Audit) checkOperator(ev *events.Event, e *effectRecord, action string) (events.User, bool) {
 	u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleOperator)
 	allowed := a.check(ruleAuthority, !e.ownedBy(u) && a.rules.allows(action, ev.Actor, e), Unauthorized, "the policy recorded in the log does not allow the "+action+" action")
@@ -177,8 +179,9 @@ func (a *Audit) checkAttemptStarted(ev *events.Event, e *effectRecord, d events.
 	}
 }
 
-// countAttempt checks that no other attempt is running and, except for a poll, that the effect has
-// attempts left.
+// countAttempt records the start of a reconciliation attempt. It checks that no other attempt is
+// running, and that the effect has not used up its attempts. Automatic polls of an accepted job do
+// not count toward that limit.
 func (a *Audit) countAttempt(ev *events.Event, e *effectRecord, d events.ReconcileStarted) {
 	e.Polling = e.Stage == settled && ev.Actor == events.SystemActor
 	a.check(ruleTransitions, e.Running == "" && (e.Polling || e.Attempts < aggregate.MaxAttempts), IllegalTransition, "another attempt is running, or the effect "+
@@ -189,7 +192,8 @@ func (a *Audit) countAttempt(ev *events.Event, e *effectRecord, d events.Reconci
 	}
 }
 
-// checkPoll checks a query of an accepted job against the schedule of reconcile.auto_for.
+// checkPoll checks that an automatic poll of an accepted job's status follows the schedule set by
+// the contract's `reconcile.auto_for`.
 func (a *Audit) checkPoll(e *effectRecord) {
 	due := min(e.LastPoll.Add(aggregate.PollDelay(e.Polls)), e.PollUntil)
 	a.check(ruleAuthority, e.PollUntil != 0 && a.now >= due, Unauthorized, "the contract does not let the ledger poll the job at this time")
@@ -216,8 +220,8 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	a.check(ruleAuthority, taskEndReason(tasks, d.Deadline-1) == "", Unauthorized, "the attempt's deadline is later than its task's expiry")
 }
 
-// checkAutoAttempt checks that an automatic attempt is a query, is allowed by the contract and is
-// within the limit.
+// checkAutoAttempt checks that an automatic reconciliation attempt is a query, that the contract
+// allows it, and that the effect has not reached the maximum number of automatic attempts.
 func (a *Audit) checkAutoAttempt(e *effectRecord, d events.ReconcileStarted) {
 	c := a.rules.contractOf(&e.Prepared.Binding)
 	a.check(ruleAuthority, c != nil && c.Reconcile != nil && c.Reconcile.Auto && d.Method == events.MethodQuery && e.Auto < aggregate.MaxAutoAttempts,

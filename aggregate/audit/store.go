@@ -11,9 +11,9 @@ import (
 // A Store keeps an audit's idle records out of memory until an event refers to them again. The
 // audit calls the Store from a single goroutine.
 type Store interface {
-	// Relieve moves finished records from the state to the store, and clears the state's set of
-	// touched records. The state then reads the moved records from the store. Relieve is called
-	// after every entry.
+	// Relieve moves finished records out of the given state and into the store, where the state
+	// reads them from then on. It also clears the state's list of recently modified records. The
+	// audit calls Relieve after every entry.
 	Relieve(*aggregate.State) error
 	// Put stores a copy of value under key. A nil value deletes the key.
 	Put(key string, value []byte) error
@@ -32,8 +32,8 @@ type spillStore struct {
 // memory. It must be called before the first entry is checked.
 func (a *Audit) Keep(in Store, resident int) { a.store.Store, a.store.resident = in, resident }
 
-// Unread returns the first error from the audit's store, or nil. After an error, the findings are
-// invalid.
+// Unread returns the first error that occurred while accessing the audit's store, or nil. If there
+// was an error, the audit's findings cannot be trusted.
 func (a *Audit) Unread() error {
 	if a.store.err != nil {
 		return a.store.err
@@ -62,8 +62,9 @@ type records[T any] struct {
 	restore  func(*T) error
 	inMemory map[string]*T
 	idle     []string // candidates for eviction
-	// last is the greatest key that has been evicted. Effect ids increase monotonically, so a
-	// greater id is known to be new without a store lookup, unless an earlier audit filled the
+	// last is the greatest key that has been evicted. A greater key cannot be in the store, so the
+	// lookup can be skipped. That is the usual case for new effects, because effect IDs increase
+	// monotonically. The shortcut does not apply if an earlier audit has already written to the
 	// store.
 	last    string
 	resumed bool
@@ -114,14 +115,16 @@ func (r *records[T]) drop(name string) {
 	}
 }
 
-// markChanged makes a changed record a candidate for eviction if it is now idle.
+// markChanged must be called after a record is modified. If the record has become idle, markChanged
+// makes it a candidate for eviction.
 func (r *records[T]) markChanged(name string, v *T) {
 	if r.store.isUsable() && r.isIdle(v) {
 		r.idle = append(r.idle, name)
 	}
 }
 
-// evict moves idle records to the store once there are more than the resident limit.
+// evict moves the idle records to the store if their number exceeds the limit for records in
+// memory.
 func (r *records[T]) evict() {
 	if len(r.idle) <= r.store.resident {
 		return
@@ -141,17 +144,19 @@ func (r *records[T]) evict() {
 	r.idle = r.idle[:0]
 }
 
-// compact drops a settled effect's event data if the state has a copy of that data. Only data
-// copied from the log is dropped, never values that the fold computed. After a finding, nothing is
-// dropped, because the two copies may differ.
+// compact removes the event data from a settled effect's record if the ledger's state also has that
+// data. It removes only data that was copied from the log, and never values that were computed from
+// it. Once the audit has a finding, compact does nothing, because the audit's copy and the state's
+// copy might differ.
 func (a *Audit) compact(e *effectRecord) {
 	if a.report.First == nil && e.Permit != nil && e.Claim != nil && e.Settled != nil && e.Receipt == e.Claim.Receipt {
 		e.Prepared, e.Permit, e.Claim, e.Settled, e.Receipt, e.Light = events.Prepared{}, nil, nil, nil, events.Receipt{}, true
 	}
 }
 
-// restore undoes [Audit.compact]. A compacted effect cannot have changed, because every event for
-// the effect restores it first.
+// restore undoes [Audit.compact] by copying the event data back from the ledger's state. That data
+// cannot have changed in the meantime, because the audit restores a record before it applies any
+// event to the effect.
 func (a *Audit) restore(e *effectRecord) error {
 	if !e.Light {
 		return nil

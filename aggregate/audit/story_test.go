@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// story contains a log that covers every kind of event, and the ids of the effects in that log.
+// story is a test fixture that contains a log with every kind of event, along with the IDs of the
+// effects in that log.
 type story struct {
 	*rehearsal.World
 	early, sent, wired, denied, lost, byOperator, closed, open events.EffectID
@@ -19,7 +20,7 @@ const chargePayload = `{"account":"a","amount":100}`
 
 func newStory() *story { return newStoryAfter(0) }
 
-// newStoryAfter plays the story on a ledger that already has n effects.
+// newStoryAfter is like [newStory], but begins the log with n additional settled effects.
 func newStoryAfter(n int) *story {
 	s := &story{World: rehearsal.New()}
 	for i := range n {

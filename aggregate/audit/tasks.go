@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// checkTaskOpened checks a new task against the parent task and the user who opened it.
+// checkTaskOpened checks that a new task is consistent with its parent task, and that the user was
+// allowed to open it.
 func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 	key := taskKey{ev.Tenant, ev.TaskID}
 	if !a.check(ruleUnique, a.books[key] == nil && ev.TaskID != "", DuplicateTask, "the task already exists, or its ID is missing") {
@@ -49,7 +50,8 @@ func (a *Audit) checkTaskOpened(ev *events.Event, d events.TaskOpened) {
 	a.books[key] = t
 }
 
-// checkChildTask checks that a child task's budgets, holders and expiry are within the parent's.
+// checkChildTask checks that a child task's budgets, holders and expiry do not go beyond what its
+// parent task allows.
 func (a *Audit) checkChildTask(ev *events.Event, d events.TaskOpened, opener events.User) {
 	_, tasks := a.books.chain(ev.Tenant, d.Parent)
 	if !a.check(ruleTransitions, len(tasks) > 0 && len(tasks) < aggregate.MaxTaskDepth, IllegalTransition, "the parent task does not exist, or the task "+
@@ -64,8 +66,9 @@ func (a *Audit) checkChildTask(ev *events.Event, d events.TaskOpened, opener eve
 	a.checkWithinParent(parent, opener, d.Budgets, d.Holders, d.ExpiresAt)
 }
 
-// checkWithinParent checks that the budgets and holders that a user gives to a child task are
-// within the parent task's budgets and holders.
+// checkWithinParent checks the settings that a user assigns to a child task. The child's budgets
+// and expiry must not exceed the parent's. If the user is a producer, every holder of the child
+// must also be a holder of the parent.
 func (a *Audit) checkWithinParent(parent *task, by events.User, budgets events.Amounts, holders []events.Actor, expires events.Instant) {
 	a.check(ruleBudget, expires <= parent.Expires, BudgetOverdrawn, "the child task expires later than its parent")
 	for unit, limit := range budgets {

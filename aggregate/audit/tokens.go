@@ -39,8 +39,8 @@ func (a *Audit) checkTokenRemoved(d events.TokenRemoved) {
 	delete(a.rules.tokens, d.ID)
 }
 
-// dropTokensOfFormerUsers removes the tokens of every name that has been removed or reassigned
-// since the previous user list.
+// dropTokensOfFormerUsers deletes the bearer tokens of every user in `before` who has since been
+// removed, or whose name has been reassigned to a different user.
 func (r *rules) dropTokensOfFormerUsers(before map[events.Actor]events.User) {
 	maps.DeleteFunc(r.tokens, func(_ string, t events.Token) bool {
 		u, stays := r.users[t.User]

@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A name can belong to several users in succession. Each of them is identified by a generation
-// number, and inherits nothing from earlier generations. Log format 1 does not distinguish
-// generations.
+// A principal name can be reassigned, so it can belong to different users over time. A generation
+// number tells these users apart, and a user does not inherit anything from the name's earlier
+// users. Log format 1 does not distinguish between generations.
 
 // generation returns the generation of the name's current user. If the name is unassigned, it
 // returns the generation that the next user will have.
@@ -27,8 +27,8 @@ func (r *rules) isCurrent(name events.Actor, generation int) bool {
 	return r.format < 2 || has && generation < len(had) && had[generation] == u.Identity()
 }
 
-// recordNewUsers starts a generation for each user who was assigned a name by a new user list or by
-// the upgrade to log format 2.
+// recordNewUsers starts a new generation for each principal name whose user is not the same as in
+// `before`. It is called when the user list changes, and when the log is upgraded to format 2.
 func (r *rules) recordNewUsers(before map[events.Actor]events.User) {
 	if r.format < 2 {
 		return
@@ -56,7 +56,7 @@ func (r *rules) claimKeys(u events.User) bool {
 	return true
 }
 
-// userID returns the user_id that an effect's context must record for u.
+// userID returns the value that `user_id` must have in the context of an effect that u requested.
 func (r *rules) userID(u events.User) string {
 	if r.format < 2 {
 		return ""
@@ -64,7 +64,8 @@ func (r *rules) userID(u events.User) string {
 	return u.Identity()
 }
 
-// ownedBy reports whether u prepared the effect, under any name.
+// ownedBy reports whether u prepared the effect, even if u had a different principal name at the
+// time.
 func (e *effectRecord) ownedBy(u events.User) bool {
 	return e.actor() == events.ActorOf(u.Tenant, u.Principal) || e.Prepared.Context.Auth.UserID == u.Identity()
 }
@@ -73,8 +74,9 @@ func (e *effectRecord) ownedBy(u events.User) bool {
 // effect.
 func (a *Audit) isOwned(e *effectRecord) bool { return a.rules.isCurrent(e.actor(), e.Owner) }
 
-// mayUse reports whether the name's current user may use a task. If the name has been unassigned
-// ever since it was added to the task's holders, the result applies to the name's next user.
+// mayUse reports whether the user who currently has the given principal name is allowed to use task
+// t. A task can list a name as a holder before any user has that name. As long as the name remains
+// unassigned, the result applies to the next user who receives it.
 func (a *Audit) mayUse(t *task, name events.Actor) bool {
 	generation, named := t.Holders[name]
 	granted := cmp.Or(t.Granted[name], t.Opened)
@@ -82,7 +84,8 @@ func (a *Audit) mayUse(t *task, name events.Actor) bool {
 	return named && (awaited || a.rules.isCurrent(name, generation)) && !a.isRemovedAfter(t, name, granted)
 }
 
-// openedBy reports whether the name's current user opened a task.
+// openedBy reports whether task t was opened by the user who currently has the given principal
+// name.
 func (a *Audit) openedBy(t *task, name events.Actor) bool {
 	return t.By == name && a.rules.isCurrent(name, t.Opener)
 }

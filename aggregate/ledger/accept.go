@@ -8,17 +8,19 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Accept decides a request that was queued at the given time. It returns once the decision is
-// durable, without waiting for the send. If the request is refused, the error includes the effect,
-// if one exists.
+// Accept processes a request that has been waiting in a queue since the given time. It returns as
+// soon as the decision is durable, and does not wait for the effect to be sent. If the request is
+// refused, the error includes the effect, if there is one.
 func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error {
-	if r.Retry { // a redelivered request could create a second attempt
+	// Reject retries, because the queue could redeliver the request and so create a second attempt.
+	if r.Retry {
 		return wire.FieldError(wire.InvalidRequest, "retry", "retries are not supported for queued requests; use "+
 			"\"effect.submit\" instead")
 	}
 	cmd, refusal := e.prepareCommand(ctx, c, r, true)
 	cmd.Queued = since
-	if r.ExpiresInMS > 0 { // measured from when the request was queued
+	// A relative expiry is measured from the time when the request was queued.
+	if r.ExpiresInMS > 0 {
 		cmd.ExpiresAt, _ = requestedExpiry("", r.ExpiresInMS, since)
 	}
 	if refusal == nil {

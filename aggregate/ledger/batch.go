@@ -7,14 +7,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxBatchAge is the maximum delay between a batch's ledger timestamp and the append of its entry.
+// maxBatchAge is the maximum time that can pass between assigning a timestamp to a batch and
+// appending the batch's entry to the log.
 const maxBatchAge = 500 * time.Millisecond
 
-// maxDecideTime is the maximum time that the writer spends deciding the commands of one batch
-// (W12).
+// maxDecideTime is the maximum time that the writer spends deciding the commands in one batch
+// (invariant W12).
 const maxDecideTime = 25 * time.Millisecond
 
-// A batch is a group of commands whose events form one entry.
+// A batch is a group of commands whose events are appended to the log as a single entry.
 type batch struct {
 	base     *aggregate.State // state before the batch; never modified
 	branch   *aggregate.State // state after the batch
@@ -27,14 +28,17 @@ type batch struct {
 	bytes    int
 
 	deciding time.Duration // total time spent deciding
-	excused  time.Duration // time spent on a known slow command; excluded from the batch's age
+	// excused is the time spent deciding a command that was already known to be slow. It does not
+	// count toward the batch's age.
+	excused time.Duration
 
-	size   int64      // size in the log, once sealed
+	size   int64      // size of the entry in the log; set when the batch is sealed
 	result chan error // receives the result of the append
 }
 
-// decide adds a command to the batch. It returns false if the command must start a new batch,
-// because the command is slow or might not fit.
+// decide evaluates a command and adds it to the batch. If the command is known to be slow, or its
+// events might not fit in the entry, decide returns false and the caller must put the command in a
+// new batch.
 func (l *Ledger) decide(t *batch, p *pendingCommand) bool {
 	if len(t.events) > 0 && !l.fits(t, p.command) || p.slow && len(t.commands) > 0 {
 		return false
@@ -71,7 +75,7 @@ func (l *Ledger) decide(t *batch, p *pendingCommand) bool {
 func (l *Ledger) fits(t *batch, c aggregate.Command) bool {
 	switch c := c.(type) {
 	case aggregate.ChangeAccess, aggregate.ChangePolicy:
-		// either command may fill a whole NATS message
+		// The event for either of these commands can be as large as a whole NATS message.
 		return false
 	case aggregate.RegisterOperation:
 		return len(t.events) < l.cfg.MaxEvents && t.bytes+2*len(c.Contract.Text) <= l.cfg.MaxBytes
@@ -97,7 +101,8 @@ func (b *batch) seal(writer events.Incarnation) events.Stored {
 	return entry
 }
 
-// sendReplies sends each outcome of the batch to its caller (W1).
+// sendReplies sends the outcome of each command in the batch to the caller that submitted the
+// command (invariant W1).
 func (b *batch) sendReplies() {
 	for i := range b.outcomes {
 		b.outcomes[i].State = b.branch

@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A batch decided before the log became untrusted is not appended afterwards (W6).
+// Once the log becomes untrusted, the writer does not append a batch, even if that batch has
+// already been decided (invariant W6).
 func TestBatchIsNotAppendedAfterDistrust(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	release := w.blockAppend()
@@ -22,7 +23,8 @@ func TestBatchIsNotAppendedAfterDistrust(t *testing.T) {
 	w.Distrust("found unfit")
 	release(nil)
 	w.awaitAppend(t)
-	if o := <-first.reply; o.Refusal != nil { // already in flight
+	// the first append was already in flight, so it succeeds
+	if o := <-first.reply; o.Refusal != nil {
 		t.Fatal(o.Refusal)
 	}
 	last := w.State().Seq()
@@ -38,7 +40,8 @@ func TestBatchIsNotAppendedAfterDistrust(t *testing.T) {
 	}
 }
 
-// A stale batch is decided again, so that a late entry cannot admit an expired effect (W5).
+// The writer decides the commands of a stale batch again, so that a delayed entry cannot admit an
+// effect that has expired in the meantime (invariant W5).
 func TestStaleBatchIsDecidedAgain(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	release := w.blockAppend()
@@ -59,8 +62,8 @@ func TestStaleBatchIsDecidedAgain(t *testing.T) {
 	w.awaitAppend(t)
 }
 
-// Append errors map to error codes. Only an entry that was provably not stored is reported as
-// unavailable (W4).
+// Each append error is reported with the appropriate error code. In particular,
+// `ledger_unavailable` is used only if the entry was definitely not stored (invariant W4).
 func TestAppendErrorCodes(t *testing.T) {
 	for appendErr, code := range map[error]wire.Code{
 		eventlog.ErrAppendUnknown: wire.CommitUnknown, eventlog.ErrUnavailable: wire.LedgerUnavailable, eventlog.ErrClosed: wire.LedgerUnavailable,

@@ -13,23 +13,26 @@ type Capacity struct{ Free, Appended int64 }
 // These constants are the numbers of bytes reserved in the log for work that has already been
 // accepted.
 const (
-	entryBytes    = 1 << 10   // per entry, in addition to its events
-	endBytes      = 2 << 10   // per unclaimed effect, for its refusal and admission refusals
+	entryBytes = 1 << 10 // per entry, in addition to its events
+	// reserved per unclaimed effect, to record its refusal and any rejected attempts to admit it
+	endBytes      = 2 << 10
 	admittedBytes = 16 << 10  // per admitted effect, for its claim, result and one reconciliation
-	spareBytes    = 256 << 10 // for takeovers, task closures and pauses
+	spareBytes    = 256 << 10 // reserved for leader changes, task closures and pauses
 
-	collectedBytes = 32 // per collected record
+	collectedBytes = 32 // bytes written for each garbage-collected record
 )
 
-// checkCapacity refuses a command that starts new work if the log could then run out of space for
-// the work already accepted. An admitted effect can therefore always be settled (W7).
+// checkCapacity refuses a command that starts new work if doing so could leave too little space in
+// the log for work that has already been accepted. This guarantees that an admitted effect can
+// always be settled (invariant W7).
 func (l *Ledger) checkCapacity(t *batch, c aggregate.Command) *wire.Error {
 	if l.cfg.Capacity == nil {
 		return nil
 	}
 	room := l.cfg.Capacity()
 	left := room.Free - (l.appended.Load() - room.Appended) - int64(t.bytes) - entryBytes - Kept(t.branch)
-	if left >= maxSpace(c) { // fast path that needs no lookups
+	// fast path: the command fits even in the worst case, so skip the lookups
+	if left >= maxSpace(c) {
 		return nil
 	}
 	// Pauses are allowed while the log is full, but repeated pauses must not use up the space
@@ -56,16 +59,18 @@ func maxSpace(c aggregate.Command) int64 {
 	}
 }
 
-// Kept returns the number of bytes that are reserved in the log for the future events of work that
-// s has already accepted.
+// Kept returns the number of bytes that must stay free in the log, so that all the work that is
+// already accepted in state s can record its remaining events.
 func Kept(s *aggregate.State) int64 {
 	return int64(s.Open())*endBytes + int64(s.Holding())*admittedBytes + s.ResultSpace() + spareBytes
 }
 
-// newWorkSize returns the maximum number of bytes that a command writes immediately to start new
-// work, and the number of effects that the command admits. Both are zero for commands that start no
-// new work. Garbage collection counts as new work, because freeing space in the state is useless
-// when the log is full.
+// newWorkSize returns the maximum number of bytes that a command writes immediately when it starts
+// new work, and the number of effects that the command admits. Both results are zero if the command
+// does not start new work.
+//
+// Garbage collection counts as new work, because it also writes to the log, and shrinking the state
+// does not help when the log is full.
 func newWorkSize(s *aggregate.State, c aggregate.Command, at events.Instant) (bytes, effects int64) {
 	const small = 8 << 10
 	switch c := c.(type) {
@@ -86,13 +91,15 @@ func newWorkSize(s *aggregate.State, c aggregate.Command, at events.Instant) (by
 			return small + 2*int64(len(c.Signed.Statement)+len(c.Signed.Batch)), 1
 		}
 	case aggregate.StartAttempt:
-		// this attempt may be beyond those for which space was reserved
+		// Space is reserved for only a limited number of attempts, and this attempt might not be
+		// one of them.
 		if e := s.Effect(c.EffectID); e != nil && e.Tenant == c.Tenant && (e.Accepted() || len(e.Attempts) >= aggregate.MaxAttempts) {
 			return small, 0
 		}
 	case aggregate.AutoAttempt:
 		if e := s.Effect(c.EffectID); e.Accepted() {
-			return small + admittedBytes, 0 // a poll, and the completion with its result
+			// space for the poll, and for recording the job's completion and result
+			return small + admittedBytes, 0
 		}
 	case aggregate.SettleByOperator:
 		if e := s.Effect(c.EffectID); e != nil && e.Tenant == c.Tenant && e.Accepted() {
@@ -104,7 +111,7 @@ func newWorkSize(s *aggregate.State, c aggregate.Command, at events.Instant) (by
 		}
 	case aggregate.Collect:
 		return aggregate.MaxCollected * collectedBytes, 0
-	default: // ends or advances work that was already accepted
+	default: // The other commands only continue or finish work that has already been accepted.
 	}
 	return 0, 0
 }

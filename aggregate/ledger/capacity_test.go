@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A batch counts against the log's capacity while the batch is being decided. The capacity is
-// released if the append fails (W7).
+// A batch counts against the log's capacity even while it is still being decided. If the append
+// fails, that capacity is released (invariant W7).
 func TestBatchCountsAgainstCapacity(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	before := w.Appended()

@@ -18,10 +18,13 @@ type Reading struct {
 // is exceeded, the ledger stops writing.
 const MaxClockStep = 5 * time.Second
 
-// A clock provides ledger time, which is max(wall clock, time of the last entry + monotonic time
-// since that entry). The wall clock is ignored while it is untrusted. Otherwise, reads could show
-// an effect as expired, and then as valid again once the wall clock is corrected. A clock is safe
-// for concurrent use.
+// A clock provides ledger time, which is the later of two values: the wall clock, and the last
+// entry's timestamp plus the monotonic time that has elapsed since that entry.
+//
+// The wall clock is ignored while it is untrusted. If it were used, a read could show an effect as
+// expired, and a later read could show the effect as valid again after the wall clock is corrected.
+//
+// A clock is safe for concurrent use.
 type clock struct {
 	read func() Reading
 
@@ -63,9 +66,9 @@ func (c *clock) at(r Reading) events.Instant {
 	return max(wall, c.base.Wall.Add(r.Mono-c.base.Mono))
 }
 
-// observe decides whether the wall clock can still be trusted. The wall clock must have kept pace
-// with the monotonic clock since the last trusted reading, and must not be far behind the last
-// entry.
+// observe uses reading r to decide whether the wall clock can be trusted. To be trusted, the wall
+// clock must have advanced in step with the monotonic clock since the last trusted reading, and
+// must not be far behind the last entry's timestamp.
 func (c *clock) observe(r Reading) {
 	if c.ahead.Sub(r.Wall) <= MaxClockStep {
 		c.ahead = 0

@@ -7,8 +7,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Ledger time follows the wall clock, but is never less than the last entry's time plus the elapsed
-// time. A small backward step therefore delays no expiry (W5).
+// Ledger time follows the wall clock, but is never earlier than the last entry's timestamp plus the
+// time that has elapsed since then. As a result, setting the wall clock back slightly does not
+// delay expirations (invariant W5).
 func TestLedgerTimeIsMonotonic(t *testing.T) {
 	r := Reading{Wall: startTime, Mono: time.Hour}
 	c := newClock(func() Reading { return r }, startTime.Add(-time.Minute))
@@ -26,9 +27,10 @@ func TestLedgerTimeIsMonotonic(t *testing.T) {
 	want(startTime.Add(3 * time.Second))
 	r.Wall, r.Mono = r.Wall.Add(8*time.Second), r.Mono+4*time.Second
 	want(startTime.Add(7 * time.Second))
-	c.recordWrite(startTime.Add(time.Second)) // an earlier entry
+	c.recordWrite(startTime.Add(time.Second)) // an older timestamp is ignored
 	want(startTime.Add(7 * time.Second))
-	c.recordWrite(startTime.Add(9 * time.Second)) // another writer's entry
+	// a newer entry from another writer advances the clock
+	c.recordWrite(startTime.Add(9 * time.Second))
 	want(startTime.Add(9 * time.Second))
 }
 

@@ -1,11 +1,13 @@
-// Package ledger implements the log's single writer and the endpoints for its commands.
+// Package ledger implements the log's single writer and the endpoints that send it commands.
+//
+// The writer decides commands in batches, and appends each batch to the log as one entry:
 //
 //	requests ──▶ queue ──▶ decide on a branch of state N ──▶ append entry N+1 ──▶ publish its state ─▶ replies
 //	            (round-robin by     ▲                            │ conflict: read the new entries, decide again
 //	             principal)         │                            └ unknown: retry the same bytes until resolved
 //	                                └── concurrently: decide the next batch on state N+1
 //
-// Invariants:
+// The writer maintains the following invariants:
 //
 //	W1  A reply, including a refusal, is sent only after every entry that it depends
 //	    on is acknowledged.
@@ -22,10 +24,12 @@
 //	W8  A claim is sent to the log only while at least half of its send timeout
 //	    remains, so nothing is claimed while the log is unavailable.
 //	W9  Nothing is decided after another incarnation has opened the ledger.
-//	W10 A state is handed to the projection only for the exact bytes of its entry, and
-//	    equals their fold.
+//	W10 The writer passes a cached state to the projection only for an entry with exactly
+//	    the same bytes. That state equals the result of applying the entry.
 //	W11 Payloads are evaluated before they reach the writer, one at a time for each
-//	    principal. The writer evaluates one only if its inputs have changed since.
-//	W12 A slow decision ends its batch. If it makes the batch too old, the other commands
-//	    commit without it, and it commits in a batch whose age excludes its time.
+//	    principal. The writer evaluates a payload again only if its inputs have changed.
+//	W12 A command that is slow to decide is the last one in its batch. If the delay makes
+//	    the batch too old, the other commands are committed first. The slow command is then
+//	    committed in a new batch, and its decision time does not count toward that
+//	    batch's age.
 package ledger

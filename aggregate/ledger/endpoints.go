@@ -13,14 +13,14 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// reconciler queries services for previews and reconciliation.
+// A reconciler contacts external services to fetch previews and to reconcile effects.
 type reconciler interface {
 	// Preview fetches the contract's preview, with a timeout.
 	Preview(ctx context.Context, c *operation.Contract, p aggregate.Prepare) aggregate.Reading
 	// Attempt carries out an authorized reconciliation attempt.
 	Attempt(ctx context.Context, id events.EffectID, attempt events.AttemptID) (*wire.Effect, error)
-	// Fingerprint returns the fingerprint of the secrets that are currently configured for the
-	// contract's sends.
+	// Fingerprint returns a fingerprint of the secrets that are currently configured for sending
+	// the contract's effects.
 	Fingerprint(c *operation.Contract) events.Digest
 	// Credential returns the fingerprint of the secrets that a resubmission would use.
 	Credential(id events.EffectID) events.Digest
@@ -28,7 +28,8 @@ type reconciler interface {
 
 // payloadStore stores protected payloads outside the log.
 type payloadStore interface {
-	// Seal performs the next step of sealing a payload; see [aggregate.Sealing].
+	// Seal performs the next step of encrypting and storing a protected payload. See
+	// [aggregate.Sealing] for the steps.
 	Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealing, *wire.Error)
 	// Shred overwrites an effect's payload, and reports whether the payload still existed.
 	Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error)
@@ -55,8 +56,8 @@ type Endpoints struct {
 	evaluations evaluationLimiter
 }
 
-// NewEndpoints returns the endpoints for a writer. The watcher serves requests that wait for an
-// effect.
+// NewEndpoints returns the endpoints that submit commands to ledger l. Requests that wait for an
+// effect to change use the watcher w.
 func NewEndpoints(l decider, w watcher, a reconciler, p payloadStore, d events.Dispatcher) *Endpoints {
 	return &Endpoints{ledger: l, watcher: w, attempts: a, payloads: p, dispatcher: d}
 }
@@ -113,7 +114,8 @@ func toWireError(err error) *wire.Error {
 	return wire.NewError(wire.LedgerUnavailable, "the ledger could not process the request")
 }
 
-// effect returns the view of the outcome's effect, or nil.
+// effect returns the API representation of the effect that the command applied to, or nil if there
+// is none.
 func (o Outcome) effect() *wire.Effect {
 	if o.EffectID == "" {
 		return nil
@@ -132,8 +134,8 @@ func (o Outcome) effect() *wire.Effect {
 	return v
 }
 
-// effectReply returns the view of the outcome's effect, or an error if the effect's record cannot
-// be read.
+// effectReply is like [Outcome.effect], but returns an error instead of nil if the effect's record
+// cannot be read.
 func (o Outcome) effectReply() (*wire.Effect, *wire.Error) {
 	if v := o.effect(); v != nil {
 		return v, nil
@@ -148,8 +150,8 @@ func unreadableOutcomeError() *wire.Error {
 		"retry the same request")
 }
 
-// toHandlerResult converts a view and a refusal into a handler's return values. A refusal has no
-// reply body.
+// toHandlerResult converts an effect and a refusal into a handler's return values. If the request
+// was refused, the reply body is nil.
 func toHandlerResult(v *wire.Effect, refusal *wire.Error) (any, *wire.Error) {
 	if refusal != nil {
 		return nil, refusal
@@ -184,8 +186,9 @@ func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.Prep
 	return toHandlerResult(o.effectReply())
 }
 
-// prepareCommand computes the digests and evaluates the payload, outside of the writer. If the
-// ledger is full, it refuses every request that is not a repeat.
+// prepareCommand builds the [aggregate.Prepare] command for a request. It computes the digests and
+// evaluates the payload in advance, so that the writer does not have to. If the ledger is full, it
+// refuses the request unless the request repeats an earlier one.
 func (e *Endpoints) prepareCommand(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, admit bool) (aggregate.Prepare, *wire.Error) {
 	cmd := aggregate.Prepare{Caller: c, Request: r.PrepareRequest, RequestSHA256: r.Digest(), Admit: admit, Retry: r.Retry,
 		Traceparent: tracecontext.Of(ctx), Tracestate: tracecontext.StateOf(ctx)}
@@ -236,10 +239,11 @@ func unreadableRecordError() *wire.Error {
 	return unavailableError("a record that this request depends on cannot be read right now; nothing was written")
 }
 
-// bind submits a Prepare command, and resubmits the command after performing each preview,
-// credential or sealing step that the decision requests. These steps run outside the writer so that
-// they delay only the caller. If the request is refused after its payload was stored, the payload
-// is removed later.
+// bind submits a Prepare command to the writer. The writer may reply that it first needs a preview,
+// a credential fingerprint or a sealed payload. In that case, bind performs the step and submits
+// the command again. These steps run outside the writer so that they delay only this caller.
+//
+// If the request is refused after its payload has been stored, the payload is removed later.
 func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, *wire.Error) {
 	for {
 		o, refusal := e.do(ctx, cmd.Caller, *cmd)
@@ -248,7 +252,8 @@ func (e *Endpoints) bind(ctx context.Context, cmd *aggregate.Prepare) (Outcome, 
 			cmd.Reading = e.attempts.Preview(context.WithoutCancel(ctx), o.Preview, *cmd)
 			continue
 		}
-		// the contract was registered concurrently
+		// The contract was registered after the command was built, so the command does not have its
+		// credential fingerprint yet.
 		if o.Decision.Credential != nil && refusal == nil {
 			cmd.Credential = e.credential(o.Decision.Credential)
 			continue
@@ -293,7 +298,8 @@ func (e *Endpoints) doAndReply(ctx context.Context, c aggregate.Caller, cmd aggr
 	return toHandlerResult(o.effectReply())
 }
 
-// reconcile authorizes and runs one attempt, and replies with the resulting effect.
+// reconcile authorizes and runs one reconciliation attempt, and then replies with the updated
+// effect.
 func (e *Endpoints) reconcile(ctx context.Context, c aggregate.Caller, r wire.ReconcileRequest) (any, *wire.Error) {
 	start := aggregate.StartAttempt{Caller: c, EffectID: r.EffectID, Method: r.Method, DeadlineMS: r.DeadlineMS, Dispatcher: e.dispatcher}
 	if r.Method == events.MethodResubmitSameKey {
@@ -313,7 +319,7 @@ func (e *Endpoints) reconcile(ctx context.Context, c aggregate.Caller, r wire.Re
 	return v, nil
 }
 
-// confirmClock lets an operator confirm the current wall clock.
+// confirmClock handles an operator's confirmation that the wall clock is correct.
 func (e *Endpoints) confirmClock(_ context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
 	if u, ok := e.ledger.State().User(c.Actor()); !ok || u.Role != events.RoleOperator {
 		return nil, wire.NewError(wire.Forbidden, "only an operator can confirm the clock")

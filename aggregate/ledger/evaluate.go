@@ -11,14 +11,16 @@ import (
 )
 
 const (
-	// maxEvaluationWait is how long a request may wait for its principal's earlier evaluations.
+	// maxEvaluationWait is the maximum time that a request waits for earlier payloads from the same
+	// principal to be evaluated.
 	maxEvaluationWait = 3 * time.Second
 	// costlyEvaluation is the duration above which an evaluation counts against the principal's CPU
 	// share. Evaluating a typical payload takes about a tenth of this duration.
 	costlyEvaluation = 200 * time.Microsecond
 	// contentionWindow is how long a principal counts as active after its last evaluation.
 	contentionWindow = time.Minute
-	// A principal may spend at most 1/evaluationShare of the time on costly evaluations.
+	// evaluationShare limits each principal's CPU share: a principal can spend at most
+	// 1/evaluationShare of the elapsed time on costly evaluations.
 	evaluationShare = 4
 	// evaluationBurst is how far a principal may exceed its CPU share before being throttled. The
 	// allowance avoids throttling when an ordinary evaluation is slow only because its goroutine
@@ -26,15 +28,17 @@ const (
 	evaluationBurst = 50 * time.Millisecond
 )
 
-// An evaluationLimiter lets each principal evaluate one payload at a time (W11). While another
-// principal is active, a principal may spend only a quarter of the time on costly evaluations.
-// Without that limit, a CPU-bound goroutine would delay other requests by the Go scheduler's time
-// slice, which is about twenty times the usual request latency.
+// An evaluationLimiter allows each principal to evaluate only one payload at a time (invariant
+// W11). While other principals are active, it also limits a principal's costly evaluations to a
+// quarter of the elapsed time.
+//
+// Without that limit, a CPU-bound evaluation would delay other requests by a full time slice of the
+// Go scheduler, which is about twenty times the usual request latency.
 type evaluationLimiter struct {
-	turns sync.Map // maps events.Actor to *evaluationTurn
+	turns sync.Map // maps events.Actor to *principalThrottle
 
 	mu       sync.Mutex
-	latest   events.Actor // the principal of the latest request
+	latest   events.Actor // the principal that made the most recent request
 	latestAt time.Time
 	otherAt  time.Time // time of the latest request by any other principal
 }

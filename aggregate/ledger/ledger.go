@@ -17,28 +17,29 @@ import (
 
 // Config configures a [Ledger]. Zero values select the defaults.
 type Config struct {
-	Writer events.Incarnation // this incarnation of the node
+	Writer events.Incarnation // identifies the current run of this node's process
 	Read   func() Reading     // samples the machine's clocks
-	// Entropy is the source of randomness for ids. It must be cryptographically secure.
+	// Entropy is the source of randomness for generating IDs. It must be cryptographically secure.
 	Entropy io.Reader
-	// Shared reports that other processes may write to the log. If set, the writer confirms that a
-	// refusal was based on the latest state before sending the refusal.
+	// Shared indicates that other processes might also write to the log. If it is set, the writer
+	// checks that its state is still up to date before it replies with a refusal.
 	Shared bool
-	// Full returns the reason why new effects are refused, or "" if there is space. If nil, there
-	// is always space.
+	// Full returns the reason why the node has no space for new effects, or "" if it has space. If
+	// Full is nil, the ledger assumes that there is always space.
 	Full func() string
 	// Capacity returns the latest measurement of the log's free space. If nil, the log is
 	// unbounded.
 	Capacity func() Capacity
-	// Snapshot returns the projection snapshot to which records can be evicted, or nil if no
-	// snapshot is available yet. If the field itself is nil, all records stay in memory.
+	// Snapshot returns a snapshot of the projection, from which the writer can read back records
+	// that it has evicted from memory. It returns nil if no snapshot is available yet. If Snapshot
+	// itself is nil, all records stay in memory.
 	Snapshot func() aggregate.Snapshot
 	// MaxEvents and MaxBytes limit the size of an entry (default 256 events and 512 KiB).
 	MaxEvents, MaxBytes int
 	// CommitTimeout is how long an internal command waits to be committed (default 10 s).
 	CommitTimeout time.Duration
-	// AnswerTimeout is how long a principal's command waits to be committed (default
-	// CommitTimeout).
+	// AnswerTimeout is how long a command from a principal waits to be committed. It defaults to
+	// CommitTimeout.
 	AnswerTimeout time.Duration
 	Logger        *slog.Logger
 }
@@ -75,19 +76,20 @@ type Ledger struct {
 	state    atomic.Pointer[aggregate.State] // the published state; immutable
 	fatalErr atomic.Pointer[wire.Error]      // set when writing has stopped permanently
 
-	adoptMu       sync.Mutex
-	stateChanged  chan struct{} // closed when a new state is published; nil if there are no waiters
-	folded        stateCache
-	appended      atomic.Int64            // upper bound on the bytes appended
-	pendingCount  atomic.Int64            // principals' commands awaiting a decision
+	adoptMu      sync.Mutex
+	stateChanged chan struct{} // closed when a new state is published; nil if there are no waiters
+	folded       stateCache
+	appended     atomic.Int64 // upper bound on the bytes appended
+	// number of commands from principals that are waiting for a decision
+	pendingCount  atomic.Int64
 	appendStarted atomic.Pointer[Reading] // start time of the append in flight; nil if none
 }
 
 // Asking returns the number of commands from principals that are waiting for a decision.
 func (l *Ledger) Asking() int64 { return l.pendingCount.Load() }
 
-// New returns a writer that starts from the given state, which must have been folded from the log.
-// [Ledger.Run] applies any newer entries.
+// New returns a writer that starts from the given state, which must be the result of applying the
+// log's entries in order. If the log has newer entries, [Ledger.Run] applies them.
 func New(cfg Config, log appendLog, state *aggregate.State) *Ledger {
 	l := &Ledger{cfg: cfg.withDefaults(), log: log, queue: newQueue(), clock: newClock(cfg.Read, state.Head().Time)}
 	l.state.Store(state)
@@ -96,7 +98,7 @@ func New(cfg Config, log appendLog, state *aggregate.State) *Ledger {
 
 // Outcome is the result of a command.
 type Outcome struct {
-	aggregate.Decision // without Encoded
+	aggregate.Decision // the Encoded field is always nil
 	// State is a durable state that includes this decision and possibly later decisions. It must
 	// not be modified.
 	State *aggregate.State
@@ -107,8 +109,9 @@ type Outcome struct {
 // State returns the state after the last acknowledged entry. It must not be modified.
 func (l *Ledger) State() *aggregate.State { return l.state.Load() }
 
-// publishState publishes s unless a newer state is already published. That can happen because
-// [Ledger.CatchUp] may run concurrently with the writer (W3).
+// publishState makes s the current state, unless a newer state has already been published
+// (invariant W3). A newer state can exist because [Ledger.CatchUp] can run concurrently with the
+// writer.
 func (l *Ledger) publishState(s *aggregate.State) {
 	l.adoptMu.Lock()
 	defer l.adoptMu.Unlock()
@@ -139,10 +142,11 @@ func (l *Ledger) Now() (events.Instant, bool) { return l.clock.now() }
 // clock.
 func (l *Ledger) ConfirmClock() { l.clock.confirm() }
 
-// Full returns the reason why new effects are refused, or "" if there is space.
+// Full returns the reason why the node has no space for new effects, or "" if it has space.
 func (l *Ledger) Full() string { return l.cfg.Full() }
 
-// Distrust permanently stops all writes. Only the first reason is kept.
+// Distrust marks the log as untrusted, which permanently stops all writes. If it is called more
+// than once, only the first reason is recorded.
 func (l *Ledger) Distrust(reason string) {
 	if !l.fatalErr.CompareAndSwap(nil, eventlog.Refusal(reason)) {
 		return
@@ -163,10 +167,12 @@ func (l *Ledger) Distrusted() string {
 	return ""
 }
 
-// Do decides a command and waits until the decision is durable. It fails with commit_unknown if the
-// command may have been written. It fails with ledger_unavailable, ledger_untrusted or
-// clock_untrusted if the command was provably not written. A refusal by the rules is part of the
-// outcome, not an error.
+// Do submits a command to the writer, and waits until the decision is durable.
+//
+// If the command may or may not have been written, Do fails with `commit_unknown`. If the command
+// was definitely not written, Do fails with `ledger_unavailable`, `ledger_untrusted` or
+// `clock_untrusted`. When the ledger's rules refuse the command, Do reports the refusal in the
+// outcome and does not return an error.
 func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (Outcome, error) {
 	if f := l.fatalErr.Load(); f != nil {
 		return Outcome{}, f
@@ -192,7 +198,9 @@ func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 		select {
 		case o := <-p.reply:
 			return o.splitError()
-		case <-timeout.C: // a command that was sent to the log gets the full timeout
+		case <-timeout.C:
+			// If the command has already been sent to the log, keep waiting for the rest of the
+			// full timeout.
 			keepWaiting = queueWait < maxWait && !l.queue.abandon(p)
 			timeout.Reset(maxWait - queueWait)
 			queueWait = maxWait
@@ -211,9 +219,11 @@ func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	}
 }
 
-// queueTimeout returns how long a command may wait before being sent to the log. A claim that
-// waited longer would leave too little time for the send, so the claim fails and the dispatcher
-// retries it with a fresh deadline once the log is available (W8).
+// queueTimeout returns how long a command can wait before it is sent to the log.
+//
+// A claim can wait for only half of its send timeout, because a longer wait would leave too little
+// time for the send (invariant W8). If the claim times out, the dispatcher retries it with a fresh
+// deadline once the log is available again.
 func queueTimeout(c aggregate.Command, limit time.Duration) time.Duration {
 	if claim, ok := c.(aggregate.ClaimEffect); ok {
 		return time.Duration(claim.DeadlineMS) * time.Millisecond / 2
@@ -221,8 +231,8 @@ func queueTimeout(c aggregate.Command, limit time.Duration) time.Duration {
 	return limit
 }
 
-// splitError separates the two kinds of failure. A write failure is returned as an error, whereas a
-// refusal by the rules stays in the outcome.
+// splitError converts the writer's reply into the return values of [Ledger.Do]. A failure to write
+// is returned as an error, whereas a refusal by the ledger's rules remains part of the outcome.
 func (o Outcome) splitError() (Outcome, error) {
 	if o.State == nil {
 		return Outcome{}, o.Refusal

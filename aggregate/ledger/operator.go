@@ -25,8 +25,8 @@ func (e *Endpoints) settle(ctx context.Context, c aggregate.Caller, r wire.Settl
 	return e.doAndReply(ctx, c, cmd)
 }
 
-// parseOperatorEvidence validates an operator's evidence document, which must identify where the
-// outcome was established.
+// parseOperatorEvidence parses and validates the evidence document that an operator submits. The
+// document must state where the operator learned the effect's outcome.
 func parseOperatorEvidence(document events.Raw) (events.Evidence, *wire.Error) {
 	var fields struct {
 		Who       string `json:"who"`

@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// approve issues permits based on signed statements.
+// approve handles a request to approve one or more effects. It issues permits based on the
+// approver's signed statements.
 func (e *Endpoints) approve(ctx context.Context, c aggregate.Caller, r wire.ApprovalRequest) (any, *wire.Error) {
 	if r.Reason != "" {
 		return nil, wire.FieldError(wire.InvalidRequest, "reason", "a reason can be given only when denying an effect")
@@ -28,7 +29,7 @@ func (e *Endpoints) approve(ctx context.Context, c aggregate.Caller, r wire.Appr
 	})
 }
 
-// deny refuses effects that are waiting for approval.
+// deny handles an approver's request to deny one or more effects that are waiting for approval.
 func (e *Endpoints) deny(ctx context.Context, c aggregate.Caller, r wire.ApprovalRequest) (any, *wire.Error) {
 	return decideEach(r, func(one wire.Stated, signed policy.Signed) (*wire.Effect, *wire.Error) {
 		o, refusal := e.do(ctx, c, aggregate.Deny{Caller: c, EffectID: one.EffectID, Signed: signed, Reason: r.Reason})
@@ -39,8 +40,8 @@ func (e *Endpoints) deny(ctx context.Context, c aggregate.Caller, r wire.Approva
 	})
 }
 
-// decideEach calls decide for the request's single effect, or separately for each effect of a
-// batch.
+// decideEach calls decide once for each effect in the request, which can specify either a single
+// effect or a batch of effects.
 func decideEach(r wire.ApprovalRequest, decide func(wire.Stated, policy.Signed) (*wire.Effect, *wire.Error)) (any, *wire.Error) {
 	if r.Effects == nil {
 		return toHandlerResult(decide(wire.Stated{EffectID: r.EffectID}, policy.Signed{Statement: r.Statement, Signature: r.Signature, PublicKey: r.PublicKey, WebAuthn: r.WebAuthn}))

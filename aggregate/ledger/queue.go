@@ -14,7 +14,8 @@ type pendingCommand struct {
 	command aggregate.Command
 	reply   chan Outcome // buffered, so the writer never blocks on a caller
 	state   pendingState // guarded by the queue's mutex
-	// deciding the command took longer than maxDecideTime; used only by the writer
+	// slow is set if deciding the command took longer than maxDecideTime. Only the writer goroutine
+	// accesses this field.
 	slow bool
 }
 
@@ -26,9 +27,9 @@ const (
 	abandoned              // the caller stopped waiting, so the command will never be sent
 )
 
-// queue serves commands round-robin by principal. Internal commands have priority, but cannot
-// starve the principals' commands, because each internal command only ends or advances work that
-// was already admitted.
+// A queue contains the commands that are waiting for the writer, and serves the principals in
+// round-robin order. Internal commands are served first. They cannot starve the principals, because
+// an internal command only continues or finishes work that has already been admitted.
 type queue struct {
 	mu          sync.Mutex
 	ready       chan struct{} // contains a token while the queue is not empty
@@ -123,8 +124,9 @@ func (q *queue) pop() *pendingCommand {
 	return line[0]
 }
 
-// abandon marks a command whose caller has stopped waiting. It returns false if the command was
-// already taken.
+// abandon records that a command's caller has stopped waiting, so that the command is never
+// written. It returns false if it is too late, because the command has already been sent to the
+// log.
 func (q *queue) abandon(p *pendingCommand) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -18,8 +18,8 @@ func queueOf(t *testing.T, who ...events.Actor) *queue {
 	return q
 }
 
-// Internal commands are served first. Principals are then served round-robin, regardless of their
-// backlog (SPEC 12).
+// The queue serves internal commands first. It then serves the principals in round-robin order,
+// regardless of how many commands each one has queued (see section 12 of the specification).
 func TestQueueIsRoundRobin(t *testing.T) {
 	q := queueOf(t, "a", "a", "a", "a", "b", "b", "c", events.SystemActor, "b", events.SystemActor)
 	for i, want := range []events.Actor{events.SystemActor, events.SystemActor, "a", "b", "c", "a", "b", "a", "b", "a"} {
@@ -32,7 +32,7 @@ func TestQueueIsRoundRobin(t *testing.T) {
 	}
 }
 
-// A command can be abandoned only until it is sent to the log (W4).
+// A command can be abandoned only before it is sent to the log (invariant W4).
 func TestCommandCanBeAbandonedOnlyBeforeAppend(t *testing.T) {
 	q := queueOf(t, "a", "a", "a", "a")
 	first := q.next()

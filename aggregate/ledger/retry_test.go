@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// retryableStep returns a world whose step "pay" is retryable, and the request that retries it.
+// retryableStep returns a simulated ledger in which the step "pay" can be retried, along with a
+// request that retries the step.
 func retryableStep() (*rehearsal.World, wire.SubmitRequest) {
 	w := rehearsal.New()
 	submit := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")
@@ -26,9 +27,9 @@ func (f watcherFunc) Await(_ context.Context, seen *wire.Effect, _ func(*wire.Ef
 	return f(seen), nil
 }
 
-// A submit request whose effect becomes permitted is decided a second time in order to admit the
-// effect. If the attempt has ended retryably by then, the second decision must not create another
-// attempt.
+// If an effect becomes permitted while its submit request is waiting, the endpoint sends the
+// request to the writer again in order to admit the effect. The attempt might have ended with a
+// retryable outcome by then, but the same request must not create a second attempt.
 func TestOneRequestCreatesOneAttempt(t *testing.T) {
 	w, request := retryableStep()
 	request.Wait = wire.WaitTerminal
@@ -58,7 +59,8 @@ func TestQueueRefusesRetry(t *testing.T) {
 	}
 }
 
-// A retry is new work and requires free space in the log, whereas a repeated request does not.
+// A retry creates a new effect, so it requires free space in the log. Repeating an earlier request
+// does not require any space.
 func TestRetryNeedsCapacity(t *testing.T) {
 	for name, fill := range map[string]func(*Config){
 		"disk": func(c *Config) { c.Full = func() string { return "the disk is full" } },

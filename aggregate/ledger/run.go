@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// runCancel stops further admissions in a run.
+// runCancel cancels a run, so that no more of its effects can be admitted.
 func (e *Endpoints) runCancel(ctx context.Context, c aggregate.Caller, r wire.RunRequest) (any, *wire.Error) {
 	if r.Outcome != "" {
 		return nil, wire.FieldError(wire.InvalidRequest, "outcome", "an outcome is allowed only in a \"run.finish\" request")

@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// logOf returns a log that contains the entries of a world.
+// logOf returns an in-memory log that contains the entries of the simulated ledger w.
 func logOf(t *testing.T, w *rehearsal.World) *eventlog.Memory {
 	t.Helper()
 	log := eventlog.NewMemory(rehearsal.LedgerID, rehearsal.Start.Time())
@@ -29,7 +29,8 @@ func logOf(t *testing.T, w *rehearsal.World) *eventlog.Memory {
 	return log
 }
 
-// writerAt returns an unstarted writer with a frozen wall clock.
+// writerAt returns a writer whose wall clock is frozen at the given time. It does not start the
+// writer.
 func writerAt(wall events.Instant, log *eventlog.Memory, state *aggregate.State) *Ledger {
 	return New(Config{Writer: "W", Read: func() Reading { return Reading{Wall: wall} }, Entropy: rand.Reader, Shared: true}, log, state.Branch())
 }
@@ -48,7 +49,8 @@ func openTaskCommand(id events.TaskID) aggregate.OpenTask {
 		Request: wire.TaskOpenRequest{TaskID: id, Budgets: events.Amounts{"calls": 1}}}
 }
 
-// Nothing is written to a log that has diverged from the writer's state (W3, W6).
+// The writer does not write to a log that has diverged from the writer's own state (invariants W3
+// and W6).
 func TestDivergedLogIsUntrusted(t *testing.T) {
 	ours, theirs := rehearsal.New(), rehearsal.New()
 	ours.Do(openTaskCommand("ours"))
@@ -69,7 +71,8 @@ func TestDivergedLogIsUntrusted(t *testing.T) {
 	}
 }
 
-// Ledger time does not go backward after another writer's entry (W5).
+// Ledger time does not go backward, even if the previous entry was appended by another writer whose
+// clock is ahead (invariant W5).
 func TestTimeIsMonotonicAcrossWriters(t *testing.T) {
 	w := rehearsal.New()
 	log := logOf(t, w)
@@ -104,7 +107,7 @@ func (a notifyingContext) Done() <-chan struct{} {
 	return a.Context.Done()
 }
 
-// An entry stays within its limits, however many commands are queued.
+// An entry never exceeds its size limits, no matter how many commands are queued.
 func TestEntriesAreBounded(t *testing.T) {
 	w := rehearsal.New()
 	log := logOf(t, w)

@@ -28,13 +28,14 @@ func (w *writeLoop) stall(durations ...time.Duration) {
 	})
 }
 
-// A command that always takes longer than maxBatchAge to decide still commits, after the commands
-// that were queued earlier (W12).
+// A command is eventually committed even if deciding it always takes longer than maxBatchAge. The
+// commands that were queued before it are committed first (invariant W12).
 func TestSlowDecisionCommits(t *testing.T) {
 	w := newWriteLoop(t, "a", "b", "c")
 	w.stall(0, 2*maxBatchAge, 0, 2*maxBatchAge, 2*maxBatchAge, 2*maxBatchAge)
 	before, slow, after := w.enqueueTask(t, "a", "before"), w.enqueueTask(t, "b", "slow"), w.enqueueTask(t, "c", "after")
-	w.step(t.Context()) // The batch with the first two commands is now too old.
+	// After this step, the batch that contains the first two commands is too old to append.
+	w.step(t.Context())
 	for _, p := range []*pendingCommand{before, slow} {
 		w.mustStartAppend(t)
 		if len(w.inFlight.commands) != 1 || w.inFlight.commands[0] != p {
@@ -50,8 +51,8 @@ func TestSlowDecisionCommits(t *testing.T) {
 	}
 }
 
-// A batch is closed before the total decision time of many fast commands can exceed the maximum
-// batch age.
+// When many fast commands are queued, the writer closes the batch before their combined decision
+// time can exceed the maximum batch age.
 func TestBatchClosesAtDecisionTimeLimit(t *testing.T) {
 	w := newWriteLoop(t, "a")
 	var durations []time.Duration
@@ -67,7 +68,8 @@ func TestBatchClosesAtDecisionTimeLimit(t *testing.T) {
 	w.awaitAppend(t)
 }
 
-// A principal's evaluation blocks only that principal's other requests (W11).
+// Evaluating one principal's payload blocks other requests from the same principal, but not
+// requests from other principals (invariant W11).
 func TestEvaluationBlocksOnlyItsPrincipal(t *testing.T) {
 	var e evaluationLimiter
 	const busy, other = events.Actor("main/busy"), events.Actor("main/other")

@@ -20,9 +20,9 @@ const (
 	AttributeReason    = attribute.Key("effectd.reason")
 )
 
-// StartSpan starts a span for an effect, within the trace of the request that prepared the effect.
-// If the span in ctx belongs to another trace, such as an approver's, the new span links to that
-// span. No span is recorded for an effect that has no trace.
+// StartSpan starts a span for an effect. The span belongs to the trace of the request that prepared
+// the effect. If ctx contains a span from a different trace, such as the trace of an approver's
+// request, the new span links to it. If the effect does not have a trace, no span is recorded.
 func StartSpan(ctx context.Context, t trace.Tracer, name string, e *aggregate.Effect, began time.Time, options ...trace.SpanStartOption) (context.Context, trace.Span) {
 	caller := trace.SpanContextFromContext(ctx)
 	effect := tracecontext.WithState(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), e.Prepared.Traceparent, e.Prepared.Tracestate)

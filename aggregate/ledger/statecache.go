@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// stateCache keeps the states after the most recently appended entries, keyed by entry digest.
+// A stateCache stores the state that resulted from each of the most recently appended entries,
+// keyed by the entry's digest.
 type stateCache struct {
 	mu     sync.Mutex
 	latest [4]struct {
@@ -24,10 +25,12 @@ func (c *stateCache) add(sum events.Digest, s *aggregate.State) {
 	c.next = (c.next + 1) % len(c.latest)
 }
 
-// Folded returns the cached state after the entry with the given digest, with the entry's changes
-// marked as touched. The local projection uses this state to avoid folding the entry again. The
-// caller takes ownership of the state. Folded returns nil if the state is not cached or was already
-// taken.
+// Folded returns the cached state that resulted from the entry with the given digest. The records
+// that the entry modified are marked as touched in that state. The local projection calls Folded to
+// avoid applying the entry a second time.
+//
+// The caller takes ownership of the state, so each state is returned only once. Folded returns nil
+// if the state is not in the cache or has already been returned.
 func (l *Ledger) Folded(sum events.Digest) *aggregate.State {
 	l.folded.mu.Lock()
 	defer l.folded.mu.Unlock()

@@ -9,9 +9,9 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// W10: the state that the writer hands to the projection for an entry equals the result of folding
-// that entry, and has the same touched records. The state is handed over only once, and only for an
-// entry that is in the log.
+// The cached state that the writer passes to the projection is identical to the state that results
+// from applying the entry, including its set of modified records (invariant W10). Each state is
+// passed only once, and only if its entry was stored in the log.
 func TestHandedOverStateMatchesFold(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	state, trace := aggregate.New(), aggregate.Trace{}
@@ -62,7 +62,8 @@ func TestHandedOverStateMatchesFold(t *testing.T) {
 			w.enqueueTask(t, "o", fmt.Sprint("behind-", n, i))
 		}
 		w.step(t.Context())
-		release(eventlog.ErrUnavailable) // the next batch is decided again
+		// failing this append forces the writer to decide the next batch again
+		release(eventlog.ErrUnavailable)
 		w.awaitAppend(t)
 		if w.inFlight == flying {
 			t.Fatal("the append did not finish")

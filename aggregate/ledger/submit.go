@@ -7,15 +7,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// watcher waits on the projection until an effect satisfies a condition. The returned view is never
-// older than the view that the caller has already seen.
+// A watcher monitors the projection and waits until an effect satisfies a condition. It never
+// returns an older version of the effect than the caller has already seen.
 type watcher interface {
 	Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error)
 }
 
 // submit prepares and admits an effect, and replies when the effect reaches the state that the
-// caller is waiting for. A submitted effect is admitted automatically on approval. An effect that
-// was created by an earlier prepare request is admitted explicitly here.
+// caller is waiting for.
+//
+// If the effect requires approval, the ledger normally admits it as soon as it is approved. That
+// does not happen for an effect that was created by an earlier prepare request, so submit admits
+// such an effect explicitly.
 func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest) (any, *wire.Error) {
 	cmd, refusal := e.prepareCommand(ctx, c, r, true)
 	if refusal != nil {
@@ -34,7 +37,8 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 	}
 	awaited := wire.Awaited(r.Wait)
 	v, refusal = e.await(ctx, v, func(v *wire.Effect) bool { return awaited(v) || v.State == wire.StatePermitted })
-	// the effect was created by a prepare request and has since been approved
+	// The effect was created by an earlier prepare request and has now been approved, so submit the
+	// command again to admit it.
 	if refusal == nil && !awaited(v) {
 		if o, refusal = e.bind(ctx, &cmd); refusal == nil {
 			v, refusal = o.effectReply()

@@ -8,16 +8,17 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// sweepLimit is the maximum number of effects that one sweep changes, so that ending many effects
-// never delays other commands.
+// sweepLimit is the maximum number of effects that a single sweep can change. The limit keeps a
+// sweep from delaying other commands when many effects end at the same time.
 const sweepLimit = 32
 
-// Sweep periodically records expiries, lost dispatchers, interrupted attempts and effects that are
-// no longer authorized. It runs until ctx is canceled.
+// Sweep periodically checks for expirations, lost dispatchers, interrupted reconciliation attempts
+// and effects that are no longer authorized, and records them in the log. It runs until ctx is
+// canceled.
 func (l *Ledger) Sweep(ctx context.Context, every time.Duration) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	rechecked := int64(-1) // always recheck once at startup
+	rechecked := int64(-1) // -1 forces one recheck of the effects' authorization at startup
 	for {
 		select {
 		case <-ctx.Done():

@@ -31,7 +31,9 @@ func (e *Endpoints) taskAmend(ctx context.Context, c aggregate.Caller, r wire.Ta
 	}
 	zone := r.Timezone
 	if t := e.ledger.State().Reading().Task(c.Tenant, r.TaskID); zone == "" && t != nil && t.Zone != nil {
-		zone = t.Zone.Name // extending the expiry requires the zone's offsets for the longer period
+		// Default to the task's current time zone, because extending the task's expiry requires
+		// that zone's UTC offsets for the additional period.
+		zone = t.Zone.Name
 	}
 	location, refusal := loadLocation(zone)
 	if refusal != nil {

@@ -78,8 +78,9 @@ func (f flakySnapshot) Record(k aggregate.Key) ([]byte, error) {
 
 func (flakySnapshot) Rows(aggregate.Kind, string, int) ([]aggregate.Row, error) { return nil, nil }
 
-// If the store fails before a decision or before its reply, the reply is ledger_unavailable or
-// commit_unknown. With a working store, the reply is the decision.
+// If the store fails while a command is being decided or while its reply is being built, the caller
+// receives `ledger_unavailable` or `commit_unknown`. If the store keeps working, the caller
+// receives the result of the decision.
 func TestStoreFailsBeforeReply(t *testing.T) {
 	w := rehearsal.New()
 	submit := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")

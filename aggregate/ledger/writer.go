@@ -31,10 +31,14 @@ func (l *Ledger) Run(ctx context.Context) error {
 // as the entry is acknowledged.
 type writeLoop struct {
 	*Ledger
-	inFlight *batch            // being appended; nil if none
-	open     *batch            // being filled, based on the state after inFlight; nil if none
+	inFlight *batch // the batch that is being appended, or nil
+	// open is the batch that is being filled, or nil. It builds on the state that inFlight will
+	// produce.
+	open     *batch
 	requeued []*pendingCommand // commands to decide again, ahead of the queued commands
-	buffer   []byte            // encoded events of the open batch; sealing copies them
+	// buffer contains the encoded events of the open batch. They are copied out when the batch is
+	// sealed.
+	buffer []byte
 
 	// lastSize is the size of the previous batch, used to preallocate the next.
 	lastSize struct{ commands, events int }
@@ -45,7 +49,8 @@ type writeLoop struct {
 // step runs one iteration of the write loop. It returns false when ctx is canceled.
 func (w *writeLoop) step(ctx context.Context) bool {
 	if w.inFlight != nil {
-		// Fill only half of the batch until the append finishes, so that later callers get a turn.
+		// While an append is in flight, fill the next batch only halfway. This leaves space for
+		// callers that arrive before the append finishes.
 		w.fill(w.cfg.MaxEvents / 2)
 		select {
 		case <-w.queue.ready:
@@ -127,8 +132,9 @@ func (l *Ledger) checkWritable() *wire.Error {
 	return nil
 }
 
-// checkLeader refuses commands after another incarnation has opened the ledger (W9). OpenLedger is
-// exempt, because it makes this writer the leader again.
+// checkLeader returns an error if another node, or a later run of this node, has taken over the
+// ledger (invariant W9). The OpenLedger command is still allowed, because it makes this writer the
+// leader again.
 func (l *Ledger) checkLeader(c aggregate.Command) *wire.Error {
 	if _, opens := c.(aggregate.OpenLedger); opens || !l.state.Load().Head().Succeeded(l.cfg.Writer) {
 		return nil
@@ -184,9 +190,9 @@ func (w *writeLoop) startAppend(ctx context.Context) {
 	w.appending.Go(func() { t.result <- w.log.Append(ctx, entry) })
 }
 
-// finishAppend handles the result of an append. On success, it publishes the batch's state and
-// replies to every caller (W1, W3). After a conflict it requeues the commands, and after any other
-// error it fails them.
+// finishAppend handles the result of an append. If the append succeeded, it publishes the batch's
+// state and replies to every caller (invariants W1 and W3). If the append conflicted with another
+// writer's entry, it requeues the commands. After any other error, it fails the commands.
 func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 	t := w.inFlight
 	w.inFlight = nil
@@ -197,7 +203,8 @@ func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 		return
 	}
 	w.appended.Add(-t.size)
-	if w.open != nil { // the open batch was decided on a state that never reached the log
+	// The open batch builds on the entry that just failed, so its commands must be decided again.
+	if w.open != nil {
 		w.requeued = slices.Concat(w.open.commands, w.requeued)
 		w.open = nil
 	}
@@ -219,8 +226,9 @@ func (w *writeLoop) stop() {
 	failAll(slices.Concat(left, w.queue.close()), unavailableError("the node is stopping"))
 }
 
-// confirmLatestState checks that the log has no entry newer than `base`, the state against which a
-// batch without events was decided.
+// confirmLatestState checks that `base` is still the latest state, meaning that the log does not
+// have any newer entries. It is used for a batch that did not produce any events, because such a
+// batch has no append that could detect a conflict.
 func (l *Ledger) confirmLatestState(ctx context.Context, base *aggregate.State) error {
 	if !l.cfg.Shared {
 		return nil
@@ -242,7 +250,7 @@ func (l *Ledger) fail(batch []*pendingCommand, err error) {
 	case errors.Is(err, eventlog.ErrFull):
 		refusal = wire.NewError(wire.CapacityExhausted, "the log is full; nothing was written")
 	case errors.Is(err, eventlog.ErrTooLarge) && len(batch) == 1:
-		// the command's entry can never fit
+		// The command is too large even in an entry by itself, so it can never be written.
 		refusal = wire.NewError(wire.RecordTooLarge, "the entry exceeds the NATS server's maximum message size, so nothing "+
 			"was written; raise the server's max_payload")
 	case errors.Is(err, eventlog.ErrUnavailable), errors.Is(err, eventlog.ErrClosed):
@@ -264,7 +272,8 @@ func failAll(batch []*pendingCommand, e *wire.Error) {
 // running.
 func (l *Ledger) CatchUp(ctx context.Context) error {
 	state := l.state.Load().Branch()
-	if stored := l.cfg.Snapshot(); stored != nil { // the previous snapshot may have been closed
+	// Switch to the current snapshot, because the previous one may have been closed.
+	if stored := l.cfg.Snapshot(); stored != nil {
 		state.Evict(stored, aggregate.Resident)
 	}
 	for {
@@ -291,7 +300,7 @@ func (l *Ledger) CatchUp(ctx context.Context) error {
 	return nil
 }
 
-// newID returns a random base for the ids of one decision.
+// newID returns a random ULID from which the writer derives all the IDs that one decision creates.
 func (l *Ledger) newID(at events.Instant) ulid.ULID {
 	return ulid.MustNew(ulid.Timestamp(at.Time()), l.cfg.Entropy)
 }

@@ -50,7 +50,7 @@ func (w *writeLoop) put(t *testing.T, who events.Actor, c aggregate.Command) *pe
 	return p
 }
 
-// enqueueTask queues a command with which an operator opens a task.
+// enqueueTask queues a command that opens a task on behalf of the given operator.
 func (w *writeLoop) enqueueTask(t *testing.T, who events.Principal, task string) *pendingCommand {
 	t.Helper()
 	c := aggregate.Caller{Tenant: "main", Principal: who}
@@ -65,8 +65,8 @@ func (w *writeLoop) mustStartAppend(t *testing.T) {
 	}
 }
 
-// blockAppend blocks the next append until the returned function is called with the result that the
-// append should return.
+// blockAppend makes the next append block until `release` is called. The append then returns the
+// error that was passed to `release`.
 func (w *writeLoop) blockAppend() (release func(error)) {
 	landing := make(chan error)
 	log := w.log.(*eventlog.Memory)
@@ -84,8 +84,8 @@ func (w *writeLoop) awaitAppend(t *testing.T) {
 	}
 }
 
-// While an entry is in flight, a busy principal fills at most half of the next batch, which leaves
-// space for later callers (SPEC 12).
+// While an entry is in flight, a busy principal can fill at most half of the next batch. This
+// leaves space for callers that arrive later (see section 12 of the specification).
 func TestBatchLeavesSpaceForLateCallers(t *testing.T) {
 	w := newWriteLoop(t, "flood", "late")
 	release := w.blockAppend()
@@ -107,8 +107,8 @@ func TestBatchLeavesSpaceForLateCallers(t *testing.T) {
 	}
 }
 
-// A batch that was decided on top of a failed entry is decided again against the published state
-// (W3).
+// If an append fails, the following batch was decided against a state that never became durable.
+// The writer therefore decides that batch again, against the published state (invariant W3).
 func TestBatchAfterFailedAppendIsDecidedAgain(t *testing.T) {
 	for name, fault := range map[string]error{"not stored": eventlog.ErrUnavailable, "conflict": eventlog.ErrConflict} {
 		t.Run(name, func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestBatchAfterFailedAppendIsDecidedAgain(t *testing.T) {
 			w.awaitAppend(t)
 			w.mustStartAppend(t)
 			w.awaitAppend(t)
-			if conflict { // both are decided again
+			if conflict { // after a conflict, both commands are decided again
 				if o := <-first.reply; o.Refusal != nil || o.Repeat {
 					t.Fatalf("%+v", o.Decision)
 				}
@@ -140,8 +140,8 @@ func TestBatchAfterFailedAppendIsDecidedAgain(t *testing.T) {
 	}
 }
 
-// A reply is sent only after the entry that it depends on is acknowledged (W1), and an abandoned
-// command is never written (W4).
+// The writer sends a reply only after the entry that the reply depends on has been acknowledged
+// (invariant W1). It never writes a command whose caller has abandoned it (invariant W4).
 func TestReplyWaitsAndAbandonedCommandIsDropped(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	release := w.blockAppend()
@@ -168,7 +168,8 @@ func TestReplyWaitsAndAbandonedCommandIsDropped(t *testing.T) {
 	}
 }
 
-// A batch that was decided before a clock step is not written after the step (W5).
+// If the wall clock jumps after a batch has been decided, the writer does not append that batch
+// (invariant W5).
 func TestBatchIsNotAppendedAfterClockStep(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	release := w.blockAppend()
@@ -192,8 +193,8 @@ func TestBatchIsNotAppendedAfterClockStep(t *testing.T) {
 	}
 }
 
-// A claim that waited too long for the log is dropped, because too little time would remain for the
-// send (W8). Other commands are still appended.
+// The writer drops a claim that has waited too long for the log, because there would not be enough
+// time left to send the effect (invariant W8). Other commands are still appended.
 func TestStaleClaimIsNotAppended(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	release := w.blockAppend()
@@ -217,7 +218,8 @@ func TestStaleClaimIsNotAppended(t *testing.T) {
 	}
 }
 
-// A superseded writer does not decide any commands until it reopens the ledger (W9).
+// After another writer has taken over, the previous writer refuses all commands until it reopens
+// the ledger (invariant W9).
 func TestSupersededWriterDecidesNothing(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	head := w.State().Head()
@@ -231,7 +233,7 @@ func TestSupersededWriterDecidesNothing(t *testing.T) {
 	}
 	late := w.enqueueTask(t, "o", "late")
 	w.mustStartAppend(t)
-	w.awaitAppend(t) // the conflict makes the writer catch up
+	w.awaitAppend(t) // this append conflicts, so the writer reads the other writer's entry
 	w.fill(w.cfg.MaxEvents)
 	if o := <-late.reply; o.State != nil || o.Refusal == nil || o.Refusal.Code != wire.LedgerUnavailable {
 		t.Fatalf("%+v", o.Decision)
@@ -259,7 +261,8 @@ func (s endHookLog) Read(ctx context.Context, from uint64, most int) ([]events.S
 	return entries, err
 }
 
-// An entry that is acknowledged during CatchUp is not lost from the published state (W3).
+// If an entry is acknowledged while [Ledger.CatchUp] is running, the published state still includes
+// that entry (invariant W3).
 func TestCatchUpConcurrentWithWriter(t *testing.T) {
 	w := newWriteLoop(t, "o")
 	w.log = endHookLog{w.log, func() {
