@@ -12,19 +12,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A Snapshot is an immutable copy of a state's records as of one entry. A state falls back to its
-// snapshot for records that are not in memory.
+// A Snapshot is an immutable copy of a state's records as of a particular log entry. When a record
+// is not in memory, the state reads it from the snapshot.
 type Snapshot interface {
 	// At returns the sequence number and digest of the last entry that the snapshot includes.
 	At() (seq uint64, sha256 events.Digest)
-	// Record returns a record in the encoding of [State.Record], or the effect id for a [KindName]
-	// key. It returns nil if there is none.
+	// Record returns the record with the given key, encoded in the same way as by [State.Record].
+	// For a [KindName] key, it returns the effect ID instead. It returns nil if the key does not
+	// exist.
 	Record(Key) ([]byte, error)
-	// Rows returns a page of rows of one kind in id order, starting at the given id.
+	// Rows returns one page of rows of the given kind, sorted by ID and starting at the given ID.
 	Rows(kind Kind, from string, most int) ([]Row, error)
 }
 
-// Row is a stored record or an index row. An index row has no value.
+// A Row is either a stored record or an index entry. For an index entry, Value is empty.
 type Row struct {
 	ID    string
 	Value []byte
@@ -33,10 +34,12 @@ type Row struct {
 // Resident is the number of finished records that a state keeps in memory before eviction starts.
 const Resident = 4096
 
-// Evict drops from memory the finished records that the snapshot contains. Later reads of those
-// records go to the snapshot, which must belong to the same log. Evict does nothing until the state
-// has grown by more than `limit` records since the last eviction. Eviction never changes the result
-// of a read.
+// Evict frees memory by dropping the finished records that the given snapshot also contains. From
+// then on, the state reads those records from the snapshot, so eviction never changes the result of
+// a read. The snapshot must belong to the same log as the state.
+//
+// Evict does nothing until the state has grown by more than `limit` records since the last
+// eviction.
 func (s *State) Evict(to Snapshot, limit int) {
 	seq, sha256 := to.At()
 	switch {
@@ -44,7 +47,7 @@ func (s *State) Evict(to Snapshot, limit int) {
 		// the snapshot is ahead of this state, or has diverged
 		return
 	case s.snapshot != nil:
-		// an older snapshot may have stale copies of evicted records
+		// Never switch to an older snapshot, which may contain stale copies of evicted records.
 		if before, _ := s.snapshot.At(); seq < before {
 			return
 		}
@@ -53,7 +56,8 @@ func (s *State) Evict(to Snapshot, limit int) {
 	if s.resident()-s.floor <= limit {
 		return
 	}
-	// the snapshot may still contain effects that were collected after it was taken
+	// The snapshot may still contain effects that were collected after it was taken, so hide them
+	// with tombstones.
 	if s.snapshot == nil {
 		for _, c := range selectRecords(s.causal, func(c *Causal) bool { return c.Collected && c.changed > seq }) {
 			s.addTombstone(c.EffectID, c.State, events.Position{Seq: c.changed})
@@ -71,7 +75,8 @@ func (s *State) Evict(to Snapshot, limit int) {
 		s.causal.Delete(causalKey(c.Tenant, c.RunID, c.CausalID))
 	}
 	s.evictKeys(seq)
-	// keep an active run until the next eviction, because its next step would reload it
+	// Keep recently used runs in memory until the next eviction, because a run's next step would
+	// only have to load the run again.
 	idleSince := s.evicted
 	if limit == 0 {
 		idleSince = seq
@@ -91,13 +96,14 @@ func (s *State) Evict(to Snapshot, limit int) {
 	s.floor, s.evicted = s.resident(), seq
 }
 
-// addTombstone hides a collected effect that the snapshot may still contain.
+// addTombstone marks an effect as collected, so that lookups do not return the stale record that
+// the snapshot may still contain.
 func (s *State) addTombstone(id events.EffectID, last wire.State, at events.Position) {
 	s.effects.Set(string(id), &Effect{ID: id, State: last, Position: at})
 }
 
-// pruneHorizons removes evicted effects from the horizon index. It does not read the snapshot,
-// because a failed read would corrupt the index permanently.
+// pruneHorizons removes evicted effects from the index of retention horizons. It avoids reading the
+// snapshot, because a failed read would corrupt the index permanently.
 func (s *State) pruneHorizons() {
 	var gone []string
 	s.horizons.Scan(func(k string, id events.EffectID) bool {
@@ -165,8 +171,8 @@ func (s *State) Unread() error {
 	return nil
 }
 
-// Reading returns a read-only view of the state that tracks read errors separately, so that other
-// readers' errors do not show up in the view's [State.Unread].
+// Reading returns a read-only view of the state that tracks its own read errors. Calling
+// [State.Unread] on the view does not report errors that other readers have encountered.
 func (s *State) Reading() *State {
 	r := *s
 	r.readErr = new(readFailure)
@@ -207,7 +213,7 @@ func decodeRecord[T any](s *State, value []byte) *T {
 
 const rowsPerPage = 256
 
-// rows yields the snapshot's rows of a kind, starting at the given id.
+// rows returns an iterator over the snapshot's rows of the given kind, starting at the given ID.
 func (s *State) rows(kind Kind, from string) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
 		for more := s.snapshot != nil; more; {
@@ -227,7 +233,8 @@ func (s *State) rows(kind Kind, from string) iter.Seq[Row] {
 	}
 }
 
-// allRows yields all rows of a kind, and prefetches the next page.
+// allRows returns an iterator over all of the snapshot's rows of the given kind. It fetches the
+// next page in the background while the caller processes the current one.
 func (s *State) allRows(kind Kind) iter.Seq[Row] {
 	type page struct {
 		rows []Row
@@ -263,8 +270,8 @@ func (s *State) allRows(kind Kind) iter.Seq[Row] {
 	}
 }
 
-// mergedRecords yields the records of a kind from memory and the snapshot in id order, starting at
-// the given id.
+// mergedRecords returns an iterator that merges the in-memory records of the given kind with those
+// in the snapshot. It yields the records in ID order, starting at the given ID.
 func mergedRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, from string) iter.Seq2[string, *T] {
 	return func(yield func(string, *T) bool) {
 		it := held.Iter()
@@ -290,7 +297,8 @@ func mergedRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, from
 	}
 }
 
-// EachSealed calls f for every effect whose protected payload reference is a key of refs.
+// EachSealed calls f for every effect that has a protected payload whose reference appears in the
+// refs map.
 func (s *State) EachSealed(refs map[string]bool, f func(*Effect)) {
 	s.effects.Scan(func(_ string, e *Effect) bool {
 		if e.Prepared != nil && e.Prepared.PayloadRef != "" {
@@ -346,7 +354,8 @@ func Restore(from Snapshot, limit int) (*State, error) {
 		}
 	}
 	s.EachTotal(func(t *Total) bool { open -= t.Open(); return true })
-	if open != 0 && s.Unread() == nil { // a missing effect would never be sent or ended
+	// a missing effect would stay open forever without being sent
+	if open != 0 && s.Unread() == nil {
 		return nil, errors.New("the snapshot is missing records of open effects")
 	}
 	for r := range s.rows(KindOpenTask, dueKey(s.head.Time, "")) {

@@ -25,7 +25,8 @@ type memSnapshot struct {
 	err  error
 }
 
-// snapshotOf builds the snapshot that a projection would store for a state and its records.
+// snapshotOf builds an in-memory snapshot from a state and its encoded records. The result has the
+// same contents that a projection would store.
 func snapshotOf(s *aggregate.State, stored map[aggregate.Key]string) *memSnapshot {
 	r := &memSnapshot{head: s.Head(), all: maps.Clone(stored)}
 	for k, v := range stored {
@@ -62,7 +63,8 @@ func (r *memSnapshot) Rows(kind aggregate.Kind, from string, most int) (out []ag
 	return out, r.err
 }
 
-// A state restored with only its open records in memory equals the complete state.
+// A state that is restored with only its open records in memory is equivalent to a fully loaded
+// state.
 func TestRestoreOpenOnly(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New()}
 	n := uint64(1)
@@ -89,7 +91,7 @@ func TestRestoreOpenOnly(t *testing.T) {
 	}
 }
 
-// An unreadable record is not treated as absent.
+// A record that cannot be read must not be mistaken for one that does not exist.
 func TestUnreadableRecordIsNotAbsent(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1"))).EffectID
@@ -126,7 +128,8 @@ func TestRestoreDetectsMissingOpenEffect(t *testing.T) {
 	}
 }
 
-// An effect collected before the first eviction does not reappear from an older snapshot.
+// If an effect is collected before the first eviction, it must not reappear when the state falls
+// back to an older snapshot.
 func TestCollectedBeforeEvicting(t *testing.T) {
 	w := rehearsal.New()
 	id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1"))).EffectID
@@ -149,8 +152,9 @@ func TestCollectedBeforeEvicting(t *testing.T) {
 	}
 }
 
-// A4: every step of a run can still be found, whether the run stayed in memory, was evicted or
-// saturated its Bloom filter. Looking up a new step of a recent run does not read the snapshot.
+// Every step of a run can still be found (invariant A4), regardless of whether the run has stayed
+// in memory, has been evicted or has saturated its Bloom filter. In addition, looking up a new step
+// of a recently used run does not read the snapshot.
 func TestStepsAreFoundAfterEviction(t *testing.T) {
 	steps := tiertest.Pick(40, 150, 150)
 	for _, forgetAt := range []int{-1, 0, 20} {

@@ -9,10 +9,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ChargedAt returns the time to which reports attribute an effect's cost. This is the admission
-// time or, for an effect that can only have been admitted by another copy of the ledger, the
-// preparation time. The result is zero until the effect can incur a cost, and never changes
-// afterwards.
+// ChargedAt returns the time under which reports list the effect's cost. This is normally the time
+// at which the effect was admitted. If only another copy of the ledger can have admitted the
+// effect, the time at which it was prepared is used instead.
+//
+// The result is zero as long as the effect cannot incur a cost. Once it is nonzero, it never
+// changes.
 func (e *Effect) ChargedAt() events.Instant {
 	switch {
 	case e.Admission != nil:
@@ -23,8 +25,8 @@ func (e *Effect) ChargedAt() events.Instant {
 	return 0
 }
 
-// Spending returns the amounts that an effect contributes to the accounts of its task and of every
-// ancestor, ordered by unit.
+// Spending returns the amounts that the effect contributes to the accounts of its task and of that
+// task's ancestors. The result is sorted by unit.
 func (e *Effect) Spending() (all []wire.Spending) {
 	if e.Settled != nil {
 		for u, amount := range e.spent() {
@@ -47,9 +49,9 @@ func (e *Effect) Spending() (all []wire.Spending) {
 	return all
 }
 
-// Observable reports which effects of an operation version an operator or auditor may read
-// according to [State.MaySee]. If `task` is not empty, only effects that belong directly to that
-// task are considered.
+// Observable reports which effects of the given operation version an operator or auditor is allowed
+// to read, as defined by [State.MaySee]. If `task` is not empty, only effects that belong directly
+// to that task are considered.
 func (s *State) Observable(who events.User, name events.OperationName, version int64, task events.TaskID) policy.Coverage {
 	op := s.Operation(name, version)
 	if op == nil {

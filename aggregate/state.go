@@ -9,9 +9,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// State is the ledger's live state after entry Seq. Finished records may be evicted to a
-// [Snapshot], which is transparent to callers. A State is safe for concurrent reading and branching
-// as long as no goroutine modifies it. Use [State.Branch] to get a copy that may be modified.
+// State is the live state of the ledger as of a particular log entry (see [State.Seq]). Finished
+// records may be evicted to a [Snapshot], but this is transparent to callers.
+//
+// Multiple goroutines can safely read or branch a State as long as none of them modifies it. Use
+// [State.Branch] to get a copy that can be modified.
 type State struct {
 	head    Head
 	rules   *rules // immutable; replaced on every rule change
@@ -19,15 +21,18 @@ type State struct {
 	effects *btree.Map[string, *Effect]
 	causal  *btree.Map[string, *Causal]
 	runs    *btree.Map[string, *Run]
-	due     *btree.Map[string, events.EffectID] // (due time, effect) for sweeps
-	// (horizon, effect) of finished effects in memory
+	due     *btree.Map[string, events.EffectID] // effects to sweep, ordered by due time
+	// horizons indexes the finished effects that are in memory by the time at which their retention
+	// period ends.
 	horizons *btree.Map[string, events.EffectID]
-	auto     *btree.Map[string, events.EffectID] // (due time, effect) for automatic attempts
-	// effects that a rule change can affect; see isRevocable
-	open          *btree.Map[string, events.EffectID]
-	prepared      *btree.Map[string, int64]           // live prepared effects per principal
-	backlog       *btree.Map[string, int64]           // unsettled effects per principal
-	since         *btree.Map[string, events.EffectID] // (state, entry time, effect) of open effects
+	auto     *btree.Map[string, events.EffectID] // effects ordered by next automatic attempt
+	// open contains the effects that a change to the rules can still affect. See
+	// [Effect.isRevocable].
+	open     *btree.Map[string, events.EffectID]
+	prepared *btree.Map[string, int64] // number of prepared effects per principal
+	backlog  *btree.Map[string, int64] // number of unsettled effects per principal
+	// since indexes the open effects by state and by the time at which they entered that state.
+	since         *btree.Map[string, events.EffectID]
 	totals        *btree.Map[string, *Total]
 	tallies       *btree.Map[string, *Tally]
 	keys          *btree.Map[string, *businessKey]
@@ -35,8 +40,8 @@ type State struct {
 	records       int64            // number of effect records
 	holding       int              // number of effects that hold a reservation
 	reservedSpace int64            // bytes reserved for future events
-	resultSpace   int64            // bytes for the results of the effects that hold a reservation
-	touched       map[Key]struct{} // records changed since Branch
+	resultSpace   int64            // bytes reserved for the results of unsettled effects
+	touched       map[Key]struct{} // records changed since the state was branched
 
 	// branchMu is held while the B-trees are copied, because copying a tree also writes to the
 	// original. All derived states share the lock, because [State.Reading] shares the trees.
@@ -44,7 +49,7 @@ type State struct {
 
 	snapshot Snapshot // source of evicted records; nil if all are in memory
 	readErr  *readFailure
-	floor    int    // records in memory after the last eviction
+	floor    int    // number of records left in memory by the last eviction
 	evicted  uint64 // the snapshot's sequence number at the last eviction
 }
 
@@ -52,15 +57,17 @@ type State struct {
 type Head struct {
 	Format      int             `json:"format,omitzero"` // log format; see [State.Format]
 	Seq         uint64          `json:"seq"`
-	SHA256      events.Digest   `json:"sha256"` // digest of entry Seq
+	SHA256      events.Digest   `json:"sha256"` // digest of the last applied entry
 	LedgerID    events.LedgerID `json:"ledger_id"`
 	Fingerprint events.Digest   `json:"fingerprint"`
-	// as observed by the leader; zero in log format 1
+	// Store describes the log's underlying store, as observed by the leader. It is zero in log
+	// format 1.
 	Store events.Store `json:"store,omitzero"`
 	// Former contains the fingerprints of the previous stores from which the ledger was recovered.
 	// These fingerprints appear in the receipts of earlier admissions.
 	Former []events.Digest `json:"former,omitzero"`
-	// Upgraded is the time at which the log was upgraded from format 1, or 0.
+	// Upgraded is the time at which the log was upgraded from format 1. It is 0 if there was no
+	// such upgrade.
 	Upgraded events.Instant `json:"upgraded,omitzero"`
 	// Gap is the most recent gap in the ledger's history, or nil.
 	Gap *Gap `json:"gap,omitzero"`
@@ -68,30 +75,34 @@ type Head struct {
 	Archived events.Archived `json:"archived,omitzero"`
 	// Keys lists the rotations of the ledger's own keys, oldest first.
 	Keys   []events.KeyChanged `json:"keys,omitempty"`
-	Time   events.Instant      `json:"time"` // time of entry Seq
+	Time   events.Instant      `json:"time"` // time of the last applied entry
 	Limits events.Limits       `json:"limits"`
 	// LimitsRevision is the revision of the limits, starting at 1. It is 0 in log format 1.
 	LimitsRevision int64 `json:"limits_revision,omitzero"`
-	// Nodes contains the latest logged incarnation of each node. Each node runs one process at a
-	// time, so any earlier incarnation that holds a claim has provably exited.
+	// Nodes maps each node to its most recent incarnation in the log. A node runs only one process
+	// at a time, so if a claim belongs to an earlier incarnation, that process is known to have
+	// exited.
 	Nodes map[string]Life `json:"nodes"`
-	// Retractions counts the events that can end effects before their claim:
-	// closed tasks, cancelled runs, changed policies, retired operations, retaken business keys.
+	// Retractions counts the events that can cause an effect to be stopped before it is claimed.
+	// Such an event occurs when a task is closed, a run is cancelled, the policy changes, an
+	// operation is retired or a business key is taken again.
 	Retractions int64 `json:"retractions"`
 	LiveBytes   int64 `json:"live_bytes"` // encoded size of the live effects' events
 	// Failing contains the operations whose last send failed; see [Head.FailingAt].
 	Failing map[events.OperationName]Failing `json:"failing,omitempty"`
-	// Unknowns maps "tenant/operation" to the number of consecutive unknown outcomes, which is
-	// compared with the contract's pause_after_unknown.
+	// Unknowns counts consecutive unknown outcomes, keyed by "tenant/operation". Each count is
+	// compared with the `pause_after_unknown` threshold in the operation's contract.
 	Unknowns map[string]int64 `json:"unknowns,omitempty"`
-	// Last is the position of the last event. Replies include this position.
+	// Last is the position of the most recent event in the log. It is reported to clients in
+	// replies.
 	Last events.Position `json:"last"`
 	// Events is the number of events so far, which equals the last event's sequence number in the
 	// feed.
 	Events uint64 `json:"events"`
 }
 
-// HeadKey returns the public key that signs heads, or "" if the original key was never rotated.
+// HeadKey returns the public key of the current key pair for signing log heads. It returns "" if
+// the original key has never been rotated.
 func (h Head) HeadKey() (key string) {
 	for _, c := range h.Keys {
 		if c.Key == events.KeyOfHeads {
@@ -101,8 +112,9 @@ func (h Head) HeadKey() (key string) {
 	return key
 }
 
-// Writer returns the leader, which is the incarnation that most recently took over the ledger. The
-// log is the sole authority on leadership. Nodes only decide when to attempt a takeover.
+// Writer returns the current leader, which is the incarnation that most recently took over the
+// ledger. Only the log determines who the leader is; the nodes merely decide when to attempt a
+// takeover.
 func (h Head) Writer() (last Life) {
 	for _, l := range h.Nodes {
 		if !l.Standby && l.Follows(last) {
@@ -112,7 +124,8 @@ func (h Head) Writer() (last Life) {
 	return last
 }
 
-// Succeeded reports whether an incarnation was the leader and has been superseded.
+// Succeeded reports whether the given incarnation is a former leader that has been superseded by
+// another one.
 func (h Head) Succeeded(i events.Incarnation) bool {
 	for _, l := range h.Nodes {
 		if l.Incarnation == i && !l.Standby {
@@ -122,8 +135,8 @@ func (h Head) Succeeded(i events.Incarnation) bool {
 	return false
 }
 
-// Follows reports whether l took over the ledger later than the other incarnation. Ties are broken
-// by incarnation id, so that all nodes agree.
+// Follows reports whether l took over the ledger later than the other incarnation did. Ties are
+// broken by incarnation ID, so that all nodes reach the same result.
 func (l Life) Follows(other Life) bool {
 	return l.Since > other.Since || l.Since == other.Since && l.Incarnation > other.Incarnation
 }
@@ -132,14 +145,14 @@ func (l Life) Follows(other Life) bool {
 type Life struct {
 	Incarnation events.Incarnation `json:"incarnation"`
 	Since       events.Instant     `json:"since"`
-	Standby     bool               `json:"standby,omitzero"` // has not been the leader yet
+	Standby     bool               `json:"standby,omitzero"` // true if it has never been the leader
 }
 
-// btreeDegree is the degree of the B-trees. The degree is small because a branch copies each tree
-// node on write.
+// btreeDegree is the degree of the state's B-trees. It is kept small because the trees are
+// copy-on-write, so a branch has to copy every tree node that it modifies.
 const btreeDegree = 8
 
-// New returns the state before the first entry.
+// New returns an empty state to which no entries have been applied.
 func New() *State {
 	return &State{
 		head:     Head{SHA256: events.ZeroDigest, Nodes: map[string]Life{}},
@@ -180,7 +193,8 @@ func (s *State) Branch() *State {
 	return &b
 }
 
-// BranchTouched is like [State.Branch], but moves the set of touched records to the branch.
+// BranchTouched is like [State.Branch], but also transfers the set of changed records from s to the
+// new branch.
 func (s *State) BranchTouched() *State {
 	b := s.Branch()
 	b.touched, s.touched = s.touched, b.touched
@@ -190,8 +204,8 @@ func (s *State) BranchTouched() *State {
 // Head returns the state's head.
 func (s *State) Head() Head { return s.head }
 
-// Format returns the log format that the ledger writes. The format determines which events and
-// fields decisions may use, and how readers verify them.
+// Format returns the version of the log format that the ledger writes. The version determines which
+// events and fields can be written, and how readers verify them.
 func (s *State) Format() int { return max(s.head.Format, 1) }
 
 // Seq returns the sequence number of the last entry applied.
@@ -216,7 +230,8 @@ func (s *State) Run(tenant events.Tenant, id events.RunID) *Run {
 	return findRecord(s, s.runs, KindRun, runKey(tenant, id))
 }
 
-// Causal returns the record for (tenant, run_id, causal_id), or nil.
+// Causal returns the record of the step that is identified by the given tenant, run ID and causal
+// ID, or nil if there is none.
 func (s *State) Causal(tenant events.Tenant, run events.RunID, causal events.CausalID) *Causal {
 	key := causalKey(tenant, run, causal)
 	if c, held := s.causal.Get(key); held {
@@ -226,7 +241,7 @@ func (s *State) Causal(tenant events.Tenant, run events.RunID, causal events.Cau
 		return nil
 	}
 	id := s.readSnapshot(Key{KindName, key})
-	if id == nil { // the common case, since most ids are new
+	if id == nil { // the common case, since most causal IDs are new
 		return nil
 	}
 	if c := findRecord(s, s.causal, KindCausal, key); c != nil {
@@ -238,8 +253,7 @@ func (s *State) Causal(tenant events.Tenant, run events.RunID, causal events.Cau
 	return nil
 }
 
-// EachEffect calls f for every live effect in the order of their ids until f
-// returns false.
+// EachEffect calls f for every live effect in ID order. It stops when f returns false.
 func (s *State) EachEffect(f func(*Effect) bool) {
 	for _, e := range mergedRecords(s, s.effects, KindEffect, "") {
 		if e.Prepared != nil && !f(e) {
@@ -272,8 +286,8 @@ func (s *State) EachRun(f func(*Run) bool) {
 	}
 }
 
-// TasksAfter calls f for a tenant's tasks in id order, starting after the given id, until f returns
-// false.
+// TasksAfter calls f for each of a tenant's tasks in ID order, starting after the given ID. It
+// stops when f returns false.
 func (s *State) TasksAfter(tenant events.Tenant, id events.TaskID, f func(*Task) bool) {
 	for _, t := range mergedRecords(s, s.tasks, KindTask, taskKey(tenant, id)) {
 		if t.Tenant != tenant || t.ID != id && !f(t) {
@@ -286,16 +300,19 @@ func (s *State) TasksAfter(tenant events.Tenant, id events.TaskID, f func(*Task)
 // and unknown effects.
 func (s *State) Holding() int { return s.holding }
 
-// ResultSpace returns the number of bytes that the results of unsettled effects can add to the log.
+// ResultSpace returns the maximum number of bytes that will be needed in the log to record the
+// results of all unsettled effects.
 func (s *State) ResultSpace() int64 { return s.resultSpace }
 
-// Open returns the number of effects that are unclaimed or have a running attempt.
+// Open returns the number of effects that are still waiting to be claimed or have a reconciliation
+// attempt in progress.
 func (s *State) Open() int { return s.open.Len() }
 
 // EffectCount returns the number of live effect records.
 func (s *State) EffectCount() int { return int(s.records) }
 
-// Map keys. Identifiers cannot contain NUL, so keys never collide.
+// The following functions build map keys by joining identifiers with a NUL byte. Identifiers cannot
+// contain NUL, so the keys never collide.
 
 func taskKey(t events.Tenant, id events.TaskID) string { return string(t) + "\x00" + string(id) }
 func runKey(t events.Tenant, id events.RunID) string   { return string(t) + "\x00" + string(id) }

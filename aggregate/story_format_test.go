@@ -38,7 +38,7 @@ func (s *story) formatDecision(d aggregate.Decision) string {
 	return b.String()
 }
 
-// nameOf returns the story's name for an effect.
+// nameOf returns the name by which the test script refers to an effect.
 func (s *story) nameOf(id events.EffectID) string {
 	for name, known := range s.names {
 		if known == id {
@@ -131,7 +131,7 @@ func formatAmounts(a events.Amounts) string {
 	return "{" + strings.Join(parts, ", ") + "}"
 }
 
-// showEffect prints the view of an effect.
+// showEffect formats the current state of an effect for the test output.
 func (s *story) showEffect() string {
 	e := s.State.Effect(s.id())
 	if e == nil {
@@ -191,7 +191,7 @@ func (s *story) showTask() string {
 	for _, u := range slices.Sorted(maps.Keys(v.Budgets)) {
 		a := v.Budgets[u]
 		if a == (wire.Budget{Max: a.Max, Available: a.Max}) && s.name() == "t" {
-			continue // untouched
+			continue // skip budgets that have not been used
 		}
 		fmt.Fprintf(&b, "%s: max=%d reserved=%d (unknown %d) spent=%d available=%d\n", u, a.Max, a.Reserved, a.Unknown, a.Spent, a.Available)
 	}

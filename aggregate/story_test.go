@@ -14,8 +14,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// TestStories runs data-driven scenarios. Each command prints its events and its refusal. The
-// commands "effect", "task" and "run" print views.
+// TestStories runs the data-driven scenarios in testdata/stories. Each command prints the events
+// that it emitted and, if it was refused, the reason. The commands "effect", "task" and "run" print
+// the current state of the named object.
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
 		s := &story{World: rehearsal.New(), names: map[string]events.EffectID{}, t: t}
@@ -30,7 +31,8 @@ func TestStories(t *testing.T) {
 	})
 }
 
-// story is a world in which test scripts refer to effects by name.
+// A story runs a test script against an in-memory ledger. It lets the script refer to effects by
+// name instead of by ID.
 type story struct {
 	*rehearsal.World
 	names map[string]events.EffectID
@@ -48,7 +50,7 @@ func (s *story) play() string {
 		}
 		s.Tick(wait)
 		return "now " + formatSinceStart(s.At)
-	case "until": // decide the next command exactly at the expiry
+	case "until": // run the next command exactly when the effect expires
 		s.At = s.effect().ExpiresAt() - events.Instant(time.Millisecond)
 		return "now " + formatSinceStart(s.At)
 	case "effect":
@@ -125,7 +127,7 @@ func (s *story) approverCommand() aggregate.Command {
 	switch s.d.Cmd {
 	case "approve":
 		cmd := aggregate.Approve{Caller: c, EffectID: s.id(), Signed: s.Signed(c, s.id(), s.arg("decision", "approve"), tamper)}
-		if s.has("again") { // reuse the identical statement
+		if s.has("again") { // resend the previously signed statement
 			p := s.effect().Permit
 			cmd.Signed.Statement, cmd.Signed.Signature, cmd.Signed.PublicKey = p.Statement, p.Signature, p.PublicKey
 		}
@@ -143,7 +145,7 @@ func (s *story) dispatcherCommand() aggregate.Command {
 	case "abandon":
 		return s.Abandon(s.id())
 	case "report":
-		if s.has("again") { // delivered twice
+		if s.has("again") { // deliver the previous report a second time
 			cmd := s.last
 			cmd.AuditIncomplete = cmd.AuditIncomplete || s.has("spooled")
 			return cmd
@@ -235,7 +237,7 @@ func (s *story) ownerCommand() aggregate.Command {
 	case "policy":
 		return aggregate.ChangePolicy{Text: map[string]string{"default": rehearsal.Policy, "deny": rehearsal.DenyAll, "approve": rehearsal.ApproveAll,
 			"broken": "permit("}[s.name()]}
-	case "dismiss": // a principal loses its access
+	case "dismiss": // revoke a principal's access
 		users := []events.User{}
 		for _, u := range rehearsal.Users() {
 			if string(u.Principal) != s.name() {
@@ -255,7 +257,7 @@ func (s *story) ownerCommand() aggregate.Command {
 	return nil
 }
 
-// name returns the name that follows the command.
+// name returns the directive's first argument, which names the object that the command acts on.
 func (s *story) name() string {
 	if len(s.d.CmdArgs) == 0 || len(s.d.CmdArgs[0].Vals) > 0 {
 		return ""
@@ -316,7 +318,8 @@ func (s *story) duration(text string) time.Duration {
 	return d
 }
 
-// cost returns the reported cost, if any, from "cost=60" or "cost=60 unit=bytes".
+// cost parses the reported cost from arguments such as "cost=60" or "cost=60 unit=bytes". It
+// returns nil if there is no "cost" argument.
 func (s *story) cost() events.Amounts {
 	if !s.has("cost") {
 		return nil

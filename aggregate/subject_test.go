@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The policy and the audit both see the subject in a request's sealed context. A request without a
-// subject is not granted any subject's permissions.
+// The subject in a request's sealed context is visible both to the policy and to the audit. A
+// request that does not specify a subject does not get the permissions of any subject.
 func TestPolicyAndAuditSeeSubject(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action == Action::"commit", resource) when { context.subject == "alice" };`}))

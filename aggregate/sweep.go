@@ -27,8 +27,8 @@ func indexKeyInstant(k string) events.Instant {
 	return events.Instant(binary.BigEndian.Uint64([]byte(k[:8])))
 }
 
-// Orphans returns the effects whose claim or running attempt belongs to a process that has provably
-// exited.
+// Orphans returns the effects that were claimed, or are being reconciled, by a process that is
+// known to have exited.
 func (s *State) Orphans() []events.EffectID {
 	var out []events.EffectID
 	s.due.Scan(func(_ string, id events.EffectID) bool {
@@ -52,12 +52,13 @@ func (s *State) isOrphaned(e *Effect) bool {
 	return false
 }
 
-// A recheck examines at most recheckScanFactor times the sweep's limit of effects before yielding
-// to other commands. It examines more effects than it may change because a rule change leaves most
-// effects unaffected.
+// recheckScanFactor limits how many effects a recheck examines before it yields to other commands,
+// as a multiple of the sweep's limit. A recheck can examine more effects than it is allowed to
+// change, because a change to the rules does not apply to most effects.
 const recheckScanFactor = 8
 
-// decide ends the effects and attempts that are overdue or that a rule change has invalidated.
+// decide terminates effects and reconciliation attempts that are overdue or have been invalidated
+// by a change to the rules.
 func (c Sweep) decide(t *draft) *wire.Error {
 	left := c.Limit
 	for _, id := range t.s.dueBy(t.in.At, left) {
@@ -103,7 +104,7 @@ func (s *State) dueBy(at events.Instant, limit int) []events.EffectID {
 	return out
 }
 
-// expire ends an overdue effect, claim or attempt.
+// expire terminates an effect, claim or reconciliation attempt whose deadline has passed.
 func (t *draft) expire(e *Effect) {
 	switch e.State {
 	case wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted:
@@ -115,17 +116,17 @@ func (t *draft) expire(e *Effect) {
 	}
 }
 
-// interrupt ends an abandoned attempt as inconclusive. An interrupted query does not count toward
-// the attempt limit. An interrupted resubmission does count, because its request may have been
-// sent.
+// interrupt records an abandoned reconciliation attempt as inconclusive. An interrupted query does
+// not count toward the attempt limit, but an interrupted resubmission does, because its request may
+// have been sent.
 func (t *draft) interrupt(e *Effect, why string) {
 	a := e.Running()
 	t.emitFor(e, events.SystemActor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptInconclusive,
 		Unanswered: t.s.Format() >= 2 && a.Method == events.MethodQuery, Evidence: &events.Evidence{Source: "ledger", At: t.in.At, Detail: why}})
 }
 
-// Orphaned ends a claim or attempt whose process has provably exited. Submit it only after that
-// process's spool has been replayed.
+// Orphaned is a command that terminates a claim or reconciliation attempt whose process is known to
+// have exited. Submit it only after that process's spool has been replayed.
 type Orphaned struct{ EffectID events.EffectID }
 
 func (c Orphaned) decide(t *draft) *wire.Error {

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// MaxTaskDepth is the maximum length of the chain from a task to its root, inclusive.
+// MaxTaskDepth is the maximum depth of a task tree, counting both the root and the deepest task.
 const MaxTaskDepth = 16
 
 // DefaultEffects is the default budget in the "effects" unit, used if a task does not specify one.
@@ -25,7 +25,8 @@ type Task struct {
 	OpenedBy  events.Actor   `json:"opened_by"`
 	Holders   []events.Actor `json:"holders"`
 	ExpiresAt events.Instant `json:"expires_at"`
-	// set if the expiry was requested as a duration
+	// LivesMS is the task's lifetime in milliseconds. It is set only if the request specified the
+	// expiry as a duration.
 	LivesMS  int64                   `json:"lives_ms,omitzero"`
 	Exposure events.Amounts          `json:"exposure,omitempty"`
 	Accounts map[events.Unit]Account `json:"accounts"`
@@ -33,7 +34,8 @@ type Task struct {
 	Opened   events.Position         `json:"opened,omitzero"` // zero in log format 1
 	Position events.Position         `json:"position"`
 	Depth    int                     `json:"depth"`
-	// guarantees required in this task and its descendants
+	// Require lists the guarantees that operations must provide to be used in this task or its
+	// descendants.
 	Require []events.Guarantee `json:"require,omitempty"`
 
 	// The remaining fields were added in log format 3.
@@ -46,8 +48,8 @@ type Task struct {
 	changed uint64 // sequence number of the last change
 }
 
-// ChildCaps are the terms of a parent task that cap the expiry and the default budget of a new
-// child task.
+// ChildCaps contains the parent task's settings that act as upper bounds for the expiry time and
+// the default budget of a new child task.
 type ChildCaps struct {
 	ExpiresAt events.Instant `json:"expires_at"`
 	Effects   int64          `json:"effects"`
@@ -55,9 +57,9 @@ type ChildCaps struct {
 
 func (t *Task) childCaps() *ChildCaps { return &ChildCaps{t.ExpiresAt, t.Accounts[UnitEffects].Max} }
 
-// Account is the budget of one unit. Reserved includes Unknown, the part that
-// unknown effects hold. Overrun is the part of Spent that no reservation
-// covered.
+// An Account tracks a task's budget for one unit. Unknown is the portion of Reserved that is held
+// by effects with an unknown outcome. Overrun is the portion of Spent that was not covered by a
+// reservation.
 type Account struct {
 	Max      int64 `json:"max"`
 	Reserved int64 `json:"reserved"`
@@ -69,7 +71,8 @@ type Account struct {
 // free returns the amount that can still be reserved. The result can be negative after an overrun.
 func (a Account) free() int64 { return a.Max - a.Reserved - a.Spent }
 
-// Holds reports whether a principal may use the task.
+// Holds reports whether the given principal is one of the task's holders, and is therefore allowed
+// to use it.
 func (t *Task) Holds(a events.Actor) bool { return slices.Contains(t.Holders, a) }
 
 // clone returns a copy that may be modified.
@@ -79,7 +82,7 @@ func (t *Task) clone() *Task {
 	return &c
 }
 
-// Under reports whether t is the task with the given id or one of its descendants.
+// Under reports whether t is the task with the given ID or a descendant of that task.
 func (s *State) Under(t *Task, id events.TaskID) bool {
 	return slices.ContainsFunc(s.ancestry(t.Tenant, t.ID), func(a *Task) bool { return a.ID == id })
 }

@@ -11,11 +11,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An excess describes a limit that would be exceeded if an effect were admitted.
+// excess describes a limit that would be exceeded if an effect were admitted.
 type excess struct {
 	wire.LimitStatus
 	want int64
-	// when the effect will be within the limit; zero if waiting alone is not enough
+	// fitsAt is the earliest time at which the effect can be admitted without exceeding the limit.
+	// It is zero if waiting is not enough to free the required amount.
 	fitsAt events.Instant
 }
 
@@ -45,8 +46,9 @@ func (s *State) exceededLimits(e *Effect, at events.Instant) (all []wire.LimitSt
 	return all
 }
 
-// liftableLimits returns the soft limits that an effect would exceed. It returns nil if the policy
-// does not let the producer request approval, because such an effect is refused at admission.
+// liftableLimits returns the soft limits that the effect would exceed, and that an approval can
+// override. It returns nil if the policy does not allow the producer to request approval, because
+// in that case the effect is refused at admission.
 func (s *State) liftableLimits(e *Effect, at events.Instant) (all []events.LiftedLimit) {
 	for _, l := range s.exceededLimits(e, at) {
 		if l.IsSoft() {
@@ -65,8 +67,8 @@ func (s *State) mayRequestApproval(e *Effect) bool {
 	return asked.Allow
 }
 
-// limitReason returns a message for approvers that lists the limits which an effect exceeds, or ""
-// if there are none.
+// limitReason returns a message that tells approvers which limits the effect would exceed. It
+// returns "" if there are none.
 func limitReason(p *wire.Pending) string {
 	var reasons []string
 	for _, l := range p.Limits {
@@ -87,9 +89,9 @@ func limitName(l *wire.LimitStatus) string {
 	return fmt.Sprintf("the %s %s of task %s", kind, l.TaskLimit, l.TaskID)
 }
 
-// checkLimits refuses an effect that would exceed a limit that its permit does not override (A12).
-// If several limits would be exceeded, it reports the limit that delays the effect longest, so that
-// a retry after the reported delay can succeed.
+// checkLimits refuses an effect that would exceed a limit, unless the effect's permit overrides
+// that limit (invariant A12). If several limits would be exceeded, it reports the one that requires
+// the longest wait, so that a retry after the reported delay can succeed.
 func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
 	all := slices.DeleteFunc(t.s.excesses(e, chain, t.in.At), func(x excess) bool { return e.lifted().HasLimit(x.TaskID, x.TaskLimit) })
 	if len(all) == 0 {
@@ -139,9 +141,9 @@ func limitStatus(task *Task, l *Limit, c *counter, at events.Instant) wire.Limit
 	return status
 }
 
-// LimitStatuses returns the status of a task's own limits at the given time. For a per-resource or
-// per-principal limit, the status includes the usage only if the scope specifies a resource or
-// principal.
+// LimitStatuses returns the status at the given time of each limit that is defined on the task
+// itself. For a per-resource or per-principal limit, usage is included only if the scope specifies
+// the resource or principal.
 func (s *State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all []wire.LimitStatus) {
 	for i := range task.Limits {
 		l := &task.Limits[i]
@@ -163,8 +165,8 @@ func (t *Task) limitTerms() (terms []events.TaskLimit) {
 	return terms
 }
 
-// setLimits replaces the task's limits at its current revision, and returns the limits that were
-// added.
+// setLimits replaces the task's limits and returns the ones that are new. The IDs of new limits are
+// derived from the task's current revision.
 func (t *Task) setLimits(terms []events.TaskLimit) (added []Limit) {
 	before := t.Limits
 	t.Limits = nil
@@ -180,8 +182,8 @@ func (t *Task) setLimits(terms []events.TaskLimit) (added []Limit) {
 	return added
 }
 
-// requireFormat3 rejects the named request field if the log is older than format 3 and so cannot
-// store the field.
+// requireFormat3 returns an error for the named request field if the log's format is older than
+// version 3, because older formats cannot store the field.
 func (t *draft) requireFormat3(field string) *wire.Error {
 	if t.s.Format() >= 3 {
 		return nil

@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// taskWorld is a world for testing task limits and amendments. Its log is verified when the test
-// ends.
+// taskWorld is a test fixture for task limits and amendments. It verifies the ledger's log when the
+// test finishes.
 type taskWorld struct {
 	*rehearsal.World
 	t     *testing.T
@@ -50,7 +50,7 @@ func (w *taskWorld) limit(task events.TaskID, limits ...events.TaskLimit) {
 	mustSucceed(w.t, w.amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: task, Limits: &limits}))
 }
 
-// submit submits a charge under a new step.
+// submit submits a charge, using a new causal ID each time.
 func (w *taskWorld) submit(who aggregate.Caller, task events.TaskID, account string, cents int64) aggregate.Decision {
 	w.steps++
 	cmd := rehearsal.PrepareAs(who, wire.PrepareRequest{TaskID: task, Operation: "charge", Payload: events.Raw(fmt.Sprintf(`{"account":%q,"amount":%d}`, account, cents)),
@@ -98,7 +98,7 @@ func TestLimitCountsCostsAndReservations(t *testing.T) {
 	if never := s.submit(rehearsal.Producer, "t", "a", 601).Refusal; never.RetryAfterMS != 0 {
 		t.Errorf("waiting does not release an unknown effect: %+v", never)
 	}
-	s.Tick(wait - 3*time.Millisecond) // every command takes a millisecond
+	s.Tick(wait - 3*time.Millisecond) // each command advances the clock by 1ms
 	wantRefusal(t, s.Do(s.Admit(rehearsal.Producer, d.EffectID)), wire.LimitExceeded)
 	s.send(s.Do(s.Admit(rehearsal.Producer, d.EffectID)), events.OutcomeSucceeded, nil)
 
@@ -133,14 +133,15 @@ func TestAmendedLimitsKeepOrStartTheirCount(t *testing.T) {
 	daily.Max, daily.Window = 100, "1d"
 	s.limit("t", daily)
 	s.wantUse("t", 150, 0)
-	mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 0)) // costs nothing in the unit
+	// a zero-cost charge is not subject to the limit
+	mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 0))
 	s.limit("t")
 	s.limit("t", daily)
 	s.wantUse("t", 0, 0)
 }
 
-// Limit counters still apply after being evicted from memory. A counter that cannot be read is
-// never assumed to be zero.
+// A limit is still enforced after its counter has been evicted from memory. If the counter cannot
+// be read, it is never assumed to be zero.
 func TestCountersAreEvicted(t *testing.T) {
 	s := newTaskWorld(t)
 	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day", Per: events.PerResource})
@@ -166,14 +167,15 @@ func TestCountersAreEvicted(t *testing.T) {
 	}
 }
 
-// A window ends exactly at the local calendar boundary, in both the writer and the audit.
+// A calendar window ends exactly at the boundary in the task's local time zone, and the writer and
+// the audit agree on that time.
 func TestCalendarWindowEndsAtLocalBoundary(t *testing.T) {
 	for _, c := range []struct{ zone, window, at, end string }{
 		{"UTC", "month", "2028-02-01T00:00:00Z", "2028-03-01T00:00:00Z"},
 		{"UTC", "week", "2026-01-04T23:59:00Z", "2026-01-05T00:00:00Z"},
-		// 23 hours
+		// Daylight saving time begins, so the day has 23 hours.
 		{"Europe/Berlin", "day", "2026-03-29T00:00:00+01:00", "2026-03-30T00:00:00+02:00"},
-		// 25 hours
+		// Daylight saving time ends, so the day has 25 hours.
 		{"Europe/Berlin", "day", "2026-10-25T00:00:00+02:00", "2026-10-26T00:00:00+01:00"},
 		{"Europe/Berlin", "hour", "2026-10-25T02:30:00+02:00", "2026-10-25T02:00:00+01:00"},
 		{"Europe/Berlin", "hour", "2026-03-29T01:30:00+01:00", "2026-03-29T03:00:00+02:00"},
@@ -181,11 +183,11 @@ func TestCalendarWindowEndsAtLocalBoundary(t *testing.T) {
 		{"Europe/Berlin", "month", "2026-03-01T00:00:00+01:00", "2026-04-01T00:00:00+02:00"},
 		{"Europe/Berlin", "month", "2044-12-31T12:00:00+01:00", "2045-01-01T00:00:00+01:00"},
 		{"Europe/Berlin", "month", "2045-07-31T12:00:00+02:00", "2045-08-01T00:00:00+02:00"},
-		// midnight is skipped
+		// The clocks jump forward at midnight, so the next day starts at 01:00.
 		{"America/Havana", "day", "2026-03-07T12:00:00-05:00", "2026-03-08T01:00:00-04:00"},
-		// midnight occurs twice
+		// The clocks are set back to midnight, so midnight occurs twice.
 		{"America/Havana", "day", "2026-11-01T00:30:00-04:00", "2026-11-02T00:00:00-05:00"},
-		// 24:00 becomes 23:00
+		// At midnight, the clocks are set back to 23:00.
 		{"America/Santiago", "day", "2026-04-04T23:30:00-03:00", "2026-04-05T00:00:00-04:00"},
 		{"Asia/Kathmandu", "hour", "2026-05-31T23:10:00+05:45", "2026-06-01T00:00:00+05:45"},
 		{"Pacific/Kiritimati", "month", "2026-01-31T00:00:00+14:00", "2026-02-01T00:00:00+14:00"},
@@ -217,7 +219,8 @@ func TestCalendarWindowEndsAtLocalBoundary(t *testing.T) {
 	}
 }
 
-// requestApprovalPolicy also lets producers request approval for a charge.
+// requestApprovalPolicy extends the default test policy to let producers request approval for a
+// charge.
 const requestApprovalPolicy = rehearsal.Policy + `permit(principal in Role::"producer", action == Action::"request_approval", resource == Operation::"charge");`
 
 func TestSoftLimitRequiresApproval(t *testing.T) {
@@ -230,7 +233,7 @@ func TestSoftLimitRequiresApproval(t *testing.T) {
 	mustSucceed(t, s.Do(aggregate.ChangePolicy{Text: requestApprovalPolicy}))
 	early := mustSucceed(t, s.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "early"))).EffectID
 	s.pay("t", 150)
-	// The exceeded limit is detected only at admission.
+	// This effect was within the limit when it was prepared, so it is not refused until admission.
 	wantRefusal(t, s.Do(s.Admit(rehearsal.Producer, early)), wire.LimitExceeded)
 
 	wantState := func(id events.EffectID, want wire.State) {
@@ -296,7 +299,8 @@ func TestSpellingsOfAResourceShareItsLimit(t *testing.T) {
 	s := newTaskWorld(t)
 	s.limit("t", events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "day", Per: events.PerResource})
 	mustSucceed(t, s.submit(rehearsal.Producer, "t", "A", 40))
-	mustSucceed(t, s.submit(rehearsal.Producer, "t", "\uff41", 60)) // a fullwidth a
+	// U+FF41 is the fullwidth form of "a"
+	mustSucceed(t, s.submit(rehearsal.Producer, "t", "\uff41", 60))
 	wantRefusal(t, s.submit(rehearsal.Producer, "t", "a", 1), wire.LimitExceeded)
 	s.wantUse("t", 100, 100)
 }

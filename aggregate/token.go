@@ -26,13 +26,14 @@ type RemoveToken struct {
 	ID   string
 }
 
-// Token returns the token with the given id. The token may have expired.
+// Token returns the token with the given ID and reports whether it exists. The returned token may
+// have expired.
 func (s *State) Token(id string) (events.Token, bool) {
 	t, ok := s.rules.tokens[id]
 	return t, ok
 }
 
-// Tokens returns the tokens of all users, sorted by user and id.
+// Tokens returns the tokens of all users, sorted by user and then by ID.
 func (s *State) Tokens() []events.Token {
 	return slices.SortedFunc(maps.Values(s.rules.tokens), func(a, b events.Token) int {
 		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.ID, b.ID))
@@ -104,8 +105,8 @@ func (c RemoveToken) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// withToken returns a copy of the rules with the token added and the same user's expired tokens
-// removed.
+// withToken returns a copy of the rules that includes the new token. Any expired tokens that belong
+// to the same user are removed.
 func (r *rules) withToken(added events.Token, at events.Instant) *rules {
 	if _, known := r.users[added.User]; !known {
 		return r
@@ -115,7 +116,7 @@ func (r *rules) withToken(added events.Token, at events.Instant) *rules {
 	return n
 }
 
-// withoutTokens returns a copy of the rules without the tokens that match.
+// withoutTokens returns a copy of the rules that omits the tokens for which `match` returns true.
 func (r *rules) withoutTokens(match func(events.Token) bool) *rules {
 	n := *r
 	n.tokens = make(map[string]events.Token, len(r.tokens))
@@ -127,8 +128,9 @@ func (r *rules) withoutTokens(match func(events.Token) bool) *rules {
 	return &n
 }
 
-// withoutTokensOfFormerUsers returns the rules without the tokens whose user name has been removed
-// or reassigned since `before`.
+// withoutTokensOfFormerUsers returns a copy of the rules that omits the tokens of former users. A
+// user counts as former if, compared with the `before` rules, their name has been removed or
+// reassigned to someone else.
 func (r *rules) withoutTokensOfFormerUsers(before *rules) *rules {
 	return r.withoutTokens(func(t events.Token) bool { return r.users[t.User].Identity() != before.users[t.User].Identity() })
 }

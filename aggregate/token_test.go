@@ -18,8 +18,8 @@ func addToken(w *rehearsal.World, c aggregate.Caller, secret string, expiresAt e
 	return aggregate.AddToken{UserID: u.Identity(), Token: events.Token{ExpiresAt: expiresAt, ID: events.TokenID(sha), SHA256: sha, User: c.Actor()}}
 }
 
-// A token authenticates its user until the token is revoked or expires, or the user's name is
-// removed or reassigned.
+// A token authenticates its user until it is revoked or expires. It also stops working if the user
+// is removed or the user's name is reassigned.
 func TestTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 	w, p := rehearsal.New(), rehearsal.Producer
 	do := func(c aggregate.Command) aggregate.Decision {

@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Total counts the live effects of one principal and operation.
+// A Total counts the live effects for one combination of principal and operation, broken down by
+// state.
 type Total struct {
 	Tenant     events.Tenant        `json:"tenant"`
 	Principal  events.Principal     `json:"principal"`
@@ -22,11 +23,11 @@ type Total struct {
 	Unknown    int64                `json:"unknown,omitzero"`
 	Settled    int64                `json:"settled,omitzero"`
 	Protected  int64                `json:"protected,omitzero"` // effects with protected payloads
-	// encoded size of the effects' events
+	// Bytes is the total encoded size of the effects' events.
 	Bytes int64 `json:"bytes"`
 }
 
-// In returns the number of effects in a state.
+// In returns the number of effects that are in the given state.
 func (t *Total) In(s wire.State) int64 { return *t.in(s) }
 
 func (t *Total) in(s wire.State) *int64 {
@@ -62,8 +63,8 @@ func (t *Total) add(e *Effect, n int64) {
 	}
 }
 
-// updateTotals updates the totals for a changed effect. before is nil for a new effect, and after
-// is nil for a collected effect.
+// updateTotals updates the totals after an effect has changed. For a new effect, `before` is nil.
+// For an effect that has been collected, `after` is nil.
 func (s *State) updateTotals(before, after *Effect) {
 	e := cmp.Or(after, before)
 	t := Total{Tenant: e.Tenant, Principal: e.Principal, Operation: e.Operation()}
@@ -93,8 +94,8 @@ func (s *State) EachTotal(f func(*Total) bool) {
 	s.totals.Scan(func(_ string, t *Total) bool { return f(t) })
 }
 
-// EachCount calls f with each nonzero effect count, by operation and state. It stops when f returns
-// false.
+// EachCount calls f with the number of effects for each combination of operation and state,
+// skipping counts of zero. It stops when f returns false.
 func (s *State) EachCount(f func(events.OperationName, wire.State, int64) bool) {
 	sums := map[events.OperationName]*Total{}
 	var names []events.OperationName
@@ -119,7 +120,8 @@ func (s *State) EachCount(f func(events.OperationName, wire.State, int64) bool) 
 	}
 }
 
-// Ending counts the effects of a run that have the same state and outcome.
+// An Ending is a combination of state and outcome, together with the number of effects in a run
+// that have that combination.
 type Ending struct {
 	State           wire.State     `json:"state"`
 	Outcome         events.Outcome `json:"outcome,omitzero"`
@@ -129,11 +131,11 @@ type Ending struct {
 	Effects         int64          `json:"effects"`
 }
 
-// finalOutcome returns the outcome of the completion if there is one, and otherwise the settled
-// outcome.
+// finalOutcome returns the outcome of the accepted job if its completion has been recorded.
+// Otherwise, it returns the outcome with which the effect was settled.
 func (e *Ending) finalOutcome() events.Outcome { return cmp.Or(e.Completion, e.Outcome) }
 
-// Tally counts the terminal effects of a run.
+// A Tally counts a run's terminal effects by state and outcome.
 type Tally struct {
 	Tenant  events.Tenant `json:"tenant"`
 	RunID   events.RunID  `json:"run_id"`
@@ -141,7 +143,8 @@ type Tally struct {
 	changed uint64        // sequence number of the last change
 }
 
-// status returns the [Ending] under which the effect is counted in its run.
+// status returns the effect's current state and outcome as an [Ending], which determines how the
+// effect is counted in its run.
 func (e *Effect) status() Ending {
 	is := Ending{State: e.State, Accepted: e.Accepted(), AuditIncomplete: e.AuditIncomplete()}
 	if e.Settled != nil {
@@ -153,7 +156,8 @@ func (e *Effect) status() Ending {
 	return is
 }
 
-// ending returns the status of a terminal effect, and the zero value otherwise.
+// ending returns the effect's status if the effect is in a terminal state. Otherwise, it returns
+// the zero value.
 func (e *Effect) ending() Ending {
 	if e == nil || !e.State.Terminal() {
 		return Ending{}
@@ -161,8 +165,8 @@ func (e *Effect) ending() Ending {
 	return e.status()
 }
 
-// afterCollection returns the fields of the [Ending] that are kept after the effect is collected.
-// Log format 1 keeps fewer of them.
+// afterCollection returns a copy of e with only the fields that are retained after the effect has
+// been garbage-collected. Log format 1 does not retain Accepted or AuditIncomplete.
 func (e Ending) afterCollection(format int) Ending {
 	if format < 2 {
 		e.Accepted, e.AuditIncomplete = false, false

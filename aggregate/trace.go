@@ -10,14 +10,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Trace is a running digest of a state's history. Each value covers the previous value and every
-// record that the last entry changed. Two replays of a log have equal traces until they diverge,
-// and different traces from then on. The cost of updating a trace depends on the size of the
-// change, not on the size of the state.
+// A Trace is a running digest of a state's history. Each value is a hash of the previous value and
+// of every record that the latest entry changed. As a result, two replays of a log have equal
+// traces until they diverge, and different traces from then on.
+//
+// The cost of updating a trace depends on the size of the change, not on the size of the state.
 type Trace [16]byte
 
-// Trace extends a trace with the records that changed since the state was branched or
-// [State.ClearTouched] was called. It also returns their keys.
+// Trace extends the given trace with the records that have changed since the state was branched or
+// [State.ClearTouched] was last called. It returns the new trace and the keys of those records.
 func (s *State) Trace(before Trace) (Trace, []Key) {
 	touched := s.Touched()
 	slices.SortFunc(touched, func(a, b Key) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
@@ -37,8 +38,9 @@ func (s *State) Trace(before Trace) (Trace, []Key) {
 
 var sketchPool = sync.Pool{New: func() any { return new(sketch) }}
 
-// A sketch is a compact encoding of a record, used as input to a [Trace]. It contains the values
-// that the fold computes, and digests of the data copied from events. Strings are length-prefixed.
+// A sketch is a compact encoding of a record that is hashed into a [Trace]. Values that are
+// computed while applying events are encoded directly, whereas data that is copied from events is
+// represented by its digest. Strings are length-prefixed.
 type sketch []byte
 
 func (b sketch) text(s string) sketch {
@@ -73,7 +75,8 @@ func (b sketch) amounts(a events.Amounts) sketch {
 	return b
 }
 
-// sketch appends the sketch of a record, or nothing if the record was removed.
+// sketch appends the compact encoding of the record with key k to b. It appends nothing if the
+// record has been removed.
 func (s *State) sketch(b sketch, k Key) sketch {
 	switch k.Kind {
 	case KindHead:

@@ -8,9 +8,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A result's entry can be stored at the end of an outage, after the dispatcher has already spooled
-// the result. In that case the effect is marked as spooled. The effect is not marked if a crash
-// merely left a copy of the result in the spool.
+// When an outage ends, the log may store a result that the dispatcher has already written to its
+// spool. In that case, the effect is marked as spooled. It is not marked if the spool merely
+// contains a copy of the result that a crash left behind.
 func TestResultStoredAfterOutageIsMarkedSpooled(t *testing.T) {
 	for _, crashed := range []bool{false, true} {
 		w := rehearsal.New()

@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// View returns the API representation of an effect at the given ledger time. An effect that has
-// expired, or whose task or run was closed, appears as ended even if the log has not recorded its
-// end yet.
+// View returns the API representation of an effect at the given ledger time. If the effect has
+// expired, or its task or run has been closed, the view already shows it as terminated, even if the
+// log has not recorded that yet.
 func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	p := e.Prepared
 	v := &wire.Effect{
@@ -43,7 +43,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	}
 	if d := e.Settled; d != nil {
 		evidence := d.Evidence
-		evidence.ResultSealed = "" // the node decrypts it into Result
+		evidence.ResultSealed = "" // the node decrypts this value into the Result field
 		v.Outcome, v.Means, v.Reason, v.Evidence, v.ProviderRef = d.Outcome, d.Means, d.Reason, &evidence, d.ProviderRef
 		v.Cost, v.Overrun, v.CostInvalid, v.Late = d.Cost, d.Overrun, d.CostInvalid, d.Late
 	}
@@ -55,7 +55,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	v.Result, v.AuditIncomplete = e.resultEvidence().Result, e.AuditIncomplete()
 	v.BusinessKey = e.BusinessKey()
 	if d := s.duplicate(e, at); d != nil && d.SameProducer {
-		v.DuplicateOf = d.Of // see [State.DuplicateOf] for other callers
+		v.DuplicateOf = d.Of // for other producers, see [State.DuplicateOf]
 	}
 	s.addLapseToView(e, v, at)
 	s.addPauseToView(e, v)
@@ -66,8 +66,8 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	return v
 }
 
-// addLapseToView marks an expired or otherwise lapsed effect as refused in v, before the next sweep
-// records the refusal.
+// addLapseToView updates v to show the effect as refused if it has expired or otherwise lost its
+// authorization. This makes the refusal visible before the next sweep records it.
 func (s *State) addLapseToView(e *Effect, v *wire.Effect, at events.Instant) {
 	if !e.isBeforeAdmission() {
 		return
@@ -145,7 +145,7 @@ func (s *State) TaskViewAt(t *Task, at events.Instant, of LimitScope) *wire.Task
 func (s *State) RunView(r *Run, at events.Instant) *wire.Run {
 	v := &wire.Run{RunID: r.ID, Principal: r.Principal, Outcome: r.Outcome, Cancelled: r.Cancelled, Effects: map[wire.State]int64{}, Position: s.head.Last}
 	if r.Cancelled {
-		v.Outcome = events.RunOutcomeCancelled // the only possible outcome
+		v.Outcome = events.RunOutcomeCancelled // a cancelled run cannot have any other outcome
 	}
 	for _, e := range s.countEndings(r.Tenant, r.ID, at) {
 		v.Effects[e.State] += e.Effects
@@ -198,9 +198,9 @@ func (o *Operation) View() wire.Operation {
 		ReadOnly: k.ReadOnly, ReturnResponse: k.ReturnResponse}
 }
 
-// MaySee reports whether a principal may read an effect. An effect is always visible to its
-// producer, and is visible to the tenant's operators, auditors and approvers if the policy allows
-// the "observe" action. To all other callers, the effect must appear not to exist.
+// MaySee reports whether a principal is allowed to read an effect. An effect is always visible to
+// its producer. It is also visible to the tenant's operators, auditors and approvers if the policy
+// allows them the "observe" action. All other callers must be told that the effect does not exist.
 func (s *State) MaySee(c Caller, e *Effect) bool {
 	user, known := s.User(c.Actor())
 	if !known || e == nil || e.Tenant != c.Tenant {
@@ -220,8 +220,8 @@ func (s *State) MaySee(c Caller, e *Effect) bool {
 	return false
 }
 
-// MaySeeTask reports whether a principal may read a task. A task is visible to its holders, its
-// opener, and the tenant's operators and auditors.
+// MaySeeTask reports whether a principal is allowed to read a task. A task is visible to its
+// holders, to the principal that opened it, and to the tenant's operators and auditors.
 func (s *State) MaySeeTask(c Caller, t *Task) bool {
 	user, known := s.User(c.Actor())
 	if !known || t == nil || t.Tenant != c.Tenant {

@@ -8,12 +8,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// SourceWebhook is the source of evidence that a service has sent by webhook.
+// SourceWebhook is the source that is recorded for evidence received from a service's webhook.
 const SourceWebhook = "webhook"
 
-// ReportWebhook carries the result that a verified webhook proves about an effect. Services
-// redeliver and reorder webhooks, so a result with no new information is treated as a repeat and
-// emits no event.
+// ReportWebhook is a command that records the result that a verified webhook reports for an effect.
+// Services can deliver webhooks more than once or out of order, so a result that adds no new
+// information is treated as a repeat and does not emit an event.
 type ReportWebhook struct {
 	EffectID events.EffectID
 	Result   Result
@@ -33,8 +33,9 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 	switch {
 	case r.Outcome == events.OutcomeUnknown:
 	case e.State == wire.StateDispatched && !r.isFinal():
-		// Wait for the send to finish, because the service's response may also report the job's
-		// status, and that report must not count as a contradiction.
+		// Have the service retry after the send has finished. The response to the send may also
+		// report the job's status, and recording the webhook first could make that response look
+		// like a contradiction.
 		return wire.NewError(wire.LedgerUnavailable, "the effect is still being sent; deliver the webhook again")
 	case e.State != wire.StateSettled:
 		t.settleWithEvidence(e, events.SystemActor, r, settleOptions{})
@@ -48,19 +49,20 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 	return nil
 }
 
-// MayHaveBeenSent reports whether the effect was claimed, in this log or possibly in missing
-// history.
+// MayHaveBeenSent reports whether the effect has been claimed for sending, or might have been
+// claimed in a part of the history that is missing from this log.
 func (e *Effect) MayHaveBeenSent() bool { return e.Claim != nil || e.Unknown != nil }
 
-// isLateAcceptance reports whether r is a late acceptance of a job whose final result is
-// already recorded, with at least one of the two delivered by webhook. Webhooks can arrive out of
-// order, so such an acceptance is not a contradiction.
+// isLateAcceptance reports whether r announces that a job was accepted even though the job's final
+// result has already been recorded. It applies only if at least one of the two reports came from a
+// webhook. Webhooks can arrive out of order, so such an acceptance is not a contradiction.
 func (e *Effect) isLateAcceptance(r Result) bool {
 	return r.Means == events.MeansAccepted && e.Settled.Outcome != events.OutcomeNoEffect &&
 		(r.Evidence.Source == SourceWebhook || e.Settled.Evidence.Source == SourceWebhook)
 }
 
-// referenceRow returns the id of the effect's [KindReference] row, or "" if the effect has none.
+// referenceRow returns the ID of the row that indexes the effect by its provider reference (see
+// [KindReference]), or "" if there is no such row.
 func (e *Effect) referenceRow() string {
 	if !e.FoundByReference || e.ProviderRef() == "" {
 		return ""
@@ -72,8 +74,9 @@ func referencePrefix(name events.OperationName, reference string) string {
 	return string(name) + "\x00" + string(events.DigestBytes([]byte(reference)))[:32]
 }
 
-// EffectsWithReference returns the operation's effects that have the given provider reference. It
-// finds only effects whose contract matches webhooks by reference.
+// EffectsWithReference returns the effects of the named operation that have the given provider
+// reference. An effect can be found only if its contract uses the provider reference to match
+// webhooks to effects.
 func (s *State) EffectsWithReference(name events.OperationName, reference string) (found []*Effect) {
 	matches := func(e *Effect) bool {
 		return e != nil && e.Prepared != nil && e.FoundByReference && e.ProviderRef() == reference && e.Operation() == name

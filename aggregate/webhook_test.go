@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// acceptedJob returns a world with an accepted effect whose webhooks carry the reference "job_1".
+// acceptedJob returns a test ledger and the ID of an effect that the service has accepted as a job.
+// Webhooks refer to that job as "job_1".
 func acceptedJob(t *testing.T) (*rehearsal.World, events.EffectID) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.Charge(9).Text + `secrets: [HOOK]

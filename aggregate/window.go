@@ -7,9 +7,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// countsUntil returns the time until which an effect's cost counts against a limit, given the
-// effect's admission time. For a calendar window, this is the end of the period. For a rolling
-// window, it is one window length after the end of the bucket that contains the admission.
+// countsUntil returns the time at which an effect's cost stops counting against a limit, given the
+// time at which the effect was admitted. For a calendar window, this is the end of the calendar
+// period. A rolling window is divided into buckets, and the cost stops counting one window length
+// after the end of the bucket in which the effect was admitted.
 func countsUntil(w events.Window, zone *events.Zone, admitted events.Instant) events.Instant {
 	if length, rolls := w.Rolling(); rolls {
 		bucket := events.Instant(length / events.WindowBuckets)
@@ -21,7 +22,8 @@ func countsUntil(w events.Window, zone *events.Zone, admitted events.Instant) ev
 	if w == events.WindowHour {
 		return next.Add(-offsetDuration(offsets[0]))
 	}
-	// The period ends when the clock first shows the boundary, or jumps past it.
+	// The period ends as soon as the local clock reaches the boundary or, because of an offset
+	// change, jumps past it.
 	for len(offsets) > 1 && next.Add(-offsetDuration(offsets[0])) >= offsets[1].From {
 		offsets = offsets[1:]
 		if next.Add(-offsetDuration(offsets[0])) < offsets[0].From {
@@ -53,7 +55,8 @@ func offsetDuration(o events.ZoneOffset) time.Duration { return time.Duration(o.
 
 var utcOffsets = []events.ZoneOffset{{}}
 
-// offsetsFrom returns the offset that applies at an instant, followed by all later offsets.
+// offsetsFrom returns the UTC offset that is in effect in the zone at the given time, followed by
+// all of the zone's later offsets.
 func offsetsFrom(zone *events.Zone, at events.Instant) []events.ZoneOffset {
 	if zone == nil || len(zone.Offsets) == 0 {
 		return utcOffsets
@@ -67,7 +70,8 @@ func offsetsFrom(zone *events.Zone, at events.Instant) []events.ZoneOffset {
 // completely.
 const zoneMargin = 32 * 24 * time.Hour
 
-// zoneOffsets returns the offsets of a location for a task that is open between two instants.
+// zoneOffsets returns a time zone that lists every UTC offset needed by a task in the given
+// location, where `from` and `until` are the start and end of the task's lifetime.
 func zoneOffsets(location *time.Location, from, until events.Instant) *events.Zone {
 	const lastYear = 2200 // the log cannot store later times
 	zone := &events.Zone{Name: location.String()}
@@ -80,7 +84,8 @@ func zoneOffsets(location *time.Location, from, until events.Instant) *events.Zo
 		if end.IsZero() {
 			break
 		}
-		// on the last day of a leap year, ZoneBounds can return the start of that day
+		// Make sure that the loop advances. On the last day of a leap year, ZoneBounds can return
+		// an end time that is the start of that same day.
 		if !end.After(at) {
 			end = at.Add(time.Hour)
 		}

@@ -5,7 +5,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decide ends the caller's own effect before it is claimed.
+// decide withdraws one of the caller's own effects, provided that it has not been claimed yet.
 func (c Withdraw) decide(t *draft) *wire.Error {
 	if _, refusal := t.user(c.Caller, events.RoleProducer); refusal != nil {
 		return refusal
@@ -17,7 +17,7 @@ func (c Withdraw) decide(t *draft) *wire.Error {
 	return t.cancelUnclaimed(e, c.Actor(), events.ReasonWithdrawn, c.Reason)
 }
 
-// decide ends an effect of the caller's tenant before it is claimed.
+// decide revokes an effect in the caller's tenant, provided that it has not been claimed yet.
 func (c Revoke) decide(t *draft) *wire.Error {
 	if _, refusal := t.user(c.Caller, events.RoleOperator); refusal != nil {
 		return refusal
@@ -29,7 +29,8 @@ func (c Revoke) decide(t *draft) *wire.Error {
 	return t.cancelUnclaimed(e, c.Actor(), events.ReasonRevoked, c.Reason)
 }
 
-// cancelUnclaimed ends an effect that has not been claimed. A claimed effect cannot be undone.
+// cancelUnclaimed cancels an effect that has not been claimed yet. Once an effect has been claimed,
+// it is too late to cancel it.
 func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Reason, why string) *wire.Error {
 	if refusal := checkReason(why); refusal != nil {
 		return refusal
@@ -47,8 +48,8 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	return nil
 }
 
-// end ends an unclaimed effect. An effect that is not yet admitted is refused. An admitted effect
-// is settled as no_effect, which releases its reservation.
+// end terminates an effect that has not been claimed. If the effect has not been admitted yet, it
+// is refused. Otherwise, it is settled as `no_effect`, which releases its reservation.
 func (t *draft) end(e *Effect, actor events.Actor, reason events.Reason) *Effect {
 	return t.endWithDetail(e, actor, reason, "")
 }
@@ -73,7 +74,7 @@ func (t *draft) endWithDetail(e *Effect, actor events.Actor, reason events.Reaso
 		Evidence: events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}, Cost: events.Amounts{}})
 }
 
-// nonSystemActor returns a, or "" if a is the ledger itself.
+// nonSystemActor returns the given actor, or "" if the actor is the ledger itself.
 func nonSystemActor(a events.Actor) events.Actor {
 	if a == events.SystemActor {
 		return ""

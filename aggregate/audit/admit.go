@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// checkAdmitted verifies an admission's digests and reservation, and checks the admission
-// conditions in SPEC 7.
+// checkAdmitted verifies an admission's digests and reservation, and checks that the conditions for
+// admission in section 7 of the specification were met.
 func (a *Audit) checkAdmitted(ev *events.Event, e *effectRecord, d events.Admitted, s *eventDigests) {
 	first := !e.Admitted
 	a.checkFreshID(string(d.ReservationID), "the reservation ID")
@@ -26,7 +26,8 @@ func (a *Audit) checkAdmitted(ev *events.Event, e *effectRecord, d events.Admitt
 	a.checkReservation(e, d.Reservation)
 }
 
-// checkIntent recomputes the digests that an admission commits to.
+// checkIntent recomputes the digests in an admission's intent and checks that they match the
+// recorded values.
 func (a *Audit) checkIntent(ev *events.Event, e *effectRecord, d events.Admitted, s *eventDigests) {
 	i := d.Intent
 	a.check(ruleDigests, i.V == events.Format, UnknownVersion, "the admission's intent has an unknown version")

@@ -53,8 +53,8 @@ func (a *Audit) checkTaskAmended(ev *events.Event, d events.TaskAmended) {
 	}
 }
 
-// setHolders replaces the holders of a task. Each listed name refers to its current user, even if
-// the name was already a holder.
+// setHolders replaces the holders of a task. Each name in the list is taken to mean the user who
+// currently has that name, even if the name was already among the holders.
 func (a *Audit) setHolders(tenant events.Tenant, t *task, holders []events.Actor) {
 	if t.Granted == nil {
 		t.Granted = map[events.Actor]events.Position{}
@@ -76,8 +76,8 @@ func (a *Audit) setHolders(tenant events.Tenant, t *task, holders []events.Actor
 	}
 }
 
-// isRemovedAfter reports whether the name was removed from the holders of a task or of any ancestor
-// after the given log position.
+// isRemovedAfter reports whether the named holder was removed from the task, or from any of its
+// ancestors, after the given log position.
 func (a *Audit) isRemovedAfter(t *task, name events.Actor, pos events.Position) bool {
 	_, ancestors := a.books.chain(t.Tenant, t.Parent)
 	return pos.Less(t.Removed[name]) || slices.ContainsFunc(ancestors, func(t *task) bool { return pos.Less(t.Removed[name]) })

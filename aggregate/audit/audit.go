@@ -11,7 +11,7 @@ import (
 // An Audit verifies the entries of one log in order. It is not safe for concurrent use.
 type Audit struct {
 	report    Report
-	state     *aggregate.State // after the last entry
+	state     *aggregate.State // the state after the last checked entry
 	before    priorState       // the state before the current event
 	head      head
 	rules     rules
@@ -25,15 +25,17 @@ type Audit struct {
 	want      expectedHead
 
 	ruleChanges []ruleChange // all rule changes so far
-	resumeSeq   uint64       // the entry at which the audit was saved; 0 once it has been reread
-	lastReread  entryRef     // the last entry reread while resuming
-	earlier     entryRef     // the last entry that an earlier audit verified
+	// resumeSeq is the sequence number of the entry at which the resumed audit was saved. It is
+	// reset to 0 once that entry has been read again.
+	resumeSeq  uint64
+	lastReread entryRef // the last entry reread while resuming
+	earlier    entryRef // the last entry that an earlier audit verified
 
 	at  events.Position // position of the current event
 	now events.Instant  // time of the current entry
 }
 
-// New returns an audit that expects entry 1.
+// New returns an audit that starts at the first entry of a log.
 func New() *Audit {
 	store := new(spillStore)
 	a := &Audit{state: aggregate.New(), head: newHead(), rules: newRules(), books: books{}, store: store,
@@ -48,11 +50,12 @@ func New() *Audit {
 	return a
 }
 
-// State returns the state after all entries checked so far. Checking the next entry modifies the
-// returned state.
+// State returns the ledger's state after all of the entries that have been checked so far. The
+// state is not a copy, so it changes when the next entry is checked.
 func (a *Audit) State() *aggregate.State { return a.state }
 
-// Report returns the findings so far. Checking the next entry modifies the report's State.
+// Report returns the findings so far. The report's State field is not a copy, so it changes when
+// the next entry is checked.
 func (a *Audit) Report() Report {
 	r := a.report
 	r.Rules = append([]Rule(nil), a.report.Rules...)
@@ -89,7 +92,7 @@ func (a *Audit) Body(body []byte) {
 		code = UnknownVersion
 	}
 	a.check(ruleLedger, false, code, err.Error())
-	if a.resumeSeq != 0 { // the previously verified log had a different entry here
+	if a.resumeSeq != 0 { // the earlier audit verified a different entry at this position
 		a.lastReread = entryRef{a.at.Seq, events.DigestBytes(body)}
 		return
 	}
@@ -104,7 +107,8 @@ func (a *Audit) Entry(stored events.Stored) {
 	a.Next(d)
 }
 
-// Next is like [Audit.Entry] for an entry that [Digest] has already processed.
+// Next is like [Audit.Entry], but takes an entry whose digests have already been computed by
+// [Digest].
 func (a *Audit) Next(d Digested) {
 	e := &d.Stored
 	if a.at = (events.Position{Seq: e.Seq}); a.recheckVerified(e) {
@@ -174,7 +178,8 @@ func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 	}
 }
 
-// check counts one check of a rule, and records a finding if ok is false. It returns ok.
+// check records the result of checking rule r. It increments the rule's check count, adds a finding
+// if ok is false, and returns ok.
 func (a *Audit) check(r ruleID, ok bool, code Code, message string) bool {
 	rule := &a.report.Rules[r]
 	rule.Checked++

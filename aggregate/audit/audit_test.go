@@ -47,7 +47,8 @@ func (s memStore) Put(key string, value []byte) error {
 
 func (s memStore) Get(key string) ([]byte, error) { return s[key], nil }
 
-// uniformPicker returns a uniform random source seeded by rapid.
+// uniformPicker returns a function that generates uniformly distributed integers in [0, n). Its
+// seed is drawn from the property test.
 func uniformPicker(t *rapid.T) func(n int) int {
 	seed, drawn := rapid.Uint64().Draw(t, "seed"), uint64(0)
 	return func(n int) int {
@@ -58,8 +59,8 @@ func uniformPicker(t *rapid.T) func(n int) int {
 	}
 }
 
-// A log written by package aggregate has no findings (U1), and the audit computes the same state as
-// the writer.
+// The audit does not report any findings for a log that was written by package aggregate (invariant
+// U1), and it computes the same state as the writer.
 func TestDecidedLogsPass(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New()}
@@ -80,9 +81,10 @@ func TestDecidedLogsPass(t *testing.T) {
 	})
 }
 
-// TestAuditHandlesAnyCorruptedLog swaps, duplicates and redirects events of a valid log. The audit
-// must read the whole log without a panic (U2). It must accept the unchanged log, and report a
-// finding no later than the first event that is obviously out of order.
+// TestAuditHandlesAnyCorruptedLog corrupts a valid log by swapping events, duplicating them and
+// changing what they refer to. The audit must read the whole log without panicking (invariant U2).
+// It must also accept the unmodified log, and report a finding at or before the first event that is
+// obviously out of order.
 func TestAuditHandlesAnyCorruptedLog(t *testing.T) {
 	disordered := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -138,15 +140,15 @@ func TestAuditHandlesAnyCorruptedLog(t *testing.T) {
 	}
 }
 
-// moveEvent overwrites an event but keeps the original id and time, because changing either would
-// reveal the tampering.
+// moveEvent replaces one event with another. It keeps the ID and timestamp of the replaced event,
+// because changing either of them would reveal the tampering.
 func moveEvent(to *events.Event, from events.Event) {
 	from.ID, from.Time = to.ID, to.Time
 	*to = from
 }
 
-// firstOutOfOrderEvent finds the first permit, admission, claim or settlement that is a duplicate
-// or precedes the effect's prepared event.
+// firstOutOfOrderEvent returns the position of the first permit, admission, claim or settlement
+// that is either a duplicate or appears before its effect was prepared.
 func firstOutOfOrderEvent(log []events.Entry) (events.Position, bool) {
 	type fact struct {
 		effect events.EffectID
@@ -167,8 +169,8 @@ func firstOutOfOrderEvent(log []events.Entry) (events.Position, bool) {
 	return events.Position{}, false
 }
 
-// An approval is still valid after the policy has changed to allow the commit directly, and the log
-// records which action was evaluated.
+// An approval remains valid even if the policy has since been changed to allow the effect without
+// approval. The log records which policy action was evaluated.
 func TestApprovalStaysValidUnderNewerPolicy(t *testing.T) {
 	w := rehearsal.New()
 	w.Do(aggregate.ChangePolicy{Text: rehearsal.ApproveAll})
@@ -182,7 +184,7 @@ func TestApprovalStaysValidUnderNewerPolicy(t *testing.T) {
 	}
 }
 
-// A rule that checked nothing is not reported as ok (U4).
+// A rule that had nothing to check is not reported as "ok" (invariant U4).
 func TestUncheckedRuleIsNotReportedAsOK(t *testing.T) {
 	for _, rule := range audit.New().Report().Rules {
 		if rule.Checked != 0 || rule.Verdict() != "nothing to check" {
@@ -198,7 +200,8 @@ func TestUncheckedRuleIsNotReportedAsOK(t *testing.T) {
 	}
 }
 
-// The full test story exercises every rule, and the report counts the story's open intents.
+// The complete test scenario exercises every audit rule, and the report counts the admitted effects
+// that the scenario leaves unsettled.
 func TestStoryExercisesEveryRule(t *testing.T) {
 	s := newStory()
 	r := runAuditWithHead(s.Entries, headOf(s.Entries))

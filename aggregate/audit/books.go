@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// books contains the accounts of every task. They are computed from the log independently of the
-// aggregate state, so that the two can be compared.
+// books contains the budget accounts of every task. The audit computes these accounts from the log
+// without using the aggregate state, so that it can compare the two results.
 type books map[taskKey]*task
 
 type taskKey struct {
@@ -20,28 +20,31 @@ type taskKey struct {
 
 // task is one node of a task tree, with its accounts.
 type task struct {
-	Parent   events.TaskID            `json:"parent,omitzero"`
-	Holders  map[events.Actor]int     `json:"holders"` // maps each holder to its user generation
+	Parent events.TaskID `json:"parent,omitzero"`
+	// Holders maps each holder's name to its user generation, which distinguishes different users
+	// who have had the same name.
+	Holders  map[events.Actor]int     `json:"holders"`
 	By       events.Actor             `json:"by"`
-	Opener   int                      `json:"opener"` // user generation of By
+	Opener   int                      `json:"opener"` // generation of the user who opened the task
 	Expires  events.Instant           `json:"expires"`
 	Closed   bool                     `json:"closed,omitzero"`
 	Exposure events.Amounts           `json:"exposure,omitzero"`
 	Accounts map[events.Unit]*account `json:"accounts"`
-	// Beyond is the amount reserved without an admission, because another copy of the ledger may
-	// have spent it.
+	// Beyond is the amount that was reserved for effects that were never admitted in this log. It
+	// is reserved because another copy of the ledger may have sent those effects.
 	Beyond  events.Amounts     `json:"beyond,omitzero"`
 	Require []events.Guarantee `json:"require,omitempty"`
 
 	Tenant events.Tenant `json:"tenant"`
 	Limits []limit       `json:"limits,omitempty"`
-	// offsets of the task's time zone; empty for UTC
+	// Offsets lists the UTC offsets of the task's time zone. It is empty if the task uses UTC.
 	Offsets []events.ZoneOffset `json:"offsets,omitempty"`
 
 	Amendments int64           `json:"amendments,omitzero"`
 	Locked     bool            `json:"locked,omitzero"` // an operator has amended the task
 	Opened     events.Position `json:"opened"`
-	// log positions at which an amendment last added or removed each holder
+	// Granted and Removed map each holder to the log position of the latest amendment that added or
+	// removed that holder, respectively.
 	Granted map[events.Actor]events.Position `json:"granted,omitempty"`
 	Removed map[events.Actor]events.Position `json:"removed,omitempty"`
 }
@@ -90,8 +93,9 @@ func taskEndReason(tasks []*task, at events.Instant) events.Reason {
 	return ""
 }
 
-// checkReservation checks that an admission reserves exactly its maximum cost and one unit of
-// "effects" in the task and every ancestor, and that the budgets cover it.
+// checkReservation checks that an admission reserves exactly the effect's maximum cost, plus one
+// "effects" unit, in the effect's task and in each of its ancestors. It also checks that each of
+// those tasks has enough budget left.
 func (a *Audit) checkReservation(e *effectRecord, lines []events.ReservationLine) {
 	_, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	for i, l := range a.expectedLines(e) {
@@ -101,8 +105,8 @@ func (a *Audit) checkReservation(e *effectRecord, lines []events.ReservationLine
 	a.applyReservation(e, a.expectedLines(e), lines)
 }
 
-// expectedLines returns the reservation that an effect needs, ordered from its own task up to the
-// root.
+// expectedLines returns the reservation lines that an effect requires, starting with the effect's
+// own task and ending with the root task.
 func (a *Audit) expectedLines(e *effectRecord) (want []events.ReservationLine) {
 	b := &e.Prepared.Binding
 	ids, _ := a.books.chain(e.Tenant, b.TaskID)
@@ -115,8 +119,8 @@ func (a *Audit) expectedLines(e *effectRecord) (want []events.ReservationLine) {
 	return want
 }
 
-// applyReservation checks that lines are exactly the effect's expected reservation, and adds them
-// to the books.
+// applyReservation checks that the logged reservation lines match the expected ones exactly, and
+// then adds them to the tasks' accounts.
 func (a *Audit) applyReservation(e *effectRecord, want, lines []events.ReservationLine) {
 	slices.SortFunc(want, func(x, y events.ReservationLine) int {
 		return cmp.Or(cmp.Compare(x.TaskID, y.TaskID), cmp.Compare(x.Unit, y.Unit))
@@ -163,8 +167,8 @@ func (a *Audit) charge(e *effectRecord, cost, overrun events.Amounts) {
 	}
 }
 
-// checkBalances checks the invariant of SPEC 10 in every account of an effect's task and its
-// ancestors.
+// checkBalances checks that the budget invariant in section 10 of the specification holds for every
+// account of the effect's task and its ancestors.
 func (a *Audit) checkBalances(e *effectRecord) {
 	ids, tasks := a.books.chain(e.Tenant, e.Prepared.Binding.TaskID)
 	for i, t := range tasks {
@@ -178,7 +182,8 @@ func (a *Audit) checkBalances(e *effectRecord) {
 	}
 }
 
-// compareAccounts checks the folded state against the books, for the tasks that an entry affects.
+// compareAccounts checks that the accounts in the aggregate state match the ones that the audit has
+// computed itself. It compares only the tasks that the entry affects.
 func (a *Audit) compareAccounts(e *events.Stored) {
 	seen := map[taskKey]bool{}
 	for i := range e.Events {

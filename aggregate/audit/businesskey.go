@@ -15,10 +15,11 @@ type keyRecord struct {
 	Holds map[events.EffectID]keyHold `json:"holds,omitempty"`
 }
 
-// A keyHold is one effect's hold on a business key.
+// A keyHold records that an effect holds a business key, and for how long.
 type keyHold struct {
 	Until events.Instant `json:"until,omitzero"` // zero if the hold never expires
-	// position of the effect's latest contradiction
+	// Contradicted is the log position of the most recent evidence that contradicted the effect's
+	// outcome.
 	Contradicted events.Position `json:"contradicted,omitzero"`
 }
 
@@ -48,8 +49,10 @@ func (a *Audit) checkBusinessKey(e *effectRecord, c *contract, payload operation
 	e.PreparedIn = a.at
 }
 
-// keyStatus reports whether other effects hold e's business key, whether the effect with the id
-// `named` is one of those holders, and whether any of them was contradicted after e was prepared.
+// keyStatus describes the other effects that currently hold e's business key:
+//   - `held` is true if there is at least one such effect.
+//   - `byNamed` is true if the effect with the ID `named` is one of them.
+//   - `retaken` is true if the outcome of any of them was contradicted after e was prepared.
 func (a *Audit) keyStatus(e *effectRecord, named events.EffectID) (held, byNamed, retaken bool) {
 	if e.Prepared.Binding.BusinessKey == "" {
 		return false, false, false
@@ -64,7 +67,8 @@ func (a *Audit) keyStatus(e *effectRecord, named events.EffectID) (held, byNamed
 	return held, byNamed, retaken
 }
 
-// approvedDuplicateOf returns the effect that e's permit allows e to duplicate, or "".
+// approvedDuplicateOf returns the ID of the earlier effect that an approver has allowed e to
+// duplicate, or "" if e's permit does not include such an approval.
 func (a *Audit) approvedDuplicateOf(e *effectRecord) events.EffectID {
 	if e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval || !a.businessKeySpec(e).Approval {
 		return ""
@@ -72,14 +76,16 @@ func (a *Audit) approvedDuplicateOf(e *effectRecord) events.EffectID {
 	return e.Permit.Authorization.Lifts.OrZero().DuplicateOf
 }
 
-// isDuplicate reports whether the holders of e's business key justify ending e.
+// isDuplicate reports whether e can be terminated as a duplicate because another effect holds its
+// business key.
 func (a *Audit) isDuplicate(e *effectRecord) bool {
 	held, approved, retaken := a.keyStatus(e, a.approvedDuplicateOf(e))
 	return retaken || held && !approved && !e.Admitted
 }
 
-// auditBusinessKey checks an event against the holders of the effect's business key, and then
-// updates the holders. The effect's record already reflects the event.
+// auditBusinessKey checks that an event is consistent with the current holders of the effect's
+// business key, and then updates the set of holders. The event must already have been applied to
+// the effect's record.
 func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 	if d, ok := ev.Data.(events.Completed); ok && d.ZeroCost {
 		a.check(ruleBudget, e.Prepared.Binding.BusinessKey != "" && d.Outcome == events.OutcomeFailed && len(d.Cost) == 0 && !d.CostInvalid,
@@ -101,7 +107,8 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 	}
 }
 
-// updateHold applies the rules by which an effect acquires and releases its business key (SPEC 7).
+// updateHold acquires or releases the effect's business key in response to an event, following the
+// rules in section 7 of the specification.
 func (a *Audit) updateHold(ev *events.Event, e *effectRecord) {
 	name := e.keyName()
 	k := a.keys.get(name)
@@ -128,8 +135,9 @@ func (a *Audit) updateHold(ev *events.Event, e *effectRecord) {
 	a.keys.markChanged(name, k)
 }
 
-// finalOutcome returns the outcome of an effect or of its accepted job, and reports whether the
-// cost was zero. The outcome is unknown until the effect is settled and its job has completed.
+// finalOutcome returns the effect's final outcome and reports whether its cost was zero. For an
+// accepted job, the final outcome is the outcome of the job. The outcome is unknown until the
+// effect has been settled and any such job has completed.
 func (e *effectRecord) finalOutcome() (outcome events.Outcome, free bool) {
 	switch {
 	case e.Completed != nil:
@@ -144,12 +152,12 @@ func (e *effectRecord) finalOutcome() (outcome events.Outcome, free bool) {
 	return e.Settled.Outcome, free
 }
 
-// checkLifts checks that a permit overrides exactly the controls listed in the approver's signed
-// statement.
+// checkLifts checks that a permit overrides exactly the limits and business keys that are listed in
+// the approver's signed statement.
 func (a *Audit) checkLifts(p *events.Permit) {
 	var signed policy.Statement
 	if p.Statement != "" {
-		// the signature check reports an invalid statement
+		// Ignore the error, because an invalid statement is reported by the signature check.
 		signed, _ = policy.ParseStatement(p.Statement)
 	}
 	if p.Authorization.Lifts != nil || signed.Lifts != nil {

@@ -45,7 +45,7 @@ func TestForcedDuplicatesAreFound(t *testing.T) {
 	if f := runAudit(newBillLog().rechain()).First; f != nil {
 		t.Fatalf("finding in the valid log: %+v", *f)
 	}
-	// sign replaces the approval with a validly signed statement that lists different lifts.
+	// sign replaces the approval with a correctly signed statement that lists the given overrides.
 	sign := func(l billLog, lifts *events.Lifts) events.Position {
 		return edit(l.damaged, l.approved, func(_ *event, d *events.Permitted) {
 			signed := l.Signed(rehearsal.Approver, l.approved, "approve", func(s map[string]any) {

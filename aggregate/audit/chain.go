@@ -10,23 +10,23 @@ import (
 
 // head is the audit's position in the log.
 type head struct {
-	// the log format, whose rules apply to the entries
+	// Format is the current log format version. It determines which rules apply to the entries.
 	Format int             `json:"format"`
 	Seq    uint64          `json:"seq"`
 	SHA256 events.Digest   `json:"sha256"`
 	Ledger events.LedgerID `json:"ledger"`
 	Store  events.Digest   `json:"store"` // the pinned store fingerprint
 	Time   events.Instant  `json:"time"`
-	// event ids seen in the current millisecond
+	// IDs contains the event IDs that have been seen in the current millisecond.
 	IDs map[events.EventID]bool `json:"ids"`
-	// number of times that history was missing
+	// Gaps is the number of gaps in the ledger's history so far.
 	Gaps  int                           `json:"gaps,omitzero"`
 	IDsOf uint64                        `json:"ids_of"`
 	Nodes map[string]events.Incarnation `json:"nodes"` // latest incarnation of each node
 
 	Pauses pauses `json:"pauses"`
 
-	Archived uint64 `json:"archived,omitzero"` // the last archived entry
+	Archived uint64 `json:"archived,omitzero"` // sequence number of the last archived entry
 }
 
 func newHead() head {
@@ -61,8 +61,8 @@ func (a *Audit) checkEnvelope(e *events.Stored, ev *events.Event) {
 	a.checkEventID(ev)
 }
 
-// checkEventID checks that an event id is unique. Only the ids from the current millisecond need to
-// be tracked, because each id contains a timestamp and ledger time never goes backward.
+// checkEventID checks that an event's ID is unique. Only the IDs from the current millisecond need
+// to be tracked, because each ID contains a timestamp and ledger time never goes backward.
 func (a *Audit) checkEventID(ev *events.Event) {
 	id, err := ulid.ParseStrict(string(ev.ID))
 	ms := uint64(ev.Time) / 1e6
@@ -79,8 +79,8 @@ func (a *Audit) checkEventID(ev *events.Event) {
 	h.IDs[ev.ID] = true
 }
 
-// checkFreshID checks that a new object's id is a ULID whose timestamp equals the event's time, so
-// that no earlier object can have the same id.
+// checkFreshID checks that a new object's ID is a ULID whose timestamp matches the event's time.
+// This ensures that no earlier object can have the same ID.
 func (a *Audit) checkFreshID(id string, what string) {
 	parsed, err := ulid.ParseStrict(id)
 	a.check(ruleIDs, err == nil && parsed.String() == id && parsed.Time() == uint64(a.now)/1e6, EventIDInvalid,

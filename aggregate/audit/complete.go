@@ -5,7 +5,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// This file checks the events that log format 2 added for unsent and terminal effects.
+// This file checks the event types that were introduced in log format 2 for effects that have not
+// been sent or have already been settled.
 
 // isAccepted reports whether the service accepted a job whose final result is not known yet.
 func (e *effectRecord) isAccepted() bool {
@@ -17,8 +18,9 @@ func (a *Audit) requireFormat2(what string) {
 	a.check(ruleLedger, a.head.Format >= 2, UnknownVersion, what+" is not allowed in log format 1")
 }
 
-// checkCompleted checks that an accepted job is completed only once, by an attempt or an operator,
-// and charges its additional cost.
+// checkCompleted checks that an accepted job is completed only once, and that its result was
+// established by a reconciliation attempt or by an operator. It also charges any additional cost to
+// the effect's task.
 func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Completed) {
 	a.requireFormat2("a completion")
 	if !a.check(ruleTransitions, e.isAccepted(), IllegalTransition, "the effect is not an accepted job, or has already been completed") {
@@ -45,8 +47,8 @@ func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Compl
 	e.Completed, e.Conclusive = &d, ""
 }
 
-// checkAdmissionRefused checks that an effect's admission refusals do not exceed the limit, and
-// that a refusal does not repeat the previous one.
+// checkAdmissionRefused checks that the log does not record more admission refusals for an effect
+// than are allowed, and that each refusal differs from the previous one.
 func (a *Audit) checkAdmissionRefused(e *effectRecord, d events.AdmissionRefused) {
 	a.requireFormat2("a refused admission")
 	e.Refusals++
@@ -55,7 +57,8 @@ func (a *Audit) checkAdmissionRefused(e *effectRecord, d events.AdmissionRefused
 	e.Refusal = d
 }
 
-// checkCleanupEvidence checks that a log in format 1 contains no cleanup evidence.
+// checkCleanupEvidence checks that evidence about leftover processes does not appear in a format 1
+// log, which does not support it.
 func (a *Audit) checkCleanupEvidence(e *events.Evidence) {
 	if e != nil && e.Cleanup != nil {
 		a.requireFormat2("evidence about processes that a program left running")

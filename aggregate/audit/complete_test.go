@@ -9,8 +9,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// format2Story returns a log with the events of format 2. It has an accepted job that fails after
-// an unanswered query, and an effect that exceeds its budget.
+// format2Story builds a log that uses the event types introduced in format 2. The log contains an
+// accepted job that fails after a status query goes unanswered, and an effect that exceeds its
+// budget.
 func format2Story(t *testing.T, w *rehearsal.World) *story {
 	t.Helper()
 	s := &story{World: w}
@@ -78,8 +79,8 @@ func TestFormat2EventsAreAudited(t *testing.T) {
 	}
 }
 
-// A ledger in format 1 does not write format 2 events, and the audit reports any such event that is
-// inserted.
+// A ledger that uses log format 1 never writes format 2 events. If such an event is inserted into
+// its log, the audit reports it.
 func TestFormat2EventsAreRejectedInFormat1(t *testing.T) {
 	w := rehearsal.NewInFormat1()
 	s := format2Story(t, w)

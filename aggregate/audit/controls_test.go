@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// newControlsStory returns a log with multiple approvers, manual pauses and an automatic pause. The
-// pauses and user list changes violate no rule until a test edits them.
+// newControlsStory builds a log that includes approvals by multiple approvers, manual pauses and an
+// automatic pause. The log is valid as it is, and tests edit its pauses and user list changes to
+// create violations.
 func newControlsStory() *story {
 	s := &story{World: rehearsal.New().AddControls()}
 	do := func(c aggregate.Command) events.EffectID {
@@ -163,8 +164,8 @@ func TestPassportChecksEveryApproval(t *testing.T) {
 	wantFinding(t, check(d.rechain()), audit.TooFewApprovers, at)
 }
 
-// Annotations in a policy that was logged in format 2 have no effect, even after an upgrade, until
-// the policy is replaced.
+// If a policy was recorded in log format 2, its annotations are ignored. This remains true after
+// the log is upgraded, until the policy is replaced.
 func TestEarlierPolicyKeepsItsMeaning(t *testing.T) {
 	for _, annotated := range []string{rehearsal.Quorums(2), `@approvals("see wiki") permit(principal, action == Action::"preview", resource);`} {
 		d := newDamagedFrom(&story{World: rehearsal.NewInFormat(2)})

@@ -20,7 +20,7 @@ func editPermit(which func(*damaged) events.EffectID, f func(*events.Permit)) fu
 func sentEffect(d *damaged) events.EffectID  { return d.sent }
 func wiredEffect(d *damaged) events.EffectID { return d.wired }
 
-// authorityDamage tampers with permits, approvals and operators' actions.
+// authorityDamage lists the test cases that tamper with permits, approvals and operator actions.
 var authorityDamage = []damage{
 	{"a permit with a later expiry", audit.Unauthorized, editPermit(sentEffect, func(p *events.Permit) { p.ExpiresAt = p.ExpiresAt.Add(1) })},
 	{"a permit with a higher cost", audit.Unauthorized, editPermit(sentEffect, func(p *events.Permit) { p.MaxCost = events.Amounts{"usd_cents": 1000} })},
@@ -111,7 +111,8 @@ var authorityDamage = []damage{
 	}},
 }
 
-// rulesDamage tampers with the rules, so that the logged decisions no longer follow from them.
+// rulesDamage lists the test cases that tamper with the ledger's rules, so that the decisions in
+// the log are inconsistent with those rules.
 var rulesDamage = []damage{
 	{"the policy", audit.DigestMismatch, func(d *damaged) events.Position {
 		return edit(d, "", func(_ *event, p *events.PolicyChanged) { p.Policy += "\n" })

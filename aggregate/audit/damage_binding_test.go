@@ -8,7 +8,7 @@ import (
 
 type event = events.Event
 
-// entryDamage tampers with entries and envelopes.
+// entryDamage lists the test cases that tamper with log entries and event envelopes.
 var entryDamage = []damage{
 	{"an entry of another ledger", audit.ForeignLedger, func(d *damaged) events.Position {
 		d.log[5].LedgerID = "01K0000000000000000000ELSE"
@@ -57,7 +57,8 @@ var entryDamage = []damage{
 	}},
 }
 
-// rehash recomputes every digest of a changed binding, as a forger would.
+// rehash recomputes all of the digests in a modified binding, as an attacker would do to hide the
+// change.
 func rehash(p *events.Prepared) {
 	b := &p.Binding
 	b.PayloadSHA256, b.ContextSHA256 = events.DigestBytes(p.Payload), events.DigestOf(p.Context)
@@ -72,7 +73,7 @@ func editPrepared(f func(*events.Prepared)) func(*damaged) events.Position {
 	}
 }
 
-// bindingDamage tampers with requests and their bindings.
+// bindingDamage lists the test cases that tamper with requests and their bindings.
 var bindingDamage = []damage{
 	{"the payload", audit.DigestMismatch, editPrepared(func(p *events.Prepared) { p.Payload = events.Raw(`{"account":"b","amount":100}`) })},
 	{"the payload's digest", audit.DigestMismatch, editPrepared(func(p *events.Prepared) { p.Binding.PayloadSHA256 = events.ZeroDigest })},

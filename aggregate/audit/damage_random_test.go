@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// An audit finds the same violations in a damaged log with gaps, with or without eviction (U5).
+// The audit finds the same violations whether or not it evicts records from memory (invariant U5),
+// even in a corrupted log that has gaps in its history.
 func TestEvictionDoesNotChangeFindings(t *testing.T) {
 	for seed := range tiertest.Pick[uint64](30, 140, 1000) {
 		pick := rand.New(rand.NewPCG(seed, 5)).IntN
@@ -54,7 +55,7 @@ func TestEvictionDoesNotChangeFindings(t *testing.T) {
 	}
 }
 
-// worldWithGaps returns a random world with occasional gaps in its history.
+// worldWithGaps returns a randomly generated test ledger with occasional gaps in its history.
 func worldWithGaps(pick func(int) int) *rehearsal.World {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = pick

@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// editAdmission changes an admission's intent, and recomputes the digest in its envelope.
+// editAdmission returns a function that modifies an admission with f and then recomputes the intent
+// digest in the event's envelope.
 func editAdmission(f func(*events.Admitted)) func(*damaged) events.Position {
 	return func(d *damaged) events.Position {
 		return edit(d, d.sent, func(ev *event, a *events.Admitted) {
@@ -20,7 +21,7 @@ func editAdmission(f func(*events.Admitted)) func(*damaged) events.Position {
 	}
 }
 
-// admissionDamage tampers with admissions, claims and budgets.
+// admissionDamage lists the test cases that tamper with admissions, claims and budgets.
 var admissionDamage = []damage{
 	{"an intent's digest", audit.IntentMismatch, func(d *damaged) events.Position {
 		return edit(d, d.sent, func(ev *event, _ *events.Admitted) { ev.IntentSHA256 = events.ZeroDigest })
@@ -111,7 +112,7 @@ func editSettlement(f func(*events.Settled)) func(*damaged) events.Position {
 	}
 }
 
-// resultDamage tampers with outcomes and costs.
+// resultDamage lists the test cases that tamper with outcomes and costs.
 var resultDamage = []damage{
 	{"a cost above the bound without overrun", audit.CostMismatch, editSettlement(func(s *events.Settled) { s.Overrun = nil })},
 	{"a cost that is negative", audit.CostMismatch, editSettlement(func(s *events.Settled) { s.Cost, s.Overrun = events.Amounts{"usd_cents": -5}, nil })},
@@ -138,7 +139,7 @@ var resultDamage = []damage{
 	}},
 }
 
-// orderDamage removes, repeats and inserts events.
+// orderDamage lists the test cases that remove, duplicate or insert events.
 var orderDamage = []damage{
 	{"an admission is left out", audit.ResultNoIntent, func(d *damaged) events.Position { return drop[events.Admitted](d, d.lost) }},
 	{"a permit is left out", audit.IllegalTransition, func(d *damaged) events.Position { return drop[events.Permitted](d, d.lost) }},

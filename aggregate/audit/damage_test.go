@@ -11,8 +11,8 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// damaged wraps a story so that tests can modify its log like an attacker with write access, who
-// also recomputes the hash chain.
+// damaged holds an editable copy of a test scenario's log. Tests use it to simulate an attacker who
+// has write access to the log and can recompute the hash chain.
 type damaged struct {
 	*story
 	log   []events.Entry
@@ -44,8 +44,8 @@ func (d *damaged) rechain() []events.Stored {
 	return out
 }
 
-// locate returns the location of an effect's n-th event of type T. If id is empty, it searches the
-// events that have no effect id.
+// locate finds an effect's n-th event of type T, and returns the index of its entry and its index
+// within that entry. If `id` is empty, it searches the events that do not belong to any effect.
 func locate[T events.Data](d *damaged, id events.EffectID, n int) (entry, index int) {
 	for i := range d.log {
 		for j := range d.log[i].Events {
@@ -74,7 +74,7 @@ func position(entry, index int) events.Position {
 	return events.Position{Seq: uint64(entry + 1), Index: index}
 }
 
-// edit changes the first event of type T for an effect.
+// edit calls f to modify the effect's first event of type T, and returns that event's position.
 func edit[T events.Data](d *damaged, id events.EffectID, f func(*events.Event, *T)) events.Position {
 	return editNth(d, id, 0, f)
 }
@@ -106,7 +106,7 @@ func drop[T events.Data](d *damaged, id events.EffectID) events.Position {
 	return events.Position{}
 }
 
-// insert appends an event to an entry, with a valid envelope.
+// insert gives an event a valid envelope and appends it to the specified entry.
 func (d *damaged) insert(entry int, ev events.Event) events.Position {
 	e := &d.log[entry]
 	ev.V, ev.Time, ev.Type, ev.ID = events.Format, e.Time, ev.Data.Type(), events.EventID(d.newID(e.Time))
@@ -114,7 +114,7 @@ func (d *damaged) insert(entry int, ev events.Event) events.Position {
 	return position(entry, len(e.Events)-1)
 }
 
-// newID returns a new id with the given time.
+// newID returns a unique ULID with the given timestamp.
 func (d *damaged) newID(t events.Instant) string {
 	d.fresh++
 	var id ulid.ULID
@@ -123,21 +123,22 @@ func (d *damaged) newID(t events.Instant) string {
 	return id.String()
 }
 
-// duplicate repeats an event in the same entry under a new id.
+// duplicate appends a copy of an event to the entry that contains it, and gives the copy a new ID.
 func duplicate[T events.Data](d *damaged, id events.EffectID) events.Position {
 	i, j := locate[T](d, id, 0)
 	return d.insert(i, d.log[i].Events[j])
 }
 
-// A damage is one way to tamper with a log. The `do` function applies the damage and returns the
-// position of the expected finding.
+// A damage is a test case that tampers with a log in one particular way. Its `do` function modifies
+// the log and returns the position at which the audit should report a finding.
 type damage struct {
 	name string
 	code audit.Code
 	do   func(*damaged) events.Position
 }
 
-// The first finding has the expected code and position (U3).
+// For each kind of tampering, the audit's first finding has the expected code and position
+// (invariant U3).
 func TestDamageIsFound(t *testing.T) {
 	for _, c := range slices.Concat(entryDamage, bindingDamage, authorityDamage, rulesDamage, admissionDamage, resultDamage, orderDamage) {
 		t.Run(c.name, func(t *testing.T) {
@@ -148,8 +149,8 @@ func TestDamageIsFound(t *testing.T) {
 	}
 }
 
-// Damage is also found at the right position among hundreds of other effects. Each case modifies a
-// copy of the shared log.
+// The audit reports tampering at the correct position even if the log contains hundreds of other
+// effects. The test cases share one log, and each of them modifies its own copy.
 func TestDamageIsFoundAmongMany(t *testing.T) {
 	s := newStoryAfter(200)
 	kinds := slices.Concat(entryDamage, bindingDamage, authorityDamage, rulesDamage, admissionDamage, resultDamage, orderDamage)
@@ -235,8 +236,8 @@ func TestMalformedEntriesAreFound(t *testing.T) {
 	}
 }
 
-// undetectableDamage lists the changes that, according to doc.go, can be detected only with a
-// signed head.
+// undetectableDamage lists the kinds of tampering that the package documentation describes as
+// undetectable without a signed head.
 var undetectableDamage = map[string]func(*damaged){
 	"the end is cut off":   func(d *damaged) { d.log = d.log[:len(d.log)-4] },
 	"a run's end":          func(d *damaged) { drop[events.RunCancelled](d, "") },
@@ -258,7 +259,8 @@ var undetectableDamage = map[string]func(*damaged){
 	"the writer of the last entry": func(d *damaged) { d.log[len(d.log)-1].Writer = "another" },
 }
 
-// TestUndetectableDamage keeps the list in doc.go accurate.
+// TestUndetectableDamage checks that the audit really does miss each kind of tampering that doc.go
+// lists as undetectable, so that the list stays accurate.
 func TestUndetectableDamage(t *testing.T) {
 	for name, do := range undetectableDamage {
 		d := newDamaged()

@@ -10,8 +10,8 @@ type Digested struct {
 	sums   []eventDigests // one element per event
 }
 
-// eventDigests are the digests of the objects that one event contains. Only the fields for the
-// event's type are set.
+// eventDigests contains the digests of the objects in a single event. Only the fields that apply to
+// the event's type are set.
 type eventDigests struct {
 	payload, context, binding events.Digest
 	intent                    events.Digest
@@ -25,8 +25,9 @@ func digestPermit(p *events.Permit) permitDigests {
 	return permitDigests{events.DigestOf(p), events.DigestOf(&p.Authorization)}
 }
 
-// Digest prepares an entry for [Audit.Next]. The entry must come from [events.Open] or a log,
-// because Digest does not recompute the entry's hash. Digest is safe for concurrent use.
+// Digest computes the digests that [Audit.Next] needs to check an entry. It trusts the entry's own
+// hash instead of recomputing it, so the entry must have been returned by [events.Open] or read
+// from a log. Digest is safe for concurrent use.
 func Digest(e events.Stored) Digested {
 	d := Digested{Stored: e, sha256: e.SHA256, sums: make([]eventDigests, len(e.Events))}
 	for i := range e.Events {

@@ -1,6 +1,6 @@
-// Package audit implements `effectd verify`. It reads a log from its first entry and checks that
-// the rules could have produced every event. It is pure, and trusts neither the writer nor the fold
-// that produced the log.
+// Package audit implements `effectd verify`. It reads a log from the first entry and checks that
+// every event is one that the ledger's rules could have produced. The package performs no I/O of
+// its own, and it trusts neither the node that wrote the log nor the state that the node computed.
 //
 //	                 ┌▶ chain, times, ids, digests             (the entry only)
 //	entry ──▶ event ─┼▶ effects: a state machine per effect    (SPEC 5)
@@ -8,17 +8,18 @@
 //	                 ├▶ books: every account of every task     (SPEC 10)
 //	                 └▶ then fold it, and compare the books with the state
 //
-// An entry's digests depend on no other entry. [Digest] can compute them on any goroutine, ahead of
-// the goroutine that checks the entries in order.
+// An entry's digests do not depend on any other entry, so [Digest] can compute them on any
+// goroutine, ahead of the goroutine that checks the entries in order.
 //
-// Each event is checked before it is folded, against the audit's own records. The audit consults
-// the state of package aggregate only for permanent names (runs and causal ids) and for copies of
-// the events of evicted effects. Finally it compares that state with its books.
+// The audit checks each event against its own records before the event is applied to the aggregate
+// state. It reads that state only to look up run IDs and causal IDs, which are kept permanently,
+// and to retrieve the events of evicted effects. Finally, it compares the accounts in that state
+// with the accounts that it has computed itself.
 //
 // Invariants:
 //
 //	U1  A log that package aggregate wrote has no findings.
-//	U2  No log makes the audit fail other than with a finding.
+//	U2  Whatever a log contains, the audit reports problems only as findings.
 //	U3  The first finding is at the first event that the rules could not have
 //	    produced. Later findings may be consequences of it.
 //	U4  A rule that checked nothing has Checked == 0, and its verdict is not "ok".
@@ -26,14 +27,15 @@
 //	    report is the same as without one.
 //	U6  If a log differs from a signed head in any way up to that head, there is a
 //	    finding, even if the hash chain was recomputed.
-//	U7  A passport is verified with only the public key. Rules that need the rest of
+//	U7  Verifying a passport requires only the public key. Rules that need the rest of
 //	    the log report that they had nothing to check.
 //
 // # Limits of auditing only the log
 //
-// The hash chain reveals any change of history to anyone who kept a later hash. An attacker who
-// rewrites the log and recomputes the chain is detected only where an event contradicts another
-// event or the rules. Without a signed head, a witness or the anchor, the audit cannot detect:
+// Anyone who has saved an entry's hash can use the hash chain to detect changes to the history up
+// to that entry. However, if an attacker rewrites the log and recomputes the chain, the audit
+// notices only if an event contradicts another event or the rules. Without a signed head, a witness
+// or the anchor, the audit cannot detect:
 //
 //   - truncation of the log, or its replacement by another log;
 //   - removal of an event that no later event depends on, such as the end of a run. A whole entry

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// stage is the lifecycle state of an effect (SPEC 5).
+// A stage is a state in an effect's lifecycle, as defined in section 5 of the specification.
 type stage int
 
 const (
@@ -19,7 +19,7 @@ const (
 	unknown
 	settled
 	refused
-	unchanged // in a transition, keeps the current stage
+	unchanged // used for transitions that do not change the stage
 )
 
 var stageNames = [...]string{"prepared", "permitted", "admitted", "dispatched", "unknown", "settled", "refused", "unchanged"}
@@ -30,71 +30,82 @@ func (s stage) String() string { return stageNames[s] }
 type effectRecord struct {
 	ID     events.EffectID `json:"id"`
 	Tenant events.Tenant   `json:"tenant"`
-	// generation of the user who had the producer's name
+	// Owner is the producer's user generation, which distinguishes different users who have had the
+	// same name.
 	Owner    int                      `json:"owner"`
 	Stage    stage                    `json:"stage"`
 	Prepared events.Prepared          `json:"prepared,omitzero"`
 	Since    events.Instant           `json:"since"` // time at which the effect was prepared
 	Permit   *events.Permit           `json:"permit,omitzero"`
 	Lines    []events.ReservationLine `json:"lines,omitempty"`
-	// the time at which the effect's cost counts against limits
+	// Reserved is the time at which the effect's budget was reserved. It determines the window in
+	// which the effect's cost counts against limits.
 	Reserved events.Instant `json:"reserved,omitzero"`
 
 	At events.Position `json:"at"` // position of the prepared event
-	// the task's expiry when the effect was prepared
+	// TaskExpires is the expiry time that the task had when the effect was prepared.
 	TaskExpires events.Instant `json:"task_expires,omitzero"`
 
 	Approvals []approval `json:"approvals,omitempty"`
 
 	Admitted bool               `json:"admitted,omitzero"`
 	Intent   events.Digest      `json:"intent,omitzero"`
-	Receipt  events.Receipt     `json:"receipt,omitzero"` // the admission's receipt, with its id
+	Receipt  events.Receipt     `json:"receipt,omitzero"` // the admission receipt, including its ID
 	Claim    *events.Dispatched `json:"claim,omitzero"`
 	Claimed  events.Instant     `json:"claimed,omitzero"`
 
-	Running events.AttemptID `json:"running,omitzero"` // the running attempt
-	// a conclusive attempt whose outcome is not recorded yet
+	Running events.AttemptID `json:"running,omitzero"` // the reconciliation attempt in progress
+	// Conclusive identifies a reconciliation attempt that has determined the effect's outcome. It
+	// is cleared once that outcome has been recorded.
 	Conclusive events.AttemptID `json:"conclusive,omitzero"`
-	// counted attempts; reset at settlement
+	// Attempts is the number of reconciliation attempts that count toward the attempt limit. It is
+	// reset when the effect is settled.
 	Attempts  int               `json:"attempts,omitzero"`
-	Auto      int               `json:"auto,omitzero"` // automatic attempts
+	Auto      int               `json:"auto,omitzero"` // number of automatic attempts
 	Settled   *events.Settled   `json:"settled,omitzero"`
 	Completed *events.Completed `json:"completed,omitzero"`
 	Charged   events.Amounts    `json:"charged"`
 	Acked     bool              `json:"acked,omitzero"`
-	// the effect was open when a gap in the history occurred
+	// Astray is true if the effect was open when a gap in the ledger's history occurred, and has
+	// not been marked as unknown yet.
 	Astray bool `json:"astray,omitzero"`
-	Lost   bool `json:"lost,omitzero"` // unknown because of a gap
-	// a result was spooled outside the log
+	// Lost is true if the effect was marked as unknown because of a gap in the ledger's history.
+	Lost bool `json:"lost,omitzero"`
+	// Incomplete is true if one of the effect's results had to be spooled before it was written to
+	// the log.
 	Incomplete bool `json:"incomplete,omitzero"`
 
-	Format  int           `json:"format"`        // log format when the effect was prepared
-	Gaps    int           `json:"gaps,omitzero"` // number of gaps when the effect was prepared
+	Format int `json:"format"` // log format when the effect was prepared
+	// Gaps is the number of gaps that the ledger's history had when the effect was prepared.
+	Gaps    int           `json:"gaps,omitzero"`
 	Refused events.Reason `json:"refused,omitzero"`
-	// a resubmission may have reached the service
+	// Resubmitted is true if a resubmission of the effect may have reached the service.
 	Resubmitted bool `json:"resubmitted,omitzero"`
 	// method of the latest reconciliation attempt
 	Method  events.Method `json:"method,omitzero"`
-	Retried bool          `json:"retried,omitzero"` // a later attempt exists
+	Retried bool          `json:"retried,omitzero"` // true if the step has a later attempt
 
 	// PreparedIn and LateSuccess are set only if the effect has a business key.
-	PreparedIn  events.Position `json:"prepared_in,omitzero"`
-	LateSuccess bool            `json:"late_success,omitzero"` // a contradiction reported a success
+	PreparedIn events.Position `json:"prepared_in,omitzero"`
+	// LateSuccess is true if later evidence contradicted the recorded outcome by reporting a
+	// success.
+	LateSuccess bool `json:"late_success,omitzero"`
 
 	// end of the polling period; zero if no polls remain
 	PollUntil events.Instant `json:"poll_until,omitzero"`
-	// time of the last poll, or of the acceptance
+	// LastPoll is the time at which the job was last polled. Before the first poll, it is the time
+	// at which the job was accepted.
 	LastPoll events.Instant `json:"last_poll,omitzero"`
 	Polls    int            `json:"polls,omitzero"`
-	Polling  bool           `json:"polling,omitzero"` // the running attempt is a poll
+	Polling  bool           `json:"polling,omitzero"` // true if the current attempt is a poll
 
-	// the status under which the effect is counted in its run
+	// Seen is the status under which the effect is currently included in its run's counts.
 	Seen  countedStatus `json:"seen,omitzero"`
 	Light bool          `json:"light,omitzero"` // stored in compact form; see [Audit.compact]
 
 	fields map[string]any // exposed payload fields, cached until the permit is checked
 
-	permitSums permitDigests // digests of Permit; not stored, and recomputed if empty
+	permitSums permitDigests // digests of Permit; not persisted, and recomputed if empty
 
 	Refusal  events.AdmissionRefused `json:"refusal,omitzero"` // the latest admission refusal
 	Refusals int                     `json:"refusals,omitzero"`
@@ -115,8 +126,8 @@ func (e *effectRecord) actor() events.Actor {
 	return events.ActorOf(e.Tenant, e.Prepared.Context.Principal)
 }
 
-// transitions lists, for each event type, the stages in which it is allowed and the resulting
-// stage.
+// transitions maps each event type to the stages in which that event is allowed, and to the stage
+// that the effect is in afterwards.
 var transitions = map[events.Type]struct {
 	from []stage
 	to   stage
@@ -145,8 +156,8 @@ func (e *effectRecord) advance(t events.Type) {
 	}
 }
 
-// hasEvent reports whether the effect already has an event of type t, which is a permit, admission,
-// claim or settlement.
+// hasEvent reports whether an event of type t has already been recorded for the effect. It applies
+// only to permit, admission, claim and settlement events.
 func (e *effectRecord) hasEvent(t events.Type) bool {
 	switch t {
 	case events.TypePermitted:
@@ -161,7 +172,8 @@ func (e *effectRecord) hasEvent(t events.Type) bool {
 	return false
 }
 
-// checkEffectEvent checks an event about an existing effect, and advances the effect.
+// checkEffectEvent checks an event that belongs to an existing effect, and then moves the effect to
+// its next stage.
 func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	e := a.effects.get(string(ev.EffectID))
 	if !a.checkExists(ev, e) {
@@ -210,7 +222,9 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		e.Acked = true
 	case events.Contradicted:
 		a.checkContradicted(e, d)
-	default: // not about a single effect, or covered by the transition check
+	default:
+		// The remaining events either do not belong to a single effect or need only the transition
+		// check above.
 	}
 	a.auditBusinessKey(ev, e)
 	if e.advance(ev.Type); e.isIdle() {
@@ -243,7 +257,8 @@ func (a *Audit) checkTransition(ev *events.Event, e *effectRecord) {
 	}
 }
 
-// checkExists checks that an effect was prepared, and that a claim or result follows an admission.
+// checkExists checks that the event's effect has been prepared. If the event is a claim or a
+// result, it also checks that the effect has been admitted.
 func (a *Audit) checkExists(ev *events.Event, e *effectRecord) bool {
 	result := ev.Type == events.TypeSettled || ev.Type == events.TypeUnknown || ev.Type == events.TypeDispatched
 	if result {
@@ -255,7 +270,8 @@ func (a *Audit) checkExists(ev *events.Event, e *effectRecord) bool {
 	return a.check(ruleTransitions, e != nil, IllegalTransition, "the effect was never prepared, or has been garbage-collected")
 }
 
-// checkCommonFields checks an event's envelope against its effect.
+// checkCommonFields checks that the fields in an event's envelope match the effect that the event
+// belongs to.
 func (a *Audit) checkCommonFields(ev *events.Event, e *effectRecord) {
 	c, b := &e.Prepared.Context, &e.Prepared.Binding
 	a.check(rulePairs, ev.Operation == b.Operation, OperationMismatch, "the event's operation does not match the effect's operation")
@@ -267,8 +283,8 @@ func (a *Audit) checkCommonFields(ev *events.Event, e *effectRecord) {
 	}
 }
 
-// checkCollected checks that nothing can still refer to the collected effects, and removes their
-// records.
+// checkCollected checks that the effects listed in the event are safe to garbage-collect, meaning
+// that no later event can refer to them. It then removes their records.
 func (a *Audit) checkCollected(d events.Collected) {
 	for _, id := range d.Effects {
 		e := a.effects.get(string(id))
@@ -295,8 +311,9 @@ func (a *Audit) checkCollected(d events.Collected) {
 	}
 }
 
-// lapseReason returns the reason why an unclaimed effect has ended, or "" if it has not. The policy
-// is not considered.
+// lapseReason returns the reason why an unclaimed effect has lost its authorization, for example
+// because it has expired. It returns "" if the effect is still authorized. It does not evaluate the
+// policy.
 func (a *Audit) lapseReason(e *effectRecord) events.Reason {
 	b := &e.Prepared.Binding
 	expires := b.ExpiresAt
@@ -334,9 +351,9 @@ func (a *Audit) closeReason(e *effectRecord) events.Reason {
 	return ""
 }
 
-// isApprovalRevoked reports whether the effect's approver or approving passkey has been removed, or
-// too few approvals are left. A revocation is irrelevant after the claim, because the effect has
-// already been sent.
+// isApprovalRevoked reports whether the effect's approval has become invalid, either because the
+// approver or their passkey has been removed, or because too few valid approvals remain. It returns
+// false for a claimed effect, because by then it is too late to stop the send.
 func (a *Audit) isApprovalRevoked(e *effectRecord) bool {
 	if a.rules.format < 2 || e.Permit == nil || e.Claim != nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
 		return false

@@ -7,8 +7,11 @@ import (
 
 // priorState is the ledger's state before the current event.
 type priorState struct {
-	state *aggregate.State // the state before the current entry or before the current event
-	// causal ids used earlier in the entry; nil unless `state` predates the entry
+	// state is the state before the current event or, if the entry is being applied concurrently,
+	// the state before the whole entry.
+	state *aggregate.State
+	// usedInEntry contains the causal IDs that earlier events in the current entry have used. It is
+	// nil unless the entry is being applied concurrently.
 	usedInEntry map[causalName]bool
 }
 
@@ -18,7 +21,7 @@ type causalName struct {
 	causal events.CausalID
 }
 
-// useName marks a causal id as used, and reports whether an earlier effect had already used it.
+// useName marks a causal ID as used, and reports whether an earlier effect had already used it.
 func (p *priorState) useName(t events.Tenant, r events.RunID, c events.CausalID) bool {
 	if p.usedInEntry == nil {
 		return p.state.Causal(t, r, c) != nil
@@ -29,16 +32,18 @@ func (p *priorState) useName(t events.Tenant, r events.RunID, c events.CausalID)
 	return known
 }
 
-// minConcurrentEvents is the minimum number of events for an entry to be folded on a separate
-// goroutine.
+// minConcurrentEvents is the minimum number of events that an entry must contain for the audit to
+// apply it to the state on a separate goroutine.
 const minConcurrentEvents = 16
 
-// fold applies an entry to the state while the entry is being checked. The caller must call `apply`
-// after checking each event, and `folded` after the last event.
+// fold arranges for an entry to be applied to the state while the entry is being checked. The
+// caller must call the returned `apply` function after checking each event, and the `folded`
+// function after checking the last one.
 func (a *Audit) fold(e *events.Stored) (apply func(int), folded func()) {
 	concurrent := len(e.Events) >= minConcurrentEvents
 	for i := range e.Events {
-		// Later events are checked against the state that this event produces.
+		// An entry that contains a recovery event must be applied sequentially, because the events
+		// after the recovery are checked against the state that it produces.
 		if _, recovered := e.Events[i].Data.(events.LedgerRecovered); recovered {
 			concurrent = false
 		}
@@ -58,7 +63,8 @@ func (a *Audit) fold(e *events.Stored) (apply func(int), folded func()) {
 	return func(int) {}, func() {
 		<-done
 		if a.store.err == nil {
-			// Save the error, because the state after the entry does not inherit it.
+			// Save any read error now, because it was recorded only on the branch and not on the
+			// main state.
 			a.store.err = a.before.state.Unread()
 		}
 	}

@@ -13,7 +13,8 @@ import (
 
 var errNameLookup = errors.New("the names cannot be read")
 
-// failingNameIndex is a snapshot that has all records of a state, but fails every lookup by name.
+// failingNameIndex is a snapshot that contains all of a state's records, but returns an error for
+// every lookup by causal ID.
 type failingNameIndex struct{ *aggregate.State }
 
 func (n failingNameIndex) At() (uint64, events.Digest) { return n.Head().Seq, n.Head().SHA256 }
@@ -48,8 +49,8 @@ func logWithBatch(requests int) []events.Stored {
 	return w.Entries
 }
 
-// A failed lookup is not treated as proof that a causal id is new (U5), in either small or large
-// entries.
+// If looking up a causal ID fails, the audit must not conclude that the ID is new (invariant U5).
+// This applies to both small and large entries.
 func TestFailedNameLookupIsReported(t *testing.T) {
 	for _, requests := range []int{1, 12} {
 		log := logWithBatch(requests)
@@ -64,7 +65,8 @@ func TestFailedNameLookupIsReported(t *testing.T) {
 	}
 }
 
-// A duplicate causal id within one entry is detected, in small or large entries.
+// The audit detects a causal ID that is used twice within one entry, regardless of the entry's
+// size.
 func TestDuplicateCausalIDWithinEntry(t *testing.T) {
 	for _, requests := range []int{2, 12} {
 		log := logWithBatch(requests)

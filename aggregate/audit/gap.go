@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// markOpenAtGap marks the effects that are open when a gap in the history occurs. The only valid
-// next state for these effects is unknown. Terminal effects are unaffected, whether or not they are
-// in memory.
+// markOpenAtGap marks the effects that are open when a gap in the ledger's history occurs. The only
+// state that these effects can move to next is `unknown`. A gap does not affect terminal effects,
+// so it does not matter that some of them may have been evicted from memory.
 func (a *Audit) markOpenAtGap() {
 	a.head.Gaps++
 	for _, e := range a.effects.inMemory {
@@ -16,9 +16,9 @@ func (a *Audit) markOpenAtGap() {
 	}
 }
 
-// needsAmendment reports whether another copy of the ledger would have had to amend the effect's
-// task before admitting the effect. Since log format 3, such an effect reserves nothing after a
-// gap.
+// needsAmendment reports whether the effect could have been admitted by another copy of the ledger
+// only if that copy had first amended the effect's task. In log format 3 and later, no budget is
+// reserved for such an effect after a gap in the history.
 func (a *Audit) needsAmendment(e *effectRecord) bool {
 	if a.head.Format < 3 {
 		return false
@@ -39,7 +39,8 @@ func (a *Audit) needsAmendment(e *effectRecord) bool {
 	return false
 }
 
-// isGapUnknown reports whether an event makes an effect unknown because of a gap.
+// isGapUnknown reports whether the event marks an effect as unknown because part of the ledger's
+// history is missing.
 func isGapUnknown(ev *events.Event) bool {
 	d, ok := ev.Data.(events.Unknown)
 	return ok && d.Reason == events.ReasonHistoryMissing

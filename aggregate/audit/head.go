@@ -10,13 +10,13 @@ import (
 
 // expectedHead is the signed head, if any, that the log is verified against.
 type expectedHead struct {
-	head     checkpoint.Head // Size is 0 if there is none
+	head     checkpoint.Head // head.Size is 0 if no signed head was given
 	tree     checkpoint.Frontier
 	reached  bool
 	keepTree bool // keep updating the Merkle tree after the head is reached
-	// verified is the number of events that an earlier audit checked. A signed head within that
-	// range is compared with the digests that the earlier audit stored, unless the current log
-	// differs from the log that was audited.
+	// verified is the number of events that an earlier audit has already checked. If the signed
+	// head falls within those events, it is compared with the digests that the earlier audit
+	// stored, provided that the current log still matches the one that was audited.
 	verified int64
 }
 
@@ -28,8 +28,9 @@ func (a *Audit) Expect(h checkpoint.Head) { a.want.head = h }
 // first entry is checked.
 func (a *Audit) WillSave() { a.want.keepTree = true }
 
-// compareHead compares the log with the signed head once the audit reaches the head's entry. A
-// match authenticates all earlier entries, even against an attacker who recomputed the hash chain.
+// compareHead compares the log with the signed head when the audit reaches the entry at which the
+// head was signed. If they match, all earlier entries are known to be authentic, even if an
+// attacker is able to recompute the hash chain.
 func (a *Audit) compareHead(e *events.Stored) {
 	s := &a.want
 	if !s.keepTree && (s.head.Size == 0 || s.reached) {
@@ -46,7 +47,9 @@ func (a *Audit) compareHead(e *events.Stored) {
 	if meets {
 		a.recordHeadMatch(bytes.Equal(here, headDigest(s.head)))
 	}
-	if s.keepTree && a.store.isUsable() { // a later audit may be given a head for this entry
+	// Store the digest, because a later audit may be asked to verify a head that was signed at this
+	// entry.
+	if s.keepTree && a.store.isUsable() {
 		a.store.err = a.store.Put(headKey(s.tree.Size()), here)
 	}
 }

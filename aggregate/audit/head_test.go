@@ -37,7 +37,7 @@ func runAuditWithHead(log []events.Stored, h checkpoint.Head) audit.Report {
 	return a.Report()
 }
 
-// U6: a log matches its signed head, even after more entries have been appended.
+// A log matches its signed head even after more entries have been appended (invariant U6).
 func TestLogMatchesSignedHead(t *testing.T) {
 	s := newStory()
 	for _, n := range []int{1, len(s.Entries) / 2, len(s.Entries)} {
@@ -47,7 +47,8 @@ func TestLogMatchesSignedHead(t *testing.T) {
 	}
 }
 
-// U6: the last signed head reveals changes that a recomputed chain hides.
+// Verifying against the latest signed head reveals tampering even if the hash chain has been
+// recomputed to hide it (invariant U6).
 func TestHeadDetectsRechainedLog(t *testing.T) {
 	for name, do := range undetectableDamage {
 		d := newDamaged()
@@ -70,8 +71,9 @@ func TestHeadDetectsRechainedLog(t *testing.T) {
 	}
 }
 
-// U6: a change to any field of any event type is detected. If the hash chain is recomputed, the
-// signed head reveals the change. Otherwise the chain breaks at the changed entry or the next.
+// The audit detects a change to any field of any event type (invariant U6). If the hash chain has
+// been recomputed, the signed head reveals the change. Otherwise, the chain breaks at the modified
+// entry or at the one after it.
 func TestChangeToAnyEventMemberIsDetected(t *testing.T) {
 	s := newStory()
 	head := headOf(s.Entries)

@@ -19,7 +19,8 @@ type limit struct {
 	Index int              `json:"index"` // distinguishes limits that were added by the same event
 }
 
-// usage tracks how much of one limit is used by one resource, one principal or all effects.
+// usage tracks how much of a limit has been consumed. Depending on the limit's scope, it covers a
+// single resource, a single principal or all of the task's effects.
 type usage struct {
 	Held  int64            `json:"held"`
 	Costs []expiringAmount `json:"costs,omitempty"`
@@ -32,8 +33,9 @@ type expiringAmount struct {
 	Until  events.Instant `json:"until"`
 }
 
-// setLimits checks and replaces the limits of a task. A limit keeps its usage if only its maximum
-// changes. The usage of a new limit starts with the reservations of the unsettled effects.
+// setLimits validates a task's new limits and replaces the old ones with them. If only a limit's
+// maximum changes, its usage is preserved. A newly added limit starts out with the amounts that
+// unsettled effects have already reserved.
 func (a *Audit) setLimits(key taskKey, t *task, terms []events.TaskLimit) {
 	a.requireFormat3("a limit on a task")
 	if !a.check(ruleBudget, wire.CheckLimits(terms) == nil, LimitOverdrawn, "one of the task's limits is malformed") {
@@ -132,8 +134,8 @@ func (a *Audit) wouldExceedLimit(e *effectRecord, l limit) bool {
 	return left < 0
 }
 
-// checkLimits checks that an admission stays within every limit, except for the soft limits that
-// its signed approval lifts.
+// checkLimits checks that an admission does not exceed any limit, other than the soft limits that
+// the effect's signed approval overrides.
 func (a *Audit) checkLimits(e *effectRecord) {
 	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
 		lifted := e.Permit != nil && l.Terms.IsSoft() && e.Permit.Authorization.Lifts.OrZero().HasLimit(id, l.Terms)
@@ -144,7 +146,8 @@ func (a *Audit) checkLimits(e *effectRecord) {
 	})
 }
 
-// reserveInLimits counts an effect's reservation against the limits, or releases it if sign is -1.
+// reserveInLimits adds an effect's reservation to the usage of each applicable limit. If `sign` is
+// -1, it subtracts the reservation instead.
 func (a *Audit) reserveInLimits(e *effectRecord, sign int64) {
 	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
 		if amount := lineAmount(e.Lines, id, l.Terms.Unit); amount != 0 {
@@ -170,8 +173,8 @@ func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
 	})
 }
 
-// windowEnd returns the time at which an effect's cost leaves the window, given the effect's
-// admission time.
+// windowEnd returns the time at which an effect's cost stops counting against a limit with window
+// w, given the time at which the effect was admitted.
 func windowEnd(w events.Window, offsets []events.ZoneOffset, at events.Instant) events.Instant {
 	if length, rolls := w.Rolling(); rolls {
 		width := int64(length) / events.WindowBuckets

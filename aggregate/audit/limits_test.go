@@ -10,9 +10,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// limitedStory returns a log with a task that has a daily limit of 200. The task pays 100 at 00:10
-// UTC. It pays 100 twice more at 00:30, when a new day has begun in the task's time zone. Finally,
-// the task is amended again.
+// limitedStory builds a log for a task that has a daily limit of 200 cents. The task makes a
+// payment of 100 cents at 00:10 UTC, and two more at 00:30 UTC, by which time a new day has begun
+// in the task's time zone. The log ends with two
+// amendments to a child task.
 func limitedStory(t *testing.T) (d *damaged, paid []events.EffectID) {
 	w := rehearsal.New()
 	limits := []events.TaskLimit{{Unit: "usd_cents", Max: 200, Window: events.WindowDay, Per: events.PerResource}}

@@ -8,10 +8,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Part makes the audit accept a partial log whose first entries are missing. The audit then checks
-// only each entry's structure, hash chain, timestamps, ids and self-contained digests, because
-// these checks need at most the previous entry. All other rules report that they had nothing to
-// check (U4).
+// Part configures the audit to accept a partial log, that is, a log whose first entries are
+// missing.
+//
+// In this mode, the audit runs only the checks that depend on nothing but an entry and its
+// predecessor. These cover the entry's structure, the hash chain, timestamps, IDs and the digests
+// of data within the entry. All other rules report that they had nothing to check (invariant U4).
 func (a *Audit) Part() { a.isPartial = true }
 
 // checkPartialEntry checks the next entry of a partial log.
@@ -37,7 +39,8 @@ func (a *Audit) checkPartialEntry(d *Digested) {
 	}
 }
 
-// checkSelfContained recomputes the digests of the objects that an event contains.
+// checkSelfContained verifies the digests that can be recomputed from the event itself, without any
+// earlier entries.
 func (a *Audit) checkSelfContained(ev *events.Event, s *eventDigests) {
 	switch d := ev.Data.(type) {
 	case events.OperationRegistered:
