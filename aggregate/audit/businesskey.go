@@ -152,8 +152,8 @@ func (e *effectRecord) finalOutcome() (outcome events.Outcome, free bool) {
 	return e.Settled.Outcome, free
 }
 
-// checkLifts checks that a permit overrides exactly the limits and business keys that are listed in
-// the approver's signed statement.
+// checkLifts checks that a permit overrides exactly the limits and business keys that are listed
+// in the approver's signed statement.
 func (a *Audit) checkLifts(p *events.Permit) {
 	var signed policy.Statement
 	if p.Statement != "" {

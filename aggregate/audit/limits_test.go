@@ -12,8 +12,7 @@ import (
 
 // limitedStory builds a log for a task that has a daily limit of 200 cents. The task makes a
 // payment of 100 cents at 00:10 UTC, and two more at 00:30 UTC, by which time a new day has begun
-// in the task's time zone. The log ends with two
-// amendments to a child task.
+// in the task's time zone. The log ends with two amendments to a child task.
 func limitedStory(t *testing.T) (d *damaged, paid []events.EffectID) {
 	w := rehearsal.New()
 	limits := []events.TaskLimit{{Unit: "usd_cents", Max: 200, Window: events.WindowDay, Per: events.PerResource}}
