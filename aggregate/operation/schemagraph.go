@@ -11,18 +11,18 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// A subschema is a node of a compiled schema, prepared for a [validation]. The schema library
-// checks the keywords without subschemas, and the validation evaluates the keywords with
-// subschemas.
+// A subschema is a node of a compiled schema, prepared for use by a [validation]. The work is split
+// in two. The schema library checks simple keywords such as `type`, and the validation evaluates
+// the keywords that contain other schemas, such as `allOf`.
 type subschema struct {
 	*jsonschema.Schema
-	assertions *jsonschema.Schema // a copy without the keywords that apply other schemas
-	uses       int                // number of keywords that apply this schema
-	steps      int64              // cost of one visit, without the part that depends on the value
+	assertions *jsonschema.Schema // a copy of Schema without the keywords that apply subschemas
+	uses       int                // number of keywords that refer to this schema
+	steps      int64              // fixed cost of applying this schema, whatever the value
 	patternLen int64              // size of the compiled `pattern` regular expression
-	patterns   []patternProperty  // sorted by expression
+	patterns   []patternProperty  // sorted by regular expression
 	dependents []string           // keys of dependentSchemas, sorted
-	resource   *schemaResource    // nil if the resource has no dynamic anchor
+	resource   *schemaResource    // enclosing schema resource; nil if it has no $dynamicAnchor
 }
 
 type patternProperty struct {
@@ -31,22 +31,25 @@ type patternProperty struct {
 	schema  *jsonschema.Schema
 }
 
-// A schemaResource is the root schema or a schema with $id.
+// A schemaResource is a JSON Schema resource, which is either the root schema or a subschema that
+// has its own `$id`.
 type schemaResource struct {
 	location string
-	anchors  map[string]*jsonschema.Schema // by $dynamicAnchor
+	anchors  map[string]*jsonschema.Schema // keyed by $dynamicAnchor name
 }
 
 // A schemaGraph contains every subschema that is reachable from the root schema. It is immutable.
 type schemaGraph struct {
 	root      *jsonschema.Schema
 	nodes     map[*jsonschema.Schema]*subschema
-	resources []*schemaResource // outer ones first
-	// tracksEvaluated is set if a schema has unevaluatedProperties or unevaluatedItems.
+	resources []*schemaResource // outer resources come before the ones nested in them
+	// tracksEvaluated is true if any schema in the graph uses the `unevaluatedProperties` or
+	// `unevaluatedItems` keyword.
 	tracksEvaluated bool
 }
 
-// newSchemaGraph compiles doc, which is registered with jc at location.
+// newSchemaGraph compiles doc and returns the graph of its subschemas. The caller must already have
+// registered doc with jc under the given location.
 func newSchemaGraph(jc *jsonschema.Compiler, location string, doc any) (*schemaGraph, error) {
 	root, err := jc.Compile(location)
 	if err != nil {
@@ -57,7 +60,8 @@ func newSchemaGraph(jc *jsonschema.Compiler, location string, doc any) (*schemaG
 	g.add(root)
 	for _, r := range g.resources {
 		for _, s := range r.anchors {
-			// any $dynamicRef may resolve to this schema, so count it as used more than once
+			// Any `$dynamicRef` could resolve to this schema, so add it twice to count it as
+			// shared.
 			g.add(s)
 			g.add(s)
 		}
@@ -67,9 +71,9 @@ func newSchemaGraph(jc *jsonschema.Compiler, location string, doc any) (*schemaG
 
 var pointerEscaper = strings.NewReplacer("~", "~0", "/", "~1")
 
-// findResources records the resources and dynamic anchors in doc, because the schema library does
-// not expose them. A schema that fails to compile is skipped, because such a schema is unreachable
-// from the root.
+// findResources records the schema resources and dynamic anchors in doc, because the schema library
+// does not expose them. It skips any subschema that fails to compile. This is safe because the root
+// has already compiled, so such a subschema cannot be reachable from it.
 func (g *schemaGraph) findResources(jc *jsonschema.Compiler, location string, doc any, in *schemaResource) {
 	members, _ := doc.(map[string]any)
 	if _, hasID := members["$id"]; hasID || in == nil {
@@ -157,12 +161,13 @@ func assertionsOf(s *jsonschema.Schema) *jsonschema.Schema {
 	return &a
 }
 
-// programSize returns how many instructions of a regular expression can be active at once. Matching
-// takes at most that many operations for each byte of the input.
+// programSize returns the maximum number of instructions that can be active at the same time while
+// the given regular expression is being matched. This is an upper bound on the work needed for each
+// byte of input.
 func programSize(expression string) int64 {
 	parsed, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
-		return maxRegexpSize // unreachable: the library has compiled it
+		return maxRegexpSize // unreachable: the schema library has already compiled the expression
 	}
 	compiled, err := syntax.Compile(parsed.Simplify())
 	if err != nil {
@@ -175,9 +180,10 @@ func programSize(expression string) int64 {
 	return size
 }
 
-// anchoredSize is like programSize for the parts of an expression that follow ^. As long as a part
-// can start at only one offset, a repeated character class such as [a-z]{1,255} has few active
-// instructions, regardless of the repeat count.
+// anchoredSize is like programSize, but takes the parts of a regular expression that follow a
+// leading `^`. Anchoring allows a tighter bound. If a part can only start matching at one offset in
+// the input, then even a repeated character class such as `[a-z]{1,255}` has just a few
+// instructions active at a time, regardless of the repeat count.
 func anchoredSize(parts []*syntax.Regexp) (size int64) {
 	oneOffset := true
 	for i, part := range parts {

@@ -9,10 +9,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Input contains the values of one effect that expressions can read.
+// Input contains the data about an effect that is available to the contract's expressions.
 type Input struct {
 	Payload        Payload
-	Precondition   events.Raw // nil when there is none
+	Precondition   events.Raw // nil if the effect has no precondition
 	Resource       string
 	EffectID       events.EffectID
 	IdempotencyKey events.IdempotencyKey
@@ -20,19 +20,20 @@ type Input struct {
 	// Secret returns the value of a declared secret. The function is called when building a header
 	// or body and when scrubbing a response. If Secret is nil, all secrets are unset.
 	Secret func(name string) (string, bool)
-	// SentAt is the claim time, which queries read as sent_at. If SentAt is zero, any expression
-	// that reads sent_at fails.
+	// SentAt is the time at which the effect was claimed. Queries can read it as `sent_at`. If
+	// SentAt is zero, any expression that reads `sent_at` fails.
 	SentAt time.Time
 }
 
-// A scope resolves the variables for one evaluation. The compiler has already checked that the
-// expression uses only permitted variables.
+// A scope supplies the values of variables while an expression is being evaluated. The compiler has
+// already checked that the expression uses only permitted variables.
 type scope struct {
 	Input
-	payload      any // with numbers converted for expressions
+	payload      any // the payload, with its numbers converted for use in expressions
 	precondition any
 	response     *responseVars
-	// byRef is set if an expression read provider_ref, and byKey if one read the effect's key or ID
+	// byRef is set once an expression has read `provider_ref`. byKey is set once an expression has
+	// read the effect's idempotency key or ID.
 	byRef, byKey bool
 }
 
@@ -83,7 +84,8 @@ func (s *scope) ResolveName(name string) (any, bool) {
 		return s.ProviderRef, true
 	}
 	if s.response != nil {
-		// a webhook is read like a response
+		// A webhook's `request.*` variables are resolved as the corresponding `response.*`
+		// variables.
 		if member, ok := strings.CutPrefix(name, "request."); ok {
 			name = "response." + member
 		}

@@ -12,27 +12,29 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Scrubber removes secrets from text before the text is stored or shown (O12).
+// A Scrubber removes secrets from text before the text is stored or displayed (invariant O12).
 //
-// It finds secrets in plain text and in base64 (standard or URL-safe, at any offset of a longer
-// encoded string), under up to two layers of URL, JSON or XML escaping or line wrapping. Values
+// It recognizes a secret both as plain text and as base64. The base64 can be standard or URL-safe,
+// and the secret can start at any offset within a longer encoded string. Either form is still
+// recognized after up to two layers of line wrapping or of URL, JSON or XML escaping. Values
 // shorter than four bytes are ignored, because they would match too much unrelated text.
 //
-// The zero Scrubber changes nothing. A Scrubber is safe for concurrent use once all secrets have
-// been added.
+// The zero Scrubber leaves text unchanged. A Scrubber is safe for concurrent use once all secrets
+// have been added.
 type Scrubber struct {
 	needles map[string]needle
-	// maps the first minSecretLen bytes of each needle to the needle lengths, longest first
+	// lengths maps each prefix of minSecretLen bytes to the lengths of the needles that start with
+	// it, longest first.
 	lengths map[string][]int
-	filter  [64]uint64 // bit set over prefixHash, which saves most lookups in lengths
-	limit   int        // see scrubberWithin
+	filter  [64]uint64 // bit set indexed by prefixHash; avoids most lookups in lengths
+	limit   int        // maximum length of the text to scrub, or 0; see scrubberWithin
 }
 
-// A needle is one encoding of a secret.
+// A needle is a string that the Scrubber searches for. It represents one encoded form of a secret.
 type needle struct {
 	placeholder string
-	// before and after are set if the adjacent base64 character on that side also encodes some bits
-	// of the secret.
+	// before and after indicate whether the base64 character just before or just after the needle
+	// also encodes some bits of the secret.
 	before, after bool
 }
 
@@ -68,7 +70,7 @@ func (c *Contract) isProxyAuth(name string) bool {
 	return slices.ContainsFunc(c.requests(), func(r *request) bool { return r.transport != nil && r.transport.ProxyAuth == name })
 }
 
-// Scrub replaces the values of the contract's secrets in text. See [Scrubber].
+// Scrub returns text with each of the contract's secrets replaced by a placeholder. See [Scrubber].
 func (c *Contract) Scrub(text string, secret func(name string) (string, bool)) string {
 	return c.Scrubber(Input{Secret: secret}).Text(text)
 }
@@ -89,13 +91,14 @@ func (s *Scrubber) add(value, placeholder string) {
 	if len(value) < minSecretLen {
 		return
 	}
-	// Skip a secret whose shortest needle cannot fit within the limit. The factor allows for the
-	// few XML entities that grow when decoded.
+	// Skip the secret if even its shortest needle is too long to appear in text of s.limit bytes.
+	// The factor of 3/2 leaves a margin for the few XML entities that get longer when they are
+	// decoded.
 	if shortest := min(len(strings.TrimSpace(value)), maxNeedleLen); s.limit > 0 && shortest > s.limit*3/2 {
 		return
 	}
-	// Also match the value as a server may echo it: trimmed like a header value, or with + for each
-	// space as in a form.
+	// A server might echo the value in a modified form, so also match it with whitespace trimmed,
+	// as in a header, and with spaces replaced by "+", as in form encoding.
 	for _, plain := range []string{value, strings.TrimSpace(value), strings.ReplaceAll(value, " ", "+")} {
 		s.addNeedle(plain, needle{placeholder: placeholder})
 	}
@@ -104,7 +107,7 @@ func (s *Scrubber) add(value, placeholder string) {
 		for offset := range 3 {
 			encoded := base64.RawStdEncoding.EncodeToString(append(make([]byte, offset), plain...))
 			from, to := 8*offset, 8*(offset+len(plain)) // in bits
-			// the characters that depend only on the secret
+			// Keep only the base64 characters whose bits all come from the secret.
 			inner := encoded[(from+5)/6 : to/6]
 			n := needle{placeholder, from%6 != 0, to%6 != 0}
 			s.addNeedle(inner, n)
@@ -154,7 +157,8 @@ type match struct {
 // maxEncodingLayers is the maximum number of nested encodings that a Scrubber decodes.
 const maxEncodingLayers = 2
 
-// find returns the matches in text and in its decoded forms, up to the given number of layers.
+// find returns the secrets that occur in text, either literally or after decoding up to the given
+// number of layers of escaping.
 func (s *Scrubber) find(text string, layers int) []match {
 	matches := s.findLiteral(text)
 	if layers == 0 {
@@ -223,7 +227,8 @@ func (s *Scrubber) Text(text string) string {
 	var out strings.Builder
 	done := 0
 	for _, m := range matches {
-		// A piece of a long secret may start or end inside a character.
+		// Long secrets are matched in pieces, so a match can start or end in the middle of a UTF-8
+		// sequence. Extend it to cover whole characters.
 		for i := 1; i < utf8.UTFMax && m.start > done && !utf8.RuneStart(text[m.start]); i++ {
 			m.start--
 		}
@@ -270,7 +275,8 @@ func (s *Scrubber) scrubValue(v any) any {
 		return out
 	case map[string]any:
 		out := make(map[string]any, len(v))
-		for _, name := range slices.Sorted(maps.Keys(v)) { // two names may become the same
+		// sorted, since two names can collide once scrubbed
+		for _, name := range slices.Sorted(maps.Keys(v)) {
 			out[s.scrubValue(name).(string)] = s.scrubValue(v[name])
 		}
 		return out

@@ -31,7 +31,8 @@ func jsonEscaped(s string) string {
 	return string(b[1 : len(b)-1])
 }
 
-// escapers implement the ways in which servers escape text. They share no code with the scrubber.
+// escapers contains the various ways in which a server might escape text. They are implemented
+// independently of the scrubber.
 var escapers = map[string]func(string) string{
 	"none":      func(s string) string { return s },
 	"query":     url.QueryEscape,
@@ -50,7 +51,8 @@ var escapers = map[string]func(string) string{
 	"xml numeric": eachRune(func(r rune) string { return fmt.Sprintf("&#x%X;", r) }),
 }
 
-// O12: a secret is found through any two layers of escaping, and the surrounding text is unchanged.
+// The scrubber finds a secret even after any two layers of escaping, and leaves the surrounding
+// text unchanged (invariant O12).
 func TestScrubEscapedSecrets(t *testing.T) {
 	for _, secret := range []string{"sk_live_51Habc", `a b+c/d="e"&<f>'é😀\n%41`, "line one\nline two", "a+b c"} {
 		var s Scrubber
@@ -65,7 +67,7 @@ func TestScrubEscapedSecrets(t *testing.T) {
 	}
 }
 
-// O12: a scrubbed base64 string reveals nothing about the secret that it contained.
+// A scrubbed base64 string reveals nothing about the secret that it contained (invariant O12).
 func TestScrubBase64AtAnyOffset(t *testing.T) {
 	random := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
 	wrap := func(s string) string { return s[:len(s)/2] + "\r\n" + s[len(s)/2:] }
@@ -155,8 +157,8 @@ func TestScrubResponse(t *testing.T) {
 	}
 }
 
-// O12: the result expression is evaluated for every outcome, and an evaluation error does not
-// affect the rest of the verdict.
+// The result expression is evaluated for every outcome. If the evaluation fails, the rest of the
+// verdict is unaffected (invariant O12).
 func TestResultIsEvaluatedForEveryOutcome(t *testing.T) {
 	c := mustPropose(t, postContract("", `secrets: [S]
 outcomes:
@@ -187,7 +189,8 @@ outcomes:
 	}
 }
 
-// Classify skips secrets that are longer than the text, but scrubs every secret that fits.
+// As an optimization, Classify ignores secrets that are too long to occur in the text. It must
+// still scrub every secret that does occur, whatever its length.
 func TestClassifyScrubsSecretsOfAnyLength(t *testing.T) {
 	c := mustPropose(t, postContract("", "secrets: [S]\noutcomes: [{when: 'true', outcome: failed, provider_ref: response.text, result: response.text}]"))
 	for _, length := range []int{minSecretLen, 40, maxNeedleLen, 2000} {

@@ -10,11 +10,13 @@ import (
 	"strings"
 )
 
-// A secretCheck validates a secret's value. The error message completes the sentence "secret NAME
-// …" and never quotes the value. The `secret` callback looks up related secrets.
+// A secretCheck validates the value of a secret, and can use the `secret` callback to look up
+// related secrets. Its error message is appended to "secret NAME", so it should read like "is not
+// an RSA key". The message never includes the value.
 type secretCheck func(value string, secret func(name string) (string, bool)) error
 
-// A secretUse is a setting that needs a secret in a particular form.
+// A secretUse records that a setting refers to a secret and requires its value to have a particular
+// format.
 type secretUse struct {
 	name  string
 	at    Fault // position of the setting
@@ -58,7 +60,8 @@ func checkCertificates(value string, _ func(string) (string, bool)) error {
 	return nil
 }
 
-// privateKeyCheck returns a check that a private key matches the certificate in the named secret.
+// privateKeyCheck returns a secretCheck that verifies that a private key matches the certificate
+// stored in the secret named certName.
 func privateKeyCheck(certName string) secretCheck {
 	return func(value string, secret func(string) (string, bool)) error {
 		if _, err := parsePrivateKey(value); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A section is a mapping whose keys have been validated.
+// A section is a YAML mapping in an operation file that has been checked for unknown keys.
 type section struct {
 	*node
 	c *compiler
@@ -30,8 +30,8 @@ func (c *compiler) section(n *node, keys ...string) section {
 	return section{n, c}
 }
 
-// withFormat2Keys adds the keys that were introduced in log format 2, if the contract's format
-// supports them.
+// withFormat2Keys returns keys, extended with the keys in since2 if the contract uses log format 2
+// or later.
 func (c *compiler) withFormat2Keys(keys []string, since2 ...string) []string {
 	if c.format < 2 {
 		return keys
@@ -39,8 +39,8 @@ func (c *compiler) withFormat2Keys(keys []string, since2 ...string) []string {
 	return append(keys, since2...)
 }
 
-// withFormat3Keys adds the keys that were introduced in log format 3, if the contract's format
-// supports them.
+// withFormat3Keys returns keys, extended with the keys in `added` if the contract uses log format 3
+// or later.
 func (c *compiler) withFormat3Keys(keys []string, added ...string) []string {
 	if c.format < 3 {
 		return keys
@@ -57,8 +57,8 @@ func (s section) need(name string) *node {
 	return n
 }
 
-// The parsers below accept nil for an absent value. They return the zero value if the value is
-// absent or invalid.
+// The parse methods below treat a nil node as a value that was omitted. They return the zero value
+// if the value is omitted or invalid.
 
 func (c *compiler) str(n *node) string {
 	if n == nil {
@@ -142,7 +142,8 @@ func (c *compiler) oneOf(n *node, words ...string) string {
 	return s
 }
 
-// list returns the items of a list, which may have at most `limit` items.
+// list returns the items of the YAML list n. It reports an error if there are more than `limit`
+// items.
 func (c *compiler) list(n *node, limit int) []*node {
 	if n == nil {
 		return nil
@@ -176,7 +177,8 @@ func (c *compiler) names(n *node, limit int, valid func(string) bool, want strin
 	return out
 }
 
-// mapFields returns the fields of a mapping, which may have at most `limit` fields.
+// mapFields returns the fields of the YAML mapping n. It reports an error if there are more than
+// `limit` fields.
 func (c *compiler) mapFields(n *node, limit int) []field {
 	if n == nil {
 		return nil

@@ -14,7 +14,8 @@ const (
 		"  sha256: '" + string(events.ZeroDigest) + "'\n"
 )
 
-// O2: each invalid setting produces one error, at its line.
+// Each invalid setting produces exactly one error, which points to the line of that setting
+// (invariant O2).
 func TestInvalidSettings(t *testing.T) {
 	const secrets = "secrets: [A, B]\n"
 	oauth := func(more string) string {
@@ -102,11 +103,12 @@ func TestInvalidSettings(t *testing.T) {
 	wantFault(t, execHead+"  secrets_in: argv\n", "9 adapter.secrets_in: must be one of env")
 	wantFault(t, execHead+"  secrets_in: env\nsecrets: [EFFECTD_EFFECT_ID]", "10 secrets[0]: PATH, LANG and EFFECTD_")
 	wantFault(t, execHead+"on_unreachable: wait\n", "9 on_unreachable: \"wait\" requires the http or mcp adapter")
-	// O4 also applies to optional syntax.
+	// Invariant O4 also applies to fields that are accessed with CEL's optional syntax.
 	wantFault(t, strings.Replace(postContract("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here, so it must be listed in")
 }
 
-// O11: the newer settings require log format 3, and MinFormat reports the requirement.
+// Settings that were introduced in log format 3 require that format, and MinFormat reports this
+// (invariant O11).
 func TestNewSettingsNeedFormat3(t *testing.T) {
 	for _, text := range []string{
 		postContract("encoding: json", ""),
@@ -147,7 +149,8 @@ func TestNewSettingsNeedFormat3(t *testing.T) {
 	}
 }
 
-// O11: a version that was registered in format 2 does not gain the conversions of format 3.
+// An operation version that was registered in log format 2 cannot use the JSON conversions that
+// were added in format 3 (invariant O11).
 func TestFormat2HasNoTimestampsInJSON(t *testing.T) {
 	c, err := CompileIn(2, "x.yaml", []byte(postContract(`body: '[timestamp(0)]'`, "")))
 	if err != nil {
@@ -180,7 +183,8 @@ func TestSettings(t *testing.T) {
 }
 
 func TestResponseLimit(t *testing.T) {
-	for more, want := range map[string][2]int{ // limit after a success, and after any other outcome
+	// limits for a successful outcome and for any other outcome
+	for more, want := range map[string][2]int{
 		"":                      {0, 16 << 10},
 		"response_keep: 0s":     {0, 0},
 		"payload: protected":    {0, 0},

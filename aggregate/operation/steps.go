@@ -15,21 +15,22 @@ import (
 // not necessarily invalid.
 var ErrTooComplex = errors.New("the payload is too complex to validate; send fewer or shorter values, or nest them less deeply")
 
-// Validation is metered in steps (O15). A step is roughly 100 ns of work, but the count depends
-// only on the schema and the payload.
+// The cost of validating a payload is measured in steps (invariant O15). A step corresponds to
+// roughly 100 ns of work, but steps are counted rather than timed, so the total depends only on the
+// schema and the payload.
 const (
-	baseSteps     = 1_000_000 // limit for any payload
-	stepsPerByte  = 32        // added to the limit for each byte of the payload
-	maxApplyDepth = 10_000    // schemas that are being applied at once; bounds the stack
+	baseSteps     = 1_000_000 // step limit that every payload starts with
+	stepsPerByte  = 32        // extra steps allowed for each byte of the payload
+	maxApplyDepth = 10_000    // maximum nesting depth of schemas; bounds stack usage
 
-	visitSteps    = 4  // applying one schema to one value
-	retainedSteps = 8  // a violation or a memoized result, which stays in memory
-	numberSteps   = 10 // converting a number to a rational
-	bytesPerStep  = 16 // scanning a string
-	matchPerStep  = 8  // regular expression instructions multiplied by input bytes, per step
+	visitSteps    = 4  // cost of applying one schema to one value
+	retainedSteps = 8  // cost of keeping a violation or a memoized result in memory
+	numberSteps   = 10 // cost of converting a number to a rational
+	bytesPerStep  = 16 // bytes of a string that can be scanned in one step
+	matchPerStep  = 8  // regexp matching work (instructions times input bytes) done in one step
 )
 
-// fixedSteps returns the part of the cost of visiting s that does not depend on the value.
+// fixedSteps returns the fixed cost of applying s, which is the same for every value.
 func fixedSteps(s *jsonschema.Schema) int64 {
 	names := len(s.Required) + len(s.DependentSchemas)
 	for _, required := range s.DependentRequired {
@@ -62,7 +63,7 @@ func (s *subschema) assertionSteps(v *instance) int64 {
 			steps += regexpSteps(value)
 		}
 	case []any:
-		if s.UniqueItems && len(value) <= 20 { // the library compares all pairs of a short array
+		if s.UniqueItems && len(value) <= 20 { // for short arrays, the library compares every pair
 			steps += v.weight() * int64(len(value)) / 2
 		} else if s.UniqueItems {
 			steps += 2 * v.weight()
@@ -120,10 +121,11 @@ func valueCost(v any) int64 {
 		_, exponent := math.Frexp(v)
 		weight = 2*numberSteps + int64(max(exponent, -exponent))/8
 	case json.Number:
-		// comes from JSON embedded in a string, so the digits and the exponent are unbounded
+		// This number comes from JSON embedded in a string, so it can have any number of digits and
+		// an arbitrarily large exponent.
 		digits := int64(len(v))
 		if i := strings.IndexAny(string(v), "eE"); i >= 0 {
-			exponent, _ := strconv.ParseInt(string(v[i+1:]), 10, 24) // saturates
+			exponent, _ := strconv.ParseInt(string(v[i+1:]), 10, 24) // saturates on overflow
 			digits += max(exponent, -exponent)
 		}
 		weight = 2*numberSteps + digits + digits*digits/4096

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// A templatePiece of a template is either literal text or an expression between ${ and }.
+// A templatePiece is one part of a template. It is either literal text or an expression enclosed in
+// `${...}`.
 type templatePiece struct {
 	literal string
 	source  string // source of the expression; empty for literal text
@@ -14,13 +15,16 @@ type templatePiece struct {
 
 var (
 	errUnclosedExpression = errors.New("an expression that starts with \"${\" is missing its closing \"}\"")
-	errExpression         = errors.New("an expression in the template cannot be computed") // for a template
-	// used instead of errExpression when a key's whole value is an expression
+	// used when the expression is part of a template
+	errExpression = errors.New("an expression in the template cannot be computed")
+	// errBody is used instead of errExpression when the expression is the entire value of a
+	// setting, rather than part of a template.
 	errBody = errors.New("the expression cannot be computed")
 )
 
-// splitTemplate splits a template into pieces. $${ is an escape for a literal ${. The end of an
-// expression follows CEL syntax: braces nest, and braces in strings and comments are ignored.
+// splitTemplate splits a template into literal text and expressions. The sequence `$${` produces a
+// literal `${`. To find the closing brace of an expression, it follows CEL syntax, so braces can
+// nest, and braces inside strings and comments are ignored.
 func splitTemplate(s string) ([]templatePiece, error) {
 	var out []templatePiece
 	var literal strings.Builder
@@ -55,7 +59,8 @@ func splitTemplate(s string) ([]templatePiece, error) {
 	return out, nil
 }
 
-// expressionEnd returns the index of the } that closes the expression at the start of s, or −1.
+// expressionEnd returns the index of the brace that closes the expression at the start of s, or -1
+// if the expression is not closed.
 func expressionEnd(s string) int {
 	depth := 0
 	for i := 0; i < len(s); {
@@ -92,7 +97,7 @@ func hasRawPrefix(before string) bool {
 	for i > 0 && strings.IndexByte("rRbB", before[i-1]) >= 0 {
 		i--
 	}
-	if i > 0 && isWordChar(before[i-1]) { // the tail of an identifier, not a prefix
+	if i > 0 && isWordChar(before[i-1]) { // the letters are the end of an identifier, not a prefix
 		return false
 	}
 	return strings.ContainsAny(before[i:], "rR")
@@ -123,7 +128,7 @@ func stringLiteralLen(s string, raw bool) int {
 // A template is a compiled string with embedded expressions.
 type template struct {
 	parts   []templatePart
-	secrets []string // names of the secrets that it uses
+	secrets []string // names of the secrets that the template uses
 }
 
 type templatePart struct {

@@ -43,7 +43,7 @@ func TestSplitTemplate(t *testing.T) {
 	}
 }
 
-// Splitting a template and joining its pieces is a round trip.
+// Splitting a template and then joining its pieces reproduces the original template.
 func FuzzTemplate(f *testing.F) {
 	for _, s := range []string{"account/${payload.account}", "$${x}", `${"}"}`, "${{}}", "${r'\\'}", "${'''"} {
 		f.Add(s)

@@ -8,7 +8,8 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// Character classes of RFC 3986, 3987 and 6570.
+// Regular expression fragments for formatSyntax. The character classes come from RFCs 3986, 3987
+// and 6570.
 const (
 	uriCharacters = `A-Za-z0-9\-._~:/?#\[\]@!$&'()*+,;=`
 	iriCharacters = uriCharacters + `\x{A0}-\x{D7FF}\x{E000}-\x{FDCF}\x{FDF0}-\x{FFEF}\x{10000}-\x{10FFFD}`
@@ -16,8 +17,9 @@ const (
 	clockTime     = `\d\d:\d\d:\d\d(\.\d+)?([Zz]|[+-]\d\d:\d\d)$`
 )
 
-// formatSyntax defines the allowed characters for the formats that the schema library checks too
-// leniently. The library accepts a sign before each number, and almost any character in a URI.
+// formatSyntax restricts the characters that are allowed in the formats that the schema library
+// checks too leniently. On its own, the library accepts a sign in front of each number in a time or
+// an IP address, and almost any character in a URI.
 var formatSyntax = map[string]string{
 	"ipv4":          `^[0-9.]+$`,
 	"time":          `^` + clockTime,
@@ -39,8 +41,8 @@ func (c *compiler) textFormats() []*jsonschema.Format {
 	return strictFormats()
 }
 
-// strictFormats returns formats that check formatSyntax, and then call the library's format of the
-// same name.
+// strictFormats returns formats that first match a value against the pattern in formatSyntax, and
+// then pass it to the schema library's built-in format of the same name.
 var strictFormats = sync.OnceValue(func() (formats []*jsonschema.Format) {
 	for name, pattern := range formatSyntax {
 		syntax, lenient := regexp.MustCompile(pattern), libraryFormat(name)
@@ -61,7 +63,7 @@ func libraryFormat(name string) *jsonschema.Format {
 	jc := jsonschema.NewCompiler()
 	jc.AssertFormat()
 	if err := jc.AddResource(url, map[string]any{"format": name}); err != nil {
-		panic(err) // the schema is a constant
+		panic(err) // cannot happen, because the schema is a constant
 	}
 	return jc.MustCompile(url).Format
 }

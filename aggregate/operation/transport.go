@@ -11,11 +11,12 @@ import (
 // Transport describes how a request connects and authenticates to a service. It contains the names
 // of secrets, never their values. A Transport is shared between calls and must not be modified.
 type Transport struct {
-	Auth      *Auth // nil if the request has no authentication other than its headers
+	Auth      *Auth // nil if no authentication is configured apart from explicit headers
 	TLS       TLS
-	Proxy     string        // http://HOST:PORT of a CONNECT proxy; empty for a direct connection
-	ProxyAuth string        // name of the secret that holds user:password for the proxy
-	KeepAlive time.Duration // how long an idle connection may be reused; zero for reads
+	Proxy     string // http://HOST:PORT of a CONNECT proxy; empty for a direct connection
+	ProxyAuth string // name of the secret that holds user:password for the proxy
+	// how long an idle connection can be reused; always zero for read requests
+	KeepAlive time.Duration
 }
 
 // TLS contains the names of the secrets that store PEM certificates and keys. Cert and Key are
@@ -38,17 +39,18 @@ func (t *Transport) Secrets() []string {
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
 }
 
-// transportKeys are the keys that the adapter, a query and a preview have in common.
+// transportKeys lists the connection settings that can appear in the adapter, query and preview
+// sections of an operation file.
 var transportKeys = []string{"auth", "tls", "proxy", "proxy_auth"}
 
-// settingDisabled is the value of `auth`, `tls` or `proxy` that prevents the setting from being
-// inherited.
+// settingDisabled is the value that turns off `auth`, `tls` or `proxy` for a request that would
+// otherwise inherit the setting.
 const settingDisabled = "none"
 
 const maxKeepAlive = 10 * time.Minute
 
-// transport parses a request's transport settings. A request with the same origin as `parent`
-// inherits every setting that the request does not declare. The result is nil if there are no
+// transport parses a request's transport settings. If the request has the same origin as `parent`,
+// it inherits every setting that it does not declare itself. The result is nil if there are no
 // settings.
 func (c *compiler) transport(s section, r, parent *request, l *language) *Transport {
 	if c.format < 3 {
@@ -80,7 +82,7 @@ func (c *compiler) transport(s section, r, parent *request, l *language) *Transp
 		}
 	}
 	if n := s.get("proxy"); n != nil {
-		// do not send the inherited password to a different proxy
+		// Clear any inherited proxy credentials, so that they are not sent to a different proxy.
 		out.Proxy, out.ProxyAuth = c.proxy(n), ""
 	}
 	if n := s.get("proxy_auth"); n != nil {
@@ -121,7 +123,7 @@ func (c *compiler) tls(n *node, l *language) TLS {
 	return out
 }
 
-// proxy returns the URL of a proxy with an explicit port.
+// proxy parses the `proxy` setting and returns the proxy's URL, which always includes a port.
 func (c *compiler) proxy(n *node) string {
 	source := c.str(n)
 	if source == "" || n.isDisabled() {
@@ -151,12 +153,13 @@ func origin(scheme, host string) string {
 
 func (r *request) origin() string { return origin(r.scheme, r.host) }
 
-// upperCaseName matches the conventional spelling of a secret's name.
+// upperCaseName matches names such as API_KEY, which is how secrets are conventionally named.
 var upperCaseName = regexp.MustCompile(`^[A-Z][A-Z0-9_]*$`)
 
-// secret parses the name of a declared secret. If `check` is not nil, [Contract.CheckSecrets] later
-// calls it with the secret's value. Error messages never quote the node's text, because the author
-// may have pasted a credential instead of a name (O8).
+// secret parses a setting that refers to a declared secret, and returns the secret's name. If
+// `check` is not nil, [Contract.CheckSecrets] later calls it with the secret's value. Error
+// messages never quote the setting's text, because the author may have pasted in a credential
+// instead of a name (invariant O8).
 func (c *compiler) secret(n *node, l *language, check secretCheck) string {
 	name := c.str(n)
 	if name == "" {

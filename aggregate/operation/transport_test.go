@@ -55,7 +55,8 @@ func TestCallCarriesAuthSettings(t *testing.T) {
 const fullTransport = "auth: {kind: basic, user: U, password: P}\ntls: {ca: CA, cert: CERT, key: KEY}\n" +
 	"proxy: http://Proxy.example\nproxy_auth: PROXY\nkeep_alive: 2s"
 
-// O14: a query or preview inherits credentials only if it has the same origin as the send.
+// A query or preview inherits the adapter's credentials only if its URL has the same origin as the
+// adapter's URL (invariant O14).
 func TestTransportInheritance(t *testing.T) {
 	const all = "CA CERT KEY P PROXY U"
 	for read, want := range map[string]string{
@@ -96,7 +97,8 @@ func TestTransportInheritance(t *testing.T) {
 
 var fingerprintKey = []byte("key")
 
-// O14: the fingerprint covers exactly the secrets that the send uses.
+// The credential fingerprint covers all of the secrets that are used to send the effect, and no
+// others (invariant O14).
 func TestFingerprintCoversConfiguredSecrets(t *testing.T) {
 	for text, unbound := range map[string]string{
 		postContract(fullTransport+"\nheaders: {X-A: '${secret.H}'}", "secrets: [U, P, CA, CERT, KEY, PROXY, H, R]"): "R",
@@ -120,7 +122,7 @@ func TestHoldBound(t *testing.T) {
 	source := Held{"A": "a2", "A.previous": "a1", "B": "b2", "B_PREVIOUS": "b1", "C": "c2", "C_PREVIOUS": "c1", "Q": "q2", "Q.previous": "q1"}
 	for _, tc := range []struct {
 		a, b, c  string
-		declared string // a secret name that another operation declares
+		declared string // name of a secret declared by another operation
 		found    bool
 	}{
 		{"a2", "b2", "c2", "", true},
@@ -143,7 +145,8 @@ func TestHoldBound(t *testing.T) {
 	if got, ok := c.HoldBound(fingerprintKey, "", source.Value, nil); !ok || got["A"] != "a2" {
 		t.Errorf("without a fingerprint: got %v, %t", got, ok)
 	}
-	// A rotation renames the secret's file before writing the new value.
+	// During a rotation, the secret's file is renamed before the new value is written, so there is
+	// briefly no current value.
 	bound := c.Fingerprint(fingerprintKey, Held{"A": "a1", "B": "b2", "C": "c2"}.Value)
 	delete(source, "A")
 	if got, ok := c.HoldBound(fingerprintKey, bound, source.Value, nil); !ok || got["A"] != "a1" {

@@ -8,11 +8,12 @@ import (
 	"unicode/utf16"
 )
 
-// An escaping is an escape syntax that a [Scrubber] decodes. The decoder accepts any text, and
-// changes only valid escape sequences.
+// An escaping describes an escape syntax, such as URL encoding, that a [Scrubber] can decode.
+// Decoding never fails, because anything that is not a valid escape sequence is left unchanged.
 type escaping struct {
 	starts string // the bytes that can start an escape sequence
-	// unescape decodes the sequence at the start of s. It returns size 0 if there is none.
+	// unescape decodes the escape sequence at the start of s. It returns a size of 0 if s does not
+	// start with a valid sequence.
 	unescape func(s string) (value string, size int)
 }
 
@@ -20,17 +21,18 @@ var escapings = []escaping{
 	{"%", unescapeURL},
 	{`\`, unescapeJSON},
 	{"&", unescapeXML},
-	{"\r\n", func(string) (string, int) { return "", 1 }}, // base64 is often wrapped
+	{"\r\n", func(string) (string, int) { return "", 1 }}, // base64 is often split across lines
 }
 
-// A decodedText is decoded text together with a mapping from its offsets to offsets in the source
-// text.
+// A decodedText holds the result of decoding a string, along with the information needed to map
+// offsets in the result back to the original string.
 type decodedText struct {
 	text   string
-	shifts []shift // ascending
+	shifts []shift // sorted by offset
 }
 
-// A shift pairs the decoded offset and the source offset just after an escape sequence.
+// A shift records the position just after an escape sequence, as an offset in both the decoded text
+// and the source text.
 type shift struct{ decoded, source int32 }
 
 // source returns the offset in the source text that corresponds to an offset in d.text.

@@ -14,13 +14,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Unique declares an operation's business key: the exposed fields that identify a real-world
-// action, such as paying one invoice (SPEC 7).
+// Unique declares an operation's business key. The key is built from exposed payload fields and
+// identifies a real-world action, such as paying a particular invoice (SPEC 7).
 type Unique struct {
-	Key string // source of the key's template
-	// Within is how long a successful effect holds the key. Zero means forever.
+	Key string // template for the key, as written in the operation file
+	// Within is how long the key stays reserved for an effect that has succeeded. Zero means
+	// forever.
 	Within time.Duration
-	// Approval is true if a duplicate waits for an approval, and false if a duplicate is refused.
+	// Approval selects how duplicates are handled. If it is true, a duplicate waits for approval.
+	// Otherwise, the duplicate is refused.
 	Approval bool
 
 	template     *template
@@ -45,7 +47,8 @@ func (c *compiler) unique(n *node, l *language, exposes []string) *Unique {
 		return u
 	}
 	u.Key, u.line, u.column = key.text, key.line, key.column
-	parts, later := u.template.parts, false // later is set if an expression follows
+	// later is true if another expression comes after parts[i]
+	parts, later := u.template.parts, false
 	for i := len(parts) - 1; i >= 0; i-- {
 		if parts[i].program == nil {
 			if _, err := normalizeKeyPart(parts[i].literal); err != nil {
@@ -106,7 +109,8 @@ func NormalizeKey(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf }) {
 		return strings.ToLower(strings.TrimSpace(text))
 	}
-	// Decomposing first makes the folding independent of how a character was composed.
+	// Decompose the text first, so that case folding gives the same result for composed and
+	// decomposed characters.
 	folded := cases.Fold().String(norm.NFKD.String(text))
 	return strings.TrimSpace(norm.NFKC.String(strings.Map(foldCherokee, folded)))
 }

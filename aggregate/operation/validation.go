@@ -10,15 +10,17 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 )
 
-// A validation checks one payload against a schema. It applies each subschema to each value at most
-// once, and meters its work (O15). The schema library's own traversal neither memoizes nor meters,
-// and takes exponential time for a recursive oneOf.
+// A validation holds the state for checking one payload against a schema. It applies each subschema
+// to each value at most once, and enforces a limit on the total work (invariant O15). We cannot
+// rely on the schema library's own traversal, because it does not memoize results or limit its
+// work, and so takes exponential time on a recursive `oneOf`.
 type validation struct {
 	graph     *schemaGraph
 	left      int64 // remaining steps; negative once the limit is exceeded
 	depthLeft int
-	memo      map[application]*schemaResult // a nil result marks an application in progress
-	cycles    int                           // number of reference cycles found so far
+	// a nil result means that the evaluation is still in progress
+	memo   map[application]*schemaResult
+	cycles int // number of reference cycles found so far
 }
 
 type application struct {
@@ -27,15 +29,15 @@ type application struct {
 	scope  *dynamicScope
 }
 
-// An instance is a value at one location of the payload.
+// An instance is a JSON value in the payload, together with its location.
 type instance struct {
 	value  any
 	parent *instance
 	name   string // field name, if the parent is an object
 	index  int    // item index, if the parent is an array
 
-	children []instance // members sorted by name, or items; computed lazily by expand
-	cost     int64      // computed lazily by weight
+	children []instance // object fields sorted by name, or array items; filled in lazily by expand
+	cost     int64      // cached valueCost of the value; zero until first needed
 }
 
 // expand returns the fields or items of v.
@@ -83,8 +85,9 @@ func (v *instance) path() (path []string) {
 	return path
 }
 
-// A dynamicScope lists the schema resources with dynamic anchors that the validation has entered,
-// innermost first. Scopes are interned, so they can be compared by pointer.
+// A dynamicScope is the chain of schema resources that the validation has entered, innermost first.
+// It includes only resources that have dynamic anchors. Scopes are interned, so they can be
+// compared by pointer.
 type dynamicScope struct {
 	resource *schemaResource
 	outer    *dynamicScope
@@ -126,13 +129,15 @@ type schemaResult struct {
 	value      *instance
 	violations []jsonschema.ErrorKind // violations of the schema's own keywords
 	causes     []*schemaResult        // failed subschemas
-	// indexed by child; nil unless the graph tracks evaluated children
+	// evaluated records which children of the value have been evaluated. It is nil unless the
+	// graph's tracksEvaluated flag is set.
 	evaluated []bool
 }
 
 func (f *schemaResult) isValid() bool { return len(f.violations)+len(f.causes) == 0 }
 
-// errors returns at most limit violations of f and its causes, in a deterministic order.
+// errors collects the violations in f and its failed subschemas, and returns up to `limit` of them
+// in a deterministic order.
 func (f *schemaResult) errors(limit int) (all []*jsonschema.ValidationError) {
 	seen := map[*schemaResult]bool{}
 	var walk func(*schemaResult)
@@ -169,8 +174,8 @@ func (val *validation) spend(steps int64) bool {
 	return val.left >= 0
 }
 
-// limitExceededResult is the placeholder for every result after the limit is exceeded. It is never
-// reported.
+// limitExceededResult is a placeholder that is returned in place of a real result once the step
+// limit has been exceeded. It is never reported to the caller.
 var limitExceededResult = &schemaResult{}
 
 func (val *validation) apply(schema *jsonschema.Schema, v *instance, scope *dynamicScope) *schemaResult {
@@ -184,7 +189,7 @@ func (val *validation) apply(schema *jsonschema.Schema, v *instance, scope *dyna
 	if r := a.schema.resource; r != nil {
 		a.scope = scope.enter(r)
 	}
-	if a.schema.uses == 1 { // a schema with a single parent cannot be reached twice
+	if a.schema.uses == 1 { // no need to memoize a schema that has only one parent
 		return val.evaluate(a)
 	}
 	if f, known := val.memo[a]; f != nil {
@@ -201,7 +206,8 @@ func (val *validation) apply(schema *jsonschema.Schema, v *instance, scope *dyna
 	val.memo[a] = nil
 	cycles := val.cycles
 	f := val.evaluate(a)
-	if val.memo[a] = f; val.cycles != cycles { // the result depends on where the cycle was entered
+	// do not cache a result that depends on where a cycle was entered
+	if val.memo[a] = f; val.cycles != cycles {
 		delete(val.memo, a)
 	}
 	return f
@@ -292,8 +298,9 @@ func (v visit) checkChild(s *jsonschema.Schema, children []instance, i int) {
 	v.markEvaluated(i)
 }
 
-// applyInPlace applies a subschema to the current value. If the subschema matches, the children
-// that the subschema evaluated also count as evaluated by the current schema.
+// applyInPlace applies a subschema to the current value itself, rather than to one of its children.
+// If the subschema matches, any children that it evaluated are also marked as evaluated by the
+// current schema.
 func (v visit) applyInPlace(s *jsonschema.Schema) *schemaResult {
 	f := v.apply(s, v.schemaResult.value, v.scope)
 	if f.isValid() && v.spend(int64(len(f.evaluated))/32) {
@@ -403,7 +410,8 @@ func (v visit) checkContent(text string) {
 	}
 }
 
-// checkInPlace follows the keywords that apply other schemas to the same value.
+// checkInPlace evaluates the keywords that apply subschemas to the current value itself, such as
+// `$ref`, `not` and `oneOf`.
 func (v visit) checkInPlace() {
 	s := v.schema
 	if s.Ref != nil {
@@ -419,7 +427,8 @@ func (v visit) checkInPlace() {
 		v.require(v.applyInPlace(part))
 	}
 	enough := 1
-	if len(v.evaluated) > 0 { // every matching alternative contributes evaluated children
+	// try every alternative, since each match can mark children as evaluated
+	if len(v.evaluated) > 0 {
 		enough = len(s.AnyOf)
 	}
 	v.countMatches(s.AnyOf, enough)

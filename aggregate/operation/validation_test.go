@@ -17,8 +17,8 @@ func withInput(schema string) string {
 	return "name: x\nversion: 1\ninput: " + schema + "\nresource: x\nadapter: {kind: nats}\n"
 }
 
-// Both alternatives of the filter descend into args, so a naive validator visits the innermost
-// value 2^depth times.
+// filterSchema describes a recursive filter. Two of its `oneOf` alternatives recurse into `args`,
+// so a naive validator visits the innermost value 2^depth times.
 const filterSchema = `{"$ref": "#/$defs/f", "$defs": {"f": {"oneOf": [
   {"type": "object", "required": ["op"], "properties": {"op": {"const": "and"}, "args": {"items": {"$ref": "#/$defs/f"}}}},
   {"type": "object", "required": ["op"], "properties": {"op": {"const": "or"}, "args": {"items": {"$ref": "#/$defs/f"}}}},
@@ -28,7 +28,8 @@ func nestedFilter(depth int, innermost string) string {
 	return strings.Repeat(`{"args":[`, depth) + innermost + strings.Repeat(`],"op":"or"}`, depth)
 }
 
-// doublingSchema returns a schema in which each of n definitions applies the next one twice.
+// doublingSchema returns a schema with a chain of n definitions, each of which refers to the next
+// one twice.
 func doublingSchema(keyword string, n int, last string) string {
 	var defs strings.Builder
 	for i := range n {
@@ -64,7 +65,8 @@ func TestValidationIsNotExponential(t *testing.T) {
 	}
 }
 
-// Samples stay small, even if the schema allows or requires unbounded values.
+// The sample payloads that Examine generates stay small, even if the schema allows or requires
+// arbitrarily large values.
 func TestExaminationIsBounded(t *testing.T) {
 	for schema, hasSample := range map[string]bool{
 		`{"type": "array", "items": {"$ref": "#"}}`:                                         true,
@@ -79,7 +81,8 @@ func TestExaminationIsBounded(t *testing.T) {
 	}
 }
 
-// costlyInputs are schemas with payloads that exceed the limit, each in a different way.
+// costlyInputs contains pairs of a schema and a payload. Each pair exceeds the validation
+// complexity limit in a different way.
 var costlyInputs = map[string][2]string{
 	"pattern":       {`{"pattern": "[ab]{1000}c"}`, `"` + strings.Repeat("a", 60_000) + `c"`},
 	"two repeats":   {`{"pattern": "^a*[ab]{1000}c"}`, `"` + strings.Repeat("a", 60_000) + `c"`},
@@ -100,8 +103,8 @@ func TestCostlyPayloadIsRefused(t *testing.T) {
 	}
 }
 
-// The limit allows a maximum-size payload of ordinary values, and does not apply to a payload that
-// is already in a log.
+// The complexity limit is high enough for a payload of the maximum size that contains ordinary
+// values. The limit does not apply to payloads that are already in the log.
 func TestValidationLimit(t *testing.T) {
 	lines := mustCompile(t, withInput(`{"items": {"additionalProperties": false, "properties": {"n": {"type": "integer", "minimum": 0},
   "to": {"format": "email"}, "sku": {"pattern": "^[a-z0-9-]{1,64}$"}}}}`))
@@ -177,7 +180,8 @@ func (g generator) schema(depth int) any {
 	return s
 }
 
-// resource returns a schema with the definitions that references use. One may be a nested resource.
+// resource returns a random schema whose `$defs` contain the targets of the generated references.
+// If `nests` is true, one of the definitions is a nested schema resource.
 func (g generator) resource(nests bool) map[string]any {
 	root, node := g.schema(3).(map[string]any), g.schema(2).(map[string]any)
 	node["$dynamicAnchor"] = "node"
@@ -190,8 +194,8 @@ func (g generator) resource(nests bool) map[string]any {
 	return root
 }
 
-// Validation accepts exactly the same values as the schema library's own traversal, which was used
-// to validate the payloads in older logs.
+// Our validator must accept exactly the same values as the schema library's validator, because the
+// payloads in older logs were validated by the library.
 func TestValidationAgreesWithLibrary(t *testing.T) {
 	g := generator{rand.New(rand.NewPCG(1, 2))}
 	verdicts := map[bool]int{}
@@ -242,7 +246,7 @@ func FuzzSlowInput(f *testing.F) {
 		if err != nil {
 			return
 		}
-		const steps, allowance = 10_000, 4096 // bytes for each step or byte of the payload
+		const steps, allowance = 10_000, 4096 // allowance is in bytes per step or per payload byte
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		first := c.validate(p, steps, maxApplyDepth)

@@ -13,7 +13,7 @@ type variableUse struct {
 	path        []string // the variable name, followed by the selected field names
 	optional    bool     // the last field is selected with .? or [?]
 	tested      bool     // the last field is used only as the argument of has()
-	conditional bool     // the use is evaluated only for some inputs
+	conditional bool     // whether this use is evaluated depends on the input
 }
 
 // variableUses lists the uses of variables in a parsed expression. It omits comprehension
@@ -41,12 +41,13 @@ func variableUses(tree *ast.AST) (uses []variableUse) {
 	return uses
 }
 
-// referenceDepth is the length of the path references.MEMBER.result. The flags of a variableUse
-// apply only to the first referenceDepth elements of its path.
+// referenceDepth is the number of elements in a path of the form `references.MEMBER.result`. The
+// boolean fields of a variableUse describe only that many elements of its path, and ignore any
+// deeper ones.
 const referenceDepth = 3
 
-// isConditional reports whether e is in a branch, a loop body, a fallback or an operand of && or
-// ||.
+// isConditional reports whether the evaluation of e might be skipped. That is the case if e is
+// inside a conditional branch, a loop body, a fallback value, or an operand of `&&` or `||`.
 func isConditional(e ast.NavigableExpr) bool {
 	for parent, ok := e.Parent(); ok; parent, ok = e.Parent() {
 		if parent.Kind() == ast.ComprehensionKind && e.ID() != parent.AsComprehension().IterRange().ID() {
@@ -84,8 +85,9 @@ func isLoopVariable(ident ast.NavigableExpr) bool {
 	return false
 }
 
-// selection destructures x.name, x["name"], x.?name and x[?"name"]. For any other expression,
-// operand is nil.
+// selection splits a field selection into its operand and field name. It recognizes the forms
+// `x.name`, `x["name"]`, `x.?name` and `x[?"name"]`. For any other expression, the returned operand
+// is nil.
 func selection(e ast.Expr) (operand ast.Expr, name string, optional bool) {
 	if e.Kind() == ast.SelectKind {
 		return e.AsSelect().Operand(), e.AsSelect().FieldName(), false
@@ -129,7 +131,7 @@ func (r *request) reads(path ...string) bool {
 		slices.ContainsFunc(r.headers, func(h header) bool { return h.value.reads(path...) })
 }
 
-// uses returns the uses of variables in the URL, the headers and the body.
+// uses returns every variable reference in the request's URL, headers and body.
 func (r *request) uses() (all []variableUse) {
 	add := func(p *program) {
 		if p != nil {

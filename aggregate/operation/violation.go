@@ -49,7 +49,8 @@ func describeViolation(e *jsonschema.ValidationError) string {
 	return "does not match the schema"
 }
 
-// quoteNames returns the first three names in sorted order, quoted and truncated to 64 bytes.
+// quoteNames sorts the names and formats the first three for an error message. Each name is
+// truncated to 64 bytes and quoted.
 func quoteNames(names []string) string {
 	names = slices.Clone(names)
 	slices.Sort(names)

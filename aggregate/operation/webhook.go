@@ -9,10 +9,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The signature schemes of webhooks.
+// Supported webhook signature schemes.
 const (
 	SchemeStripe   = "stripe"
-	SchemeStandard = "standard" // Standard Webhooks
+	SchemeStandard = "standard" // the Standard Webhooks specification
 	SchemeHMAC     = "hmac_sha256"
 )
 
@@ -101,7 +101,8 @@ func (c *compiler) webhookSignature(n *node, l *language) (out WebhookSignature)
 	return out
 }
 
-// checkWebhookRule rejects a rule whose outcome a webhook cannot prove.
+// checkWebhookRule reports an error if a rule declares an outcome that cannot be proven by a
+// webhook.
 func (c *compiler) checkWebhookRule(r *rule, s section) {
 	final := c.boolean(s.get("final"))
 	switch {
@@ -152,8 +153,9 @@ func (w *Webhook) Proves(o events.Outcome) bool {
 	return w != nil && slices.ContainsFunc(w.rules, func(r rule) bool { return r.outcome == o })
 }
 
-// OutgoingSecrets returns the declared secrets, except for a secret that is used only to verify
-// webhooks. Effects can still be sent while that secret is missing.
+// OutgoingSecrets returns the names of the declared secrets, leaving out the webhook signing secret
+// if it is not used for anything else. That secret is left out because effects can still be sent
+// while it is missing.
 func (c *Contract) OutgoingSecrets() []string {
 	if c.Webhook == nil || c.isPassedToService(c.Webhook.Verify.Secret) {
 		return c.Secrets
@@ -161,7 +163,8 @@ func (c *Contract) OutgoingSecrets() []string {
 	return slices.DeleteFunc(slices.Clone(c.Secrets), func(name string) bool { return name == c.Webhook.Verify.Secret })
 }
 
-// isPassedToService reports whether a send, a query or a preview uses the secret.
+// isPassedToService reports whether the named secret is used when sending an effect, running a
+// query or fetching a preview.
 func (c *Contract) isPassedToService(secret string) bool {
 	return slices.Contains(c.sentSecrets(), secret) ||
 		slices.ContainsFunc(c.requests(), func(r *request) bool { return slices.Contains(r.secrets, secret) })

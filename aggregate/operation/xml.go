@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Limits on parsing response.xml (O7).
+// These limits apply when a response body is parsed for the `response.xml` variable (invariant O7).
 const (
 	maxXMLDepth = 64
 	maxXMLNodes = 100_000 // elements and attributes
@@ -44,13 +44,16 @@ func (e *xmlElement) value() any {
 	return e.members
 }
 
-// parseXML converts a document to a map from the name of its root element to the root's value.
+// parseXML converts an XML document to a map with a single entry, which maps the name of the root
+// element to its value.
 //
-// An element without attributes and children is its text. Any other element is a map of its
-// children by local name, its attributes as "@name" and its text as "#text". Children with the same
-// name form a list. Entities that a DTD declares are never expanded.
+// An element that has no attributes or children is represented by its text. Any other element is
+// represented by a map, in which children are stored under their local names, attributes under
+// "@name", and text under "#text". Children that share a name are collected into a list. Entities
+// declared in a DTD are never expanded.
 //
-// parseXML returns false if body is not one well-formed UTF-8 document within the limits.
+// parseXML returns false if body is not a single well-formed UTF-8 document, or if it exceeds
+// maxXMLDepth or maxXMLNodes.
 func parseXML(body []byte) (any, bool) {
 	decoder := xml.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body, []byte("\uFEFF"))))
 	decoder.CharsetReader = func(charset string, r io.Reader) (io.Reader, error) {
@@ -83,7 +86,8 @@ func parseXML(body []byte) (any, bool) {
 				}
 			}
 			open = append(open, child)
-		case xml.EndElement: // the decoder has checked that it closes current
+		case xml.EndElement:
+			// the decoder has already checked that the tag matches the open element
 			open = open[:len(open)-1]
 			open[len(open)-1].add(token.Name.Local, current.value())
 		case xml.CharData:

@@ -24,7 +24,8 @@ func TestParseXML(t *testing.T) {
 	}
 }
 
-// O9: if a rule fails on the XML, a later rule cannot conclude "not found".
+// If a rule cannot be evaluated against the XML response, a later rule must not conclude "not
+// found" (invariant O9).
 func TestXMLRules(t *testing.T) {
 	const ours, other = "<item><token>ek_1</token></item>", "<item><token>ek_2</token></item>"
 	for _, tc := range []struct{ items, body, want string }{

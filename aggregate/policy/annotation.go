@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// knownAnnotations lists the supported annotations, each with the maximum edit distance at which
-// another name is treated as a misspelling.
+// knownAnnotations lists the supported annotations. An unknown name is treated as a misspelling of
+// one of them if it is within the given number of edits.
 var knownAnnotations = []struct {
 	name  string
 	edits int
 }{{"approvals", 2}, {"approvers", 2}, {"reason", 1}, {"shows", 1}, {"id", 0}}
 
-// Misspellings returns a fault for each annotation whose name resembles a known annotation. A
-// misspelled annotation has no effect, although the author probably relies on it. [Parse] accepts
-// misspellings, because a logged policy may already contain them.
+// Misspellings returns a fault for each annotation that looks like a misspelling of a known one.
+// Such an annotation has no effect, although the author probably expects it to. [Parse] does not
+// reject misspellings, because policies that are already in the log may contain them.
 func (p *Policy) Misspellings() (faults Faults) {
 	for _, n := range p.policies {
 		for _, name := range slices.Sorted(maps.Keys(n.policy.Annotations())) {

@@ -19,7 +19,8 @@ var (
 	authNames    = []string{"source", "strength"}
 )
 
-// comparableTypes lists, for each variable and operator, the entity types that can match.
+// comparableTypes lists the entity types that each variable can meaningfully be compared with, for
+// each operator.
 var comparableTypes = map[string]map[string][]types.EntityType{
 	"principal": {"==": {typePrincipal}, "in": {typePrincipal, typeRole, typeTenant}, "is": {typePrincipal}},
 	"action":    {"==": {typeAction}, "in": {typeAction}, "is": {typeAction}},
@@ -124,9 +125,9 @@ func (nc *nameChecker) checkAccess(p policySpan, n ast.StrOpNode) {
 	nc.faults.add(line, "unknown attribute %s of %s; %s", name, owner, hint)
 }
 
-// attributesOf returns the attributes that the value at a path can have. It returns false if the
-// attributes cannot be determined, which is the case inside a payload field, and for `payload` and
-// `max_cost` when no operations exist.
+// attributesOf returns the names of the attributes that the value at the given path can have. It
+// returns false if they cannot be determined. This happens for any path inside a payload field, and
+// for `payload` and `max_cost` if there are no operations.
 func (nc *nameChecker) attributesOf(of []string) (names []string, decidable bool) {
 	if of[0] != "context" {
 		return nil, true

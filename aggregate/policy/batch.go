@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// BatchVersion is the version of a [Batch]. A statement about a single effect has version 1.
+// BatchVersion is the format version of a [Batch]. Version 1 is used by statements that cover a
+// single effect.
 const BatchVersion = 2
 
 // A Batch lets an approver cover several effects with one signature. Each effect has a separate
@@ -35,8 +36,9 @@ func ParseBatch(text string) (Batch, error) {
 	return b, err
 }
 
-// check verifies that the batch is consistent with `want`, the expected statement for one effect,
-// and that the batch lists the digest of `text`. IssuedAt is checked as in [Statement.Check].
+// check verifies that the batch covers one particular statement. The batch must list the digest of
+// `text`, and its fields must be consistent with the expected statement, `want`. IssuedAt is
+// checked in the same way as in [Statement.Check].
 func (b Batch) check(text string, want Statement, since events.Instant) error {
 	var d mismatches
 	d.field("v", b.V == BatchVersion)

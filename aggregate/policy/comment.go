@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// findFalseLineBreak finds a comment that contains a character that editors display as a line break
-// but that does not end a Cedar comment. A policy that appears to be on the next line would then be
-// commented out.
+// findFalseLineBreak searches the comments in a policy file for a character that editors display as
+// a line break, but that Cedar does not treat as one. Such a character is dangerous, because a
+// policy that appears to start on the next line is actually still part of the comment.
 func findFalseLineBreak(text string) (line int, by string) {
 	for i := 0; i < len(text); {
 		switch {

@@ -28,8 +28,9 @@ const (
 	cborMap      = 5
 )
 
-// isCOSEKey reports whether data begins with the COSE encoding of the key. WebAuthn does not allow
-// optional parameters in the encoded key, but extension data may follow the key.
+// isCOSEKey reports whether data begins with the COSE encoding of the given key. The encoded key
+// must not have any optional parameters, because WebAuthn forbids them. Trailing bytes are allowed,
+// because extension data can follow the key.
 func isCOSEKey(data []byte, key crypto.PublicKey) bool {
 	var want map[int64]any
 	switch k := key.(type) {
@@ -85,7 +86,8 @@ func cborScalar(b *bytes.Buffer) any {
 	return nil
 }
 
-// cborHead parses the major type of an item and its argument, which must fit in two bytes.
+// cborHead parses the header of a CBOR data item and returns its major type and argument. Arguments
+// longer than two bytes are not supported.
 func cborHead(b *bytes.Buffer) (major byte, argument int, ok bool) {
 	first, err := b.ReadByte()
 	major, argument = first>>5, int(first&0x1f)

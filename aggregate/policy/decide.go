@@ -31,20 +31,21 @@ type Context struct {
 	// Exposed computes the exposed fields lazily, because few decisions need them. If Exposed is
 	// nil, Payload is used instead.
 	Exposed func() map[string]any
-	// Lacks reports whether every version of the operation forbids a payload field. Free reports
-	// whether every version is free of cost in a unit. The evaluator uses both to recognize
-	// policies that are meant for other operations (P3). If nil, Lacks defaults to false and Free
-	// to true.
+	// Lacks reports whether the named payload field is forbidden by every version of the operation.
+	// Free reports whether no version of the operation has a cost in the named unit. The evaluator
+	// uses these functions to recognize policies that were written for other operations (invariant
+	// P3). A nil Lacks is treated as always false, and a nil Free as always true.
 	Lacks, Free func(name string) bool
 	// Supports lists the contract's guarantees in a fixed order. It is nil in log format 1, where
 	// policies cannot read it.
 	Supports []events.Guarantee
 }
 
-// A Decision is the result of evaluating a [Request]. The zero Decision denies.
+// A Decision is the result of evaluating a [Request]. The zero value denies the request.
 type Decision struct {
 	Allow bool
-	// sorted IDs of the deciding policies; empty if no policy applies
+	// Determining lists the IDs of the policies that determined the result, in sorted order. It is
+	// empty if no policy applies.
 	Determining []string
 	Failed      []events.PolicyError // policies that could not be evaluated, sorted by ID
 	// Errors lists the policy IDs in Failed.
@@ -58,7 +59,7 @@ func (d *Decision) fail(policy cedar.PolicyID, message string) {
 	d.Errors = append(d.Errors, string(policy)) //nolint:staticcheck // it is kept for programs that read it
 }
 
-// Decide evaluates a request (P1, P2, P3).
+// Decide evaluates the policy for a request and returns the decision (invariants P1, P2 and P3).
 func (p *Policy) Decide(r Request) Decision {
 	out := Decision{Determining: []string{}}
 	if p == nil {
@@ -99,8 +100,8 @@ func (p *Policy) DecideIn(format int, r Request) Decision {
 	return p.Decide(r)
 }
 
-// Failures returns the evaluation errors that occur when deciding whether to commit or approve a
-// prepared effect, in the form stored in the log.
+// Failures returns the errors that occur while evaluating whether a prepared effect can be
+// committed or approved. The errors are in the form in which they are stored in the log.
 func (p *Policy) Failures(r Request) []events.PolicyError {
 	var all []events.PolicyError
 	for _, step := range p.Steps(r) {
@@ -113,7 +114,7 @@ func (p *Policy) Failures(r Request) []events.PolicyError {
 	return Loggable(all)
 }
 
-// Limits on the errors that the log stores for one decision.
+// Limits on the number and length of the errors that are stored in the log for one decision.
 const (
 	maxErrors      = 8
 	maxErrorLength = 200 // bytes
@@ -128,9 +129,9 @@ func Loggable(errors []events.PolicyError) []events.PolicyError {
 	return out
 }
 
-// appliesTo reports whether a policy applies to the request. A `forbid` applies if it matches with
-// either the literal or the normalized strings. A `permit` applies only if it matches with both
-// (P8).
+// appliesTo reports whether a policy applies to the request. The policy is evaluated both with the
+// original strings and with their normalized forms. A `forbid` applies if either evaluation
+// matches, whereas a `permit` applies only if both do (invariant P8).
 func (n *namedPolicy) appliesTo(r *requestViews, forbid bool) (applies bool, f *evalError) {
 	decided := false
 	r.each(func(q *requestEnv) bool {

@@ -7,21 +7,23 @@ import (
 	"github.com/cedar-policy/cedar-go/x/exp/ast"
 )
 
-// Cedar skips a policy that cannot be evaluated, and it cannot compare integers with decimals.
-// Either would let a request bypass a forbid, so this package evaluates conditions itself. It
-// compares numbers by value (see number.go) and evaluates every part of a forbid that can still
-// determine the result. Extension functions are delegated to Cedar.
+// Cedar skips any policy that it cannot evaluate, and it cannot compare integers with decimals. A
+// request could exploit either behavior to bypass a `forbid`, so this package evaluates conditions
+// itself. It compares numbers by value (see number.go). If one part of a `forbid` fails, it still
+// evaluates the other parts that could determine the result. Extension functions are delegated to
+// Cedar.
 
-// An evaluation applies one policy to one request, with either literal or normalized strings.
+// An evaluation holds the state for evaluating one policy against one request. It uses either the
+// original strings or their normalized forms.
 type evaluation struct {
 	*requestEnv
 	forbid bool
-	// singleOperation is true if the policy's scope specifies this operation.
+	// singleOperation is true if the policy's scope explicitly names the operation being requested.
 	singleOperation bool
 }
 
 // An evalError explains why a condition cannot be evaluated. It never includes a value from the
-// request (P6).
+// request (invariant P6).
 type evalError struct {
 	message string
 	// foreign is true if the condition reads an attribute that the operation cannot have. Such a
@@ -34,8 +36,9 @@ type evalError struct {
 
 func newEvalError(words ...string) *evalError { return &evalError{message: strings.Join(words, "")} }
 
-// moreSevere returns the more severe of two errors. Errors with `open` set rank highest, and errors
-// with `foreign` set rank lowest. In a tie, the first error wins.
+// moreSevere returns the more severe of two errors. An error with the `open` flag is the most
+// severe, and one with the `foreign` flag is the least severe. If both are equally severe, it
+// returns the first.
 func moreSevere(a, b *evalError) *evalError {
 	if a == nil || b != nil && (a.foreign || b.open) {
 		return b
@@ -66,9 +69,10 @@ func (x *evaluation) evalBool(n ast.IsNode) (bool, *evalError) {
 	return bool(b), nil
 }
 
-// evalLogical evaluates && or ||. `decides` is the operand value that short-circuits: false for &&
-// and true for ||. A `permit` is evaluated from left to right, as in Cedar. In a `forbid`, an error
-// in one operand is ignored if the other operand determines the result.
+// evalLogical evaluates an `&&` or `||` expression. The `decides` argument is the operand value
+// that short-circuits the expression, which is false for `&&` and true for `||`. In a `permit`, the
+// operands are evaluated from left to right, as in Cedar. In a `forbid`, an error in one operand is
+// ignored if the other operand determines the result.
 func (x *evaluation) evalLogical(n ast.BinaryNode, decides bool) (bool, *evalError) {
 	left, f := x.evalBool(n.Left)
 	if f == nil && left == decides || f != nil && !x.forbid {
@@ -81,7 +85,7 @@ func (x *evaluation) evalLogical(n ast.BinaryNode, decides bool) (bool, *evalErr
 	return false, moreSevere(f, g)
 }
 
-// value evaluates any expression.
+// value evaluates an expression of any type and returns its value.
 func (x *evaluation) value(n ast.IsNode) (types.Value, *evalError) {
 	switch n := n.(type) {
 	case ast.NodeValue:

@@ -25,7 +25,8 @@ func (f Faults) Error() string {
 	})
 }
 
-// In returns the errors prefixed with a file name, as in "policy.cedar:3: …".
+// In returns an error that lists the faults, each prefixed with the file name and line number, as
+// in "policy.cedar:3: …".
 func (f Faults) In(file string) error {
 	return fileError(f.join(func(line int) string {
 		if line == 0 {

@@ -8,16 +8,18 @@ import (
 // A Coverage indicates whether a policy allows none, some or all of a group of requests.
 type Coverage int
 
-// The zero Coverage allows nothing.
+// The possible values of Coverage. The zero value is CoversNone, so nothing is allowed by default.
 const (
 	CoversNone Coverage = iota
 	CoversSome          // each request must be decided separately
 	CoversAll
 )
 
-// Coverage evaluates r for a group of effects: all effects of one operation version, restricted to
-// one task if r specifies a task. The other fields of r's context are ignored. A policy that reads
-// none of those fields has the same result for every effect in the group.
+// Coverage reports whether the policy allows r for none, some or all of the effects in a group. The
+// group consists of all effects of one operation version or, if r specifies a task, of those
+// effects that belong to that task. The context fields that vary from one effect to another are
+// ignored. If a policy does not read any of those fields, its result is the same for every effect
+// in the group.
 func (p *Policy) Coverage(r Request) Coverage {
 	if p == nil {
 		return CoversNone
@@ -50,8 +52,8 @@ func (p *Policy) Coverage(r Request) Coverage {
 	return CoversNone
 }
 
-// takeVaryingReads reports whether a context field that varies within a group has been read since
-// the previous call. The receiver may be nil.
+// takeVaryingReads reports whether, since the previous call, a policy has read any context field
+// whose value can differ between the effects in a group. The receiver may be nil.
 func (e *requestEnv) takeVaryingReads() bool {
 	if e == nil {
 		return false

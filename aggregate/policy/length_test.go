@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// The size limit of a single policy applies regardless of the content of its strings and comments.
+// The size limit for a single policy is enforced even if the policy contains semicolons inside
+// strings or comments.
 func TestSizeLimitAppliesToEachPolicy(t *testing.T) {
 	const short = "permit (principal, action, resource);\n"
 	for _, part := range []string{"(", `(";" == `, `("\";" == `, "( // ;\n", "( /* ; */"} {

@@ -13,10 +13,12 @@ import (
 
 var roles = []string{string(events.RoleProducer), string(events.RoleApprover), string(events.RoleOperator), string(events.RoleAuditor), string(events.RoleExecutor)}
 
-// A nameChecker verifies that every name used in a policy refers to something that exists (P4).
+// A nameChecker verifies that every name used in a policy refers to something that exists
+// (invariant P4).
 type nameChecker struct {
 	text string
-	// nil for a policy from the log, whose operations and attributes are not checked
+	// operations is nil if the policy was read from the log. In that case, operation and attribute
+	// names are not checked.
 	operations []Operation
 	faults     Faults
 }
@@ -47,7 +49,7 @@ func (nc *nameChecker) check(policy *cedar.Policy, end int) {
 	}
 }
 
-// checkNames checks the entities and entity types in one node.
+// checkNames checks the names of any entities and entity types that appear in the AST node n.
 func (nc *nameChecker) checkNames(p policySpan, n ast.IsNode) {
 	switch n := n.(type) {
 	case ast.NodeValue:
@@ -58,7 +60,7 @@ func (nc *nameChecker) checkNames(p policySpan, n ast.IsNode) {
 		nc.checkEntityType(p, n.EntityType)
 	case ast.NodeTypeIsIn:
 		nc.checkEntityType(p, n.EntityType)
-	default: // no entity
+	default: // other nodes do not refer to entities
 	}
 }
 

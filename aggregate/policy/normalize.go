@@ -22,9 +22,10 @@ func isPrintableASCII(s string) bool {
 	return true
 }
 
-// Legible escapes s for display to an approver. It writes \u{…} for invisible characters, unusual
-// spaces, unassigned code points and sequences that are not in Unicode's composed form (NFC). As a
-// result, distinct strings are visually distinct, except for homoglyphs from other scripts.
+// Legible escapes s for display to an approver. It writes a `\u{…}` escape in place of invisible
+// characters, unusual spaces, unassigned code points and sequences that are not in Unicode's
+// composed form (NFC). This ensures that different strings also look different, unless they contain
+// lookalike letters from other scripts.
 func Legible(s string) string {
 	if isPrintableASCII(s) {
 		return s
@@ -68,8 +69,8 @@ func normalizeText(s string) string {
 	return strings.Join(strings.Fields(normalizeFragment(s)), " ")
 }
 
-// normalizeFragment is like [normalizeText] for a substring, so it neither trims nor collapses
-// spaces.
+// normalizeFragment is like [normalizeText], but is meant for part of a longer string, so it does
+// not trim or collapse spaces.
 func normalizeFragment(s string) string {
 	if isPrintableASCII(s) {
 		return s
@@ -86,8 +87,9 @@ func normalizeFragment(s string) string {
 	}, s))
 }
 
-// normalizeTarget is like [normalizeText] for a resource name, in which misleading characters are
-// percent-encoded (see operation.Contract.Resource).
+// normalizeTarget is like [normalizeText], but is meant for resource names. Misleading characters
+// in a resource name have been percent-encoded (see operation.Contract.Resource), so they are
+// decoded before they are normalized.
 func normalizeTarget(s string) string {
 	var out strings.Builder
 	for i := 0; i < len(s); {
@@ -103,7 +105,8 @@ func normalizeTarget(s string) string {
 	return normalizeText(out.String())
 }
 
-// decodeLeadingRune decodes the percent-encoded character at the start of s, or returns "".
+// decodeLeadingRune decodes the percent-encoded character at the start of s. It returns "" if s
+// does not start with one.
 func decodeLeadingRune(s string) string {
 	var b []byte
 	for len(s) >= 3 && s[0] == '%' && len(b) < 4 {
@@ -144,7 +147,8 @@ func patternLiterals(p types.Pattern) []string {
 	return out
 }
 
-// patternParts splits a pattern into the arguments of [types.NewPattern].
+// patternParts splits a pattern into its literal strings and wildcards, in the form that
+// [types.NewPattern] accepts.
 func patternParts(p types.Pattern) []any {
 	raw, err := p.MarshalJSON()
 	var parts []any

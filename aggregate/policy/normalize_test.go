@@ -10,7 +10,8 @@ import (
 // lookalikes are strings that are displayed exactly like acct_1.
 var lookalikes = []string{"acct_1\ufe0f", "acct_1\u034f", "acct_1\u3164", "acct_1\u2800", "ac\u200bct_1", "\u2060acct_1", "acct\u00ad_1", "acct_1\U000e0041", "acct_1\u115f", "acct\u202e_1\u202c", "acct_1\x00"}
 
-// Legible makes different strings look different.
+// Legible escapes invisible and ambiguous characters, so that different strings do not look the
+// same.
 func TestLegible(t *testing.T) {
 	for text, want := range map[string]string{
 		"account/acct_1": "account/acct_1", "Müller → 5 € 日本 ✓ …": "Müller → 5 € 日本 ✓ …", "Mu\u0308ller": `Mu\u{308}ller`, "\u212b": `\u{212b}`, "\u1100\u1161": `\u{1100}\u{1161}`,
@@ -28,8 +29,8 @@ func TestLegible(t *testing.T) {
 	}
 }
 
-// P8: a lookalike string neither bypasses a forbid nor satisfies a permit, whether the string is in
-// the policy, the payload or the target.
+// A lookalike string cannot be used to bypass a `forbid` or to satisfy a `permit`, whether the
+// string appears in the policy, the payload or the target (invariant P8).
 func TestLookalikeStrings(t *testing.T) {
 	decide := func(policy, account string) bool {
 		return mustParse(t, policy).Decide(newRequest(func(r *Request) {
@@ -64,7 +65,7 @@ func TestLookalikeStrings(t *testing.T) {
 	conditions[2] = conditions[0]
 	check("Müller", "Mu\u0308ller", false)
 	check("Mu\u0308ller", "Müller", false)
-	// a service may treat these as equal
+	// These names differ only in whitespace, so a service might treat them as the same account.
 	for _, account := range []string{"acct 1 ", " acct 1", "acct  1", "acct 1\n", "\tacct\u00a01"} {
 		for _, c := range []string{`context.payload.account == "acct 1"`, `["x", "acct 1"].contains(context.payload.account)`, `context.payload.account like "acct 1"`} {
 			if decide(forbidIf+c+" };", account) || decide("permit (principal, action, resource) when { "+c+" };", account) {

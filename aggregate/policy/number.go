@@ -7,16 +7,16 @@ import (
 	"github.com/cedar-policy/cedar-go/types"
 )
 
-// JSON uses the same type for 20000 and 20000.5, so policies compare numbers by value, regardless
-// of their Cedar type. Each value has a single representation: a Long for an integer, a Decimal for
-// a fraction that fits, and otherwise a [bigNumber]. Equality, sets and records therefore need no
-// special cases.
+// JSON does not distinguish integers such as 20000 from fractions such as 20000.5, so policies
+// compare numbers by value, regardless of their Cedar type. Every value has exactly one
+// representation. An integer is a Long, a fraction is a Decimal if it fits in one, and any other
+// number is a [bigNumber]. As a result, equality, sets and records work without special cases.
 
 // A bigNumber is a number that no Cedar type can represent. String functions operate on its decimal
 // representation.
 type bigNumber struct {
 	text
-	exact *big.Rat // nil for a string that is used as a lookup key in a set of numbers
+	exact *big.Rat // nil if this wraps a string that is being looked up in a set of numbers
 }
 
 type text = types.String

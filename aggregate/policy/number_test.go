@@ -15,8 +15,8 @@ const (
 	forbidIf = allowAll + `@id("x") forbid (principal, action, resource) when { `
 )
 
-// isForbidden evaluates a `forbid` policy with the given condition against a payload with the given
-// JSON amount.
+// isForbidden reports whether a `forbid` policy with the given condition denies a request whose
+// payload contains the given amount, written as JSON. It also returns any evaluation errors.
 func isForbidden(t *testing.T, condition, amount string) (bool, []events.PolicyError) {
 	t.Helper()
 	canonical, err := events.Canonicalize([]byte(`{"amount":` + amount + `}`))
@@ -33,7 +33,8 @@ func isForbidden(t *testing.T, condition, amount string) (bool, []events.PolicyE
 	return !d.Allow, d.Failed
 }
 
-// Every operator compares integers and decimals by value, in either operand order and when negated.
+// Every comparison operator compares integers and decimals by value. This holds for both operand
+// orders, and also when the comparison is negated.
 func TestNumbersCompareByValue(t *testing.T) {
 	amounts := []string{"0", "-0", "-0.0", "5", "5.0", "5e0", "5.5", "0.1", "-5", "-5.5", "10000", "1e4", "10000.0001", "9999.9999", "9999.99999", "10000.00001",
 		"20000", "20000.5", "2.00005e4", "1e-7", "0.3333333333333333", "9007199254740991", "922337203685477.5", "1234567890123456.5", "-1234567890123456.5"}
@@ -84,8 +85,8 @@ func TestDecideAsCedar(t *testing.T) {
 	}
 }
 
-// P3: a `forbid` that cannot be evaluated denies the request, unless another operand makes the
-// condition false or the policy is meant for other operations.
+// A `forbid` that cannot be evaluated denies the request, unless another operand makes the
+// condition false or the policy was written for other operations (invariant P3).
 func TestUnevaluableForbidDenies(t *testing.T) {
 	closed := func(r *Request) {
 		r.Context.Lacks = func(field string) bool { return field != "account" && field != "amount" && field != "memo" }
@@ -128,7 +129,7 @@ func TestUnevaluableForbidDenies(t *testing.T) {
 		if d.Allow == tc.forbids || message != tc.message {
 			t.Errorf("%s: got %+v", tc.condition, d)
 		}
-		for _, action := range actions { // the action must not matter
+		for _, action := range actions { // the result must be the same for every action
 			if got := mustParse(t, forbidIf+tc.condition+" };").Decide(newRequest(closed, func(r *Request) { r.Action = action })); got.Allow != d.Allow {
 				t.Errorf("%s: action %s has a different result", tc.condition, action)
 			}
@@ -141,8 +142,8 @@ func TestUnevaluableForbidDenies(t *testing.T) {
 	if d := mustParse(t, allowAll+`forbid (principal, action, resource == Operation::"mail") when { context.payload.memo == "x" };`).Decide(newRequest(closed)); !d.Allow {
 		t.Errorf("a forbid for another operation: %+v", d)
 	}
-	// A `forbid` whose scope specifies this operation is never treated as meant for other
-	// operations.
+	// If the scope of a `forbid` names this operation, the evaluator must not assume that the
+	// policy was written for other operations.
 	for _, condition := range []string{"context.payload.limit > 5", "context.max_cost.eur_cents > 5"} {
 		p := mustParse(t, allowAll+`@id("x") forbid (principal, action, resource == Operation::"charge") when { `+condition+" };")
 		if d := p.Decide(newRequest(closed)); d.Allow || len(d.Failed) != 1 {

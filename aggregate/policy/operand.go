@@ -24,8 +24,8 @@ func (x *evaluation) variable(name string) types.Value {
 	}
 }
 
-// member reads an attribute, and fails if the attribute is absent. The error has `foreign` set if
-// the operation can never have the attribute.
+// member evaluates an attribute access, and returns an error if the attribute is absent. If the
+// attribute can never exist for this operation, the error's `foreign` flag is set.
 func (x *evaluation) member(n ast.NodeTypeAccess) (types.Value, *evalError) {
 	if isContext(n.Arg) {
 		v, ok := x.requestEnv.member(n.Value)
@@ -119,8 +119,8 @@ func (x *evaluation) is(n ast.NodeTypeIs) (types.Value, *evalError) {
 	return types.Boolean(uid.Type == n.EntityType), f
 }
 
-// in evaluates Cedar's `in` operator, which tests an entity and its parents. Only the principal has
-// parents.
+// in evaluates Cedar's `in` operator, which tests whether an entity or one of its parents matches
+// the right operand. In effectd, only the principal has parents.
 func (x *evaluation) in(n ast.BinaryNode) (types.Value, *evalError) {
 	uid, f := x.entity(n.Left)
 	if f != nil {
@@ -226,7 +226,8 @@ func setContains(set types.Set, item types.Value) bool {
 	return set.Contains(item) || isText && set.Contains(bigNumber{text: s})
 }
 
-// decimalComparisons maps Cedar's decimal methods to operators, so that they work on any number.
+// decimalComparisons maps Cedar's decimal comparison methods to the equivalent operators, so that
+// the methods can be used on any kind of number.
 var decimalComparisons = map[types.Path]string{"lessThan": "<", "lessThanOrEqual": "<=", "greaterThan": ">", "greaterThanOrEqual": ">="}
 
 // call evaluates an extension function. Decimal comparisons are evaluated here, and all other
@@ -247,7 +248,7 @@ func (x *evaluation) call(n ast.NodeTypeExtensionCall) (types.Value, *evalError)
 		given[i] = ast.NodeValue{Value: v}
 	}
 	v, err := eval.Eval(ast.NodeTypeExtensionCall{Name: n.Name, Args: given}, eval.Env{})
-	if err != nil { // Cedar's error may quote a value (P6)
+	if err != nil { // drop Cedar's error, which may quote a request value (invariant P6)
 		return nil, newEvalError(string(n.Name), " cannot be computed with the given arguments")
 	}
 	return normalizeNumber(v), nil

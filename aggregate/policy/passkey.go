@@ -25,11 +25,11 @@ const (
 	maxRSA      = 4096
 )
 
-// Flags and layout of authenticator data.
+// Flag bits and offsets in WebAuthn authenticator data.
 const (
 	userPresent     = 0x01
 	userVerified    = 0x04
-	flagsOffset     = sha256.Size // the flags follow the digest of the RP ID
+	flagsOffset     = sha256.Size // the flags come after the hash of the relying party ID
 	minAuthDataSize = flagsOffset + 1 + 4
 )
 
@@ -40,7 +40,7 @@ var errBase64URL = errors.New("must be base64url without padding, as returned by
 // CheckPasskey returns an error if a passkey is malformed or uses an algorithm other than ES256,
 // EdDSA or RS256.
 func CheckPasskey(p events.Passkey) error {
-	// the limit in the WebAuthn standard
+	// The WebAuthn standard limits credential IDs to 1023 bytes.
 	if id, err := fromBase64URL(p.ID); err != nil || len(id) == 0 || len(id) > 1023 {
 		return errors.New("credential_id: must be 1 to 1023 bytes, encoded as base64url")
 	}
@@ -60,7 +60,7 @@ func originHost(origin string) (string, error) {
 	return at.Hostname(), nil
 }
 
-// parsePasskeyKey parses a public key and requires its canonical encoding.
+// parsePasskeyKey parses a passkey's public key. It rejects keys that are not canonically encoded.
 func parsePasskeyKey(text string) (crypto.PublicKey, error) {
 	unknown := errors.New("public_key: must be an ES256, EdDSA or RS256 key in SubjectPublicKeyInfo format, encoded as base64url")
 	der, err := fromBase64URL(text)
@@ -153,7 +153,8 @@ func Challenge(text string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// checkAuthenticator verifies the RP ID and the user flags that the device reported.
+// checkAuthenticator verifies that the authenticator data matches the relying party ID, and that
+// its "user present" and "user verified" flags are set.
 func checkAuthenticator(data []byte, rpID string) error {
 	host := sha256.Sum256([]byte(rpID))
 	switch {

@@ -21,7 +21,8 @@ const (
 	text   = `{"v":1}`
 )
 
-// A passkey signature is valid only for its text and origin, and only with user verification.
+// A passkey signature is valid only for the text that was signed and the origin that was
+// registered, and only if the device verified the user.
 func TestVerifyPasskey(t *testing.T) {
 	phone := rehearsal.NewDevice("phone", origin)
 	if err := policy.CheckPasskey(phone.Passkey()); err != nil {
@@ -56,7 +57,7 @@ func TestVerifyPasskey(t *testing.T) {
 	}
 }
 
-// Changing any character of an assertion invalidates it.
+// Changing any character of a WebAuthn assertion makes it fail verification.
 func TestAlteredPasskeySignatureIsRejected(t *testing.T) {
 	phone := rehearsal.NewDevice("phone", origin)
 	for name, member := range map[string]func(*events.WebAuthn) *string{

@@ -15,14 +15,14 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The Cedar actions.
+// These are the actions that a Cedar policy can permit or forbid.
 const (
 	ActionCommit          = "commit"           // send an effect without approval
 	ActionRequestApproval = "request_approval" // submit an effect for approval
-	ActionPreview         = "preview"          // read a contract's preview before commitment
+	ActionPreview         = "preview"          // view the preview of an effect before committing it
 	ActionObserve         = "observe"          // read the effects of other principals
 	ActionReconcile       = "reconcile"        // start a reconciliation attempt
-	// resend the same request with the same idempotency key
+	// ActionResubmit is the action of sending the same request again with the same idempotency key.
 	ActionResubmit    = "resubmit"
 	ActionSettle      = "settle"      // record an outcome with evidence
 	ActionAcknowledge = "acknowledge" // accept the risk of an unknown outcome
@@ -41,7 +41,7 @@ const (
 
 // Size limits for a policy file, in bytes.
 const (
-	maxPolicyBytes = 1 << 20 // the source is stored in a single log entry
+	maxPolicyBytes = 1 << 20 // because the whole file must fit in one log entry
 	// maxPolicyStatementBytes limits the size of one `permit` or `forbid` statement, which also
 	// bounds the parser's recursion depth.
 	maxPolicyStatementBytes = 48 << 10
@@ -53,7 +53,7 @@ const (
 // allows nothing.
 type Policy struct {
 	policies        sortedPolicies
-	hasUnnormalized bool // the policy contains strings that are not normalized (P8)
+	hasUnnormalized bool // the policy contains strings that are not normalized (invariant P8)
 	readsGuarantees bool // the policy reads context.supports
 
 	quorums      map[string]Quorum // by policy ID
@@ -68,7 +68,7 @@ type namedPolicy struct {
 	id              cedar.PolicyID
 	policy          *cedar.Policy
 	condition       ast.IsNode // scope and conditions as a single expression
-	singleOperation bool       // the scope specifies one operation
+	singleOperation bool       // whether the scope is restricted to a single operation
 }
 
 func (o sortedPolicies) All() iter.Seq2[cedar.PolicyID, *cedar.Policy] {
@@ -81,17 +81,19 @@ func (o sortedPolicies) All() iter.Seq2[cedar.PolicyID, *cedar.Policy] {
 	}
 }
 
-// An Operation lists the names that a policy may use for one operation.
+// An Operation describes one operation for the purpose of validating policies. It lists the payload
+// fields and cost units that a policy can refer to.
 type Operation struct {
 	Name    events.OperationName
 	Exposes []string      // exposed payload fields
 	Units   []events.Unit // cost units
 }
 
-// Parse parses a policy file. The error is of type [Faults]. If `operations` is nil, the source is
-// treated as a logged policy and is not checked against any operations, so that every reader gets
-// the same result. Otherwise the source is a proposed policy, and every name that it uses must
-// exist (P4).
+// Parse parses a policy file. Any error that it returns is of type [Faults].
+//
+// If `operations` is nil, the text is treated as a policy that is already in the log. It is not
+// checked against any operations, so that every reader of the log gets the same result. Otherwise,
+// the text is treated as a proposed policy, and every name that it uses must exist (invariant P4).
 func Parse(text []byte, operations []Operation) (*Policy, error) {
 	if len(text) > maxPolicyBytes {
 		return nil, Faults{{Says: fmt.Sprintf("the policy file is longer than %d bytes (1 MiB); combine similar policies", maxPolicyBytes)}}
@@ -150,8 +152,9 @@ func (p *Policy) Line(id string) int {
 	return 0
 }
 
-// ReadsGuarantees reports whether any policy reads context.supports. That attribute does not exist
-// in log format 1, where Cedar would skip such a policy, even a `forbid`.
+// ReadsGuarantees reports whether any policy reads `context.supports`. This matters because the
+// attribute does not exist in log format 1, so Cedar would skip such a policy, even if it is a
+// `forbid`.
 func (p *Policy) ReadsGuarantees() bool { return p.readsGuarantees }
 
 // Len returns the number of policies.

@@ -22,8 +22,8 @@ func mustParse(t testing.TB, text string) *Policy {
 var testOperations = []Operation{{Name: "charge", Exposes: []string{"account", "amount"}, Units: []events.Unit{"usd_cents"}},
 	{Name: "mail", Exposes: []string{"to"}}}
 
-// newRequest returns a request in which a producer of the tenant "main" charges 1500, with the
-// given changes applied.
+// newRequest returns a test request in which a producer in the tenant "main" commits a charge of
+// 1500 cents. The given functions can modify the request before it is returned.
 func newRequest(changes ...func(*Request)) Request {
 	r := Request{
 		Action: ActionCommit, Tenant: "main", Principal: "producer", Role: events.RoleProducer, Operation: "charge",
@@ -137,7 +137,8 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// Policies produce the expected decisions (P1, P2, P3).
+// Each combination of `permit` and `forbid` policies produces the expected decision, deciding
+// policies and errors (invariants P1, P2 and P3).
 func TestDecisions(t *testing.T) {
 	const all = `permit (principal, action, resource);`
 	cases := []struct {
@@ -180,7 +181,7 @@ func failedIDs(d Decision) string {
 	return strings.Join(ids, " ")
 }
 
-// P4: each error is reported with its line.
+// Parse reports each error together with its line number (invariant P4).
 func TestParseErrors(t *testing.T) {
 	cases := []struct{ text, want string }{
 		{"permit (principal, action, resource)", "line 1: column 37: ; is missing before the end of the text"},
@@ -233,15 +234,15 @@ func TestParseErrors(t *testing.T) {
 			t.Errorf("%.80q:\n got %v\nwant %s", tc.text, err, tc.want)
 		}
 	}
-	// The same constructs are valid with names that exist.
+	// The same constructs parse successfully when the names that they refer to exist.
 	good := `permit (principal is Principal in Role::"producer", action, resource in Operation::"charge")
 when { context.payload has amount && context.payload.amount > 5 && context.payload["to"] like "*@*" && context.max_cost.usd_cents < 9 && context.auth.source == "nkey"
   && principal in [Role::"producer", Tenant::"main"] && Principal::"main/a" != principal && context.payload.amount.deep == 1 && context.version in [Operation::"mail"] };`
 	if _, err := Parse([]byte(good), testOperations); err != nil {
 		t.Error(err)
 	}
-	// A policy from the log parses regardless of the current operations. Without any operations,
-	// payload and cost attributes are not checked.
+	// A policy from the log parses successfully regardless of which operations currently exist. If
+	// there are no operations at all, payload and cost attributes are not checked.
 	const later = `permit (principal, action, resource == Operation::"gone") when { context.payload.gone == 1 && context.nothing == 2 };`
 	if _, err := Parse([]byte(later), nil); err != nil {
 		t.Error(err)
@@ -264,7 +265,8 @@ when { context.payload has amount && context.payload.amount > 5 && context.paylo
 	}
 }
 
-// A comment cannot hide a policy that an editor shows on the next line.
+// Parse rejects a proposed policy file in which an unusual line break makes commented-out text look
+// like a policy on the next line.
 func TestFalseLineBreakInComment(t *testing.T) {
 	const text = "permit (principal, action, resource); // \"all\nNOTE // no charges;END@id(\"no\") forbid (principal, action, resource);"
 	for end, ok := range map[string]bool{"\n": true, "\r\n": true, "\r": false, "\v": false, "\f": false, "\u0085": false, "\u2028": false, "\u2029": false} {
@@ -307,7 +309,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// P2: the logged request is complete.
+// The JSON encoding of a request, which is stored in the log, contains the complete request
+// (invariant P2).
 func TestRequestJSON(t *testing.T) {
 	r := newRequest(func(r *Request) {
 		r.Context.Payload = map[string]any{"s": "x", "n": int64(5), "half": 0.5, "third": 1.0 / 3, "three": 3.0, "null": nil, "b": true,
@@ -344,7 +347,7 @@ func BenchmarkRequestJSON(b *testing.B) {
 	}
 }
 
-// A source that is designed to exhaust the parser produces an ordinary error.
+// A policy file that is crafted to exhaust the parser's resources results in an ordinary error.
 func TestPathologicalSources(t *testing.T) {
 	for _, deep := range []string{"(", "[", "!", "-", "{a:", "if ", "principal.a.", "1+", "@a"} {
 		text := "permit (principal, action, resource) when { " + strings.Repeat(deep, (maxPolicyStatementBytes-100)/len(deep))

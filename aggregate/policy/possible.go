@@ -16,9 +16,10 @@ func newUndecidedError() *evalError {
 	return &evalError{message: "the result depends on request values that are not known yet", open: true}
 }
 
-// Possible reports whether the policy might allow some request for an operation. It ignores the
-// target, task, payload and subject of r, and uses only the unit names of r's cost. The analysis is
-// conservative: a false result guarantees that every such request is denied.
+// Possible reports whether the policy might allow at least one request for the operation in r. It
+// ignores the request's target, task, payload and subject, and considers only which units the cost
+// has, not the amounts. The analysis is conservative, so a result of false guarantees that every
+// such request is denied.
 func (p *Policy) Possible(r Request) bool {
 	if p == nil {
 		return false
