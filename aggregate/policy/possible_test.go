@@ -2,8 +2,8 @@ package policy
 
 import "testing"
 
-// Possible returns false only if every request is denied. A result that depends on the request
-// counts as possible.
+// Possible returns false only if the policy denies every request. If the decision depends on the
+// content of the request, Possible returns true.
 func TestPossible(t *testing.T) {
 	const producers = `permit (principal in Role::"producer", action == Action::"commit", resource is Operation);`
 	for name, c := range map[string]struct {

@@ -28,11 +28,13 @@ func (q Quorum) Includes(u events.User) bool {
 	return q.Group == "" || slices.Contains(u.Groups, q.Group)
 }
 
-// HasQuorums reports whether any policy has @approvals or @approvers, valid or not.
+// HasQuorums reports whether any policy has an @approvals or @approvers annotation, even an invalid
+// one.
 func (p *Policy) HasQuorums() bool { return p != nil && len(p.quorums)+len(p.quorumFaults) > 0 }
 
-// CheckQuorums returns [Faults] for any invalid uses of @approvals and @approvers, or nil. [Parse]
-// accepts invalid uses, because these annotations had no special meaning before log format 3.
+// CheckQuorums returns a [Faults] error that lists the invalid uses of @approvals and @approvers,
+// or nil if there are none. [Parse] does not reject such uses, because these annotations had no
+// special meaning before log format 3.
 func (p *Policy) CheckQuorums() error {
 	if p == nil || len(p.quorumFaults) == 0 {
 		return nil
@@ -40,8 +42,9 @@ func (p *Policy) CheckQuorums() error {
 	return p.quorumFaults
 }
 
-// Quorums returns the quorums of the `forbid` policies that determined a decision on the "commit"
-// action, sorted by policy ID. Policies that could not be evaluated are included (P3).
+// Quorums takes a decision on the "commit" action and returns the quorums of the `forbid` policies
+// that caused it, sorted by policy ID. A `forbid` policy that could not be evaluated counts as a
+// match, so its quorum is included too (invariant P3).
 func (p *Policy) Quorums(commit Decision) (all []Quorum) {
 	if !p.HasQuorums() || commit.Allow {
 		return nil
@@ -54,8 +57,8 @@ func (p *Policy) Quorums(commit Decision) (all []Quorum) {
 	return all
 }
 
-// UnmetQuorums returns a fault for each quorum that no tenant has enough approvers to meet, given
-// the user list.
+// UnmetQuorums checks the quorums against the given users. It returns a fault for each quorum that
+// cannot be met because none of the tenants has enough approvers.
 func (p *Policy) UnmetQuorums(users []events.User) (faults Faults) {
 	for _, n := range p.policies {
 		q, isQuorum := p.quorums[string(n.id)]
@@ -82,8 +85,8 @@ func (p *Policy) UnmetQuorums(users []events.User) (faults Faults) {
 	return faults.sorted()
 }
 
-// addQuorum records the quorum that one policy declares, or the reason why the declaration is
-// invalid.
+// addQuorum records the quorum that a policy declares in its annotations. If the declaration is
+// invalid, addQuorum records a fault instead.
 func (p *Policy) addQuorum(id string, one *cedar.Policy) {
 	count, hasCount := one.Annotations()["approvals"]
 	group, hasGroup := one.Annotations()["approvers"]
@@ -92,7 +95,8 @@ func (p *Policy) addQuorum(id string, one *cedar.Policy) {
 	}
 	q, line := Quorum{Policy: id, Count: 1, Group: string(group)}, one.Position().Line
 	if hasCount {
-		q.Count, _ = strconv.Atoi(string(count)) // a parse error fails the range check below
+		// if parsing fails, the range check below reports the error
+		q.Count, _ = strconv.Atoi(string(count))
 	}
 	switch {
 	case one.Effect() != cedar.Forbid || !coversCommit((*ast.Policy)(one.AST()).Action):
@@ -109,7 +113,7 @@ func (p *Policy) addQuorum(id string, one *cedar.Policy) {
 	}
 }
 
-// coversCommit reports whether a policy's action scope includes commit.
+// coversCommit reports whether a policy's action scope includes the "commit" action.
 func coversCommit(scope ast.IsActionScopeNode) bool {
 	commit := types.NewEntityUID(typeAction, ActionCommit)
 	switch s := scope.(type) {

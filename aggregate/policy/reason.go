@@ -21,14 +21,17 @@ func (p *Policy) Reason(ids []string) string {
 	return strings.Join(texts, "; ")
 }
 
-// maxRefusalBytes limits the encoded size of both the policy ids and the reason of a refusal, so
-// that the refusal fits into the space that the ledger reserves for an effect's final event.
+// maxRefusalBytes is the maximum encoded size of a refusal's list of policy IDs and, separately, of
+// its reason. The limit ensures that the refusal fits in the space that the ledger reserves for an
+// effect's final event.
 const maxRefusalBytes = 1024
 
-// Refusal returns the `forbid` policies that refuse an effect, with their reasons, in the form
-// stored in the log. It returns nil if there are none. Set `approvable` to false if an approval is
-// no longer possible, for example because the policy has already permitted the effect. Refusal
-// ignores r.Action.
+// Refusal returns the IDs and reasons of the `forbid` policies that refuse an effect, in the form
+// that is stored in the log. It returns nil if there are no such policies. The value of r.Action is
+// ignored.
+//
+// Pass false for `approvable` if the effect can no longer be approved, for example because the
+// policy has already issued a permit for it.
 func (p *Policy) Refusal(r Request, approvable bool) *events.Refusal {
 	var ids []string
 	for _, step := range p.Steps(r) {

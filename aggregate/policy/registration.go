@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Layout of the credential data in authenticator data. The credential follows the signature counter
-// and the AAGUID.
+// These constants locate the credential within WebAuthn authenticator data. It comes after the
+// signature counter and the 16-byte authenticator model ID (AAGUID).
 const (
 	hasCredential    = 0x40
 	idLengthOffset   = minAuthDataSize + 16

@@ -21,7 +21,7 @@ func (r Request) JSON() events.Raw {
 		Resource:  entity{typeOperation, string(r.Operation)},
 		Context: loggedContext{
 			Target: r.Context.Target, Task: r.Context.Task, Version: r.Context.Version, MaxCost: costs, Subject: r.Context.Subject,
-			// the only fields that a policy can read
+			// Log only the authentication fields that a policy can read.
 			Auth:    events.Auth{Source: r.Context.Auth.Source, Strength: r.Context.Auth.Strength},
 			Payload: toCedarObject(r.Context.Fields()), Supports: r.Context.Supports,
 		},

@@ -10,20 +10,21 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// requestViews contains up to two views of a request. The first view has the literal strings. The
-// second view has normalized strings, and exists only if normalization changes a string in the
-// policy or the request.
+// requestViews holds the two forms in which a policy evaluates a request: one with the strings
+// exactly as they were sent, and one with normalized strings. The second form is created only if
+// normalization changes a string in the policy or in the request.
 type requestViews struct {
 	literal, folded *requestEnv
-	hasUnnormalized bool // the policy contains a string that normalization changes
+	hasUnnormalized bool // whether the policy contains a string that is not in normalized form
 }
 
 func (r *Request) views(folds bool) *requestViews {
 	return &requestViews{literal: r.newEnv(&converter{}), hasUnnormalized: folds}
 }
 
-// each calls f for each view until f returns false. It skips the normalized view if normalization
-// changes none of the strings that were read.
+// each calls f with the literal view of the request and then, if f returns true, with the
+// normalized view. The normalized view is skipped if all the strings that the policy has read are
+// already normalized.
 func (r *requestViews) each(f func(*requestEnv) bool) {
 	if f(r.literal) && (r.hasUnnormalized || r.literal.conv.differs) {
 		if r.folded == nil {
@@ -33,20 +34,22 @@ func (r *requestViews) each(f func(*requestEnv) bool) {
 	}
 }
 
-// A requestEnv is the environment through which policy conditions read a request.
+// A requestEnv gives policy conditions access to a request while they are being evaluated.
 type requestEnv struct {
 	request                        *Request
 	conv                           *converter
 	principal                      principalEntity
 	principalUID, action, resource types.Value
-	// reports whether the operation can never have the payload field
+	// lacks reports whether the operation's schema rules out the given payload field.
 	lacks func(field string) bool
-	// reports whether the operation never has a cost in the unit
+	// free reports whether the operation never incurs a cost in the given unit.
 	free   func(unit string) bool
-	folded bool // strings are normalized (P8)
-	// nil until a condition reads the whole context, which is rare
+	folded bool // whether strings are normalized (invariant P8)
+	// context is the complete context record. It is built only when a condition reads the record as
+	// a whole, which is rare.
 	context types.Value
-	// cache of context fields; nil for an absent field
+	// cache holds the context fields that have been converted so far. A nil value means that the
+	// field is absent.
 	cache map[types.String]types.Value
 }
 
@@ -97,7 +100,7 @@ func (cv *converter) context(c *Context) types.Record {
 	return types.NewRecord(all)
 }
 
-// member converts one field of the context. It returns nil if the field is absent.
+// member converts the named context field to a Cedar value. It returns nil if the field is absent.
 func (cv *converter) member(c *Context, name types.String) types.Value {
 	switch name {
 	case "target":
@@ -144,7 +147,7 @@ func (cv *converter) target(s string) types.String {
 // strings.
 type converter struct {
 	folded  bool
-	differs bool // at least one converted string is not normalized
+	differs bool // whether any of the input strings differed from its normalized form
 }
 
 func (cv *converter) text(s string) types.String {
@@ -159,7 +162,8 @@ func (cv *converter) text(s string) types.String {
 	return types.String(s)
 }
 
-// value converts a JSON value. It returns false for null and for non-JSON values.
+// value converts a decoded JSON value to a Cedar value. It returns false if v is null or is not a
+// JSON value.
 func (cv *converter) value(v any) (types.Value, bool) {
 	switch v := v.(type) {
 	case bool:
@@ -231,7 +235,7 @@ func eachString(tree *ast.Policy, f func(string)) {
 				for _, s := range patternLiterals(n.Value) {
 					f(s)
 				}
-			default: // not a string
+			default: // other kinds of node contain no strings of their own
 			}
 			return true
 		})

@@ -2,9 +2,9 @@ package policy
 
 import "slices"
 
-// ShowsPayload reports whether any of the given `permit` policies reveals whole payloads. A policy
-// annotated with @shows("exposes") reveals only the exposed fields. Any other @shows value also
-// reveals only the exposed fields, so that a typo cannot leak the payload.
+// ShowsPayload reports whether any of the given `permit` policies allows the caller to see entire
+// payloads. A policy that is annotated with @shows("exposes") reveals only the exposed fields.
+// Every other value of @shows is treated the same way, so that a typo cannot leak a payload.
 func (p *Policy) ShowsPayload(ids []string) bool {
 	for _, n := range p.policies {
 		if !slices.Contains(ids, string(n.id)) {

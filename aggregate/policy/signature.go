@@ -21,7 +21,8 @@ type Signed struct {
 
 	// WebAuthn is set instead of Signature if the statement was signed with a passkey.
 	WebAuthn *events.WebAuthn `json:",omitzero"`
-	// Batch is the batch statement that the passkey signed instead of Statement, if any.
+	// Batch is set if the statement was signed as part of a batch. In that case, the passkey's
+	// signature covers the text in Batch rather than Statement.
 	Batch string `json:",omitzero"`
 }
 
@@ -48,7 +49,7 @@ func Sign(seed []byte, text string) (Signed, error) {
 
 // Keys contains the signing keys that are registered for a user in the log.
 type Keys struct {
-	Public   string           // the nkey
+	Public   string           // the user's public nkey
 	Passkeys []events.Passkey // always empty in log format 1
 }
 
@@ -61,8 +62,8 @@ func (k Keys) passkey(id string) (events.Passkey, bool) {
 	return k.Passkeys[i], true
 }
 
-// By returns s in the form stored in the log. A request identifies the signing passkey only by ID,
-// so By adds the passkey's public key from k.
+// By returns a copy of s in the form that is stored in the log. A request contains only the ID of
+// the passkey that signed it, so By looks up the passkey in k and fills in its public key.
 func (s Signed) By(k Keys) Signed {
 	if s.WebAuthn != nil {
 		p, _ := k.passkey(s.WebAuthn.CredentialID)
@@ -71,8 +72,8 @@ func (s Signed) By(k Keys) Signed {
 	return s
 }
 
-// Named returns the keys that are embedded in s. Ownership of these keys can be confirmed only from
-// the log.
+// Named returns the keys that s claims to have been signed with. It does not check that they belong
+// to the signer, because only the log can confirm that.
 func (s Signed) Named() Keys {
 	if s.WebAuthn == nil {
 		return Keys{Public: s.PublicKey}
@@ -82,12 +83,14 @@ func (s Signed) Named() Keys {
 	}
 	client, _ := fromBase64URL(s.WebAuthn.ClientDataJSON)
 	_ = json.Unmarshal(client, &clientData)
-	host, _ := originHost(clientData.Origin) // verification reports an invalid origin
+	// an invalid origin is reported later, during verification
+	host, _ := originHost(clientData.Origin)
 	return Keys{Passkeys: []events.Passkey{{ID: s.WebAuthn.CredentialID, PublicKey: s.PublicKey, Origin: clientData.Origin, RPID: host}}}
 }
 
-// Verify checks that s was signed with one of the keys and matches want (see [Statement.Check]),
-// and returns the statement. The error identifies the invalid field.
+// Verify checks that s was signed with one of the given keys and that its statement matches `want`
+// (see [Statement.Check]). It returns the parsed statement, or an error that identifies the invalid
+// field.
 func Verify(s Signed, keys Keys, want Statement, since events.Instant) (Statement, error) {
 	if err := s.verify(keys); err != nil {
 		return Statement{}, err
@@ -129,9 +132,9 @@ func VerifySettlement(s Signed, keys Keys, want Settlement) (Settlement, error) 
 	return got, nil
 }
 
-// checkNonce requires a nonce in a statement that is signed with a passkey, so that the challenge
-// is unpredictable. Other statements must not have a nonce, because earlier versions cannot parse
-// that field.
+// checkNonce checks that a statement has a nonce if it is signed with a passkey, which makes the
+// WebAuthn challenge unpredictable. Other statements must not have a nonce, because earlier
+// versions of effectd cannot parse that field.
 func (s Signed) checkNonce(nonce string) error {
 	switch {
 	case s.WebAuthn == nil && nonce != "":
@@ -142,8 +145,8 @@ func (s Signed) checkNonce(nonce string) error {
 	return nil
 }
 
-// verify checks the signature against the keys. It accepts only canonical encodings of key and
-// signature, so that the log stores exactly the bytes that were checked.
+// verify checks that the signature was made with one of the given keys. The key and the signature
+// must be canonically encoded, so that the log stores exactly the bytes that were checked.
 func (s Signed) verify(keys Keys) error {
 	if len(s.Statement) > maxStatementBytes || len(s.Batch) > maxStatementBytes {
 		return fmt.Errorf("statement: must not be longer than %d bytes", maxStatementBytes)

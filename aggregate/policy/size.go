@@ -6,8 +6,9 @@ import (
 	"github.com/cedar-policy/cedar-go/types"
 )
 
-// maxComparisons bounds the work of turning a payload's arrays into Cedar sets. Cedar hashes a set
-// by the sum of its items, so an array such as [[1,9],[2,8],…] takes quadratic time.
+// maxComparisons limits the work that is spent on converting a payload's arrays to Cedar sets.
+// Cedar hashes a set by summing its items, so the inner arrays of [[1,9],[2,8],…] all collide, and
+// converting such an array takes quadratic time.
 const maxComparisons = 500_000
 
 // ErrTooComplex is returned if a payload's exposed fields are so complex that every policy decision
@@ -42,7 +43,8 @@ func hasArray(v any) bool {
 	return isArray
 }
 
-// A comparisonMeter converts values like a converter, and counts the comparisons.
+// A comparisonMeter is a [converter] that also counts the comparisons that are needed to build
+// Cedar sets.
 type comparisonMeter struct {
 	converter
 	left int
@@ -81,7 +83,8 @@ func (m *comparisonMeter) value(v any) (types.Value, int) {
 	return nil, size
 }
 
-// A meteredValue wraps a value, keeps its hash, and counts each comparison.
+// A meteredValue wraps a Cedar value in order to count how often it is compared. It has the same
+// hash as the wrapped value.
 type meteredValue struct {
 	types.Value
 	cost  int

@@ -29,7 +29,8 @@ type Statement struct {
 	Decision      string               `json:"decision"`
 	Approver      events.Actor         `json:"approver"`
 	IssuedAt      events.Instant       `json:"issued_at"`
-	// the controls that an approval overrides; since log format 3
+	// Lifts lists the soft limits and the duplicate check that the approval overrides, if any. It
+	// was added in log format 3.
 	Lifts *events.Lifts `json:"lifts,omitzero"`
 	// 32 random bytes; set only when signing with a passkey
 	Nonce string `json:"nonce,omitzero"`
@@ -45,7 +46,7 @@ type Settlement struct {
 	EvidenceSHA256 events.Digest   `json:"evidence_sha256"`
 	Operator       events.Actor    `json:"operator"`
 	IssuedAt       events.Instant  `json:"issued_at"`
-	Nonce          string          `json:"nonce,omitzero"` // as in [Statement]
+	Nonce          string          `json:"nonce,omitzero"` // see [Statement.Nonce]
 }
 
 // Text returns the canonical text to sign. [ParseStatement] is its inverse.
@@ -88,8 +89,8 @@ var errNotCanonical = errors.New("the statement is not in canonical form")
 // maxStatementBytes is the maximum size of a statement, in bytes.
 const maxStatementBytes = 16 << 10
 
-// parseStrict decodes text and rejects unknown fields. The caller must check that text is canonical
-// (P5).
+// parseStrict decodes text as JSON and rejects unknown fields. The caller must still check that the
+// text is in canonical form (invariant P5).
 func parseStrict[S any](text string) (S, error) {
 	var s S
 	if len(text) > maxStatementBytes {
@@ -104,10 +105,14 @@ func parseStrict[S any](text string) (S, error) {
 	return s, nil
 }
 
-// Check compares the statement with the expected one, field by field. The signer chooses IssuedAt,
-// which must lie between `since` (when the decision became possible) and want.IssuedAt (if set),
-// allowing for clock skew. Check ignores Lifts, because the controls that an approval must override
-// depend on the ledger's state when the permit is issued.
+// Check compares the statement with `want`, field by field, with two exceptions.
+//
+// IssuedAt is chosen by the signer, so it only has to be plausible. Allowing for clock skew, it
+// must not be earlier than `since`, the time at which the decision became possible, or later than
+// want.IssuedAt, if that is set.
+//
+// Lifts is ignored, because what an approval has to override depends on the ledger's state at the
+// time the permit is issued.
 func (s Statement) Check(want Statement, since events.Instant) error {
 	var d mismatches
 	d.field("v", s.V == want.V)

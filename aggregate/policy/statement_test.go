@@ -30,7 +30,7 @@ func expectedStatement() Statement {
 	}
 }
 
-// testKey returns a deterministic user key for each letter.
+// testKey returns a user key pair that is derived deterministically from the given letter.
 func testKey(t testing.TB, letter byte) (seed []byte, public string) {
 	t.Helper()
 	pair, err := nkeys.CreatePairWithRand(nkeys.PrefixByteUser, strings.NewReader(strings.Repeat(string(letter), 32)))
@@ -65,7 +65,7 @@ func TestVerify(t *testing.T) {
 	if s.PublicKey != public {
 		t.Fatalf("signed with %s", s.PublicKey)
 	}
-	want.IssuedAt = expires // the time of verification
+	want.IssuedAt = expires // the time at which the statement is verified
 	got, err := Verify(s, Keys{Public: public}, want, issuedAt)
 	if err != nil || got.SHA256() != expectedStatement().SHA256() || got.IssuedAt != issuedAt {
 		t.Errorf("got %+v, %v", got, err)
@@ -83,7 +83,7 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// P5: a statement that differs in any field is rejected.
+// A statement is rejected if any of its fields differs from the expected value (invariant P5).
 func TestForgedStatementFieldsAreRejected(t *testing.T) {
 	_, public := testKey(t, 'a')
 	forged := map[string]func(*Statement){
@@ -112,7 +112,7 @@ func TestForgedStatementFieldsAreRejected(t *testing.T) {
 		func(s *Statement) { s.MaxCost = events.Amounts{"usd_cents": 1500, "calls": 0} },
 		func(s *Statement) { s.MaxCost = events.Amounts{"calls": 1500} },
 		func(s *Statement) { s.IssuedAt = 0 },
-		// before the effect was prepared
+		// The statement was issued before the effect was prepared.
 		func(s *Statement) { s.IssuedAt = issuedAt - maxClockSkew - 1 },
 	}
 	for i, forge := range more {
@@ -129,7 +129,7 @@ func TestForgedStatementFieldsAreRejected(t *testing.T) {
 	}
 }
 
-// The signer's clock may be a minute fast or slow.
+// A statement is accepted even if the signer's clock is up to a minute fast or slow.
 func TestClockSkewIsTolerated(t *testing.T) {
 	_, public := testKey(t, 'a')
 	for _, off := range []events.Instant{-maxClockSkew, maxClockSkew} {
@@ -141,7 +141,7 @@ func TestClockSkewIsTolerated(t *testing.T) {
 	}
 }
 
-// P5: only the canonical text of a statement is accepted.
+// A statement is accepted only if its text is in canonical form (invariant P5).
 func TestNonCanonicalStatementsAreRejected(t *testing.T) {
 	_, public := testKey(t, 'a')
 	text := expectedStatement().Text()
@@ -170,7 +170,8 @@ func TestNonCanonicalStatementsAreRejected(t *testing.T) {
 	}
 }
 
-// P5: only a canonically encoded signature by the registered key over the exact text is accepted.
+// A signature is accepted only if it was made with the registered key, covers the exact text of the
+// statement, and is canonically encoded (invariant P5).
 func TestForgedSignaturesAreRejected(t *testing.T) {
 	_, public := testKey(t, 'a')
 	_, other := testKey(t, 'b')

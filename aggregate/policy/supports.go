@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// isContextSupports reports whether an expression is context.supports.
+// isContextSupports reports whether n is the expression `context.supports`.
 func isContextSupports(n ast.IsNode) bool {
 	path, ok := pathOf(n)
 	return ok && strings.Join(path, ".") == "context.supports"
@@ -51,7 +51,7 @@ func stringLiterals(n ast.IsNode) (out []string) {
 		for _, e := range n.Elements {
 			out = append(out, stringLiterals(e)...)
 		}
-	default: // the value depends on the request
+	default: // not a literal, so its value is not known until a request is evaluated
 	}
 	return out
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Cedar has neither null nor floating point. Null fields are omitted. A fraction becomes a decimal
-// if it has at most four decimal places, and a string otherwise.
+// Cedar does not have null or floating-point values, so the conversions in this file omit null
+// fields. A fractional number becomes a Cedar decimal if it has at most four decimal places, and a
+// string otherwise.
 
 // valueOf converts a JSON value to a Cedar value. It returns false for null and for non-JSON
 // values.

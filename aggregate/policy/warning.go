@@ -11,14 +11,19 @@ import (
 
 // Payload describes the payload schema of one operation.
 type Payload interface {
-	Lacks(field string) bool    // no payload can have the field
-	Requires(field string) bool // every payload has the field
-	TypeOf(field string) string // JSON Schema type; empty if there is none or more than one
+	Lacks(field string) bool    // reports whether the schema rules out the field
+	Requires(field string) bool // reports whether every payload must have the field
+	// returns the field's JSON Schema type, or "" unless it has exactly one
+	TypeOf(field string) string
 }
 
-// Warnings reports constructs in a valid policy that may not do what the author intends: strings
-// with invisible or decomposed characters, conditions that cannot be evaluated for some requests,
-// and comparisons that are never true. payloads[i] describes operations[i].
+// Warnings reports constructs in a valid policy that might not do what the author intended:
+//
+//   - strings that contain invisible or decomposed Unicode characters
+//   - conditions that cannot be evaluated for some requests
+//   - comparisons that are never true
+//
+// The two slices are parallel: payloads[i] is the payload schema of operations[i].
 func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 	var out Faults
 	for _, n := range p.policies {
@@ -34,7 +39,8 @@ func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 		})
 		for i, o := range operations {
 			if scopeMatches(tree.Resource, string(o.Name)) {
-				had := func(field string) bool { // in any version of the operation
+				// whether any version of the operation allows the field
+				had := func(field string) bool {
 					return slices.ContainsFunc(payloads, func(p Payload) bool {
 						return operations[slices.Index(payloads, p)].Name == o.Name && !p.Lacks(field)
 					})
@@ -78,8 +84,8 @@ func isSingleOperation(scope ast.IsScopeNode) bool {
 	}
 }
 
-// unsafeReads describes the payload fields that a policy reads without a `has` test, and the
-// non-numeric fields that the policy compares as numbers.
+// unsafeReads returns a warning for each payload field that a policy reads without first testing it
+// with `has`, and for each non-numeric field that the policy compares as if it were a number.
 func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field string) bool) []string {
 	var tested, out []string
 	each := func(f func(ast.IsNode)) {
@@ -120,8 +126,8 @@ func unsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(field 
 	return out
 }
 
-// typeMismatches describes the payload fields that a policy compares with a constant of a different
-// type.
+// typeMismatches returns a warning for each payload field that a policy compares with a constant of
+// a different type.
 func typeMismatches(tree *ast.Policy, payload Payload) (out []string) {
 	compare := func(a, b ast.IsNode) {
 		field, ok := payloadFieldOf(a)

@@ -8,11 +8,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Zones maps names to the time zones that a random walk uses. In the zone "Odd", a day ends 20
-// minutes after [Start].
+// Zones contains the time zones that a [Walker] chooses from, keyed by name. The zone "Odd" is
+// offset so that midnight falls 20 minutes after [Start].
 var Zones = map[string]*time.Location{"UTC": time.UTC, "Odd": time.FixedZone("Odd", -20*60), "East": time.FixedZone("East", 5*3600+45*60)}
 
-// Amend converts a request into a command, as the endpoint would for a task without a time zone.
+// Amend converts a request to amend a task into a command. It does so in the same way as the
+// endpoint does for a task that has no time zone.
 func Amend(c aggregate.Caller, r wire.TaskAmendRequest) aggregate.AmendTask {
 	cmd := aggregate.AmendTask{Caller: c, Request: r, Location: Zones[r.Timezone]}
 	if r.ExpiresAt != "" {
@@ -34,7 +35,7 @@ func (w *Walker) Amending() aggregate.Command {
 	if task != nil {
 		r.Revision = max(0, task.Revision()-int64(w.Pick(8)/7))
 	}
-	// If Calm is set, holders are removed and expiries shortened only for child tasks.
+	// In calm mode, only child tasks can lose holders or have their expiry shortened.
 	rough := !w.Calm || r.TaskID != "t"
 	switch w.Pick(10) {
 	case 0:

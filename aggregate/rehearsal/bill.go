@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// BillPolicy is [Policy] plus the policies for the operation "bill", which needs an approval above
-// 100 usd_cents.
+// BillPolicy extends [Policy] with rules for the "bill" operation. A bill requires an approval if
+// it can cost more than 100 usd_cents.
 const BillPolicy = Policy + billPolicies
 
 const billPolicies = `
@@ -33,8 +33,8 @@ func Bill(version int64) *operation.Contract {
 	return Contract(text + `unique: {key: "account/${payload.account}"` + unique + "}\n")
 }
 
-// Billing returns a command that advances effects with business keys: a request, an approval, a
-// claim, a result, the completion of a job, or evidence that contradicts a result.
+// Billing returns a random command for exercising business keys. The command is a request, an
+// approval, a claim, a result, a job completion, or evidence that contradicts a result.
 func (w *Walker) Billing() aggregate.Command {
 	if w.State.Format() < 3 {
 		return w.prepare()
@@ -53,7 +53,7 @@ func (w *Walker) Billing() aggregate.Command {
 	switch w.Pick(16) {
 	case 0, 1:
 		return w.Approve(Approver, w.pickEffect(wire.StatePrepared))
-	case 2: // an outdated or fabricated statement
+	case 2: // approve with a statement whose overrides are missing or made up
 		id := w.pickEffect(wire.StatePrepared)
 		return aggregate.Approve{Caller: Approver, EffectID: id, Signed: w.Signed(Approver, id, "approve", func(s map[string]any) {
 			if delete(s, "lifts"); w.Pick(2) == 0 {

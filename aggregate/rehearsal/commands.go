@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// OpenTask returns a command that opens a task that expires after one day.
+// OpenTask returns a command that opens a task. The task expires one day after [Start].
 func (w *World) OpenTask(c aggregate.Caller, id, parent events.TaskID, budgets events.Amounts, holders ...aggregate.Caller) aggregate.OpenTask {
 	cmd := aggregate.OpenTask{Caller: c, ExpiresAt: Start.Add(24 * time.Hour),
 		Request: wire.TaskOpenRequest{TaskID: id, Parent: parent, Budgets: budgets}}
@@ -20,7 +20,7 @@ func (w *World) OpenTask(c aggregate.Caller, id, parent events.TaskID, budgets e
 	return cmd
 }
 
-// Sealed returns a context with only a run id and a causal id.
+// Sealed returns a sealed context that contains only a run ID and a causal ID.
 func Sealed(run events.RunID, causal events.CausalID) wire.SealedContext {
 	return wire.SealedContext{RunID: &run, CausalID: &causal}
 }
@@ -37,7 +37,8 @@ func Submit(c aggregate.Caller, o events.OperationName, payload string, run even
 	return cmd
 }
 
-// PrepareAs converts a request into a command, as an endpoint does.
+// PrepareAs converts a request from caller c into a Prepare command, in the same way as the API
+// endpoint does.
 func PrepareAs(c aggregate.Caller, r wire.PrepareRequest) aggregate.Prepare {
 	raw, err := events.Canonicalize(r.Payload)
 	if err != nil {
@@ -62,7 +63,8 @@ func PrepareAs(c aggregate.Caller, r wire.PrepareRequest) aggregate.Prepare {
 	return cmd
 }
 
-// Admit returns a command that admits an effect with its original sealed context.
+// Admit returns a command that admits an effect, using the sealed context that the effect was
+// prepared with.
 func (w *World) Admit(c aggregate.Caller, id events.EffectID) aggregate.Admit {
 	r := wire.AdmitRequest{EffectID: id}
 	if e := w.State.Effect(id); e != nil {
@@ -89,7 +91,7 @@ func (w *World) statement(c aggregate.Caller, id events.EffectID, decision strin
 		text["binding_digest"], text["operation"], text["resource"] = e.Prepared.BindingDigest, b.Operation, b.Resource
 		text["max_cost"], text["expires_at"] = b.MaxCost, b.ExpiresAt
 		if p := w.State.Pending(c, e, w.At); p != nil && p.Lifts != nil && decision == "approve" {
-			text["lifts"] = p.Lifts // the overrides that are shown to the approver
+			text["lifts"] = p.Lifts // sign the overrides that an approver would be shown
 		}
 	}
 	return text
@@ -120,7 +122,7 @@ func (w *World) Deny(c aggregate.Caller, id events.EffectID) aggregate.Deny {
 // Nonce returns the claim nonce that tests use for an effect.
 func Nonce(id events.EffectID) string { return "nonce of " + string(id) }
 
-// intent returns the intent digest of an effect, or "".
+// intent returns an effect's intent digest, or "" if the effect does not exist.
 func (w *World) intent(id events.EffectID) events.Digest {
 	if e := w.State.Effect(id); e != nil {
 		return e.IntentSHA256()
@@ -134,18 +136,18 @@ func (w *World) Claim(id events.EffectID) aggregate.ClaimEffect {
 		Dispatcher: w.Dispatcher(), CredentialSHA256: credentialFingerprint}
 }
 
-// Dispatcher returns the node's current incarnation.
+// Dispatcher returns the dispatcher identity of the simulated node's current incarnation.
 func (w *World) Dispatcher() events.Dispatcher {
 	return events.Dispatcher{Node: Node, Incarnation: w.Life}
 }
 
-// Abandon returns a command that settles an effect as unsendable.
+// Abandon returns a command that settles an effect that cannot be sent because a secret is missing.
 func (w *World) Abandon(id events.EffectID) aggregate.Abandon {
 	return aggregate.Abandon{EffectID: id, IntentSHA256: w.intent(id), Detail: "a secret is missing"}
 }
 
-// Report returns a command that reports the result of a claimed send. An empty outcome simulates a
-// timeout.
+// Report returns a command that reports the result of sending a claimed effect. An empty outcome
+// simulates a timeout.
 func (w *World) Report(id events.EffectID, o events.Outcome, cost events.Amounts) aggregate.Report {
 	r := aggregate.Result{Outcome: o, Reason: events.ReasonClassified, Cost: cost, Evidence: events.Evidence{Source: "adapter", At: w.At, Status: 200}}
 	if o == events.OutcomeUnknown {
@@ -160,7 +162,7 @@ func (w *World) Start(c aggregate.Caller, id events.EffectID, m events.Method) a
 		CredentialSHA256: credentialFingerprint}
 }
 
-// End returns a command that ends the latest attempt with the given outcome.
+// End returns a command that ends an effect's latest reconciliation attempt with the given outcome.
 func (w *World) End(id events.EffectID, o events.Outcome, notFound bool) aggregate.EndAttempt {
 	end := aggregate.EndAttempt{EffectID: id, NotFound: notFound, Result: aggregate.Result{Outcome: o, Reason: events.ReasonReconciled,
 		Evidence: events.Evidence{Source: "query", At: w.At, Status: 200}}}

@@ -45,7 +45,8 @@ func FragileCharge() *operation.Contract {
 	return Contract(strings.Replace(fmt.Sprintf(chargeContract, 9), "timeout: 2s\n", "timeout: 2s\npause_after_unknown: 2\n", 1))
 }
 
-// AddControls adds the [Committee], a policy with [Quorums] and [FragileCharge] to a new world.
+// AddControls sets up a new world for testing quorums and pauses. It adds the [Committee] as users,
+// adds [Quorums] to the policy, and registers [FragileCharge].
 func (w *World) AddControls() *World {
 	w.must(aggregate.ChangeAccess{Users: append(Users(), Committee()...)})
 	w.must(aggregate.ChangePolicy{Text: Policy + Quorums(2)})
@@ -56,9 +57,9 @@ func (w *World) AddControls() *World {
 // annsPhone is Ann's passkey device, which the walker occasionally registers and removes.
 var annsPhone = NewDevice("ann's phone", "https://ledger.example.org")
 
-// withControls returns either c or a random command that exercises pauses or multiple approvers. If
-// c changes the users or the policy, the result keeps the committee and the quorums, with random
-// variations.
+// withControls returns c, or sometimes replaces it with a random command that exercises pauses or
+// multiple approvers. If c changes the users or the policy, withControls adds a random variation of
+// the committee or the quorums to it, so that they are not lost.
 func (w *Walker) withControls(c aggregate.Command) aggregate.Command {
 	switch c := c.(type) {
 	case aggregate.ChangeAccess:
@@ -68,7 +69,8 @@ func (w *Walker) withControls(c aggregate.Command) aggregate.Command {
 		c.Text += Quorums(1 + w.Pick(3))
 		return c
 	case aggregate.OpenLedger:
-		// keep this command, because the world has already switched to the new incarnation
+		// This command must not be replaced, because the simulated node has already switched to its
+		// new incarnation.
 		return c
 	default:
 	}
@@ -109,12 +111,12 @@ func (w *Walker) pauseScope() wire.PauseScope {
 		{Principal: "other"}, {Operation: "none"}}[w.Pick(8)]
 }
 
-// renamedAnn is a second name for Ann's identity. The walker occasionally uses it to simulate a
-// rename.
+// renamedAnn is Ann under a different name. The walker occasionally uses it to simulate renaming a
+// user.
 var renamedAnn = aggregate.Caller{Tenant: "main", Principal: "anne"}
 
-// committee returns the [Committee]. Occasionally one member is removed from a group, deleted or
-// renamed.
+// committee returns a random variation of the [Committee], in which one member might have been
+// deleted, renamed or removed from their groups.
 func (w *Walker) committee() []events.User {
 	users := Committee()
 	switch w.Pick(6) {

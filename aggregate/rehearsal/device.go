@@ -28,7 +28,8 @@ type Device struct {
 // NewDevice returns a device whose key is derived from name.
 func NewDevice(name, origin string) *Device {
 	seed := sha256.Sum256([]byte(name))
-	d := new(big.Int).SetBytes(seed[1:]) // less than the order of the curve
+	// dropping one byte keeps the scalar below the curve's order
+	d := new(big.Int).SetBytes(seed[1:])
 	raw := make([]byte, 32)
 	key, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), d.FillBytes(raw))
 	if err != nil {
@@ -75,7 +76,8 @@ func (d *Device) Sign(text string, change ...func(*Said)) *events.WebAuthn {
 	data := binary.BigEndian.AppendUint32(append(host[:], s.Flags), 0)
 	signed := sha256.Sum256(client)
 	sum := sha256.Sum256(append(data[:len(data):len(data)], signed[:]...))
-	signature, err := d.key.Sign(nil, sum[:], crypto.SHA256) // deterministic
+	// without a random source, signing is deterministic
+	signature, err := d.key.Sign(nil, sum[:], crypto.SHA256)
 	if err != nil {
 		panic(err)
 	}
@@ -121,20 +123,22 @@ func (w *World) SignedTogether(d *Device, c aggregate.Caller, decision string, i
 	return all
 }
 
-// Register returns the browser's response to a registration challenge for text.
+// Register returns the response that a browser would send when it registers the device's passkey.
+// The challenge is derived from `text`.
 func (d *Device) Register(text string) (w events.WebAuthn, publicKey string) {
 	w = *d.Sign(text, func(s *Said) { s.Type, s.Flags = "webauthn.create", 0x5d })
 	data, err := base64.RawURLEncoding.DecodeString(w.AuthenticatorData)
 	if err != nil {
 		panic(err)
 	}
-	id, _ := base64.RawURLEncoding.DecodeString(d.ID) // NewDevice encoded it
+	// cannot fail, because NewDevice encoded the ID
+	id, _ := base64.RawURLEncoding.DecodeString(d.ID)
 	data = binary.BigEndian.AppendUint16(append(data, make([]byte, 16)...), uint16(len(id)))
 	point, err := d.key.PublicKey.Bytes()
 	if err != nil {
 		panic(err)
 	}
-	// The key in COSE: {1: EC2, 3: ES256, -1: P-256, -2: x, -3: y}.
+	// Encode the public key in COSE format: {1: EC2, 3: ES256, -1: P-256, -2: x, -3: y}.
 	key := slices.Concat([]byte{0xa5, 1, 2, 3, 0x26, 0x20, 1, 0x21, 0x58, 32}, point[1:33], []byte{0x22, 0x58, 32}, point[33:])
 	w.AuthenticatorData, w.Signature = encodeBase64(slices.Concat(data, id, key)), ""
 	return w, d.Passkey().PublicKey

@@ -24,7 +24,8 @@ preview:
 // Transfer returns an operation with a preview.
 func Transfer() *operation.Contract { return Contract(transferContract) }
 
-// TransferWorld returns a world with [Transfer] and the given policy.
+// TransferWorld returns a [World] that uses the given policy and has the [Transfer] operation
+// registered.
 func TransferWorld(policy string) *World {
 	w := New()
 	w.must(aggregate.RegisterOperation{Contract: Transfer()})

@@ -15,8 +15,9 @@ import (
 // RetryRule is the rule of [RetryingCharge] that allows a retry.
 const RetryRule = "outcomes[1]"
 
-// RetryingCharge returns version 3 of the operation "charge", which needs log format 3. It allows a
-// retry after a 429, records results, and polls accepted jobs for 10 minutes.
+// RetryingCharge returns version 3 of the "charge" operation, which requires log format 3. This
+// version allows a retry after an HTTP 429 response, records results, and polls accepted jobs for
+// 10 minutes.
 func RetryingCharge() *operation.Contract {
 	text := strings.Replace(fmt.Sprintf(chargeContract, 3), "reconcile:\n", `  - {when: response.status == 429, outcome: no_effect, retry: true, result: response.json}
   - {when: response.status == 202, outcome: succeeded, means: accepted, result: response.json}
@@ -26,8 +27,8 @@ reconcile:
 	return Contract(text)
 }
 
-// RateLimited returns a report that the service rejected the claimed send, as classified by
-// [RetryRule].
+// RateLimited returns a command that reports an HTTP 429 response for a claimed effect. The
+// response matches [RetryRule], so a retry is allowed.
 func (w *World) RateLimited(id events.EffectID) aggregate.Report {
 	cmd := w.Report(id, events.OutcomeNoEffect, nil)
 	cmd.Result.Evidence.Status, cmd.Result.Evidence.Rule = 429, RetryRule

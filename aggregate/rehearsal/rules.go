@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// The principals of a new world.
+// These are the users that [New] adds to a simulated ledger.
 var (
 	Producer = aggregate.Caller{Tenant: "main", Principal: "producer"}
 	Other    = aggregate.Caller{Tenant: "main", Principal: "other"} // another producer
@@ -22,8 +22,8 @@ var (
 	Foreman  = aggregate.Caller{Tenant: "side", Principal: "operator"}
 )
 
-// Policy is the policy of a new world. The operations "charge" and "note" do not require approval,
-// "wire" requires approval, and the account "forbidden" is denied.
+// Policy is the default policy of a [World]. The "charge" and "note" operations do not require
+// approval, but "wire" does. Requests for the account named "forbidden" are denied.
 const Policy = `
 permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"charge");
 permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"note");
@@ -35,7 +35,7 @@ forbid(principal, action == Action::"commit", resource) when { context.payload h
 forbid(principal, action == Action::"request_approval", resource) when { context.payload has account && context.payload.account == "forbidden" };
 `
 
-// DenyAll is a policy under which nothing new is permitted.
+// DenyAll is a policy that denies every request except those from operators.
 const DenyAll = `permit(principal in Role::"operator", action, resource);`
 
 // ApproveAll is a policy under which every effect needs an approval.
@@ -112,7 +112,7 @@ reconcile:
   not_found_is_conclusive: false
 `
 
-// Contracts returns the operations of a new world.
+// Contracts returns the contracts that are registered in a [World] by default.
 func Contracts() []*operation.Contract {
 	return []*operation.Contract{Charge(1), Contract(noteContract), Contract(wireContract)}
 }
@@ -129,7 +129,7 @@ func Contract(text string) *operation.Contract {
 	return c
 }
 
-// Users returns the user list of a new world.
+// Users returns the default users of a [World].
 func Users() []events.User {
 	row := func(c aggregate.Caller, r events.Role) events.User {
 		public, _ := Key(c).PublicKey()
@@ -142,7 +142,7 @@ func Users() []events.User {
 	}
 }
 
-// Key returns the fixed key of a principal.
+// Key returns a principal's key pair, which is derived deterministically from the principal's name.
 func Key(c aggregate.Caller) nkeys.KeyPair {
 	var raw [32]byte
 	copy(raw[:], c.Actor())

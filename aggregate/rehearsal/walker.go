@@ -14,10 +14,12 @@ import (
 type Walker struct {
 	*World
 	Pick func(n int) int // returns a uniformly random integer in [0, n)
-	// Calm omits the commands that end most effects, such as denying policies, removed users and
-	// closed root tasks. Effects then reach later states more often.
+	// Calm suppresses disruptive commands that would end most effects early, such as installing a
+	// policy that denies everything, removing a user or closing a root task. As a result, more
+	// effects reach the later states.
 	Calm bool
-	// Controls adds commands for pauses and multiple approvers. It requires [World.AddControls].
+	// Controls enables commands that exercise pauses and multiple approvers. Call
+	// [World.AddControls] before setting it.
 	Controls bool
 
 	requests []aggregate.Prepare // earlier requests, which the walker sometimes repeats
@@ -38,7 +40,8 @@ func (w *Walker) Random() aggregate.Command {
 	return makers[w.Pick(len(makers))]()
 }
 
-// Step advances the clock and decides one to three random commands in one entry.
+// Step advances the clock and then executes one to three random commands, whose events are appended
+// as a single entry.
 func (w *Walker) Step() (commands []aggregate.Command, decisions []aggregate.Decision) {
 	w.advanceClock()
 	commands = append(commands, w.Random())
@@ -48,8 +51,8 @@ func (w *Walker) Step() (commands []aggregate.Command, decisions []aggregate.Dec
 	return commands, w.Batch(commands...)
 }
 
-// advanceClock advances ledger time, usually by a small amount and sometimes exactly to the next
-// due time.
+// advanceClock randomly advances ledger time. It usually adds a small amount, but sometimes jumps
+// to the exact time at which the next timer is due.
 func (w *Walker) advanceClock() {
 	switch w.Pick(40) {
 	case 0, 1, 2:
@@ -58,7 +61,8 @@ func (w *Walker) advanceClock() {
 		w.Tick(time.Duration(w.Pick(10)) * time.Minute)
 	case 4:
 		if due := w.State.NextDue(); due > w.At && due < w.At.Add(time.Hour) {
-			// so that the next command is decided exactly at the due time
+			// Stop one millisecond short, so that the next command is decided exactly at the due
+			// time.
 			w.At = due - events.Instant(time.Millisecond)
 		}
 	case 5:
@@ -68,8 +72,8 @@ func (w *Walker) advanceClock() {
 	}
 }
 
-// pickEffect returns a live effect, preferably in one of the given states. Occasionally it returns
-// a nonexistent id.
+// pickEffect returns the ID of a random live effect, preferably one that is in any of the given
+// states. Occasionally it returns an ID that does not exist.
 func (w *Walker) pickEffect(prefer ...wire.State) events.EffectID {
 	var all, preferred []events.EffectID
 	w.State.EachEffect(func(e *aggregate.Effect) bool {
@@ -114,14 +118,14 @@ func (w *Walker) taskID() events.TaskID {
 	return []events.TaskID{"t", "t", "t", "t", "t", "t", "t", "t", "child", "child", "grandchild", "side"}[w.Pick(12)]
 }
 
-// briefTask returns the id of a short-lived task, which expires early enough for its effects to be
-// collected during a walk.
+// briefTask returns the ID of a short-lived task. The task expires soon enough that its effects can
+// be garbage-collected before the simulation ends.
 func (w *Walker) briefTask() events.TaskID {
 	return events.TaskID(fmt.Sprintf("brief-%d", len(w.Entries)/32))
 }
 
-// runID returns one of four current run ids. The four ids change over time, because finished runs
-// accept no new effects.
+// runID picks one of four run IDs at random. The set of IDs changes as the log grows, because a run
+// does not accept new effects once it has finished.
 func (w *Walker) runID() events.RunID {
 	return events.RunID(fmt.Sprintf("run-%d", w.Pick(4)+len(w.Entries)/16))
 }
@@ -130,7 +134,8 @@ func (w *Walker) amount() int64 {
 	return []int64{0, 1, 5, 5, 5, 5, 100, 100, 700, 5000, -1, events.MaxAmount}[w.Pick(12)]
 }
 
-// prepare returns a prepare or submit command, which is sometimes a repeat or has unusual fields.
+// prepare returns a random prepare or submit command. The command sometimes repeats an earlier
+// request or contains unusual values.
 func (w *Walker) prepare() aggregate.Command {
 	if len(w.requests) > 0 && w.Pick(4) == 0 {
 		again := w.requests[w.Pick(len(w.requests))]
@@ -174,7 +179,7 @@ func (w *Walker) admit() aggregate.Command {
 	id := w.pickEffect(wire.StatePermitted, wire.StatePrepared)
 	cmd := w.Admit(w.pickOwner(id), id)
 	kinds := 10
-	if w.State.Format() >= 2 { // earlier logs have no passkeys
+	if w.State.Format() >= 2 { // log format 1 does not support passkeys
 		kinds = 12
 	}
 	switch w.Pick(kinds) {
@@ -224,8 +229,8 @@ func (w *Walker) outcome() events.Outcome {
 		events.OutcomePartial, events.OutcomeNoEffect}[w.Pick(6)]
 }
 
-// measuredCost returns a random reported cost. The cost may be absent, below or above the bound, or
-// in another unit.
+// measuredCost returns a random cost for a send to report. The cost can be nil, below or above the
+// effect's maximum, or in a different unit.
 func (w *Walker) measuredCost() events.Amounts {
 	unit := []events.Unit{"usd_cents", "usd_cents", "bytes", "effects"}[w.Pick(4)]
 	if w.Pick(3) == 0 {
@@ -254,7 +259,7 @@ func (w *Walker) attempt() aggregate.Command {
 		if id == "" || due > w.At.Add(time.Minute) {
 			id = w.pickEffect(wire.StateUnknown)
 		} else if w.Pick(4) > 0 {
-			// Decide the next command exactly at the due time.
+			// Set the clock so that the next command is decided exactly at the due time.
 			w.At = max(w.At, due-events.Instant(time.Millisecond))
 		}
 		return aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()}
@@ -321,8 +326,8 @@ func (w *Walker) taskCommand() aggregate.Command {
 	return aggregate.CloseTask{Caller: w.pickOperator(), TaskID: closing[w.Pick(len(closing))], Reason: "enough"}
 }
 
-// collect returns a Collect command from the ledger, the operator or, rarely, an unauthorized
-// caller.
+// collect returns a random Collect command. The caller is either the ledger itself, the operator
+// or, rarely, an unauthorized user.
 func (w *Walker) collect() aggregate.Command {
 	cmd := aggregate.Collect{Limit: 1 + w.Pick(5)}
 	if w.Pick(2) == 0 {

@@ -9,16 +9,16 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// LedgerID is the ledger id of every world.
+// LedgerID is the ID of every simulated ledger.
 const LedgerID events.LedgerID = "01K0000000000000000000LEDG"
 
-// Node is the node name used in every world.
+// Node is the name of the simulated node.
 const Node = "node-1"
 
-// Fingerprint is the store fingerprint of every world.
+// Fingerprint is the store fingerprint of every simulated ledger.
 var Fingerprint = events.DigestBytes([]byte("store"))
 
-// Start is the ledger time at which a world begins.
+// Start is the initial ledger time of a [World].
 const Start events.Instant = 1_767_225_600_000_000_000 // 2026-01-01T00:00:00Z
 
 // World is a simulated ledger. It is not safe for concurrent use.
@@ -28,15 +28,15 @@ type World struct {
 	Entries      []events.Stored
 	Life         events.Incarnation // the node's current incarnation
 	Touched      []aggregate.Key    // records that the last entry changed
-	decided      uint64             // counter for generating ids
+	decided      uint64             // number of decisions so far, used to generate IDs
 	incarnations int
 }
 
-// Limits are the limits of a new world.
+// Limits holds the default ledger limits of a [World].
 var Limits = events.Limits{Profile: "local", EffectRecords: 10_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, PermitTTLMS: 300_000,
 	PreparedPerPrincipal: 1000, RequestsInFlight: 1024}
 
-// Empty returns a world without any entries.
+// Empty returns a [World] whose log is empty.
 func Empty() *World { return &World{State: aggregate.New(), At: Start} }
 
 // New returns a world with an open ledger, the default rules and a root task "t". The task is held
@@ -44,24 +44,24 @@ func Empty() *World { return &World{State: aggregate.New(), At: Start} }
 // day.
 func New() *World { return NewLimited(Limits) }
 
-// NewLimited is like [New], with the given limits.
+// NewLimited is like [New], but uses the given limits.
 func NewLimited(l events.Limits) *World {
 	w := Empty()
 	w.must(w.open(l))
 	return w.populate()
 }
 
-// NewInFormat1 is like [New], with a log in format 1.
+// NewInFormat1 is like [New], but uses log format 1.
 func NewInFormat1() *World { return NewInFormat(1) }
 
-// NewInFormat is like [New], with a log in the given format.
+// NewInFormat is like [New], but uses the given log format.
 func NewInFormat(format int) *World {
 	w := Empty()
 	w.At += events.Instant(time.Millisecond)
 	opened := w.State.Branch().Decide(w.open(Limits), w.input(0)).Events[0]
 	data := opened.Data.(events.LedgerOpened)
 	if data.Format = format; format == 1 {
-		data.Format = 0 // log format 1 has no format field
+		data.Format = 0 // log format 1 does not record a format number
 	}
 	opened.Data = data
 	first := events.Seal(events.Entry{V: format, LedgerID: LedgerID, Seq: 1, Prev: events.ZeroDigest, Time: w.At, Writer: w.Life, Events: []events.Event{opened}})
@@ -72,7 +72,8 @@ func NewInFormat(format int) *World {
 	return w.populate()
 }
 
-// populate adds the rules and the root task to an open ledger.
+// populate adds the default users, operations, policy and root task to a ledger that has just been
+// opened.
 func (w *World) populate() *World {
 	w.must(aggregate.ChangeAccess{Users: Users()})
 	for _, c := range Contracts() {
@@ -89,14 +90,16 @@ func (w *World) must(c aggregate.Command) {
 	}
 }
 
-// open returns the command with which a new incarnation takes over.
+// open starts a new incarnation of the node and returns the command with which that incarnation
+// opens the ledger.
 func (w *World) open(l events.Limits) aggregate.OpenLedger {
 	w.incarnations++
 	w.Life = events.Incarnation(w.id(uint64(w.incarnations) << 40).String())
 	return aggregate.OpenLedger{LedgerID: LedgerID, Writer: w.Life, Node: Node, Program: "rehearsal", Limits: l, Fingerprint: Fingerprint}
 }
 
-// Takeover starts the node's next incarnation and returns its opening command.
+// Takeover starts the node's next incarnation and returns the command that makes that incarnation
+// the leader.
 func (w *World) Takeover() aggregate.Command { return w.open(w.State.Head().Limits) }
 
 // Restart simulates a restart of the node.
@@ -136,11 +139,11 @@ func (w *World) Batch(commands ...aggregate.Command) []aggregate.Decision {
 	return decisions
 }
 
-// credentialFingerprint is the fingerprint used for every credential in a world.
+// credentialFingerprint is the fingerprint of every credential in a simulated ledger.
 var credentialFingerprint = events.DigestBytes([]byte("credential"))
 
-// WithCredential sets the credential to record in the permit that the command issues, as an
-// endpoint would.
+// WithCredential returns a copy of c that carries the given credential, as an endpoint would supply
+// it. If the command issues a permit, the credential is recorded in that permit.
 func WithCredential(c aggregate.Command, bound aggregate.Credential) aggregate.Command {
 	switch c := c.(type) {
 	case aggregate.Prepare:
@@ -149,7 +152,7 @@ func WithCredential(c aggregate.Command, bound aggregate.Credential) aggregate.C
 	case aggregate.Approve:
 		c.Credential = bound
 		return c
-	default: // issues no permit
+	default: // other commands do not issue permits
 		return c
 	}
 }

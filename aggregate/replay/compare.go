@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Compare returns the changes between two moments, filtered by a [Part]. An effect or task
-// specified in the filter must exist at the later moment.
+// Compare returns the changes between two snapshots of the ledger, filtered by `part`. If the
+// filter specifies an effect or a task, that effect or task must exist in the later snapshot.
 func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	is, refusal := to.Show(part)
 	if refusal != nil {
@@ -36,8 +36,8 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	return d, nil
 }
 
-// clearVolatile clears the fields that change independently of the effect, which are the reply's
-// position and the list of approvers.
+// clearVolatile clears the fields that can change even when the effect itself has not changed: the
+// log position of the reply and the list of approvers.
 func clearVolatile(x *wire.Effect) {
 	x.Position = events.Position{}
 	if x.Permit != nil {

@@ -10,8 +10,8 @@ import (
 // Moment is the ledger's state at a [Point] in the log. It must not be modified.
 type Moment struct {
 	State *aggregate.State
-	// Time is the ledger time at which the state is shown. For a [Point] given as a time, Time is
-	// that time. Otherwise it is the time of the last entry.
+	// Time is the ledger time of this snapshot. If the [Point] was specified as a time, this field
+	// holds that time. Otherwise, it holds the time of the last entry that was folded.
 	Time events.Instant
 }
 
@@ -31,8 +31,8 @@ type Fold struct {
 	onEvent func(*aggregate.State, *events.Event) // called after each event is folded
 }
 
-// New returns a Fold that captures the state at each of the given points. A Fold without points is
-// done immediately.
+// New returns a Fold that captures the state at each of the given points. If there are no points,
+// [Fold.Done] returns true immediately.
 func New(points ...Point) *Fold {
 	f := &Fold{state: aggregate.New(), points: points, moments: make([]Moment, len(points)), remaining: len(points)}
 	for i, p := range points {
@@ -46,8 +46,9 @@ func New(points ...Point) *Fold {
 // Done reports whether every point has been reached, so that no more entries are needed.
 func (f *Fold) Done() bool { return f.remaining == 0 }
 
-// Entry folds the next entry, stopping at the last point. It fails if the entry is out of sequence,
-// or if a point refers to an event beyond the entry's end.
+// Entry applies the events of the next log entry, and stops early once every point has been
+// reached. It returns an error if the entry is out of sequence, or if a point refers to an event
+// index that the entry does not have.
 func (f *Fold) Entry(e *events.Stored) error {
 	if err := aggregate.Follows(f.state, e); err != nil {
 		return err

@@ -9,12 +9,12 @@ import (
 // Part is a filter on the contents of a [Moment]. The zero Part selects everything.
 type Part struct {
 	Tenant    events.Tenant
-	Task      events.TaskID // includes descendants
+	Task      events.TaskID // also matches the task's descendants
 	Effect    events.EffectID
-	State     wire.State // the state shown in replies
+	State     wire.State // the effect's state, as the API reports it
 	Operation events.OperationName
-	Since     events.Instant // created at or after
-	Until     events.Instant // created before
+	Since     events.Instant // matches effects created at or after this time
+	Until     events.Instant // matches effects created before this time
 	Search    aggregate.Search
 	wire.EffectFilter
 }

@@ -28,17 +28,19 @@ const (
 
 const wholeEntry = -1
 
-// At returns the point after an event.
+// At returns the point just after the event at position p.
 func At(p events.Position) Point { return Point{kind: position, seq: p.Seq, index: p.Index} }
 
-// Behind returns the point after a whole entry. Behind(0) is before the first entry.
+// Behind returns the point just after the last event of entry `seq`. Behind(0) is the point before
+// the first entry.
 func Behind(seq uint64) Point { return Point{kind: position, seq: seq, index: wholeEntry} }
 
-// AsOf returns the point after all entries up to the given time.
+// AsOf returns the point just after the last entry that was written at or before the given time.
 func AsOf(at events.Instant) Point { return Point{kind: instant, at: at} }
 
-// ParsePoint parses "SEQ" (after the whole entry), "SEQ.INDEX", a date or an RFC 3339 time. The
-// empty string means the end of the log.
+// ParsePoint parses a point. The text can be an entry number ("SEQ"), which includes that whole
+// entry, an event position ("SEQ.INDEX"), a date, or an RFC 3339 time. The empty string means the
+// end of the log.
 func ParsePoint(text string) (Point, error) {
 	if text == "" {
 		return Point{}, nil

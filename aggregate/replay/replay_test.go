@@ -17,7 +17,7 @@ import (
 
 const chargePayload = `{"account":"a","amount":100}`
 
-// randomWorld returns a world after the given number of random steps.
+// randomWorld returns a simulated ledger that has run the given number of random steps.
 func randomWorld(steps int) *rehearsal.World {
 	random := rand.New(rand.NewPCG(1, 2))
 	w := &rehearsal.Walker{World: rehearsal.New(), Pick: random.IntN, Calm: true}
@@ -27,7 +27,7 @@ func randomWorld(steps int) *rehearsal.World {
 	return w.World
 }
 
-// fold reads entries until all points are reached.
+// fold replays the entries until every point has been reached, and returns the state at each point.
 func fold(t *testing.T, entries []events.Stored, points ...replay.Point) ([]replay.Moment, error) {
 	t.Helper()
 	f := replay.New(points...)
@@ -51,8 +51,8 @@ func mustFold(t *testing.T, entries []events.Stored, points ...replay.Point) []r
 	return m
 }
 
-// R1, R3: the state after each event equals the fold of all events up to and including that event,
-// even when one pass captures many points.
+// The state that is captured after an event equals the fold of all events up to and including that
+// event, even when many points are captured in a single pass (invariants R1 and R3).
 func TestStateMatchesFoldAtEveryPosition(t *testing.T) {
 	w := randomWorld(150)
 	var points []replay.Point
@@ -117,8 +117,8 @@ func TestPoints(t *testing.T) {
 	}
 }
 
-// Show returns the same views that the ledger returned at that point in the log, and a Part filters
-// those views.
+// Show returns the same data that the ledger itself returned at that point in the log, and a
+// [replay.Part] narrows down the result.
 func TestShow(t *testing.T) {
 	w := rehearsal.New()
 	p := rehearsal.Producer
@@ -224,8 +224,8 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-// A trial replaces only the policy and keeps the rest of the logged state. A trial of the logged
-// policy changes no decisions.
+// A trial replaces only the policy, and takes the rest of the state from the log. Therefore,
+// running a trial with the original policy does not change any decision.
 func TestTrialReplacesOnlyPolicy(t *testing.T) {
 	try := func(w *rehearsal.World, text string, part replay.Part) *wire.Retrial {
 		t.Helper()
@@ -262,7 +262,7 @@ func TestTrialReplacesOnlyPolicy(t *testing.T) {
 	if r := try(w, rehearsal.DenyAll, replay.Part{Effect: sent}); r.Judged != 1 || len(r.Otherwise) != 1 || r.Otherwise[0].Other.Decision != "deny" || len(r.Otherwise[0].Other.Determining) != 0 {
 		t.Errorf("denied: %+v", r)
 	}
-	// The trial's verdicts for the logged policy match the log.
+	// For the original policy, the trial reports the same decisions as the log.
 	random := randomWorld(400)
 	judged := try(random, rehearsal.DenyAll, replay.Part{})
 	denied := judged.Judged - int64(len(judged.Otherwise))
@@ -287,7 +287,7 @@ func TestTrialReplacesOnlyPolicy(t *testing.T) {
 	}
 }
 
-// isPreparedIn reports whether the events include the effect's prepared event.
+// isPreparedIn reports whether `all` contains a `prepared` event for the given effect.
 func isPreparedIn(all []events.Event, id events.EffectID) bool {
 	return slices.ContainsFunc(all, func(ev events.Event) bool { return ev.Type == events.TypePrepared && ev.EffectID == id })
 }

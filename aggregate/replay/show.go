@@ -54,8 +54,8 @@ func (m Moment) show(part Part) *wire.Replay {
 	return out
 }
 
-// Tasks returns a tenant's tasks in id order. If a task id is given, it returns only that task and
-// its descendants.
+// Tasks returns a tenant's tasks, sorted by ID. If `under` is not empty, it returns only that task
+// and its descendants.
 func (m Moment) Tasks(tenant events.Tenant, under events.TaskID) (*wire.List[*wire.Task], *wire.Error) {
 	if under != "" && m.State.Task(tenant, under) == nil {
 		return nil, wire.NoSuchTask("under")
@@ -70,8 +70,9 @@ func (m Moment) Tasks(tenant events.Tenant, under events.TaskID) (*wire.List[*wi
 	return out, nil
 }
 
-// effects returns the effects that match the filter, newest first. If the filter specifies a
-// garbage-collected effect, the result is the record that was retained for that effect.
+// effects returns the effects that match the filter, newest first. If the filter specifies an
+// effect that has been garbage-collected, it returns the summary record that the ledger retains for
+// that effect.
 func (m Moment) effects(part Part) []*wire.Effect {
 	var out []*wire.Effect
 	m.State.EachEffect(func(e *aggregate.Effect) bool {
@@ -112,7 +113,8 @@ func (m Moment) runs(part Part, effects []*wire.Effect) []wire.TenantRun {
 	return out
 }
 
-// Effect returns a live or garbage-collected effect as of m.
+// Effect returns the effect with the given ID as of m, even if the effect has been
+// garbage-collected.
 func (m Moment) Effect(id events.EffectID) (*wire.Effect, *wire.Error) {
 	if e := m.State.Effect(id); e != nil {
 		return m.State.View(e, m.Time), nil
@@ -123,7 +125,7 @@ func (m Moment) Effect(id events.EffectID) (*wire.Effect, *wire.Error) {
 	return nil, wire.NoSuchEffect()
 }
 
-// Named returns the effect with the given run id and causal id, as of m.
+// Named returns the effect with the given run ID and causal ID, as of m.
 func (m Moment) Named(tenant events.Tenant, run events.RunID, causal events.CausalID) (*wire.Effect, *wire.Error) {
 	if c := m.State.Causal(tenant, run, causal); c != nil {
 		return m.Effect(c.EffectID)

@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// A csvWriter builds a CSV file in memory. It does not use encoding/csv, which has no option to
-// quote all text cells (S1).
+// A csvWriter builds a CSV file in memory. Invariant S1 requires every text cell to be quoted, and
+// [encoding/csv] does not have an option for that.
 type csvWriter struct {
 	bytes []byte
 	inRow bool
@@ -25,7 +25,7 @@ func (w *csvWriter) addUnquoted(cells ...string) {
 	}
 }
 
-// addText adds cells with untrusted text.
+// addText adds cells that contain untrusted text, quoting and escaping each one.
 func (w *csvWriter) addText(cells ...string) {
 	for _, c := range cells {
 		w.addUnquoted(quote(c))
@@ -34,7 +34,8 @@ func (w *csvWriter) addText(cells ...string) {
 
 func (w *csvWriter) endRow() { w.bytes, w.inRow = append(w.bytes, "\r\n"...), false }
 
-// finish returns the contents of the file (S3).
+// finish returns the contents of the file, preceded by a byte order mark if they include non-ASCII
+// text (invariant S3).
 func (w *csvWriter) finish() []byte {
 	if slices.ContainsFunc(w.bytes, func(b byte) bool { return b >= utf8.RuneSelf }) {
 		return append([]byte("\ufeff"), w.bytes...)

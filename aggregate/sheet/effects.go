@@ -12,15 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Effects builds a CSV export with one row per effect. The columns depend on the cost units of all
-// added effects. The zero value is an empty export.
+// Effects builds a CSV export with one row per effect. The set of columns depends on which cost
+// units the added effects use. The zero value is an empty export that is ready to use.
 type Effects struct {
 	rows  []effectRow
 	units map[events.Unit]bool
 }
 
 type effectRow struct {
-	cells       string // the encoded columns before the amounts
+	cells       string // the cells that precede the amounts, already encoded as CSV
 	spent, held events.Amounts
 }
 
@@ -68,7 +68,8 @@ func (e *Effects) Add(x *wire.Effect) {
 	e.rows = append(e.rows, row)
 }
 
-// CSV returns the export. Each cost unit has the columns spent_UNIT and held_UNIT.
+// CSV returns the encoded file. It has two columns for each cost unit, named `spent_UNIT` and
+// `held_UNIT`.
 func (e *Effects) CSV() []byte {
 	delete(e.units, aggregate.UnitEffects)
 	units := slices.Sorted(maps.Keys(e.units))

@@ -22,7 +22,8 @@ func reportOf(tasks ...events.TaskID) []byte {
 	return Report(&r, []wire.Dimension{wire.ByDay, wire.ByTask})
 }
 
-// A report is formatted as the expected CSV (S2, S3).
+// A report is encoded as CSV with exact amounts, and it starts with a byte order mark if it
+// contains non-ASCII text (invariants S2 and S3).
 func TestReport(t *testing.T) {
 	const want = "day,task,parent,unit,count,spent,held,unknown,currency,spent_decimal,held_decimal,unknown_decimal\r\n" +
 		`2026-01-31,"shop",,"usd_cents",2,125005,7,0,"USD",1250.05,0.07,0.00` + "\r\n"
@@ -34,7 +35,8 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// Text cells are never evaluated as formulas, and contain no control characters (S1, S4).
+// Text cells are never evaluated as formulas and never contain control characters (invariants S1
+// and S4).
 func TestTextCellsAreNotInterpreted(t *testing.T) {
 	for text, want := range map[events.TaskID]string{
 		"=1+1": "'=1+1", "+1": "'+1", "-1": "'-1", "@SUM(A1)": "'@SUM(A1)", " =1": "' =1", "＝1": "'＝1", "\t=1": `'\u0009=1`,
@@ -62,9 +64,10 @@ func TestEffects(t *testing.T) {
 	}
 }
 
-// This test checks S1 and S3 with LibreOffice, which is told to split at commas and semicolons.
-// LibreOffice detects the encoding only in its import dialog, so the test specifies UTF-8
-// explicitly.
+// LibreOffice imports a report without evaluating any text as a formula or garbling non-ASCII
+// characters (invariants S1 and S3). The import treats both commas and semicolons as separators.
+// The test specifies UTF-8 explicitly, because LibreOffice detects the encoding only in its
+// interactive import dialog.
 func TestLibreOffice(t *testing.T) {
 	tiertest.Soak(t)
 	program, err := exec.LookPath("soffice")
@@ -72,7 +75,7 @@ func TestLibreOffice(t *testing.T) {
 		t.Skip("needs LibreOffice: .ci/tools --thorough installs it")
 	}
 	dir := t.TempDir()
-	// The last row is not escaped, which shows that this import evaluates formulas.
+	// As a control, append an unescaped formula to prove that the import does evaluate formulas.
 	text := append(reportOf("=1+1", "Zürich 日本語", "a;=2+2"), "=3+3\r\n"...)
 	if err := os.WriteFile(filepath.Join(dir, "report.csv"), text, 0o600); err != nil {
 		t.Fatal(err)

@@ -95,7 +95,8 @@ func describeCleanup(c *events.Cleanup) string {
 	return "all of the program's processes have exited"
 }
 
-// describeDocument describes an operator's evidence document by its source, reference and observer.
+// describeDocument summarizes an operator's evidence document: where the evidence came from, its
+// reference, and who observed it.
 func describeDocument(e *events.Evidence) string {
 	if e.Reference == "" {
 		return ""
@@ -116,7 +117,8 @@ func describeDocument(e *events.Evidence) string {
 	return text
 }
 
-// Attempt describes an attempt's result, including the details of an inconclusive attempt.
+// Attempt describes the result of a reconciliation attempt. If the attempt was inconclusive, the
+// description includes the details.
 func Attempt(a *wire.Attempt, result string) string {
 	if a.Unanswered {
 		result = "unanswered, so it does not count toward the attempt limit"

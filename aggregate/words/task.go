@@ -22,7 +22,7 @@ func describeLimits(all []events.TaskLimit) (text string) {
 	return text
 }
 
-// describeAmendment lists the terms that an amendment changed.
+// describeAmendment lists the task settings that an amendment changed.
 func describeAmendment(d events.TaskAmended) string {
 	parts := []string{"revision " + Number(d.Revision)}
 	if len(d.Budgets) > 0 {

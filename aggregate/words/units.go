@@ -33,16 +33,16 @@ func (u Units) Currency(unit events.Unit) (Currency, bool) {
 		return Currency{}, false
 	}
 	iso, err := currency.ParseISO(code)
-	// exclude codes that start with X, because they include metals and placeholders for which the
-	// library assumes two decimals
+	// Exclude currency codes that start with X. They include precious metals and placeholder codes,
+	// for which the library simply assumes two decimal places.
 	if decimals, _ := currency.Standard.Rounding(iso); err != nil || decimals != 2 || code[0] == 'x' {
 		return Currency{}, false
 	}
 	return Currency{iso.String(), 2}, true
 }
 
-// Format returns a human-readable amount, such as "USD 1 250.00" or "3 emails". An amount whose
-// unit has no [Units.Currency] is displayed without conversion.
+// Format returns a human-readable amount, such as "USD 1 250.00" or "3 emails". If the unit does
+// not have a currency (see [Units.Currency]), the number is shown as is.
 func (u Units) Format(unit events.Unit, n int64) string {
 	c, known := u.Currency(unit)
 	if !known {

@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// acknowledgeCmd accepts the risk of an unknown effect. The outcome stays unknown.
+// acknowledgeCmd records that an operator accepts the risk of an unknown effect. The effect's
+// outcome remains unknown.
 type acknowledgeCmd struct {
 	target
 	effectRef

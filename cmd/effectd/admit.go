@@ -9,8 +9,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// admitCmd admits a prepared effect. The request must repeat the effect's sealed context. If the
-// run and causal id are omitted, they are read from the ledger.
+// admitCmd admits a prepared effect. The request must carry the same sealed context that the effect
+// was prepared with. If the user omits the run ID or the causal ID, the command reads it from the
+// ledger.
 type admitCmd struct {
 	target
 	provenance
@@ -18,7 +19,7 @@ type admitCmd struct {
 	BindingDigest string `name:"binding-digest" placeholder:"SHA256" help:"Digest that the effect's binding must match (default: the digest stored in the ledger)."`
 }
 
-// Validate checks that the arguments identify an effect. kong calls it.
+// Validate checks that the arguments identify an effect. It is called by the kong argument parser.
 func (c *admitCmd) Validate() error {
 	if c.Effect != "" {
 		return nil
@@ -38,7 +39,7 @@ func (c *admitCmd) Run(e *env) error {
 	})
 }
 
-// request builds the admit request, and reads omitted values from the ledger.
+// request builds the admit request. Any values that the user omitted are read from the ledger.
 func (c *admitCmd) request(ctx context.Context, l *client.Client) (wire.AdmitRequest, error) {
 	if c.Effect == "" || c.BindingDigest == "" || c.RunID == "" || c.CausalID == "" {
 		ref := wire.GetRequest{EffectID: events.EffectID(c.Effect)}

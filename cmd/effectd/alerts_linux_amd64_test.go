@@ -17,9 +17,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A node's clock jumps by two hours, and the clock alert fires. After the clock is confirmed, the
-// alerts for old unknown and pending effects fire. Status, doctor and /readyz agree with the
-// alerts.
+// When a node's clock jumps by two hours, the clock alert fires. Once the new time has been
+// confirmed, the alerts for effects that have been unknown or pending for too long fire. At each
+// stage, `ledger status`, `doctor` and /readyz report the same problems as the alerts.
 func TestClockAndAgeAlerts(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -62,7 +62,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 	remote.run(t, "verify", "--data", dir).want(t, 0)
 	effectd(t, "list", "--api-url", url).want(t, 2).wantStderr(t, "EFFECTD_TOKEN")
 
-	// An approval still needs a signature.
+	// A token is not enough to approve an effect, because an approval must be signed.
 	approver := issueToken(t, dir, "approver")
 	writeFileIn(t, remote.dir, "token", approver.Token+"\n")
 	waiting := decodeJSON[wire.Effect](t, remote.run(t, "prepare", "--json", "-t", "bills", "-o", "charge", `{"account":"cleo","amount":1500}`).want(t, 0))
@@ -70,7 +70,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 	remote.run(t, approve...).want(t, 1).wantStderr(t, "a token cannot sign", "--nkey")
 	remote.run(t, append(approve, "--nkey", filepath.Join(dir, "keys", "approver.nk"))...).want(t, 0)
 
-	// Revoking a token does not depend on the other configuration files.
+	// A token can be revoked even if another configuration file is invalid.
 	effectd(t, "user", "remove-token", "producer", approver.ID, "--data", dir).want(t, 1).wantStderr(t, "has no token")
 	writeFileIn(t, dir, "policy.cedar", "invalid")
 	effectd(t, "user", "remove-token", "producer", producer.ID, "--data", dir).want(t, 0)

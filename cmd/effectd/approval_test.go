@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Charges above 10.00 wait for an approver, who signs on the command line.
+// Charges above USD 10.00 wait until an approver signs a decision on the command line.
 func TestApprovals(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -84,7 +84,8 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	do("approve", "--yes", string(second.EffectID)).want(t, 1).wantStderr(t, "policy_denied")
 	do("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "2", `{"account":"bob","amount":2000}`).want(t, 1).wantStderr(t, "policy_denied")
 
-	// Several effects share one prompt. An effect that is not pending does not block the others.
+	// A single prompt covers several effects. If one of them is not pending, the others are still
+	// processed.
 	several := []string{string(ask("6", `{"account":"frank","amount":1100}`).EffectID), string(first.EffectID), string(ask("7", `{"account":"grace","amount":1200}`).EffectID)}
 	deny := append([]string{"deny", "--data", dir, "--reason", "closed"}, several...)
 	if r := effectdWith(t, "y\n", deny...).want(t, 1).wantStderr(t, "frank", "grace", "illegal_transition"); strings.Count(r.err, "Sign this?") != 1 || strings.Count(r.out, "closed") != 2 {

@@ -28,8 +28,8 @@ func (c *approveCmd) Run(e *env) error {
 	return c.decide(e, policy.DecisionApprove, func(p wire.Pending) string { return p.Statement }, (*client.Client).Approve)
 }
 
-// decisionFlags holds the arguments that approve and deny share. Each decision is signed locally
-// with the approver's key, and only the signature is sent.
+// decisionFlags holds the arguments that are shared by the `approve` and `deny` commands. Both
+// commands sign each decision locally, so the approver's key is never sent to the ledger.
 type decisionFlags struct {
 	target
 	effectRef
@@ -106,14 +106,16 @@ func (ref *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor
 	return &approvalOffer{list.Pending[0], s}, nil
 }
 
-// matchesShownDuplicate reports whether `lifts` refers to the same earlier effect that is displayed
-// to the approver as the duplicate of x.
+// matchesShownDuplicate checks the duplicate override in `lifts`, if there is one. It reports
+// whether the override refers to the earlier effect that the approver is shown as the duplicate of
+// x.
 func matchesShownDuplicate(lifts events.Lifts, x *wire.Pending) bool {
 	return lifts.DuplicateOf == "" || x.Duplicate != nil && x.Duplicate.EffectID == lifts.DuplicateOf
 }
 
-// reportErrors reduces errs to one error. A single error is returned unchanged. Multiple errors are
-// printed, and the result is the highest of their exit codes.
+// reportErrors combines errs into a single error. If there is only one error, it is returned
+// unchanged. If there are several, reportErrors prints them all and returns an error that carries
+// the highest of their exit codes.
 func (e *env) reportErrors(errs []error) error {
 	switch len(errs) {
 	case 0:
@@ -128,9 +130,9 @@ func (e *env) reportErrors(errs []error) error {
 	return exit(worst)
 }
 
-// confirm shows the statement on standard error (M3) and, unless --yes is set, prompts for
-// confirmation. If standard input is empty and is not a terminal, confirm assumes consent, so that
-// scripts can call the command.
+// confirm prints the statement to standard error (invariant M3) and prompts for confirmation,
+// unless --yes is set. If standard input is empty and is not a terminal, confirm assumes that the
+// answer is yes, so that scripts can run the command.
 func (e *env) confirm(yes bool, show func(*page)) error {
 	if yes && e.json {
 		return nil
@@ -154,8 +156,8 @@ func (e *env) confirm(yes bool, show func(*page)) error {
 	return clierr.Hint(errors.New("nothing was signed"), "answer yes at the prompt, or pass --yes")
 }
 
-// isTerminal reports whether in is interactive. It excludes the null device, which is also a
-// character device.
+// isTerminal reports whether `in` is an interactive terminal. It returns false for the null device,
+// even though that is also a character device.
 func isTerminal(in io.Reader) bool {
 	f, ok := in.(*os.File)
 	if !ok {
@@ -198,7 +200,7 @@ func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time
 	p.field("reason", x.Reason)
 	p.field("approvals", describeApprovals(x.Approvals, x.Needed, x.Quorums))
 	p.field("maximum cost", formatAmounts(s.MaxCost))
-	if s.Decision == policy.DecisionApprove { // Only an approval spends budget.
+	if s.Decision == policy.DecisionApprove { // the budget is irrelevant to a denial
 		p.field("budget", describeBudget(x.Budget))
 		for _, l := range s.Lifts.OrZero().Limits {
 			p.field("lifts", "the soft limit "+l.String()+" of task "+string(l.TaskID))
@@ -211,8 +213,8 @@ func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time
 	p.field("signed by", string(s.Approver))
 }
 
-// reportDecided handles a decision on an effect that is not pending. It succeeds if the decision
-// matches the recorded one, and fails otherwise.
+// reportDecided handles an attempt to approve or deny an effect that is not pending. It succeeds if
+// the same decision has already been recorded, and returns an error otherwise.
 func (e *env) reportDecided(l *client.Client, id events.EffectID, decision string) error {
 	x, err := l.Get(e.ctx, wire.GetRequest{EffectID: id})
 	if err != nil {
@@ -228,7 +230,7 @@ func (e *env) reportDecided(l *client.Client, id events.EffectID, decision strin
 	if x.State == wire.StateRefused {
 		refusal = x.RefusalError()
 	} else if x.Permit != nil && x.Permit.Quorums != nil {
-		// still pending, but not on this approver
+		// The effect is still waiting for approval, but this approver is not eligible to give it.
 		refusal = wire.NotEligible(*x.Permit.Quorums)
 		refusal.Effect = &x
 		return clierr.Hint(refusal, "ask a member of the required group to approve or deny the effect; to list the users and "+

@@ -25,7 +25,8 @@ type archiveCmd struct {
 	Status archiveStatusCmd `cmd:"" help:"Show which entries are archived and, if archiving has stopped, the reason."`
 }
 
-// archiveEnableCmd migrates the log of a stopped ledger.
+// archiveEnableCmd migrates the log to a stream that supports archiving. All of the ledger's nodes
+// must be stopped.
 type archiveEnableCmd struct{ nodeFlags }
 
 // Run implements the command.
@@ -130,8 +131,9 @@ func (c *archiveStatusCmd) Run(e *env) error {
 	return nil
 }
 
-// archiveAdvice returns the next step for an archive error, or "" for any other error. It matches
-// on the message text because errors received from a node are untyped.
+// archiveAdvice returns a hint on how to recover from an archive error, or "" for any other kind of
+// error. It has to match on the message text, because errors that are received from a node do not
+// keep their Go types.
 func archiveAdvice(message string) string {
 	if strings.Contains(message, eventlog.ErrArchive.Error()) || strings.HasPrefix(message, embedded.ArchivingStopped) {
 		return "fix the cause and run the command again; see docs/operations/archiving.md"
@@ -152,7 +154,7 @@ func printArchiveStatus(p *page, s *wire.Archive) {
 	if s.Archived > 0 {
 		archived = fmt.Sprintf("entries 1 to %d", s.Archived)
 	}
-	if s.Segments > 0 && s.Reason == "" { // the count stops at a damaged manifest
+	if s.Segments > 0 && s.Reason == "" { // the totals are incomplete if a manifest is damaged
 		archived += fmt.Sprintf(", in %s, %s", count(s.Segments, "segment", "segments"), size(s.Bytes))
 	}
 	p.field("archived", archived)

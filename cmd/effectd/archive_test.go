@@ -107,7 +107,8 @@ func TestArchiveEarlierFormats(t *testing.T) {
 	}
 }
 
-// Commands that look up registered versions name an unreadable archive.
+// If the archive is unreadable, the commands that look up registered operation versions mention the
+// archive's path in their output.
 func TestVersionsInMissingArchive(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -125,13 +126,13 @@ func TestVersionsInMissingArchive(t *testing.T) {
 	writeFileIn(t, dir, "operations/charge.yaml", second)
 	effectd(t, "operation", "check", filepath.Join(dir, "operations/charge.yaml")).want(t, 0).wantStderr(t, "business keys were not compared", segments)
 	do("doctor").wantStdout(t, "business keys were not compared")
-	do("policy", "check").want(t, 0) // valid files need no archive
+	do("policy", "check").want(t, 0) // the archive is not needed if all files are valid
 	writeFileIn(t, dir, "operations/broken.yaml", "name: broken\n")
 	do("policy", "check").wantStderr(t, "broken.yaml", "already registered", segments)
 }
 
-// M11, M13: killing the node with SIGKILL during migration or archiving neither loses nor
-// duplicates anything.
+// No data is lost or duplicated if the node is killed with SIGKILL during migration or archiving
+// (invariants M11 and M13).
 func TestArchiveSurvivesKill(t *testing.T) {
 	tiertest.Soak(t)
 	test := func(t *testing.T, dir string, flags ...string) {

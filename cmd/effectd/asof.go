@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// asOf holds the --as-of flag, which makes a read command replay the log up to a given point. The
-// caller needs an auditor's key and can see every tenant.
+// asOf holds the --as-of flag, which makes a read command show a past state by replaying the log up
+// to a given point. The flag requires an auditor's key, and it exposes the data of all tenants.
 type asOf struct {
 	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Replay the log to show a past state. Specify a log position, a time, or a duration such as 1h for one hour ago."`
 }
@@ -24,8 +24,9 @@ func (a *asOf) loadState(e *env, t target) (replay.Moment, *eventlog.Distrust, e
 	return (&source{target: t}).stateAt(e, "--as-of", a.AsOf)
 }
 
-// statesAt returns the ledger state at each of the given log positions or times. If the replay hits
-// log damage first, statesAt returns the last readable state and a description of the damage.
+// statesAt returns the ledger state at each of the given log positions or times. If the log is
+// damaged before one of those points, statesAt returns the last readable state instead, along with
+// a description of the damage.
 func (s *source) statesAt(e *env, points ...replay.Point) ([]replay.Moment, *eventlog.Distrust, error) {
 	return s.fold(e, replay.New(points...))
 }
@@ -61,8 +62,8 @@ func (s *source) fold(e *env, fold *replay.Fold) ([]replay.Moment, *eventlog.Dis
 	return moments, nil, err
 }
 
-// firstReadError returns the first error that occurred while reading records of the given states.
-// Such an error means that the output was incomplete.
+// firstReadError returns the first error that occurred while reading a record from any of the given
+// states. If there is such an error, the output that was produced from those states is incomplete.
 func firstReadError(moments []replay.Moment) error {
 	for _, m := range moments {
 		if err := m.State.Unread(); err != nil {
@@ -92,8 +93,9 @@ func damageOf(d *eventlog.Distrust) *wire.Damage {
 	return &wire.Damage{Seq: d.Seq, Reason: d.Reason}
 }
 
-// reportDamage prints where the log became unreadable and returns the exit code, or nil if d is
-// nil. Call reportDamage after printing the output for the readable part of the log.
+// reportDamage prints the position at which the log became unreadable, and returns an error that
+// carries the exit code. It returns nil if d is nil. Call it after printing the output for the
+// readable part of the log.
 func (e *env) reportDamage(d *eventlog.Distrust) error {
 	if d == nil {
 		return nil

@@ -13,7 +13,7 @@ import (
 type asyncLog struct {
 	to      io.Writer
 	direct  *slog.Logger // bypasses the buffer
-	lines   chan []byte  // nil marks the end
+	lines   chan []byte  // a nil line tells the writer goroutine to stop
 	dropped atomic.Int64
 	done    chan struct{}
 }

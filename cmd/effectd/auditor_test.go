@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// exampleDir creates a ledger with the example "note" operation. A note's text appears only in the
-// payload.
+// exampleDir creates a ledger with the example "note" operation, and returns its data directory.
+// The text of a note is not stored anywhere in the ledger except in the payload.
 func exampleDir(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -67,8 +67,8 @@ func jsonField(t *testing.T, r cmdResult, name string) string {
 	return text
 }
 
-// `doctor` warns about auditors whose log access lets them read payloads that the policy hides from
-// them.
+// The `doctor` command warns if an auditor could bypass the policy by reading hidden payloads
+// directly from the log.
 func TestDoctorWarnsAboutAuditorLogAccess(t *testing.T) {
 	t.Parallel()
 	dir := exampleDir(t)

@@ -13,8 +13,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// After a machine is lost, the ledger can be fully restored from the backup, keys and configuration
-// files, including sealed payloads and queued requests. A queued request is executed only once.
+// If a machine is lost, the whole ledger can be restored from a backup together with its keys and
+// configuration files. The restored ledger includes the protected payloads and the queued requests,
+// and each queued request is executed only once.
 func TestBackupRestoresPayloadsAndQueue(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -123,7 +123,7 @@ func (c *benchCmd) growthOptions() (bench.GrowthOptions, error) {
 	if c.Effects != 0 && c.Effects < 10 {
 		return bench.GrowthOptions{}, clierr.Usage("--effects must be at least 10", "effectd bench --help")
 	}
-	setMemoryFloor(2 << 30) // the measured nodes do not run in this process
+	setMemoryFloor(2 << 30) // does not affect the measured nodes, which are separate processes
 	program, err := os.Executable()
 	o := bench.GrowthOptions{Effects: c.Effects, Compression: c.Compression, Program: program, Dir: c.Dir}
 	if len(c.InFlight) == 1 {
@@ -132,7 +132,7 @@ func (c *benchCmd) growthOptions() (bench.GrowthOptions, error) {
 	return o, err
 }
 
-// runControlsBench measures the cost of business keys and limits.
+// runControlsBench measures the performance overhead of enforcing business keys and limits.
 func (c *benchCmd) runControlsBench(e *env) error {
 	o, err := c.growthOptions()
 	if err != nil {
@@ -158,7 +158,8 @@ func (c *benchCmd) runControlsBench(e *env) error {
 	return nil
 }
 
-// runGrowthBench measures one ledger while it grows to c.Effects effects.
+// runGrowthBench fills a single ledger with the number of effects given by --effects, and measures
+// its performance as it grows.
 func (c *benchCmd) runGrowthBench(e *env) error {
 	o, err := c.growthOptions()
 	if err != nil {
@@ -230,7 +231,7 @@ func formatMilliseconds(v float64) string { return fmt.Sprintf("%.1f ms", v) }
 type stepBar struct {
 	container *mpb.Progress
 	bar       *mpb.Bar
-	label     atomic.Value // the current label, which another goroutine renders
+	label     atomic.Value // the current label; atomic because another goroutine renders it
 }
 
 func newStepBar(out io.Writer) *stepBar {

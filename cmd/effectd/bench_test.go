@@ -21,7 +21,8 @@ func TestBenchGrowth(t *testing.T) {
 	}
 }
 
-// The benchmark itself verifies that business keys and limits are enforced when they are enabled.
+// The `bench --controls` command runs and reports its measurements. The test does not need to check
+// that business keys and limits are enforced, because the benchmark verifies that itself.
 func TestBenchControls(t *testing.T) {
 	tiertest.System(t)
 	r := effectd(t, "bench", "--controls", "--effects", "40", "--in-flight", "4", "--dir", t.TempDir(), "--json").want(t, 0)

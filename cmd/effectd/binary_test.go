@@ -16,7 +16,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// buildDir contains the programs that the tests build. It is empty until the first build.
+// buildDir is the temporary directory for the binaries that the tests build. It is "" until the
+// first build.
 var buildDir string
 
 var buildBinary = sync.OnceValues(func() (file string, err error) {
@@ -36,8 +37,9 @@ func removeBuildDir() {
 	}
 }
 
-// binary returns the path of the effectd binary, building it on first use. Calling binary in the
-// default tier fails the test.
+// binary returns the path of the effectd binary, building it on first use. It fails the test if it
+// is called in the default test tier, because only system and soak tests are allowed to use the
+// binary.
 func binary(t *testing.T) string {
 	t.Helper()
 	if tiertest.Pick(true, false, false) {
@@ -50,7 +52,7 @@ func binary(t *testing.T) string {
 	return file
 }
 
-// spawn runs the binary to completion.
+// spawn runs the effectd binary as a child process and waits for it to exit.
 func spawn(t *testing.T, args ...string) cmdResult {
 	t.Helper()
 	return spawnProgram(t, binary(t), args...)
@@ -89,7 +91,7 @@ func startUntil(t *testing.T, cmd *exec.Cmd, words string) *backgroundCmd {
 	return startWith(t, cmd, words, (*exec.Cmd).Start)
 }
 
-// startWith is like [startUntil], but calls begin to start the process.
+// startWith is like [startUntil], but uses the `begin` function to start the process.
 func startWith(t *testing.T, cmd *exec.Cmd, words string, begin func(*exec.Cmd) error) *backgroundCmd {
 	t.Helper()
 	s := &backgroundCmd{cmd: cmd, errs: &syncBuffer{}, done: make(chan struct{})}
@@ -109,7 +111,8 @@ func startWith(t *testing.T, cmd *exec.Cmd, words string, begin func(*exec.Cmd) 
 		s.code = cmd.ProcessState.ExitCode()
 		close(s.done)
 	})
-	t.Cleanup(func() { // a leftover process would write to the directory while it is being removed
+	// Stop the process first, so that it cannot write to its directory while that is being removed.
+	t.Cleanup(func() {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 		<-s.done
 	})

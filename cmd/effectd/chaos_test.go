@@ -58,7 +58,8 @@ func TestChaosReportPrintsAllTotals(t *testing.T) {
 	}
 }
 
-// With a custom contract and service, the service's records agree with the report for each effect.
+// When `chaos` is run with a custom contract and service, its report on each effect matches the
+// service's own records.
 func TestChaosWithCustomContract(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

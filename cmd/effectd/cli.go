@@ -78,7 +78,8 @@ type cli struct {
 	Complete completeCmd `cmd:"" hidden:""`
 }
 
-// connectionGroup is the key of the flag group that selects the ledger and the user.
+// connectionGroup identifies the help section for the flags that select which ledger to connect to,
+// and as which user.
 const connectionGroup = "where"
 
 func helpGroups() []kong.Group {
@@ -114,7 +115,7 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 	for _, command := range parser.Model.Leaves(false) {
 		for _, flag := range command.Flags {
 			if flag.Group != nil && flag.Group.Key != connectionGroup {
-				flag.Group = nil // inherited from the command
+				flag.Group = nil // drop the group that the flag inherited from its command
 			}
 		}
 	}

@@ -21,13 +21,13 @@ import (
 
 // A gate is a proxy in front of a service. It can block one request until the test releases it.
 type gate struct {
-	hold    chan struct{} // send to block the next request
+	hold    chan struct{} // send on this channel to block the next request
 	arrived chan struct{} // signals that the request is blocked
-	release chan struct{} // send to release the request
+	release chan struct{} // send on this channel to release the blocked request
 }
 
-// newGate inserts a gate in front of the payment service, by editing the contract written by
-// setUpChargeService.
+// newGate starts a proxy in front of the payment service. It routes requests through the proxy by
+// editing the contract that [setUpChargeService] wrote.
 func newGate(t *testing.T, dir, service string) *gate {
 	t.Helper()
 	g := &gate{make(chan struct{}, 1), make(chan struct{}), make(chan struct{})}
@@ -53,7 +53,7 @@ func newGate(t *testing.T, dir, service string) *gate {
 		t.Fatal(err)
 	}
 	changed := strings.ReplaceAll(string(text), service, front.URL)
-	// must outlast the blocked request
+	// Raise the timeout so that it does not expire while the request is blocked.
 	changed = strings.Replace(changed, "timeout: 30s", "timeout: 5m", 1)
 	if err := os.WriteFile(file, []byte(changed), 0o600); err != nil {
 		t.Fatal(err)
@@ -61,9 +61,9 @@ func newGate(t *testing.T, dir, service string) *gate {
 	return g
 }
 
-// A running node's wall clock jumps by a day, jumps back, and then jumps again permanently. The
-// node does not write while the clock is unconfirmed, never sends an effect twice, and loses no
-// results. Terminal effects stay terminal.
+// A running node tolerates jumps of its wall clock. The clock jumps by a day, returns to the
+// correct time, and then jumps again and stays there. Throughout, the node must not write while the
+// clock is unconfirmed, send an effect twice, lose a result, or reopen a terminal effect.
 func TestWallClockJump(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -139,7 +139,7 @@ func TestWallClockJump(t *testing.T) {
 				t.Fatalf("%+v", e)
 			}
 
-			// The clock jumps permanently.
+			// The clock jumps again, and this time it does not jump back.
 			set(step)
 			distrusted()
 			do("ledger", "confirm-clock").want(t, 0)
@@ -155,7 +155,8 @@ func TestWallClockJump(t *testing.T) {
 				t.Errorf("%+v", e)
 			}
 
-			// Restart the node with the correct clock, on the log written before the restart.
+			// Restart the node with the correct clock, keeping the log that it wrote while the
+			// clock was wrong.
 			if node.signal(t, syscall.SIGKILL) == 0 {
 				t.Fatal("the node exited with code 0 instead of being killed")
 			}

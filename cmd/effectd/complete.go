@@ -30,9 +30,11 @@ func (c *completionCmd) Run(e *env) error {
 	return nil
 }
 
-// completeCmd is the hidden command that completion scripts call. Its arguments are the words after
-// "effectd", the last of which is incomplete. It prints one candidate per line: the word, a tab and
-// a description. The line ":files" tells the shell to complete file names.
+// completeCmd is the hidden command that the shell completion scripts call. Its arguments are the
+// words that follow "effectd" on the command line, and the last one is the word to complete.
+//
+// The command prints one candidate per line, followed by a tab and a description. The special line
+// ":files" tells the shell to complete file names.
 type completeCmd struct {
 	Words []string `arg:"" optional:""`
 }
@@ -111,7 +113,8 @@ func findChild(at *kong.Node, word string) *kong.Node {
 	return nil
 }
 
-// findFlag returns the named flag of the command or of one of its ancestors, or nil.
+// findFlag looks up a flag by name in the command and its parent commands. It returns nil if there
+// is no such flag.
 func findFlag(at *kong.Node, word string) *kong.Flag {
 	name, _, _ := strings.Cut(word, "=")
 	for _, group := range at.AllFlags(true) {

@@ -31,7 +31,7 @@ type consoleCmd struct {
 
 // consoleLink is the command's JSON output.
 type consoleLink struct {
-	URL  string       `json:"url"` // valid once, for one minute
+	URL  string       `json:"url"` // can be used once, and expires after one minute
 	User events.Actor `json:"user"`
 }
 
@@ -69,7 +69,8 @@ func (c *consoleCmd) resolve() (who connect.Identity, at, public string, err err
 		return who, "", "", clierr.Usage("--url and --nkey must be used together", "pass both, or specify a data directory with --data DIR")
 	}
 	if c.URL != "" {
-		// This URL is never dialed. Setting it makes the target resolve to a remote identity.
+		// The command never connects to NATS. The URL is set only so that `t.identity` treats the
+		// ledger as remote.
 		t.NATS = c.URL
 		who, err = t.identity(events.RoleOperator)
 		at = strings.TrimSuffix(c.URL, "/")

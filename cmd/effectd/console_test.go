@@ -91,7 +91,8 @@ func checkDownloadedProof(t *testing.T, dir, link string) {
 	effectd(t, "verify", "--passport", file, "--key", heads.Heads.Key).want(t, 0).wantStdout(t, string(x.EffectID))
 }
 
-// Links use the configured console URL. An invalid URL is rejected at startup.
+// Sign-in links use the console URL from the configuration file. If that URL is invalid, the node
+// rejects it at startup.
 func TestPublicConsole(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

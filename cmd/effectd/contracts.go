@@ -23,7 +23,7 @@ var contracts embed.FS
 func contractNames() []string {
 	files, err := contracts.ReadDir("contracts")
 	if err != nil {
-		panic(err) // The directory is embedded.
+		panic(err) // cannot happen, because the directory is embedded in the binary
 	}
 	names := make([]string, len(files))
 	for i, f := range files {
@@ -41,7 +41,8 @@ const noteExample exampleName = "note"
 // IsBool tells kong that the flag is valid without a value.
 func (*exampleName) IsBool() bool { return true }
 
-// Decode consumes the name after the flag, if there is one. kong calls it.
+// Decode implements [kong.MapperValue]. It consumes the example name that follows the flag, if
+// there is one.
 func (n *exampleName) Decode(ctx *kong.DecodeContext) error {
 	next := ctx.Scan.Peek()
 	given := fmt.Sprint(next.Value)
@@ -74,7 +75,7 @@ func (n exampleName) write(dir string) (string, error) {
 	return file, nil
 }
 
-// secrets returns the paths at which the node looks for the operation's secrets.
+// secrets returns the paths of the files from which the node reads the example operation's secrets.
 func (n exampleName) secrets(dir string) (files []string) {
 	text, err := contracts.ReadFile("contracts/" + string(n) + ".yaml")
 	if err != nil {

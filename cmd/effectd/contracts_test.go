@@ -55,8 +55,8 @@ func TestInitHelpListsContracts(t *testing.T) {
 	}
 }
 
-// responseRowPattern matches a row of docs/reference/contracts.md: status, a header or a body, and
-// the conclusion.
+// responseRowPattern matches a table row in docs/reference/contracts.md. It captures the HTTP
+// status, an optional header or body, and the documented outcome for that response.
 var responseRowPattern = regexp.MustCompile("^\\| `([0-9]{3})`(?: `([a-z-]+): (.*)`| `(.*)`)? \\| ([a-z_]+(?:, accepted|, retryable)?)")
 
 // Each contract classifies responses as docs/reference/contracts.md describes.
@@ -104,8 +104,9 @@ func TestContractsClassifyDocumentedResponses(t *testing.T) {
 	}
 }
 
-// The bundled contracts survive a fault injected at every boundary, when run against a service that
-// provides the declared guarantees. The system tier tests only card-payment.
+// Each bundled contract passes the chaos test, which injects a fault at every stage of an effect,
+// provided that the service offers the guarantees that the contract declares. In the system test
+// tier, only "card-payment" is tested.
 func TestContractsSurviveChaos(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -125,7 +126,8 @@ func TestContractsSurviveChaos(t *testing.T) {
 			server := httptest.NewServer(service)
 			defer server.Close()
 			text := regexp.MustCompile(`https://[a-z]+\.example`).ReplaceAllString(contractText(t, name), server.URL)
-			// A temporary ledger has no charge for a refund to refer to.
+			// Remove the reference to the original charge, because the temporary ledger does not
+			// contain a charge to refund.
 			text = strings.NewReplacer("required: [charge,", "required: [", "references.charge.provider_ref", `"ch_1"`).Replace(text)
 			dir := t.TempDir()
 			for _, secret := range []string{"PAYMENTS_KEY", "MAIL_KEY", "FACILITATOR_KEY", "STORAGE_KEY"} {
@@ -145,12 +147,13 @@ func TestContractsSurviveChaos(t *testing.T) {
 	}
 }
 
-// An idempotentService executes each idempotency key once and replays the first response for
-// repeats. It rejects a known key that arrives with different parameters.
+// An idempotentService is a fake service that executes at most one request per idempotency key, and
+// replays the stored response when the request is repeated. It rejects a request that reuses a key
+// with different parameters.
 type idempotentService struct {
 	mu        sync.Mutex
 	responses map[string]storedResponse // by idempotency key
-	repeats   int                       // the number of requests with a known key
+	repeats   int                       // number of requests that reused an idempotency key
 	object    string                    // ETag of the only stored object
 }
 
@@ -217,9 +220,10 @@ func (s *idempotentService) executeOnce(r *http.Request, body []byte) (int, map[
 	return a.status, a.body
 }
 
-// remove deletes the object, and simulates another client that immediately stores the same bytes
-// again. If a query then concludes that nothing was deleted, the chaos report counts the effect as
-// misjudged.
+// remove handles a request to delete the object. It behaves as if another client had immediately
+// stored the same bytes again, so the object still exists afterward. If a reconciliation query
+// wrongly concludes from this that the deletion did not happen, the chaos report counts the effect
+// as misjudged.
 func (s *idempotentService) remove(r *http.Request) int {
 	if r.Header.Get("If-Match") != s.object {
 		return http.StatusPreconditionFailed
