@@ -18,8 +18,8 @@ import (
 
 // Size limits for a contract's source.
 const (
-	maxSourceSize = 48 << 10 // bytes; the source is stored in a single log entry
-	maxDepth      = 48       // nesting of mappings and lists
+	maxSourceSize = 48 << 10 // in bytes; the source must fit in a single log entry
+	maxDepth      = 48       // maximum nesting depth of mappings and lists
 )
 
 // A nodeKind is the JSON type of a node.
@@ -44,7 +44,7 @@ func (s nodeKind) String() string { return nodeKindNames[s] }
 type node struct {
 	shape        nodeKind
 	line, column int
-	key          string // path from the root
+	key          string // path from the document root, such as "adapter.url"
 	text         string // scalars only: the source text, with quotes and escapes resolved
 	value        any    // scalars only: the JSON value
 	items        []*node
@@ -142,7 +142,8 @@ func Unquoted(message string) string {
 	return message
 }
 
-// parseYAML converts a panic in the YAML library into an error, because the source is untrusted.
+// parseYAML parses tokens into a syntax tree. Because the source is untrusted, it recovers from any
+// panic in the YAML library and returns an error instead.
 func parseYAML(tokens token.Tokens) (file *ast.File, err error) {
 	defer func() {
 		if recover() != nil {
@@ -177,8 +178,9 @@ func (c *compiler) document(file *ast.File) *node {
 	return root
 }
 
-// falseLineBreakMessage returns the error message for a comment that contains a false line break: a
-// character that editors display as a line break but that does not end a YAML or CEL comment.
+// falseLineBreakMessage returns the error message for a comment that contains a misleading line
+// break character. Editors display such a character as the start of a new line, but YAML and CEL
+// treat the text after it as part of the comment.
 func falseLineBreakMessage(by string) string {
 	return by + " is not a line break in YAML, so it does not end this comment; save the file with LF or CRLF line endings"
 }
@@ -249,9 +251,9 @@ func joinKey(key, name string) string {
 	return key + "." + name
 }
 
-// checkAmbiguity rejects an ambiguous YAML scalar in a new contract. Registered contracts are
-// exempt, because their meaning must not change. File modes are also exempt, because they are
-// always octal.
+// checkAmbiguity reports an error if n is an ambiguous YAML scalar. It skips contracts that are
+// already registered, because their meaning must not change. It also skips file modes, which are
+// always read as octal.
 func (c *compiler) checkAmbiguity(key string, n ast.Node) {
 	if !c.proposed || key == "adapter.mode" || n.GetToken() == nil {
 		return
@@ -293,8 +295,8 @@ func (c *compiler) scalar(out *node, n ast.Node) {
 	}
 }
 
-// hasSmartQuotes reports whether value is enclosed in typographic quotes, which word processors
-// insert.
+// hasSmartQuotes reports whether value is enclosed in typographic (curly) quotes, such as those
+// inserted by word processors.
 func hasSmartQuotes(value string) bool {
 	first, size := utf8.DecodeRuneInString(value)
 	last, _ := utf8.DecodeLastRuneInString(value[min(size, len(value)):])

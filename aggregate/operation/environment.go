@@ -11,9 +11,9 @@ import (
 	"cel.dev/cel-go/ext"
 )
 
-// CEL environments differ between contracts only in the names of secrets. Building an environment
-// takes longer than compiling all of a contract's expressions and uses as much memory, so each
-// environment is built only once per process.
+// CEL environments are expensive: building one takes longer than compiling all of a contract's
+// expressions, and uses just as much memory. Since the only difference between contracts is the
+// names of their secrets, each environment is built once per process and then shared.
 
 // environments caches a *cel.Env for each [envKey].
 var environments sync.Map
@@ -28,8 +28,8 @@ type envKey struct {
 var timeZoneFunctions = []string{"getFullYear", "getMonth", "getDayOfYear", "getDate", "getDayOfMonth", "getDayOfWeek",
 	"getHours", "getMinutes", "getSeconds", "getMilliseconds"}
 
-// baseEnvs contains the base CEL environment, with its functions and expression limits, for each
-// log format starting at format 1.
+// baseEnvs holds one base CEL environment per log format, with format 1 at index 0. A base
+// environment defines the available functions and the limits on expressions.
 var baseEnvs = [...]func() *cel.Env{
 	sync.OnceValue(func() *cel.Env { return newBaseEnv(1) }),
 	sync.OnceValue(func() *cel.Env { return newBaseEnv(2) }),
@@ -37,7 +37,7 @@ var baseEnvs = [...]func() *cel.Env{
 }
 
 func newBaseEnv(format int) *cel.Env {
-	exact := format >= 2 // decimal arithmetic is exact
+	exact := format >= 2 // whether decimal arithmetic is exact
 	subset := env.NewLibrarySubset()
 	for _, name := range timeZoneFunctions {
 		subset.AddExcludedFunctions(env.NewFunction(name))
@@ -66,7 +66,8 @@ func newBaseEnv(format int) *cel.Env {
 	return mustEnv(e, err)
 }
 
-// environment returns the environment that declares the variables in s, except for secrets.
+// environment returns the CEL environment that declares the variables in s. It does not declare
+// secrets, which are added by [withSecrets].
 func environment(s varSet, format int) *cel.Env {
 	key := envKey{s, min(max(format, 1), len(baseEnvs))}
 	if e, ok := environments.Load(key); ok {
@@ -97,7 +98,8 @@ func environment(s varSet, format int) *cel.Env {
 		declare(varResponse, "response.xml", cel.DynType)
 		declare(varResponse, "response.links", cel.MapType(cel.StringType, cel.StringType))
 	}
-	// an error page or an empty body does not prove that a field is absent
+	// Make a presence test such as `has(x.field)` fail with an error if x cannot have fields,
+	// because an error page or an empty body does not prove that the field is absent.
 	if key.format >= 2 && s&(varResponse|varRequest) != 0 {
 		opts = append(opts, cel.EnableErrorOnBadPresenceTest(true))
 	}
@@ -106,7 +108,8 @@ func environment(s varSet, format int) *cel.Env {
 	return built.(*cel.Env)
 }
 
-// withSecrets returns e extended with the secrets that an expression uses.
+// withSecrets returns a copy of e that also declares a `secret.NAME` variable for each of the
+// names.
 func withSecrets(e *cel.Env, names []string) *cel.Env {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	opts := make([]cel.EnvOption, len(names))

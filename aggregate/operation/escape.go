@@ -8,12 +8,15 @@ import (
 	"unicode/utf8"
 )
 
-// This file escapes substituted values so that they cannot change the surrounding structure (O3).
+// This file contains the functions that escape values for substitution into templates. Escaping
+// prevents a value from changing the structure of the URL, header or resource that contains it
+// (invariant O3).
 
 func escapePath(s string) (string, error)  { return url.PathEscape(s), nil }
 func escapeQuery(s string) (string, error) { return url.QueryEscape(s), nil }
 
-// escapeLine rejects control characters, because a header value has no way to escape them.
+// escapeLine returns s unchanged for use in a header value. It returns an error if s contains a
+// control character other than a tab, because headers have no way to escape such characters.
 func escapeLine(s string) (string, error) {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' && c != '\t' || c == 0x7f {
@@ -49,9 +52,11 @@ func escapeSegment(s string) (string, error) {
 	return out.String(), nil
 }
 
-// isDeceptive reports whether r could mislead a reader and must therefore be encoded by
-// escapeSegment. It uses a fixed list instead of Go's Unicode tables, because every reader of the
-// log must render the same resource (O1).
+// isDeceptive reports whether r could mislead a person who reads a path, in which case
+// [escapeSegment] must encode it.
+//
+// The characters are listed explicitly because Go's Unicode tables change between releases, and
+// every program that reads the log must compute the same resource (invariant O1).
 func isDeceptive(r rune) bool {
 	switch {
 	case r == '/', r == '%':
@@ -67,10 +72,11 @@ func isDeceptive(r rune) bool {
 	}
 }
 
-// A segmentChecker verifies during path rendering that no segment with a substituted value is
-// empty, "." or "..". A nil segmentChecker performs no checks.
+// A segmentChecker validates the segments of a path while the path is being rendered. A segment
+// that contains a substituted value must not be empty, "." or "..". A nil segmentChecker performs
+// no checks.
 type segmentChecker struct {
-	isURL    bool // a "?" ends the path
+	isURL    bool // the text is a URL, so its path ends at the first "?"
 	start    int  // offset of the current segment
 	hasValue bool // the current segment contains a substituted value
 	ended    bool // the end of the path has been reached
@@ -82,7 +88,8 @@ func (c *segmentChecker) markValue() {
 	}
 }
 
-// literal processes the literal text out[from:].
+// literal scans out[from:], the literal text that was just appended, and checks each path segment
+// that ends within that text.
 func (c *segmentChecker) literal(out []byte, from int) error {
 	if c == nil {
 		return nil

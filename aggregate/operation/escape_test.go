@@ -27,7 +27,8 @@ adapter:
   headers: {X-Value: "v ${payload.value}"}
 `
 
-// O3: a value cannot change the scheme, host, path segments, query keys or header lines.
+// A value that is substituted into a request cannot change the request's scheme, host, path
+// segments, query keys or header lines (invariant O3).
 func TestValuesCannotChangeRequestStructure(t *testing.T) {
 	c := mustCompile(t, injectionContract)
 	for _, value := range injections {
@@ -68,8 +69,8 @@ func TestValuesCannotChangeRequestStructure(t *testing.T) {
 	}
 }
 
-// O3: a value stays within one segment of the resource, and distinct values give distinct
-// resources.
+// A substituted value always stays within a single segment of the resource path, and different
+// values always produce different resources (invariant O3).
 func TestValuesCannotChangeResourceStructure(t *testing.T) {
 	c := mustCompile(t, injectionContract)
 	seen := map[string]string{}

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// O9: a rule whose evaluation is aborted does not prove that the effect is absent.
+// If a reconciliation rule is aborted because it exceeds the evaluation limit, the response must
+// not be treated as proof that the effect did not happen (invariant O9).
 func TestAbortedRuleDoesNotShowAbsence(t *testing.T) {
 	items := strings.Repeat(`{"key":"ek_2"},`, maxEvalCost/4)
 	response := Response{Status: 200, Body: []byte(`{"data":[` + items + `{"key":"ek_1"}]}`)}

@@ -13,15 +13,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Doubt is a problem found by [Examine], such as an expression that fails for an input that the
-// contract allows.
+// A Doubt describes a potential problem that [Examine] found in a contract. For example, an
+// expression might fail on a payload that the contract's schema allows.
 type Doubt struct {
 	Line, Column int
-	Key          string // same form as in [Fault]
+	Key          string // path to the contract key, in the same format as Fault.Key
 	Says         string
 	Next         string // suggested fix
-	// Warning is true if the problem only causes a refusal before anything is sent, or depends on
-	// the service's response.
+	// Warning is true if the problem is minor: either it only causes a request to be refused before
+	// anything is sent, or whether it occurs depends on how the service responds.
 	Warning bool
 }
 
@@ -29,18 +29,19 @@ type Doubt struct {
 type Examination struct {
 	Payloads int      // number of sample payloads
 	Rules    int      // number of rules that matched a sample response
-	Untried  []string // rules that matched no sample response
+	Untried  []string // names of the rules that did not match any sample response
 	Doubts   []Doubt  // in source order
 }
 
-// An examiner tests a contract on generated samples. It evaluates the expressions on payloads that
-// satisfy the schema, and the rules on responses that contain the fields that the rules read.
+// An examiner tests a contract against generated samples. It evaluates the contract's expressions
+// on payloads that satisfy the schema. To test a rule, it generates responses that contain the
+// fields used by that rule.
 type examiner struct {
 	*Contract
 	root *node
 	out  Examination
-	// precondition is a sample precondition with every field that the contract reads. It is nil if
-	// no valid sample was found.
+	// precondition is a sample precondition that contains every field used by the contract. It is
+	// nil if no valid sample could be generated.
 	precondition events.Raw
 }
 
@@ -89,8 +90,9 @@ func (x *examiner) reportDoubt(key, message, next string, warning bool) {
 	if slices.ContainsFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key && (!d.Warning || warning) }) {
 		return
 	}
-	// A referenced effect's result has no schema, so a failure with the sample result does not
-	// indicate a bug in the contract.
+	// Ignore evaluation failures in expressions that read the result of a referenced effect.
+	// Results do not have a schema, so the sample result is only a guess, and the failure does not
+	// mean that the contract is wrong.
 	if n := x.find(key); n != nil && strings.HasPrefix(message, "cannot be evaluated") && readsResult.MatchString(n.text) {
 		return
 	}
@@ -100,7 +102,7 @@ func (x *examiner) reportDoubt(key, message, next string, warning bool) {
 
 var readsResult = regexp.MustCompile(`\breferences\b\S*\bresult\b`)
 
-// add records a doubt unconditionally.
+// add records a problem at key without checking whether one has already been reported there.
 func (x *examiner) add(key, message, next string, warning bool) {
 	d := Doubt{Line: 1, Column: 1, Key: key, Says: message, Next: next, Warning: warning}
 	if at := x.find(key); at != nil {
@@ -143,7 +145,8 @@ func (s sample) hint() string {
 	return "make the expression handle every payload that the input schema allows, or make the schema stricter"
 }
 
-// checkTarget evaluates the resource, the business key and the cost bound.
+// checkTarget evaluates the resource, business key and cost bound for the sample payload, and
+// reports any failures.
 func (x *examiner) checkTarget(s sample) {
 	if _, err := x.Resource(s.Payload); err != nil {
 		x.reportRenderError("resource", err, s)
@@ -164,8 +167,9 @@ func (x *examiner) checkTarget(s sample) {
 	}
 }
 
-// reportRenderError records a rendering error. It distinguishes between an expression that failed
-// to evaluate and a value that was deliberately rejected as invalid in its position.
+// reportRenderError records an error from rendering the value at key. An expression that fails to
+// evaluate is reported as an error. A value that is deliberately rejected, such as an empty path
+// segment, is reported only as a warning.
 func (x *examiner) reportRenderError(key string, err error, s sample) {
 	if errors.Is(err, errExpression) || errors.Is(err, errBody) {
 		x.reportDoubt(key, "cannot be evaluated "+s.describe(), s.hint(), false)
@@ -179,16 +183,16 @@ func (x *examiner) reportRenderError(key string, err error, s sample) {
 		"that callers get the error earlier", true)
 }
 
-// input returns the expression input for a hypothetical effect with the sample payload.
+// input returns an [Input] that describes a hypothetical effect with the sample's payload.
 func (x *examiner) input(s sample) Input {
 	resource, _ := x.Resource(s.Payload)
 	return Input{Payload: s.Payload, Precondition: x.precondition, Resource: resource, EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K5M", IdempotencyKey: events.IdempotencyKey("ek_" + events.ZeroDigest),
 		ProviderRef: "ref-1", SentAt: time.Unix(1_700_000_000, 0), Secret: func(string) (string, bool) { return "secret", true }}
 }
 
-// choosePrecondition returns a valid sample precondition with every field that the contract reads.
-// Preconditions have no schema, so placeholder values are chosen, where possible, such that the
-// requests can be built.
+// choosePrecondition returns a valid sample precondition that contains every field used by the
+// contract. Because preconditions do not have a schema, it tries several placeholder values, and
+// prefers one for which all of the requests can be built.
 func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
 	if x.Precondition == nil {
 		return nil
@@ -208,8 +212,8 @@ func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
 	return chosen
 }
 
-// buildErrors builds the send, query and preview requests, and returns the errors indexed by
-// contract key.
+// buildErrors tries to build the contract's send, query and preview requests. It returns a map from
+// each contract key that failed to its error.
 func (x *examiner) buildErrors(in Input) map[string]error {
 	_, send := x.HTTPSend(in)
 	_, write := x.FileWrite(in)
@@ -226,12 +230,13 @@ func (x *examiner) buildErrors(in Input) map[string]error {
 	return out
 }
 
-// checkRequests builds the requests with the sample precondition. If the precondition is optional,
-// the requests are also built without one.
+// checkRequests checks that the contract's requests can be built for the sample payload and the
+// sample precondition. If the precondition is optional, it also checks that they can be built
+// without one.
 func (x *examiner) checkRequests(s sample) {
 	in, p := x.input(s), x.Precondition
 	if p != nil && p.Required && in.Precondition == nil {
-		return // no valid request is known
+		return // no sample could be generated for the required precondition
 	}
 	failed := x.buildErrors(in)
 	for key, err := range failed {
@@ -262,7 +267,8 @@ func newReadSet(sources ...string) *readSet {
 	return r
 }
 
-// checkRules evaluates each rule on sample responses that contain the fields that the rule reads.
+// checkRules tests each rule against sample responses, which are generated to contain the fields
+// used by that rule.
 func (x *examiner) checkRules(key string, rules []rule, samples []sample) {
 	for i := range rules {
 		r := &rules[i]
@@ -312,9 +318,9 @@ func (r *rule) terms() map[string]*program {
 	return out
 }
 
-// checkExpression checks one expression of a rule. For every sample payload, the expression must
-// evaluate successfully on at least one sample response. The expression must also accept both
-// integers and fractions.
+// checkExpression checks that one of a rule's expressions can be evaluated. There must be a sample
+// response for which the expression succeeds with every sample payload. The expression must also
+// work regardless of whether the numbers in the response are integers or decimals.
 func (x *examiner) checkExpression(key string, p *program, responses []Response, samples []sample) {
 	fails := func(s sample, a Response) bool { _, err := p.eval(x.scopeFor(s, a)); return err != nil }
 	good := slices.IndexFunc(responses, func(a Response) bool { return !fails(samples[0], a) })
@@ -360,8 +366,9 @@ func (x *examiner) scopeFor(s sample, a Response) *scope {
 	return x.responseScope(a, x.input(s))
 }
 
-// withSampleReferences adds a sample provider reference and result for each effect that p refers
-// to. The sample result contains every field that an expression reads.
+// withSampleReferences returns p with a sample provider reference and a sample result for each
+// effect that p refers to. Each sample result contains all of the fields used by the contract's
+// expressions.
 func (c *Contract) withSampleReferences(p Payload) Payload {
 	values := events.References{}
 	for _, r := range c.References(c.Exposed(p)) {

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// examineText examines a contract and also returns its doubts, one per line.
+// examineText compiles the contract in text and calls [Examine] on it. It returns the result, along
+// with a string that lists the reported problems, one per line.
 func examineText(t *testing.T, text string) (Examination, string) {
 	t.Helper()
 	c, err := Propose("x.yaml", []byte(text))
@@ -40,7 +41,7 @@ func TestExamineValidContracts(t *testing.T) {
 	}
 }
 
-// Every rule of the bundled contracts matches a sample response.
+// Every rule in the bundled contracts matches at least one of the generated sample responses.
 func TestExamineContracts(t *testing.T) {
 	files, err := filepath.Glob("../../cmd/effectd/contracts/*.yaml")
 	if err != nil || len(files) == 0 {
@@ -52,7 +53,8 @@ func TestExamineContracts(t *testing.T) {
 			t.Fatal(err)
 		}
 		x, got := examineText(t, string(text))
-		// No sample is built for a regular expression.
+		// Skip rules that use a regular expression, because Examine does not generate responses to
+		// match them.
 		find := (&examiner{root: (&compiler{}).parse(text)}).find
 		x.Untried = slices.DeleteFunc(x.Untried, func(rule string) bool { return strings.Contains(find(rule+".when").text, ".matches(") })
 		if got != "" || len(x.Untried) > 0 {
@@ -110,8 +112,8 @@ outcomes:
 	}
 }
 
-// A no_effect rule gets a warning if it matches a status that a service may also return after it
-// has started to act.
+// Examine warns about a `no_effect` rule that matches an ambiguous HTTP status, meaning one that a
+// service can return even after it has started to perform the action.
 func TestWarnAboutAmbiguousStatuses(t *testing.T) {
 	for when, want := range map[string]string{
 		"response.status >= 400 && response.status < 500": "matches status 408", "response.status in [400, 409]": "matches status 409", "response.status != 200": "matches status 408",
@@ -124,7 +126,8 @@ func TestWarnAboutAmbiguousStatuses(t *testing.T) {
 	}
 }
 
-// A sample payload is generated for every format and for typical patterns.
+// Sample payloads can be generated for every supported string format and for typical regular
+// expression patterns.
 func TestSamplePayloadsAreGenerated(t *testing.T) {
 	schemas := []string{"{type: string, pattern: '^[A-Z]{2}-[0-9]{4,}$'}", "{type: string, pattern: '^(DE|FR)[0-9]+$', maxLength: 20}", "{type: string, minLength: 8, maxLength: 9}",
 		"{type: string, contentEncoding: base64}", "{enum: [a, 7]}", "{oneOf: [{type: string, maxLength: 0}, {type: integer, minimum: 100}]}", "{type: array, minItems: 3, items: {type: boolean}}",

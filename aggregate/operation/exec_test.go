@@ -7,8 +7,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A program that only echoes its input also exits with status 0, so a program's success counts only
-// as accepted unless the contract sets adapter.guarantees. The same rule applies to registered
+// When an exec adapter's program succeeds, the effect counts as accepted rather than completed,
+// unless the contract sets `adapter.guarantees`. Exit status 0 is not enough, because a program
+// that merely echoes its input also exits with 0. This applies to both proposed and registered
 // contracts.
 func TestExecSuccessIsOnlyAccepted(t *testing.T) {
 	text := func(guarantees, means string) string {
@@ -19,7 +20,7 @@ func TestExecSuccessIsOnlyAccepted(t *testing.T) {
 	for _, c := range []struct {
 		guarantees, means string
 		want              events.Means
-		refused           bool // whether the contract is refused when proposed
+		refused           bool // whether Propose rejects the contract
 	}{
 		{"", "", events.MeansAccepted, false},
 		{"", ", means: accepted", events.MeansAccepted, false},

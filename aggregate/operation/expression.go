@@ -14,19 +14,21 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Limits that apply to each expression and each evaluation (O7).
+// Limits on the size of an expression and on the resources used to evaluate it (invariant O7).
 const (
-	maxExpressionLen    = 4096    // code points
-	maxNesting          = 64      // nesting depth
-	maxEvalCost         = 100_000 // CEL cost units
-	maxEvalMemory       = 8 << 20 // bytes
-	maxRegexpSize       = 2000    // size of a compiled regular expression
-	maxRepeatedConstant = 64      // bytes in a constant that `replace` or `join` repeats
+	maxExpressionLen = 4096    // code points
+	maxNesting       = 64      // nesting depth
+	maxEvalCost      = 100_000 // CEL cost units
+	maxEvalMemory    = 8 << 20 // bytes
+	maxRegexpSize    = 2000    // size of a compiled regular expression
+	// maximum length in bytes of the replacement in `replace` or the separator in `join`
+	maxRepeatedConstant = 64
 )
 
-// deepSizeCalculator measures values for the memory limit in log format 3 and later. Earlier
-// formats keep CEL's default calculator (O11), which treats any value that is nested more than five
-// levels deep as too large.
+// deepSizeCalculator computes the size of a value, so that the memory limit can be enforced. It is
+// used in log format 3 and later. CEL's default calculator treats any value nested more than five
+// levels deep as too large, but earlier formats still use it so that their behavior does not change
+// (invariant O11).
 var deepSizeCalculator = types.NewSizeCalculator(types.SizeCalculatorMaxDepth(events.MaxDepth + maxNesting))
 
 // A varSet is the set of variables that an expression may use.
@@ -40,9 +42,10 @@ const (
 	varProviderRef                     // provider_ref
 	varResponse                        // response.status, .headers, .json, .text
 	varSecrets                         // secret.NAME
-	varReferences                      // references, since format 3
-	varSentAt                          // sent_at, since format 3
-	// request.headers, .json and .text of a webhook, since format 3
+	varReferences                      // `references` (log format 3 and later)
+	varSentAt                          // `sent_at` (log format 3 and later)
+	// varRequest provides a webhook's `request.headers`, `request.json` and `request.text`. It is
+	// available in log format 3 and later.
 	varRequest
 )
 
@@ -53,15 +56,17 @@ const (
 	queryVars   = targetVars | varProviderRef | varSentAt
 	contentVars = targetVars | varPrecondition
 	ruleVars    = contentVars | varResponse
-	// a preview runs before the binding exists
+	// A preview runs before the effect has a binding, so it cannot use `effect_id` or
+	// `idempotency_key`.
 	previewVars = boundVars | varResource | varPrecondition
 )
 
-// A language compiles the expressions of one contract.
+// A language compiles the CEL expressions in a single contract.
 type language struct {
-	secrets       []string
-	proposed      bool           // the contract is not registered yet
-	format        int            // format of the log in which the contract is or will be registered
+	secrets  []string
+	proposed bool // the contract has not been registered yet
+	// format version of the log that contains, or will contain, the contract
+	format        int
 	refs          []string       // payload fields that refer to effects
 	referenceUses []referenceUse // collected from all expressions compiled so far
 	// sampled lists the expressions that use the `precondition` or `references` variable. Sample
@@ -72,13 +77,15 @@ type language struct {
 // A program is a compiled expression, with a summary of the variables that it uses.
 type program struct {
 	cel.Program
-	secrets          []string // names of the secrets that it uses
-	fields           []string // top-level payload fields that it uses
+	secrets          []string // names of the secrets that the expression uses
+	fields           []string // top-level payload fields that the expression uses
 	usesWholePayload bool     // uses `payload` without selecting a field
-	canBlowUp        bool     // the expression repeats a string that is not a short constant
-	uses             []variableUse
-	// convert is set if the result may be an optional or a timestamp, which is possible since
-	// format 3. convertDeep is set if such values may also be nested in lists or maps.
+	// the expression repeats a long or non-constant string, so its result can be very large
+	canBlowUp bool
+	uses      []variableUse
+	// convert is true if the result might be an optional or a timestamp, and therefore needs to be
+	// converted to a JSON value. This can happen only in log format 3 and later. convertDeep is
+	// true if such values might also be nested inside lists or maps.
 	convert, convertDeep bool
 }
 
@@ -253,8 +260,9 @@ func (p *program) walk(e ast.Expr) {
 	}
 }
 
-// mayExpandQuadratically reports whether a call's result can be as large as the product of its
-// input sizes. CEL would allocate such a result before it checks any limit.
+// mayExpandQuadratically reports whether the size of a call's result can be as large as the product
+// of the sizes of its inputs. Such calls are dangerous because CEL allocates the result before it
+// checks any limits.
 func mayExpandQuadratically(call ast.CallExpr) bool {
 	args := call.Args()
 	filler := map[string]int{"replace": 1, "join": 0}

@@ -16,9 +16,10 @@ import (
 // Size limits, in bytes, for the response values that are stored as evidence.
 const (
 	maxProviderRefLen = 512     // provider reference
-	maxInvalidCostLen = 128     // text of an invalid cost
-	maxExtractedBytes = 8 << 10 // all extracted values, encoded
-	// shorter secrets are not scrubbed, because they would match too much unrelated text
+	maxInvalidCostLen = 128     // string form of a cost value that is not valid
+	maxExtractedBytes = 8 << 10 // total size of the extracted values after JSON encoding
+	// Secrets shorter than minSecretLen are not scrubbed, because they would match too much
+	// unrelated text.
 	minSecretLen = 4
 )
 
@@ -62,9 +63,10 @@ func (x *extractedValues) raw() events.Raw {
 
 var errInvalidProviderRef = errors.New("not a reference")
 
-// toProviderRef converts v to the service's identifier for the effect. A valid identifier is a
-// string that contains a letter or digit, or a positive integer that is represented exactly.
-// Placeholders such as null, "", 0 and false are invalid. An identifier is never truncated.
+// toProviderRef converts v to a provider reference, which is the service's own ID for the effect.
+// The value must be either a string that contains at least one letter or digit, or a positive
+// integer that is represented exactly. Placeholders such as null, "", 0 and false are rejected. An
+// ID that is too long is also rejected rather than truncated.
 func toProviderRef(v ref.Val, scrub func(string) string) (string, error) {
 	out := ""
 	switch v := v.(type) {
@@ -74,7 +76,8 @@ func toProviderRef(v ref.Val, scrub func(string) string) (string, error) {
 		if v >= 1 {
 			out = strconv.FormatInt(int64(v), 10)
 		}
-	case types.Uint, types.Double: // 7.0 becomes 7; a double beyond 2^53 is ambiguous
+	case types.Uint, types.Double:
+		// 7.0 is converted to 7, but a double above 2^53 is rejected as imprecise
 		if n, ok := toAmount(v); ok && n >= 1 {
 			out = strconv.FormatInt(n, 10)
 		}

@@ -9,10 +9,12 @@ import (
 
 // A Fault is one error in a contract's source.
 type Fault struct {
-	File    string
-	Line    int    // 1-based
-	Column  int    // 1-based
-	Key     string // such as "adapter.url" or "outcomes[1].when"; empty for the whole file
+	File   string
+	Line   int // 1-based
+	Column int // 1-based
+	// path such as "adapter.url" or "outcomes[1].when"; empty if the error applies to the whole
+	// file
+	Key     string
 	Message string
 }
 
@@ -24,7 +26,8 @@ func (f Fault) String() string {
 	return where + f.Message
 }
 
-// Faults is the error type of [Compile]. It lists every error in source order.
+// Faults is the error type returned by [Compile]. It lists all of the errors in the order in which
+// they appear in the source.
 type Faults []Fault
 
 func (fs Faults) Error() string {
@@ -38,16 +41,17 @@ func (fs Faults) Error() string {
 // A compiler turns a document into a [Contract] and collects errors along the way.
 type compiler struct {
 	file     string
-	proposed bool // the contract is not registered yet
-	format   int  // format of the log in which the contract is or will be registered
+	proposed bool // the contract has not been registered yet
+	format   int  // format version of the log that contains, or will contain, the contract
 	decimals bool // the schema uses the type "number"
 	required requirements
 	refs     []*node // `format` keywords with the value "effect-ref"
-	// acceptedOnly is true for an exec adapter without adapter.guarantees. The output of such a
-	// program cannot prove that the effect has completed.
+	// acceptedOnly is true if the contract uses an exec adapter and does not set
+	// `adapter.guarantees`. In that case, the program's output can prove only that the effect was
+	// accepted, not that it has completed.
 	acceptedOnly bool
 	inputSchema  *node
-	send         *request // the adapter's request, once it is parsed
+	send         *request // the adapter's request; nil until it has been parsed
 	secretUses   []secretUse
 	warnings     []Doubt
 	faults       Faults

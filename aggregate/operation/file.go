@@ -8,12 +8,13 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Write is a fully rendered atomic conditional write, performed by the file adapter.
+// A Write describes a file write for the file adapter to perform, with all of its templates already
+// rendered. The write is atomic, and is conditional on the current state of the file.
 type Write struct {
 	Root     string // clean absolute path
 	Path     string // clean slash-separated path relative to Root
 	Content  []byte
-	Mode     uint32        // permission bits of a new file
+	Mode     uint32        // permission bits to use if the file is created
 	Expected events.Digest // SHA-256 of the file to replace; if empty, the file must not exist
 }
 

@@ -42,7 +42,7 @@ type formEncoder struct {
 	repeatLists bool
 }
 
-// add appends the parameters for a value. The name is already escaped.
+// add appends the form parameters that encode value. The caller must have escaped name already.
 func (f *formEncoder) add(name string, value any, inList bool) error {
 	var text string
 	switch value := value.(type) {
@@ -64,7 +64,8 @@ func (f *formEncoder) add(name string, value any, inList bool) error {
 	if len(f.out) > 0 {
 		f.out = append(f.out, '&')
 	}
-	// Check the size as the body grows, because a long name is repeated for every nested item.
+	// Check the size after every parameter. Each nested item repeats its parent's name, so a long
+	// name can make the body grow very quickly.
 	if f.out = append(f.out, name+"="+url.QueryEscape(text)...); len(f.out) > maxBodyBytes {
 		return errBodyTooLong
 	}
@@ -92,8 +93,9 @@ func (f *formEncoder) addMap(name string, members map[string]any, inList bool) e
 		return errRepeatedMap
 	}
 	for _, member := range slices.Sorted(maps.Keys(members)) {
-		// Services decode a parameter name before splitting it at brackets, so escaping the
-		// brackets would not help (O3).
+		// Reject names that would change the structure of the form (invariant O3). Escaping the
+		// brackets would not help, because services decode a parameter name before they split it at
+		// the brackets.
 		if member == "" || strings.ContainsAny(member, "[]") {
 			return errFormBrackets
 		}
@@ -127,11 +129,11 @@ func (c *compiler) checkForm(r *request, at *node, l *language, vars varSet) {
 
 type formChecker struct {
 	tree        *ast.AST
-	input       *node // the payload's schema; nil if the file has none
+	input       *node // the payload's schema, or nil if the contract does not define one
 	repeatLists bool
 }
 
-// checkNesting checks whether a list or map is allowed at its position.
+// checkNesting returns an error if a list or map is nested in a way that a form cannot represent.
 func (f formChecker) checkNesting(isList, isMap, inList bool) error {
 	switch {
 	case inList && isList:

@@ -8,13 +8,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// contractWithField returns a contract whose only field has the given schema.
+// contractWithField returns the source of a contract whose payload has a single field with the
+// given schema.
 func contractWithField(schema string) []byte {
 	return []byte("name: x\nversion: 1\ninput: {type: object, properties: {v: " + schema + "}}\nresource: x\nexposes: [v]\nadapter: {kind: nats}\n")
 }
 
-// Formats are validated. Accepted payloads stay in the log permanently, so this table must also
-// pass with later versions of the schema library (O1).
+// Strings are validated against the schema's `format` keyword. Because an accepted payload stays in
+// the log permanently, these cases must continue to pass when the schema library is upgraded
+// (invariant O1).
 func TestFormats(t *testing.T) {
 	table := map[string][2]string{ // valid and invalid values, separated by spaces
 		"email":                 {"a@b.example first.last+tag@mail.example", "a a@ @b a@b@c.example a@-b.example"},
@@ -44,7 +46,7 @@ func TestFormats(t *testing.T) {
 		for i, verdict := range []string{"accepted", "refused"} {
 			for value := range strings.FieldsSeq(table[format][i]) {
 				if value == "::" {
-					continue // the unspecified address
+					continue // skip the IPv6 unspecified address
 				}
 				err := c.Validate(mustPayload(t, `{"v":`+string(events.CanonicalOf(value))+`}`))
 				if (err == nil) != (verdict == "accepted") {
@@ -64,7 +66,8 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// A contract in log format 1 still accepts the same payloads.
+// String formats are not validated for a contract in log format 1, so the contract continues to
+// accept the payloads that it always has.
 func TestLogFormat1IgnoresStringFormats(t *testing.T) {
 	for _, schema := range []string{"{type: string, format: email}", "{type: string, format: emial}", "{type: integer, minLength: 3}", "{type: string, contentEncoding: base64}"} {
 		c, err := CompileIn(1, "x.yaml", contractWithField(schema))
@@ -77,7 +80,8 @@ func TestLogFormat1IgnoresStringFormats(t *testing.T) {
 	}
 }
 
-// The decoded content of a string is validated.
+// If the schema specifies an encoding for a string, the string is decoded and its content is
+// validated.
 func TestEncodedContent(t *testing.T) {
 	c, err := Propose("x.yaml", contractWithField("{type: string, contentEncoding: base64, contentMediaType: application/json, contentSchema: {required: [a]}}"))
 	if err != nil {
@@ -90,8 +94,8 @@ func TestEncodedContent(t *testing.T) {
 	}
 }
 
-// An ineffective schema keyword is an error in a proposed contract, but not in a registered
-// contract (O2).
+// A schema keyword that has no effect is an error in a proposed contract, but is allowed in a
+// contract that is already registered (invariant O2).
 func TestProposeRejectsIneffectiveKeywords(t *testing.T) {
 	for schema, want := range map[string]string{
 		"{type: string, format: emial}":                                  `input.properties.v.format: "emial" is not supported; expected one of date, date-time`,

@@ -27,10 +27,12 @@ func (c *Contract) Supports() map[string]bool {
 	}
 }
 
-// Classifies reports whether the contract can derive an outcome from the result of a send.
+// Classifies reports whether the contract can determine an effect's outcome from the response to
+// its request.
 func (c *Contract) Classifies() bool { return c.Kind == KindFile || len(c.outcomes) > 0 }
 
-// canProveCompletion reports whether some response can prove that the effect is completed.
+// canProveCompletion reports whether there is any response that would prove that the effect has
+// completed.
 func (c *Contract) canProveCompletion() bool {
 	return c.Kind == KindFile || slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.means == events.MeansCompleted })
 }

@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// postContract returns the source of a POST contract. The `adapter` lines are inserted into the
-// adapter at line 9, and `more` is appended at the top level.
+// postContract returns the source of a contract that sends a POST request. The lines in `adapter`
+// are added to the adapter section, starting at line 9, and the text in `more` is appended at the
+// top level.
 func postContract(adapter, more string) string {
 	text := strings.Replace(minimalContract(""), "http://localhost/ping", "https://api.example/ping", 1)
 	for line := range strings.Lines(adapter) {
@@ -31,8 +32,8 @@ func inputWith(t testing.TB, payload string) Input {
 		Secret: func(name string) (string, bool) { return "value-of-" + name, true }}
 }
 
-// wantFault checks that compiling text produces exactly one error, and that the error, formatted as
-// "LINE KEY: …", starts with `want`.
+// wantFault checks that compiling text produces exactly one error. The error is formatted as "LINE
+// KEY: MESSAGE", and the result must start with `want`.
 func wantFault(t *testing.T, text, want string) {
 	t.Helper()
 	f := onlyFault(t, text)

@@ -6,13 +6,13 @@ import (
 	"strconv"
 )
 
-// minHiddenDigits is the minimum number of digits for a number to be scrubbed. Shorter numbers
-// would match too much unrelated text.
+// minHiddenDigits is the minimum number of digits that a number must have in order to be scrubbed.
+// Shorter numbers would match too much unrelated text.
 const minHiddenDigits = 8
 
-// Hidden returns the values of the payload's unexposed fields, as they might appear in a response.
-// The values are sorted longest first, because one value may contain another. Strings shorter than
-// four bytes and short numbers are omitted.
+// Hidden returns the values of the payload fields that the contract does not expose, formatted as
+// they might appear in a response. The result is sorted longest first, because one value can
+// contain another. It omits strings shorter than four bytes and numbers shorter than eight digits.
 func (c *Contract) Hidden(p Payload) []string {
 	var out []string
 	if fields, ok := p.value.(map[string]any); ok {

@@ -9,9 +9,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Some services accept only idempotency keys of a certain length or form. The ledger stores the
-// full key, and the contract specifies the form that the service receives. Keys stay distinct in
-// every form, because each form retains at least 122 bits of the key's digest.
+// Some services accept idempotency keys only in a certain length or format. The ledger always
+// stores the full key, but a contract can specify a different format to send to the service. Every
+// format retains at least 122 bits of the key's digest, so keys remain unique.
 
 // keyForms maps each idempotency.format placeholder to a function that formats the key's 64 hex
 // digits.
@@ -23,8 +23,8 @@ var keyForms = map[string]func(hex string) string{
 	"uuid4": formatUUIDv4,
 }
 
-// formatUUIDv8 formats the key as a version 8 UUID (RFC 9562), whose bits are
-// implementation-defined.
+// formatUUIDv8 formats the key as a version 8 UUID. RFC 9562 reserves that version for UUIDs whose
+// contents are defined by the implementation.
 func formatUUIDv8(hex string) string {
 	variant := "89ab"[strings.IndexByte("0123456789abcdef", hex[16])%4]
 	return hex[:8] + "-" + hex[8:12] + "-8" + hex[13:16] + "-" + string(variant) + hex[17:20] + "-" + hex[20:32]
@@ -37,13 +37,15 @@ func formatUUIDv4(hex string) string {
 	return id[:14] + "4" + id[15:]
 }
 
-// A keyForm is a key placeholder surrounded by literal text.
+// A keyForm is a parsed `idempotency.format` template. It consists of a placeholder for the key and
+// the literal text before and after the placeholder.
 type keyForm struct {
 	before, after string
 	form          func(hex string) string
 }
 
-// maxKeyAffixLen limits the literal text around a key, in bytes.
+// maxKeyAffixLen is the maximum length, in bytes, of the literal text that a contract can add
+// around an idempotency key.
 const maxKeyAffixLen = 64
 
 func (c *compiler) keyForm(n *node) *keyForm {
@@ -80,10 +82,11 @@ func (c *compiler) keyForm(n *node) *keyForm {
 // keyHeader is the conventional header for an idempotency key.
 const keyHeader = "Idempotency-Key"
 
-// KeyHeader returns the header that carries the idempotency key. The key is sent even if the
-// contract does not declare idempotency, because the service may still log the key or use it for
-// deduplication. The result is empty if the contract sets the header itself or was registered in
-// log format 1.
+// KeyHeader returns the name of the header that carries the idempotency key.
+//
+// The key is sent even if the contract does not have an `idempotency` section, because the service
+// might still log the key or use it for deduplication. For such a contract, KeyHeader returns "" if
+// the contract sets the header itself or was registered in log format 1.
 func (c *Contract) KeyHeader() string {
 	switch {
 	case c.Idempotency != nil:
@@ -101,13 +104,14 @@ func KeyIn(text string, key events.IdempotencyKey) bool {
 	return ok && isDigest(hex) && (strings.Contains(text, hex[:32]) || strings.Contains(text, formatUUIDv8(hex)) || strings.Contains(text, formatUUIDv4(hex)))
 }
 
-// keyPrefixLen is the number of leading hex digits that all forms of a key preserve.
+// keyPrefixLen is the number of leading hex digits that are the same in every format of an
+// idempotency key.
 const keyPrefixLen = 12
 
 var uuidPrefix = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[48]`)
 
-// KeyHeads finds possible idempotency keys in text, in any supported format, and returns the prefix
-// of each.
+// KeyHeads searches text for anything that looks like an idempotency key in one of the supported
+// formats. It returns the key prefix of each match.
 func KeyHeads(text string) (out []events.IdempotencyKey) {
 	for i := 0; i+32 <= len(text); i++ {
 		hex := text[i : i+32]
@@ -121,7 +125,8 @@ func KeyHeads(text string) (out []events.IdempotencyKey) {
 	return out
 }
 
-// KeySent returns the idempotency key in the form that sends and queries pass to the service.
+// KeySent converts an idempotency key to the format in which it is sent to the service, both in the
+// effect's request and in queries.
 func (c *Contract) KeySent(key events.IdempotencyKey) events.IdempotencyKey {
 	hex, ok := strings.CutPrefix(string(key), "ek_")
 	if c == nil || c.Idempotency == nil || c.Idempotency.form == nil || !ok || !isDigest(hex) {

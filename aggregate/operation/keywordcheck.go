@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// JSON Schema allows keywords that have no effect, such as an unknown format or maxLength on a
-// number. A proposed contract must not contain such keywords, because its author would rely on a
-// check that never happens (O2).
+// JSON Schema silently ignores some keywords, such as a `format` with an unknown value or
+// `maxLength` on a number. These keywords are rejected in a proposed contract, because the author
+// would otherwise rely on a check that is never performed (invariant O2).
 
 // validatedFormats lists the values of the `format` keyword that are validated.
 var validatedFormats = []string{"date", "date-time", "duration", effectRef, "email", "hostname", "ipv4", "ipv6", "iri", "iri-reference", "json-pointer",
 	"regex", "relative-json-pointer", "time", "uri", "uri-reference", "uri-template", "uuid"}
 
-// checkedValues maps each schema keyword to the keyword values that the validator enforces.
+// checkedValues lists, for each of these schema keywords, the values that the validator supports.
 var checkedValues = map[string][]string{
 	"format": validatedFormats, "contentEncoding": {"base64"}, "contentMediaType": {"application/json"},
 }
@@ -42,7 +42,7 @@ var companionKeywords = map[string][]string{
 	"contentSchema": {"contentMediaType"},
 }
 
-// checkIneffectiveKeywords reports the keywords of a schema that have no effect.
+// checkIneffectiveKeywords reports an error for each keyword in schema that has no effect.
 func (c *compiler) checkIneffectiveKeywords(schema *node) {
 	types := schema.get("type").stringValues()
 	for _, f := range schema.fields {

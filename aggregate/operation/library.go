@@ -16,8 +16,8 @@ import (
 )
 
 // format3Library returns the CEL syntax extensions and functions that were added in log format 3.
-// The version of CEL's optional-types library is pinned, so that upgrading CEL does not change the
-// meaning of any contract (O11).
+// It pins the version of CEL's optional types library, so that upgrading CEL does not change the
+// meaning of any contract (invariant O11).
 func format3Library() []cel.EnvOption {
 	unary := func(id string, from, to *cel.Type, f func(ref.Val) ref.Val) cel.FunctionOpt {
 		return cel.Overload(id, []*cel.Type{from}, to, cel.UnaryBinding(f))
@@ -62,7 +62,8 @@ func decodeBase64(v ref.Val) ref.Val {
 	return types.NewErr("invalid base64")
 }
 
-// xmlChildren returns an element's children with the given name, always as a list.
+// xmlChildren returns the child elements that have the given name. The result is always a list,
+// even if there is only one such child.
 func xmlChildren(element, name ref.Val) ref.Val {
 	var children []ref.Val
 	switch element := element.(type) {
@@ -81,9 +82,9 @@ func xmlChildren(element, name ref.Val) ref.Val {
 	return types.NewRefValList(orderedMapAdapter{}, children)
 }
 
-// allowNull rewrites `c ? "text" : null` and `o.orValue(null)` to use dyn(null). CEL's type checker
-// would reject these expressions, but contracts need null to omit a form field or to indicate the
-// last page.
+// allowNull replaces `null` with `dyn(null)` in expressions such as `c ? "text" : null` and
+// `o.orValue(null)`, which CEL's type checker would otherwise reject. Contracts need these
+// expressions, because null is used to omit a form field and to indicate the last page.
 func allowNull(tree *ast.AST) {
 	factory, id := ast.NewExprFactory(), ast.MaxID(tree)
 	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
@@ -134,7 +135,7 @@ func plainValue(v ref.Val, deep bool) ref.Val {
 				if key := it.Next(); key.Type() == types.StringType {
 					members[key] = plainValue(v.Get(key), true)
 				} else {
-					return v // cannot be encoded as JSON anyway
+					return v // a map with a non-string key cannot be encoded as JSON anyway
 				}
 			}
 			return types.NewRefValMap(orderedMapAdapter{}, members)
@@ -143,7 +144,7 @@ func plainValue(v ref.Val, deep bool) ref.Val {
 	return v
 }
 
-// plainType returns the result type of plainValue for a value of type t.
+// plainType returns the CEL type of the value that [plainValue] produces from a value of type t.
 func plainType(t *types.Type) *types.Type {
 	switch {
 	case t.Kind() == types.TimestampKind:

@@ -15,21 +15,23 @@ import (
 // KindMCP is the adapter kind that calls a tool on an MCP server. It was added in log format 3.
 const KindMCP = "mcp"
 
-// ToolChanged prefixes the detail text of an effect that was not sent because the server's tool no
-// longer matches the contract. One such effect is enough to mark the operation as failing.
+// ToolChanged is the prefix of the detail message that is recorded when an effect is not sent
+// because the tool on the MCP server does not match the contract. A single such effect is enough to
+// mark the operation as failing.
 const ToolChanged = "the MCP tool has changed: "
 
-// MCP identifies the tool that an operation of kind mcp calls.
+// MCP describes the tool that is called by an operation that uses the MCP adapter.
 type MCP struct {
 	Tool string
-	// digest of the tool's canonical inputSchema; empty if the schema is not pinned
+	// SchemaSHA256 is the digest of the tool's `inputSchema` in canonical form. It is empty if the
+	// contract does not pin the schema.
 	SchemaSHA256 events.Digest
 
 	// The remaining fields describe a stdio server. They are empty if the server has a URL.
 
-	Command      []string // literal arguments; Command[0] is absolute
-	Dir          string   // working directory; empty for the root directory
-	Env          []string // literal NAME=value pairs
+	Command      []string // command line, used verbatim; Command[0] is an absolute path
+	Dir          string   // working directory; if empty, the root directory is used
+	Env          []string // environment variables as NAME=value pairs, used verbatim
 	SecretsInEnv bool     // the server receives the declared secrets as environment variables
 
 	endpoint  *request // nil for a stdio server
@@ -40,7 +42,7 @@ type MCP struct {
 type ToolCall struct {
 	Arguments events.Raw // a JSON object
 	Endpoint  *Call      // the HTTP request, without a body; nil for a stdio server
-	SecretEnv []string   // the NAME=value pairs of the secrets that a stdio server receives
+	SecretEnv []string   // secrets to pass to a stdio server, as NAME=value pairs
 }
 
 // mcp parses an adapter of kind mcp. The server address and the headers cannot depend on the

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// toolContract returns the source of an MCP contract with the given adapter on line 6, and with
-// `more` appended at the top level.
+// toolContract returns the source of an MCP contract. The settings in `adapter` are added to the
+// adapter section on line 6, and the text in `more` is appended at the top level.
 func toolContract(adapter, more string) string {
 	return "name: move\nversion: 1\ninput: {}\nresource: files\nexposes: [a, b]\nadapter: {kind: mcp, tool: move, " + adapter + "}\n" + more
 }
@@ -77,12 +77,15 @@ func TestParams(t *testing.T) {
 	if _, err := c.HTTPSend(inputWith(t, `{"a":"`+strings.Repeat("x", maxRenderedBytes)+`"}`)); !errors.Is(err, ErrUnsendable) {
 		t.Errorf("a long URL: %v", err)
 	}
-	// O4: the adapter's params may use only exposed fields.
+	// The expression in `adapter.params` can use only the payload fields that the contract exposes
+	// (invariant O4).
 	wantFault(t, postContract(params, "exposes: [a]\n"), "9 adapter.params: payload.b is used here")
 	wantFault(t, postContract(`params: '{"key": secret.KEY}'`, "secrets: [KEY]\n"), "9 adapter.params: secrets can")
 }
 
-// O7, O11: nesting alone does not exceed the memory limit, except in an earlier format.
+// An expression can use a deeply nested value without exceeding the memory limit (invariant O7).
+// Contracts in earlier log formats keep their original behavior and still reject such a value
+// (invariant O11).
 func TestDeepValuesInExpressions(t *testing.T) {
 	deep := strings.Repeat(`{"a":[`, 20) + "1" + strings.Repeat("]}", 20)
 	text := postContract(`body: '{"a": payload.a}'`, "")

@@ -7,16 +7,17 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Nested reports whether a YAML source exceeds the given nesting depth, and returns the first
-// position that does. Call Nested before parsing, because the parser's time and memory usage are
-// quadratic in the depth.
+// Nested reports whether a YAML source is nested more than `levels` deep. If so, it also returns
+// the position at which the limit is first exceeded. Call Nested before parsing, because the
+// parser's time and memory usage grow quadratically with the nesting depth.
 func Nested(source string, levels int) (line, column int, deeper bool) {
 	return findExcessNesting(lexer.Tokenize(source), levels)
 }
 
-// Comments finds a YAML comment that continues past a character that editors display as a line
-// break. It returns the line number and a description of the character, or 0 and "" if there is no
-// such comment.
+// Comments looks for a misleading YAML comment in source. A comment is misleading if it contains a
+// character that editors display as a line break, but that does not end the comment. Comments
+// returns the line number and a description of the character, or 0 and "" if there is no such
+// comment.
 func Comments(source string) (line int, by string) {
 	return findFalseCommentBreak(lexer.Tokenize(source))
 }
@@ -40,7 +41,8 @@ func findExcessNesting(tokens token.Tokens, levels int) (line, column int, deepe
 		if p == nil || t.Type == token.CommentType {
 			continue
 		}
-		if flow == 0 && p.Line != last { // a dedent closes the deeper lists
+		// on a new line, close any lists that the token is not indented under
+		if flow == 0 && p.Line != last {
 			for len(lists) > 0 && lists[len(lists)-1] >= p.Column {
 				lists = lists[:len(lists)-1]
 			}

@@ -9,8 +9,9 @@ import (
 	"cel.dev/cel-go/interpreter"
 )
 
-// orderedMapAdapter converts native JSON values to CEL values whose maps iterate in key order. Go's
-// map iteration order is random, and decisions must be deterministic (O7).
+// orderedMapAdapter converts decoded JSON values to CEL values, and ensures that maps are iterated
+// in key order. This is necessary because Go iterates over maps in random order, whereas an
+// expression must always produce the same result (invariant O7).
 type orderedMapAdapter struct{}
 
 func (a orderedMapAdapter) NativeToValue(value any) ref.Val {
@@ -39,7 +40,7 @@ func (o orderedMap) Iterator() traits.Iterator {
 	return types.NewRefValList(orderedMapAdapter{}, keys).Iterator()
 }
 
-// FindStringKey preserves the underlying map's fast path for field names.
+// FindStringKey looks up a field by name, using the underlying map's fast path if it has one.
 func (o orderedMap) FindStringKey(name string) (any, bool) {
 	if m, ok := o.Mapper.(interface{ FindStringKey(string) (any, bool) }); ok {
 		return m.FindStringKey(name)
@@ -64,7 +65,8 @@ func compareKeys(a, b ref.Val) int {
 	}
 }
 
-// orderLiterals makes the map literals in an expression iterate in key order too.
+// orderLiterals wraps each map literal in an expression so that the resulting map is iterated in
+// key order.
 func orderLiterals(i interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 	if c, ok := i.(interpreter.InterpretableConstructor); ok && c.Type() == types.MapType {
 		return orderedLiteral{c}, nil

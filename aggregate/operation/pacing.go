@@ -41,7 +41,8 @@ var rateSyntax = regexp.MustCompile(`^([1-9][0-9]{0,8})/([smh])$`)
 func (c *compiler) pacing(out *Contract, s section) {
 	if n := s.get("rate"); n != nil {
 		if m := rateSyntax.FindStringSubmatch(n.text); m != nil {
-			count, _ := strconv.ParseInt(m[1], 10, 64) // at most nine digits
+			// cannot fail, because the pattern allows at most nine digits
+			count, _ := strconv.ParseInt(m[1], 10, 64)
 			out.Rate = Rate{count, rateUnits[m[2]]}
 		} else {
 			c.errorf(n, "must be a whole number of sends per second, minute or hour, such as 25/s, 100/m or 500/h")
@@ -58,7 +59,7 @@ func (c *compiler) pacing(out *Contract, s section) {
 // HonorsRetryAfter reports whether a Retry-After header delays the operation's subsequent sends.
 func (c *Contract) HonorsRetryAfter() bool { return c.Rate.Count > 0 || c.WaitsIfUnreachable }
 
-// MaxRetryAfter is the longest delay that a service can request.
+// MaxRetryAfter is the longest delay that a service can request with a Retry-After header.
 const MaxRetryAfter = 10 * time.Minute
 
 // RetryAfter returns the delay that a 429 or 503 response requests, capped at [MaxRetryAfter]. It
@@ -86,7 +87,8 @@ func (r Response) RetryAfter(now time.Time) time.Duration {
 	return max(0, min(until.Sub(now), MaxRetryAfter))
 }
 
-// delaySeconds also matches a fraction, which RFC 9110 does not allow but Shopify sends.
+// delaySeconds matches a Retry-After value that is given in seconds. It accepts fractional values
+// because Shopify sends them, even though RFC 9110 does not allow them.
 var delaySeconds = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?$`)
 
 // parseHTTPDate parses a date in any of the three formats defined in RFC 9110, section 5.6.7.

@@ -23,17 +23,18 @@ type Finding struct {
 	Pages    int  // the number of pages that were read
 }
 
-// RunQuery sends the reconciliation query using the given function, and follows
-// reconcile.query.next until a rule finds the effect or no pages remain. It concludes that the
-// effect is absent only if every page shows the effect to be absent (O13). Errors from
-// [Contract.HTTPQuery] and from `send` are returned unchanged.
+// RunQuery calls `send` to send the reconciliation query. It then follows `reconcile.query.next`
+// from page to page, until either a rule finds the effect or there are no more pages. It concludes
+// that the effect is absent only if every page proves this (invariant O13).
+//
+// Errors from [Contract.HTTPQuery] and from `send` are returned unchanged.
 func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Finding, error) {
 	call, err := c.HTTPQuery(in)
 	if err != nil {
 		return Finding{}, err
 	}
 	var f Finding
-	var inconclusivePages []Finding // the pages that do not show that the effect is absent
+	var inconclusivePages []Finding // pages that do not rule out the effect
 	for {
 		response, err := send(call)
 		if err != nil {
@@ -69,7 +70,8 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 	}
 }
 
-// describeUncertainPage returns a message explaining that the page in f may contain the effect.
+// describeUncertainPage returns a message explaining that the page in f does not prove that the
+// effect is absent.
 func (f Finding) describeUncertainPage() string {
 	doubt := fmt.Sprintf("page %d of the query results (status %d) does not prove that the effect is absent", f.Pages, f.Response.Status)
 	if f.Verdict.Nameless != "" || f.Verdict.Incomplete != "" {
@@ -78,12 +80,14 @@ func (f Finding) describeUncertainPage() string {
 	return doubt
 }
 
-// showsAbsenceAsLastPage reports whether the rules would conclude that the effect is absent if an
-// earlier page were the last one. This lets a not_found rule also test a field such as `has_more`.
+// showsAbsenceAsLastPage reports whether the rules would conclude that the effect is absent if
+// `page`, an earlier page of the results, had been the last one. This allows a `not_found` rule to
+// test a pagination field such as `has_more`, which indicates the end of the list only on the last
+// page.
 //
-// The headers and scalar fields that reconcile.query.next reads are copied from the last page into
-// the earlier page. All other fields are unchanged, so the rules still examine the earlier page's
-// items.
+// To make the earlier page look like the last one, the function copies into it the headers and
+// scalar fields that `reconcile.query.next` reads. It leaves all other fields unchanged, so the
+// rules still see the earlier page's own items.
 func (c *Contract) showsAbsenceAsLastPage(page Response, last *scope) bool {
 	headers := map[string]string{}
 	maps.Copy(headers, page.Headers)
@@ -126,7 +130,8 @@ func copyScalar(to, from any, path []string) {
 	}
 }
 
-// copyEntry copies one map entry, or deletes it from the destination if the source has none.
+// copyEntry copies the entry with the given key from one map to another. If the source does not
+// contain the key, the key is deleted from the destination.
 func copyEntry[V any](to, from map[string]V, key string) {
 	if value, ok := from[key]; ok {
 		to[key] = value
@@ -135,8 +140,9 @@ func copyEntry[V any](to, from map[string]V, key string) {
 	}
 }
 
-// inconclusive returns f with the verdict cleared and the reason recorded. No reason is recorded if
-// the query had a single page that matched no rule.
+// inconclusive returns a copy of f that has no verdict, and that records why the query was
+// inconclusive. If the query returned only one page and no rule matched it, f is returned
+// unchanged.
 func (f Finding) inconclusive(reason string) Finding {
 	if f.Matched || f.Pages > 1 {
 		f.Verdict, f.Matched = Verdict{Incomplete: reason}, false
@@ -144,17 +150,18 @@ func (f Finding) inconclusive(reason string) Finding {
 	return f
 }
 
-// claimsAbsence reports whether the verdict may be based on the effect not being found. A no_effect
-// rule with a provider_ref does not claim absence, because such a rule has found the service's
-// record.
+// claimsAbsence reports whether the verdict could be based on a failure to find the effect. This is
+// not the case for a `no_effect` verdict that has a provider reference, because the reference shows
+// that the rule found the service's record of the effect.
 func (v Verdict) claimsAbsence() bool {
 	return v.NotFound || v.Outcome == events.OutcomeNoEffect && v.ProviderRef == ""
 }
 
 var errPagesRemain = errors.New("the effect is not on this page of the results, and more pages remain")
 
-// nextPage returns the URL of the next page, or "" if the current page is the last. After an error,
-// more pages may remain. Errors never quote the response.
+// nextPage returns the URL of the next page, or "" if the current page is the last one. If it
+// returns an error, the caller must assume that there could be more pages. Error messages never
+// include content from the response.
 func (c *Contract) nextPage(current string, v *scope) (string, error) {
 	q := c.Reconcile.query
 	if q.next == nil {
@@ -210,7 +217,7 @@ func parseLinks(header string) map[string]string {
 	return validHeaders(links)
 }
 
-// splitUnquoted splits s at each separator that is outside of "…" and <…>.
+// splitUnquoted splits s at each separator that is not enclosed in double quotes or angle brackets.
 func splitUnquoted(s string, separator byte) (parts []string) {
 	var closer byte
 	start := 0

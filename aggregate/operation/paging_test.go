@@ -38,7 +38,7 @@ func withLink(r Response, link string) Response {
 	return r
 }
 
-// O13: a query follows a paginated list across its pages.
+// A reconciliation query follows a paginated list from one page to the next (invariant O13).
 func TestRunQuery(t *testing.T) {
 	const (
 		member  = "response.json.next"
@@ -100,7 +100,8 @@ func TestRunQuery(t *testing.T) {
 			if err != nil || !strings.Contains(got, tc.want) || requests != len(tc.pages) || f.Pages != requests {
 				t.Errorf("got %q after %d pages (%v), want %q", got, requests, err, tc.want)
 			}
-			// Classifying only the first page must never be more conclusive than reading all pages.
+			// The first page alone must never lead to a more definite verdict than reading all of
+			// the pages does.
 			if v, ok := c.ClassifyQuery(tc.pages[0], in); ok != (f.Matched && requests == 1) || !ok && v.NotFound {
 				t.Errorf("ClassifyQuery: got %+v, %t", v, ok)
 			}
@@ -108,7 +109,8 @@ func TestRunQuery(t *testing.T) {
 	}
 }
 
-// O13: a not-found rule may check whether the response is the last page.
+// A `not_found` rule is allowed to check whether the response is the last page of the results
+// (invariant O13).
 func TestNotFoundRuleMayTestForTheLastPage(t *testing.T) {
 	const (
 		absent  = " && !response.json.data.exists(x, x.key == idempotency_key)"

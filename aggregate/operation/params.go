@@ -8,9 +8,9 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// params parses adapter.params, a map that is form-encoded into the URL's query string. Unlike a
-// URL template, the map can omit a parameter. The parameters are part of the URL, so they must not
-// contain secrets or unexposed fields (O4).
+// params parses `adapter.params`, a map that is form-encoded into the URL's query string. Using a
+// map makes it possible to omit a parameter, which a URL template cannot do. Because the parameters
+// become part of the URL, they must not contain secrets or unexposed payload fields (invariant O4).
 func (c *compiler) params(r *request, n *node, l *language, exposes []string) {
 	if r.params = c.expression(n, l, contentVars, types.MapKind); r.params == nil {
 		return
@@ -19,7 +19,8 @@ func (c *compiler) params(r *request, n *node, l *language, exposes []string) {
 	c.checkForm(&request{body: r.params, repeatLists: r.repeatLists}, n, l, contentVars)
 }
 
-// checkExposed reports an error for each unexposed payload field that an expression uses (O4).
+// checkExposed reports an error for each payload field that the expression uses but the contract
+// does not expose (invariant O4).
 func (c *compiler) checkExposed(n *node, p *program, exposes []string) {
 	if p.usesWholePayload {
 		c.errorf(n, "cannot use the whole payload here; refer to individual fields, such as payload.account")

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A source that is designed to exhaust the parser produces an ordinary error.
+// A contract that is crafted to exhaust the parser's resources is rejected with an ordinary error.
 func TestPathologicalSources(t *testing.T) {
 	const n = maxSourceSize / 4
 	texts := map[string]string{
@@ -37,7 +37,8 @@ func nestedBlocks(depth int) string {
 	return out.String()
 }
 
-// Deep nesting is rejected before parsing, whose cost is quadratic in the depth.
+// A deeply nested document is rejected before it is parsed, because the cost of parsing grows
+// quadratically with the depth.
 func TestDeepNesting(t *testing.T) {
 	for name, text := range map[string]string{
 		"brackets":      strings.Repeat("[", maxSourceSize-1), // leave space for a final newline

@@ -19,12 +19,13 @@ import (
 type Payload struct {
 	raw   events.Raw
 	value any // nil, bool, int64, float64, string, []any or map[string]any
-	// references is nil unless [Payload.WithReferences] has set it.
+	// references holds the values of the effects that the payload refers to. It is nil unless it
+	// has been set by [Payload.WithReferences].
 	references map[string]any
 }
 
-// ParsePayload decodes JSON that is in canonical form (see [events.Canonicalize]).
-// Integers become int64, other numbers float64.
+// ParsePayload decodes JSON that is in canonical form (see [events.Canonicalize]). Integers are
+// decoded as int64, and all other numbers as float64.
 func ParsePayload(raw events.Raw) (Payload, error) {
 	v, err := decode(raw)
 	if err != nil {
@@ -90,7 +91,7 @@ func decodeObject(dec *jsontext.Decoder, n numberParser) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		key := name.String() // valid until the next read
+		key := name.String() // copy the name, because the token is valid only until the next read
 		v, err := decodeValue(dec, n)
 		if err != nil {
 			return nil, err
@@ -101,8 +102,8 @@ func decodeObject(dec *jsontext.Decoder, n numberParser) (any, error) {
 	return out, err
 }
 
-// parseNumber parses a canonical number. Integers stay exact, because in canonical form they have
-// no decimal point or exponent.
+// parseNumber parses a JSON number in canonical form. A number without a decimal point or an
+// exponent is parsed as an int64, so integers do not lose precision.
 func parseNumber(s string) (any, error) {
 	if !strings.ContainsAny(s, ".eE") {
 		return strconv.ParseInt(s, 10, 64)
@@ -110,8 +111,8 @@ func parseNumber(s string) (any, error) {
 	return strconv.ParseFloat(s, 64)
 }
 
-// parseAnyNumber is like parseNumber, but also accepts the non-canonical numbers that a response
-// may contain. Those are parsed as float64, and overflow to infinity.
+// parseAnyNumber is like [parseNumber], but also accepts non-canonical numbers, which can appear in
+// a response. These are parsed as float64, and become infinite if they are out of range.
 func parseAnyNumber(s string) (any, error) {
 	if v, err := parseNumber(s); err == nil {
 		return v, nil
@@ -123,9 +124,9 @@ func parseAnyNumber(s string) (any, error) {
 	return f, err
 }
 
-// decodeLenient decodes a response body, which need not be canonical. An out-of-range number is
-// tolerated, so that the rest of the body can still prove an outcome. It returns false if body is
-// not JSON.
+// decodeLenient decodes a JSON response body, which does not have to be in canonical form. It
+// tolerates numbers that are out of range, so that the rest of the body can still be used to
+// determine the outcome. It returns false if body is not valid JSON.
 func decodeLenient(body []byte) (any, bool) {
 	// RFC 8259 allows parsers to ignore a byte order mark
 	body = bytes.TrimPrefix(body, []byte("\uFEFF"))

@@ -13,17 +13,21 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Precondition describes how to send the service the resource state that the producer last
-// observed, such as an ETag.
+// Precondition holds a contract's precondition settings. A precondition identifies the state in
+// which the producer last saw the resource, for example with an ETag. These settings describe how
+// it is sent to the service.
 type Precondition struct {
-	Header   string        // for kind http; empty if the body or the URL carries the precondition
-	Validity time.Duration // limits the lifetime of a binding with a precondition; 0 for no limit
-	Required bool          // a request without a precondition is refused
+	// HTTP header that carries the precondition; empty if it is sent in the body or URL
+	Header string
+	// maximum lifetime of a binding that has a precondition; 0 means no limit
+	Validity time.Duration
+	Required bool // a request without a precondition is refused
 
 	from *program
 }
 
-// precondition parses the precondition section. For kinds other than http, send is nil.
+// precondition parses the contract's `precondition` section. The `send` argument is nil unless the
+// contract uses the HTTP adapter.
 func (c *compiler) precondition(kind string, n *node, l *language, send *request, taken *headerNames) *Precondition {
 	if n == nil {
 		return nil
@@ -52,8 +56,9 @@ func (c *Contract) CheckPrecondition(raw events.Raw) error {
 	return c.CheckPreconditionIn(events.NewestLogFormat, raw)
 }
 
-// CheckPreconditionIn is like [Contract.CheckPrecondition] for a request that is already recorded
-// in a log of the given format. Logs before format 3 may contain blank and wildcard preconditions.
+// CheckPreconditionIn is like [Contract.CheckPrecondition], but checks a request that has already
+// been recorded in a log of the given format. Logs older than format 3 are allowed to contain blank
+// and wildcard preconditions.
 func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	state, err := c.precondition(raw)
 	if err != nil || c.Precondition == nil {
@@ -76,8 +81,9 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	if err := p.checkValue("the precondition's value", state); err != nil || c.send == nil || p.Header != "" {
 		return err
 	}
-	// Without a precondition header, the service compares the fields that the request includes,
-	// which may differ from the fields that the `from` expression reads.
+	// If the precondition is not sent in a header, the service compares whichever fields the
+	// request includes. Check each of those fields, because they can differ from the ones that the
+	// `from` expression reads.
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if text, ok := members[name].(string); ok && c.send.reads("precondition", name) {
 			if err := p.checkValue("the precondition's field "+name, text); err != nil {
@@ -88,7 +94,8 @@ func (c *Contract) CheckPreconditionIn(format int, raw events.Raw) error {
 	return nil
 }
 
-// An incompleteError is an [ErrNoPrecondition] for a precondition that is present but insufficient.
+// An incompleteError reports that a precondition was provided but is incomplete. It wraps
+// [ErrNoPrecondition].
 type incompleteError string
 
 func (e incompleteError) Error() string {
@@ -97,12 +104,12 @@ func (e incompleteError) Error() string {
 
 func (incompleteError) Unwrap() error { return ErrNoPrecondition }
 
-// checkValue validates a precondition string that the service may compare. The label identifies the
-// string in errors.
+// checkValue validates a precondition value that the service might compare with the resource's
+// current version. The label identifies the value in error messages.
 func (p *Precondition) checkValue(label, value string) error {
 	tags := entityTags(value)
-	// "If-None-Match: *" is allowed, because it forbids changing an existing resource instead of
-	// matching any version.
+	// A "*" normally matches any version, but "If-None-Match: *" is allowed because it prevents an
+	// existing resource from being changed.
 	wildcard := slices.Contains(tags, "*") && !strings.EqualFold(p.Header, "If-None-Match")
 	switch {
 	case p.Required && (len(tags) == 0 || wildcard):
@@ -128,8 +135,9 @@ func (c *Contract) requiredFields() (names []string) {
 	return names
 }
 
-// entityTags returns the non-blank items of a comma-separated list. Like a lenient server, it
-// strips spaces, quotes and the weak prefix. It also strips invisible characters.
+// entityTags splits a comma-separated list of ETags and returns those that are not blank. It strips
+// spaces, quotes and the "W/" prefix from each tag, as a lenient server would. It also strips
+// invisible characters.
 func entityTags(list string) (tags []string) {
 	ignored := func(r rune) bool { return r == '"' || unicode.IsSpace(r) || r != '/' && r != '%' && isDeceptive(r) }
 	for tag := range strings.SplitSeq(list, ",") {
@@ -167,9 +175,10 @@ func (c *Contract) precondition(raw events.Raw) (string, error) {
 	return state, nil
 }
 
-// SamplePrecondition returns a precondition with every field that an expression reads. A field that
-// is compared with a constant is set to that constant, and all other fields are set to `filler`.
-// The result is nil if the contract does not accept a precondition.
+// SamplePrecondition returns a sample precondition that contains every field used by the contract's
+// expressions. If an expression compares a field with a constant, the field is set to that
+// constant. All other fields are set to `filler`. The result is nil if the contract does not accept
+// a precondition.
 func (c *Contract) SamplePrecondition(filler string) events.Raw {
 	return c.samplePrecondition(filler)
 }

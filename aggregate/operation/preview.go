@@ -19,12 +19,14 @@ type Preview struct {
 	show  *program
 }
 
-// Limits for previews. They are small because the producer's request waits for the preview.
+// Limits for previews. The limits are low because the producer's request blocks until the preview
+// has finished.
 const (
 	defaultPreviewTimeout = 2 * time.Second
 	maxPreviewTimeout     = 10 * time.Second
 	maxPreviewSize        = 8 << 10 // bytes
-	maxExplanationBytes   = 512     // bytes in guarantees or checked_again
+	// maximum length of the `guarantees` and `checked_again` settings
+	maxExplanationBytes = 512
 )
 
 func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
@@ -32,10 +34,11 @@ func (c *compiler) preview(n *node, l *language, exposes []string) *Preview {
 		return nil
 	}
 	vars, methods := previewVars, []string{"GET", "HEAD"}
-	// Earlier versions accepted previews that are invalid in a new contract. Such previews still
-	// compile, but a POST preview is never sent.
+	// Earlier versions of effectd allowed a preview to use POST and the binding variables.
+	// Registered contracts that do so must still compile, although a POST preview is never sent.
 	if !c.proposed {
-		vars |= varBinding // there is no binding yet, so these variables are empty
+		// these variables are empty, because a preview runs before the binding exists
+		vars |= varBinding
 		methods = append(methods, "POST")
 	}
 	s := c.section(n, "query", "show", "guarantees", "checked_again", "timeout")
@@ -66,7 +69,8 @@ func (c *Contract) HTTPPreview(in Input) (Call, error) {
 	if c.Preview == nil {
 		return Call{}, fmt.Errorf("preview: %w", ErrUnsupported)
 	}
-	// the request could have a side effect that was never permitted
+	// Never send a preview with an unsafe method, because it could cause a side effect that has not
+	// been authorized.
 	if method := c.Preview.query.method; !isSafeMethod(method) {
 		return Call{}, fmt.Errorf("preview: the %s request was not sent because it may have side effects; register a version "+
 			"of the operation whose preview uses GET", method)
@@ -78,8 +82,8 @@ func (c *Contract) HTTPPreview(in Input) (Call, error) {
 	return call, nil
 }
 
-// Show evaluates preview.show on the response to [Contract.HTTPPreview]. Errors never quote the
-// response.
+// Show evaluates the `preview.show` expression on the response to the request built by
+// [Contract.HTTPPreview]. Error messages never include content from the response.
 func (c *Contract) Show(r Response, in Input) (events.Raw, error) {
 	if c.Preview == nil {
 		return nil, ErrUnsupported

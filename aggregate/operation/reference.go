@@ -11,9 +11,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// effectRef is the schema format of a payload field that refers to another effect, such as the
-// charge that a refund reverses. The ledger resolves the reference for the caller, so the field
-// must be top-level and exposed to the policy and approvers.
+// effectRef is the JSON Schema format that marks a payload field as a reference to another effect.
+// For example, a refund can refer to the charge that it reverses. Because the ledger resolves the
+// reference on the caller's behalf, the field must be at the top level of the payload, and must be
+// exposed to the policy and to approvers.
 const effectRef = "effect-ref"
 
 // A Reference is a payload field that refers to an effect.
@@ -25,7 +26,7 @@ type Reference struct {
 // references returns the fields of a schema that refer to effects.
 func (c *compiler) references(input, exposes *node) (names []string) {
 	if c.format < 2 && !c.proposed {
-		return nil // in format 1 the field is an ordinary string
+		return nil // log format 1 treats such fields as ordinary strings
 	}
 	var here []*node
 	if input != nil && input.get("properties") != nil {

@@ -8,10 +8,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// WithReferences returns a copy of p that carries the values that expressions read as
-// references.MEMBER. An empty value is treated as absent, so reading it is an error. All functions
-// that evaluate expressions, including [Contract.Resource] and [Contract.Bound], take these values
-// from their payload argument.
+// WithReferences returns a copy of p that includes the values of the effects that p refers to.
+// Expressions access these values through the `references` variable. An empty value is treated as
+// missing, so an expression that reads it fails.
+//
+// Every function that evaluates expressions, including [Contract.Resource] and [Contract.Bound],
+// gets these values from its payload argument.
 func (p Payload) WithReferences(values events.References) Payload {
 	p.references = make(map[string]any, len(values))
 	for field, r := range values {
@@ -36,8 +38,9 @@ type referenceUse struct {
 // ReadsReferences reports whether any expression uses the `references` variable.
 func (c *Contract) ReadsReferences() bool { return len(c.referenceUses) > 0 }
 
-// ReadsReference reports which values of the referenced effect the expressions read. Only those
-// values need to be included in the binding.
+// ReadsReference reports whether the contract's expressions use the provider reference and the
+// result of the effect that `field` refers to. Only the values that are used need to be included in
+// the binding.
 func (c *Contract) ReadsReference(field string) (providerRef, result bool) {
 	for _, use := range c.referenceUses {
 		if use.field == field {

@@ -14,17 +14,19 @@ type request struct {
 	method       string
 	scheme, host string // literals that every rendered URL must match exactly
 	url          *template
-	// query parameters added to the URL; set only for the adapter's request, and may be nil
+	// params evaluates to the query parameters to add to the URL. It is optional, and only the
+	// adapter's request can have it.
 	params      *program
 	headers     []header
-	body        *program // if nil, defaultBody applies
-	defaultBody bool     // the payload is the body
+	body        *program // if nil, defaultBody determines whether a body is sent
+	defaultBody bool     // send the payload itself as the body
 	encoding    string
-	repeatLists bool       // form_lists: repeat
-	transport   *Transport // nil if nothing is set
-	next        *program   // queries only: the URL of the next page; may be nil
-	contentType string     // used for a body if the headers set no Content-Type
-	secrets     []string   // names of the secrets that the request uses, sorted
+	repeatLists bool       // the contract sets `form_lists: repeat`
+	transport   *Transport // nil if the contract does not configure the transport
+	// evaluates to the URL of the next page; optional, and used only by queries
+	next        *program
+	contentType string   // default Content-Type for the body, if the headers do not specify one
+	secrets     []string // names of the secrets that the request uses, sorted
 }
 
 type header struct {
@@ -35,7 +37,7 @@ type header struct {
 // format3RequestKeys are the request settings that were added in log format 3.
 var format3RequestKeys = append([]string{"encoding", "form_lists"}, transportKeys...)
 
-// httpSend parses the adapter of kind http.
+// httpSend parses the `adapter` section of a contract that uses the HTTP adapter.
 func (c *compiler) httpSend(n *node, l *language, exposes []string, taken *headerNames) *request {
 	s := c.section(n, c.withFormat3Keys(c.withFormat3Keys([]string{"kind", "method", "url", "headers", "body"}, format3RequestKeys...), "keep_alive", "params")...)
 	out := &request{method: c.oneOf(s.need("method"), "POST", "PUT", "PATCH", "DELETE", "GET")}
@@ -48,8 +50,8 @@ func (c *compiler) httpSend(n *node, l *language, exposes []string, taken *heade
 	return out
 }
 
-// httpRead parses a query or a preview, which must use one of the given methods. A paged request
-// may also have a `next` key.
+// httpRead parses the request of a query or a preview. The request must use one of the given HTTP
+// methods. If `paged` is true, it can also have a `next` key.
 func (c *compiler) httpRead(n *node, l *language, vars varSet, exposes []string, paged bool, methods ...string) *request {
 	keys := c.withFormat3Keys([]string{"method", "url", "headers", "body"}, format3RequestKeys...)
 	if paged {
@@ -71,8 +73,8 @@ func (c *compiler) httpRead(n *node, l *language, vars varSet, exposes []string,
 // isSafeMethod reports whether the method is read-only (RFC 9110, section 9.2.1).
 func isSafeMethod(method string) bool { return method == "GET" || method == "HEAD" }
 
-// request parses the URL, headers and transport settings into `out`, whose body has already been
-// parsed.
+// request parses a request's URL, headers and transport settings into `out`. The caller must have
+// parsed the body already.
 func (c *compiler) request(out *request, s section, l *language, vars varSet, exposes []string, taken *headerNames) {
 	inURL, inContent := vars, vars|varSecrets
 	if c.format < 3 {
@@ -121,7 +123,7 @@ func (c *Contract) requests() []*request {
 	return slices.DeleteFunc(all, func(r *request) bool { return r == nil })
 }
 
-// url compiles the URL of a request. Scheme, host and port are literal.
+// url compiles a request's URL template. The scheme, host and port must be literal text.
 func (c *compiler) url(out *request, n *node, l *language, s varSet, exposes []string) {
 	t := c.target(n, l, s, exposes, func(before string) func(string) (string, error) {
 		if strings.Contains(before, "?") {
@@ -140,7 +142,8 @@ func (c *compiler) url(out *request, n *node, l *language, s varSet, exposes []s
 	out.url, out.scheme, out.host = t, u.Scheme, u.Host
 }
 
-// urlProblem describes the problem with the literal part of a URL, or returns "" if it is valid.
+// urlProblem checks the literal parts of a URL template. It returns a description of the first
+// problem that it finds, or "" if the template is valid.
 func urlProblem(t *template) string {
 	first := t.parts[0].literal
 	scheme, rest, found := strings.Cut(first, "://")
@@ -208,8 +211,8 @@ func (h *headerNames) add(name string) (added bool) {
 	return true
 }
 
-// reservedHeaders lists the headers that a contract may not set, because they are reserved for the
-// connection or the adapter.
+// reservedHeaders lists the headers that a contract is not allowed to set, because they are managed
+// by the HTTP connection or by the adapter.
 var reservedHeaders = []string{"host", "content-length", "transfer-encoding", "connection", "keep-alive", "te", "trailer", "upgrade", "expect"}
 
 func (c *compiler) headerName(n *node, taken *headerNames) string {

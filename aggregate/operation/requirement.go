@@ -10,21 +10,22 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A contract can require more than a reported success: values that must be recorded (audit) and
-// conditions that must be true (cleanup). Evidence that does not meet these requirements is
-// inconclusive, regardless of its source.
+// A contract can require more evidence than the service's report of success. Its `audit` section
+// lists values that must be recorded, and its `cleanup` section lists conditions that must be true.
+// Evidence that does not meet these requirements is inconclusive, regardless of where it came from.
 
-// requirements lists the names in a contract's audit and cleanup sections.
+// requirements holds the names that are listed in a contract's `audit` and `cleanup` sections.
 type requirements struct{ audit, cleanup []string }
 
-// A requirement is a rule's expression for one audit or cleanup name.
+// A requirement pairs a name from the contract's `audit` or `cleanup` section with the expression
+// that a rule uses to compute its value.
 type requirement struct {
 	name    string
 	program *program
 }
 
-// maxRequirements limits the length of the audit and cleanup lists, so that all values fit in the
-// evidence.
+// maxRequirements is the maximum length of the `audit` and `cleanup` lists. The limit ensures that
+// all of their values fit in an effect's evidence.
 const maxRequirements = 8
 
 func (c *compiler) parseRequirements(out *Contract, s section) {
@@ -42,7 +43,8 @@ func (c *compiler) parseRequirements(out *Contract, s section) {
 	c.required = requirements{out.Audit, out.Cleanup}
 }
 
-// ruleRequirements parses a rule's expressions for the contract's audit and cleanup names.
+// ruleRequirements parses the expressions that a rule provides for the names in the contract's
+// `audit` and `cleanup` sections.
 func (c *compiler) ruleRequirements(r *rule, s section, l *language, vars varSet) {
 	if c.format < 2 {
 		return
@@ -79,7 +81,7 @@ func (r *rule) extractRequired(v *scope, named *extractedValues, scrub func(stri
 		value, err := d.program.eval(v)
 		recorded := ""
 		if _, isBool := value.(types.Bool); isBool {
-			err = errNotText // "receipt": false is not a receipt
+			err = errNotText // a boolean such as `"receipt": false` is not a valid audit value
 		}
 		if err == nil {
 			recorded, err = toTemplateText(value)
@@ -104,8 +106,9 @@ func (r *rule) extractRequired(v *scope, named *extractedValues, scrub func(stri
 	return ""
 }
 
-// Lacking returns the first requirement that a successful outcome's evidence does not meet, such as
-// "audit.receipt", or "" if all are met. Cleanup is not required for a job that was only accepted.
+// Lacking checks the evidence for a successful outcome against the contract's requirements. It
+// returns the first requirement that is not met, such as "audit.receipt", or "" if all of them are
+// met. Cleanup requirements do not apply to a job that has been accepted but has not completed.
 func (c *Contract) Lacking(means events.Means, named events.Raw) string {
 	if len(c.Audit)+len(c.Cleanup) == 0 {
 		return ""
@@ -114,7 +117,7 @@ func (c *Contract) Lacking(means events.Means, named events.Raw) string {
 		Audit   map[string]any `json:"audit"`
 		Cleanup map[string]any `json:"cleanup"`
 	}
-	_ = json.Unmarshal(named, &evidence) // malformed evidence meets no requirement
+	_ = json.Unmarshal(named, &evidence) // malformed evidence fails the checks below
 	for _, name := range c.Audit {
 		if value, ok := evidence.Audit[name].(string); !ok || !isRecordable(value) {
 			return "audit." + name

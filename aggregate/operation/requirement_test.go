@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// eraseContract requires a receipt and a released hold for every success.
+// eraseContract is a contract that counts an effect as successful only if the response includes a
+// receipt and shows that the hold was released.
 const eraseContract = `name: erase
 version: 1
 input: {type: object, required: [id], properties: {id: {type: string}}}
@@ -28,7 +29,8 @@ outcomes:
   - {when: response.status == 404, outcome: no_effect}
 `
 
-// A success is proven only if the evidence has all audit and cleanup values.
+// A response proves success only if it provides every value required by the contract's `audit` and
+// `cleanup` sections.
 func TestAuditAndCleanupRequirements(t *testing.T) {
 	c, err := Propose("erase.yaml", []byte(eraseContract))
 	if err != nil {
@@ -65,7 +67,8 @@ func TestAuditAndCleanupRequirements(t *testing.T) {
 	}
 }
 
-// A missing or unnecessary audit or cleanup expression is an error at its key.
+// If an `audit` or `cleanup` expression is missing, or appears where it is not allowed, the
+// compiler reports an error at the corresponding key.
 func TestRequirementErrors(t *testing.T) {
 	for _, tc := range [][3]string{
 		{"audit: {receipt: response.json.receipt, by: response.json.by}, cleanup", "audit: {receipt: response.json.receipt}, cleanup", "outcomes[0].audit.by: missing"},
@@ -99,7 +102,8 @@ func TestRequirementErrors(t *testing.T) {
 	}
 }
 
-// Log format 1 does not support these settings.
+// Settings that were added in log format 2, such as `audit` and `cleanup`, are rejected in log
+// format 1.
 func TestRequirementsNeedFormat2(t *testing.T) {
 	_, err := CompileIn(1, "erase.yaml", []byte(eraseContract))
 	var faults Faults
@@ -117,8 +121,8 @@ func TestRequirementsNeedFormat2(t *testing.T) {
 	}
 }
 
-// The idempotency key has the declared format everywhere it is used, and distinct keys stay
-// distinct.
+// The idempotency key appears in the contract's declared format wherever it is used, and two
+// different keys are still different after formatting.
 func TestKeyHasDeclaredForm(t *testing.T) {
 	const a = events.IdempotencyKey("ek_0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef")
 	for format, want := range map[string]string{

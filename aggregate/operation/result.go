@@ -30,8 +30,8 @@ var (
 	errNotJSON = errors.New("the value cannot be represented as JSON")
 )
 
-// toAmount converts v to an amount. It returns false unless v is an integral number from 0 to
-// [events.MaxAmount].
+// toAmount converts v to an amount. It returns false unless v is a whole number between 0 and
+// [events.MaxAmount], inclusive.
 func toAmount(v ref.Val) (int64, bool) {
 	switch v := v.(type) {
 	case types.Int:

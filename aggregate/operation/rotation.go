@@ -7,26 +7,29 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// maxRotatingSecrets limits the number of rotating secrets for which every combination of current
-// and previous values is tried.
+// maxRotatingSecrets limits the search for the secret values that match a fingerprint. If more
+// secrets than this are being rotated at once, only some combinations of their current and previous
+// values are tried.
 const maxRotatingSecrets = 10
 
-// HoldBound returns the secret values that match the fingerprint in a permit or a claim. For each
-// secret, it tries the current value and the previous value, which is looked up as NAME.previous or
-// NAME_PREVIOUS. Secrets that the fingerprint does not cover keep their current values. If the
-// fingerprint is empty, all secrets keep their current values.
+// HoldBound returns the secret values that match `bound`, the fingerprint recorded in a permit or a
+// claim. Because a secret might have been rotated since then, it tries both the current and the
+// previous value of each secret. If no combination matches, it returns the current values and
+// false.
 //
-// If no combination matches, HoldBound returns the current values and false.
+// The current value is used for any secret that the fingerprint does not cover, and for every
+// secret if the fingerprint is empty.
 //
-// NAME_PREVIOUS is not treated as a previous value if it is itself a declared secret. The optional
-// `declared` callback reports whether another contract declares a given name.
+// The previous value of a secret is looked up as NAME.previous or NAME_PREVIOUS. However,
+// NAME_PREVIOUS is ignored if it is itself a declared secret. The optional `declared` callback
+// reports whether another contract declares a secret with a given name.
 func (c *Contract) HoldBound(key []byte, bound events.Digest, secret func(name string) (string, bool), declared func(name string) bool) (Held, bool) {
 	matches := func(h Held) bool { return c.Fingerprint(key, h.Value) == bound || c.Credential(h.Value) == bound }
 	current := c.Hold(secret)
 	if bound == "" || matches(current) {
 		return current, true
 	}
-	var rotating [][2]string // name and previous value
+	var rotating [][2]string // name and previous value of each secret that is being rotated
 	for _, name := range c.Secrets {
 		value, ok := secret(name + ".previous")
 		if env := name + "_PREVIOUS"; !ok && !slices.Contains(c.Secrets, env) && (declared == nil || !declared(env)) {
@@ -36,8 +39,8 @@ func (c *Contract) HoldBound(key []byte, bound events.Digest, secret func(name s
 			rotating = append(rotating, [2]string{name, value})
 		}
 	}
-	// Subsets are tried in ascending order, so the first match uses a previous value only where
-	// necessary.
+	// Try the subsets in ascending order of their bit masks. This ensures that the first match uses
+	// a secret's previous value only if it has to.
 	for _, subset := range nonEmptySubsets(len(rotating)) {
 		held := maps.Clone(current)
 		for i, previous := range rotating {
@@ -52,8 +55,8 @@ func (c *Contract) HoldBound(key []byte, bound events.Digest, secret func(name s
 	return current, false
 }
 
-// nonEmptySubsets returns the non-empty subsets of n items as bit masks. For more than
-// maxRotatingSecrets items it returns only each single item and the whole set.
+// nonEmptySubsets returns the non-empty subsets of n items as bit masks. If n is greater than
+// [maxRotatingSecrets], it returns only the single-item subsets and the full set.
 func nonEmptySubsets(n int) (masks []uint64) {
 	if n > maxRotatingSecrets {
 		for i := range n {

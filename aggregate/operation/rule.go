@@ -17,20 +17,20 @@ type rule struct {
 	means       events.Means
 	notFound    bool
 	retry       bool
-	result      *program // nil if the rule has none
-	providerRef *program // nil if the rule has none
+	result      *program // nil if the rule does not set `result`
+	providerRef *program // nil if the rule does not set `provider_ref`
 	cost        []costTerm
 	audit       []requirement
 	cleanup     []requirement
 }
 
-// A ruleSet identifies the list that a rule belongs to.
+// A ruleSet identifies the kind of a rule: an outcome rule, a query rule or a webhook rule.
 type ruleSet uint8
 
 const (
 	ruleOutcome ruleSet = iota
-	ruleQuery           // may set not_found and read provider_ref
-	ruleWebhook         // reads request instead of response, and may set final
+	ruleQuery           // can set `not_found` and read `provider_ref`
+	ruleWebhook         // reads `request` instead of `response`, and can set `final`
 )
 
 func (c *compiler) rules(n *node, l *language, set ruleSet) []rule {
@@ -67,7 +67,8 @@ func (c *compiler) rule(n *node, name string, l *language, set ruleSet) rule {
 	out.means = c.means(s.get("means"), out.outcome)
 	if set == ruleOutcome && c.acceptedOnly && out.means == events.MeansCompleted {
 		out.means = events.MeansAccepted
-		// In a contract that is already registered, the value is silently downgraded to "accepted".
+		// An explicit `means: completed` is an error only in a proposed contract. In a registered
+		// contract, it is silently treated as `accepted`.
 		if means := s.get("means"); means != nil && c.proposed {
 			c.errorf(means, "a program's output alone does not prove that the action completed; either explain in adapter.guarantees why the "+
 				"output is reliable, or use \"means: accepted\"")
@@ -106,21 +107,23 @@ func (c *compiler) means(n *node, outcome events.Outcome) events.Means {
 	return means
 }
 
-// Reconcile describes how the outcome of an unknown effect can be determined.
+// Reconcile describes how to find out what happened to an effect whose outcome is unknown.
 type Reconcile struct {
 	Query                bool // the contract declares a query
 	NotFoundIsConclusive bool
 	SettlingWindow       time.Duration
 	ResubmitSameKey      bool
 	Auto                 bool
-	// how long the ledger polls an accepted job; 0 disables polling
+	// AutoFor is how long the ledger keeps polling for the outcome of a job that the service has
+	// accepted. Zero disables polling.
 	AutoFor time.Duration
 
 	query *request
 	rules []rule
 }
 
-// maxSettlingWindow limits how long a service may take to make an effect visible to queries.
+// maxSettlingWindow is the upper limit for `settling_window`, which is the time that a service can
+// take to make an effect visible to queries.
 const maxSettlingWindow = 7 * 24 * time.Hour
 
 const maxAutoFor = 365 * 24 * time.Hour
@@ -152,8 +155,8 @@ func (c *compiler) reconcile(out *Contract, n *node, l *language) {
 	out.Reconcile = r
 }
 
-// checkNeedsQuery reports an error for each setting that requires reconcile.query when no query is
-// declared.
+// checkNeedsQuery reports an error for each setting that depends on `reconcile.query` if the
+// contract does not declare a query.
 func (c *compiler) checkNeedsQuery(s section, r *Reconcile) {
 	if r.query != nil {
 		return
@@ -188,8 +191,9 @@ func (c *compiler) resubmission(out *Contract, s section, r *Reconcile, l *langu
 	out.resubmitRules = c.rules(own, l, ruleOutcome)
 }
 
-// defaultResubmitRules returns the outcome rules except for no_effect rules, because a rejection of
-// the second request proves nothing about the first.
+// defaultResubmitRules returns the rules to apply to the response to a resubmitted request. These
+// are the outcome rules without the `no_effect` rules, because a rejection of the second request
+// does not prove that the first one had no effect.
 func defaultResubmitRules(outcomes []rule) []rule {
 	var out []rule
 	for _, r := range outcomes {
@@ -200,8 +204,8 @@ func defaultResubmitRules(outcomes []rule) []rule {
 	return out
 }
 
-// allRules returns the rules for the send, resubmissions, the query and webhooks. The result may
-// contain duplicates.
+// allRules returns all of the contract's rules, including those for resubmissions, queries and
+// webhooks. The result may contain duplicates.
 func (c *Contract) allRules() []rule {
 	rules := slices.Concat(c.outcomes, c.resubmitRules)
 	if c.Reconcile != nil {

@@ -12,10 +12,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// This file implements the [Examine] warnings about rules that may record a false outcome.
+// This file contains the checks that [Examine] uses to warn about rules that could record the wrong
+// outcome.
 
-// checkAmbiguousStatuses warns about a rule that concludes no_effect from a status that a service
-// may also return during or after the action.
+// checkAmbiguousStatuses warns if a rule records `no_effect` for an ambiguous HTTP status, such as
+// 500. A service can return such a status even if it has already started or finished the action.
 func (x *examiner) checkAmbiguousStatuses(s sample) {
 	for _, status := range []int64{408, 409, 500, 502, 503, 504} {
 		if rule := x.noEffectRule(status, s); rule != "" {
@@ -27,9 +28,10 @@ func (x *examiner) checkAmbiguousStatuses(s sample) {
 	}
 }
 
-// checkRepeatedMethod warns about a rule that concludes no_effect from a 404 if the HTTP method is
-// idempotent, because a proxy may repeat such a request. A rule that also requires a particular
-// body is assumed to interpret the 404 correctly.
+// checkRepeatedMethod warns if a rule records `no_effect` for a 404 or 410 response to a request
+// with an idempotent HTTP method. A proxy can retry such a request, and the retry can return that
+// status even though the first attempt took effect. There is no warning if the rule also checks the
+// response body, because it is then assumed to interpret the status correctly.
 func (x *examiner) checkRepeatedMethod(s sample) {
 	if x.send == nil || !slices.Contains([]string{"GET", "PUT", "DELETE"}, x.send.method) {
 		return
@@ -44,8 +46,8 @@ func (x *examiner) checkRepeatedMethod(s sample) {
 	}
 }
 
-// noEffectRule returns the name of the rule that concludes no_effect from the status code alone, or
-// "" if there is none.
+// noEffectRule returns the name of the rule that records `no_effect` based only on the given status
+// code. It returns "" if there is no such rule.
 func (x *examiner) noEffectRule(status int64, s sample) string {
 	if x.Kind != KindHTTP {
 		return ""
@@ -56,8 +58,8 @@ func (x *examiner) noEffectRule(status int64, s sample) string {
 	return ""
 }
 
-// checkListRule warns about a query rule that may match a list item belonging to another effect. A
-// service that ignores the query's filter returns such items.
+// checkListRule warns if a query rule could match a list item that belongs to a different effect.
+// This can happen if the service ignores the query's filter and returns unrelated items.
 func (x *examiner) checkListRule(r *rule) {
 	if r.notFound {
 		return
@@ -68,7 +70,8 @@ func (x *examiner) checkListRule(r *rule) {
 	when := analyzeListUse(x.find(r.name+".when"), providerRef)
 	for _, key := range slices.Sorted(maps.Keys(r.terms())) {
 		use := analyzeListUse(x.find(r.name+"."+key), nil)
-		if key == "result" && !identifiesEffect(r.when) { // a result does not affect the outcome
+		// the `result` expression does not affect the outcome
+		if key == "result" && !identifiesEffect(r.when) {
 			continue
 		}
 		when.any = when.any || use.any && !identifiesEffect(r.terms()[key])
@@ -77,8 +80,9 @@ func (x *examiner) checkListRule(r *rule) {
 				"that the \"when\" condition matched", next, true)
 		}
 	}
-	// A provider_ref that selects the effect's item also acts as a condition, because the rule does
-	// not match without a provider reference (O9).
+	// Do not warn if the `provider_ref` expression selects this effect's item. That expression acts
+	// as an additional condition, because the rule matches only if it produces a provider reference
+	// (invariant O9).
 	if when.any && !identifiesEffect(r.when) && !identifiesEffect(r.providerRef) {
 		x.add(r.name+".when", "the rule reads the outcome from a list without checking idempotency_key, effect_id or provider_ref, "+
 			"so it may match another effect's item if the service ignores the query's filter", next, true)
@@ -96,8 +100,9 @@ type listUse struct {
 	indexed  bool // the list is indexed by position, without being filtered first
 }
 
-// analyzeListUse determines how the expression in n uses lists. If `scalar` is not nil, it is an
-// expression whose value is known not to be a list.
+// analyzeListUse determines how the expression in n uses the lists in a response. The optional
+// `scalar` argument is an expression that is known not to evaluate to a list, so uses of that value
+// are ignored.
 func analyzeListUse(n, scalar *node) (use listUse) {
 	tree := parseExpression(n)
 	if tree == nil {
@@ -139,7 +144,8 @@ func analyzeListUse(n, scalar *node) (use listUse) {
 	return use
 }
 
-// parseExpression returns the syntax tree of the expression in n, or nil if there is none.
+// parseExpression returns the syntax tree of the expression in n. It returns nil if n is nil or
+// cannot be parsed.
 func parseExpression(n *node) *ast.AST {
 	if n == nil {
 		return nil

@@ -86,8 +86,8 @@ func TestExamineReadsTheWholePrecondition(t *testing.T) {
 	wantDoubt(t, postContract(body, "precondition: {from: precondition.rv}"), "9 adapter.body: cannot be evaluated for a request without a precondition")
 }
 
-// The fields of a sample response have the types that the expressions need, so a correct contract
-// gets no warning.
+// Each field of a sample response has the type that the expressions expect, so Examine does not
+// warn about a correct contract.
 func TestExamineBuildsMatchingResponses(t *testing.T) {
 	for _, tc := range []struct{ when, next string }{
 		{"response.json.ok && !response.json.failed && response.json.n > 1", `response.json.more ? "/p?after=" + response.json.data[size(response.json.data) - 1].id : null`},

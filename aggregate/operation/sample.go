@@ -17,7 +17,7 @@ import (
 // differs from the baseline sample.
 type sample struct {
 	Payload
-	variation string // such as "amount 20.5"; empty for the baseline
+	variation string // such as "amount 20.5"; empty for the baseline sample
 }
 
 // Limits on the number of samples, and on the number of candidate payloads generated while
@@ -70,15 +70,17 @@ func (c *Contract) samples() []sample {
 	return out
 }
 
-// A sampleBuilder builds values that satisfy schemas. The `branch` field selects the alternative
-// for anyOf and oneOf.
+// A sampleBuilder generates values that satisfy a JSON Schema. When a schema uses `anyOf` or
+// `oneOf`, the `branch` field selects which alternative to follow.
 type sampleBuilder struct {
 	branch int
-	// size of the values so far: one for each value, plus one for every 64 bytes of strings
+	// size is the total size of the values generated so far. Each value counts as 1, and a string
+	// counts as 1 more for every 64 bytes of its length.
 	size *int
 }
 
-// Size limits for one sample. They apply to schemas that allow or require unbounded values.
+// Limits on the size of a single sample. They are needed because a schema can allow, or even
+// require, arbitrarily large values.
 const (
 	maxSampleSize   = 5000
 	maxSampleString = 1 << 20 // bytes
@@ -87,7 +89,8 @@ const (
 // maxSampleDepth is the maximum depth at which optional fields are generated.
 const maxSampleDepth = 4
 
-// expand returns all the schemas that a value must satisfy at once.
+// expand returns the given schemas along with the subschemas that a value must also satisfy, such
+// as those in `$ref` and `allOf`.
 func (b sampleBuilder) expand(schemas ...*jsonschema.Schema) (all []*jsonschema.Schema) {
 	for next := slices.Clone(schemas); len(next) > 0 && len(all) < 64; next = next[1:] {
 		s := next[0]
@@ -175,7 +178,8 @@ func schemaType(all []*jsonschema.Schema) string {
 	for _, s := range all {
 		if s.Types != nil {
 			names := s.Types.ToStrings()
-			slices.Sort(names) // for a deterministic choice; null is avoided below
+			// sort so that the choice is deterministic; the next line avoids choosing "null"
+			slices.Sort(names)
 			return names[len(names)-1-map[bool]int{true: 1}[len(names) > 1 && names[len(names)-1] == "null"]]
 		}
 	}
@@ -204,7 +208,8 @@ func candidateNumbers(all []*jsonschema.Schema) []any {
 			out = append(out, toJSONNumber(new(big.Rat).Sub(s.ExclusiveMaximum, big.NewRat(1, 1))), toJSONNumber(new(big.Rat).Sub(s.ExclusiveMaximum, big.NewRat(1, 8))))
 		}
 	}
-	for _, s := range all { // the baseline must satisfy the schema
+	// put valid numbers first, because the first one is used as the baseline
+	for _, s := range all {
 		slices.SortStableFunc(out, func(a, b any) int { return fitScore(s, b) - fitScore(s, a) })
 	}
 	return out
@@ -226,7 +231,7 @@ func fitScore(s *jsonschema.Schema, v any) int {
 	return 1
 }
 
-// formatSamples has a valid string for each supported format.
+// formatSamples maps each supported string format to a valid example.
 var formatSamples = map[string]string{
 	"date": "2026-03-14", "date-time": "2026-03-14T09:26:53Z", "duration": "P1D", effectRef: "01JZ8M6B7C8D9E0F1G2H3J4K5M", "email": "a@b.example", "hostname": "a.example", "ipv4": "192.0.2.1",
 	"ipv6": "2001:db8::1", "iri": "https://a.example/", "iri-reference": "/a", "json-pointer": "/a", "regex": "a", "relative-json-pointer": "0/a", "time": "09:26:53Z",
@@ -288,13 +293,13 @@ func matchingString(re *syntax.Regexp) string {
 		return matchingString(re.Sub[0])
 	case syntax.OpRepeat:
 		return strings.Repeat(matchingString(re.Sub[0]), re.Min)
-	default: // matches the empty string
+	default: // all other operators can match the empty string
 	}
 	return ""
 }
 
-// eachVariant calls yield with each variant of v that differs in one value, until yield returns
-// false.
+// eachVariant generates variants of v, each of which differs from v in a single value. It calls
+// yield for each variant, and stops if yield returns false.
 func (b sampleBuilder) eachVariant(v any, path string, depth int, schemas []*jsonschema.Schema, yield func(v any, about string) bool) (more bool) {
 	all := b.expand(schemas...)
 	if depth > maxSampleDepth {

@@ -9,11 +9,12 @@ import (
 	"strings"
 )
 
-// placeholderValues are the values to try for response fields of unknown type. The integer and the
-// fraction come first.
+// placeholderValues lists the values to try for a response field whose type is unknown. The two
+// numbers, an integer and a decimal, are tried first.
 var placeholderValues = []any{json.Number("20"), json.Number("20.5"), "x1", true, emptyList{}}
 
-// emptyList encodes as an empty search result. Unlike a slice, it is comparable.
+// emptyList is a placeholder for an empty list of search results, and is encoded as `[]` in JSON.
+// It is used instead of an empty slice because slices cannot be compared with ==.
 type emptyList struct{}
 
 // MarshalJSON implements [json.Marshaler].

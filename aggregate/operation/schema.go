@@ -23,14 +23,15 @@ const schemaDialect = "https://json-schema.org/draft/2020-12/schema"
 type keywordKind uint8
 
 const (
-	plain       keywordKind = iota // no schema
+	plain       keywordKind = iota // the value does not contain a schema
 	schemaOne                      // a schema
 	schemaList                     // a list of schemas
 	schemaNamed                    // a mapping of names to schemas
 )
 
-// keywords lists the keywords of JSON Schema 2020-12. JSON Schema ignores unknown keywords, but
-// contracts reject them, because a misspelled keyword would silently skip a check (O2).
+// keywords lists the keywords of JSON Schema 2020-12. Although JSON Schema ignores unknown
+// keywords, they are errors in a contract, because a misspelled keyword would otherwise silently
+// disable a check (invariant O2).
 var keywords = map[string]keywordKind{
 	"$schema": plain, "$id": plain, "$ref": plain, "$anchor": plain, "$dynamicRef": plain, "$dynamicAnchor": plain,
 	"$comment": plain, "$defs": schemaNamed,
@@ -72,8 +73,8 @@ func (c *compiler) compileInputSchema(n *node) (*schemaGraph, events.Raw) {
 	return nil, nil
 }
 
-// compileSchema compiles doc. If assertFormats is true, as it is since log format 2, the schema
-// also validates string formats and encodings.
+// compileSchema compiles the JSON Schema in doc. If assertFormats is true, the compiled schema also
+// validates string formats and encodings. Contracts enable this in log format 2 and later.
 func compileSchema(doc any, assertFormats bool, formats ...*jsonschema.Format) (*schemaGraph, error) {
 	const url = "urn:effectd:input"
 	jc := jsonschema.NewCompiler()
@@ -94,8 +95,8 @@ func compileSchema(doc any, assertFormats bool, formats ...*jsonschema.Format) (
 	return newSchemaGraph(jc, url, doc)
 }
 
-// emailPattern matches a valid e-mail address as the HTML standard defines it. The schema library's
-// check accepts "@b".
+// emailPattern matches a valid email address, as defined by the HTML standard. It replaces the
+// schema library's own check, which accepts invalid addresses such as "@b".
 var emailPattern = regexp.MustCompile("^[a-zA-Z0-9.!#$%&'*+/=?^_`{|}~-]+@" + domainLabel + `(?:\.` + domainLabel + ")*$")
 
 const domainLabel = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
@@ -193,7 +194,8 @@ func (c *compiler) reportSchemaError(n *node, err error) {
 	}
 }
 
-// descend returns the deepest existing node along a JSON path.
+// descend follows a JSON path from n and returns the node that it leads to. If the path does not
+// exist, it returns the last node that it reached.
 func (n *node) descend(path []string) *node {
 	for _, step := range path {
 		next := n.get(step)
@@ -208,10 +210,10 @@ func (n *node) descend(path []string) *node {
 	return n
 }
 
-// A Violation identifies a payload field that violates the schema, and gives the reason. It never
-// includes the field's value (O8).
+// A Violation identifies a payload field that does not satisfy the schema, and explains why. It
+// never includes the field's value (invariant O8).
 type Violation struct {
-	Field   string // JSON pointer below "payload", such as "payload/amount"
+	Field   string // JSON pointer prefixed with "payload", such as "payload/amount"
 	Message string
 }
 
@@ -249,9 +251,9 @@ func (c *Contract) validate(p Payload, steps int64, depth int) error {
 	return &first
 }
 
-// violation converts a validation error to a [Violation]. For a protected payload, the result
-// includes only field names that occur in the schema, because other names are chosen by the sender
-// and may be as sensitive as values.
+// violation converts a validation error to a [Violation]. If the payload is protected, the result
+// includes only field names that appear in the schema. Any other names were chosen by the sender,
+// so they could be just as sensitive as the values.
 func (c *Contract) violation(e *jsonschema.ValidationError) Violation {
 	path, message := e.InstanceLocation, describeViolation(e)
 	if c.Payload == PayloadProtected {
@@ -275,8 +277,8 @@ func leafErrors(e *jsonschema.ValidationError, out []*jsonschema.ValidationError
 	return out
 }
 
-// maxPointerLen limits the length of a reported field path, because the sender chooses the field
-// names.
+// maxPointerLen is the maximum length of a field path in an error. The limit is needed because the
+// sender chooses the field names, and can make them arbitrarily long.
 const maxPointerLen = 256
 
 func jsonPointer(path []string) string {

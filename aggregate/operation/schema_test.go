@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// O8: a violation in a protected payload includes only names that occur in the schema.
+// A validation error for a protected payload mentions only field names that appear in the schema
+// (invariant O8).
 func TestValidateProtected(t *testing.T) {
 	c := mustCompile(t, strings.Replace(minimalContract("")+"payload: protected\n", "input: {type: object}",
 		`input: {type: object, additionalProperties: false, properties: {to: {type: string}, by: {type: object, additionalProperties: {type: integer}}}}`, 1))
@@ -21,7 +22,8 @@ func TestValidateProtected(t *testing.T) {
 	}
 }
 
-// O8: a violation includes the field but never the value.
+// A validation error identifies the invalid field, but never includes the field's value (invariant
+// O8).
 func TestValidate(t *testing.T) {
 	const schema = `{type: object, required: [account, amount], additionalProperties: false, properties: {account: {type: string, minLength: 2, maxLength: 9, pattern: "^[a-z]+$"}, amount: {type: integer, minimum: 1, maximum: 100}, kind: {enum: [one, two]}, tags: {type: array, maxItems: 2, uniqueItems: true, items: {type: string}}, "a/b": {const: 1}, never: false, either: {anyOf: [{type: integer}, {type: "null"}]}}}`
 	text := strings.Replace(minimalContract(""), "input: {type: object}", "input: "+schema, 1)
@@ -74,7 +76,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// All schema errors are reported together, each at its position.
+// All of the errors in a schema are reported at once, each with its position in the source.
 func TestSchemaErrors(t *testing.T) {
 	text := strings.Replace(minimalContract(""), "input: {type: object}", `input:
   type: object
