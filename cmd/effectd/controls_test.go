@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An effect that receives both required approvals while paused is sent once the pause is lifted.
+// An effect that receives both of its required approvals during a pause is sent once the pause is
+// lifted.
 func TestPauseAndSeveralApprovers(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

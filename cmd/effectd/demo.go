@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 )
 
-// demoCmd runs the narrated demonstration that package demo implements.
+// demoCmd runs the narrated demo, which is implemented in package demo.
 type demoCmd struct {
 	Console bool `xor:"story" help:"Run a ledger with sample data and open its web console. Press Ctrl-C to stop."`
 	Agent   bool `xor:"story" help:"Show what an agent can and cannot do through the Model Context Protocol (MCP)."`
@@ -49,7 +49,8 @@ func (c *demoCmd) announce(e *env, l demo.Links) {
 	}
 }
 
-// demoResult prints the failed claim if err reports that one of the demo's claims was false. Any
+// demoResult checks whether err is a [demo.FalseClaimError], which means that the demo could not
+// verify one of its own statements. If so, it prints that statement and returns exitRefused. Any
 // other error is returned unchanged.
 func (e *env) demoResult(err error) error {
 	var claim *demo.FalseClaimError
@@ -60,7 +61,8 @@ func (e *env) demoResult(err error) error {
 	return exitRefused
 }
 
-// demoOutput prints the demo's narration. If --json is set, it prints only the claims.
+// demoOutput prints the demo's narration. If --json is set, it prints only the statements that the
+// demo verifies (see [demo.Claim]).
 type demoOutput struct{ e *env }
 
 func (o demoOutput) Line(text string) {

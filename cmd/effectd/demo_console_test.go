@@ -54,7 +54,7 @@ func TestDemoConsole(t *testing.T) {
 		}
 	}
 	spawn(t, "verify", "--data", links.Data).want(t, 0)
-	// signal the whole process group, as a terminal does
+	// Send SIGINT to the whole process group, as a terminal does on Ctrl-C.
 	if err := syscall.Kill(-running.cmd.Process.Pid, syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}

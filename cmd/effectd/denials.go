@@ -46,8 +46,9 @@ func printDenials(p *page, denials []wire.Denial) {
 	}
 }
 
-// denialSubject returns a label for a denied request: the effect ID, the run and causal IDs, or the
-// queue sequence number.
+// denialSubject returns a label that identifies a denied request. It uses the first of these that
+// is available: the effect ID, the run ID and causal ID, or the request's sequence number in the
+// queue.
 func denialSubject(d *wire.Denial) string {
 	switch {
 	case d.EffectID != "":

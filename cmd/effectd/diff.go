@@ -10,8 +10,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// diffCmd shows the changes between two points of the log, or the differences between a data
-// directory's projection and the log.
+// diffCmd shows what changed between two points in the log. With --projection, it instead shows how
+// a data directory's projection differs from the log.
 type diffCmd struct {
 	source
 	From string `arg:"" optional:"" help:"Point to compare from: a log position (SEQ.N), a time (TIME), or a duration such as 1h, which means one hour ago."`
@@ -173,7 +173,8 @@ func printBudgetChanges(p *page, tasks []wire.Change[wire.TenantTask]) {
 	}
 }
 
-// formatChange returns "0 → 500", or a single number if the value is unchanged.
+// formatChange formats an old and a new value, as in "0 → 500". If the two are equal, it returns
+// just the number.
 func formatChange(was, is int64) string {
 	if was == is {
 		return number(is)

@@ -12,7 +12,7 @@ type projectionDiff struct {
 	Seq   uint64                    `json:"seq"` // the last entry applied to the stored projection
 	Equal bool                      `json:"equal"`
 	Count int                       `json:"count"`
-	Rows  []projector.RowDifference `json:"rows"` // at most maxDifferences
+	Rows  []projector.RowDifference `json:"rows"` // truncated to maxDifferences rows
 }
 
 // maxDifferences limits the number of rows that are reported.
@@ -61,7 +61,7 @@ func printProjectionDiff(p *page, d *projectionDiff) {
 	p.line(p.hint(count(d.Count, "row differs", "rows differ") + " from a fresh projection of the log" + upTo + ". To find the first entry that causes a difference, run effectd doctor --bisect. To rebuild the projection, run: effectd rebuild"))
 }
 
-// log adapts the source to [projector.Entries].
+// log returns a [projector.Entries] iterator that reads the log entries from s.
 func (s *source) log(e *env, what string) projector.Entries {
 	return func(use func(*events.Stored) (bool, error)) error { return s.read(e, what, use) }
 }

@@ -111,7 +111,8 @@ func TestArchitecture(t *testing.T) {
 	}
 }
 
-// Every "SPEC n" in the code refers to an existing section of the specification.
+// Every citation of the form "SPEC n" in the code refers to a section that exists in the
+// specification.
 func TestCitedSpecSectionsExist(t *testing.T) {
 	t.Parallel()
 	sections := map[string]bool{}

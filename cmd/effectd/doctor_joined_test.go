@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// On a joined node, `doctor` does not require users, a policy or operations, and it reports why the
-// node is not ready.
+// On a node that was set up with `effectd join`, `doctor` does not require any users, policy or
+// operations to be configured. It also reports why the node is not ready.
 func TestDoctorOnJoinedNode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// doctor warns about files in operations/ that do not end in .yaml or .yml, and still exits with 0.
+// `doctor` warns about files in operations/ whose names do not end in .yaml or .yml, but it still
+// exits with code 0.
 func TestDoctorWarnsAboutIgnoredFiles(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -52,7 +53,8 @@ func TestDoctorWarnsAboutIgnoredFiles(t *testing.T) {
 	doctor(1, "fault", at("refund.yml"), at("more.yaml"))
 }
 
-// doctor detects a changed registered version, whether or not the node is running.
+// `doctor` detects that an operation's file was edited after that version of the operation was
+// registered, whether or not the node is running.
 func TestDoctorFindsChangedVersion(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -117,7 +119,8 @@ func TestDoctorChecksPinnedPrograms(t *testing.T) {
 	if err := os.Chmod(program, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	says("no permission to execute the program") // not executable even by root
+	// without an execute bit, even root cannot run the file
+	says("no permission to execute the program")
 	if err := os.WriteFile(program, []byte(text+"#\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +150,8 @@ func makeWorldReadable(t *testing.T, file string) {
 	}
 }
 
-// A world-readable secret is a fault only if other users can enter its parent directories.
+// `doctor` reports a world-readable secret file as a fault only if other users can also enter the
+// directories that contain it.
 func TestDoctorReportsExposedSecrets(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

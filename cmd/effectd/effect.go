@@ -56,7 +56,8 @@ func printEffect(p *page, x *wire.Effect, now time.Time) {
 	}
 }
 
-// printAttempt prints which attempt of its step the effect is.
+// printAttempt prints an effect's retry information: its retry number, the latest attempt of the
+// same step, and whether it can be retried.
 func printAttempt(p *page, x *wire.Effect) {
 	if x.RetryNumber > 0 {
 		p.field("retry number", strconv.Itoa(x.RetryNumber))
@@ -115,7 +116,8 @@ func describePreview(shown events.Raw, read *events.Previewed) string {
 	return display.Fields(shown)
 }
 
-// printCost shows the charged cost, or the reserved amount while the cost is not known.
+// printCost shows the amount that was charged for an effect. If the cost is not known yet, it shows
+// the reserved amount instead.
 func printCost(p *page, x *wire.Effect) {
 	switch {
 	case x.State == wire.StateSettled && x.CostInvalid:
@@ -157,7 +159,8 @@ func printRecordedValues(p *page, e *events.Evidence) {
 		Audit   map[string]string `json:"audit"`
 		Cleanup map[string]bool   `json:"cleanup"`
 	}
-	// Ignore the error, because other kinds of evidence contain neither field.
+	// It is safe to ignore the error, because other kinds of evidence do not contain either of
+	// these fields.
 	_ = json.Unmarshal(e.Named, &recorded)
 	for _, name := range slices.Sorted(maps.Keys(recorded.Audit)) {
 		p.field("recorded", name+": "+recorded.Audit[name])
@@ -229,7 +232,8 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 	}
 }
 
-// outcomeExit returns the exit code that corresponds to an awaited effect's outcome (M1).
+// outcomeExit returns the exit code for the outcome of an effect that the command waited for
+// (invariant M1).
 func outcomeExit(x *wire.Effect) error {
 	switch {
 	case x.State == wire.StateUnknown:

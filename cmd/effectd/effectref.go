@@ -19,7 +19,7 @@ type effectRef struct {
 	CausalID string `name:"causal-id" aliases:"step" placeholder:"ID" help:"Name of the effect's step within its run (alias: --step). Use with --run-id instead of an effect ID."`
 }
 
-// Validate checks that the effect is identified in exactly one way. kong calls it.
+// Validate checks that the effect is identified in exactly one way. It is called by kong.
 func (ref *effectRef) Validate() error { return validateEffectRef(ref.Effect, ref.RunID, ref.CausalID) }
 
 func validateEffectRef(effect, run, causal string) error {
@@ -55,7 +55,8 @@ func (ref *effectRef) getRequest() wire.GetRequest {
 		return wire.GetRequest{IdempotencyKey: ref.Effect}
 	case len(ref.Effect) == len(events.ZeroDigest):
 		return wire.GetRequest{IntentSHA256: events.Digest(ref.Effect)}
-	case len(operation.KeyHeads(ref.Effect)) > 0: // a key in the service's format
+	case len(operation.KeyHeads(ref.Effect)) > 0:
+		// an idempotency key in the format that is sent to the service
 		return wire.GetRequest{IdempotencyKey: ref.Effect}
 	}
 	return wire.GetRequest{EffectID: events.EffectID(ref.Effect)}

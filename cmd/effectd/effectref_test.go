@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An argument is recognized as an id, an idempotency key or a digest by its format.
+// The format of an argument determines whether it is treated as an effect ID, an idempotency key or
+// a digest.
 func TestEffectRefFormats(t *testing.T) {
 	t.Parallel()
 	const uuid, short = "01234567-89ab-8def-8123-456789abcdef", "0123456789abcdef0123456789abcdef"

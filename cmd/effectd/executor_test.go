@@ -18,7 +18,8 @@ import (
 
 var cliExecutor = regexp.MustCompile(`(?m)^nats (.* reply .*)$`)
 
-// The documented executors work: the Go program, and the nats CLI with its script.
+// Both of the example executors in the documentation work. One is a Go program, and the other is a
+// script that is run by the `nats` CLI.
 func TestDocumentedExecutors(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -69,7 +70,8 @@ func TestDocumentedExecutors(t *testing.T) {
 	})
 }
 
-// runExecutor runs an executor until it has shipped an order.
+// runExecutor starts cmd as an executor, and keeps it running until it has successfully performed
+// one effect, which ships an order.
 func runExecutor(t *testing.T, dir string, cmd *exec.Cmd) {
 	t.Helper()
 	var log strings.Builder
@@ -89,7 +91,8 @@ func runExecutor(t *testing.T, dir string, cmd *exec.Cmd) {
 		case x.Outcome == events.OutcomeSucceeded && x.ProviderRef == "p-"+string(x.EffectID):
 			return
 		case x.Outcome != events.OutcomeNoEffect || time.Now().After(deadline):
-			// no_effect means that the executor has not subscribed yet
+			// A `no_effect` outcome only means that the executor has not subscribed yet, so it is
+			// retried until the deadline. Anything else fails the test.
 			t.Fatalf("%s %s %+v", x.State, x.Outcome, x.Evidence)
 		}
 	}

@@ -49,7 +49,7 @@ func (n *existingNATS) do(args ...string) cmdResult {
 
 func (n *existingNATS) key(name string) string { return filepath.Join(n.dir, "keys", name) }
 
-// charge runs one effect, and verifies the log.
+// charge submits one charge, checks that it succeeds, and then verifies the log.
 func (n *existingNATS) charge(step string) {
 	n.Helper()
 	r := n.do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", step, "--wait", "terminal", "--timeout", "60s", `{"account":"a","amount":1}`)
@@ -60,7 +60,7 @@ func (n *existingNATS) charge(step string) {
 }
 
 // wantProducerConfined checks that a producer can neither impersonate another user nor access the
-// log (N2, N3).
+// log (invariants N2 and N3).
 func (n *existingNATS) wantProducerConfined(cfg client.Config) {
 	n.Helper()
 	cfg.Options = []nats.Option{nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})}
@@ -82,8 +82,9 @@ func (n *existingNATS) wantProducerConfined(cfg client.Config) {
 			n.Errorf("publish to %s: %v", subject, err)
 		}
 	}
-	// The stream acknowledges in order, so the second reply follows the one that is aimed at the
-	// log.
+	// Publish a request whose reply subject is the log's subject, and then check that the log is
+	// still intact. The stream acknowledges messages in order, so once the second request has been
+	// acknowledged, the reply to the first one has already been sent.
 	queue := wire.RequestsSubject("main", "producer")
 	if err := nc.PublishRequest(queue, wire.LogSubject, nil); err != nil {
 		n.Fatal(err)
@@ -119,8 +120,8 @@ func awaitStatus(t *testing.T, c *client.Client) {
 	})
 }
 
-// A ledger that is set up with the printed nsc commands runs in operator mode alongside another
-// account (SPEC 12).
+// A ledger that is set up with the `nsc` commands printed by `nats-config` works on a NATS server
+// in operator mode that also hosts an unrelated account (SPEC 12).
 func TestOperatorMode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -187,7 +188,8 @@ func TestOperatorMode(t *testing.T) {
 	x.do("doctor").want(t, 0).wantStdout(t, "5 of 5 users", "a client cannot check", "--nats-monitor")
 	effectd(t, append([]string{"join", "--data", filepath.Join(t.TempDir(), "second")}, flags...)...).want(t, 0)
 
-	// An approver signs with the seed in a credentials file, and an executor performs the effect.
+	// An approver can sign an approval using the seed in a credentials file, and an executor then
+	// performs the approved effect.
 	executor, err := client.Open(t.Context(), client.Config{URL: x.url, CredsFile: x.key("executor.creds")})
 	if err != nil {
 		t.Fatal(err)
@@ -216,7 +218,8 @@ func TestOperatorMode(t *testing.T) {
 		}
 	}
 
-	// A second run revokes a rotated key, and a running client picks up the new credentials (C1).
+	// After a key rotation, running the `nsc` script again revokes the old key, and a client that
+	// is already running picks up the new credentials (invariant C1).
 	text, err := os.ReadFile(x.key("producer.creds"))
 	if err != nil {
 		t.Fatal(err)
@@ -250,7 +253,8 @@ func TestOperatorMode(t *testing.T) {
 	}
 	awaitStatus(t, running)
 
-	// Secret fingerprints survive a rotation of the ledger's key (C2).
+	// Rotating the ledger's key does not change the key that is used to fingerprint secrets
+	// (invariant C2).
 	x.do("keys", "rotate", "ledger", "--finish").want(t, 0)
 	node.signal(t, syscall.SIGTERM)
 	apply()
@@ -260,7 +264,7 @@ func TestOperatorMode(t *testing.T) {
 	serve(t, x.dir, flags...)
 	x.charge("second")
 
-	// doctor detects a JWT with excess permissions.
+	// `doctor` detects a user JWT that grants more permissions than the user should have.
 	public, err := home.PublicKeyOf(x.key("approver.nk"))
 	if err != nil {
 		t.Fatal(err)
@@ -269,15 +273,16 @@ func TestOperatorMode(t *testing.T) {
 	x.do("doctor").want(t, 1).wantStdout(t, "main/approver can publish to effects.log", "can subscribe to effects.exec.", "same account as the log")
 	x.do("verify").want(t, 0)
 
-	// The script refuses to run on an nsc store that is missing the users, because it could not
-	// revoke their keys.
+	// The script refuses to run if the users are missing from the `nsc` store, because it would not
+	// be able to revoke their keys.
 	sh("rm -r $(find . -type d -path '*/accounts/PAY/users')")
 	if out, err := shell(script("--account", "PAY")); err == nil || !strings.Contains(out, "would not be revoked") {
 		t.Errorf("the script accepted a store without users: %v\n%s", err, out)
 	}
 }
 
-// A ledger runs from merged accounts on a server with a domain and client certificates (SPEC 12).
+// A ledger works when its accounts are merged into the configuration of an existing NATS server
+// that uses a JetStream domain and requires client certificates (SPEC 12).
 func TestMergedAccounts(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -287,7 +292,8 @@ func TestMergedAccounts(t *testing.T) {
 	ca.Issue(t, clientDir, "client.test", tomorrow)
 	cert, key := filepath.Join(clientDir, "server.pem"), filepath.Join(clientDir, "server.key")
 	accounts := x.do("nats-config", "--accounts-only", "--account", "pay-ledger", "--users-account", "pay-users", "--js-domain", "hub").want(t, 0).out
-	// startNATS uses a sibling directory
+	// startNATS writes its configuration file to another of this test's temporary directories. They
+	// all have the same parent, so this relative path is also valid from there.
 	included, err := filepath.Rel(t.TempDir(), writeFile(t, "accounts.conf", accounts))
 	if err != nil {
 		t.Fatal(err)
@@ -331,7 +337,8 @@ func TestMergedAccounts(t *testing.T) {
 	readJSON(t, files[0], &ports)
 	x.do("doctor", "--nats-monitor", ports.Monitoring[0]).want(t, 0).wantStdout(t, "5 of 5 users", "hub-1 does not sync every write")
 
-	// On reconnect, a client presents whichever certificate is currently in the file (C1).
+	// When a client reconnects, it reloads its certificate file and presents the certificate that
+	// the file contains at that time (invariant C1).
 	running, err := client.Open(t.Context(), remote)
 	if err != nil {
 		t.Fatal(err)

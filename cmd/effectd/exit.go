@@ -18,8 +18,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An exit is a process exit code (M1). A command returns an exit as its error if it has already
-// printed all of its output.
+// An exit is a process exit code (invariant M1). It implements error, so that a command that has
+// already printed all of its output can return one to set the exit code without printing anything
+// more.
 type exit int
 
 const (
@@ -41,7 +42,7 @@ var exitDescriptions = [...]string{
 	exitUnreachable: "the ledger is unreachable or not trusted; run effectd doctor",
 }
 
-// fail prints err and returns its exit code. It returns 0 for nil.
+// fail prints err and returns the corresponding exit code. If err is nil, it returns 0.
 func (e *env) fail(err error) int {
 	var done exit
 	var bad *clierr.UsageError
@@ -90,7 +91,8 @@ func classify(err error) (*wire.Error, exit) {
 // codeUsage is the error code for an invalid command line.
 const codeUsage wire.Code = "usage"
 
-// codeFailed is the error code for a local failure.
+// codeFailed is the error code for a failure that occurred in the command itself, as opposed to an
+// error returned by the ledger.
 const codeFailed wire.Code = "failed"
 
 // errOutcomeUnknown is returned when a mutating request got no reply, so its outcome is unknown.
@@ -111,8 +113,9 @@ func exitForRefusal(refusal *wire.Error) exit {
 	return exitRefused
 }
 
-// printError prints an error's code, field and message, the effect's state, and the next step. A
-// local error can span several lines. Line breaks in a message from the ledger are escaped.
+// printError prints an error's code, field and message, followed by the effect's state and the
+// suggested next step. An error that originated in this process is allowed to span several lines,
+// but if the message came from the ledger, its line breaks are escaped.
 func (e *env) printError(refusal *wire.Error, isLocal bool, next string) {
 	text := "effectd: "
 	if refusal.Code != codeFailed {
@@ -137,7 +140,7 @@ func (e *env) printError(refusal *wire.Error, isLocal bool, next string) {
 	}
 }
 
-// adviceByCode maps each error code to its default next step.
+// adviceByCode maps each error code to the next step that is suggested to the user by default.
 var adviceByCode = map[wire.Code]string{
 	wire.InvalidRequest: "check the arguments: effectd COMMAND --help",
 	wire.InvalidPayload: "check that the payload is valid JSON; in a shell, enclose it in single quotes, or pass it " +
@@ -211,8 +214,8 @@ var adviceByCode = map[wire.Code]string{
 		"acknowledge EFFECT",
 }
 
-// authorityEndedCodes is the set of error codes indicating that an effect's authority is no longer
-// valid.
+// authorityEndedCodes is the set of error codes which mean that an effect is no longer authorized,
+// for example because it has expired or its task has been closed.
 var authorityEndedCodes = map[wire.Code]bool{
 	wire.Expired: true, wire.TaskClosed: true, wire.Revoked: true, wire.RunCancelled: true, wire.RunFinished: true, wire.OperationRetired: true,
 }
@@ -243,8 +246,8 @@ func adviceForRefusal(refusal *wire.Error) string {
 	return next
 }
 
-// adviceForLimit returns the next step for an exceeded limit. The limit may belong to an ancestor
-// task.
+// adviceForLimit returns the next step to suggest when a request exceeds a limit. The limit may
+// have been set on an ancestor of the effect's task.
 func adviceForLimit(l *wire.LimitStatus) string {
 	flag := "--limit "
 	if l.IsSoft() {
@@ -256,7 +259,8 @@ func adviceForLimit(l *wire.LimitStatus) string {
 }
 
 func adviceFor(err error, refusal *wire.Error) string {
-	if refusal.Code == wire.Unauthenticated { // The hints for a denied request apply only to NATS.
+	// Skip the hints below, which apply only to requests denied by NATS.
+	if refusal.Code == wire.Unauthenticated {
 		return adviceByCode[refusal.Code]
 	}
 	var h *clierr.HintError
@@ -264,7 +268,8 @@ func adviceFor(err error, refusal *wire.Error) string {
 		return h.Next
 	}
 	if errors.Is(err, home.ErrNotLedger) {
-		// The `serve` command already suggests `init`, because the ledger may not exist yet.
+		// The error from `serve` already suggests running `effectd init`, because the ledger may
+		// not have been created yet.
 		if strings.Contains(refusal.Message, "effectd init") {
 			return "if the ledger already exists elsewhere, " + clierr.SpecifyDirectory
 		}

@@ -32,9 +32,10 @@ type exportCmd struct {
 type exportResult struct {
 	File    string `json:"file"`
 	Entries int64  `json:"entries"`
-	Events  int    `json:"events,omitzero"` // set only for a passport
-	First   uint64 `json:"first,omitzero"`  // sequence numbers; 0 if nothing was written
-	Last    uint64 `json:"last,omitzero"`
+	Events  int    `json:"events,omitzero"` // set only when exporting a passport
+	// First and Last are sequence numbers, or 0 if nothing was written
+	First uint64 `json:"first,omitzero"`
+	Last  uint64 `json:"last,omitzero"`
 }
 
 // Run implements the command.
@@ -157,8 +158,9 @@ func (c *exportCmd) matchesTenant(s *events.Stored) bool {
 	return c.Tenant == "" || slices.ContainsFunc(s.Events, func(ev events.Event) bool { return string(ev.Tenant) == c.Tenant })
 }
 
-// startSeq returns the sequence number of the first entry to read. A log can be searched by time,
-// whereas an export file must be scanned from its beginning.
+// startSeq returns the sequence number of the first entry to read. If the source is a log, it
+// searches the log for the --from point. An export file cannot be searched by time, so it has to be
+// scanned from the beginning.
 func (c *exportCmd) startSeq(e *env, entries *logsource.Entries) (uint64, error) {
 	if entries.Log == nil || c.From == "" {
 		return c.from.Entry(), nil

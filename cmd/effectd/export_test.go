@@ -20,7 +20,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// ledgerWithCharges returns a stopped ledger that contains the given number of charges.
+// ledgerWithCharges creates a ledger, submits the given number of charges to it, and stops the
+// node. It returns the data directory.
 func ledgerWithCharges(t *testing.T, effects int) string {
 	t.Helper()
 	dir := ledgerDir(t)
@@ -62,7 +63,8 @@ func writeFile(t *testing.T, name, text string) string {
 	return file
 }
 
-// runVerify runs verify, checks its exit code, and returns its report.
+// runVerify runs `effectd verify`, checks that it exits with the given code, and returns the parsed
+// report.
 func runVerify(t *testing.T, code int, args ...string) audit.Report {
 	t.Helper()
 	return decodeJSON[audit.Report](t, effectd(t, append([]string{"verify", "--json"}, args...)...).want(t, code))
@@ -145,7 +147,8 @@ func TestExport(t *testing.T) {
 	effectd(t, "export", "--export", short, "--out", files["log.jsonl.gz"]).want(t, 4).wantStderr(t, "the source ends earlier", "a newer copy")
 }
 
-// A command that is interrupted while it opens the log does not report an outage.
+// If a command is interrupted while it is opening the log, it reports the interruption instead of
+// claiming that the log is unavailable.
 func TestInterruptIsNotReportedAsOutage(t *testing.T) {
 	t.Parallel()
 	if said, code := classify(fmt.Errorf("attach: %w: %w", eventlog.ErrUnavailable, context.Canceled)); said.Message != "interrupted" || code != exitRefused {
@@ -156,8 +159,8 @@ func TestInterruptIsNotReportedAsOutage(t *testing.T) {
 	}
 }
 
-// verify detects and locates tampering with an export. For a partial export, it reports the rules
-// that it cannot check (SPEC 17).
+// `verify` detects when an export has been tampered with, and reports where. If the export covers
+// only part of the log, `verify` lists the rules that it was unable to check (SPEC 17).
 func TestVerifyExport(t *testing.T) {
 	t.Parallel()
 	dir := ledgerWithCharges(t, 2)
@@ -249,13 +252,15 @@ func runNATSCLI(t *testing.T, url, key string, args ...string) {
 	cmd := exec.CommandContext(t.Context(), requireNATSCLI(t), append([]string{"--server", url, "--nkey", key, "--timeout", "30s"}, args...)...)
 	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+t.TempDir())
 	out, err := cmd.CombinedOutput()
-	// the documentation uses the same commands
+	// Treat a deprecation warning as a failure, because the documentation recommends these same
+	// commands.
 	if err != nil || bytes.Contains(out, []byte("is deprecated")) {
 		t.Fatalf("nats %v: %v\n%s", args, err, out)
 	}
 }
 
-// copyStore copies the streams of a stopped node.
+// copyStore copies the JetStream store of a stopped node to a temporary directory, and returns the
+// path of the copy.
 func copyStore(t *testing.T, dir string) string {
 	t.Helper()
 	store := filepath.Join(t.TempDir(), "store")
@@ -274,8 +279,8 @@ func createBackup(t *testing.T, dir string) string {
 	return backup
 }
 
-// A backup made with the nats CLI contains the same log as the ledger, both as a file and after
-// being restored on another server (SPEC 17).
+// A backup made with the `nats` CLI contains the same log as the original ledger, whether it is
+// read directly from disk or restored on another server (SPEC 17).
 func TestBackup(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

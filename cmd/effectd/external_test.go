@@ -37,12 +37,13 @@ func requireNATSServer(t *testing.T) string {
 	return file
 }
 
-// startNATS runs a standalone server with a configuration from nats-config, and returns its
-// address.
+// startNATS starts a standalone NATS server with the given configuration, which normally comes from
+// `effectd nats-config`. It returns the running process and the server's URL.
 func startNATS(t *testing.T, config string) (*backgroundCmd, string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "effectd.conf")
-	// under load, a client may need more than two seconds to authenticate
+	// Raise the authentication timeout, because a client can take longer than the default of two
+	// seconds on a busy machine.
 	config += "\nauthorization { timeout: 60 }\n"
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
@@ -112,7 +113,8 @@ func TestSetupOnExternalServer(t *testing.T) {
 	do("doctor").want(t, 0)
 	do("rebuild", "--nats", url, "--nkey", key).want(t, 0)
 
-	// Creating a second ledger on the server fails, even with the key, and changes nothing.
+	// An attempt to create a second ledger on the same server fails and leaves the log unchanged,
+	// even if it uses the first ledger's key.
 	other := filepath.Join(t.TempDir(), "other")
 	for range 2 {
 		effectd(t, "init", "--data", other, "--nats", url, "--nkey", key).want(t, 1).wantStderr(t, "stream exists", "another ledger")
@@ -124,8 +126,8 @@ func TestSetupOnExternalServer(t *testing.T) {
 	do("serve", "--nats", url, "--nkey", key).want(t, 1).wantStderr(t, "cannot use the NATS server for this ledger")
 }
 
-// awaitLeader waits until the status shows a leader that is dispatching. The flags specify how to
-// connect.
+// awaitLeader polls `ledger status` until it reports a leader that is dispatching effects. The
+// flags tell the command how to connect to the ledger.
 func awaitLeader(t *testing.T, flags ...string) {
 	t.Helper()
 	eventually(t, "a node is the leader", func() bool {

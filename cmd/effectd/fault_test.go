@@ -20,8 +20,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A killed node leaves node.json behind. Commands report that the node was killed, `verify` reads
-// the data directory offline, and a new node starts normally.
+// When a node is killed, it leaves its node.json file behind. Despite the stale file, commands
+// correctly report that the node was killed, `verify` reads the data directory offline, and a new
+// node starts normally.
 func TestCommandsAfterNodeIsKilled(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -66,7 +67,7 @@ func TestNodeSurvivesBlockedLogOutput(t *testing.T) {
 			if gone {
 				read.Close()
 			}
-			// makes the node log a reload
+			// SIGHUP triggers a reload, which makes the node write a log message.
 			if err := cmd.Process.Signal(syscall.SIGHUP); err != nil {
 				t.Fatal(err)
 			}
@@ -117,7 +118,8 @@ func TestUntrustedLedgerIsReadOnly(t *testing.T) {
 	}
 }
 
-// logBlockFile returns the only message block of a stopped node's log.
+// logBlockFile returns the path of the JetStream block file that contains a stopped node's log. It
+// fails the test unless there is exactly one such file.
 func logBlockFile(t *testing.T, dir string) string {
 	blocks, err := filepath.Glob(filepath.Join(dir, "nats", "jetstream", "*", "streams", "EFFECTS", "msgs", "*.blk"))
 	if err != nil || len(blocks) != 1 {
@@ -126,7 +128,7 @@ func logBlockFile(t *testing.T, dir string) string {
 	return blocks[0]
 }
 
-// flipBit flips one bit in the entry that contains text.
+// flipBit corrupts the given block file by flipping one bit in the log entry that contains text.
 func flipBit(t *testing.T, block, text string) {
 	body, err := os.ReadFile(block)
 	if err != nil {
@@ -142,8 +144,9 @@ func flipBit(t *testing.T, block, text string) {
 	}
 }
 
-// The NATS server would truncate this damaged log. verify reports that the anchor is ahead and
-// leaves the store unchanged, and rebuild refuses to discard the projection.
+// This test damages the log in a way that makes the NATS server truncate it. `verify` must report
+// that the anchor is ahead of the log, without modifying the store, and `rebuild` must refuse to
+// discard the projection.
 func TestTruncatedLogIsDetected(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

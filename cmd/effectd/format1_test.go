@@ -14,9 +14,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A ledger of version 0.1.0 opens with its state unchanged. testdata/format1.tgz contains a ledger
-// written by commit 4532134, with an export, a passport, and that version's replies about effects
-// and tasks.
+// A ledger created by version 0.1.0 can be opened, and its state is unchanged. The fixture,
+// testdata/format1.tgz, contains a ledger that was written by commit 4532134. It also contains an
+// export, a passport, and the replies that version 0.1.0 returned to queries about effects and
+// tasks.
 func TestFormat1LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
 	t.Run("with its projection", func(t *testing.T) { checkFormat1Ledger(t, format1Ledger(t)) })
@@ -27,7 +28,8 @@ func TestFormat1LedgerOpensUnchanged(t *testing.T) {
 	})
 }
 
-// checkFormat1Ledger checks that a 0.1.0 ledger gives the same replies that version 0.1.0 recorded.
+// checkFormat1Ledger opens a ledger created by version 0.1.0, and checks that its replies match the
+// ones that were saved from that version.
 func checkFormat1Ledger(t *testing.T, dir string) {
 	ledger, file := filepath.Join(dir, "ledger"), func(name string) string { return filepath.Join(dir, name) }
 	const digest = "031e7f0a731b6cfde01647e20a57b2982e317e1a60b6f1d9f71a36ffcfcf87a7"
@@ -65,8 +67,8 @@ func checkFormat1Ledger(t *testing.T, dir string) {
 	effectd(t, "verify", "--data", ledger).want(t, 0).wantStdout(t, "Every rule holds.")
 }
 
-// A ledger of version 0.1.0 can be recovered with --accept-loss. The gap is recorded in the newest
-// format, before any other entry.
+// A ledger created by version 0.1.0 can be recovered with --accept-loss. Recovery records the gap
+// in the log before it appends anything else, and uses the newest log format to do so.
 func TestFormat1LedgerRecoversWithLoss(t *testing.T) {
 	t.Parallel()
 	dir := format1Ledger(t)

@@ -10,18 +10,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// testdata/format2.tgz was written by the binary of version 0.2.0 (commit 8d4fe57). It contains:
+// The fixture testdata/format2.tgz was created by effectd 0.2.0 (commit 8d4fe57). It contains:
 //
 //	ledger/        a data directory in log format 2, with its projection, configuration and keys
-//	backup/        the continuous backup of that ledger: log, sealed payloads and queue
-//	log.jsonl.zst  an export
+//	backup/        the ledger's continuous backup, including the log, sealed payloads and queue
+//	log.jsonl.zst  an export of the log
 //	passport.json  the passport of an effect that was approved with a passkey
-//	witness        the state of a witness, signed with the key before a rotation
-//	*.json         the replies of 0.2.0 about effects, tasks, operations, keys and the audit
+//	witness        a witness's state, signed with a key that was later rotated
+//	*.json         saved output from 0.2.0 for effects, tasks, operations, keys and the audit
 //
-// The ledger has effects in each terminal state, an unknown one and a protected one.
+// The ledger contains effects in every terminal state, as well as one effect whose outcome is
+// unknown and one with a protected payload.
 
-// A 0.2.0 ledger opens and returns all the data that version 0.2.0 returned.
+// A ledger created by version 0.2.0 can be opened, and its replies still include all of the data
+// that version 0.2.0 returned.
 func TestFormat2LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
 	t.Run("with its projection", func(t *testing.T) { checkFormat2Ledger(t, unpackFixture(t, "format2.tgz")) })

@@ -163,7 +163,7 @@ func TestTablesMatchGoldenFiles(t *testing.T) {
 	}
 }
 
-// An empty list prints a message instead of a table without rows.
+// When a list is empty, the command prints a message instead of an empty table.
 func TestEmptyListPrintsMessage(t *testing.T) {
 	t.Parallel()
 	for says, write := range map[string]func(*page){
@@ -214,7 +214,8 @@ func TestDuration(t *testing.T) {
 	}
 }
 
-// M4: a false claim prints the expected and the actual value, and fails the demo.
+// If one of the demo's claims turns out to be false, the demo prints the expected and actual
+// values, and then fails (invariant M4).
 func TestFalseClaimFailsDemo(t *testing.T) {
 	t.Parallel()
 	var out, errs bytes.Buffer

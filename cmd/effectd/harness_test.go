@@ -57,7 +57,8 @@ func eventually(t *testing.T, what string, ok func() bool) {
 // all of the command's environment variables.
 type testProcess map[string]string
 
-// inProcessNodes maps the data directory of each in-process node to its channel of reload requests.
+// inProcessNodes maps the data directory of each in-process node to the channel on which that node
+// receives reload requests.
 var inProcessNodes sync.Map
 
 func (p testProcess) getenv(name string) string { return p[name] }
@@ -75,7 +76,8 @@ func (p testProcess) cacheDir() (string, error) {
 
 func (testProcess) reloadRequests(data string) (<-chan os.Signal, func()) {
 	requests := make(chan os.Signal, 1)
-	inProcessNodes.LoadOrStore(data, requests) // a second node fails on the directory's lock
+	// don't overwrite: a second node will fail to lock the directory
+	inProcessNodes.LoadOrStore(data, requests)
 	return requests, func() { inProcessNodes.CompareAndDelete(data, requests) }
 }
 
@@ -89,7 +91,7 @@ func (testProcess) requestReload(node nodefile.Info) error {
 	}
 	select {
 	case requests.(chan os.Signal) <- syscall.SIGHUP:
-	default: // pending signals coalesce
+	default: // a reload is already pending, so drop this one, as the OS does with signals
 	}
 	return nil
 }
@@ -98,7 +100,7 @@ func (testProcess) requestReload(node nodefile.Info) error {
 type invocation struct {
 	stdin string
 	env   map[string]string
-	dir   string // the working directory; defaults to the test's
+	dir   string // the working directory; if empty, the test's working directory is used
 }
 
 // call runs a command and returns its exit code.
@@ -119,7 +121,8 @@ func (i invocation) run(t *testing.T, args ...string) cmdResult {
 	return cmdResult{code, out.String(), errs.String()}
 }
 
-// background starts a command. The command is interrupted when the test ends.
+// background starts a command in a new goroutine and returns immediately. The command is
+// interrupted when the test ends.
 func (i invocation) background(t *testing.T, in io.Reader, out io.WriteCloser, args ...string) *backgroundCmd {
 	ctx, interrupt := context.WithCancel(context.Background())
 	s := &backgroundCmd{errs: &syncBuffer{}, done: make(chan struct{}), interrupt: interrupt}
@@ -141,19 +144,20 @@ func (i invocation) start(t *testing.T, args ...string) *backgroundCmd {
 	return s
 }
 
-// effectd runs a command in process, to completion.
+// effectd runs an effectd command inside the test process, waits for it to finish, and returns the
+// result.
 func effectd(t *testing.T, args ...string) cmdResult {
 	t.Helper()
 	return invocation{}.run(t, args...)
 }
 
-// effectdWith is like [effectd], with text on standard input.
+// effectdWith is like [effectd], but supplies the given text as the command's standard input.
 func effectdWith(t *testing.T, stdin string, args ...string) cmdResult {
 	t.Helper()
 	return invocation{stdin: stdin}.run(t, args...)
 }
 
-// serve starts a node in process, on free ports, and waits until it is ready.
+// serve starts an in-process node that listens on free ports, and waits until the node is ready.
 func serve(t *testing.T, dir string, args ...string) *backgroundCmd {
 	t.Helper()
 	return invocation{}.start(t, serveArgs(dir, args)...).wantReady(t)
@@ -163,14 +167,16 @@ func serveArgs(dir string, more []string) []string {
 	return append([]string{"serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json"}, more...)
 }
 
-// A backgroundCmd is a command that runs in the background, in process or as a child process.
+// A backgroundCmd is a command that runs in the background, either inside the test process or as a
+// child process.
 type backgroundCmd struct {
 	cmd       *exec.Cmd          // nil for an in-process command
 	interrupt context.CancelFunc // nil for a child process
-	first     string             // the line on standard output that announced readiness
-	errs      *syncBuffer
-	done      chan struct{} // closed when the command has exited
-	code      int           // the exit code, once done is closed
+	// the line of standard output in which the command reported that it was ready
+	first string
+	errs  *syncBuffer
+	done  chan struct{} // closed when the command has exited
+	code  int           // the exit code; valid only after done is closed
 }
 
 // firstLineWith returns a channel that receives the first line containing the given text. Other

@@ -24,7 +24,8 @@ type placeholders map[string]string
 // placeholderByArg maps the names of arguments and flags to their placeholders.
 var placeholderByArg = map[string]string{"effect": "EFFECT", "task": "TASK", "parent": "PARENT", "operation": "OPERATION", "run": "RUN", "run-id": "RUN", "causal-id": "ID"}
 
-// placeholders returns the values from the command line and, if x is not nil, from the effect.
+// placeholders returns the values to substitute for the placeholders in a hint. They are taken from
+// the command line and, if x is not nil, from that effect.
 func (e *env) placeholders(x *wire.Effect) placeholders {
 	n := placeholders{}
 	if e.command != nil {
@@ -45,7 +46,7 @@ func (e *env) placeholders(x *wire.Effect) placeholders {
 		n.set("RUN", string(x.RunID))
 		n.set("ID", string(x.CausalID))
 	}
-	if e.producer != "" { // the requester, who may have to be added as a holder of the task
+	if e.producer != "" { // A hint may suggest adding this producer to the task's holders.
 		n["TENANT/NAME"] = string(e.producer)
 	}
 	return n
@@ -117,8 +118,8 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	case refusal.Code == wire.UnknownTask && (roleByCommand[n["COMMAND"]] == events.RoleOperator || n["COMMAND"] == "report") && n["COMMAND"] != "task open":
 		next = "list the tasks: effectd task tree"
 	}
-	// If the user specified the directory, the path is probably mistyped, and creating a new ledger
-	// there would hide the mistake.
+	// Suggest `effectd init` only if the user did not specify a directory. If they did, the path is
+	// probably mistyped, and creating a new ledger there would hide the mistake.
 	if next == clierr.SpecifyDirectory && !e.hasDataFlag() {
 		next += "; to create a new ledger, run: effectd init"
 	}
@@ -137,10 +138,11 @@ func (e *env) rememberProducer(role events.Role, who connect.Identity) {
 	}
 }
 
-// Commands in hints inherit the current command's connection flags, so that the user can run them
-// as printed.
+// When a hint suggests a command, the current command's connection flags are added to it, so that
+// the user can run the suggested command exactly as printed.
 
-// inheritedFlagNames lists the flags that select the ledger and the user.
+// inheritedFlagNames lists the flags that are copied into the commands that hints suggest. These
+// are the flags that select the ledger and the user.
 var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", "nkey", "creds", "tls-ca", "tls-cert", "tls-key", "js-domain", "api-url", "api-token-file"}
 
 // inheritedFlags returns the connection flags that are set on the command line. It skips --data for
@@ -155,8 +157,8 @@ func inheritedFlags(path []*kong.Path) (given []*kong.Flag) {
 	return given
 }
 
-// roleByCommand maps each single-role command to its role. Commands that are not listed are either
-// available to several roles or do not require a user.
+// roleByCommand maps each command that requires one particular role to that role. Commands that are
+// not listed either can be run by several roles or do not require a user at all.
 var roleByCommand = map[string]events.Role{
 	"submit": events.RoleProducer, "prepare": events.RoleProducer, "admit": events.RoleProducer, "withdraw": events.RoleProducer,
 	"run cancel": events.RoleProducer, "run finish": events.RoleProducer, "mcp": events.RoleProducer,
@@ -233,7 +235,8 @@ func (e *env) flagsFor(command *kong.Node, follows string) (flags string) {
 		switch {
 		case strings.Contains(follows, "--"+f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag) || f.Name == "as" && needsOtherRole:
 		case strings.HasPrefix(f.Name, "api-") && role == events.RoleAuditor:
-			// these commands read the log
+			// Omit the flag, because auditor commands read the log itself instead of using the HTTP
+			// API.
 		case (f.Name == "nkey" || f.Name == "creds" || f.Name == "api-token-file") && needsOtherRole:
 			flags += " --" + f.Name + " FILE"
 		default:

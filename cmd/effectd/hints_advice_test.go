@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// No hint suggests a new step for an effect that may have happened or may still happen.
+// If an effect may have happened, or could still happen, no hint suggests submitting it again as a
+// new step.
 func TestAdviceNeverRepeatsAnEffect(t *testing.T) {
 	t.Parallel()
 	for code := range adviceByCode {
@@ -33,7 +34,8 @@ func TestAdviceNeverRepeatsAnEffect(t *testing.T) {
 	}
 }
 
-// A not-found error names the missing object, and its hint can be run as printed.
+// A not-found error includes the name of the missing object, and the command in its hint can be run
+// exactly as printed.
 func TestHintsIncludeCommandArguments(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -61,8 +63,9 @@ func TestHintsIncludeCommandArguments(t *testing.T) {
 	do("get", "01MACRQ6YRCKG007VVH39X6ZKA", "--min-position", "last").want(t, 1).wantStderr(t, "effectd get --help")
 }
 
-// Hints still point to an unknown effect after its run is canceled or its task is closed. Repeating
-// a request with different arguments yields a hint to inspect the existing object.
+// Hints still direct the user to an effect whose outcome is unknown, even after its run has been
+// canceled or its task has been closed. If a request is repeated with different arguments, the hint
+// suggests inspecting the existing object.
 func TestHintsAfterAuthorityEnds(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -48,8 +48,8 @@ forbid (principal, action == Action::"commit", resource);`
 	do("pause", "--task", "nosuch", "--reason", "x").want(t, 1).wantStderr(t, "no such task: nosuch", "effectd task tree")
 }
 
-// If a request duplicates an effect that failed at a cost, the hint gives a working way to repeat
-// the action.
+// If a request duplicates an earlier effect that failed but still incurred a cost, the hint
+// explains how to repeat the action, and following the hint works.
 func TestHintForDuplicateOfChargedFailure(t *testing.T) {
 	t.Parallel()
 	do, _ := scriptedLedger(t, strings.Replace(retryableChargeContract, "cost: {}", `cost: {usd_cents: "5"}`, 1)+`unique: {key: "${payload.account}"}`, 400, 200)
@@ -83,7 +83,8 @@ func TestMisspelledAnnotation(t *testing.T) {
 	stopNode(t, node)
 	do("policy", "apply").want(t, 1).wantStderr(t, want)
 
-	// Record the file as loaded, as a version without this check would have.
+	// Mark the policy file as already loaded, to simulate an older version of effectd that did not
+	// check annotations.
 	h, err := home.Open(dir, "")
 	if err != nil {
 		t.Fatal(err)

@@ -23,7 +23,8 @@ const (
 // recoveryOptions lists the reconciliation methods that are available for unknown effects.
 type recoveryOptions struct{ query, resubmit bool }
 
-// hint returns the hint for one unknown effect.
+// hint returns the hint for a single effect whose outcome is unknown, listing the available ways to
+// resolve it.
 func (r recoveryOptions) hint() string {
 	var ways []string
 	if r.query {
@@ -42,7 +43,8 @@ func (e *env) recoveryOptionsFor(effects ...wire.Effect) (r recoveryOptions) {
 	if e.ledger == nil || len(effects) == 0 {
 		return recoveryOptions{query: true}
 	}
-	registered, _ := e.ledger.Operations(e.ctx) // a failed lookup only makes the hint less specific
+	// if the lookup fails, the hint is just less specific
+	registered, _ := e.ledger.Operations(e.ctx)
 	for _, x := range effects {
 		i := slices.IndexFunc(registered.Items, func(o wire.Operation) bool { return o.Name == x.Operation && o.Version == x.Version })
 		if i < 0 {
@@ -110,12 +112,14 @@ func isContradicted(x *wire.Effect) bool {
 	return len(x.Contradicted) > 0 || x.Reason == events.ReasonContradicted
 }
 
-// hintAfterAuthorityEnded returns the hint for an effect whose authority has ended. It suggests a
-// new step only if the effect provably did not happen and cannot be retried.
+// hintAfterAuthorityEnded returns the hint for an effect that is no longer authorized, for example
+// because its task has been closed. The hint suggests submitting a new step only if the effect
+// provably did not happen and cannot be retried.
 func hintAfterAuthorityEnded(x *wire.Effect) string {
 	switch {
 	case x.State == wire.StateUnknown:
-		return recoveryOptions{query: true}.hint() // a resubmission needs valid authority
+		// the effect is no longer authorized, so it can't be resubmitted
+		return recoveryOptions{query: true}.hint()
 	case attemptHint(x) != "":
 		return attemptHint(x)
 	case duplicateHint(x) != "":

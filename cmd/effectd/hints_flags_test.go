@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Commands in a hint inherit the connection flags that they accept.
+// A command that is suggested in a hint inherits the current command's connection flags, but only
+// those that it accepts.
 func TestHintsInheritConnectionFlags(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
@@ -51,7 +52,8 @@ func TestHintsInheritConnectionFlags(t *testing.T) {
 	}
 }
 
-// The documentation and the hints agree on which commands belong to a single role.
+// The documentation and the code that generates hints agree about which commands require one
+// particular role.
 func TestCommandRolesMatchDocs(t *testing.T) {
 	t.Parallel()
 	rows := regexp.MustCompile("(?m)^\\| `([a-z -]+)` \\| [^|]* \\| ([^|;]*[^|; ])").FindAllStringSubmatch(docPage(t, "commands.md"), -1)

@@ -53,7 +53,7 @@ func (e *env) printHistory(pages []wire.History) error {
 	e.page(func(p *page) { printTimeline(p, steps) })
 	if id := unresolvedEffect(steps); id != "" {
 		x := wire.Effect{EffectID: id}
-		if e.ledger != nil { // the hint depends on the effect's contract
+		if e.ledger != nil { // Fetch the effect, because the hint depends on its contract.
 			if current, err := e.ledger.Get(e.ctx, wire.GetRequest{EffectID: id}); err == nil {
 				x = current
 			}
@@ -63,8 +63,8 @@ func (e *env) printHistory(pages []wire.History) error {
 	return nil
 }
 
-// unresolvedEffect returns the effect's id if the effect is still unknown and unacknowledged at the
-// end of its timeline. Otherwise it returns "".
+// unresolvedEffect returns the effect's ID if, after the last event in the timeline, its outcome is
+// still unknown and has not been acknowledged. Otherwise it returns "".
 func unresolvedEffect(steps []timelineEvent) (id events.EffectID) {
 	for _, s := range steps {
 		switch s.ev.Type {
@@ -130,7 +130,7 @@ func (c *historyCmd) findID(e *env) (id events.EffectID, err error) {
 	if err != nil && !errors.As(err, &damage) {
 		return "", err
 	}
-	return id, nil // the caller reports the damage
+	return id, nil // the caller reports any damage to the log
 }
 
 // A timelineEvent pairs an event with its log position.

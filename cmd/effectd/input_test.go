@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Common spellings of help and version work, and malformed values get specific errors.
+// The usual ways of asking for help or the version all work, and a malformed flag value produces an
+// error that explains what is wrong with it.
 func TestMalformedFlagErrors(t *testing.T) {
 	t.Parallel()
 	effectd(t, "help").want(t, 0).wantStdout(t, "Start here:")
@@ -40,8 +41,8 @@ func TestMalformedFlagErrors(t *testing.T) {
 	}
 }
 
-// Commands accept byte-order marks and CRLF line endings where that is safe, and otherwise report
-// the cause.
+// Commands accept files with byte-order marks and CRLF line endings wherever it is safe to do so.
+// When they reject such a file, the error explains why.
 func TestFileEncodings(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -105,7 +106,8 @@ func TestFileEncodings(t *testing.T) {
 	}
 }
 
-// utf16LE encodes ASCII text as PowerShell saves it.
+// utf16LE encodes ASCII text as little-endian UTF-16 with a byte-order mark, which is how
+// PowerShell saves files.
 func utf16LE(text string) string {
 	var out strings.Builder
 	out.WriteString("\xff\xfe")

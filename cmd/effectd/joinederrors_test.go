@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Joined local errors are printed on separate lines, but a line break in an error from the ledger
-// is escaped.
+// Local errors that were combined with [errors.Join] are printed on separate lines, but a line
+// break in an error message from the ledger is escaped.
 func TestJoinedErrorsPrintOnSeparateLines(t *testing.T) {
 	t.Parallel()
 	for want, err := range map[string]error{

@@ -27,7 +27,8 @@ type publicKeys struct {
 	// Ledger is the public key that verifies heads, receipts and passports. The field is empty if
 	// the key is not available on this node.
 	Ledger string `json:"ledger"`
-	// Former lists the previous keys, which verify signatures made before a rotation.
+	// Former lists the ledger's previous public keys, which are needed to verify signatures that
+	// were made before a key rotation.
 	Former []string      `json:"former,omitempty"`
 	Users  []events.User `json:"users"`
 }

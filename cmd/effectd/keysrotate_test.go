@@ -66,7 +66,7 @@ func TestRotateKeys(t *testing.T) {
 		{"--head", "latest", "--key", former}, {"--head", "latest"}, {"--head", state, "--key", former}} {
 		do(append([]string{"verify"}, vouched...)...).want(t, 0)
 	}
-	// the current key does not endorse earlier keys
+	// The current key cannot be used to verify a receipt that was signed with an earlier key.
 	do("verify", "--passport", receipt, "--key", key()).want(t, 1)
 
 	do("keys", "rotate", "payloads").want(t, 0)
@@ -104,7 +104,8 @@ func TestRotateKeys(t *testing.T) {
 	}
 }
 
-// During the grace period, both of a user's keys are valid.
+// After a user's key is rotated, both the old and the new key are valid until the grace period
+// ends.
 func TestRotateWithGrace(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -143,8 +144,8 @@ func TestRotateWithGrace(t *testing.T) {
 	}
 }
 
-// On an external server, the ledger key's rotation finishes only once the server accepts the new
-// key. This also applies if the log was moved there manually.
+// When the log is on an external NATS server, a rotation of the ledger key cannot be finished until
+// the server accepts the new key. This is true even if the log was moved to that server by hand.
 func TestRotateLedgerKeyOnExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

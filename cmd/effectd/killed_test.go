@@ -50,8 +50,9 @@ func TestZombieNodeCountsAsStopped(t *testing.T) {
 	}
 }
 
-// A command removes the store copy that a killed command left behind. It keeps copies that are in
-// use, and directories that effectd did not create.
+// If a command is killed and leaves its temporary copy of the store behind, a later command removes
+// that copy. Copies that are still in use, and directories that effectd did not create, are left
+// alone.
 func TestKilledCopyIsRemoved(t *testing.T) {
 	tiertest.System(t)
 	dir, tmp := ledgerDir(t), t.TempDir()

@@ -49,7 +49,8 @@ func (c *ledgerStatusCmd) Run(e *env) error {
 	})
 }
 
-// outdatedFiles describes the configuration files for which the log has a newer revision.
+// outdatedFiles returns a description of each local configuration file that is older than the
+// revision recorded in the log.
 func (c *ledgerStatusCmd) outdatedFiles(s *wire.Status) []string {
 	h, err := home.Open(c.Data, "")
 	if c.resolver().IsRemote() || err != nil || !h.HoldsFiles() {
@@ -138,7 +139,8 @@ func (c *ledgerConfirmCmd) Run(e *env) error {
 	})
 }
 
-// upgradeHint returns the next step for a log in an older format, or "".
+// upgradeHint returns a hint that suggests upgrading the log's format. It returns "" if the log
+// already uses the newest format.
 func upgradeHint(format int) string {
 	if format < events.NewestLogFormat {
 		return "; once every node runs this version of effectd, you can upgrade the format: effectd ledger upgrade"

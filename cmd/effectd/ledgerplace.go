@@ -94,7 +94,7 @@ func (e *env) waitUntilResumed(h *home.Home) error {
 			return fmt.Errorf("the location is confirmed, but the running node has not resumed yet; check its log: %w", errors.Join(ctx.Err(), err))
 		case <-time.After(50 * time.Millisecond):
 		}
-		if err != nil { // the node was still starting
+		if err != nil { // The node was still starting up, so try to signal it again.
 			if node, err = connect.Node(h); err == nil {
 				err = e.signalReload(h, node)
 			}
@@ -102,8 +102,8 @@ func (e *env) waitUntilResumed(h *home.Home) error {
 	}
 }
 
-// printConfirmedPlace shows the ledger's last known state and the consequences of any missing
-// history.
+// printConfirmedPlace shows the last state recorded in this copy of the ledger, and explains what
+// could happen if later entries are missing from its log.
 func printConfirmedPlace(p *page, r *confirmedPlace, now time.Time) {
 	p.field("place", r.Place)
 	p.field("log ends", r.Position.String()+", "+now.UTC().Format(time.RFC3339))

@@ -42,7 +42,7 @@ func copyWithCP(t *testing.T, dir string) string {
 	}
 }
 
-// pay submits a fixed payment under the given causal id.
+// pay submits a payment of a fixed amount using the given causal ID, and waits for its outcome.
 func pay(t *testing.T, dir, causal string) wire.Effect {
 	t.Helper()
 	return decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal,
@@ -74,7 +74,8 @@ func stopNode(t *testing.T, node *backgroundCmd) {
 	}
 }
 
-// openShop returns a stopped ledger with a task, and a payment service that deduplicates by key.
+// openShop creates a ledger with an open task named "shop", and stops its node. It returns the data
+// directory and a fake payment service that deduplicates requests by idempotency key.
 func openShop(t *testing.T) (string, *payments.Service) {
 	t.Helper()
 	dir := ledgerDir(t)
@@ -85,7 +86,8 @@ func openShop(t *testing.T) (string, *payments.Service) {
 	return dir, service
 }
 
-// wantAliceCharged checks the total number of charges, across all copies of a ledger.
+// wantAliceCharged checks how many times the payment service has charged Alice, regardless of which
+// copy of the ledger sent the requests.
 func wantAliceCharged(t *testing.T, s *payments.Service, want int) {
 	t.Helper()
 	if n, _ := s.Charged("alice"); n != want {
@@ -93,16 +95,17 @@ func wantAliceCharged(t *testing.T, s *payments.Service, want int) {
 	}
 }
 
-// A copied ledger neither writes nor sends until its location is confirmed. Effects that were open
-// at the time of the copy become unknown and are never sent. A resubmitted step gets the same
-// idempotency key as in the original ledger.
+// A copy of a ledger does not write to its log or send effects until its new location has been
+// confirmed. Any effects that were still open when the copy was made become `unknown` and are never
+// sent. If a step is submitted again, it gets the same idempotency key that it had in the original
+// ledger.
 func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
 	node := serve(t, dir)
 	held := decodeJSON[wire.Effect](t, effectd(t, "prepare", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "held",
 		`{"account":"alice","amount":1}`).want(t, 0))
-	running := copyWithCP(t, dir) // includes node.json
+	running := copyWithCP(t, dir) // the node is running, so the copy includes node.json
 	effectd(t, "ledger", "confirm-place", "--show", "--json", "--data", running).want(t, 0).wantStdout(t, `"unknown":1`)
 	stopNode(t, node)
 	copied := copyWithCP(t, dir)
@@ -135,14 +138,15 @@ func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 	stopNode(t, second)
 	stopNode(t, node)
 	runVerify(t, 0, "--data", copied)
-	second = serve(t, copied) // the location stays confirmed
+	second = serve(t, copied) // the confirmation survives a restart
 	if r := parseReadyLine(t, second); !r.Trusted {
 		t.Errorf("%+v", r)
 	}
 	stopNode(t, second)
 }
 
-// A renamed directory and a restored backup require confirmation. A symbolic link does not.
+// A data directory's location must be confirmed after the directory is renamed or restored from a
+// backup, but not when it is accessed through a symbolic link.
 func TestLocationChangeDetection(t *testing.T) {
 	t.Parallel()
 	dir, _ := openShop(t)
@@ -193,20 +197,21 @@ func TestLocationChangeDetection(t *testing.T) {
 	if err := os.Rename(dir, moved); err != nil {
 		t.Fatal(err)
 	}
-	trusted(moved, true) // an explicit place name overrides the path
+	trusted(moved, true) // a configured `place` name is checked instead of the path
 	if err := os.Rename(moved, dir); err != nil {
 		t.Fatal(err)
 	}
-	trusted(dir, true) // as in a container with another mount point
+	trusted(dir, true) // simulates a container that mounts the directory at a different path
 	if err := os.Rename(dir, moved); err != nil {
 		t.Fatal(err)
 	}
 	deleteRecordedLocation(t, moved)
-	trusted(moved, true) // as written by a version without place.json
+	// simulates a directory from an older version that did not write place.json
+	trusted(moved, true)
 }
 
-// restoreLikeRsync restores a backup over a directory as rsync -a --delete does. It skips files
-// whose size and modification time match.
+// restoreLikeRsync restores a backup over an existing directory, imitating `rsync -a --delete`.
+// Like rsync, it skips files that have the same size and modification time in both places.
 func restoreLikeRsync(t *testing.T, backup, dir string) {
 	t.Helper()
 	script := `cd "$1" && find . -type f | while read -r f; do
@@ -236,9 +241,9 @@ func TestBackupRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	wantAliceCharged(t, service, 1)
 }
 
-// A copy taken from a running node has the same location files as the original directory. Restoring
-// the copy over the original still requires confirmation, because the original has recorded later
-// entries.
+// A copy that is made while the node is running records the same location as the original
+// directory. Even so, restoring that copy over the original requires confirmation, because the
+// original has recorded more entries since the copy was made.
 func TestLiveCopyRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
@@ -259,8 +264,8 @@ func TestLiveCopyRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	wantAliceCharged(t, service, 1)
 }
 
-// A moved ledger continues in its new location with all its state, and the old directory reports
-// the destination.
+// After a move, the ledger keeps running in its new location with all of its state intact. Using
+// the old directory produces an error that says where the ledger was moved to.
 func TestMove(t *testing.T) {
 	t.Parallel()
 	dir, service := openShop(t)
@@ -291,8 +296,8 @@ func TestMove(t *testing.T) {
 	stopNode(t, node)
 	runVerify(t, 0, "--data", dir+"-new")
 
-	// For a move to another machine, the owner copies the directory, and the tombstone proves that
-	// the copy is complete.
+	// To move a ledger to another machine, the owner copies the directory manually. The tombstone
+	// that `move` leaves in the directory proves that the copy contains the complete ledger.
 	deleteRecordedLocation(t, far)
 	effectd(t, "move", "--data", far, "--to", "host:/data").want(t, 0).wantStdout(t, "confirm-place")
 	effectd(t, "serve", "--data", far, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "host:/data")
@@ -358,8 +363,8 @@ func TestExportRecoversFromTotalLoss(t *testing.T) {
 	runVerify(t, 0, "--data", fresh)
 }
 
-// On an external server, every node can continue from an incomplete restored log with
-// --accept-loss, once the owner has confirmed it.
+// If the log on an external server is restored from an incomplete backup, every node can resume
+// from it after `recover --accept-loss`, once the owner has confirmed the restored ledger.
 func TestAcceptLossOnServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -417,7 +422,8 @@ func TestAcceptLossOnServer(t *testing.T) {
 	stopNode(t, standby)
 }
 
-// Without a copy, --accept-loss continues from the entries in the store.
+// If no copy of the log is supplied, `recover --accept-loss` resumes from the entries that are
+// still in the store.
 func TestAcceptLossWithoutCopy(t *testing.T) {
 	t.Parallel()
 	dir, _ := openShop(t)
@@ -438,8 +444,8 @@ func TestAcceptLossWithoutCopy(t *testing.T) {
 	runVerify(t, 0, "--data", dir)
 }
 
-// In a copied directory, the node's first output line shows the address, the reason for read-only
-// mode and the next step, in that order.
+// When a node starts in a copied directory, its first line of output shows its address, then the
+// reason that it is read-only, and then the suggested next step.
 func TestServeReportsCopiedDirectory(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

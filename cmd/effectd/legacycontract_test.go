@@ -8,9 +8,12 @@ import (
 	"testing"
 )
 
-// A registered version keeps working even if it would be rejected as a new one. The node starts,
-// and the checks print a warning with the next step. testdata/preview1.tgz contains a ledger
-// written by commit 4532134, with a preview that uses POST.
+// An operation version that is already registered keeps working, even if its contract would be
+// rejected in a new registration. The node starts normally, while `policy check` and `doctor` print
+// a warning that explains what to do.
+//
+// The fixture, testdata/preview1.tgz, contains a ledger written by commit 4532134, in which an
+// operation's preview uses POST.
 func TestLegacyContractKeepsWorking(t *testing.T) {
 	t.Parallel()
 	ledger := filepath.Join(unpackFixture(t, "preview1.tgz"), "ledger")

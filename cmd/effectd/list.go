@@ -68,7 +68,7 @@ func (c *listCmd) Run(e *env) error {
 			return list.Cursor, err
 		})
 		if c.CSV && err == nil {
-			_, _ = e.out.Write(export.CSV()) // the sink records a write error
+			_, _ = e.out.Write(export.CSV()) // e.out records any write error itself
 		}
 		if len(unknown) > 0 && !c.CSV {
 			e.adviseUnknowns(unknown...)

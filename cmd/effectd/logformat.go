@@ -30,7 +30,8 @@ func useStringMethod(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// failToLog is like [env.fail], but logs the error and its next step as one record.
+// failToLog is like [env.fail], but instead of printing the error, it writes the error and the
+// suggested next step to log as a single record.
 func (e *env) failToLog(log *slog.Logger, err error) exit {
 	var text strings.Builder
 	captured := *e

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// logRecords parses a JSON log, and fails if any line is not a record.
+// logRecords parses log output in JSON format. It fails the test if any line is not a valid log
+// record.
 func logRecords(t *testing.T, log string) (records []map[string]any) {
 	t.Helper()
 	for line := range strings.Lines(log) {

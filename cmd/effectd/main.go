@@ -39,8 +39,9 @@ type env struct {
 	now  func() time.Time
 
 	command         *kong.Node   // the running command; nil until the arguments are parsed
-	connectionFlags []*kong.Flag // the connection flags that hints inherit
-	// the open connection, which hints may query; nil if there is none
+	connectionFlags []*kong.Flag // the connection flags to add to commands suggested in hints
+	// ledger is the command's open connection to the ledger, or nil if there is none. It is used to
+	// look up details for hints.
 	ledger   *client.Client
 	producer events.Actor // the requesting producer, if any
 
@@ -56,14 +57,16 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 		args, help = []string{"--help"}, e.err
 	}
 	args = normalizeArgs(args)
-	e.json = slices.Contains(args, "--json") // usage errors are printed as JSON too
+	// set before parsing, so that usage errors are also printed as JSON
+	e.json = slices.Contains(args, "--json")
 	options := append(e.parserOptions(), restrictToCommand(args[0])...)
 	parser, err := newParser(&cli, append(options,
 		kong.Writers(help, e.err),
-		kong.Exit(func(n int) { exited = n; panic(exit(n)) }), // --help
+		// called by kong after it prints --help
+		kong.Exit(func(n int) { exited = n; panic(exit(n)) }),
 	)...)
 	if err != nil {
-		panic(err) // the cli struct is invalid
+		panic(err) // can only happen if the definition of the cli struct is invalid
 	}
 	defer func() {
 		if p := recover(); p != nil && exited < 0 {
@@ -95,7 +98,8 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 	return e.fail(err)
 }
 
-// normalizeArgs translates "help", "--version" and "-V" to the forms that the parser knows.
+// normalizeArgs rewrites "help", "--version" and "-V" into the equivalent arguments that the parser
+// accepts.
 func normalizeArgs(args []string) []string {
 	switch args[0] {
 	case "help":

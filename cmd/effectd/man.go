@@ -103,7 +103,8 @@ func (m *manual) macro(name string, arguments ...string) {
 	m.WriteString("\n")
 }
 
-// text writes one paragraph. A leading zero-width escape keeps roff from parsing it as a macro.
+// text writes one paragraph. It starts the paragraph with a zero-width escape sequence, so that
+// roff cannot mistake the text for a macro.
 func (m *manual) text(s string) { m.WriteString(`\&` + escapeRoff(s) + "\n") }
 
 func (m *manual) item(term, text string) {

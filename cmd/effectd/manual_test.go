@@ -75,7 +75,7 @@ func TestCompletions(t *testing.T) {
 		{[]string{"run", "finish", "run-7", "can"}, "cancelled"},
 		{[]string{"completion", ""}, "bash zsh fish"},
 		{[]string{"receipt", "--nkey", ""}, ":files"},
-		{[]string{"compl"}, "completion"}, // the hidden complete command is omitted
+		{[]string{"compl"}, "completion"}, // the hidden `complete` command is not suggested
 		{[]string{"nothing", "of", "this"}, ""},
 	} {
 		var got []string
@@ -117,7 +117,7 @@ func TestShellCompletionScripts(t *testing.T) {
 	}
 }
 
-// The version line includes the build information that is available.
+// The output of `effectd version` includes whatever build information is available.
 func TestVersion(t *testing.T) {
 	t.Parallel()
 	settings := []debug.BuildSetting{{Key: "vcs.revision", Value: "abc"}, {Key: "vcs.time", Value: "2026-03-17T12:00:00Z"}, {Key: "vcs.modified", Value: "true"}}

@@ -28,7 +28,8 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 forbid (principal, action == Action::"commit", resource is Operation) when { context.max_cost has usd_cents && context.max_cost.usd_cents > 500 };
 `
 
-// agentLedger serves a ledger with a payment service and the task "bills", whose budget is 20.00.
+// agentLedger creates a ledger and a fake payment service, starts a node, and opens a task named
+// "bills" with a budget of $20.00.
 func agentLedger(t *testing.T) (dir string, service *payments.Service) {
 	t.Helper()
 	return agentLedgerOn(t, serve)
@@ -108,9 +109,9 @@ func (a *agent) try(ctx context.Context, tool string, arguments any) (toolResult
 	return out, err
 }
 
-// call calls a tool and waits for the final result. Tools return after a few seconds even if the
-// effect is still in flight, so call then polls effect_status, as the result instructs. Failed
-// calls are never retried.
+// call calls a tool and waits for the final result. A tool returns after a few seconds even if its
+// effect is still in flight. In that case, the result tells the agent to poll `effect_status`, and
+// call does so. It never retries a call that has failed.
 func (a *agent) call(t *testing.T, tool string, arguments any) toolResult {
 	t.Helper()
 	out, err := a.try(t.Context(), tool, arguments)
@@ -124,7 +125,7 @@ func (a *agent) call(t *testing.T, tool string, arguments any) toolResult {
 	return out
 }
 
-// pay calls the charge tool.
+// pay calls the `charge` tool to charge the given number of cents to an account.
 func (a *agent) pay(t *testing.T, step, account string, cents int64) toolResult {
 	t.Helper()
 	return a.call(t, "charge", billArguments(step, account, cents))
@@ -152,7 +153,7 @@ func wantCharged(t *testing.T, s *payments.Service, account string, times int) {
 	}
 }
 
-// One agent receives every kind of tool result.
+// This test uses a single agent session to exercise every kind of result that a tool can return.
 func TestAgent(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)
@@ -361,7 +362,8 @@ func TestAgent(t *testing.T) {
 func TestSlowToolCallReturnsInTime(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	// a graceful stop would wait for the held request
+	// Run the node as a child process, because a graceful shutdown would wait for the request that
+	// the service leaves unanswered.
 	dir, service := agentLedgerOn(t, serveProcess)
 	a := connectAgent(t, dir)
 	service.HoldNext()
@@ -372,7 +374,8 @@ func TestSlowToolCallReturnsInTime(t *testing.T) {
 	if err != nil || r.IsError {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	// A machine stall can exceed this deadline, so only the soak tier checks it against real time.
+	// A stalled machine can make the call miss this deadline, so the elapsed time is checked only
+	// in the soak tier.
 	if took := time.Since(began); tiertest.Pick(false, false, true) && took > mcp.AnswerWithin {
 		t.Errorf("the call returned after %s", took)
 	}
@@ -382,7 +385,8 @@ func TestSlowToolCallReturnsInTime(t *testing.T) {
 	eventually(t, "progress is reported", func() bool { return len(a.progress) > 0 })
 }
 
-// The strict profile refuses an operation that lacks a guarantee, and names that guarantee.
+// The strict profile refuses to serve an operation that is missing a required guarantee, and
+// reports which guarantee is missing.
 func TestAgentProfiles(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -464,7 +468,8 @@ func TestAgentProfiles(t *testing.T) {
 		wantCharged(t, service, "erin", 1)
 	})
 	t.Run("the list changes with the contracts", func(t *testing.T) {
-		for len(strict.changed) > 0 { // drain the notifications for earlier lists
+		// discard the notifications about earlier changes to the tool list
+		for len(strict.changed) > 0 {
 			<-strict.changed
 		}
 		write("refund", text)

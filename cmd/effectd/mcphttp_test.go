@@ -105,8 +105,8 @@ func TestAgentOverHTTP(t *testing.T) {
 	}
 }
 
-// loopbackAlias returns a host name other than localhost that resolves to loopback, so effectd
-// treats it as remote.
+// loopbackAlias returns a host name, other than "localhost", that resolves to a loopback address.
+// effectd treats such a name as remote, even though it refers to this machine.
 func loopbackAlias(t *testing.T) string {
 	t.Helper()
 	hosts, err := os.ReadFile("/etc/hosts")
@@ -122,7 +122,8 @@ func loopbackAlias(t *testing.T) string {
 	return ""
 }
 
-// On a non-loopback address, agents are served with the node's current certificate.
+// When the MCP server listens on a non-loopback address, it uses TLS with the node's current
+// certificate.
 func TestAgentIsServedOverTLS(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -157,8 +158,8 @@ func TestAgentIsServedOverTLS(t *testing.T) {
 	wantCharged(t, service, "anna", 1)
 }
 
-// The example configurations in the agent documentation serve the tools that the documentation
-// describes.
+// With the example configurations from the agent documentation, the MCP server offers the tools
+// that the documentation describes.
 func TestAgentsPage(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -207,7 +208,7 @@ func TestAgentsPage(t *testing.T) {
 	shows(connectAgentWith(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport{strings.TrimSpace(string(token)), http.DefaultTransport}}}))
 }
 
-// An open HTTP stream is notified of new tools.
+// An agent that has an HTTP stream open is notified when new tools become available.
 func TestHTTPAgentIsNotifiedOfNewTools(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)

@@ -31,12 +31,14 @@ import (
 // killed once at each kill point.
 var billCount = tiertest.Pick(0, 36, 100)
 
-// agentEnv makes the test binary run as the scripted agent. Its value is the data directory.
+// agentEnv is the name of an environment variable that makes the test binary run as the scripted
+// agent. The variable's value is the path of the data directory.
 const agentEnv = "EFFECTD_TEST_AGENT"
 
-// payBills runs an agent in a separate process. For each input line "pay 7" it pays that bill,
-// retries with the same step until it has a result, and prints "paid 7 settled". It also prints
-// "server PID" for each MCP server that it starts.
+// payBills implements the scripted agent, which runs in a separate process. When it reads a line
+// such as "pay 7", it pays that bill, retrying with the same step name until it gets a result, and
+// then prints a line such as "paid 7 settled". It also prints "server PID" each time it starts an
+// MCP server.
 func payBills(dir string) error {
 	tell := func(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 	connect := func(ctx context.Context) (*agent, error) {
@@ -107,8 +109,9 @@ func (p *killProxy) open(t *testing.T, service string) string {
 			t.Error(err)
 		}
 		strike(r, &p.beforeRequest)
-		// without a cancelable context, the proxy would abort the request when the client
-		// disconnects
+		// Give the request a new context that is detached from the client. The context must be
+		// cancelable, because otherwise the reverse proxy aborts the request when the client
+		// disconnects.
 		alive, done := context.WithCancel(context.WithoutCancel(r.Context()))
 		defer done()
 		r = r.WithContext(alive)
@@ -119,8 +122,8 @@ func (p *killProxy) open(t *testing.T, service string) string {
 	return front.URL + at.Path
 }
 
-// An agent pays many bills while the node, the MCP server and the agent are killed at every
-// boundary. Each bill is charged exactly once.
+// An agent pays a series of bills while the node, the MCP server and the agent itself are each
+// killed at every stage of a payment. Each bill must still be charged exactly once.
 func TestAgentPaysOnce(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -147,7 +150,7 @@ func TestAgentPaysOnce(t *testing.T) {
 	}
 	who := []string{"node", "server", "agent"}
 	for n := range billCount {
-		if n%4 != 0 { // most bills are paid without a kill
+		if n%4 != 0 { // most bills are paid without killing any process
 			a.pay(t, n)
 			a.awaitPaid(t, n)
 			continue
@@ -156,18 +159,19 @@ func TestAgentPaysOnce(t *testing.T) {
 		killed := make(chan struct{})
 		strike := func() { kill[victim](); close(killed) }
 		switch moment {
-		case 0: // before the request
+		case 0: // kill before the agent makes the request
 			strike()
-		case 1: // before the service receives the request
+		case 1: // kill before the service receives the request
 			g.beforeRequest.Store(&strike)
 			a.pay(t, n)
-		case 2: // before the response returns
+		case 2: // kill before the service's response is returned
 			g.beforeResponse.Store(&strike)
 			a.pay(t, n)
 		}
 		<-killed
 		revive[victim]()
-		if moment == 0 || victim == "agent" { // a restarted agent resumes its plan
+		// A newly started agent must also be told to pay the current bill.
+		if moment == 0 || victim == "agent" {
 			a.pay(t, n)
 		}
 		a.awaitPaid(t, n)
@@ -179,7 +183,7 @@ func TestAgentPaysOnce(t *testing.T) {
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
 
-// A payer is a running scripted agent.
+// A payer is a handle to a child process that runs the scripted agent.
 type payer struct {
 	cmd    *exec.Cmd
 	orders *bufio.Writer

@@ -19,7 +19,8 @@ func runOfficialMCPScript(t *testing.T, script string, args ...string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// the packages may need a newer Node.js than the system has
+	// Use the Node.js binary in bin/node_modules, because the MCP packages may require a newer
+	// version than the one installed on the system.
 	engines, err := filepath.Glob(filepath.Join(modules, "node-linux-*", "bin", "node"))
 	skipUnless(t, err == nil && len(engines) == 1, "node-linux-… in bin")
 	file := filepath.Join(modules, filepath.FromSlash(script))
@@ -56,8 +57,8 @@ func TestAgentConformance(t *testing.T) {
 	}
 }
 
-// The official TypeScript client and the inspector list the tools and call one. The same step is
-// charged once across all clients.
+// Both the official TypeScript client and the MCP Inspector can list the tools and call one of
+// them. The clients all submit the same step, and it is charged only once.
 func TestAgentOfficialClients(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -37,7 +37,7 @@ func TestAlertRules(t *testing.T) {
 	}
 }
 
-// The monitoring page documents exactly the alerts that exist.
+// The monitoring page documents every alert that is defined, and no others.
 func TestMonitoringPage(t *testing.T) {
 	t.Parallel()
 	rules, err := monitoring.ReadFile("monitoring/alerts.yaml")

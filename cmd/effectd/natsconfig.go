@@ -32,7 +32,8 @@ func (c *natsConfigCmd) accounts() natsserver.Accounts {
 	return natsserver.Accounts{Ledger: c.Account, Users: c.UsersAccount, Domain: c.JSDomain}
 }
 
-// Validate checks the names, and rejects flags that the output would ignore. kong calls it.
+// Validate checks that the account and domain names are valid, and rejects any flags that would
+// have no effect on the selected kind of output. It is called by kong.
 func (c *natsConfigCmd) Validate() error {
 	if (c.AccountsOnly || c.NSC) && (c.Store != "" || c.Stream) {
 		return clierr.Usage("--store and --stream cannot be used with --accounts-only or --nsc", "")
@@ -81,7 +82,8 @@ func (c *natsConfigCmd) serverConfig(h *home.Home, now events.Instant) (string, 
 	}
 	l.StoreDir, l.Accounts = c.Store, c.accounts()
 	for i := range l.Users {
-		// A previous key remains in the user list even after its grace period has expired.
+		// A user's previous key stays in the user list even after its grace period has ended, so
+		// leave it out of the server's configuration here.
 		if u := &l.Users[i]; u.FormerUntil <= now {
 			u.FormerKey, u.FormerUntil = "", 0
 		}
