@@ -13,13 +13,17 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Exec identifies the program that an operation of kind exec runs.
+// Exec describes the program that is run by an operation that uses the `exec` adapter.
 type Exec struct {
-	Argv   []string // literal arguments; Argv[0] is absolute, and the payload goes to stdin
+	// Argv[0] is an absolute path; arguments are literal, because the payload is passed on stdin
+	Argv   []string
 	SHA256 events.Digest
-	// Guarantees is the contract author's explanation of why a success reported by the program
-	// proves completion. If Guarantees is empty, a success counts only as accepted, because a
-	// program that merely echoes its input also exits with status 0.
+	// Guarantees is the contract author's explanation of why the work is certainly complete when
+	// the program reports success.
+	//
+	// If Guarantees is empty, a success is recorded as "accepted" rather than "completed". Exit
+	// status 0 proves little on its own, since even a program that only echoes its input exits with
+	// that status.
 	Guarantees string
 	// SecretsInEnv is true if the program receives the declared secrets as environment variables.
 	SecretsInEnv bool
@@ -27,15 +31,19 @@ type Exec struct {
 
 // Idempotency describes how the service treats requests that repeat an idempotency key.
 type Idempotency struct {
-	Header           string // header that carries the key; only for kind http
-	Scope            string
-	Retention        time.Duration
-	Concurrent       bool
-	MismatchRejected bool // the service rejects a known key with a different payload
-	// the service replays its first response for a known key with a different payload
+	// name of the header that carries the key; used only by the `http` adapter
+	Header     string
+	Scope      string
+	Retention  time.Duration
+	Concurrent bool
+	// the service rejects a request that reuses a key with a different payload
+	MismatchRejected bool
+	// MismatchReplayed is true if the service replays its original response when a request reuses a
+	// key with a different payload.
 	MismatchReplayed   bool
 	coversResubmission bool
-	form               *keyForm // how the key is formatted for the service; nil leaves it unchanged
+	// converts the key to the format that the service expects; if nil, the key is sent as is
+	form *keyForm
 }
 
 // MismatchHarmless reports whether the service performs no action when a known idempotency key
@@ -193,11 +201,11 @@ func (c *compiler) idempotency(kind string, n *node, taken *headerNames) *Idempo
 	return out
 }
 
-// fileWrite is the compiled adapter of kind file.
+// fileWrite holds the compiled settings of a `file` adapter.
 type fileWrite struct {
 	root    string
 	path    *template
-	content *program // if nil, the payload is the content
+	content *program // computes the file's content; if nil, the payload itself is written
 	mode    uint32
 }
 

@@ -10,8 +10,8 @@ import (
 var (
 	leadingZero = regexp.MustCompile(`^[+-]?0[0-9_]`)
 	// thousandsPattern matches numbers that appear to use a dot as a thousands separator, such as
-	// 20.000 and 1.500. It requires a trailing zero, because a number such as 1.125 cannot be
-	// written in any other way.
+	// 20.000 and 1.500. It matches only numbers that end in zero, because an author who really
+	// means a fraction such as 1.125 has no other way to write it.
 	thousandsPattern = regexp.MustCompile(`^[+-]?[1-9][0-9]{0,2}\.[0-9]{2}0$`)
 )
 

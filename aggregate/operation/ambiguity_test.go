@@ -10,8 +10,8 @@ func noteWith(version, text string) []byte {
 		"resource: note\nadapter: {kind: file, root: /notes, path: note, mode: 0640}\n")
 }
 
-// A proposed contract must not contain an ambiguous value, but a registered contract still
-// compiles.
+// Propose rejects a new contract that contains an ambiguous YAML value. Compile still accepts the
+// same contract, because it may already have been registered.
 func TestProposeRejectsAmbiguousValues(t *testing.T) {
 	for _, c := range []struct{ version, schema, want string }{
 		{"1", "{type: number, minimum: 0.5, maximum: 1.125, enum: [0, 1], description: 'a\tb'}", ""},

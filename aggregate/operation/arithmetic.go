@@ -15,14 +15,17 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 )
 
-// JSON has a single number type, but CEL has int and double and cannot mix them in arithmetic. This
-// file adds mixed-type operators and evaluates them in decimal, so that 19.99 * 100 is 1999. In log
-// format 1, operations that standard CEL supports keep their original results, so arithmetic on two
-// doubles uses binary floating point.
+// JSON has a single number type, whereas CEL has both int and double and does not allow them to be
+// mixed in arithmetic. This file adds operators for mixed operands and evaluates them in decimal,
+// so that 19.99 * 100 is exactly 1999.
+//
+// Contracts that were registered in log format 1 must still get the same results as in standard CEL
+// wherever standard CEL supports the operation. For those contracts, arithmetic on two doubles
+// therefore uses binary floating point.
 
-// An operator is an arithmetic operator of the CEL standard library. It specifies the trait that
-// the left operand must have, and provides implementations for same-typed, floating-point and exact
-// operands.
+// An operator describes one of CEL's standard arithmetic operators. It holds the CEL trait that the
+// left operand must have, along with three implementations: CEL's own for operands of the same
+// type, one that uses floating point, and one that uses exact rational numbers.
 type operator struct {
 	trait    int
 	sameType func(a, b ref.Val) ref.Val
@@ -52,7 +55,8 @@ var mixedOperands = [][]*cel.Type{
 	{cel.IntType, cel.DoubleType}, {cel.DoubleType, cel.IntType}, {cel.UintType, cel.DoubleType}, {cel.DoubleType, cel.UintType},
 }
 
-// arithmeticOperators redeclares the standard library's operators with the missing overloads.
+// arithmeticOperators returns an option that redeclares CEL's standard arithmetic operators, adding
+// the overloads for mixed operand types that CEL lacks.
 func arithmeticOperators(exact bool) cel.EnvOption {
 	var out []*decls.FunctionDecl
 	for _, f := range stdlib.Functions() {
@@ -60,7 +64,8 @@ func arithmeticOperators(exact bool) cel.EnvOption {
 		if !ok {
 			continue
 		}
-		binary := !exact && op.trait != 0 // CEL has no modulo for doubles
+		// modulo (trait 0) always uses decimal, because CEL does not define it for doubles
+		binary := !exact && op.trait != 0
 		calculate := func(a, b ref.Val) ref.Val { return op.calculate(a, b, binary) }
 		var opts []decls.FunctionOpt
 		for _, o := range f.OverloadDecls() {
@@ -82,8 +87,9 @@ func arithmeticOperators(exact bool) cel.EnvOption {
 	return cel.FunctionDecls(out...)
 }
 
-// calculate applies the operator. It delegates to CEL for two integers, and also for two doubles if
-// binary floating point is requested.
+// calculate applies the operator to a and b. If both operands are integers, it uses CEL's standard
+// implementation. It does the same for two doubles if `binary` is true, which selects binary
+// floating point instead of decimal arithmetic.
 func (o operator) calculate(a, b ref.Val, binary bool) ref.Val {
 	_, left := a.(types.Double)
 	_, right := b.(types.Double)
@@ -111,9 +117,11 @@ func toFloat64(v ref.Val) (float64, bool) {
 	}
 }
 
-// decimal computes the exact result from the shortest decimal representation of each operand and
-// returns the nearest double. It falls back to floating point if b is zero or if an operand is far
-// outside the range of prices and measurements.
+// decimal applies the operator using decimal arithmetic. It converts each operand to its shortest
+// decimal representation, computes the exact result, and returns the nearest float64.
+//
+// It falls back to floating-point arithmetic if b is zero, or if an operand is far too large or too
+// small to be a price or a measurement.
 func (o operator) decimal(a, b float64) float64 {
 	const minMagnitude, maxMagnitude = 1e-30, 1e30
 	within := func(f float64) bool { return f == 0 || math.Abs(f) > minMagnitude && math.Abs(f) < maxMagnitude }

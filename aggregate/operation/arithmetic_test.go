@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// payContract returns a contract whose amount has the schema type number.
+// payContract returns the source of a contract with the given cost expression. The contract's
+// `amount` field has the schema type "number".
 func payContract(cost string) string {
 	return strings.NewReplacer("COST", cost).Replace(`name: pay
 version: 1
@@ -22,10 +23,12 @@ outcomes:
 `)
 }
 
-// Arithmetic works on a number whether or not it has a fractional part (O10).
+// A value of schema type "number" behaves the same in arithmetic whether or not it has a fractional
+// part (invariant O10).
 func TestNumbersWithAndWithoutFraction(t *testing.T) {
 	amounts := []string{"0", "20", "20.5", "19.99", "0.07", "1000000", "123456.78"}
-	for cost, want := range map[string][]int64{ // −1 means that the bound is not an integer
+	// -1 means that an error is expected, because the cost is not an integer
+	for cost, want := range map[string][]int64{
 		"payload.amount * 100":                            {0, 2000, 2050, 1999, 7, 100000000, 12345678},
 		"100 * payload.amount + 0.0":                      {0, 2000, 2050, 1999, 7, 100000000, 12345678},
 		"payload.amount * 2.0":                            {0, 40, 41, -1, -1, 2000000, -1},
@@ -72,7 +75,7 @@ func TestNumbersWithAndWithoutFraction(t *testing.T) {
 	}
 }
 
-// Values of schema type integer use integer arithmetic.
+// Values whose schema type is "integer" use integer arithmetic, so division truncates.
 func TestIntegersUseIntegerArithmetic(t *testing.T) {
 	for cost, want := range map[string]int64{"payload.count / 8": 2, "payload.count % 8": 4, "payload.count * payload.count": 400, "size(string(payload.amount))": 2} {
 		p, _ := ParsePayload(events.Raw(`{"amount":20,"count":20}`))
@@ -88,7 +91,8 @@ func TestIntegersUseIntegerArithmetic(t *testing.T) {
 	}
 }
 
-// Contracts in log format 1 keep their original arithmetic, because its results are in the log.
+// Contracts that were registered in log format 1 still use the original arithmetic rules, because
+// results computed under those rules are already recorded in the log.
 func TestFormat1ArithmeticIsUnchanged(t *testing.T) {
 	for cost, want := range map[string]int64{"payload.amount / 8": 2, "int(19.99 * 100.0)": 1998, "size(string(1234567.5))": 13, "payload.amount * 100": 2000} {
 		p, _ := ParsePayload(events.Raw(`{"amount":20}`))
@@ -105,7 +109,8 @@ func TestFormat1ArithmeticIsUnchanged(t *testing.T) {
 	}
 }
 
-// The schema determines which values are decimals, through any keyword that applies a type (O10).
+// A value is treated as a decimal if the schema gives it the type "number", whether directly or
+// through a keyword such as `$ref` or `anyOf` (invariant O10).
 func TestSchemaDeterminesNumberType(t *testing.T) {
 	schema := `{type: object, $defs: {price: {type: number}, node: {properties: {worth: {type: number}, next: {$ref: "#/$defs/node"}}}},
   properties: {a: {type: number}, b: {$ref: "#/$defs/price"}, c: {type: [number, "null"]}, d: {type: array, items: {type: number}}, e: {anyOf: [{type: string}, {type: number}]},

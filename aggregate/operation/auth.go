@@ -22,42 +22,46 @@ const (
 
 // The values of [Auth.ClientAuth].
 const (
-	ClientAuthBasic = "basic" // in the Authorization header
-	ClientAuthBody  = "body"  // as client_id and client_secret in the form
+	ClientAuthBasic = "basic" // send the client credentials in the Authorization header
+	// send the client credentials as the form fields `client_id` and `client_secret`
+	ClientAuthBody = "body"
 )
 
 // Auth describes how a request is authenticated. Only the fields that apply to Kind are set.
 type Auth struct {
 	Kind string
 
-	// Fields for the kind "basic".
-	User     Identity
-	Password string // name of a secret; if empty, the password is empty
+	// These fields are used when Kind is "basic".
+	User Identity
+	// name of the secret that holds the password; if unset, an empty password is sent
+	Password string
 
-	// Fields for the kind "oauth2".
+	// These fields are used when Kind is "oauth2".
 	Grant    string
 	TokenURL string
 	Scopes   []string
-	Header   string // header that carries the bare token; if empty, "Authorization: Bearer TOKEN"
+	// header in which to send the token as is; if empty, it is sent as "Authorization: Bearer
+	// TOKEN"
+	Header string
 
-	// Fields for the grant "client_credentials".
+	// These fields are used when Grant is "client_credentials".
 	ClientID     Identity
-	ClientSecret string // name of a secret
+	ClientSecret string // name of the secret that holds the OAuth client secret
 	ClientAuth   string
 	Params       [][2]string // additional form parameters of the token request
 
-	// Fields for the grant "jwt_bearer".
+	// These fields are used when Grant is "jwt_bearer".
 	Issuer   Identity
 	Key      string // name of the secret that holds an RSA private key in PEM
-	KeyID    string // optional kid header
-	Subject  string // optional sub claim
-	Audience string // aud claim; the default is TokenURL
+	KeyID    string // the JWT's "kid" header (optional)
+	Subject  string // the JWT's "sub" claim (optional)
+	Audience string // the JWT's "aud" claim; defaults to TokenURL
 
-	// Fields for the kind "aws_sigv4".
+	// These fields are used when Kind is "aws_sigv4".
 	Service, Region string
-	AccessKeyID     string // name of a secret
-	SecretAccessKey string // name of a secret
-	SessionToken    string // name of a secret; optional
+	AccessKeyID     string // name of the secret that holds the access key ID
+	SecretAccessKey string // name of the secret that holds the secret access key
+	SessionToken    string // name of the secret that holds the session token (optional)
 }
 
 // An Identity is a user name or client ID, given in the contract either as a literal or as the name
@@ -67,7 +71,8 @@ type Identity struct {
 	Secret  string
 }
 
-// Value returns the identity. It returns false if the identity is a secret that has no value.
+// Value returns the user name or client ID, looking it up with `secret` if necessary. It returns
+// false if the identity refers to a secret that is not set.
 func (i Identity) Value(secret func(name string) (string, bool)) (string, bool) {
 	if i.Secret == "" {
 		return i.Literal, true
@@ -75,7 +80,8 @@ func (i Identity) Value(secret func(name string) (string, bool)) (string, bool) 
 	return secret(i.Secret)
 }
 
-// setsHeader reports whether authentication writes the named header.
+// setsHeader reports whether this authentication method sets the request header with the given
+// name.
 func (a *Auth) setsHeader(name string) bool {
 	names := []string{cmp.Or(a.Header, "Authorization")}
 	if a.Kind == AuthSigV4 {
@@ -122,8 +128,8 @@ func (c *compiler) basicAuth(out *Auth, n *node, l *language) {
 	out.Password = c.secret(s.get("password"), l, nil)
 }
 
-// reservedOAuthParams are the token request parameters that a contract must set through dedicated
-// keys.
+// reservedOAuthParams lists the token request parameters that a contract cannot set in `params`,
+// because effectd derives them from other settings.
 var reservedOAuthParams = []string{"grant_type", "scope", "client_id", "client_secret"}
 
 func (c *compiler) oauth(out *Auth, n *node, l *language) {
@@ -167,7 +173,8 @@ func (c *compiler) oauth(out *Auth, n *node, l *language) {
 	}
 }
 
-// oauthScope matches a scope-token of RFC 6749, section 3.3.
+// oauthScope matches a single OAuth scope, as defined by the `scope-token` rule in RFC 6749,
+// section 3.3.
 var oauthScope = regexp.MustCompile(`^[!#-\[\]-~]+$`)
 
 // identity parses a user name or client ID. A value that matches the name of a declared secret
@@ -183,7 +190,8 @@ func (c *compiler) identity(n *node, l *language) Identity {
 	return Identity{Literal: value}
 }
 
-// literal parses a string that is not a template.
+// literal parses a string that is used verbatim. It reports an error if the string contains a
+// template expression.
 func (c *compiler) literal(n *node) string {
 	value := c.str(n)
 	if strings.Contains(value, "${") {

@@ -6,7 +6,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// BenchmarkPrepare measures the contract methods that prepare calls.
+// BenchmarkPrepare measures the Contract methods that are called when an effect is prepared.
 func BenchmarkPrepare(b *testing.B) {
 	c := mustCompile(b, chargeText(b))
 	p := mustPayload(b, `{"account":"acct_1","amount":1500}`)

@@ -24,15 +24,15 @@ var defaultContentTypes = map[string]string{
 	encodingRaw:  "application/octet-stream",
 }
 
-// bodyKinds are the types that the body expression may have.
+// bodyKinds maps each encoding to the CEL types that the body expression is allowed to return.
 var bodyKinds = map[string][]types.Kind{
 	encodingJSON: jsonKinds,
 	encodingForm: {types.MapKind},
 	encodingRaw:  {types.StringKind, types.BytesKind},
 }
 
-// noBody is the value of the `body` key for a request without a body. The value is not a valid
-// expression, so it cannot be mistaken for one.
+// noBody is the value that a contract gives the `body` key to send a request without a body. It is
+// not a valid expression, so it cannot be mistaken for one.
 const noBody = "none"
 
 // maxBodyBytes limits the size of a body, in bytes.

@@ -40,7 +40,8 @@ func TestQueryBodyIsEncoded(t *testing.T) {
 	}
 }
 
-// O3, O8: a payload cannot add a parameter, and the error does not quote it.
+// A payload that cannot be encoded safely is rejected, so it cannot inject an extra parameter
+// (invariant O3). The error does not include any values from the payload (invariant O8).
 func TestUnencodableBodiesAreRejected(t *testing.T) {
 	for _, tc := range []struct{ adapter, payload, want string }{
 		{"encoding: form", `{"a":[["private"]]}`, "nested list"},
@@ -79,7 +80,8 @@ func TestFormErrorsAtCompileTime(t *testing.T) {
 	}
 }
 
-// O3: an encoded value decodes to itself and adds no other parameter.
+// FuzzForm checks that a form-encoded value decodes to the original value and never injects another
+// parameter (invariant O3).
 func FuzzForm(f *testing.F) {
 	f.Add("order", "a&b=c[d]+%")
 	f.Add("a=b&c", "\x00")

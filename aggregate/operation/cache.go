@@ -7,8 +7,9 @@ import (
 	"weak"
 )
 
-// Compiled contracts are cached for as long as they are referenced, because every replay of the log
-// needs the same contracts, and the operation files are compiled again at every startup.
+// Compiled contracts are cached because the same source is compiled repeatedly: every replay of the
+// log needs the same contracts, and the operation files are compiled again at every startup. A
+// contract stays in the cache for as long as something else references it.
 
 // contractCache indexes contracts by source and log format.
 var contractCache sync.Map // maps cacheKey to cacheEntry
@@ -18,14 +19,14 @@ type cacheKey struct {
 	sha256 [sha256.Size]byte
 }
 
-// A cacheEntry weakly references a contract.
+// A cacheEntry holds a weak pointer to a cached contract.
 type cacheEntry struct {
 	contract weak.Pointer[Contract]
-	proposed bool // the source also passes [Propose]
+	proposed bool // whether the source also passed the stricter checks of [Propose]
 }
 
-// loadCached returns the cached contract for source, with File set to file. It returns nil on a
-// cache miss.
+// loadCached returns the cached contract for the given source, or nil if there is none. The
+// returned contract's File field is set to `file`.
 func loadCached(format int, file string, source []byte, proposed bool) *Contract {
 	k, ok := contractCache.Load(cacheKey{format, sha256.Sum256(source)})
 	if !ok || proposed && !k.(cacheEntry).proposed {

@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// numberedContract returns the example contract with a unique name and secret.
+// numberedContract returns the source of the example contract, with i appended to the operation
+// name and the secret name to make them unique.
 func numberedContract(t testing.TB, i int) []byte {
 	text := strings.ReplaceAll(chargeText(t), "CHARGE_TOKEN", fmt.Sprintf("TOKEN_%d", i))
 	renamed := strings.Replace(text, "name: charge", fmt.Sprintf("name: charge-%d", i), 1)
@@ -19,7 +20,8 @@ func numberedContract(t testing.TB, i int) []byte {
 	return []byte(renamed)
 }
 
-// Contracts share their CEL environments, so each contract needs little memory.
+// Each compiled contract uses only a small amount of memory, because all contracts share their CEL
+// environments.
 func TestMemoryPerContract(t *testing.T) {
 	const maxBytes = 100 << 10
 	contracts := tiertest.Pick(40, 200, 200)
@@ -41,7 +43,8 @@ func TestMemoryPerContract(t *testing.T) {
 	runtime.KeepAlive(kept)
 }
 
-// A source is compiled only once, but each caller gets its own file name.
+// Identical source text is compiled only once, but each caller gets a contract with the file name
+// that the caller passed in.
 func TestContractCache(t *testing.T) {
 	text := numberedContract(t, 1)
 	first, err := Compile("charge/1", text)
@@ -60,7 +63,8 @@ func TestContractCache(t *testing.T) {
 	}
 }
 
-// A cached registered contract does not bypass the stricter checks of Propose.
+// Propose applies its stricter checks even if Compile has already accepted and cached the same
+// source.
 func TestCacheDoesNotBypassPropose(t *testing.T) {
 	text := []byte(strings.Replace(chargeText(t), "name: charge", "name: charge-long", 1) +
 		"preview: {query: {method: GET, url: \"http://127.0.0.1:8099/x\"}, show: response.json, guarantees: " + strings.Repeat("x", maxExplanationBytes+1) + ", checked_again: y}\n")

@@ -9,8 +9,8 @@ import (
 var (
 	// ErrUnsupported is returned when the contract does not declare the requested feature.
 	ErrUnsupported = errors.New("the contract does not declare this feature")
-	// ErrPrecondition is returned when the contract accepts no precondition, or when the
-	// precondition has the wrong form.
+	// ErrPrecondition is returned when a request has a precondition that is malformed, or when the
+	// contract does not support preconditions.
 	ErrPrecondition = errors.New("precondition not supported")
 	// ErrNoPrecondition is returned when the contract requires a precondition and the request has
 	// none.
@@ -26,7 +26,7 @@ var (
 type Call struct {
 	Method string
 	URL    string
-	Header [][2]string // name and value pairs, in the order of the contract
+	Header [][2]string // name-value pairs, in the order in which the contract lists them
 	Body   []byte      // nil if the request has no body
 	// Transport has the settings that the sender must apply: authentication, TLS material and a
 	// proxy. It is nil if the contract sets none of these.
@@ -35,7 +35,8 @@ type Call struct {
 	Secrets Held
 }
 
-// HTTPSend builds the request that performs an effect of kind http.
+// HTTPSend builds the HTTP request that carries out an effect. The contract must use the `http`
+// adapter.
 func (c *Contract) HTTPSend(in Input) (Call, error) {
 	if c.send == nil {
 		return Call{}, fmt.Errorf("the %s adapter does not send HTTP requests: %w", c.Kind, ErrUnsupported)
@@ -57,8 +58,8 @@ func (c *Contract) HTTPSend(in Input) (Call, error) {
 	return call, nil
 }
 
-// ErrNameless is returned when a query identifies the effect only by provider_ref and no response
-// has provided that reference.
+// ErrNameless is returned when a reconciliation query relies solely on `provider_ref` to identify
+// the effect, but the service has never returned a provider reference for that effect.
 var ErrNameless = errors.New("the query identifies the effect only by provider_ref, but the service has not returned one for this effect; " +
 	"change the query to use idempotency_key")
 
@@ -69,7 +70,8 @@ func (c *Contract) HTTPQuery(in Input) (Call, error) {
 	}
 	v := c.scope(in)
 	call, err := c.Reconcile.query.build(v)
-	// If nothing identifies the effect, the response could describe any other effect.
+	// Do not send a query that does not identify the effect, because the response could be about a
+	// different effect.
 	if v.byRef && !v.byKey && in.ProviderRef == "" && (err == nil || errors.Is(err, errInvalidPathSegment)) {
 		return Call{}, ErrNameless
 	}
@@ -79,8 +81,8 @@ func (c *Contract) HTTPQuery(in Input) (Call, error) {
 	return call, nil
 }
 
-// build renders a request. Errors wrap [ErrUnsendable] and are prefixed with the contract key that
-// failed.
+// build renders a request. Any error that it returns wraps [ErrUnsendable], and starts with the
+// name of the contract key that could not be rendered.
 func (r *request) build(v *scope) (Call, error) {
 	for _, name := range r.secrets {
 		if v.Secret == nil {
@@ -121,7 +123,7 @@ func (r *request) build(v *scope) (Call, error) {
 }
 
 // renderURL renders the URL, then parses it to verify that the substituted values have not changed
-// the scheme or host (O3).
+// the scheme or host (invariant O3).
 func (r *request) renderURL(v *scope) (string, error) {
 	out, err := r.url.render(v, &segmentChecker{isURL: true})
 	if err != nil {

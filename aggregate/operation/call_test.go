@@ -63,7 +63,8 @@ func TestQueryWithoutEffectIdentifierIsNotSent(t *testing.T) {
 	}
 }
 
-// A rendering error includes the contract key but no values.
+// When a request cannot be rendered, the error names the contract key that failed, but does not
+// reveal any payload or secret values.
 func TestRenderErrorOmitsValues(t *testing.T) {
 	const text = "name: x\nversion: 1\ninput: {}\nresource: x\nexposes: [a]\nsecrets: [TOKEN]\nadapter:\n  kind: http\n  method: PUT\n  url: \"http://localhost/${payload.a}\"\n  headers: {X-A: \"${payload.b}\", Authorization: \"${secret.TOKEN}\"}\n  body: payload.c\n"
 	c := mustCompile(t, text)
@@ -229,8 +230,9 @@ func TestScrub(t *testing.T) {
 	}
 }
 
-// A preview with an unsafe method is not sent, even if the contract is already registered. A query
-// may use POST.
+// A preview request that uses an unsafe HTTP method, such as POST, is never sent, even if the
+// contract has already been registered. A reconciliation query, in contrast, is allowed to use
+// POST.
 func TestPreviewOnlyReads(t *testing.T) {
 	const preview = "preview: {query: {method: METHOD, url: \"http://localhost/charges\"}, show: response.status, guarantees: none, checked_again: all}\n" +
 		"reconcile: {query: {method: METHOD, url: \"http://localhost/charges\"}, rules: [{when: \"true\", not_found: true}]}\n"

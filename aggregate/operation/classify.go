@@ -16,31 +16,36 @@ import (
 type Response struct {
 	Status  int64             // HTTP status or exit code
 	Headers map[string]string // keyed by lower-case name
-	Body    []byte            // the adapter limits its size
-	// Tokens are the credentials that were derived from secrets for the request, such as an OAuth
-	// token. They are scrubbed like secrets.
+	Body    []byte            // the adapter is responsible for limiting the body's size
+	// Tokens lists the credentials, such as OAuth tokens, that were derived from secrets in order
+	// to send the request. Like secrets, they are scrubbed from the response.
 	Tokens []string
 }
 
-// A Verdict is the classification of a response by the first matching rule. If no rule matches, the
-// verdict is inconclusive and only the diagnostic fields may be set.
+// A Verdict is the result of classifying a response, as determined by the first rule that matches
+// it. If no rule matches, the verdict is inconclusive, and only the fields that explain why (such
+// as Incomplete) can be set.
 type Verdict struct {
 	Rule        string // name of the rule, such as "outcomes[0]"
 	Outcome     events.Outcome
 	Means       events.Means
 	NotFound    bool // the service has no record of the effect; Outcome is then empty
 	ProviderRef string
-	Cost        events.Amounts // measured cost of each unit that has a valid value
+	Cost        events.Amounts // measured cost by unit; units whose value is invalid are omitted
 	CostInvalid bool           // a reported cost is not an integer or is out of range
-	// values that the rule extracted, such as provider_ref and cost; nil if there are none
+	// Named holds the values that the rule extracted from the response, such as `provider_ref` and
+	// `cost`. It is nil if the rule did not extract any.
 	Named events.Raw
-	// Nameless is the name of the first rule whose condition was true but that could not extract a
-	// required value.
+	// Nameless identifies the first rule that failed to match only because a required value could
+	// not be extracted from the response, even though the rule's condition was true.
 	Nameless string
-	Lacks    string // why the rule in Nameless failed, such as an invalid provider_ref
-	// the rules expect JSON or XML, but a successful response could not be parsed
+	// why the rule identified by Nameless did not match, such as an invalid `provider_ref`
+	Lacks string
+	// Garbled is true if the response had a success status, but its body was not the JSON or XML
+	// that the rules expect.
 	Garbled bool
-	// Retry is true if the rule sets `retry: true`. The outcome is then no_effect.
+	// Retry is true if the rule sets `retry: true`. In that case, the outcome is always
+	// `no_effect`.
 	Retry bool
 	// Result is the scrubbed value of the rule's result expression, as canonical JSON of at most
 	// [events.MaxResult] bytes. It is nil if the rule has no result expression, if the value is
@@ -49,8 +54,9 @@ type Verdict struct {
 	// ResultError explains why the rule's result is missing. A missing result never affects the
 	// outcome.
 	ResultError string
-	// Incomplete explains why the result is inconclusive when a query did not find the effect
-	// (O13).
+	// Incomplete is set when a query did not find the effect, but the response does not prove that
+	// the effect is absent, for example because more pages remain. It describes the reason
+	// (invariant O13).
 	Incomplete string
 }
 
@@ -67,8 +73,8 @@ func (v Verdict) NoMatch() string {
 	return "no rule of the contract matches the response: " + v.Nameless + "." + v.Lacks
 }
 
-// Classify applies the outcome rules to the response of the original send. It returns false if no
-// rule matches, in which case the outcome is unknown.
+// Classify applies the contract's outcome rules to the service's response to the original request.
+// It returns false if no rule matches, in which case the outcome is unknown.
 func (c *Contract) Classify(r Response, in Input) (Verdict, bool) {
 	return c.match(c.outcomes, c.responseScope(r, in))
 }
@@ -110,7 +116,9 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 				"so the response does not prove that the effect is absent"}, false
 		}
 		if ok && verdict.NotFound && (nameless != "" || v.response.garbled) {
-			break // the service may still have a record of the effect (O9)
+			// do not report "not found": the service may have a record that the rules could not
+			// read (invariant O9)
+			break
 		}
 		if ok {
 			return verdict, true
@@ -123,16 +131,17 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 }
 
 // read evaluates the rule against a response. It returns false if the rule does not match or cannot
-// be evaluated (O6). The cost and result expressions do not affect matching, because an invalid
-// cost or result must not change the outcome.
+// be evaluated (invariant O6). The rule's `cost` and `result` expressions have no influence on
+// whether it matches, because an invalid cost or result must not change the outcome.
 func (r *rule) read(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool) {
 	match, err := r.when.eval(v)
 	if errors.As(err, new(interpreter.EvalCancelledError)) {
 		v.response.aborted = r.name
 	}
 	if err != nil && v.response.isSuccess() && r.when.reads("response", "xml") {
-		// In XML, a single child and repeated children parse to different types, so the rule may
-		// have missed the effect (O9).
+		// An XML element parses to a different type depending on whether it occurs once or several
+		// times. The condition may have failed for that reason, even though the response contains
+		// the effect (invariant O9).
 		return Verdict{Nameless: r.name, Lacks: "when cannot be evaluated on the XML response"}, false
 	}
 	if err != nil || match != types.True {
@@ -203,7 +212,8 @@ type responseVars struct {
 	// garbled is true if a rule tried to parse a successful response as JSON or XML, but the body
 	// was something else, such as a proxy's error page.
 	garbled bool
-	// aborted is the name of a rule whose condition exceeded the cost or memory limit (O9).
+	// aborted is the name of a rule whose condition could not be evaluated because it exceeded the
+	// cost or memory limit (invariant O9). It is empty if there is no such rule.
 	aborted string
 }
 

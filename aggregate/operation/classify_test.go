@@ -22,8 +22,8 @@ func formatVerdict(v Verdict, ok bool) string {
 	return strings.TrimSpace(fmt.Sprintf("%s %s %s %s %v invalid=%v %s", v.Rule, v.Outcome, v.Means, v.ProviderRef, map[events.Unit]int64(v.Cost), v.CostInvalid, string(v.Named)))
 }
 
-// O6: the first matching rule wins, a rule that fails does not match, and no match means no
-// outcome.
+// The first matching rule determines the outcome. A rule that cannot be evaluated does not match,
+// and if no rule matches, the outcome is unknown (invariant O6).
 func TestClassify(t *testing.T) {
 	c := mustCompile(t, chargeText(t))
 	cases := []struct {
@@ -46,7 +46,7 @@ func TestClassify(t *testing.T) {
 		{200, `{"id":"` + strings.Repeat("r", maxProviderRefLen+1) + `","amount":1500}`, `unknown`},
 		{200, `not json`, `unknown`},
 		{200, ``, `unknown`},
-		// An out-of-range number is an invalid cost, but the rest of the response still counts.
+		// An out-of-range number makes the cost invalid, but the response is still classified.
 		{200, `{"id":"ch_1","amount":1e300}`, `outcomes[0] succeeded completed ch_1 map[] invalid=true {"cost":{"usd_cents":"1e+300"},"provider_ref":"ch_1"}`},
 		{200, `{"id":"ch_1","amount":5,"trace":18446744073709551615}`, `outcomes[0] succeeded completed ch_1 map[usd_cents:5] invalid=false {"cost":{"usd_cents":5},"provider_ref":"ch_1"}`},
 		{200, `{"id":"ch_1","id":"ch_2","amount":1}`, `unknown`},
@@ -97,8 +97,8 @@ func TestRuleVariables(t *testing.T) {
 	}
 }
 
-// O9: a placeholder is not a provider reference, so the rule does not match. A numeric reference
-// keeps every digit.
+// A placeholder value such as null, "" or "-" is not a valid provider reference, so the rule does
+// not match (invariant O9). A numeric reference is recorded without losing any digits.
 func TestReference(t *testing.T) {
 	c := mustCompile(t, minimalContract("outcomes:\n  - {when: response.status == 200, outcome: succeeded, provider_ref: response.json.id}\n"+
 		"  - {when: response.json.error == 'card_declined', outcome: failed}\n"))
@@ -118,7 +118,8 @@ func TestReference(t *testing.T) {
 	}
 }
 
-// O9: an item without an ID, or an HTML page instead of JSON, does not count as "not found".
+// A query response is not classified as "not found" if it contains an item without an ID, or if it
+// is an HTML page instead of JSON (invariant O9).
 func TestNotFoundNeedsValidResponse(t *testing.T) {
 	c := mustCompile(t, chargeText(t))
 	for body, notFound := range map[string]bool{
@@ -178,7 +179,8 @@ func TestClassifyResubmit(t *testing.T) {
 	}
 }
 
-// Invalid cost values cannot grow the evidence beyond its limit.
+// The values that a rule extracts as evidence stay within their size limit, even if the response
+// contains many long, invalid cost values.
 func TestExtractedValuesAreBounded(t *testing.T) {
 	costs := []string{}
 	for i := range maxUnits {

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// chargeText returns the example contract of SPEC 13.
+// chargeText returns the source of the example "charge" contract from section 13 of the
+// specification.
 func chargeText(t testing.TB) string {
 	t.Helper()
 	b, err := os.ReadFile("testdata/charge.yaml")
@@ -80,7 +81,8 @@ func TestCompileExample(t *testing.T) {
 	}
 }
 
-// O1: the digest ignores layout and is stable across versions of effectd.
+// A contract's digest does not depend on its formatting, and stays the same across versions of
+// effectd (invariant O1).
 func TestDigest(t *testing.T) {
 	const want = "6999bb6ffcc63e8847eccd06864c083933a2a825150d5c7d0294640eb1a5cd0d"
 	text := chargeText(t)
@@ -136,11 +138,12 @@ func TestOtherKinds(t *testing.T) {
 	}
 }
 
-// O2: each mistake produces exactly one error, at the right line and key.
+// Each mistake in a contract produces exactly one error, which reports the correct line and key
+// (invariant O2).
 func TestCompileErrors(t *testing.T) {
 	cases := []struct {
 		name          string
-		before, after string // replacement in the example contract
+		before, after string // the test replaces `before` with `after` in the example contract
 		line          int
 		key           string
 		want          string
@@ -341,8 +344,8 @@ func TestErrorsIdentifyLookalikeCharacters(t *testing.T) {
 	}
 }
 
-// A proposal must not have a YAML or CEL comment that continues past an apparent line break. A byte
-// order mark is ignored.
+// Propose rejects a YAML or CEL comment that contains a character, such as U+2028, that looks like
+// a line break but does not end the comment. A byte order mark is ignored.
 func TestFalseLineBreakInComment(t *testing.T) {
 	for _, end := range []string{"\v", "\f", "\u0085", "\u2028", "\u2029"} {
 		for _, text := range []string{
@@ -365,8 +368,9 @@ func TestFalseLineBreakInComment(t *testing.T) {
 	}
 }
 
-// A proposed contract's preview cannot read the binding, because the preview runs before the
-// binding exists. A registered contract that does so still compiles (O1).
+// Propose rejects a preview that uses values from the binding, because the preview runs before the
+// binding exists. Compile still accepts such a preview, because the contract may already have been
+// registered (invariant O1).
 func TestProposedPreview(t *testing.T) {
 	preview := "preview: {query: {url: \"http://localhost/${resource}\"}, show: response.json, guarantees: none, checked_again: all}\n"
 	if _, err := Propose("charge.yaml", []byte(minimalContract(preview))); err != nil {
@@ -390,7 +394,7 @@ func TestProposedPreview(t *testing.T) {
 	}
 }
 
-// O2: all errors are reported together, in source order.
+// All of a contract's errors are reported together, in source order (invariant O2).
 func TestAllErrorsAreReportedTogether(t *testing.T) {
 	text := editedContract(t, "version: 1", "version: one")
 	text = strings.Replace(text, "timeout: 2s", "timeout: soon", 1)

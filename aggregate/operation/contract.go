@@ -26,7 +26,7 @@ const (
 	PayloadProtected = "protected"
 )
 
-// Defaults and limits of a contract.
+// Default values and upper limits for a contract's settings.
 const (
 	DefaultExpires     = 10 * time.Minute
 	DefaultTimeout     = 10 * time.Second
@@ -36,7 +36,7 @@ const (
 	maxTimeout     = 10 * time.Minute
 	maxConcurrency = 1024
 	maxRetention   = 10 * 365 * 24 * time.Hour
-	maxNames       = 64 // limit for exposed fields, secrets, headers and rules
+	maxNames       = 64 // maximum length of each list of exposed fields, secrets, headers or rules
 	maxUnits       = 16
 )
 
@@ -51,34 +51,38 @@ type Contract struct {
 	Name        events.OperationName
 	Version     int64
 	Description string
-	Digest      events.Digest // covers the parsed document and its format version
+	Digest      events.Digest // digest of the parsed document and its format version
 	Text        string        // source text
-	// path that the source was read from; not part of the contract's identity
+	// File is the path that the source was read from. It is not part of the contract's identity.
 	File string
-	// log format at registration time; determines how the source is interpreted
+	// Format is the log format that was in use when the contract was registered. It determines how
+	// the source is interpreted.
 	Format int
 
 	Expires     time.Duration // maximum lifetime of a binding
-	Timeout     time.Duration // timeout of the send
+	Timeout     time.Duration // timeout for sending one effect
 	Concurrency int           // maximum number of concurrent sends
 	Payload     string        // [PayloadPlain] or [PayloadProtected]
 
-	Rate               Rate          // limits the sends across all nodes
-	WaitsIfUnreachable bool          // on_unreachable: wait
-	PauseAfterUnknown  int64         // consecutive unknown outcomes; 0 means never
-	ResponseKeep       time.Duration // how long a response is kept; see [Contract.ResponseLimit]
-	// the file sets response_keep; if false, ResponseKeep is the default
+	Rate               Rate // rate limit for sends, shared by all nodes
+	WaitsIfUnreachable bool // whether the contract sets `on_unreachable: wait`
+	// pause after this many consecutive unknown outcomes; 0 means never
+	PauseAfterUnknown int64
+	ResponseKeep      time.Duration // how long a response is kept; see [Contract.ResponseLimit]
+	// ResponseKeepDeclared is true if the contract sets `response_keep` explicitly. If it is false,
+	// ResponseKeep holds the default value.
 	ResponseKeepDeclared bool
-	ReturnResponse       bool // every response is kept, and the producer may read it
+	ReturnResponse       bool // if true, all responses are stored and the producer can read them
 
 	Kind    string        // adapter kind
-	Exposes []string      // payload fields that policy and approvers see
+	Exposes []string      // payload fields that are visible to the policy and to approvers
 	Secrets []string      // names of the declared secrets
 	Units   []events.Unit // units of the declared cost, sorted
-	Priced  bool          // the contract declares a cost, which may be empty
-	Audit   []string      // values that must be recorded for a success
-	Cleanup []string      // conditions that must be true for a completed success
-	Input   events.Raw    // JSON Schema of the payload
+	Priced  bool          // whether the contract has a `cost` section, even an empty one
+	Audit   []string      // names of the values that must be recorded when an effect succeeds
+	// names of the conditions that must hold for a success to count as completed
+	Cleanup []string
+	Input   events.Raw // JSON Schema of the payload
 
 	// ReadOnly is true if the contract declares that the operation has no side effects.
 	ReadOnly bool
@@ -98,8 +102,8 @@ type Contract struct {
 	refs          []string // payload fields that refer to other effects
 	resource      *template
 	cost          []costTerm // sorted by unit
-	send          *request   // set for kind http
-	file          *fileWrite // set for kind file
+	send          *request   // set only for the `http` adapter
+	file          *fileWrite // set only for the `file` adapter
 	outcomes      []rule
 	resubmitRules []rule
 	referenceUses []referenceUse
@@ -109,16 +113,18 @@ type Contract struct {
 
 	guarantees []events.Guarantee
 	decimals   bool // the schema uses the type "number"; see [Contract.scope]
-	// cached contract whose compiled parts this copy shares; nil if this is not a copy
+	// If this contract is a copy of a cached contract, `original` points to the cached contract,
+	// with which it shares its compiled parts. Otherwise it is nil.
 	original *Contract
 }
 
-// Adapter returns the kind and build of the adapter that sends this operation's effects.
+// Adapter returns the kind and the build version of the adapter that sends this operation's
+// effects.
 func (c *Contract) Adapter() events.Adapter {
 	return events.Adapter{Kind: c.Kind, Build: c.Kind + "/" + adapterBuild}
 }
 
-// Exposed returns the payload fields that policy and approvers see.
+// Exposed returns the fields of p that are visible to the policy and to approvers.
 func (c *Contract) Exposed(p Payload) map[string]any {
 	out := make(map[string]any, len(c.Exposes))
 	fields, _ := p.value.(map[string]any)
@@ -154,7 +160,7 @@ func (all Versions) Lack(field string) bool {
 	return !slices.ContainsFunc(all, func(c *Contract) bool { return !c.Lacks(field) })
 }
 
-// Free reports whether every version is free of cost in the given unit.
+// Free reports whether none of the versions declares a cost in the given unit.
 func (all Versions) Free(unit string) bool {
 	return !slices.ContainsFunc(all, func(c *Contract) bool { return slices.Contains(c.Units, events.Unit(unit)) })
 }
@@ -162,11 +168,13 @@ func (all Versions) Free(unit string) bool {
 // Requires reports whether the schema requires the field in every payload.
 func (c *Contract) Requires(field string) bool { return slices.Contains(c.fields.required, field) }
 
-// TypeOf returns the schema type of a field, or "" unless the schema specifies exactly one type.
+// TypeOf returns the type that the schema declares for a payload field. It returns "" if the schema
+// declares no type or more than one type for the field.
 func (c *Contract) TypeOf(field string) string { return c.fields.types[field] }
 
-// ExposedOf returns the exposed fields of a prepared effect. For a protected payload, the fields
-// come from the log. The result is nil if the fields cannot be parsed.
+// ExposedOf returns the exposed fields of a prepared effect, or nil if they cannot be parsed. If
+// the payload is protected, ExposedOf uses the copy of the exposed fields that is recorded in the
+// log.
 func (c *Contract) ExposedOf(p *events.Prepared) map[string]any {
 	kept := p.Payload
 	if p.PayloadRef != "" {
@@ -179,8 +187,9 @@ func (c *Contract) ExposedOf(p *events.Prepared) map[string]any {
 	return c.Exposed(payload)
 }
 
-// Lifetime returns the maximum lifetime of a binding. If conditional is true, the lifetime is also
-// limited by the validity of the precondition.
+// Lifetime returns the maximum lifetime of a binding. Pass true for `conditional` if the request
+// has a precondition. In that case, the lifetime cannot exceed the time for which the precondition
+// is valid.
 func (c *Contract) Lifetime(conditional bool) time.Duration {
 	if p := c.Precondition; conditional && p != nil && p.Validity > 0 {
 		return min(c.Expires, p.Validity)
@@ -198,8 +207,8 @@ func (c *Contract) MinFormat() int {
 	return c.Format
 }
 
-// Compile compiles a contract under the rules of the newest log format. Errors are of type
-// [Faults], with `file` as the file name.
+// Compile compiles a contract under the rules of the newest log format. If compilation fails, the
+// error is of type [Faults]. The `file` argument is the file name to report in those errors.
 func Compile(file string, source []byte) (*Contract, error) {
 	return CompileIn(events.NewestLogFormat, file, source)
 }
@@ -222,7 +231,7 @@ func CompileIn(format int, file string, source []byte) (*Contract, error) {
 }
 
 // Propose compiles a contract that is about to be registered. It is stricter than [Compile], which
-// must keep accepting every contract that an earlier version registered.
+// has to accept every contract that an earlier version of effectd may have registered.
 func Propose(file string, source []byte) (*Contract, error) {
 	text, err := events.PlainText(source)
 	var notUTF8 *events.NotUTF8Error
@@ -251,7 +260,8 @@ func (c *compiler) compile(source []byte) (*Contract, error) {
 	if root := c.parse(source); root != nil {
 		out = c.contract(root)
 		out.Text, out.File = string(source), c.file
-		if len(c.faults) == 0 { // after an error, the values may not be valid JSON
+		// skip the digest if there were errors, because the values may not be valid JSON
+		if len(c.faults) == 0 {
 			doc := root.json().(map[string]any)
 			doc["v"] = int64(events.Format)
 			out.Digest = events.DigestOf(doc)
@@ -267,7 +277,7 @@ func (c *compiler) contract(root *node) *Contract {
 	keys := c.withFormat2Keys([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
 	s := c.section(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
-	c.integer(s.get("format"), 1, 1, 1) // file format; 1 is the only version
+	c.integer(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
 	out := &Contract{
 		Format:      c.format,
 		Name:        events.OperationName(c.token(s.need("name"))),
@@ -335,7 +345,7 @@ func (c *compiler) checkExposes(exposes, input *node) {
 
 // schemaFields summarizes the top-level payload fields that a schema declares.
 type schemaFields struct {
-	closed   bool              // no other fields are allowed
+	closed   bool              // whether the schema forbids undeclared fields
 	types    map[string]string // schema type by field name
 	required []string
 }
@@ -363,8 +373,8 @@ func schemaFieldsOf(input *node) schemaFields {
 	return out
 }
 
-// target compiles a template that identifies the target of an effect. Every payload field used in
-// the template must be exposed (O4).
+// target compiles a template that identifies the target of an effect. Every payload field that the
+// template uses must be listed in `exposes` (invariant O4).
 func (c *compiler) target(n *node, l *language, s varSet, exposes []string, escape func(string) func(string) (string, error)) *template {
 	if n == nil {
 		return nil
@@ -381,7 +391,8 @@ func (c *compiler) target(n *node, l *language, s varSet, exposes []string, esca
 	return t
 }
 
-// Resource renders the resource that an effect with the given payload acts on.
+// Resource returns the name of the resource that an effect acts on, by rendering the contract's
+// `resource` template with the given payload.
 func (c *Contract) Resource(p Payload) (string, error) {
 	out, err := c.resource.render(c.scope(Input{Payload: p}), &segmentChecker{})
 	if err != nil {

@@ -20,11 +20,12 @@ type costTerm struct {
 	source  string // as written in the contract
 }
 
-// EffectsUnit is the cost unit that counts admissions. Every effect costs exactly 1 in this unit,
-// and a contract cannot override that cost.
+// EffectsUnit is the built-in cost unit that counts admitted effects. Every effect costs exactly 1
+// in this unit, and a contract cannot override that cost.
 const EffectsUnit events.Unit = "effects"
 
-// costTerms compiles a mapping of units to expressions, sorted by unit.
+// costTerms compiles a YAML mapping from units to cost expressions, and returns the terms sorted by
+// unit.
 func (c *compiler) costTerms(n *node, l *language, s varSet) []costTerm {
 	var out []costTerm
 	for _, f := range c.mapFields(n, maxUnits) {
@@ -60,8 +61,8 @@ func (c *Contract) BoundText() map[events.Unit]string {
 	return out
 }
 
-// Bound returns the upper bound of the effect's cost in each unit. The error wraps [ErrUnbounded]
-// and includes the unit.
+// Bound returns the upper bound of the effect's cost in each unit. If a bound cannot be computed,
+// Bound returns an error that wraps [ErrUnbounded] and names the unit.
 func (c *Contract) Bound(p Payload) (events.Amounts, error) {
 	out := make(events.Amounts, len(c.cost))
 	v := c.scope(Input{Payload: p})

@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// O5: a cost bound must be an integer from 0 to 2^53−1. The error for any other value includes the
-// unit but not the value.
+// A cost bound must be an integer from 0 to 2^53−1 (invariant O5). Any other value causes an error
+// that names the unit but does not reveal the value.
 func TestBound(t *testing.T) {
 	const refused = -1
 	cases := []struct {
@@ -95,7 +95,8 @@ func TestBoundWithSeveralUnits(t *testing.T) {
 	}
 }
 
-// O7: expensive expressions hit the cost or memory limit.
+// The evaluation of an expensive expression is aborted when it reaches the cost or memory limit
+// (invariant O7).
 func TestEvaluationIsBounded(t *testing.T) {
 	big := `{"items": [` + strings.TrimSuffix(strings.Repeat("1,", 5000), ",") + `], "text": "` + strings.Repeat("a", 30000) + `"}`
 	p := mustPayload(t, big)
@@ -119,7 +120,8 @@ func TestEvaluationIsBounded(t *testing.T) {
 	}
 }
 
-// O7: payload maps and map literals iterate in key order.
+// Maps are always iterated in key order, whether they come from the payload or from a map literal
+// (invariant O7).
 func TestMapsAreOrdered(t *testing.T) {
 	given := `payload.m.map(k, k).join("")`
 	written := `{"h": 1, "b": 1, "d": 1, "a": 1, "g": 1, "c": 1, "f": 1, "e": 1}.map(k, k).join("")`

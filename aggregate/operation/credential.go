@@ -12,11 +12,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ShowsSecrets reports whether a send passes any secret to the service.
+// ShowsSecrets reports whether sending an effect passes any secrets to the service.
 func (c *Contract) ShowsSecrets() bool { return len(c.sentSecrets()) > 0 }
 
-// sentSecrets returns the names of the secrets that a send uses. A permit's credential fingerprint
-// covers exactly these secrets.
+// sentSecrets returns the names of the secrets that are used to send an effect. The credential
+// fingerprint in a permit is computed from exactly these secrets.
 func (c *Contract) sentSecrets() []string {
 	switch {
 	case c.send != nil:
@@ -30,8 +30,9 @@ func (c *Contract) sentSecrets() []string {
 	}
 }
 
-// ExecEnv returns the NAME=value pairs that an exec program receives. The result is empty unless
-// the contract sets `secrets_in: env`. The error wraps [ErrUnsendable].
+// ExecEnv returns the secrets to pass to an `exec` adapter's program, as environment variables of
+// the form NAME=value. The result is empty unless the contract sets `secrets_in: env`. Any error
+// that ExecEnv returns wraps [ErrUnsendable].
 func (c *Contract) ExecEnv(secret func(name string) (string, bool)) (env []string, err error) {
 	if c.Exec == nil {
 		return nil, nil
@@ -58,10 +59,12 @@ func (c *Contract) AsksWithSecrets() bool {
 	return c.Reconcile != nil && c.Reconcile.query != nil && len(c.Reconcile.query.secrets) > 0
 }
 
-// Fingerprint returns an HMAC of the secrets that a send uses. Anyone with the key can compare
-// fingerprints, but the secrets cannot be brute-forced without the key. A missing secret and an
-// empty secret produce different fingerprints. The result is empty if the send uses no secrets or
-// key is empty.
+// Fingerprint returns an HMAC of the secrets that are used to send an effect. It returns "" if no
+// secrets are used or if `key` is empty.
+//
+// Anyone who has the key can use the fingerprint to check whether the secrets have changed, but
+// without the key, the fingerprint cannot be used to brute-force them. A missing secret and an
+// empty secret produce different fingerprints.
 func (c *Contract) Fingerprint(key []byte, secret func(name string) (string, bool)) events.Digest {
 	if !c.ShowsSecrets() || len(key) == 0 {
 		return ""
@@ -78,9 +81,9 @@ func (c *Contract) Fingerprint(key []byte, secret func(name string) (string, boo
 	return events.Digest(hex.EncodeToString(mac.Sum(nil)))
 }
 
-// Credential returns the digest that claims in log format 1 store instead of a
-// [Contract.Fingerprint]. The digest is unkeyed and covers all declared secrets. A missing secret
-// is treated as empty.
+// Credential returns the legacy credential digest, which claims store in log format 1 instead of a
+// [Contract.Fingerprint]. Unlike a fingerprint, this digest does not use a key, covers all declared
+// secrets, and treats a missing secret as empty.
 func (c *Contract) Credential(secret func(name string) (string, bool)) events.Digest {
 	if len(c.Secrets) == 0 {
 		return ""

@@ -12,8 +12,9 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// coerceNumbers returns a copy of a JSON value in which every integer with the schema type "number"
-// is converted to float64, so that arithmetic treats 20 and 20.5 alike (O10).
+// coerceNumbers returns a copy of a JSON value in which every integer whose schema type is "number"
+// has been converted to float64. This ensures that 20 and 20.5 behave the same way in arithmetic
+// (invariant O10).
 func coerceNumbers(v any, schemas ...*jsonschema.Schema) any {
 	switch v := v.(type) {
 	case int64:
@@ -84,8 +85,9 @@ func itemSchemas(of []*jsonschema.Schema, i int) (out []*jsonschema.Schema) {
 	return orUnevaluated(out, of, func(s *jsonschema.Schema) *jsonschema.Schema { return s.UnevaluatedItems })
 }
 
-// orUnevaluated returns the given subschemas if there are any. Otherwise it falls back to the
-// schemas for unevaluated items or properties, which the callback selects.
+// orUnevaluated returns the subschemas in `about` if any of them is non-nil. Otherwise it falls
+// back to the `unevaluatedItems` or `unevaluatedProperties` schemas, which it gets by calling
+// `rest` on each parent schema in `of`.
 func orUnevaluated(about, of []*jsonschema.Schema, rest func(*jsonschema.Schema) *jsonschema.Schema) []*jsonschema.Schema {
 	if slices.ContainsFunc(about, func(s *jsonschema.Schema) bool { return s != nil }) {
 		return about
@@ -112,8 +114,8 @@ func memberSchemas(of []*jsonschema.Schema, name string) (out []*jsonschema.Sche
 	return orUnevaluated(out, of, func(s *jsonschema.Schema) *jsonschema.Schema { return s.UnevaluatedProperties })
 }
 
-// decimalToString makes string() format a double as JSON does. Standard CEL would format 1234567.5
-// with an exponent.
+// decimalToString returns an option that makes CEL's `string()` function format doubles the same
+// way as JSON. Without it, CEL would format a number such as 1234567.5 in exponent notation.
 func decimalToString() cel.EnvOption {
 	return cel.Function(overloads.TypeConvertString, cel.Overload(overloads.DoubleToString, []*cel.Type{cel.DoubleType}, cel.StringType,
 		cel.UnaryBinding(func(v ref.Val) ref.Val {

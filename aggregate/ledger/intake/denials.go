@@ -22,9 +22,10 @@ import (
 )
 
 const (
-	maxQueuedDenials = 1024 // endpoint denials waiting to be stored
-	// denialInterval is the delay between writes. Each write costs an fsync on the disk that stores
-	// the log.
+	// maximum number of denials from the endpoints that can be waiting to be stored
+	maxQueuedDenials = 1024
+	// denialInterval is the delay between two writes to the denial stream. Writes are rate-limited
+	// because each one causes an fsync on the disk that also stores the log.
 	denialInterval = 10 * time.Millisecond
 )
 
@@ -37,7 +38,8 @@ type Denials struct {
 	dropped atomic.Uint64
 }
 
-// NewDenials attaches to the denial stream, if it exists and is configured correctly.
+// NewDenials returns a Denials that writes to the denial stream. If the stream does not exist or is
+// misconfigured, denials are not stored, and [Denials.Off] reports why.
 func NewDenials(ctx context.Context, js jetstream.JetStream, c Config, now func() events.Instant, log *slog.Logger) *Denials {
 	return &Denials{js: js, now: now, stream: beside.Attach(ctx, js, c.DenialStream(), log), queue: make(chan wire.Denial, maxQueuedDenials)}
 }
@@ -48,8 +50,9 @@ func (d *Denials) Off() string { return d.stream.Off() }
 // Dropped returns the number of endpoint denials that could not be stored.
 func (d *Denials) Dropped() uint64 { return d.dropped.Load() }
 
-// authorityCodes are the error codes of denials that concern identity, authorization or other
-// users' objects. Operators and auditors should see these denials.
+// authorityCodes lists the error codes that can indicate unauthorized access: the caller has the
+// wrong identity, lacks permission, or referred to another user's object. Operators and auditors
+// should see denials with these codes.
 var authorityCodes = []wire.Code{wire.Forbidden, wire.PolicyDenied, wire.SelfApproval, wire.ApprovalInvalid, wire.EffectContextMismatch,
 	wire.BindingMismatch, wire.UnknownEffect, wire.UnknownTask, wire.UnknownRun}
 
@@ -66,15 +69,17 @@ func shouldRecord(refusal *wire.Error) bool {
 	return slices.Contains(authorityCodes, refusal.Code) && !isLogged(refusal)
 }
 
-// Noting wraps a handler to record its denials, unless the log already shows the effect as refused.
-// The reply does not wait for the write (I7).
+// Noting wraps a handler so that the requests it denies are recorded. A denial is skipped if the
+// log already shows the effect as refused. The reply is sent without waiting for the denial to be
+// stored (invariant I7).
 func (d *Denials) Noting(serve endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := serve(ctx, r)
 		if refusal != nil && shouldRecord(refusal) {
 			denial := d.newDenial(aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}, r.Verb, refusal)
 			var ids requestIDs
-			_ = json.Unmarshal(r.Body, &ids) // a malformed request has no ids
+			// if the request is malformed, the denial is recorded without IDs
+			_ = json.Unmarshal(r.Body, &ids)
 			ids.copyTo(&denial)
 			select {
 			case d.queue <- denial:
@@ -86,13 +91,13 @@ func (d *Denials) Noting(serve endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// requestIDs are the ids that a request may contain.
+// requestIDs holds the optional run ID and causal ID of a request.
 type requestIDs struct {
 	RunID    *events.RunID    `json:"run_id"`
 	CausalID *events.CausalID `json:"causal_id"`
 }
 
-// copyTo copies the valid ids into a denial.
+// copyTo copies the run ID and the causal ID into d, skipping any that are missing or invalid.
 func (a requestIDs) copyTo(d *wire.Denial) {
 	if a.RunID != nil && wire.CheckID("run_id", *a.RunID) == nil {
 		d.RunID = *a.RunID
@@ -102,8 +107,8 @@ func (a requestIDs) copyTo(d *wire.Denial) {
 	}
 }
 
-// isLogged reports whether the denial ended an effect, in which case the log already records the
-// refusal.
+// isLogged reports whether the refusal is already recorded in the log, which is the case if it
+// moved an effect to the `refused` state.
 func isLogged(refusal *wire.Error) bool {
 	return refusal.Effect != nil && refusal.Effect.State == wire.StateRefused
 }
@@ -150,7 +155,8 @@ func (d *Denials) put(ctx context.Context, n wire.Denial) error {
 		return fmt.Errorf("denial: %w", err)
 	}
 	var opts []jetstream.PublishOpt
-	if n.RequestSeq != 0 { // the request may be redelivered before it is removed
+	// deduplicate, because a queued request can be redelivered before it is removed
+	if n.RequestSeq != 0 {
 		opts = append(opts, jetstream.WithMsgID("request-"+strconv.FormatUint(n.RequestSeq, 10)))
 	}
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)

@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// I7: an endpoint replies even if no denials are being stored, and the overflow is counted.
+// An endpoint still replies when the denial queue is full and nothing is draining it. The denials
+// that do not fit in the queue are counted as dropped (invariant I7).
 func TestDenialOverflowIsCounted(t *testing.T) {
 	js := startServer(t, Config{})
 	d := NewDenials(t.Context(), js, Config{}, func() events.Instant { return 1 }, discardLogger)
@@ -23,7 +24,8 @@ func TestDenialOverflowIsCounted(t *testing.T) {
 	if n := d.Dropped(); n != 7 {
 		t.Errorf("%d dropped, want 7", n)
 	}
-	code = wire.Expired // neither an authority code nor a capacity code
+	// denials with this code are never recorded, so they do not count as dropped
+	code = wire.Expired
 	serve(t.Context(), endpoint.Request{})
 	if n := d.Dropped(); n != 7 {
 		t.Errorf("%d dropped, want 7", n)

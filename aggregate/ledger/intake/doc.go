@@ -1,5 +1,6 @@
-// Package intake processes submitted effects from a durable queue, and records the denials that
-// leave no trace in the log (SPEC 6, 12).
+// Package intake processes effects that producers submit through a durable queue. It also records
+// denied requests, which would otherwise leave no trace because they are not written to the log
+// (SPEC 6, 12).
 //
 //	producer ─ effects.requests.main.p ─▶ EFFECT_REQUESTS ─▶ worker for main/p, one at a time ─▶ ledger
 //	                                       (work queue)         │ refused permanently              │
@@ -8,18 +9,21 @@
 //
 // Invariants:
 //
-//	I1  A request is removed only after its decision is durable, either in the log or
-//	    as a stored denial.
-//	I2  A principal's request is processed only after the previous one is removed.
+//	I1  A request is removed from the queue only after its decision is durable, either
+//	    in the log or as a stored denial.
+//	I2  A request is processed only after the same principal's previous request has
+//	    been removed from the queue.
 //	I3  A blocked principal does not delay other principals.
-//	I4  A request that can never be accepted is denied and removed. A request that can
-//	    be accepted later waits, without being redelivered.
-//	I5  A denial contains no payload values.
-//	I6  The caller's identity comes from the subject.
+//	I4  A request that can never be accepted is denied and removed. A request that might
+//	    be accepted later waits in the queue, without being redelivered.
+//	I5  A denial never contains values from the payload.
+//	I6  The caller's identity comes from the NATS subject.
 //	I7  An endpoint never waits for a denial to be stored. Dropped denials are counted.
-//	I8  A request that may contain a protected payload is overwritten once it is decided.
-//	I9  A principal without waiting requests costs nothing, and any number of principals
-//	    can have waiting requests, because the queue uses no JetStream consumer.
+//	I8  If a request may contain a protected payload, it is overwritten on disk once it
+//	    has been decided.
+//	I9  An idle principal uses no resources. Any number of principals can have waiting
+//	    requests, because the queue does not use JetStream consumers.
 //
-// Delivery is at least once. A redelivered request refers to the same effect.
+// Requests are delivered at least once. Redelivery is safe because a redelivered request refers to
+// the same effect as the original.
 package intake

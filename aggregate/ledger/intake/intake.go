@@ -21,8 +21,8 @@ import (
 // decision is durable.
 type ledger interface {
 	Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error
-	// Protects reports whether requests for an operation may contain protected payloads. If o is
-	// empty, it checks all operations.
+	// Protects reports whether requests for operation o may contain protected payloads. If o is
+	// empty, it reports whether that is true of any operation.
 	Protects(o events.OperationName) bool
 }
 
@@ -41,8 +41,8 @@ type Intake struct {
 // is bounded.
 const maxConcurrentCalls = 32
 
-// New attaches to a ledger's request queue, if it exists and is configured correctly. See
-// [Intake.Off].
+// New returns an Intake that processes a ledger's request queue. If the queue's stream does not
+// exist or is misconfigured, processing is disabled, and [Intake.Off] reports why.
 func New(ctx context.Context, js jetstream.JetStream, c Config, l ledger, d *Denials, log *slog.Logger) *Intake {
 	return &Intake{js: js, ledger: l, denials: d, log: log, calls: make(chan struct{}, maxConcurrentCalls),
 		stream: beside.Attach(ctx, js, c.RequestStream(), log)}
@@ -65,28 +65,31 @@ func (i *Intake) Waiting(ctx context.Context) (uint64, error) {
 	return stream.CachedInfo().State.Msgs, nil
 }
 
-// These constants control how the intake polls the stream. Polling is the only option, because a
-// plain subscription would keep producers from noticing that the stream is missing, and a server
-// allows only 1,000 consumers.
+// These constants control how often the intake polls the stream. Neither alternative to polling
+// works. A plain subscription would prevent producers from noticing that the stream is missing, and
+// JetStream consumers do not scale because a server allows only 1,000 of them.
 const (
-	minPoll = 5 * time.Millisecond // after a new request
+	minPoll = 5 * time.Millisecond // poll interval right after a new request has arrived
 	maxPoll = 100 * time.Millisecond
 	// pollPerWorker is added to the poll interval for each principal with waiting requests, because
 	// every poll lists all such principals.
 	pollPerWorker = 50 * time.Microsecond
-	// idlePollsPerListing is the number of idle polls after which the stream's subjects are listed
-	// even without new messages. The listing finds any request that a worker missed because the
-	// NATS server was lagging.
+	// idlePollsPerListing controls how often the intake lists the stream's subjects while it is
+	// idle. After this many polls without a new message, it lists the subjects anyway, to find any
+	// request that a worker missed because the NATS server was lagging.
 	idlePollsPerListing = 20
 )
 
-// removalGrace is how long the intake keeps removing decided requests from the queue during
-// shutdown.
+// removalGrace is how long, after shutdown begins, the workers keep trying to remove already
+// decided requests from the queue.
 const removalGrace = time.Second
 
 // Run processes requests until ctx is canceled, and then waits for the decisions in progress to
-// finish. It starts a worker only for each principal with waiting requests (I9). That includes
-// users who are no longer producers, so that their requests are denied.
+// finish.
+//
+// Run starts a worker for a principal only when that principal has requests in the queue (invariant
+// I9). A user who has lost the producer role also gets a worker, so that the user's remaining
+// requests are denied.
 func (i *Intake) Run(ctx context.Context) {
 	for n := 0; i.Off() != ""; n++ {
 		if backoff(ctx, n) != nil {
@@ -139,7 +142,8 @@ func (i *Intake) hasRequestAfter(ctx context.Context, seq uint64) bool {
 	return !errors.Is(err, jetstream.ErrMsgNotFound)
 }
 
-// list returns the stream and its state, with the subjects that have waiting requests.
+// list returns the request stream and its current state. The Subjects field of the state lists the
+// subjects that have waiting requests.
 func (i *Intake) list(ctx context.Context) (jetstream.Stream, jetstream.StreamState, error) {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
@@ -155,18 +159,20 @@ func (i *Intake) list(ctx context.Context) (jetstream.Stream, jetstream.StreamSt
 	if err != nil {
 		return nil, state, err
 	}
-	state.Subjects = info.State.Subjects // keep the earlier LastSeq, so that no request is missed
+	// copy only the subjects; using the newer LastSeq could skip a request
+	state.Subjects = info.State.Subjects
 	return stream, state, nil
 }
 
-// workerPool runs at most one worker for each principal (I2).
+// workerPool runs at most one worker for each principal (invariant I2).
 type workerPool struct {
 	*Intake
 	done sync.WaitGroup
 
 	mu sync.Mutex
-	// recheck has a key for each running worker. The value is true if the principal was listed
-	// again, so that the worker must check for requests once more before it exits.
+	// recheck has an entry for each principal whose worker is running. The value is true if a later
+	// poll found requests from that principal, in which case the worker must check the queue once
+	// more before it exits.
 	recheck map[aggregate.Caller]bool
 }
 
@@ -197,7 +203,8 @@ func (p *workerPool) finish(c aggregate.Caller) bool {
 	return true
 }
 
-// callerFromSubject extracts the caller from a subject, which the NATS server has authorized (I6).
+// callerFromSubject extracts the caller's identity from a subject. The identity can be trusted
+// because the NATS server has checked that the caller may publish to that subject (invariant I6).
 func callerFromSubject(subject string) (aggregate.Caller, bool) {
 	tenant, principal, ok := strings.Cut(strings.TrimPrefix(subject, wire.RequestPrefix), ".")
 	return aggregate.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(principal)},

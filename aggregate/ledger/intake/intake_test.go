@@ -49,8 +49,9 @@ func enqueue(t *testing.T, js jetstream.JetStream, c aggregate.Caller, step even
 	}
 }
 
-// Even if the number of producers with waiting requests exceeds the server's consumer limit, other
-// producers are not delayed, and each producer's requests are decided in order (I2, I3, I9).
+// Blocked producers do not delay other producers, even if there are more of them than the NATS
+// server's consumer limit. Each producer's requests are still decided in order (invariants I2, I3
+// and I9).
 func TestManyProducersDoNotDelayAnother(t *testing.T) {
 	const stuck = 1100
 	js := startServer(t, Config{})

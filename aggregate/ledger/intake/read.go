@@ -19,11 +19,12 @@ import (
 const (
 	defaultPage = 50
 	maxPage     = 500
-	maxScanned  = 4096 // messages scanned per page, including other tenants'
+	// maximum number of messages scanned for one page, including messages of other tenants
+	maxScanned = 4096
 )
 
-// Read returns a page of a tenant's denials, newest first. Even a short or empty page may have a
-// cursor to the next page.
+// Read returns a page of a tenant's denials, newest first. A short or empty page does not mean that
+// there are no more denials, so callers must check whether the page has a cursor.
 func (d *Denials) Read(ctx context.Context, t events.Tenant, r wire.DenialListRequest) (wire.List[wire.Denial], error) {
 	page := wire.List[wire.Denial]{Items: []wire.Denial{}}
 	if off := d.Off(); off != "" {

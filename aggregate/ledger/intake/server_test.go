@@ -12,7 +12,7 @@ import (
 
 var discardLogger = slog.New(slog.DiscardHandler)
 
-// startServer starts a real server with both streams.
+// startServer starts a real NATS server and creates the request and denial streams on it.
 func startServer(t *testing.T, c Config) jetstream.JetStream {
 	t.Helper()
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})

@@ -10,18 +10,19 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Config configures the streams. Zero values select the defaults.
+// Config configures the request and denial streams. Fields that are zero use their default values.
 type Config struct {
-	RequestBytes int64 // total size of queued requests (default 256 MiB)
-	RecordBytes  int64 // size of one log record (default 64 KiB)
-	DenialBytes  int64 // total size of stored denials (default 64 MiB)
-	Replicas     int   // default 1
+	RequestBytes int64 // maximum total size of the queued requests (default 256 MiB)
+	RecordBytes  int64 // maximum size of one log record (default 64 KiB)
+	DenialBytes  int64 // maximum total size of the stored denials (default 64 MiB)
+	Replicas     int   // number of replicas of each stream (default 1)
 }
 
 const (
 	envelopeBytes = 16 << 10 // allowance for the parts of a request other than the payload
 	queueShares   = 4        // a principal can fill at most 1/queueShares of the queue
-	// per tenant and error code, so that a flood of one code does not evict other denials
+	// denialsPerCode is the maximum number of denials kept for each tenant and error code. The
+	// limit prevents a flood of denials with one code from evicting all the others.
 	denialsPerCode = 20_000
 	apiTimeout     = 5 * time.Second
 )
@@ -50,11 +51,11 @@ func (c Config) RequestStream() jetstream.StreamConfig {
 		Storage: jetstream.FileStorage, Replicas: c.Replicas, Retention: jetstream.WorkQueuePolicy,
 		Discard: jetstream.DiscardNew, MaxBytes: c.RequestBytes, MaxMsgSize: int32(largest),
 		MaxMsgsPerSubject: max(1, c.RequestBytes/queueShares/largest), DiscardNewPerSubject: true,
-		// The server deduplicates by message id regardless of the sender, so a long window would
-		// let one producer suppress another's request. Use the shortest window that the server
-		// allows.
+		// The server deduplicates messages by ID regardless of who sent them, so a long
+		// deduplication window would let one producer suppress another producer's request. Use the
+		// shortest window that the server allows.
 		Duplicates: 100 * time.Millisecond,
-		DenyPurge:  true, // deletes stay allowed; see I8
+		DenyPurge:  true, // deleting single messages must remain possible (invariant I8)
 	}
 }
 
@@ -69,9 +70,9 @@ func (c Config) DenialStream() jetstream.StreamConfig {
 	}
 }
 
-// Create creates the request and denial streams. Only `effectd init` may call Create, because a
-// stream with unreadable data appears to be missing, and recreating such a stream would delete the
-// queued requests.
+// Create creates the request and denial streams. It must be called only by `effectd init`. At any
+// later time, a stream that appears to be missing might just have unreadable data, and recreating
+// it would delete the queued requests.
 func Create(ctx context.Context, js jetstream.JetStream, c Config) error {
 	for _, s := range []jetstream.StreamConfig{c.RequestStream(), c.DenialStream()} {
 		if _, err := js.CreateStream(ctx, s); err != nil {

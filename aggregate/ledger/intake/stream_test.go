@@ -12,12 +12,14 @@ import (
 
 const mib = 1 << 20
 
-// The stream limits follow the configuration, and lowering them removes no queued request.
+// The stream's limits are updated to match the configuration, and lowering the limits does not
+// remove any queued requests.
 func TestBoundsFollowConfiguration(t *testing.T) {
 	large, small := Config{RequestBytes: 64 * mib, RecordBytes: 16 << 10}, Config{RequestBytes: mib, RecordBytes: 4 << 10}
 	js := startServer(t, large)
 	body := strings.Repeat("x", 8<<10)
-	// exceeds both the per-principal and the total limit of the `small` configuration
+	// This many requests exceed both the per-principal limit and the total limit of the `small`
+	// configuration.
 	const kept = 300
 	for n := range kept {
 		if _, err := js.Publish(t.Context(), wire.RequestsSubject("main", "p"), []byte(body)); err != nil {
@@ -41,7 +43,7 @@ func TestBoundsFollowConfiguration(t *testing.T) {
 	}
 }
 
-// One principal fills at most its share of the queue.
+// A single principal cannot fill more than its share of the queue.
 func TestPerPrincipalQueueLimit(t *testing.T) {
 	c := Config{RequestBytes: 4 * mib, RecordBytes: 16 << 10}
 	js := startServer(t, c)
@@ -62,7 +64,7 @@ func TestPerPrincipalQueueLimit(t *testing.T) {
 	}
 }
 
-// A stream that could silently lose requests is not used.
+// The intake refuses to use a stream that is configured in a way that could silently lose requests.
 func TestUnsafeStreamsAreRejected(t *testing.T) {
 	for what, weaken := range map[string]func(*jetstream.StreamConfig){
 		"discards":  func(c *jetstream.StreamConfig) { c.Discard, c.DiscardNewPerSubject = jetstream.DiscardOld, false },

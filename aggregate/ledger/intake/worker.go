@@ -16,7 +16,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A worker decides the requests of one principal in order (I2).
+// A worker processes one principal's queued requests in order (invariant I2).
 type worker struct {
 	*Intake
 	caller   aggregate.Caller
@@ -24,8 +24,9 @@ type worker struct {
 	removed  uint64 // sequence number of the last request that this worker removed
 }
 
-// drain decides requests until none is waiting or ctx is canceled. It removes decided requests
-// using the `removal` context, which outlives ctx.
+// drain processes the principal's requests until there are none left or ctx is canceled. The
+// `removal` context outlives ctx, and is used to remove requests from the queue once they have been
+// decided.
 func (w *worker) drain(ctx, removal context.Context) {
 	for failures := 0; ; {
 		switch found, err := w.processNext(ctx, removal); {
@@ -43,9 +44,9 @@ func (w *worker) drain(ctx, removal context.Context) {
 	}
 }
 
-// processNext decides the principal's oldest request and then removes it from the queue (I1). The
-// call blocks while the ledger cannot accept the request, so that later requests stay in order
-// (I4).
+// processNext submits the principal's oldest request to the ledger, and removes the request from
+// the queue once it has been decided (invariant I1). If the ledger cannot accept the request yet,
+// processNext blocks, so that later requests cannot overtake it (invariant I4).
 func (w *worker) processNext(ctx, removal context.Context) (found bool, err error) {
 	var m *jetstream.RawStreamMsg
 	err = w.call(ctx, func(ctx context.Context) (err error) {
@@ -63,8 +64,8 @@ func (w *worker) processNext(ctx, removal context.Context) (found bool, err erro
 	if err != nil {
 		return true, err
 	}
-	// Retry only the removal. Deciding the request again could accept a request that was already
-	// denied.
+	// If the removal fails, retry only the removal. If the request were submitted again, the ledger
+	// might accept it even though it has already been denied.
 	for n := 0; ; n++ {
 		err := w.call(removal, func(ctx context.Context) error { return w.remove(ctx, m.Sequence, op) })
 		if err == nil || w.isGone(ctx, m.Sequence) {
@@ -101,9 +102,9 @@ func (w *worker) call(ctx context.Context, f func(context.Context) error) error 
 	return f(ctx)
 }
 
-// decide retries a request until the request is accepted or a denial is stored. It returns the
-// request's operation name, or "" after a denial, because a denied request may have a misspelled
-// operation name.
+// decide submits a request to the ledger, and retries until the request is accepted or a denial has
+// been stored. If the request is accepted, decide returns its operation name. If it is denied,
+// decide returns "", because the operation name in a denied request might be misspelled.
 func (w *worker) decide(ctx context.Context, header nats.Header, body []byte, at events.Instant, seq uint64) (events.OperationName, error) {
 	for n := 0; ; n++ {
 		request, refusal := wire.Decode[wire.SubmitRequest](body)
@@ -123,7 +124,8 @@ func (w *worker) decide(ctx context.Context, header nats.Header, body []byte, at
 		if n == 0 {
 			w.log.Warn("the ledger cannot process a queued request yet; retrying", "principal", w.caller.Actor(), "request", seq, "code", refusal.Code, "message", refusal.Message)
 		}
-		// retry often enough to notice within a second that the pause was lifted
+		// While the ledger is paused, cap the backoff so that the worker notices a resume within a
+		// second.
 		if refusal.Code == wire.Paused {
 			n = min(n, 4)
 		}
@@ -133,18 +135,20 @@ func (w *worker) decide(ctx context.Context, header nats.Header, body []byte, at
 	}
 }
 
-// Restore decides a request that was saved outside the queue, as if it were still queued.
+// Restore processes a request that was saved outside the queue, in the same way as a request that
+// is read from the queue.
 func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header, body []byte, at events.Instant, seq uint64) error {
 	c, ok := callerFromSubject(subject)
 	if !ok {
-		return nil // not a principal's subject
+		return nil // the subject does not identify a principal, so skip the request
 	}
 	_, err := (&worker{Intake: i, caller: c}).decide(ctx, header, body, at, seq)
 	return err
 }
 
-// remove deletes a request from the queue. A request that may contain a protected payload is also
-// overwritten, because a deleted message stays in the stream's file for a while (I8).
+// remove deletes a request from the queue. If the request may contain a protected payload, remove
+// also overwrites it, because a deleted message otherwise remains in the stream's file for some
+// time (invariant I8).
 func (w *worker) remove(ctx context.Context, seq uint64, o events.OperationName) error {
 	if w.ledger.Protects(o) {
 		err := w.requests.SecureDeleteMsg(ctx, seq)
@@ -156,7 +160,7 @@ func (w *worker) remove(ctx context.Context, seq uint64, o events.OperationName)
 	return w.requests.DeleteMsg(ctx, seq)
 }
 
-// denial builds the denial record for a refused request, omitting any invalid ids.
+// denial builds the denial record for a refused request, omitting any invalid IDs.
 func (w *worker) denial(refusal *wire.Error, r wire.SubmitRequest, seq uint64) wire.Denial {
 	d := w.denials.newDenial(w.caller, wire.EffectSubmit, refusal)
 	d.RequestSeq = seq
@@ -169,8 +173,9 @@ func (w *worker) denial(refusal *wire.Error, r wire.SubmitRequest, seq uint64) w
 func isTransient(c wire.Code) bool {
 	switch c {
 	case wire.LedgerUnavailable, wire.CommitUnknown, wire.ClockUntrusted, wire.LedgerUntrusted,
-		// the ledger cannot decide right now
-		wire.Paused, wire.QuotaExceeded, wire.CapacityExhausted: // no effect was created
+		// The codes above mean that the ledger cannot decide the request right now.
+		// these codes mean that the request did not create an effect
+		wire.Paused, wire.QuotaExceeded, wire.CapacityExhausted:
 		return true
 	}
 	return false

@@ -15,11 +15,12 @@ import (
 // ErrNobody is returned when no leader responds to a probe.
 var ErrNobody = errors.New("no leader is responding for this ledger")
 
-// Alive replies to liveness probes as the leader until ctx is canceled.
+// Alive runs on the leader and replies to liveness probes until ctx is canceled.
 func Alive(ctx context.Context, conn *nats.Conn, of events.LedgerID, self wire.AliveReply) error {
 	answer := events.CanonicalOf(self)
 	sub, err := conn.QueueSubscribe(wire.NodeSubject(of, wire.NodeAlive), wire.ServiceName, func(m *nats.Msg) {
-		if ctx.Err() == nil && strings.HasPrefix(m.Reply, wire.InboxPrefix) { // R2
+		// reply only to inbox subjects (invariant R2)
+		if ctx.Err() == nil && strings.HasPrefix(m.Reply, wire.InboxPrefix) {
 			_ = m.Respond(answer) // the caller retries if the reply is lost
 		}
 	})
@@ -31,7 +32,8 @@ func Alive(ctx context.Context, conn *nats.Conn, of events.LedgerID, self wire.A
 	return nil
 }
 
-// Writer probes for the leader. It returns [ErrNobody] if there is no reply before ctx is done.
+// Writer sends a liveness probe to the leader and returns the leader's reply. It returns
+// [ErrNobody] if no reply arrives before ctx is done.
 func Writer(ctx context.Context, conn requester, of events.LedgerID) (wire.AliveReply, error) {
 	m, err := conn.RequestWithContext(ctx, wire.NodeSubject(of, wire.NodeAlive), nil)
 	if err != nil {

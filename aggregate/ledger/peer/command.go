@@ -41,7 +41,8 @@ func abandonFromRequest(r wire.AbandonRequest) aggregate.Abandon {
 	return aggregate.Abandon{EffectID: r.EffectID, IntentSHA256: r.IntentSHA256, Detail: r.Detail}
 }
 
-// encodeProposal encodes a rule change. It returns false for any other command.
+// encodeProposal converts a command that changes the ledger's rules into its wire format. It
+// returns false if c is any other kind of command.
 func encodeProposal(l events.LedgerID, c aggregate.Command) (wire.ProposeRequest, bool) {
 	r := wire.ProposeRequest{V: events.Format, LedgerID: l}
 	switch c := c.(type) {

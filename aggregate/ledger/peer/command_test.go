@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Every rule change survives the round trip from a standby to the leader.
+// Every kind of rule change is unchanged after a standby encodes it and the leader decodes it.
 func TestProposalsSurviveRoundTrip(t *testing.T) {
 	phone := rehearsal.NewDevice("phone", "https://ledger.example.org").Passkey()
 	for _, c := range []aggregate.Command{

@@ -1,5 +1,6 @@
-// Package peer forwards commands from other processes to the leader. Dispatchers use it for claims
-// and results (SPEC 6, 8), and nodes use it to propose the rules in the owner's files.
+// Package peer forwards commands from other processes to the leader. Dispatchers use it to claim
+// effects and report results (SPEC 6, 8). Nodes use it to propose rule changes, such as a new
+// policy, that the owner has made in the data directory's files.
 //
 //	dispatcher ─ Remote ─ effects.node.<ledger>.claim ──▶ Serve ─▶ ledger ─▶ EFFECTS
 //	               ▲  ◀── claimed, seq, sha256 ───────────┘                     │
@@ -7,13 +8,13 @@
 //
 // Invariants:
 //
-//	R1  Serve accepts only claims, results, abandons, rule changes and standby
+//	R1  Serve accepts only claims, results, abandon requests, rule changes and standby
 //	    announcements, and only for its own ledger.
-//	R2  A reply is sent only to an inbox subject.
-//	R3  A Remote returns a decision only after its local fold has reached the entry in
-//	    the reply, with the same digest. It reports a claim as won only if that fold
-//	    shows the claim with the request's nonce.
-//	R4  If neither a reply nor the local fold proves a request's outcome, the request
-//	    fails, and its claim is not won.
-//	R5  A nonce appears only in the request that reports a result.
+//	R2  Replies are sent only to inbox subjects.
+//	R3  A Remote returns a decision only after it has applied the log entry that the
+//	    reply refers to, and has checked that the digests match. It reports a claim as
+//	    won only if its local state contains the claim with the request's nonce.
+//	R4  If neither a reply nor the local state proves the outcome of a request, the
+//	    request fails. A claim that fails in this way does not count as won.
+//	R5  A claim's nonce is revealed only in the request that reports the result.
 package peer

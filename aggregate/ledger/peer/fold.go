@@ -19,7 +19,7 @@ type fold struct {
 	snapshot func() aggregate.Snapshot
 
 	mu       sync.Mutex
-	state    *aggregate.State           // immutable
+	state    *aggregate.State           // replaced on each update, never modified in place
 	digests  [digestHistory]entryDigest // ring buffer indexed by sequence number
 	advanced chan struct{}              // closed when the state advances
 }
@@ -36,7 +36,7 @@ func newFold(s *aggregate.State, snapshot func() aggregate.Snapshot) *fold {
 	return f
 }
 
-// current returns the state after the last entry read.
+// current returns the ledger state as of the most recently applied entry.
 func (f *fold) current() *aggregate.State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -47,7 +47,7 @@ func (f *fold) current() *aggregate.State {
 // could not be read.
 const retryDelay = 100 * time.Millisecond
 
-// apply folds the next entry. It must be called from one goroutine.
+// apply applies the next log entry to the state. It must always be called from the same goroutine.
 func (f *fold) apply(ctx context.Context, e events.Stored) error {
 	next, err := f.next(&e)
 	for ; err != nil && !errors.Is(err, eventlog.ErrUntrusted); next, err = f.next(&e) {
@@ -69,11 +69,13 @@ func (f *fold) apply(ctx context.Context, e events.Stored) error {
 	return nil
 }
 
-// next returns the state after e, or after a later entry.
+// next returns the state that results from applying e. If the state had to be restored from a newer
+// snapshot, the result can include later entries too.
 func (f *fold) next(e *events.Stored) (*aggregate.State, error) {
 	state := f.current()
 	if head := state.Head(); e.Seq < head.Seq || e.Seq == head.Seq && e.SHA256 == head.SHA256 {
-		return state, nil // the state was restored from a later snapshot; see below
+		// e is already included, because the state was restored from a later snapshot (see below)
+		return state, nil
 	}
 	next := state.Branch()
 	if fault := aggregate.Follows(next, e); fault != nil {
@@ -92,12 +94,14 @@ func (f *fold) next(e *events.Stored) (*aggregate.State, error) {
 	if at, _ := stored.At(); at < e.Seq {
 		return nil, err
 	}
-	// the previous snapshot was closed, and the new snapshot is ahead of the state
+	// The previous snapshot has been closed and its replacement is ahead of the local state, so
+	// restore the state from the new snapshot.
 	return aggregate.Restore(stored, aggregate.Resident)
 }
 
-// waitForSeq waits for a state that includes entry seq. It also returns the entry's digest, or ""
-// if the entry is too old.
+// waitForSeq blocks until the entry with sequence number seq has been applied, and returns the
+// state and the entry's digest. The digest is "" if the entry is too old to be in the digest
+// history.
 func (f *fold) waitForSeq(ctx context.Context, seq uint64) (*aggregate.State, events.Digest, error) {
 	for {
 		f.mu.Lock()

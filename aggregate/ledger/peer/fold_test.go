@@ -57,8 +57,8 @@ func (r *memSnapshot) err() error {
 	return nil
 }
 
-// A fold whose snapshot was closed resumes from a newer snapshot, even if that snapshot is ahead of
-// the fold.
+// If a fold's snapshot is closed, the fold resumes from a newer snapshot, even if the newer
+// snapshot includes entries that the fold has not applied yet.
 func TestFoldResumesFromLaterSnapshot(t *testing.T) {
 	w := rehearsal.New()
 	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")).EffectID

@@ -20,9 +20,9 @@ import (
 
 // Config configures a [Remote]. Zero values select the defaults.
 type Config struct {
-	// Timeout limits how long a request waits for its decision to appear in the local state
-	// (default 15 s). The default exceeds the writer's timeout, so that the writer's reply arrives
-	// first.
+	// Timeout limits how long a request waits for its decision to appear in the local state. The
+	// default of 15 seconds is longer than the leader's write timeout, so that the leader's reply
+	// arrives before the request times out.
 	Timeout time.Duration
 	// Snapshot has the same meaning as in [ledger.Config].
 	Snapshot func() aggregate.Snapshot
@@ -38,13 +38,13 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// requester is a connection that does not buffer requests while it is disconnected
-// (nats.ReconnectBufSize(-1)).
+// A requester sends NATS requests. The connection must not buffer requests while it is
+// disconnected, so it must be opened with `nats.ReconnectBufSize(-1)`.
 type requester interface {
 	RequestWithContext(ctx context.Context, subject string, body []byte) (*nats.Msg, error)
 }
 
-// tailer is the subset of the log that a fold uses.
+// tailer is the subset of the log's methods that a [Remote] needs in order to follow the log.
 type tailer interface {
 	Last(ctx context.Context) (uint64, error)
 	Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error
@@ -57,17 +57,19 @@ type Remote struct {
 	conn     requester
 	log      tailer
 	fold     *fold
-	fatalErr atomic.Pointer[wire.Error] // set when requests have stopped permanently
+	fatalErr atomic.Pointer[wire.Error] // if non-nil, all further requests fail with this error
 	won      wonClaims
 }
 
-// NewRemote returns a Remote that starts from a state folded from the log.
+// NewRemote returns a Remote with the given initial state, which must have been computed from the
+// log's entries.
 func NewRemote(cfg Config, conn requester, log tailer, state *aggregate.State) *Remote {
 	cfg = cfg.withDefaults()
 	return &Remote{cfg: cfg, conn: conn, log: log, fold: newFold(state, cfg.Snapshot)}
 }
 
-// Run folds the log until ctx is canceled, and then returns nil.
+// Run follows the log and applies each new entry to the local state. It returns nil when ctx is
+// canceled.
 func (r *Remote) Run(ctx context.Context) error {
 	head := r.State().Head()
 	err := r.log.Tail(ctx, head.Seq+1, head.SHA256, func(e events.Stored) error { return r.fold.apply(ctx, e) })
@@ -83,7 +85,8 @@ func (r *Remote) Run(ctx context.Context) error {
 // State returns the local copy of the ledger state. The result must not be modified.
 func (r *Remote) State() *aggregate.State { return r.fold.current() }
 
-// Distrust permanently stops all requests. Only the first reason is kept.
+// Distrust marks the ledger as untrusted, which causes all further requests to fail. If it is
+// called more than once, only the first reason is recorded.
 func (r *Remote) Distrust(reason string) {
 	if !r.fatalErr.CompareAndSwap(nil, eventlog.Refusal(reason)) {
 		return
@@ -96,7 +99,8 @@ func (r *Remote) Distrust(reason string) {
 	r.cfg.Logger.Error("the ledger is untrusted, so this node has stopped claiming effects", "reason", reason)
 }
 
-// Distrusted returns the reason why requests have stopped, or "" while the log is trusted.
+// Distrusted returns the reason why the ledger was marked as untrusted, or "" if it is still
+// trusted.
 func (r *Remote) Distrusted() string {
 	if f := r.fatalErr.Load(); f != nil {
 		return f.Message
@@ -104,9 +108,11 @@ func (r *Remote) Distrusted() string {
 	return ""
 }
 
-// Do forwards a dispatcher's command or a rule change to the leader, like a remote
-// [ledger.Ledger.Do]. A ReadBarrier sends no request, and waits until the local state has caught up
-// with the log. After an error, the command's outcome may be unknown.
+// Do is the remote equivalent of [ledger.Ledger.Do]. It forwards a dispatcher's command or a rule
+// change to the leader. If Do returns an error, the command's outcome may be unknown.
+//
+// A ReadBarrier command is not forwarded. Instead, Do waits until the local state has caught up
+// with the log.
 func (r *Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	if f := r.fatalErr.Load(); f != nil {
 		return ledger.Outcome{}, f
@@ -141,10 +147,12 @@ func (r *Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	return ledger.Outcome{}, wire.NewError(wire.Unsupported, "this command cannot be forwarded to the leader")
 }
 
-// claim requests a claim, and reports it as won only if the local state contains the claim with the
-// request's nonce (R3). The local state is sufficient proof, so the claim succeeds even if the
+// claim asks the leader to claim an effect. It reports the claim as won only if the local state
+// contains the claim with this request's nonce (invariant R3).
+//
+// Because the local state is sufficient proof, a claim that reached the log succeeds even if the
 // leader exits before replying. Once a new leader has opened the ledger, the old leader can no
-// longer decide the claim.
+// longer grant the claim.
 func (r *Remote) claim(ctx context.Context, id events.LedgerID, c aggregate.ClaimEffect) (ledger.Outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(c.DeadlineMS)*time.Millisecond)
 	defer cancel()
@@ -198,7 +206,8 @@ func isCommitUnknown(err error) bool {
 	return errors.As(err, &e) && e.Code == wire.CommitUnknown
 }
 
-// isClaimLogged reports whether the state has a claim on the effect with the nonce of c.
+// isClaimLogged reports whether s contains the claim c, that is, a claim on the same effect with
+// the same nonce.
 func isClaimLogged(s *aggregate.State, c aggregate.ClaimEffect) bool {
 	e := s.Effect(c.EffectID)
 	return e != nil && e.Claim != nil && e.Claim.NonceSHA256 == c.NonceSHA256
@@ -209,7 +218,8 @@ func isClaimActive(s *aggregate.State, c aggregate.ClaimEffect) bool {
 	return isClaimLogged(s, c) && s.Effect(c.EffectID).State == wire.StateDispatched
 }
 
-// request sends a command to the leader, and waits until the local fold includes the decision.
+// request sends a command to the leader, and waits until the leader's decision has been applied to
+// the local state.
 func (r *Remote) request(ctx context.Context, subject string, body []byte) (ledger.Outcome, error) {
 	m, err := r.conn.RequestWithContext(ctx, subject, body)
 	if errors.Is(err, nats.ErrNoResponders) {

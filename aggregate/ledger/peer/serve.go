@@ -23,21 +23,24 @@ const maxInFlight = 1024
 // flushTimeout limits how long an unresponsive server can delay shutdown.
 const flushTimeout = time.Second
 
-// decider is the subset of the writer that peers use.
+// decider is the subset of the ledger's methods that is needed to serve peer requests.
 type decider interface {
 	Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error)
 	State() *aggregate.State
 }
 
-// Serve handles peer requests until ctx is canceled or the log becomes untrusted. It returns after
-// replying to all accepted requests. conn must be the ledger's internal connection for writing the
-// log, so that users cannot reach the handlers.
+// Serve handles peer requests until ctx is canceled or the log becomes untrusted. Before returning,
+// it replies to all the requests that it has accepted.
+//
+// conn must be the internal connection that the ledger uses to write the log. This ensures that
+// users cannot send requests to these handlers.
 func Serve(ctx context.Context, conn *nats.Conn, l decider, log *slog.Logger) error {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	s := &server{ledger: l, log: log, cancel: leave, slots: make(chan struct{}, maxInFlight)}
 	defer s.drain()
-	// flush the unsubscribe, so that later requests fail with "no responders"
+	// Wait until the server has processed the unsubscribes, so that later requests fail with "no
+	// responders".
 	defer func() { _ = conn.FlushTimeout(flushTimeout) }()
 	id := l.State().Head().LedgerID
 	for _, verb := range wire.NodeVerbs() {
@@ -51,7 +54,7 @@ func Serve(ctx context.Context, conn *nats.Conn, l decider, log *slog.Logger) er
 	return nil
 }
 
-// server is the state of [Serve].
+// server holds the state that is shared by the request handlers of one [Serve] call.
 type server struct {
 	ledger decider
 	log    *slog.Logger
@@ -59,7 +62,8 @@ type server struct {
 	slots  chan struct{} // semaphore for requests in flight
 }
 
-// drain waits for the requests in flight, and occupies all slots so that no more can start.
+// drain waits for the requests in flight to finish. It does so by acquiring every semaphore slot,
+// which also prevents new requests from starting.
 func (s *server) drain() {
 	for range maxInFlight {
 		s.slots <- struct{}{}
@@ -68,7 +72,8 @@ func (s *server) drain() {
 
 // accept starts handling a request. It never blocks.
 func (s *server) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
-	if !strings.HasPrefix(m.Reply, wire.InboxPrefix) { // R2
+	// reply only to inbox subjects (invariant R2)
+	if !strings.HasPrefix(m.Reply, wire.InboxPrefix) {
 		s.log.Warn("dropping a peer request whose reply subject is not an inbox", "verb", verb)
 		return
 	}
@@ -86,12 +91,14 @@ func (s *server) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
 			s.refuse(m, refusal)
 			return
 		}
-		// Ignore cancellation, because the writer replies in bounded time.
+		// It is safe to ignore cancellation here, because the ledger always replies within a
+		// bounded time.
 		o, err := s.ledger.Do(context.WithoutCancel(ctx), events.SystemActor, c)
 		if err != nil {
 			refusal := toWireError(err)
 			if refusal.Code == wire.LedgerUntrusted {
-				s.cancel() // another node may still be able to write
+				// stop serving, so that another node that can still write gets the requests
+				s.cancel()
 			}
 			s.refuse(m, refusal)
 			return
@@ -102,7 +109,8 @@ func (s *server) accept(ctx context.Context, verb wire.NodeVerb, m *nats.Msg) {
 	}()
 }
 
-// decodeCommand decodes a request strictly (R1).
+// decodeCommand strictly decodes a peer request into a command. It refuses unsupported verbs and
+// requests for other ledgers (invariant R1).
 func (s *server) decodeCommand(verb wire.NodeVerb, body []byte) (aggregate.Command, *wire.Error) {
 	switch verb {
 	case wire.NodeClaim:

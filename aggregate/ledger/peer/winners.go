@@ -6,8 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// wonClaims contains the nonces of the claims most recently reported as won. If several callers use
-// the same nonce, only the first wins (R3).
+// wonClaims remembers the nonces of the claims that were recently reported as won. It ensures that
+// if several callers use the same nonce, only the first one is told that it won the claim
+// (invariant R3).
 type wonClaims struct {
 	mu     sync.Mutex
 	known  map[events.Digest]struct{}
@@ -19,7 +20,8 @@ type wonClaims struct {
 // that a process can have in flight.
 const maxWonClaims = 1 << 13
 
-// addIfNew records a nonce, and reports whether the nonce was not already recorded.
+// addIfNew adds a nonce to the set. It returns true if the nonce was added, and false if it was
+// already present.
 func (w *wonClaims) addIfNew(nonce events.Digest) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

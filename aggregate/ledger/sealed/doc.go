@@ -1,4 +1,5 @@
-// Package sealed stores protected payloads and the responses of services outside the log (SPEC 14).
+// Package sealed stores protected payloads and service responses in encrypted form, outside the log
+// (SPEC 14).
 //
 //	endpoint ─ the rules allow it ─▶ Seal ─▶ EFFECT_PAYLOADS ─ durable ─▶ prepared: salted digest, reference, exposed fields
 //	                                                  │
@@ -7,20 +8,21 @@
 //
 // Invariants:
 //
-//	S1  A payload is durable before an event refers to it, unless the same entry
-//	    refuses the effect.
-//	S2  Each request's payload has one subject and is written once. A repeated write
-//	    finds the existing message.
+//	S1  A payload is stored durably before any event refers to it, unless the effect is
+//	    refused in the same log entry.
+//	S2  Each request's payload has its own subject and is written only once. If the
+//	    request is repeated, the existing message is reused.
 //	S3  A payload is returned only if it matches the digest in its effect's binding.
-//	S4  The digest is keyed and differs between effects, so the log reveals neither a
-//	    payload's contents nor which payloads are equal. A repeated request has the
-//	    same digest for as long as the key exists.
-//	S5  A payload that an unfinished effect may need is never removed.
+//	S4  The digest is computed with a secret key and differs between effects, so the log
+//	    reveals neither a payload's contents nor which payloads are equal. A repeated
+//	    request gets the same digest for as long as the key exists.
+//	S5  A payload is never removed while an unfinished effect may still need it.
 //	S6  The result of a protected effect is logged only as ciphertext, and cannot be decrypted
 //	    after the payload has been shredded.
-//	S7  Keeping a response never blocks the caller. A response that cannot be stored is dropped.
-//	S8  After a successful shred, no response that was received earlier can be read, including
-//	    one that another node is still writing.
+//	S7  Storing a response never blocks the caller. A response that cannot be stored is dropped.
+//	S8  Once an effect has been shredded, none of the responses received before then can be
+//	    read, including a response that another node is still writing.
 //
-// Encryption and digests use one curve key, which every node has in a file.
+// A single X25519 key is used for both encryption and digests. Every node has a copy of this key in
+// a file.
 package sealed

@@ -22,9 +22,10 @@ type Key struct {
 	former *Key // the previous key, or nil
 }
 
-// ParseKey parses a list of curve key seeds, one per line: the current key, followed by the
-// previous keys, newest first. Data sealed with a previous key can still be opened. The caller
-// should wipe text afterwards.
+// ParseKey parses a list of NATS curve key seeds, one per line. The first line is the current key,
+// and any further lines are previous keys, newest first. The returned Key can also decrypt data
+// that was encrypted with one of the previous keys. Because `text` contains secrets, the caller
+// should zero it afterwards.
 func ParseKey(text []byte) (*Key, error) {
 	var first, last *Key
 	for line := range bytes.Lines(text) {
@@ -67,7 +68,8 @@ func parseSeed(seed []byte) (*Key, error) {
 // Public returns the public key.
 func (k *Key) Public() string { return k.public }
 
-// digest computes payload_sha256 for a protected payload in canonical form (S4).
+// digest computes the keyed digest of a protected payload, which is recorded as `payload_sha256`
+// (invariant S4). The payload must be canonical JSON.
 func (k *Key) digest(c aggregate.Caller, run events.RunID, causal events.CausalID, payload events.Raw) events.Digest {
 	body := events.CanonicalOf(struct {
 		CausalID events.CausalID `json:"causal_id"`

@@ -31,10 +31,10 @@ type response struct {
 // A storedResponse is the plaintext of one message in the response stream.
 type storedResponse struct {
 	Response response `json:"response"`
-	// Returned reports whether the producer of the effect may read the response.
+	// Returned reports whether the effect's producer is allowed to read the response.
 	Returned bool `json:"returned"`
-	// EffectID prevents a message that was copied to another effect's subject from being served as
-	// that effect's response.
+	// EffectID identifies the effect that the response belongs to. It is checked on every read, so
+	// that a message that was copied to another effect's subject is rejected.
 	EffectID events.EffectID `json:"effect_id"`
 }
 
@@ -69,8 +69,8 @@ func trimPartialRune(body []byte) []byte {
 	return body
 }
 
-// reply builds the effect.response reply. The body is base64-encoded if it is not text, or if JSON
-// escaping would make the reply too large for one NATS message.
+// reply builds the reply to an `effect.response` request. The body is base64-encoded if it is not
+// valid UTF-8, or if JSON escaping would make the reply too large for one NATS message.
 func (k storedResponse) reply() *wire.Response {
 	r := k.Response
 	reply := &wire.Response{EffectID: k.EffectID, Status: r.Status, Headers: r.Headers, Body: string(r.Body), Truncated: r.Truncated}

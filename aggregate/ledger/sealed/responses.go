@@ -29,7 +29,9 @@ const (
 	// bounded too.
 	maxPendingBytes = 64 << 20
 
-	// Shredding leaves an empty message as a tombstone, which outlasts every write in flight (S8).
+	// writeTimeout limits how long storing a response can take. Shredding leaves an empty message
+	// as a tombstone, and tombstoneTTL is long enough for that message to outlast any write that is
+	// still in flight (invariant S8).
 	writeTimeout = 2 * apiTimeout
 	tombstoneTTL = 6 * writeTimeout
 )
@@ -43,7 +45,8 @@ type Responses struct {
 	stream   jetstream.Stream // nil before the first write and after a failed write
 
 	mu sync.Mutex
-	// closed when the effect's last write has finished
+	// pending maps each effect that has writes in flight to a channel, which is closed when the
+	// effect's most recent write finishes.
 	pending      map[events.EffectID]chan struct{}
 	pendingBytes int
 	closed       bool
@@ -57,9 +60,11 @@ func responseSubject(tenant events.Tenant, id events.EffectID) string {
 	return wire.PayloadPrefix + string(tenant) + ".response." + string(id)
 }
 
-// Keep stores the response that `scrub` returns, if the contract keeps responses for this outcome.
-// The write happens in the background (S7). `outcome` is empty if the outcome is unknown, and
-// `size` is the size of the unscrubbed body.
+// Keep stores an effect's response, if the contract specifies that responses are kept for this
+// outcome. It calls `scrub` to get the response and writes it in the background, so the caller is
+// never blocked (invariant S7).
+//
+// `outcome` is empty if the outcome is unknown. `size` is the size of the body before scrubbing.
 func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool) {
 	limit := c.ResponseLimit(outcome)
 	if limit == 0 {
@@ -69,7 +74,7 @@ func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome eve
 	if !c.ResponseKeepDeclared {
 		keep = cmp.Or(r.store.config.ResponseKeep, keep)
 	}
-	keep = max(keep, time.Second) // the server's shortest TTL
+	keep = max(keep, time.Second) // the server does not support TTLs below one second
 	size += maxHeaderBytes
 
 	r.mu.Lock()
@@ -105,7 +110,8 @@ func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome eve
 	})
 }
 
-// Close waits for the writes in flight, and drops all later responses.
+// Close waits for the writes in flight to finish. Any response that is passed to Keep after Close
+// is dropped.
 func (r *Responses) Close() {
 	r.mu.Lock()
 	r.closed = true
@@ -144,7 +150,8 @@ func (r *Responses) write(ctx context.Context, subject string, kept storedRespon
 	}
 }
 
-// publish appends one message. After a failure, the next call looks up the stream again.
+// publish appends one message to the response stream. If the stream does not respond, publish
+// discards the cached stream handle, so that the next call looks the stream up again.
 func (r *Responses) publish(ctx context.Context, subject string, data []byte, opts ...jetstream.PublishOpt) error {
 	if _, err := r.ensureStream(ctx); err != nil {
 		return err
@@ -158,8 +165,9 @@ func (r *Responses) publish(ctx context.Context, subject string, data []byte, op
 	return err
 }
 
-// ensureStream creates the response stream when it is first needed. Unlike a missing payload
-// stream, a missing response stream does not indicate damage.
+// ensureStream returns the response stream, creating it on first use. Creating it on demand is safe
+// because, unlike the payload stream, this stream can be missing without any data having been
+// damaged.
 func (r *Responses) ensureStream(ctx context.Context) (jetstream.Stream, error) {
 	r.streamMu.Lock()
 	defer r.streamMu.Unlock()
@@ -218,8 +226,8 @@ func (r *Responses) awaitWrites(ctx context.Context, id events.EffectID) error {
 	}
 }
 
-// read returns the newest stored response for an effect, or [errNoResponse] if there is none. After
-// any other error, a response may still exist.
+// read returns the newest stored response for an effect, or [errNoResponse] if there is none.
+// Callers must not treat any other error as "not found", because a response may still exist.
 func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.EffectID) (storedResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
@@ -248,7 +256,8 @@ func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.Ef
 	return kept, nil
 }
 
-// shred overwrites all responses of an effect, and reports whether there were any (S8).
+// shred overwrites all of an effect's stored responses (invariant S8). It reports whether it found
+// any.
 func (r *Responses) shred(ctx context.Context, e *aggregate.Effect) (found bool, err error) {
 	if err := r.awaitWrites(ctx, e.ID); err != nil {
 		return false, err
@@ -256,8 +265,8 @@ func (r *Responses) shred(ctx context.Context, e *aggregate.Effect) (found bool,
 	subject := responseSubject(e.Tenant, e.ID)
 	stream, err := r.ensureStream(ctx)
 	if err != nil {
-		// If the server cannot create the stream, there are no responses, and shredding the payload
-		// must still succeed.
+		// If the stream does not exist and cannot be created, there are no responses to shred. Do
+		// not return an error in that case, so that the caller can still shred the payload.
 		if _, lastErr := r.last(ctx, subject); errors.Is(lastErr, errNoResponse) {
 			return false, nil
 		}

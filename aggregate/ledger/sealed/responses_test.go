@@ -54,7 +54,7 @@ func TestResponseRetention(t *testing.T) {
 	if _, found := b.kept(plainEffect("before")); found {
 		t.Error("a response was found before the stream exists")
 	}
-	// Both size limits fall in the middle of a character.
+	// With this body, truncating at either size limit splits a multi-byte character.
 	body := "x" + strings.Repeat("é", maxReturnedBody)
 	for i, c := range []struct {
 		protected, returned bool
@@ -81,8 +81,8 @@ func TestResponseRetention(t *testing.T) {
 	}
 }
 
-// The stream stores only ciphertext. A stored response expires, and cannot be read if copied to
-// another subject.
+// Responses are stored only as ciphertext and expire after a time. A response that is copied to
+// another effect's subject cannot be read.
 func TestStoredResponseIsEncryptedAndExpires(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{ResponseKeep: time.Hour})
@@ -104,7 +104,8 @@ func TestStoredResponseIsEncryptedAndExpires(t *testing.T) {
 	}
 }
 
-// S8: a shred removes all responses and blocks late writes.
+// Shredding an effect removes all of its responses, and prevents writes that are still in flight
+// from storing a new one (invariant S8).
 func TestShredResponses(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
@@ -132,8 +133,8 @@ func TestShredResponses(t *testing.T) {
 	}
 }
 
-// S8: a shred fails if the tombstone cannot be written, because another node could then still store
-// a response.
+// Shred fails if it cannot write the tombstone, because without a tombstone another node could
+// still store a response (invariant S8).
 func TestShredNeedsItsTombstone(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
@@ -151,8 +152,8 @@ func TestShredNeedsItsTombstone(t *testing.T) {
 	}
 }
 
-// S7: while the store is unresponsive, Keep returns immediately and the number of pending responses
-// is bounded.
+// While the store is unresponsive, Keep still returns immediately, and the number of pending
+// responses stays bounded (invariant S7).
 func TestKeepNeverBlocks(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
@@ -167,7 +168,8 @@ func TestKeepNeverBlocks(t *testing.T) {
 	}
 	b.responses.mu.Unlock()
 	b.mu.Lock()
-	b.load = func() (*Key, error) { return nil, errors.New("no key") } // the rest fail quickly
+	// make the remaining writes fail quickly
+	b.load = func() (*Key, error) { return nil, errors.New("no key") }
 	b.at = nil
 	b.mu.Unlock()
 	b.responses.streamMu.Unlock()
@@ -177,7 +179,8 @@ func TestKeepNeverBlocks(t *testing.T) {
 	}
 }
 
-// S7: Keep does not wait for a response to be scrubbed, but a reader does.
+// Keep returns without waiting for the response to be scrubbed (invariant S7), whereas a read of
+// that response waits until scrubbing has finished.
 func TestScrubbingDelaysNoOutcome(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
@@ -192,7 +195,8 @@ func TestScrubbingDelaysNoOutcome(t *testing.T) {
 	}
 }
 
-// A reply with any response body fits in one NATS message, and the body can be decoded exactly.
+// Whatever bytes a response body contains, the reply fits in one NATS message and decodes to the
+// original body.
 func TestResponseReply(t *testing.T) {
 	for text, encoding := range map[string]string{"a": "", `a"`: "", `"`: "base64", "\x00": "base64", "\xff": "base64"} {
 		body := bytes.Repeat([]byte(text), maxReturnedBody/len(text))
@@ -244,8 +248,8 @@ func TestResponseAccessByRole(t *testing.T) {
 	}
 }
 
-// S6: a sealed result can be decrypted only for its own effect, only by authorized readers, and not
-// after a shred.
+// A sealed result can be decrypted only for the effect that it belongs to, and only by authorized
+// readers. Once the effect has been shredded, the result cannot be decrypted at all (invariant S6).
 func TestSealedResultOpensOnlyForItsEffect(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})

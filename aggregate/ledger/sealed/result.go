@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// ResultSealer returns a function that encrypts a result of the protected effect e, so that the
-// result can be written to the log (S6). The returned function does no I/O. ResultSealer returns
-// the same errors as [Store.Open].
+// ResultSealer returns a function that encrypts the results of the protected effect e, so that they
+// can be written to the log (invariant S6). The returned function does not perform any I/O.
+// ResultSealer returns the same errors as [Store.Open].
 func (s *Store) ResultSealer(ctx context.Context, e *aggregate.Effect) (func(events.Raw) string, error) {
 	p, err := s.unseal(ctx, e)
 	if err != nil {
@@ -37,7 +37,8 @@ func (s *Store) OpenResult(ctx context.Context, e *aggregate.Effect, sealed stri
 	if err != nil {
 		return nil, err
 	}
-	// A shredded payload is the normal case here, so one read is enough even in a cluster.
+	// A missing payload is expected here, because it may have been shredded. So read it only once,
+	// even in a cluster, rather than retrying to confirm that it is gone.
 	stored, err := at.read(ctx, e.Prepared.PayloadRef)
 	if err != nil {
 		return nil, err
@@ -61,10 +62,12 @@ func (s *Store) OpenResult(ctx context.Context, e *aggregate.Effect, sealed stri
 	return result, nil
 }
 
-// resultCipher derives the key for an effect's results from the payload's stored ciphertext. The
-// ciphertext starts with a random nonce and exists nowhere else in the ledger. Once the ciphertext
-// is overwritten, the result key cannot be derived again, even with the payload key and a correctly
-// guessed payload.
+// resultCipher returns the cipher that is used to encrypt an effect's results.
+//
+// The cipher's key is derived from the payload's stored ciphertext, which starts with a random
+// nonce and is not stored anywhere else in the ledger. As a result, once the ciphertext has been
+// overwritten, the key cannot be derived again, even by someone who has the payload key and can
+// guess the payload.
 func (p unsealedPayload) resultCipher() (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, p.ciphertext, p.key.salt, "effectd result", 32)
 	if err != nil {

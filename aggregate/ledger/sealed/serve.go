@@ -16,15 +16,16 @@ import (
 // producer. Approvers and auditors cannot read this data.
 type Reader struct {
 	Store *Store
-	State func() *aggregate.State // at least as new as the state that replies are built from
+	// must return a state at least as recent as the one used to build replies
+	State func() *aggregate.State
 	Now   func() events.Instant
 }
 
 const (
-	// maxResponseWriteLag is how long after an effect's last event another node may still be
-	// storing the service's response.
+	// maxResponseWriteLag is how long to wait for another node to finish storing a service's
+	// response. It is measured from the time of the effect's last event.
 	maxResponseWriteLag = 2 * time.Second
-	// resultTimeout limits how long decrypting a result can delay a reply.
+	// resultTimeout is the maximum time that a reply waits for a result to be decrypted.
 	resultTimeout = 2 * time.Second
 )
 
@@ -34,8 +35,8 @@ func (r Reader) role(c endpoint.Caller) (events.Role, bool) {
 	return user.Role, user.Role == events.RoleOperator || user.Role == events.RoleProducer
 }
 
-// ServeResponse returns the handler for effect.response. It delegates to the given effect.get
-// handler to find the effect and to check that the caller may see it.
+// ServeResponse returns the handler for `effect.response` requests. The handler calls `get`, the
+// `effect.get` handler, to look up the effect and to check that the caller is allowed to see it.
 func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, request endpoint.Request) (any, *wire.Error) {
 		role, allowed := r.role(request.Caller)
@@ -96,7 +97,7 @@ func (r Reader) OpenResults(next endpoint.Serve) endpoint.Serve {
 		if errors.Is(err, ErrAway) {
 			r.Store.log.Warn("cannot decrypt a sealed result", "effect_id", e.ID, "error", err)
 		}
-		opened := *view // other callers may be waiting for the same view
+		opened := *view // modify a copy, because the view may be shared with other callers
 		opened.Result = result
 		return &opened, refusal
 	}

@@ -21,7 +21,7 @@ const minOrphanAge = time.Hour
 
 // Shred overwrites an effect's stored responses and protected payload, if any. It reports whether
 // there was anything to overwrite. The caller must first check that the payload is no longer needed
-// (S5).
+// (invariant S5).
 func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
@@ -50,9 +50,11 @@ func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor,
 	return true, nil
 }
 
-// Tidy removes the payloads of effects that finished at least `keep` ago, of collected effects, and
-// of requests that never produced an event. The `now` callback must return a state that is up to
-// date with the log at the time of the call.
+// Tidy removes payloads that are no longer needed. A payload is removed if its effect finished at
+// least `keep` ago, if its effect has been garbage-collected, or if its request never produced an
+// event.
+//
+// The `now` callback must return a state that is up to date with the log at the time of the call.
 func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.Context) (*aggregate.State, events.Instant, error)) (gone int, err error) {
 	at, err := s.attach(ctx)
 	if err != nil {
@@ -62,7 +64,8 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 	if err != nil || len(refs) == 0 {
 		return 0, err
 	}
-	// Read the state after listing, so that each listed payload is either referenced or recent.
+	// Read the state only after listing the payloads. That way, a listed payload that is in use is
+	// either referenced by the state or too recent to be removed as an orphan.
 	state, instant, err := now(ctx)
 	if err != nil {
 		return 0, err
@@ -97,8 +100,8 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 	return gone, nil
 }
 
-// orphanGuard tracks unreferenced payloads that a repeated request is about to reuse. The next
-// round of [Store.Tidy] skips these payloads.
+// orphanGuard tracks unreferenced payloads that a repeated request is about to reuse, so that the
+// next call to [Store.Tidy] does not remove them.
 type orphanGuard struct {
 	mu          sync.Mutex
 	now, before map[string]bool
@@ -119,8 +122,9 @@ func (g *orphanGuard) nextRound() {
 	g.now, g.before = nil, g.now
 }
 
-// remove calls f to remove an unreferenced payload, unless a repeated request is about to reuse the
-// payload. Such requests block while f runs.
+// remove calls f to remove an unreferenced payload, unless a repeated request is about to reuse
+// that payload. It holds the lock while f runs, so a request that tries to reuse a payload during
+// that time has to wait.
 func (g *orphanGuard) remove(ref string, f func() error) (bool, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

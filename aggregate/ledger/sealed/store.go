@@ -43,8 +43,8 @@ type attachment struct {
 	key    *Key
 }
 
-// New returns a ledger's payload store. The stream lookup and the key loading happen on first use,
-// and are retried on later calls until both succeed.
+// New returns a ledger's payload store. The store looks up its stream and loads its key lazily, on
+// first use. If either step fails, the next call tries again.
 func New(js jetstream.JetStream, c Config, load func() (*Key, error), log *slog.Logger) *Store {
 	s := &Store{js: js, config: c, load: load, log: log}
 	s.responses = &Responses{store: s}
@@ -54,8 +54,8 @@ func New(js jetstream.JetStream, c Config, load func() (*Key, error), log *slog.
 // Responses returns the response store, which uses the same encryption key as the payloads.
 func (s *Store) Responses() *Responses { return s.responses }
 
-// attach finds the stream and loads the key. [ErrAway] is transient. Any other error explains why
-// protected payloads are disabled.
+// attach looks up the payload stream and loads the key. If it returns [ErrAway], the failure is
+// temporary. Any other error means that protected payloads are disabled, and describes the reason.
 func (s *Store) attach(ctx context.Context) (*attachment, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,8 +103,9 @@ func (s *Store) Off(ctx context.Context) string {
 	return ""
 }
 
-// Seal performs the next step of [aggregate.Sealing]. It either computes the digests or stores the
-// payload.
+// Seal performs the next step in sealing a protected payload, and returns the updated
+// [aggregate.Sealing]. The first call for a request computes the digests, and the second call
+// stores the payload.
 func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealing, *wire.Error) {
 	next, r := c.Sealing, &c.Request
 	at, err := s.attach(ctx)
@@ -128,7 +129,7 @@ func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealin
 	return next, refusal
 }
 
-// put stores a payload and blocks until the write is durable (S1).
+// put stores a payload and blocks until the write is durable (invariant S1).
 func (s *Store) put(ctx context.Context, at *attachment, subject string, payload events.Raw) *wire.Error {
 	body, err := at.key.seal(payload)
 	if err != nil {
@@ -140,7 +141,9 @@ func (s *Store) put(ctx context.Context, at *attachment, subject string, payload
 		if _, err = s.js.Publish(ctx, subject, body); err == nil {
 			return nil
 		}
-		// The acknowledgement may have been lost, and the stream rejects a second copy (S2).
+		// Check whether the payload was stored despite the error. The acknowledgement may have been
+		// lost, or the stream may have rejected the payload because it already has a copy
+		// (invariant S2).
 		s.orphans.protect(subject)
 		if _, e := at.read(ctx, subject); e == nil {
 			return nil
@@ -154,7 +157,7 @@ func (s *Store) put(ctx context.Context, at *attachment, subject string, payload
 	return wire.NewError(wire.LedgerUnavailable, "the payload could not be stored; nothing was prepared")
 }
 
-// Server error codes for exhausted storage.
+// Error codes that the NATS server returns when it has run out of storage.
 const (
 	codeAccountLimit = 10002
 	codeInsufficient = 10023
@@ -198,7 +201,7 @@ func (s *Store) Open(ctx context.Context, e *aggregate.Effect) (operation.Payloa
 type unsealedPayload struct {
 	plaintext  events.Raw
 	ciphertext []byte
-	key        *Key // the key that computed the digest in the binding
+	key        *Key // the key that was used to compute the binding's payload digest
 }
 
 // unseal reads and decrypts the protected payload of an effect.
@@ -216,7 +219,8 @@ func (s *Store) unseal(ctx context.Context, e *aggregate.Effect) (unsealedPayloa
 	return s.decrypt(ctx, at, e, stored.Data)
 }
 
-// decrypt opens a stored payload, and verifies it against the binding of e (S3).
+// decrypt decrypts a stored payload, and verifies that it matches the digest in the binding of
+// effect e (invariant S3).
 func (s *Store) decrypt(ctx context.Context, at *attachment, e *aggregate.Effect, ciphertext []byte) (unsealedPayload, error) {
 	raw, key, err := s.openWithCurrentKeys(ctx, at, ciphertext)
 	if errors.Is(err, ErrAway) {
@@ -256,8 +260,8 @@ func (a *attachment) read(ctx context.Context, subject string) (*jetstream.RawSt
 	return a.find(ctx, subject, 1)
 }
 
-// find is like [attachment.read], for a message that is known to have been stored. It returns
-// errGone only if the message is provably absent.
+// find fetches a message that is known to have been stored on the given subject. Unlike
+// [attachment.read], it returns errGone only after confirming that the message is really missing.
 func (a *attachment) find(ctx context.Context, subject string, replicas int) (*jetstream.RawStreamMsg, error) {
 	m, err := beside.Find(ctx, a.js, wire.PayloadStream, replicas, beside.Request{LastFor: subject})
 	if errors.Is(err, jetstream.ErrMsgNotFound) {

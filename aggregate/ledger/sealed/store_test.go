@@ -70,7 +70,8 @@ func newFixture(t *testing.T, c Config) *fixture {
 	return &fixture{New(js, c, func() (*Key, error) { return key, nil }, slog.New(slog.DiscardHandler)), rehearsal.LetterWorld(), t, js}
 }
 
-// write stores the payload of a request, and returns the undecided command.
+// write builds a "letter" request and stores its payload. It returns the command without submitting
+// it to the ledger.
 func (f *fixture) write(causal, text string) (aggregate.Prepare, *wire.Error) {
 	cmd := rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob","text":"`+text+`"}`, "run", events.CausalID(causal))
 	for range 2 {
@@ -82,7 +83,7 @@ func (f *fixture) write(causal, text string) (aggregate.Prepare, *wire.Error) {
 	return cmd, nil
 }
 
-// send admits a letter.
+// send submits a request for the "letter" operation, and returns the admitted effect.
 func (f *fixture) send(causal string) *aggregate.Effect {
 	f.t.Helper()
 	cmd, refusal := f.write(causal, "hush")
@@ -105,7 +106,7 @@ func (f *fixture) canOpen(e *aggregate.Effect) bool {
 	return err == nil
 }
 
-// Payloads are removed only when they are no longer needed (S5).
+// Tidy removes a payload only when it is no longer needed (invariant S5).
 func TestTidyRemovesOnlyUnneededPayloads(t *testing.T) {
 	b := newFixture(t, Config{})
 	over, open := b.send("over"), b.send("open")
@@ -115,7 +116,8 @@ func TestTidyRemovesOnlyUnneededPayloads(t *testing.T) {
 	if _, refusal := b.write("stray", "of a node that was killed before it was prepared"); refusal != nil {
 		t.Fatal(refusal)
 	}
-	const long = 100 * 365 * 24 * time.Hour // ledger time differs from the server's time
+	// long enough to cover the difference between ledger time and server time
+	const long = 100 * 365 * 24 * time.Hour
 	repeatRequest := func() {
 		if _, refusal := b.write("waits", "of a request that comes again"); refusal != nil {
 			t.Fatal(refusal)
@@ -130,8 +132,9 @@ func TestTidyRemovesOnlyUnneededPayloads(t *testing.T) {
 		over, open bool
 	}{
 		{stored, long, 0, true, true},
-		{stored.Add(2 * minOrphanAge), long, 1, true, true}, // the orphaned payload
-		// the finished payload, and the one that is no longer re-requested
+		{stored.Add(2 * minOrphanAge), long, 1, true, true}, // removes the orphaned payload
+		// Removes two payloads: the finished effect's, and the one whose request is no longer being
+		// repeated.
 		{stored.Add(2 * minOrphanAge), 0, 2, false, true},
 		{stored.Add(1000 * time.Hour), 0, 0, false, true},
 	} {
@@ -148,8 +151,8 @@ func TestTidyRemovesOnlyUnneededPayloads(t *testing.T) {
 	}
 }
 
-// S5: the payload of an accepted job is kept beyond payload_keep, because polling the job requires
-// the payload.
+// The payload of an accepted job is kept even after `payload_keep` has elapsed, because it is still
+// needed to poll the job (invariant S5).
 func TestTidyKeepsPayloadOfPolledJob(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, Config{})
@@ -181,8 +184,9 @@ reconcile:
 	}
 }
 
-// A repeated request finds the payload stored before a crash, and equal payloads of different
-// requests have different digests (S2, S4).
+// If a request is repeated, for example after a crash, it reuses the payload that is already stored
+// (invariant S2). Different requests get different digests even if their payloads are equal
+// (invariant S4).
 func TestPayloadIsWrittenOnce(t *testing.T) {
 	b := newFixture(t, Config{})
 	first, refusal := b.write("1", "hush")
@@ -221,7 +225,8 @@ func TestFullStreamRefusesPayloads(t *testing.T) {
 	}
 }
 
-// A key that does not match the stream can neither seal nor open payloads.
+// A store whose key differs from the key recorded in the stream can neither encrypt nor decrypt
+// payloads.
 func TestWrongKeyIsRejected(t *testing.T) {
 	b := newFixture(t, Config{})
 	e, other := b.send("1"), newKey(t)
