@@ -5,7 +5,8 @@ import (
 	"github.com/effectd/effectd/events/natsconn"
 )
 
-// natsFlags holds the connection settings, other than the key, for an external NATS server.
+// natsFlags holds the flags for connecting to an external NATS server. It does not include the
+// server URL or the `--nkey` flag.
 type natsFlags struct {
 	Creds    string `name:"creds" placeholder:"FILE" type:"existingfile" help:"Credentials file for a NATS server in operator mode. If the file contains the seed, --nkey is not required."`
 	TLSCA    string `name:"tls-ca" placeholder:"FILE" type:"existingfile" help:"PEM file with the CA certificates used to verify the server (default: the node's CA certificates, or the system's root certificates)."`
@@ -30,8 +31,8 @@ func (f natsFlags) check(url string) error {
 	return nil
 }
 
-// checkWithKey is like check, but also requires that credentials (--nkey or --creds) are given if
-// and only if url is set.
+// checkWithKey is like check, but it also verifies that url and the credentials (`--nkey` or
+// `--creds`) are either both set or both empty.
 func (f natsFlags) checkWithKey(url, nkey string) error {
 	if err := f.check(url); err != nil {
 		return err
@@ -42,8 +43,9 @@ func (f natsFlags) checkWithKey(url, nkey string) error {
 	return nil
 }
 
-// commandLine formats the flags that another command needs to connect to the same server. The
-// result starts with a space.
+// commandLine returns the flags that another effectd command would need in order to connect to the
+// same server. Each flag is preceded by a space, so the result can be appended directly to a
+// command.
 func (f natsFlags) commandLine(url, nkey string) (text string) {
 	if nkey == f.Creds {
 		nkey = ""

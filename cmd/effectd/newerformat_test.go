@@ -55,8 +55,9 @@ func appendNewerEntry(t *testing.T, dir string) (seq uint64) {
 	return e.Seq
 }
 
-// An entry written by a newer version is not reported as damage. The node reads up to that entry
-// and becomes read-only, and every command prints the next step.
+// A log entry that was written by a newer version of effectd is not reported as corruption. The
+// node reads the log up to that entry and then becomes read-only, and every command tells the user
+// what to do next.
 func TestNewerLogIsNotReportedAsDamage(t *testing.T) {
 	t.Parallel()
 	dir := ledgerWithCharges(t, 2)
@@ -101,7 +102,8 @@ func TestNewerLogIsNotReportedAsDamage(t *testing.T) {
 	}
 }
 
-// An auxiliary file written by a newer version is not reported as damage.
+// If a file in the data directory, such as ledger.json, was written by a newer version of effectd,
+// it is not reported as corrupt.
 func TestNewerFilesAreNotReportedAsDamage(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -103,7 +103,8 @@ func TestServe(t *testing.T) {
 	}
 }
 
-// A reload registers a new operation file. A file that changed without a new version is rejected.
+// Reloading the node registers any new operation files. If an existing file was edited but its
+// version number was not changed, the file is rejected.
 func TestReload(t *testing.T) {
 	t.Parallel()
 	serve := tiertest.Pick(serve, serveProcess, serveProcess)
@@ -136,7 +137,8 @@ func TestReload(t *testing.T) {
 	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "charge", "version")
 }
 
-// The test takes a charge through every command, and checks the exit code for each kind of result.
+// The test runs each of the effect commands against the "charge" operation, and checks the exit
+// code for each kind of result.
 func TestEffects(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -227,7 +229,7 @@ func containsInOrder(text string, words ...string) bool {
 	})
 }
 
-// M4: every claim of the demo is true.
+// Every check that the demo performs and prints must pass (invariant M4).
 func TestDemo(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// noteContract is the default example operation. It publishes notes as files under ROOT.
+// noteContract is the operation file for the default example, which publishes each note as a file
+// in a directory. writeNote replaces the placeholder `ROOT` with the path of that directory.
 const noteContract = `name: note
 version: 1
 description: Publish a note as a file.
@@ -27,7 +28,8 @@ adapter:
   content: payload.text
 `
 
-// writeNote writes the note operation to a data directory, and returns the path of its file.
+// writeNote writes the example "note" operation file to the data directory dir, and returns the
+// file's path.
 func writeNote(dir string) (string, error) {
 	root, file := filepath.Join(dir, "notes"), filepath.Join(dir, "operations", "note.yaml")
 	err := os.Mkdir(root, 0o700)

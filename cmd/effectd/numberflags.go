@@ -42,7 +42,8 @@ func (intMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
 	return err
 }
 
-// amountsMapper decodes a comma-separated list of UNIT=N. Repeated flags add to the list.
+// amountsMapper decodes a flag whose value is a comma-separated list of `UNIT=N` pairs. If the flag
+// is repeated, the pairs from all occurrences are combined.
 type amountsMapper struct{}
 
 // Decode implements [kong.Mapper].

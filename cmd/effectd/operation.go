@@ -133,8 +133,9 @@ func (c *operationRetireCmd) Run(e *env) error {
 }
 
 // applyRetirement tells the running node to reload the list of retired versions. If no node is
-// running, applyRetirement returns false and verifies that an operation file defines the version,
-// because the node would otherwise fail at its next startup.
+// running, applyRetirement returns false. In that case it also checks that the version is defined
+// by an operation file, because retiring an undefined version would make the node fail at its next
+// startup.
 func (c *operationRetireCmd) applyRetirement(e *env, h *home.Home, retired home.Retired) (known bool, err error) {
 	all, err := h.Retired()
 	if err != nil {

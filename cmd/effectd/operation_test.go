@@ -11,8 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A retired version accepts no new effects, and its unsent effects are refused. Retiring an unknown
-// version fails and leaves no file behind (SPEC 4, 7, 21).
+// Once an operation version is retired, it does not accept new effects, and any of its effects that
+// have not been sent are refused. Trying to retire an unknown version fails without creating
+// retired.yaml (SPEC 4, 7, 21).
 func TestRetire(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -54,7 +55,7 @@ func TestRetire(t *testing.T) {
 	if r := do("operation", "retire", "charge", "2", "--json").want(t, 0); !strings.Contains(r.out, `"known":false`) {
 		t.Error(r.out)
 	}
-	if err := os.Remove(file); err != nil { // the logged retirement stays in force
+	if err := os.Remove(file); err != nil { // the version stays retired, because the log records it
 		t.Fatal(err)
 	}
 	writeFileIn(t, dir, "retired.yaml", "retired: [{operation: charge, version: 3}]\n")

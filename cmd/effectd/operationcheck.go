@@ -137,7 +137,8 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 	return out
 }
 
-// show prints the guarantees, the missing guarantees, and each finding with its location.
+// show prints the guarantees that the operation does and does not provide, followed by each problem
+// that was found and its location in the file.
 func (r *checkResult) show(p *page) {
 	if r.Operation != "" {
 		p.line(string(r.Operation) + " v" + number(r.Version) + ", " + r.File)

@@ -167,7 +167,8 @@ func (c *operationImportCmd) candidates(e *env) (all []*importer.Candidate, err 
 	return importer.FromTools(server, tools, c.Prefix)
 }
 
-// writeNewFile creates a file. It succeeds without writing if the file already has this content.
+// writeNewFile creates a file that contains text, and never overwrites an existing file. If the
+// file already exists with the same content, writeNewFile does nothing and returns nil.
 func writeNewFile(path string, text []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {

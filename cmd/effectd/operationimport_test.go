@@ -23,8 +23,8 @@ func TestImportWarnsThatSettingsAreLogged(t *testing.T) {
 	effectd(t, "operation", "import", "--mcp-command", "API_KEY=abc /bin/false", "--out", t.TempDir()).want(t, 1).wantStderr(t, "in its log permanently")
 }
 
-// An MCP server with a URL and a token can be imported. Calls to its tools succeed until the
-// server's schema changes.
+// Tools can be imported from an MCP server that is accessed by URL and requires a token. Calls to
+// the imported tools succeed until the server changes their schema.
 func TestImportMCPURL(t *testing.T) {
 	t.Parallel()
 	const token = "open-sesame-4711"
@@ -64,7 +64,7 @@ func TestImportMCPURL(t *testing.T) {
 			t.Fatalf("%+v", report)
 		}
 	}
-	// fails because the import would overwrite the file
+	// This import fails because it would overwrite the existing operation file.
 	importWith("--secret", "ISSUES_TOKEN", "--read-only", "createIssue").want(t, 1)
 
 	serve(t, dir)

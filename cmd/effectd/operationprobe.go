@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// secretSource holds the flags that locate an operation file's secrets, for commands that run
-// without a node.
+// secretSource holds the flags that specify where to find the secrets that an operation file uses.
+// It is embedded in commands that run without a node.
 type secretSource struct {
 	Secrets string `placeholder:"DIR" type:"existingdir" help:"Directory that contains one file per secret. It is used for secrets that are not set in the environment."`
 	Data    string `env:"EFFECTD_DATA" placeholder:"DIR" help:"Use the secrets of this data directory (default: the data directory that contains the operation file)."`
@@ -44,7 +44,8 @@ func (s secretSource) lookup(file string) func(name string) (string, bool) {
 	}
 }
 
-// standaloneEffect holds the arguments that describe an effect outside of any ledger.
+// standaloneEffect holds the command-line arguments that describe an effect for commands that do
+// not use a ledger, such as `operation render` and `operation probe`.
 type standaloneEffect struct {
 	File         string `arg:"" type:"existingfile" help:"Operation file."`
 	Payload      string `required:"" placeholder:"JSON|@FILE" help:"Payload of the effect."`
@@ -70,8 +71,8 @@ func (s *standaloneEffect) load(e *env) (c *operation.Contract, references event
 	return c, references, nil
 }
 
-// parseInput parses a payload argument and the precondition. The flag parameter is the argument's
-// name in error messages.
+// parseInput parses the given payload and the `--precondition` flag. flag is the name of the flag
+// that supplied the payload, and is used in error messages.
 func (s *standaloneEffect) parseInput(e *env, c *operation.Contract, references events.References, flag, payload string) (in operation.Input, err error) {
 	raw, err := e.readJSON(flag, payload)
 	if err != nil {
@@ -89,7 +90,8 @@ func (s *standaloneEffect) parseInput(e *env, c *operation.Contract, references 
 // operationRenderCmd prints the request that an effect would send to its service.
 type operationRenderCmd struct {
 	standaloneEffect
-	// Data is accepted so that `render` and `probe` take the same arguments. No secret is read.
+	// Data is unused, because `render` does not read any secrets. The flag exists only so that
+	// `render` accepts the same arguments as `probe`.
 	Data string `hidden:""`
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/probe"
 )
 
-// contractDir creates a directory with a data directory's layout, containing one operation file and
-// one secret.
+// contractDir creates a temporary directory that is laid out like a data directory and contains one
+// operation file and one secret.
 func contractDir(t *testing.T, text, secret, value string) (dir, file string) {
 	t.Helper()
 	dir = t.TempDir()

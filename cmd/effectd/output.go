@@ -12,10 +12,11 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 )
 
-// singleLineJSON encodes JSON deterministically on a single line, as the protocol does.
+// singleLineJSON holds the options for encoding JSON deterministically on a single line, which
+// matches the encoding that the wire protocol uses.
 var singleLineJSON = json.JoinOptions(json.Deterministic(true), jsontext.Multiline(false))
 
-// printJSON prints a wire object on one line (M2).
+// printJSON prints v, a wire protocol object, as a single line of JSON (invariant M2).
 func (e *env) printJSON(v any) {
 	text, err := json.Marshal(v, singleLineJSON)
 	if err != nil {
@@ -33,7 +34,8 @@ func (e *env) show(v any, table func(*page)) {
 	e.page(table)
 }
 
-// page prints aligned text on standard output.
+// page calls write to fill in a new page, and then prints the page to standard output with its
+// columns aligned.
 func (e *env) page(write func(*page)) {
 	p := newPage(e.out)
 	p.addFlags = e.withFlags
@@ -41,11 +43,12 @@ func (e *env) page(write func(*page)) {
 	p.flush()
 }
 
-// printf prints a line on standard output. The [sink] records write errors.
+// printf prints a formatted line to standard output. It ignores write errors, because the [sink]
+// that wraps standard output records them.
 func (e *env) printf(format string, args ...any) { _, _ = fmt.Fprintf(e.out, format+"\n", args...) }
 
-// note prints a human-readable message on standard error (M3). It adds the inherited connection
-// flags to any effectd commands in the message.
+// note prints a human-readable message to standard error (invariant M3). If the message suggests an
+// effectd command, note adds the current command's connection flags to the suggestion.
 func (e *env) note(format string, args ...any) {
 	_, _ = io.WriteString(e.err, e.withFlags(fmt.Sprintf(format, args...))+"\n")
 }
@@ -78,12 +81,13 @@ type page struct {
 	out      io.Writer
 	width    int // 0 means unlimited
 	rows     [][]string
-	addFlags func(string) string // adds flags to commands, see [env.withFlags]; may be nil
+	addFlags func(string) string // optional; see [env.withFlags]
 }
 
 func newPage(w io.Writer) *page { return &page{out: w, width: terminalWidth(w)} }
 
-// row adds a table row. Trailing empty cells produce no trailing spaces.
+// row adds a row to the current table. Empty cells at the end of the row are dropped, so the line
+// is not padded with trailing spaces.
 func (p *page) row(cells ...string) {
 	for i, c := range cells {
 		cells[i] = sanitize(c)
@@ -104,7 +108,8 @@ func (p *page) line(text string) {
 	_, _ = io.WriteString(p.out, sanitize(text)+"\n")
 }
 
-// hint adds the inherited connection flags to each effectd command in text.
+// hint returns text with the current command's connection flags added to every effectd command that
+// the text suggests.
 func (p *page) hint(text string) string {
 	if p.addFlags == nil {
 		return text

@@ -25,8 +25,8 @@ func (r cmdResult) want(t *testing.T, code int) cmdResult {
 	return r
 }
 
-// wantStderr checks that standard error contains all the given strings, ignoring any inherited
-// connection flags.
+// wantStderr checks that standard error contains all the given strings. It ignores the connection
+// flags, such as `--data`, that effectd adds to the commands it suggests.
 func (r cmdResult) wantStderr(t *testing.T, words ...string) cmdResult {
 	t.Helper()
 	for _, w := range words {

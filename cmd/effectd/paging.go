@@ -13,8 +13,9 @@ type paging struct {
 	All    bool   `help:"Show all pages."`
 }
 
-// eachPage shows the page at the cursor and, with --all, every later page. showPage shows one page
-// and returns the next cursor, which is empty after the last page.
+// eachPage calls showPage for the page that starts at `--cursor`. If `--all` is set, it also calls
+// showPage for every later page. showPage must print one page and return the cursor of the next
+// page, or an empty string if there are no more pages.
 func (pg *paging) eachPage(e *env, showPage func(cursor string) (string, error)) error {
 	for cursor := pg.Cursor; ; {
 		next, err := showPage(cursor)

@@ -56,7 +56,7 @@ func (c *userInviteCmd) Run(e *env) error {
 	}
 	url := node.Console + "/invitations/" + secret
 	e.show(struct {
-		URL   string         `json:"url"` // single use; registers one passkey
+		URL   string         `json:"url"` // can be used once, to register one passkey
 		User  events.Actor   `json:"user"`
 		Until events.Instant `json:"until"`
 	}{url, who, until}, func(p *page) { p.line(url) })

@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A pauseSelector holds the flags that select which effects to pause. The fields are pointers so
-// that an empty value, such as an unset shell variable, is rejected instead of selecting the whole
-// tenant.
+// A pauseSelector holds the flags that select which effects to pause. Its fields are pointers so
+// that an omitted flag, which selects the whole tenant, can be distinguished from an empty value.
+// An empty value, which might come from an unset shell variable, is rejected.
 type pauseSelector struct {
 	Operation *string `xor:"scope" placeholder:"NAME" help:"Apply only to this operation (default: the whole tenant)."`
 	Task      *string `xor:"scope" placeholder:"TASK" help:"Apply only to this task and its descendants."`
@@ -39,8 +39,9 @@ func (sel *pauseSelector) scope() (s wire.PauseScope, err error) {
 // A pauseFunc sends a pause or resume request.
 type pauseFunc func(*client.Client, context.Context, wire.PauseRequest) (wire.PauseReply, error)
 
-// change sends a pause or resume request, and shows the pauses that are in force afterwards. The
-// output uses the label `done`, or the label `unchanged` if the request was a repeat.
+// change sends a pause or resume request, and then prints the pauses that are still in effect. The
+// result is labeled with the `done` string, or with the `unchanged` string if the request did not
+// change anything.
 func (sel *pauseSelector) change(e *env, t *target, send pauseFunc, reason, done, unchanged string) error {
 	scope, err := sel.scope()
 	if err != nil {
@@ -63,14 +64,14 @@ func (sel *pauseSelector) change(e *env, t *target, send pauseFunc, reason, done
 	})
 }
 
-// printPauses shows one field for each pause.
+// printPauses adds a line to p for each pause, showing its scope, who created it, when and why.
 func printPauses(p *page, label string, pauses []wire.Pause, now time.Time) {
 	for _, x := range pauses {
 		p.field(label, x.Describe()+", paused by "+string(x.By)+" at "+formatTime(x.Since, now)+": "+x.Reason)
 	}
 }
 
-// pauseCmd stops new requests and sends.
+// pauseCmd pauses the selected effects, so that new requests are not accepted and nothing is sent.
 type pauseCmd struct {
 	target
 	pauseSelector

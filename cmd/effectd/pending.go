@@ -56,7 +56,8 @@ func printPending(p *page, items []wire.Pending, now time.Time) {
 	}
 }
 
-// describeReference describes an effect that another effect refers to.
+// describeReference returns a one-line summary of r, which is an effect that another effect refers
+// to.
 func describeReference(r *wire.Referenced) string {
 	if r.Operation == "" {
 		return string(r.EffectID) + ", no longer stored"
@@ -68,8 +69,9 @@ func describeReference(r *wire.Referenced) string {
 	return text
 }
 
-// describeBudget shows the remaining budget before and after the effect, for each unit that it
-// costs. The built-in effects unit is omitted unless it is insufficient or the only unit.
+// describeBudget formats the remaining budget before and after an effect, in each unit that the
+// effect costs. It omits the built-in `effects` unit, unless that is the only unit or there is not
+// enough of it left.
 func describeBudget(budget map[events.Unit]wire.BudgetChange) string {
 	var parts []string
 	for _, u := range slices.Sorted(maps.Keys(budget)) {

@@ -62,7 +62,7 @@ func (c *policyShowCmd) Run(e *env) error {
 	return nil
 }
 
-// reverseBatchSize is the number of entries per read when searching the log backward.
+// reverseBatchSize is the number of entries to read at a time when searching the log backward.
 const reverseBatchSize = 256
 
 // latestPolicy returns the newest policy in the log.
@@ -74,8 +74,9 @@ func latestPolicy(ctx context.Context, log eventlog.Log) (*loggedPolicy, error) 
 	return found, err
 }
 
-// findLatest searches the log backward and returns the newest non-nil result of extract, or nil if
-// there is none.
+// findLatest searches the log from the newest entry to the oldest, calling extract on the entries.
+// It returns the result for the newest entry for which extract returns a non-nil value, or nil if
+// there is no such entry.
 func findLatest[T any](ctx context.Context, log eventlog.Log, extract func(*events.Stored) *T) (found *T, err error) {
 	last, err := log.Last(ctx)
 	for err == nil && found == nil && last > 0 {
@@ -179,7 +180,7 @@ func (c *policyCheckCmd) Run(e *env) error {
 	return nil
 }
 
-// policyWarnings returns likely mistakes in a valid policy.
+// policyWarnings returns warnings about parts of a policy that are valid but are probably mistakes.
 func policyWarnings(p *policy.Policy, contracts []*operation.Contract) policy.Faults {
 	known, payloads := make([]policy.Operation, len(contracts)), make([]policy.Payload, len(contracts))
 	for i, c := range contracts {
@@ -244,8 +245,10 @@ func (c *policyApplyCmd) Run(e *env) error {
 		Revision     int64         `json:"revision,omitzero"`
 		Changed      bool          `json:"changed"`
 		Known        bool          `json:"known"`
-		AlsoChanged  []string      `json:"also_changed,omitempty"` // "limits", "users"
-		// Later lists the changed settings in effectd.yaml that take effect only after a restart.
+		// may contain "limits" and "users"
+		AlsoChanged []string `json:"also_changed,omitempty"`
+		// Later lists the settings in effectd.yaml that have changed but will not take effect until
+		// the node is restarted.
 		Later []string `json:"later,omitempty"`
 	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, known, node.AlsoChanged, node.Later}, func(p *page) {
 		p.field("policy", h.PolicyFile())
@@ -266,9 +269,10 @@ func (c *policyApplyCmd) Run(e *env) error {
 	return nil
 }
 
-// checkOutdated reports configuration files that are older than the revision in the log. The node
-// ignores an outdated file that has not been edited since it was last loaded. An outdated policy
-// file is treated as an error, because the user explicitly asked to apply the policy.
+// checkOutdated reports any configuration files that are based on an older revision than the one in
+// the log. The node ignores such a file unless it has been edited since it was last loaded. If the
+// policy file is outdated, checkOutdated returns an error, because the user explicitly asked for
+// that file to be applied.
 func (c *policyApplyCmd) checkOutdated(e *env, h *home.Home, node nodefile.Info) error {
 	b, err := h.Basis()
 	if err != nil {

@@ -49,8 +49,8 @@ type appliedPolicy struct {
 	Known        bool          `json:"known"`
 }
 
-// A policy can be checked, applied to a running node and shown. An invalid policy changes nothing
-// (SPEC 11, 20).
+// A policy can be checked, applied to a running node, and then displayed. Applying an invalid
+// policy leaves the active policy unchanged (SPEC 11, 20).
 func TestPolicy(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -98,7 +98,7 @@ func TestPolicy(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-// `policy test` reports each decision and the policies that determined the decision.
+// `policy test` reports the decision for each example, and which policies led to that decision.
 func TestPolicyExamples(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -128,7 +128,7 @@ func TestPolicyExamples(t *testing.T) {
 	if nobody := all[2]; len(nobody.Asked) != 2 || len(nobody.Asked[1].DecidedBy) != 0 || nobody.Got != "deny" {
 		t.Errorf("nobody: %+v", nobody)
 	}
-	// The directory's default policy also allows large charges.
+	// Unlike the policy above, the data directory's default policy allows large charges.
 	if all := run(1, file); all[0].OK != true || all[1].OK || all[1].Got != "commit" {
 		t.Errorf("by default: %+v", all)
 	}
@@ -217,7 +217,8 @@ func TestUserRemove(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-// Applied settings take effect immediately, except for those that need a restart.
+// When changed settings are applied to a running node, they take effect immediately, except for the
+// settings that require a restart.
 func TestSettingsThatNeedRestart(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

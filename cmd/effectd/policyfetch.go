@@ -65,8 +65,8 @@ func accessChangeOf(s *events.Stored) (found *events.AccessChanged) {
 	return found
 }
 
-// writeFetched rewrites the configuration files that differ from the log, and records each file's
-// base revision.
+// writeFetched overwrites any configuration files whose contents differ from the versions in the
+// log. It also records which revision each file is based on.
 func writeFetched(h *home.Home, policy *loggedPolicy, access *events.AccessChanged) (changed []string, err error) {
 	changed = []string{}
 	users, err := h.Users()

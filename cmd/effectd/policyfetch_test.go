@@ -13,9 +13,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// When two nodes both have configuration files, a change applied on either node takes effect
-// regardless of which node is the leader. The other node reports its files as outdated, and can
-// either fetch or replace the logged revision.
+// When two nodes each have their own configuration files, a change that is applied on either node
+// takes effect, regardless of which node is the leader. The other node then reports that its files
+// are outdated. It can either fetch the new revision from the log, or overwrite that revision with
+// its own files.
 func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -28,9 +28,10 @@ forbid (principal, action in [Action::"commit", Action::"request_approval"], res
 forbid (principal, action == Action::"commit", resource) when { context.payload.to == "Müller" };
 `
 
-// A `forbid` rule on a field cannot be bypassed by using a fraction, omitting the field or changing
-// the Unicode normalization form. The rule does not apply to operations without that field, and
-// approvers see every character (SPEC 11).
+// A `forbid` rule that tests a payload field cannot be bypassed by sending a fractional amount,
+// omitting the field, or using a different Unicode normalization form. The test also checks that
+// the rule does not apply to operations that lack the field, and that no characters are hidden from
+// approvers (SPEC 11).
 func TestPolicyLimitCannotBeBypassed(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -25,14 +25,14 @@ type exampleResult struct {
 	Asked  []actionDecision `json:"asked"`
 }
 
-// An actionDecision is the decision on one action, with the policies that determined it. DecidedBy
-// is empty if no policy permits the action.
+// An actionDecision records whether one action is allowed, and which policies led to that decision.
+// DecidedBy is empty if the action is denied because no policy permits it.
 type actionDecision struct {
 	Action    string     `json:"action"`
 	Allow     bool       `json:"allow"`
 	DecidedBy []citation `json:"decided_by"`
-	// Errors lists the policies that failed to evaluate. A failed `permit` is ignored, and a failed
-	// `forbid` applies.
+	// Errors lists the policies that could not be evaluated. A `permit` policy that fails to
+	// evaluate is ignored, whereas a `forbid` policy that fails is treated as if it had matched.
 	Errors []citation `json:"errors,omitzero"`
 }
 
@@ -109,7 +109,8 @@ func (r *exampleResult) summary() string {
 	return r.Got + ", expected " + r.Expect
 }
 
-// reasons lists the deciding policies, as in "commit: forbidden by no-charges (line 3)".
+// reasons describes which policies decided each action, for example "commit: forbidden by
+// no-charges (line 3)".
 func (r *exampleResult) reasons() string {
 	var out []string
 	for _, s := range r.Asked {

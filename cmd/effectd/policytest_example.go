@@ -17,14 +17,15 @@ import (
 type example struct {
 	Name      string         `yaml:"name"`
 	Principal string         `yaml:"principal"` // NAME or TENANT/NAME
-	Role      string         `yaml:"role"`      // default: the role in the user list
+	Role      string         `yaml:"role"`      // defaults to the principal's role in the user list
 	Operation string         `yaml:"operation"`
-	Version   int64          `yaml:"version"` // default: the newest
+	Version   int64          `yaml:"version"` // defaults to the operation's newest version
 	Task      string         `yaml:"task"`
 	Subject   string         `yaml:"subject"` // the person on whose behalf the effect is requested
 	Payload   map[string]any `yaml:"payload"`
-	Action    string         `yaml:"action"` // default: commit, then request_approval
-	Expect    string         `yaml:"expect"`
+	// if empty, "commit" is tried first, then "request_approval"
+	Action string `yaml:"action"`
+	Expect string `yaml:"expect"`
 }
 
 // These are the decisions that an example can expect. "allow" is valid only if the example
@@ -129,7 +130,8 @@ func (ev *evaluator) request(q example) (r policy.Request, err error) {
 	return r, err
 }
 
-// contract returns the specified version of the operation, or its newest version.
+// contract returns the contract for the example's operation and version. If the example does not
+// specify a version, contract returns the newest one.
 func (ev *evaluator) contract(q example) (found *operation.Contract) {
 	for _, c := range ev.contracts {
 		if string(c.Name) == q.Operation && (q.Version == 0 || q.Version == c.Version) && (found == nil || c.Version > found.Version) {

@@ -25,14 +25,15 @@ type process interface {
 	// cacheDir returns the user's cache directory.
 	cacheDir() (string, error)
 
-	// reloadRequests returns a channel that receives reload requests for the data directory's node
-	// until stop is called.
+	// reloadRequests returns a channel that receives a value whenever the node in the given data
+	// directory is asked to reload its files. Call stop to stop receiving these requests.
 	reloadRequests(data string) (requests <-chan os.Signal, stop func())
 	// requestReload asks a running node to reload its files. It does not wait for the reload.
 	requestReload(node nodefile.Info) error
 	// exitOnNextSignal makes the next SIGINT or SIGTERM kill the process.
 	exitOnNextSignal()
-	// notify sends a state to the service manager, if there is one. See sd_notify(3).
+	// notify sends a status update, such as "READY=1", to the service manager if there is one. See
+	// sd_notify(3).
 	notify(state string) error
 
 	setGCPercent(percent int)
@@ -51,8 +52,9 @@ func (osProcess) freeMemory()               { debug.FreeOSMemory() }
 func (osProcess) reloadRequests(string) (<-chan os.Signal, func()) {
 	requests := make(chan os.Signal, 1)
 	signal.Notify(requests, syscall.SIGHUP)
-	// The node must keep running if the reader of its output exits. Catch SIGPIPE instead of
-	// ignoring it, because child processes would inherit the ignored disposition.
+	// The node must keep running even if the process that reads its output exits. We catch SIGPIPE
+	// instead of ignoring it, because child processes would otherwise inherit that setting and
+	// ignore the signal too.
 	brokenPipe := make(chan os.Signal, 1)
 	signal.Notify(brokenPipe, syscall.SIGPIPE)
 	return requests, func() {
@@ -78,21 +80,24 @@ func (e *env) path(name string) string {
 	return filepath.Join(e.dir, name)
 }
 
-// parserOptions makes kong use the command's environment and working directory.
+// parserOptions returns options that make the kong parser use the command's own environment
+// variables and working directory.
 func (e *env) parserOptions() []kong.Option {
 	options := []kong.Option{kong.Resolvers(kong.ResolverFunc(e.resolveFlag))}
 	mappers := kong.NewRegistry().RegisterDefaults()
 	for _, name := range []string{"path", "existingfile", "existingdir"} {
 		mapper := e.pathMapper(mappers.ForNamedType(name, reflect.TypeFor[string]()))
-		// kong uses this registry to find the mapper for slice elements
+		// Register the mapper here too, because kong uses this registry to find the mapper for the
+		// elements of a slice.
 		mappers.RegisterName(name, mapper)
 		options = append(options, kong.NamedMapper(name, mapper))
 	}
 	return options
 }
 
-// resolveFlag looks up an omitted flag's value in the command's environment. The result overrides
-// any value that kong read from the real process environment.
+// resolveFlag looks up the value of a flag that was not given on the command line in the command's
+// environment variables. The result overrides any value that kong has read from the real process
+// environment.
 func (e *env) resolveFlag(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 	if len(flag.Envs) == 0 {
 		return nil, nil

@@ -53,14 +53,14 @@ func TestDocumentedRawRequest(t *testing.T) {
 		t.Errorf("members of the reply (-page +node):\n%s", diff)
 	}
 
-	// Send another payload under the same ids.
+	// Send the request again with the same IDs but a different payload.
 	server.send(strings.NewReplacer("Hello, world.", "HELLO, WORLD!", ".c1.* 1", ".c2.* 2", "c1.1", "c2.1").Replace(blocks[0]))
 	headers, reply := server.receive()
 	var refusal wire.ErrorReply
 	if err := json.Unmarshal(reply, &refusal); err != nil || refusal.Error.Code != wire.BindingMismatch {
 		t.Errorf("%v: %s", err, reply)
 	}
-	lines := strings.Split(headers, "\r\n") // in any order
+	lines := strings.Split(headers, "\r\n") // the headers can arrive in any order
 	slices.Sort(lines)
 	if want := []string{"", "", "NATS/1.0", "Nats-Service-Error-Code: 409", "Nats-Service-Error: binding_mismatch"}; !slices.Equal(lines, want) {
 		t.Errorf("headers %q", lines)
@@ -134,7 +134,7 @@ func dialRaw(t *testing.T, node *backgroundCmd, seedFile string) *rawConn {
 	return s
 }
 
-// send writes lines, terminated with CR LF.
+// send writes lines to the connection, replacing each newline with CRLF.
 func (c *rawConn) send(lines string) {
 	c.t.Helper()
 	if _, err := io.WriteString(c.conn, strings.ReplaceAll(lines, "\n", "\r\n")); err != nil {

@@ -17,7 +17,8 @@ import (
 
 const pythonClient = "../../events/client/python"
 
-// python returns the Python interpreter of a virtual environment installed by .ci/tools.
+// python returns the path of the Python interpreter in the named virtual environment, which is
+// installed by `.ci/tools`.
 func python(t *testing.T, environment string) string {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join("../../bin/python", environment, "bin/python"))
@@ -45,7 +46,8 @@ func runPython(t *testing.T, interpreter, dir string, args ...string) string {
 // pytestPassedPattern matches a pytest summary with no skipped tests.
 var pytestPassedPattern = regexp.MustCompile(`(?m)^\d+ passed(, \d+ warnings?)? in `)
 
-// runPytest runs tests of the Python client, which start their own nodes.
+// runPytest runs the Python client's tests at the given path. Those tests start their own effectd
+// nodes.
 func runPytest(t *testing.T, environment, path string) {
 	t.Helper()
 	out := runPython(t, python(t, environment), pythonClient,
@@ -55,8 +57,9 @@ func runPytest(t *testing.T, environment, path string) {
 	}
 }
 
-// installPythonClient builds the wheel, and installs it into dir/.venv without using the network.
-// The dependencies come from the environment of .ci/tools.
+// installPythonClient builds the Python client's wheel and installs it into dir/.venv without using
+// the network. The client's dependencies are taken from the virtual environment that `.ci/tools`
+// installed.
 func installPythonClient(t *testing.T, dir string) {
 	t.Helper()
 	tools, dist := python(t, "client"), t.TempDir()
@@ -73,7 +76,8 @@ func TestPythonClient(t *testing.T) {
 	runPytest(t, "client", "tests")
 }
 
-// An agent that is killed between its payment and its checkpoint pays once when it resumes.
+// If an agent is killed after making a payment but before saving its checkpoint, it does not pay a
+// second time when it resumes.
 func TestPythonRecipes(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -98,7 +102,8 @@ func TestPythonWheel(t *testing.T) {
 	}
 }
 
-// checkPythonGuidePayment verifies that the commands of the Python guide have paid exactly once.
+// checkPythonGuidePayment verifies that running the commands in the Python guide resulted in
+// exactly one payment.
 func checkPythonGuidePayment(t *testing.T, dir string) {
 	t.Helper()
 	out := effectd(t, "task", "get", "payables", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0)

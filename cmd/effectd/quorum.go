@@ -30,7 +30,8 @@ func describeApprovals(signed []events.Actor, needed int, quorums []wire.Quorum)
 	return text
 }
 
-// permitApprovals is like [describeApprovals] for an effect's permit, which may be nil.
+// permitApprovals is like [describeApprovals], but takes the approvals from an effect's permit. It
+// returns "" if p is nil.
 func permitApprovals(p *wire.Permit) string {
 	if p == nil || p.Approvals == nil {
 		return ""
@@ -42,8 +43,8 @@ func permitApprovals(p *wire.Permit) string {
 	return describeApprovals(*p.Approvals, p.Needed, quorums)
 }
 
-// pendingReason returns the reason that an effect is pending. If the effect needs several
-// approvals, the text starts with the approval progress.
+// pendingReason explains why an effect is waiting for approval. If the effect needs several
+// approvals, the text starts with the number received so far, as in "1 of 2 approvals".
 func pendingReason(x *wire.Pending) string {
 	if x.Needed <= 1 {
 		return x.Reason

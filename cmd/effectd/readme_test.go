@@ -24,26 +24,29 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A block is a sh code block in a document, together with the marker before it:
+// A block is a shell code block in the documentation, together with the HTML comment that precedes
+// it. The comment tells the test how to run the block:
 //
-//   - "<!-- test: skip reason -->" skips the block.
-//   - "<!-- test: background -->" runs it in the background. With "until: words", the test waits
-//     for that output.
-//   - "with nats" marks a block that needs the nats CLI and exits without a signal.
-//   - "after COMMAND" first runs a command that only the test needs.
-//   - "python" installs the Python client into .venv offline, instead of running the block.
+//   - `<!-- test: skip REASON -->` skips the block.
+//   - `<!-- test: background -->` runs the block in the background. If the comment also contains
+//     `until: TEXT`, the test waits for the block to print TEXT.
+//   - `with nats` means that the block needs the nats CLI, and exits without being sent a signal.
+//   - `after COMMAND` runs a command that only the test needs, and then runs the block.
+//   - `python` installs the Python client into .venv without using the network, instead of running
+//     the block.
 type block struct{ mark, text string }
 
 var fencedBlockPattern = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
 
-// continuesMarkPattern matches the marker indicating that a page's commands continue from another
-// page.
+// continuesMarkPattern matches the HTML comment which declares that a page's commands continue
+// where another page's commands left off.
 var continuesMarkPattern = regexp.MustCompile(`(?m)^<!-- test: continues (\S+) -->$`)
 
 // tutorialService is the address of the tutorial's HTTP service. Tests use a free port instead.
 const tutorialService = "127.0.0.1:8099"
 
-// defaultAPI is the default URL of the HTTP API. Tests use the URL of the page's node instead.
+// defaultAPI is the default URL of the HTTP API. When a test runs the commands on a documentation
+// page, it replaces this URL with that of the node that the page started.
 const defaultAPI = "http://127.0.0.1:8222"
 
 func shellBlocks(text string) (out []block) {
@@ -53,7 +56,8 @@ func shellBlocks(text string) (out []block) {
 	return out
 }
 
-// Every command in the documents works as written, in order, in an empty directory.
+// Every command in the documentation works as written when each page's commands are run in order,
+// starting from an empty directory.
 func TestDocumentedCommandsRun(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -69,7 +73,8 @@ func TestDocumentedCommandsRun(t *testing.T) {
 				text = append([]byte(docPage(t, string(m[1]))), text...)
 			}
 			if bytes.Contains(text, []byte(tutorialService)) {
-				// Replace the port too, because programs may specify it separately from the host.
+				// Replace the port number wherever it appears, not just in the full address,
+				// because the programs on the page may specify the port separately from the host.
 				_, port, _ := strings.Cut(tutorialService, ":")
 				text = bytes.ReplaceAll(text, []byte(port), []byte(strconv.Itoa(porttest.Free(t))))
 			}
@@ -114,7 +119,7 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	if before, ok := strings.CutPrefix(b.mark, "after "); ok {
 		b = block{text: before + "\n" + b.text}
 	}
-	if strings.Contains(b.text, defaultAPI) { // another page's node may have that port
+	if strings.Contains(b.text, defaultAPI) { // another page's node may be using the default port
 		node, err := nodefile.Read(filepath.Join(dir, "effectd-data"))
 		if err != nil {
 			t.Fatal(err)
@@ -178,8 +183,8 @@ func (b block) run(t *testing.T, dir string) (heard func()) {
 	return nil
 }
 
-// awaitFeed waits until the feed has caught up, because the test runs commands faster than a reader
-// would.
+// awaitFeed waits until the feed has caught up with the log. This is necessary because the test
+// runs the documented commands much faster than a person would type them.
 func awaitFeed(t *testing.T, dir string) {
 	t.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
@@ -226,7 +231,8 @@ func findNATSCLI() string {
 
 var natsCLIRequest = regexp.MustCompile(`(?m)^nats --nkey (\S+) --inbox-prefix (\S+) req (\S+) '(.*)'$`)
 
-// checkNATSCLIRequest sends the request from the documented nats CLI command through the Go client.
+// checkNATSCLIRequest extracts the request from a nats CLI command in the documentation, and checks
+// that it works by sending it with the Go client.
 func checkNATSCLIRequest(t *testing.T, dir, text string) {
 	t.Helper()
 	m := natsCLIRequest.FindStringSubmatch(text)
@@ -253,8 +259,9 @@ func checkNATSCLIRequest(t *testing.T, dir, text string) {
 	}
 }
 
-// The documented contracts compile, and the page describes every key. The test gets the valid keys
-// from the compiler's error for an unknown key.
+// Every operation file shown in the documentation compiles, and the reference pages describe every
+// valid key. The test obtains the list of valid keys from the error that the compiler returns for
+// an unknown key.
 func TestOperationFiles(t *testing.T) {
 	t.Parallel()
 	page := docPage(t, "operation-files.md") + docPage(t, "operation-outcomes.md") + docPage(t, "operation-auth.md")
@@ -318,7 +325,7 @@ func TestExampleInReadme(t *testing.T) {
 	}
 }
 
-// No link between the documents is broken.
+// The documentation does not contain any broken links between pages.
 func TestDocumentLinksHaveTargets(t *testing.T) {
 	t.Parallel()
 	files := docPages(t)
@@ -339,7 +346,8 @@ func TestDocumentLinksHaveTargets(t *testing.T) {
 	}
 }
 
-// headingAnchors returns the link fragments of a page's headings.
+// headingAnchors returns the anchor of each heading in a Markdown page, in the form that is used
+// after "#" in a link.
 func headingAnchors(page string) (out []string) {
 	for _, m := range regexp.MustCompile("(?m)^#+ (.*)$").FindAllStringSubmatch(page, -1) {
 		name := strings.ReplaceAll(strings.ToLower(m[1]), " ", "-")
@@ -361,7 +369,8 @@ func docPages(t *testing.T) (paths []string) {
 	return paths
 }
 
-// docPage returns the text of the only page whose path ends in name, such as "commands.md".
+// docPage returns the text of the documentation page whose path ends in name, such as
+// "commands.md". It fails the test unless exactly one page matches.
 func docPage(t *testing.T, name string) string {
 	t.Helper()
 	paths := slices.DeleteFunc(docPages(t), func(path string) bool {

@@ -11,7 +11,9 @@ type rebuildCmd struct{ nodeFlags }
 
 // Run implements the command.
 func (c *rebuildCmd) Run(e *env) error {
-	e.setGCPercent(200) // a rebuild can be long, and may share the machine with other programs
+	// Limit memory growth, because a rebuild can take a long time and other programs may be running
+	// on the same machine.
+	e.setGCPercent(200)
 	bars := newProgress(e.err)
 	defer bars.close()
 	o, err := c.options(e, slog.New(slog.DiscardHandler), bars)

@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// receiptCmd fetches proof of an effect's admission. The verify command can check the proof offline
-// with the ledger's public key.
+// receiptCmd fetches a receipt, which proves that an effect was admitted. The `verify` command can
+// check the receipt offline, using the ledger's public key.
 type receiptCmd struct {
 	target
 	effectRef
@@ -69,7 +69,7 @@ func (c *exportCmd) exportPassport(e *env) error {
 			return err
 		}
 		if c.Out == "" {
-			e.printf("%s", events.CanonicalOf(p)) // the same bytes as the file
+			e.printf("%s", events.CanonicalOf(p)) // the same bytes that --out would write to a file
 			return nil
 		}
 		if err := writePassport(c.Out, p); err != nil {
@@ -85,7 +85,7 @@ func (c *exportCmd) exportPassport(e *env) error {
 
 // fetchPassport fetches an effect's events and their inclusion proof.
 func fetchPassport(ctx context.Context, l *client.Client, r wire.InclusionRequest) (*wire.Passport, error) {
-	// wait for a signed head that covers the events
+	// Allow time for the ledger to sign a head that covers the effect's events.
 	r.TimeoutMS = terminalWaitTimeout.Milliseconds()
 	proof, err := l.Inclusion(ctx, r)
 	if err != nil {

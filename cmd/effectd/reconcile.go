@@ -26,7 +26,8 @@ type reconcileCmd struct {
 	Deadline  time.Duration `placeholder:"30s" help:"Timeout for each attempt."`
 }
 
-// Validate requires either one effect or --all. kong calls it.
+// Validate checks that the user specified either a single effect or `--all`. It is called by the
+// kong parser.
 func (c *reconcileCmd) Validate() error {
 	switch {
 	case !c.All && c.Operation != "":
@@ -71,7 +72,7 @@ type reconcileResult struct {
 	// Error is set if the ledger refused to attempt reconciliation.
 	Error  *wire.Error `json:"error,omitzero"`
 	effect wire.Effect // the effect before the attempt
-	result string      // the text for the table
+	result string      // shown in the table's RESULT column
 	tried  bool
 }
 
@@ -119,7 +120,7 @@ func (c *reconcileCmd) reconcileAll(ctx context.Context, e *env, l *client.Clien
 	return nil
 }
 
-// adviseRemaining prints the hint for the effects that are still unknown.
+// adviseRemaining prints a hint about what to do with the effects whose outcome is still unknown.
 func (c *reconcileCmd) adviseRemaining(e *env, items []reconcileResult) {
 	if e.json {
 		return
@@ -177,7 +178,8 @@ func (c *reconcileCmd) reconcileOne(ctx context.Context, l *client.Client, a *re
 	return nil
 }
 
-// summarize counts the results, and omits the effects that were not processed.
+// summarize counts the results of each kind. Effects that the command did not get as far as
+// processing are left out of the summary.
 func summarize(items []reconcileResult) reconcileSummary {
 	all := reconcileSummary{Items: []reconcileResult{}}
 	for _, a := range items {

@@ -12,14 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// `reconcile --all` queries the service once for each unknown effect. An effect whose operation has
-// no query stays unknown, and the exit code reflects that.
+// `reconcile --all` queries the service once for each unknown effect. If an effect's operation does
+// not declare a query, the effect remains unknown, and the exit code shows that unknown effects
+// remain.
 func TestReconcileAll(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
 	service := setUpChargeService(t, dir)
 	text, _, _ := strings.Cut(payments.Contract(service.URL), "reconcile:\n")
-	// this operation declares no query
+	// Create a second operation that does not declare a reconciliation query.
 	mute := strings.Replace(text, "name: charge", "name: mute", 1)
 	if err := os.WriteFile(filepath.Join(dir, "operations", "mute.yaml"), []byte(mute), 0o600); err != nil {
 		t.Fatal(err)

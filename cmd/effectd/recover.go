@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// recoverCmd restores the damaged store of a stopped node, or makes the node trust a log that was
-// restored on an external server.
+// recoverCmd restores the damaged store of a stopped node. If the log has already been restored on
+// an external NATS server, the command instead tells the node to trust that log.
 type recoverCmd struct {
 	data
 	Config       string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
@@ -55,8 +55,8 @@ func (c *recoverCmd) Run(e *env) error {
 	return nil
 }
 
-// nextStep returns the advice for a failed recovery, suggesting only the options that apply to the
-// failure.
+// nextStep returns advice on what to do after recovery has failed with err. It suggests only the
+// options that are relevant to that error.
 func (c *recoverCmd) nextStep(err error) string {
 	const page = `see "The ledger is not trusted" in docs/operations/recovery.md`
 	switch {
@@ -77,7 +77,8 @@ func (c *recoverCmd) nextStep(err error) string {
 func (c *recoverCmd) hasCopy() bool { return c.Backup != "" || c.Export != "" || c.Mirror != "" }
 
 func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err error) {
-	if c.Mirror != "" && c.MirrorServer.TLSCA == "" { // --tls-ca predates --mirror-tls-ca
+	// Fall back to `--tls-ca`, which was used for the mirror before `--mirror-tls-ca` existed.
+	if c.Mirror != "" && c.MirrorServer.TLSCA == "" {
 		c.MirrorServer.TLSCA, c.TLSCA = c.TLSCA, ""
 	}
 	if c.NATS == "" {
@@ -119,8 +120,8 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 	}})
 }
 
-// open opens the recovery source (a backup, export or mirror), and returns the source's entries and
-// kind.
+// open opens the source to recover from. It returns the source's log entries and a string that
+// identifies the kind of source (a backup, an export or a mirror).
 func (c *recoverCmd) open(e *env) (*logsource.Entries, string, error) {
 	if c.Mirror != "" {
 		who, err := (&target{NATS: c.Mirror, NKey: c.MirrorNKey, Server: c.MirrorServer}).identity(events.RoleAuditor)

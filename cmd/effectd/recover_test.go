@@ -21,7 +21,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// startMirror starts a server with a mirror of a ledger's log, and returns the flags for recover.
+// startMirror starts a NATS server that mirrors the log of the ledger in dir. It returns the flags
+// that tell `effectd recover` to use that mirror.
 func startMirror(t *testing.T, dir string) []string {
 	t.Helper()
 	url, key := startExternalServer(t, dir, copyStore(t, dir))
@@ -65,8 +66,8 @@ func copyDataDir(t *testing.T, dir string) string {
 	return to
 }
 
-// checkRecovered checks that a recovered ledger is trusted, does not repeat a known effect, accepts
-// new effects, and verifies.
+// checkRecovered checks that a recovered ledger is trusted, does not send an existing effect a
+// second time, accepts new effects, and passes `effectd verify`.
 func checkRecovered(t *testing.T, dir string, known wire.Effect) {
 	t.Helper()
 	node := serve(t, dir)
@@ -101,7 +102,8 @@ func checkDamaged(t *testing.T, dir, all string, known wire.Effect) {
 	if at := uint64(len(linesOf(left.out))) + 1; r.First == nil || at > 1 && r.First.Position.Seq != at {
 		t.Errorf("verify reports %+v, but the first missing entry is %d", r.First, at)
 	}
-	looked := copyDataDir(t, dir) // the server may truncate a damaged store
+	// Use a copy, because the NATS server may truncate a damaged store.
+	looked := copyDataDir(t, dir)
 	node := serve(t, looked)
 	var ready embedded.Ready
 	if err := json.Unmarshal([]byte(node.first), &ready); err != nil || ready.Trusted || ready.Reason == "" {
@@ -112,8 +114,8 @@ func checkDamaged(t *testing.T, dir, all string, known wire.Effect) {
 	node.signal(t, syscall.SIGTERM)
 }
 
-// Each kind of damage to the store can be recovered from a copy (SPEC 16, 18). The default tier
-// covers the cases that recover from an export.
+// Whichever way the store is damaged, it can be recovered from a copy of the log (SPEC 16, 18). The
+// default test tier runs only the cases in which that copy is an export file.
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	sound := ledgerWithCharges(t, 2)
@@ -190,7 +192,8 @@ func lastLine(text string) string {
 	return text[strings.LastIndex(text, "\n")+1:]
 }
 
-// truncateAt truncates a block inside the entry that contains text.
+// truncateAt truncates the given block file at the first occurrence of text, which cuts off a log
+// entry partway through.
 func truncateAt(block, text string) error {
 	body, err := os.ReadFile(block)
 	if err != nil {
@@ -199,8 +202,9 @@ func truncateAt(block, text string) error {
 	return os.Truncate(block, int64(bytes.Index(body, []byte(text))))
 }
 
-// Recovery rejects a copy that is not this ledger's complete log, and changes nothing. Entries
-// missing from the copy are recovered from the damaged store where possible.
+// Recovery fails without changing anything if the copy is not a complete log of this ledger.
+// However, if the entries that the copy lacks can still be read from the damaged store, they are
+// recovered from there.
 func TestRecoverFromIncompleteCopy(t *testing.T) {
 	t.Parallel()
 	sound := ledgerWithCharges(t, 2)
@@ -234,7 +238,7 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 	}
 	forged.Prev, forged.Seq = forged.SHA256, forged.Seq+1
 	id, last := forged.Events[0].ID, "0"
-	if id[25:] == "0" { // make sure that the id changes
+	if id[25:] == "0" { // make sure that the new ID differs from the old one
 		last = "1"
 	}
 	forged.Events[0].ID = id[:25] + events.EventID(last)
@@ -251,7 +255,7 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 	node.signal(t, syscall.SIGTERM)
 }
 
-// A recovery can be restarted after a kill at any point.
+// If `effectd recover` is killed at any point, it can safely be run again.
 func TestRecoverRestartsAfterKill(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -289,7 +293,7 @@ func TestRecoverRestartsAfterKill(t *testing.T) {
 func ledgerOnExternalServer(t *testing.T) (dir, url, own string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
-	// generates the keys for the server's configuration
+	// This first `init` fails, but it generates the keys that the server's configuration needs.
 	effectd(t, "init", "--data", dir, "--nats", "nats://127.0.0.1:1").want(t, 1)
 	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(singleReplica), 0o600); err != nil {
 		t.Fatal(err)
@@ -299,8 +303,9 @@ func ledgerOnExternalServer(t *testing.T) (dir, url, own string) {
 	return dir, url, filepath.Join(dir, "keys", "ledger.nk")
 }
 
-// A log restored on another server counts as a different store. The node trusts the restored log
-// only after `effectd recover`, and only if the log contains every entry recorded by the anchor.
+// A log that has been restored on another server is treated as a different store. The node does not
+// trust the restored log until `effectd recover` has been run, and then only if the log contains
+// every entry up to the position recorded in the anchor.
 func TestRecoverRestoredStream(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

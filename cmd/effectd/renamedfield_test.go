@@ -7,8 +7,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Renaming a field in a new version of an operation does not bypass a limit on that field. A rule
-// that cannot be evaluated forbids the effect until the policy is fixed.
+// Renaming a field in a new version of an operation does not bypass a policy limit on that field.
+// The rule that uses the old name fails to evaluate, so the effect is forbidden until the policy is
+// fixed.
 func TestRenamedFieldDoesNotBypassLimit(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

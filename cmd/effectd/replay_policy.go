@@ -14,7 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// replayPolicy evaluates the logged effects under another policy.
+// replayPolicy re-evaluates the effects in the log under the policy given by `--policy`, and lists
+// those that would have been decided differently.
 func (c *replayCmd) replayPolicy(e *env) error {
 	until, err := parsePoint("--until", c.Until, e.now())
 	if err != nil {
@@ -43,7 +44,8 @@ func (c *replayCmd) replayPolicy(e *env) error {
 	return e.reportDamage(damage)
 }
 
-// parseProposedPolicy parses a policy, and validates it against the registered operations, if any.
+// parseProposedPolicy parses a policy. If any operations are registered, it also validates the
+// policy against them.
 func parseProposedPolicy(file string, text []byte, registered []*aggregate.Operation) (*policy.Policy, error) {
 	var known []policy.Operation
 	for _, o := range registered {
@@ -60,7 +62,8 @@ func parseProposedPolicy(file string, text []byte, registered []*aggregate.Opera
 	return p, err
 }
 
-// printPolicyReplay shows the decisions that would differ, and the policies responsible.
+// printPolicyReplay prints the effects that the proposed policy would decide differently, along
+// with the rules that determined each decision.
 func printPolicyReplay(p *page, r *wire.Retrial) {
 	shown := r.Otherwise[:min(maxRows, len(r.Otherwise))]
 	if len(shown) > 0 {
@@ -80,7 +83,8 @@ func printPolicyReplay(p *page, r *wire.Retrial) {
 	p.line(count(r.Judged, "effect", "effects") + " evaluated up to " + r.Position.String() + ", " + number(int64(len(r.Otherwise))) + " decided differently" + summarizeChanges(r.Otherwise))
 }
 
-// describeDecision formats a decision, as in "deny, by no-charges".
+// describeDecision formats a decision together with the IDs of the policies that determined it, for
+// example "deny, by no-charges".
 func describeDecision(v wire.Verdict) string {
 	if len(v.Quorums) > 0 {
 		v.Decision += " (" + aggregate.QuorumWords(v.Quorums) + ")"
@@ -91,7 +95,8 @@ func describeDecision(v wire.Verdict) string {
 	return v.Decision + ", by " + strings.Join(v.Determining, " ")
 }
 
-// summarizeChanges counts the changed decisions by kind, as in ": 3 from commit to deny".
+// summarizeChanges returns a suffix for the summary line that gives the number of changed decisions
+// of each kind, for example ": 3 from commit to deny".
 func summarizeChanges(all []wire.Otherwise) string {
 	counts := map[string]int{}
 	var order []string

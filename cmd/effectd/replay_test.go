@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// A replay up to a position matches the node's replies at that position, whether or not the node is
-// running.
+// Replaying the log up to a given position produces the same results that the node returned when it
+// was at that position. This is true whether or not the node is still running.
 func TestAsOfMatchesLiveReplies(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -72,7 +72,7 @@ func TestAsOfMatchesLiveReplies(t *testing.T) {
 		if !containsInOrder(history.out, "prepared", "admitted", "dispatched", "settled") {
 			t.Error(history.out)
 		}
-		// the identifiers that services and receipts use
+		// The effect can also be looked up by the identifiers that services and receipts use.
 		for _, name := range []string{string(first.IdempotencyKey), string(first.IntentSHA256)} {
 			if x := decodeJSON[wire.Effect](t, do("get", name, "--json", "--as-of", at).want(t, 0)); !cmp.Equal(x, then.Items[0]) {
 				t.Error(name, cmp.Diff(then.Items[0], x))
@@ -118,8 +118,8 @@ func TestAsOfMatchesLiveReplies(t *testing.T) {
 	do("replay", "--policy", policy(`permit (principal, action, resource) when { context.payload.price == 1 };`)).want(t, 1).wantStderr(t, "price", "account, amount")
 }
 
-// replay shows the state before the damage, and reports the damage. A replay that stops earlier
-// succeeds.
+// If the log is damaged, `replay` shows the state just before the damaged entry and then reports
+// the damage. A replay that stops before that entry succeeds.
 func TestReplayOfDamagedLog(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -137,8 +137,9 @@ func TestReplayOfDamagedLog(t *testing.T) {
 	effectd(t, "diff", "1", "--data", dir).want(t, 4)
 }
 
-// If a projection diverges at one entry, bisecting against the log or against another node's
-// projection finds that entry, and a rebuild repairs the projection.
+// If a projection goes wrong at a particular entry, bisection finds that entry, whether the
+// projection is compared with the log or with another node's projection. Rebuilding the projection
+// then repairs it.
 func TestBisectFindsProjectionDamage(t *testing.T) {
 	t.Parallel()
 	dir, whole := ledgerDir(t), filepath.Join(t.TempDir(), "whole")
@@ -167,8 +168,8 @@ func TestBisectFindsProjectionDamage(t *testing.T) {
 	effectd(t, "diff", "--projection", "--data", dir).want(t, 0)
 }
 
-// corruptProjection rebuilds a stopped node's projection with one task's budget doubled, and
-// returns the entry that opened the task.
+// corruptProjection rebuilds a stopped node's projection with the given task's budget doubled. It
+// returns the sequence number of the log entry that opened the task.
 func corruptProjection(t *testing.T, dir string, task events.TaskID) (seq uint64) {
 	t.Helper()
 	log, closeLog, err := embedded.OpenLog(t.Context(), embedded.Options{Data: dir})

@@ -19,8 +19,8 @@ type reportCmd struct {
 	Since string           `placeholder:"TIME|1h" help:"Count only effects admitted at or after this time. Specify a time, a date (UTC), or a duration such as 1h for one hour ago."`
 	Until string           `placeholder:"TIME|1h" help:"Count only effects admitted before this time. Specify a time, a date (UTC), or a duration such as 1h for one hour ago."`
 	By    []wire.Dimension `enum:"day,month,task,operation,principal" placeholder:"GROUP" help:"Group the report by day, month, task, operation or principal. Separate multiple values with commas."`
-	// Task is a pointer so that an empty value, such as an unset shell variable, does not select
-	// the whole tenant.
+	// Task is a pointer so that an empty value, which might come from an unset shell variable, can
+	// be rejected. Otherwise it would look like an omitted flag and select the whole tenant.
 	Task *string `short:"t" placeholder:"ID" help:"Count only this task and its descendants."`
 	CSV  bool    `name:"csv" help:"Print the report in CSV format."`
 }
@@ -38,7 +38,7 @@ func (c *reportCmd) Run(e *env) error {
 		}
 		switch {
 		case c.CSV:
-			_, _ = e.out.Write(sheet.Report(&report, c.By)) // the sink records a write error
+			_, _ = e.out.Write(sheet.Report(&report, c.By)) // e.out records any write error
 		case e.json || !isEmptyRange(r):
 			e.show(report, func(p *page) { printReportRows(p, &report, c.By) })
 		}

@@ -64,8 +64,8 @@ func TestReport(t *testing.T) {
 	do("report", "--as", "producer").want(t, 1)
 }
 
-// A projection written by a released version has no spending tables, so the node rebuilds the
-// projection.
+// A projection that was written by an earlier release does not have the tables that `report` needs,
+// so the node rebuilds it.
 func TestReportOnLedgerFromEarlierRelease(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(unpackFixture(t, "format2.tgz"), "ledger")

@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A task or a request can require guarantees of an operation, and the commands show those
-// requirements.
+// A task or a request can require that an operation provide certain guarantees. These requirements
+// appear in the commands' output.
 func TestRequiredGuaranteesAreEnforcedAndShown(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -26,8 +26,10 @@ outcomes:
   - {when: response.status == 400, outcome: failed}
 `
 
-// scriptedLedger serves a ledger with the task "shop" and the operation "charge", whose service
-// responds with the given statuses in order. keys receives the idempotency key of each request.
+// scriptedLedger starts a node that has the task "shop" and the operation "charge". The operation's
+// service responds to successive requests with the given HTTP status codes. The returned function
+// runs a command against the node, and the returned channel receives the idempotency key of each
+// request.
 func scriptedLedger(t *testing.T, contract string, statuses ...int) (do func(...string) cmdResult, keys <-chan string) {
 	t.Helper()
 	received := make(chan string, 2*len(statuses))
@@ -56,7 +58,8 @@ func submitStepArgs(more ...string) []string {
 	return append([]string{"submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", "--wait", "terminal", `{"account":"a"}`}, more...)
 }
 
-// Each `submit --retry` creates at most one attempt, and every hint refers to the same step.
+// Each call to `submit --retry` creates at most one new attempt, and the hints that it prints
+// always refer to the original step name.
 func TestSubmitRetry(t *testing.T) {
 	t.Parallel()
 	do, keys := scriptedLedger(t, retryableChargeContract, 429, 429, 200)
@@ -102,7 +105,8 @@ func TestHintsAfterAnAttempt(t *testing.T) {
 	}
 }
 
-// The hint for an unknown effect lists exactly the methods that its contract declares.
+// The hint for an unknown effect suggests all the reconciliation methods that the effect's contract
+// declares, and no others.
 func TestHintListsDeclaredMethods(t *testing.T) {
 	t.Parallel()
 	const method = "--method resubmit_same_key"
@@ -130,7 +134,8 @@ func TestResponse(t *testing.T) {
 	id := string(decodeJSON[wire.Effect](t, do(submitStepArgs("--json")...).want(t, 1)).EffectID)
 	do("get", id).want(t, 0).wantStderr(t, "effectd response "+id)
 	var r cmdResult
-	// the response is stored asynchronously, so that it never delays the outcome
+	// Poll for the response. It is stored asynchronously, so that storing it never delays recording
+	// the outcome.
 	eventually(t, "the response is stored", func() bool {
 		r = do("response", "--json", id)
 		return !strings.Contains(r.out, string(wire.NoResponse))
@@ -144,7 +149,7 @@ func TestResponse(t *testing.T) {
 	do("response", id).want(t, 1).wantStderr(t, "no_response", "response_keep")
 }
 
-// Commands that load operation files show their warnings.
+// Commands that load operation files print any warnings about those files.
 func TestOperationWarnings(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -162,7 +167,8 @@ func TestOperationWarnings(t *testing.T) {
 	}
 }
 
-// A hint suggests a new step only if the effect provably did not happen and cannot be retried.
+// A hint suggests using a new step name only if the effect is proven not to have happened and
+// cannot be retried.
 func TestHintAfterFinalNoEffect(t *testing.T) {
 	t.Parallel()
 	do, _ := scriptedLedger(t, strings.Replace(retryableChargeContract, ", retry: true", "", 1), 429)

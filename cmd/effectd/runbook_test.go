@@ -49,7 +49,8 @@ func TestMigrateToCluster(t *testing.T) {
 		case strings.HasPrefix(b.text, "nats-server -c server-"):
 			cluster = append(cluster, b)
 		case ours:
-			if strings.HasPrefix(b.text, "key=") { // this step needs the servers
+			// Start the cluster first, because this step needs its servers to be running.
+			if strings.HasPrefix(b.text, "key=") {
 				for _, s := range cluster {
 					s.run(t, dir)
 				}

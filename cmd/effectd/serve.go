@@ -116,7 +116,9 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 			e.printReady(node.Ready())
 		}
 		manager.notifyReady(node)
-		go e.freeMemory() // startup uses several times more memory than serving
+		// Return unused memory to the OS, because startup needs several times more memory than
+		// normal operation.
+		go e.freeMemory()
 		if err = e.superviseNode(node, reloads, manager); !errors.Is(err, embedded.ErrConfirmed) {
 			return err
 		}

@@ -21,7 +21,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A runbookCluster runs the runbook's three NATS servers and one node in a temporary directory.
+// A runbookCluster is a test cluster of three NATS servers and one effectd node, set up in a
+// temporary directory by following the runbook.
 type runbookCluster struct {
 	*testing.T
 	dir, data string
@@ -30,7 +31,8 @@ type runbookCluster struct {
 	url       string
 }
 
-// startRunbookCluster starts the cluster. settings are added to effectd.yaml.
+// startRunbookCluster starts the cluster that the runbook describes, and adds the given YAML
+// settings to the node's effectd.yaml.
 func startRunbookCluster(t *testing.T, settings string) *runbookCluster {
 	requireNATSServer(t)
 	requireNATSCLI(t)
@@ -59,7 +61,8 @@ func (c *runbookCluster) runBlock(prefix string) {
 	c.Fatalf("no block starts with %q", prefix)
 }
 
-// blocksForTest returns the runbook's code blocks that are marked to be run by the current test.
+// blocksForTest returns the code blocks in the runbook whose `<!-- test: … -->` marker says that
+// the current test runs them.
 func (c *runbookCluster) blocksForTest() (own []block) {
 	for _, b := range c.blocks {
 		if mark, ok := strings.CutPrefix(b.mark, "skip "+strings.Split(c.Name(), "/")[0]+" runs it"); ok {
@@ -84,10 +87,11 @@ func (c *runbookCluster) do(args ...string) cmdResult {
 	return effectd(c.T, append(args, "--data", c.data)...)
 }
 
-// submit retries an effect until the ledger replies that it has succeeded.
+// submit submits an effect, and repeats the request until the ledger reports that the effect has
+// succeeded.
 func (c *runbookCluster) submit(operation, causal, payload string) (e wire.Effect) {
 	c.Helper()
-	// a cluster is unavailable during an election
+	// Retry, because the cluster is unavailable while it is electing a leader.
 	eventually(c.T, "the effect settles", func() bool {
 		r := c.do("submit", "--json", "-t", "shop", "-o", operation, "--run-id", "r", "--causal-id", causal, "--wait", "terminal", payload)
 		if r.code == 0 {
@@ -98,8 +102,8 @@ func (c *runbookCluster) submit(operation, causal, payload string) (e wire.Effec
 	return e
 }
 
-// A replica with a flipped bit or a truncated block is reported while the ledger keeps working, and
-// the runbook's commands repair the replica.
+// If one replica of the log has a flipped bit or a truncated block file, effectd reports the damage
+// and the ledger keeps working. The commands in the runbook then repair the replica.
 func TestRepairReplica(t *testing.T) {
 	tiertest.Soak(t)
 	for name, damage := range map[string]func(block []byte) []byte{
@@ -146,8 +150,8 @@ func TestRepairReplica(t *testing.T) {
 	}
 }
 
-// A node's backup can restore a cluster that has lost all its stores, even if the backup directory
-// was temporarily missing.
+// If every server in a cluster loses its store, the log can be restored from a node's backup. This
+// works even if the backup directory was missing for a while.
 func TestRestoreToCluster(t *testing.T) {
 	tiertest.Soak(t)
 	for _, loss := range []string{"stores", "stores and data directory"} {
@@ -215,8 +219,8 @@ func TestRestoreToCluster(t *testing.T) {
 	}
 }
 
-// `recover` restores an export to an external server. If the export is incomplete, the server is
-// left unchanged, and the hint suggests only applicable options.
+// `recover` can restore an export to an external NATS server. If the export is incomplete, the
+// command leaves the server unchanged, and its hint suggests only the options that apply to the failure.
 func TestRecoverToServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -273,8 +277,9 @@ func TestAccountLimits(t *testing.T) {
 	}
 }
 
-// An approved payment, the feed and notifications all work on the oldest supported nats-server. The
-// test builds that server version from the Go module proxy.
+// Paying with approval, publishing the feed and sending notifications all work on the oldest
+// supported versions of nats-server. The test downloads those versions from the Go module proxy and
+// builds them.
 func TestOldestServer(t *testing.T) {
 	tiertest.Soak(t)
 	for _, version := range []string{"2.11.0", "2.12.7"} {

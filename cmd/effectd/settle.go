@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// settleCmd records the outcome of an unknown effect, with evidence.
+// settleCmd records the outcome of an effect whose outcome was unknown, based on evidence that the
+// operator provides.
 type settleCmd struct {
 	target
 	effectRef
@@ -27,7 +28,8 @@ type settleCmd struct {
 	Yes       bool              `short:"y" help:"Sign without prompting for confirmation."`
 }
 
-// Validate checks that the evidence is given in exactly one way. kong calls it.
+// Validate checks that the evidence is provided either with `--evidence` or with individual flags
+// such as `--source` and `--reference`, but not both. It is called by the kong parser.
 func (c *settleCmd) Validate() error {
 	if err := c.effectRef.Validate(); err != nil {
 		return err
@@ -44,8 +46,8 @@ func (c *settleCmd) Run(e *env) error {
 	return c.callAs(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error { return c.settle(e, who, l) })
 }
 
-// settle sends the settlement. A no_effect outcome releases the reservation, so the operator must
-// sign it.
+// settle sends the settlement request to the ledger. If the outcome is `no_effect`, the operator
+// must sign the request, because that outcome releases the effect's reserved budget.
 func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error {
 	operator := events.ActorOf(who.Tenant, who.Principal)
 	evidence := c.evidenceFromFlags(operator)

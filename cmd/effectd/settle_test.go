@@ -50,8 +50,8 @@ func TestSettleAndRuns(t *testing.T) {
 	effectd(t, append(settle(second.EffectID, "failed"), "--json")...).want(t, 1).wantStderr(t, "illegal_transition")
 	effectd(t, append(settle(second.EffectID, "perhaps"), "--json")...).want(t, 2)
 
-	// An evidence document may have extra fields. Outcomes other than no_effect are signed if
-	// --sign is set.
+	// An evidence document can contain extra fields. For outcomes other than `no_effect`, the
+	// settlement is signed only if `--sign` is set.
 	third := lose("3")
 	file := filepath.Join(dir, "call.json")
 	if err := os.WriteFile(file, []byte(`{"source": "a call", "reference": "ticket 12", "who": "Anna", "said": ["half", "of it"]}`), 0o600); err != nil {
@@ -80,8 +80,9 @@ func TestSettleAndRuns(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-// Evidence is limited to 8 KiB. Larger evidence is refused with exit code 1, because a retry would
-// also fail. Operators and auditors can read the run's outcomes.
+// Evidence that is larger than 8 KiB is refused. The exit code is 1, because retrying the request
+// would fail too. The test also checks that operators and auditors can read the outcomes of the
+// run's effects.
 func TestOversizedEvidenceIsRefused(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

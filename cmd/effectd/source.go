@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A source holds the flags that specify where to read entries: a ledger, a backup or an export.
+// A source holds the flags that specify where to read log entries from: a ledger, a backup or an
+// export file.
 type source struct {
 	target
 	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Instead of a ledger, read a backup that was created by \"nats backup stream\"."`
@@ -25,8 +26,8 @@ func (s *source) open(e *env) (*logsource.Entries, error) {
 	return logsource.Source{Ledger: ledger, Backup: s.Backup, Export: s.Export}.Open(e.ctx)
 }
 
-// read passes each entry to the callback in order, showing progress, until the callback returns
-// false.
+// read calls `use` for each log entry in order, and stops early if `use` returns false. It displays
+// a progress bar while it is reading.
 func (s *source) read(e *env, what string, use func(*events.Stored) (more bool, err error)) error {
 	log, err := s.open(e)
 	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && (s.As != "" || s.NKey != "" || s.Server.Creds != "") {

@@ -21,7 +21,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// provenance holds the flags that set an effect's sealed context.
+// provenance holds the flags that describe where an effect came from, such as its run, step and
+// session. Their values are recorded in the effect's sealed context.
 type provenance struct {
 	RunID       string  `name:"run-id" placeholder:"ID" help:"Run that the effect belongs to (default: a generated ID)."`
 	CausalID    string  `name:"causal-id" aliases:"step" placeholder:"ID" help:"Step within the run (alias: --step). Requests with the same run and step refer to the same effect, so retries are safe (default: a generated ID)."`
@@ -37,7 +38,7 @@ func (p *provenance) sealed() wire.SealedContext {
 	return wire.SealedContext{RunID: &run, CausalID: &causal, Service: p.Service, Session: p.Session, Process: p.Process, HostBinding: p.HostBinding, Subject: p.Subject}
 }
 
-// effectFlags are the arguments that submit and prepare share.
+// effectFlags holds the flags and arguments that are common to the `submit` and `prepare` commands.
 type effectFlags struct {
 	target
 	Task      string `required:"" short:"t" placeholder:"ID" help:"Task whose budget pays for the effect."`
@@ -51,8 +52,9 @@ type effectFlags struct {
 	Payload      string         `arg:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input."`
 }
 
-// request builds the prepare request. Missing IDs are generated and printed before the request is
-// sent, because the user needs the IDs to retry after a lost reply.
+// request builds the request to prepare an effect. If the user did not specify a run ID or step,
+// request generates the missing IDs and prints them before anything is sent, because the user will
+// need them to retry if the reply is lost.
 func (f *effectFlags) request(e *env) (wire.PrepareRequest, error) {
 	r := wire.PrepareRequest{TaskID: events.TaskID(f.Task), Operation: events.OperationName(f.Operation), Version: f.Version, MaxCost: f.MaxCost,
 		Require: toGuarantees(f.Require)}
@@ -94,8 +96,8 @@ func readDocument(r io.Reader) ([]byte, error) {
 	return raw, err
 }
 
-// readJSON reads and canonicalizes JSON from the argument itself, from @FILE, or from standard
-// input if the argument is "-".
+// readJSON reads a JSON argument and returns it in canonical form. The argument can be literal
+// JSON, `@FILE` to read from a file, or "-" to read from standard input.
 func (e *env) readJSON(field, text string) (events.Raw, error) {
 	raw := []byte(text)
 	var err error
@@ -134,8 +136,8 @@ type submitCmd struct {
 	Retry   bool          `help:"Start a new attempt if the step's latest attempt is retryable. Otherwise, the request is treated as an ordinary repeat. Requires --run-id and --step."`
 }
 
-// Validate checks that --retry is combined with the required flags and no conflicting ones. It is
-// called by kong.
+// Validate checks that `--retry` is used together with `--run-id` and `--step`, and is not used
+// with `--queue`. It is called by the kong parser.
 func (c *submitCmd) Validate() error {
 	switch {
 	case c.Retry && c.Queue:
@@ -146,11 +148,13 @@ func (c *submitCmd) Validate() error {
 	return nil
 }
 
-// terminalWaitTimeout is the default timeout for `--wait terminal`. It is longer than the default
-// send timeout, although a contract can set a longer send timeout.
+// terminalWaitTimeout is the default timeout for `--wait terminal`. It is long enough for a send
+// that uses the default timeout to finish, but may be too short if the operation's contract sets a
+// longer timeout.
 const terminalWaitTimeout = 2 * operation.DefaultTimeout
 
-// waitMS returns the wait timeout in milliseconds. Zero selects the ledger's default.
+// waitMS returns the timeout, in milliseconds, to use for the given `--wait` mode. A result of zero
+// tells the ledger to use its default timeout.
 func waitMS(wait string, timeout time.Duration) int64 {
 	if timeout == 0 && wait == wire.WaitTerminal {
 		timeout = terminalWaitTimeout
@@ -191,7 +195,8 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 		e.note("the effect is waiting for approval; review it with effectd pending, then approve it with effectd approve %s", x.EffectID)
 	}
 	repeat := x.Repeat
-	// The second request only waits. Omit Retry, which could create another attempt.
+	// The second request is sent only to wait for the result. It does not set Retry, because that
+	// could create another attempt.
 	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: c.Wait, TimeoutMS: waitMS(c.Wait, c.Timeout)})
 	// Use the first reply's Repeat flag, because the second request is always a repeat.
 	x.Repeat = repeat
@@ -214,8 +219,8 @@ func (c *submitCmd) queue(ctx context.Context, e *env, l *client.Client, r wire.
 	return nil
 }
 
-// showEffect prints the effect from a reply. If the caller waited for the effect, the exit code
-// reflects its outcome.
+// showEffect prints the effect that the ledger returned in a reply. If awaited is true, it returns
+// an error that sets the exit code according to the effect's outcome.
 func (e *env) showEffect(x *wire.Effect, err error, awaited bool) error {
 	if err != nil {
 		return e.explainDuplicate(err)

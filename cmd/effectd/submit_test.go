@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/embedded/payments"
 )
 
-// `submit` reports immediately that an effect is waiting for approval. If the effect did not
-// happen, the command explains how to retry.
+// If an effect needs approval, `submit` tells the user immediately instead of waiting silently. If
+// an effect did not happen, `submit` explains how to retry it.
 func TestSubmitPrintsNextStep(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -19,27 +19,29 @@ type supervisor struct {
 	node   atomic.Pointer[embedded.Node] // nil while a node is starting or stopping
 }
 
-// report sends a state to the service manager.
+// report sends a status update to the service manager, and logs a warning if the update cannot be
+// sent.
 func (s *supervisor) report(state string) {
 	if err := s.notify(state); err != nil {
 		s.log.Warn("cannot notify the service manager", "state", state, "error", err)
 	}
 }
 
-// notifyReady reports that node is serving.
+// notifyReady tells the service manager that the node is ready to serve requests.
 func (s *supervisor) notifyReady(node *embedded.Node) {
 	s.node.Store(node)
 	s.report(daemon.SdNotifyReady + "\nSTATUS=" + readyLine(node.Ready()))
 }
 
-// notifyStopping reports that the node is shutting down. The watchdog is still fed, because
-// shutdown has a separate timeout.
+// notifyStopping tells the service manager that the node is shutting down. The supervisor continues
+// to ping the watchdog during shutdown, because shutdown has its own timeout.
 func (s *supervisor) notifyStopping() {
 	s.node.Store(nil)
 	s.report(daemon.SdNotifyStopping)
 }
 
-// runWatchdog feeds the watchdog, if it is enabled, until ctx is canceled.
+// runWatchdog periodically pings the service manager's watchdog until ctx is canceled. It returns
+// immediately if the watchdog is not enabled.
 func (s *supervisor) runWatchdog(ctx context.Context) {
 	timeout, err := daemon.SdWatchdogEnabled(false)
 	if err != nil {
@@ -51,9 +53,9 @@ func (s *supervisor) runWatchdog(ctx context.Context) {
 	s.feed(ctx, timeout/4, s.checkLive)
 }
 
-// feed pings the watchdog at each interval as long as the liveness check passes. A node that is not
-// ready still counts as live, because killing the node would leave its in-flight effects with
-// unknown outcomes.
+// feed pings the watchdog once per interval, skipping the ping whenever the liveness check fails. A
+// node that is not ready is still considered live, because if the service manager killed it, the
+// outcomes of its in-flight effects would become unknown.
 func (s *supervisor) feed(ctx context.Context, interval time.Duration, live func(within time.Duration) error) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()

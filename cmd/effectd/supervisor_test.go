@@ -55,7 +55,8 @@ func (n notifySocket) next(t *testing.T, line string) string {
 	}
 }
 
-// A blockingService is a payment service that delays all responses until open is closed.
+// A blockingService is a fake payment service that holds back all of its responses until its `open`
+// channel is closed.
 type blockingService struct {
 	*httptest.Server
 	open chan struct{}
@@ -79,8 +80,9 @@ func newBlockingService(t *testing.T, token string) *blockingService {
 	return s
 }
 
-// The node notifies the service manager of readiness, liveness and shutdown. A shutdown under load
-// finishes the sends in flight, so nothing is lost or sent twice. The service's token comes from a
+// The node tells the service manager when it is ready, that it is still alive, and when it is
+// shutting down. If it is shut down under load, it first completes the sends that are in flight, so
+// no effect is lost or sent twice. The test also covers reading the payment service's token from a
 // systemd credential.
 func TestGracefulShutdownUnderLoad(t *testing.T) {
 	tiertest.System(t)
@@ -163,7 +165,7 @@ func TestWatchdogIsFedOnlyWhileLive(t *testing.T) {
 		<-asked
 		answers <- errors.New("it hangs")
 	}
-	<-asked // the previous round is complete
+	<-asked // a new check has started, so the previous one has finished
 	if len(states) > 0 {
 		t.Errorf("sent %s while the node hangs", <-states)
 	}

@@ -22,7 +22,7 @@ type data struct {
 	Data string `group:"where" env:"EFFECTD_DATA" default:"${data}" placeholder:"DIR" type:"path" help:"Data directory (default: ./${default})."`
 }
 
-// target holds the flags that select the ledger and the user.
+// target holds the flags that select which ledger to connect to and which user to act as.
 type target struct {
 	data
 	As     string    `group:"where" placeholder:"USER" help:"Act as this user, given as NAME or TENANT/NAME. Defaults to the user who has the role that the command requires. With --nkey or --creds, defaults to the name of that file."`
@@ -67,7 +67,8 @@ func (t *target) call(e *env, role events.Role, f func(context.Context, *client.
 	return t.callAs(e, role, func(_ connect.Identity, l *client.Client) error { return f(e.ctx, l) })
 }
 
-// callAs is like [target.call], but also passes the identity to f, for signing.
+// callAs is like [target.call], but it also passes the user's identity to f, so that f can sign
+// statements as that user.
 func (t *target) callAs(e *env, role events.Role, f func(connect.Identity, *client.Client) error) error {
 	who, err := t.identity(role)
 	if err != nil {

@@ -25,8 +25,8 @@ type taskCmd struct {
 	Close taskCloseCmd `cmd:"" help:"Close a task and its subtasks, so that they cannot be used for any more effects."`
 }
 
-// taskOpenCmd opens a task. Only an operator can open a root task. A producer can also open a child
-// task with --parent.
+// taskOpenCmd opens a task. Only operators can open root tasks, but producers can open child tasks
+// by passing `--parent`.
 type taskOpenCmd struct {
 	target
 	Task     string         `arg:"" help:"ID of the new task."`
@@ -148,7 +148,7 @@ func (c *taskGetCmd) Run(e *env) error {
 	})
 }
 
-// scope returns the resource and principal for which limit usage is shown.
+// scope returns the resource and principal whose usage of the task's limits should be shown.
 func (c *taskGetCmd) scope() aggregate.LimitScope {
 	return aggregate.LimitScope{Resource: c.Resource, Principal: events.Principal(strings.TrimPrefix(c.Principal, string(c.tenant())+"/"))}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// taskAmendCmd changes the terms of an open task.
+// taskAmendCmd changes the budgets, limits, holders or expiry time of an open task.
 type taskAmendCmd struct {
 	target
 	Task     string         `arg:"" help:"Task ID."`
@@ -93,7 +93,8 @@ func (c *taskAmendCmd) mergeLimits(e *env, t *wire.Task, given []events.TaskLimi
 	return all, nil
 }
 
-// warnAboutAmendment reports the consequences of an amendment that the user may not expect.
+// warnAboutAmendment warns about any side effects of amending a task that the user might not
+// expect.
 func (e *env) warnAboutAmendment(before, after *wire.Task, expires string) {
 	for _, h := range before.Holders {
 		if !slices.Contains(after.Holders, h) {

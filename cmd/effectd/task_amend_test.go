@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An agent that runs out of budget repeats its whole plan after a top-up, and each bill is paid
-// once.
+// An agent runs out of budget partway through paying a list of bills, and starts again from the
+// beginning after its budget is increased. Each bill is still paid only once.
 func TestAgentContinuesAfterTopUp(t *testing.T) {
 	t.Parallel()
 	dir, service := agentLedger(t)
@@ -39,8 +39,8 @@ func TestAgentContinuesAfterTopUp(t *testing.T) {
 	}
 	do("verify").want(t, 0)
 
-	// Using another task would change the default run, so the same steps would count as new
-	// effects.
+	// Switching to another task changes the default run ID, so the same steps would be treated as
+	// new effects. The MCP server must warn about this.
 	do("task", "open", "more", "-b", "usd_cents=2000", "--holder", "producer").want(t, 0)
 	stdin, requests := io.Pipe()
 	responses, stdout := io.Pipe()

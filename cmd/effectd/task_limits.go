@@ -18,7 +18,7 @@ type limitFlags struct {
 	Timezone     string   `placeholder:"ZONE" help:"Time zone for calendar windows, such as Europe/Berlin (default for a new task: UTC)."`
 }
 
-// parseLimits parses the flags.
+// parseLimits parses the values of `--limit` and `--approve-above` into a single list of limits.
 func (f *limitFlags) parseLimits() (all []events.TaskLimit, err error) {
 	for _, flag := range []limitFlag{{"limit", f.Limit, ""}, {"approve-above", f.ApproveAbove, events.OverApproval}} {
 		for _, value := range flag.values {
@@ -47,14 +47,16 @@ func splitLimits(text string) []string {
 	return parts
 }
 
-// A limitFlag holds the values of one flag that sets either hard or soft limits.
+// A limitFlag holds the name and values of one limit-related flag, such as `--limit` for hard
+// limits or `--approve-above` for soft limits.
 type limitFlag struct {
 	name   string
 	values []string
 	over   events.LimitOver
 }
 
-// parse parses UNIT=N/WINDOW, with an optional /resource or /principal.
+// parse parses a limit of the form `UNIT=N/WINDOW`, optionally followed by `/resource` or
+// `/principal`.
 func (f limitFlag) parse(text string) (events.TaskLimit, error) {
 	l, problem := parseLimit(text)
 	if l.Over = f.over; problem != "" {
@@ -64,7 +66,8 @@ func (f limitFlag) parse(text string) (events.TaskLimit, error) {
 	return l, nil
 }
 
-// parseRemoval is like parse, but the maximum is optional.
+// parseRemoval parses a limit that is to be removed. It accepts the same syntax as
+// [limitFlag.parse], except that the `=N` part is optional.
 func (f limitFlag) parseRemoval(text string) (events.TaskLimit, error) {
 	full := text
 	if !strings.Contains(text, "=") {

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// taskTreeCmd draws the tasks that the caller may read, or the subtree of one task.
+// taskTreeCmd prints a tree of all the tasks that the caller is allowed to read. If a task is
+// specified, it prints only that task and its descendants.
 type taskTreeCmd struct {
 	target
 	Task        string `arg:"" optional:"" help:"Show only this task and its subtasks (default: all tasks that you are allowed to read)."`
@@ -62,8 +63,9 @@ func (c *taskTreeCmd) runAsOf(e *env) error {
 	return e.reportDamage(damage)
 }
 
-// printTaskTree draws tasks under their parents. The tasks must be sorted by id. A task whose
-// parent is not in the list is drawn as a root, labeled with its parent's id.
+// printTaskTree prints the tasks as a tree, with each task under its parent. The tasks must be
+// sorted by ID. If a task's parent is not in the list, the task is printed as a root and labeled
+// with its parent's ID.
 func printTaskTree(p *page, tasks []wire.Task, now time.Time) {
 	if len(tasks) == 0 {
 		p.line("no tasks")
@@ -120,8 +122,9 @@ func (t *tree) draw(x *wire.Task, branch, trunk string) {
 	}
 }
 
-// name returns the task's ID, annotated with the task's status, its requirements, and its parent if
-// the parent is not displayed.
+// name returns the label for a task in the tree. The label is the task's ID, followed by notes on
+// its status and required guarantees. It also identifies the task's parent if the parent does not
+// appear in the tree.
 func (t *tree) name(x *wire.Task, top bool) string {
 	text := string(x.TaskID)
 	switch {

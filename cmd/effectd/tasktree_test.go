@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A producer delegates parts of its task, and each user sees the tasks that they may read.
+// After a producer delegates parts of its task to subtasks, `task tree` shows each user the tasks
+// that they are allowed to read.
 func TestTaskTree(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
