@@ -15,10 +15,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// This file parses times and durations in flags.
+// This file parses the values of flags that accept a time or a duration.
 
-// parseExpiry parses a time or a duration. A duration is sent unconverted, so that repeating the
-// command produces an identical request.
+// parseExpiry parses the value of --expires, which is either a time or a duration. A duration is
+// not converted to an absolute time, so that running the same command again produces an identical
+// request.
 func parseExpiry(text string, now time.Time) (at string, inMS int64, err error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		if d < time.Millisecond {
@@ -31,7 +32,8 @@ func parseExpiry(text string, now time.Time) (at string, inMS int64, err error) 
 }
 
 // parseTime parses an absolute time or a duration, and returns the time in wire format. A duration
-// is added to the current time if sign is 1, and subtracted if sign is -1. Empty text yields "".
+// is added to the current time if sign is 1, and subtracted from it if sign is -1. If text is
+// empty, parseTime returns an empty string.
 func parseTime(flag, text string, now time.Time, sign time.Duration) (string, error) {
 	if text == "" {
 		return "", nil
@@ -65,7 +67,8 @@ func parsePoint(name, text string, now time.Time) (replay.Point, error) {
 
 var digitsPattern = regexp.MustCompile(`^[0-9.]+$`)
 
-// toRFC3339 converts a time from the table display format to the RFC 3339 format used in requests.
+// toRFC3339 converts a time from the format that is displayed in tables to the RFC 3339 format that
+// is used in requests.
 func toRFC3339(text string) string {
 	if day, clock, ok := strings.Cut(text, " "); ok && len(day) == len(time.DateOnly) {
 		return day + "T" + clock

@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// With TLS, local commands trust the node's certificate automatically. Remote commands need
-// --tls-ca.
+// When TLS is enabled, commands that use the data directory trust the node's certificate
+// automatically, while remote commands must be given --tls-ca.
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	dir, ca := ledgerDir(t), certtest.New(t)
@@ -60,7 +60,8 @@ func TestTLS(t *testing.T) {
 	}
 	ca.Issue(t, dir, "renewed.test", time.Now().Add(30*24*time.Hour))
 	do("policy", "apply").want(t, 0)
-	do("ledger", "status").want(t, 0) // the certificate has a new name
+	// works even though the new certificate has a different host name
+	do("ledger", "status").want(t, 0)
 	makeWorldReadable(t, filepath.Join(dir, "server.key"))
 	do("doctor").want(t, 1)
 	if code := node.signal(t, syscall.SIGTERM); code != 0 {
@@ -69,10 +70,11 @@ func TestTLS(t *testing.T) {
 	do("verify").want(t, 0)
 	writeFileIn(t, dir, "server.pem", "damaged")
 	effectd(t, "serve", "--data", dir, "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "tls")
-	do("verify").want(t, 0) // needs no listener
+	do("verify").want(t, 0) // verify does not open a listener, so it does not need the certificate
 }
 
-// serve and doctor warn about a non-loopback listener without TLS.
+// Both `serve` and `doctor` print a warning if the node listens on a non-loopback address without
+// TLS.
 func TestListenerWithoutTLSGetsWarning(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

@@ -16,9 +16,11 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// newTracerProvider returns a tracer provider that is configured by the OpenTelemetry environment
-// variables, or nil if they specify no receiver. As OpenTelemetry requires, an unsupported value is
-// logged and ignored, because the variables are often shared by all programs on a machine.
+// newTracerProvider returns a tracer provider that is configured from the OpenTelemetry environment
+// variables. It returns nil if the variables do not specify anywhere to export traces to.
+//
+// Unsupported values are logged and ignored, as the OpenTelemetry specification requires, because
+// these variables are often shared by all programs on a machine.
 func (e *env) newTracerProvider(log *slog.Logger) *trace.TracerProvider {
 	if strings.EqualFold(e.getenv("OTEL_SDK_DISABLED"), "true") || !e.wantsOTLP(log) {
 		return nil
@@ -49,8 +51,9 @@ func (e *env) newTracerProvider(log *slog.Logger) *trace.TracerProvider {
 	return trace.NewTracerProvider(trace.WithBatcher(out), trace.WithResource(res))
 }
 
-// wantsOTLP reports whether the configured exporters include "otlp". If no supported exporter is
-// configured, it reports whether an endpoint is set.
+// wantsOTLP reports whether traces should be exported over OTLP. That is the case if
+// `OTEL_TRACES_EXPORTER` includes "otlp", or if that variable does not list any supported value and
+// an OTLP endpoint is set.
 func (e *env) wantsOTLP(log *slog.Logger) bool {
 	var otlp, none bool
 	for name := range strings.SplitSeq(e.getenv("OTEL_TRACES_EXPORTER"), ",") {

@@ -68,7 +68,7 @@ func newReceiver(t *testing.T) *receiver {
 	return r
 }
 
-// awaitSpans waits until a trace has spans with the given names.
+// awaitSpans waits until a span with each of the given names has been received for the trace.
 func (r *receiver) awaitSpans(t *testing.T, trace string, names ...string) map[string]*otlp.Span {
 	t.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
@@ -114,14 +114,15 @@ adapter: {kind: nats}
 outcomes: [{when: response.status == 200, outcome: succeeded, means: completed}]
 `
 
-// An effect produces one trace that covers the producer's request, the approval, the send and,
-// after a restart of the node, the reconciliation.
+// Each effect produces a single trace. The trace covers the producer's request, the approval and
+// the send, and also the reconciliation that takes place after the node restarts.
 func TestTraces(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	const trace, token = "0af7651916cd43dd8448eb211c80319c", "secret-token"
 	const parent = "00-" + trace + "-b7ad6b7169203331-01"
-	asked := make(chan string, 8) // the traceparent of each request to the service
+	// receives the `traceparent` header of each request to the service
+	asked := make(chan string, 8)
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked <- r.Header.Get("traceparent")
 		if state := r.Header.Get("tracestate"); state != "vendor=1" {

@@ -27,8 +27,8 @@ import (
 
 const typeScriptClient = "../../events/client/typescript"
 
-// setUpNodeJSProject copies the TypeScript client, and links the dependencies that .ci/run has
-// installed.
+// setUpNodeJSProject copies the TypeScript client to a temporary directory, and links it to the npm
+// dependencies that `.ci/run` has installed. It returns the path of the copy.
 func setUpNodeJSProject(t *testing.T) string {
 	t.Helper()
 	_, err := exec.LookPath("node")
@@ -80,7 +80,8 @@ func runNodeJS(t *testing.T, dir string, env []string, args ...string) string {
 	return string(out)
 }
 
-// runNodeJSTests runs test files, and fails if any test fails or is skipped.
+// runNodeJSTests runs the given files with the Node.js test runner. It fails t if any of their
+// tests fails or is skipped.
 func runNodeJSTests(t *testing.T, client string, env []string, files ...string) {
 	t.Helper()
 	out := runNodeJS(t, client, env, append([]string{"--test", "--test-reporter=tap"}, files...)...)
@@ -130,7 +131,7 @@ func TestTypeScriptTypes(t *testing.T) {
 	runNodeJS(t, client, nil, compiler, "--project", "plain.json")
 }
 
-// The TypeScript client passes the shared client test cases.
+// The TypeScript client passes the test cases that all client libraries share.
 func TestTypeScriptCases(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -261,7 +262,8 @@ func TestTypeScriptClientFollowsKeyRotation(t *testing.T) {
 	says("no longer accepts the key of main/producer")
 }
 
-// Payments that are retried across a kill and restart of the node are sent at most once.
+// Each payment is sent at most once, even if the client retries it while the node is killed and
+// restarted.
 func TestTypeScriptClientSurvivesNodeKill(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -18,9 +18,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// keyWarnings compares each contract's business key with the keys of the operation's earlier
-// versions, which are taken from the contracts argument and from the ledger. The warnings are
-// grouped by file.
+// keyWarnings compares the business key of each contract with the keys that earlier versions of the
+// same operation use, and returns the resulting warnings, grouped by file. It looks for earlier
+// versions both in `contracts` and in the ledger.
 func (e *env) keyWarnings(data string, contracts []*operation.Contract) map[string][]operation.Doubt {
 	known, err := datadir.Versions(e.ctx, data, contracts)
 	if err != nil {
@@ -46,9 +46,9 @@ func (e *env) noteKeyWarnings(data string, contracts []*operation.Contract) {
 	}
 }
 
-// keyWarnings returns business key warnings, grouped by file. Earlier operation versions are taken
-// from the other files on the command line, from files in the same directories, and from the
-// ledger.
+// keyWarnings returns warnings about the business keys of the files being checked, grouped by file.
+// It compares each file with earlier versions of the same operation, which it looks for in the
+// other files on the command line, in neighboring files and in the ledger.
 func (c *operationCheckCmd) keyWarnings(e *env) map[string][]operation.Doubt {
 	var contracts []*operation.Contract
 	read := func(file string) {
@@ -67,7 +67,8 @@ func (c *operationCheckCmd) keyWarnings(e *env) map[string][]operation.Doubt {
 	data := c.Data
 	if dir, err := filepath.Abs(filepath.Dir(c.Files[0])); err == nil && filepath.Base(dir) == "operations" {
 		data = cmp.Or(data, filepath.Dir(dir))
-		neighbors, _ := filepath.Glob(filepath.Join(dir, "*.y*ml")) // the pattern is valid
+		// cannot fail, because the pattern is valid
+		neighbors, _ := filepath.Glob(filepath.Join(dir, "*.y*ml"))
 		for _, file := range neighbors {
 			read(file)
 		}
@@ -123,14 +124,14 @@ func duplicateHint(x *wire.Effect) string {
 	return "this effect was not sent, because the same action was already requested; an operator can find the earlier effect by running: effectd get " + shellWord(string(x.EffectID))
 }
 
-// explainDuplicate adds a hint to a duplicate error if the original effect failed but still
-// incurred a cost. Such an effect never releases its business key.
+// explainDuplicate adds a hint to a `duplicate_effect` error if the original effect failed but
+// still incurred a cost. The hint is needed because such an effect never releases its business key.
 func (e *env) explainDuplicate(err error) error {
 	var refusal *wire.Error
 	if !errors.As(err, &refusal) || refusal.Code != wire.DuplicateEffect || refusal.Effect == nil || refusal.Effect.DuplicateOf == "" || e.ledger == nil {
 		return err
 	}
-	// a failed lookup only makes the hint less specific
+	// Ignore the error, because a failed lookup only results in a less specific hint.
 	first, _ := e.ledger.Get(e.ctx, wire.GetRequest{EffectID: refusal.Effect.DuplicateOf})
 	if !hasFailedAtCost(&first) {
 		return err
@@ -140,7 +141,8 @@ func (e *env) explainDuplicate(err error) error {
 		"then submit the action with a new --step and have it approved", first.EffectID)
 }
 
-// hasFailedAtCost reports whether an effect has an undisputed failed outcome and incurred a cost.
+// hasFailedAtCost reports whether an effect failed but still incurred a cost. It returns false if
+// other evidence contradicts the failure.
 func hasFailedAtCost(x *wire.Effect) bool {
 	if x.Outcome != events.OutcomeFailed || isContradicted(x) {
 		return false

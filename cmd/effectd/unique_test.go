@@ -19,7 +19,7 @@ func TestDuplicateIsRefused(t *testing.T) {
 	do, _ := scriptedLedger(t, retryableChargeContract+`unique: {key: "account/${payload.account}"}`, 429, 200)
 	do(submitArgsFor("rejected", "Ab", "--wait", "terminal")...).want(t, 1)
 	first := string(decodeJSON[wire.Effect](t, do(submitArgsFor("first", "Ab", "--wait", "terminal", "--json")...).want(t, 0)).EffectID)
-	for range 2 { // a repeat has the same reply
+	for range 2 { // repeating the request returns the same reply
 		do(submitArgsFor("renamed", " ａB")...).want(t, 1).wantStderr(t, "duplicate_effect: effect "+first, "effectd get "+first)
 	}
 	do(submitArgsFor("rejected", "Ab", "--retry")...).want(t, 1).wantStderr(t, "duplicate_effect")
@@ -43,7 +43,8 @@ func TestDuplicateIsApproved(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-// A business key survives a restart and a projection rebuild, and reveals only exposed fields.
+// The business key of a protected payload survives a restart and a rebuild of the projection. The
+// key reveals only the payload fields that the operation exposes.
 func TestBusinessKeyOfProtectedPayloadSurvivesRebuild(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

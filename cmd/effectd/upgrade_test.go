@@ -43,8 +43,8 @@ func (r release) build(t *testing.T) string {
 	file := filepath.Join(dir, "effectd-"+r.version)
 	args := []string{"build", "-o", file}
 	if r == release1 {
-		// The release's dependencies are not in the build cache. Disabling inlining compiles them
-		// in a third less time.
+		// This release's dependencies are not in the build cache, so they have to be compiled.
+		// Disabling inlining cuts the compile time by a third.
 		args = append(args, "-gcflags=github.com/...=-l -dwarf=false")
 	}
 	build := exec.Command("go", append(args, "./cmd/effectd")...)
@@ -71,13 +71,15 @@ reconcile:
   rules: [{when: response.status == 200, outcome: succeeded}]
 `
 
-// A customer submits charges sequentially, and retries each until it is accepted.
+// A customer generates load by submitting charges one at a time. It retries each charge until the
+// ledger accepts it.
 type customer struct {
 	*testing.T
 	mu       sync.Mutex
 	accepted []events.EffectID
 	more     chan struct{}
-	// phase is odd while a node is being replaced. Only then may a request fail.
+	// phase is odd while a node is being replaced, which is the only time that a request is allowed
+	// to fail.
 	phase atomic.Int64
 }
 
@@ -89,7 +91,7 @@ func (c *customer) submitLoop(ctx context.Context, l *client.Client) {
 		run, causal := events.RunID("r"), events.CausalID(fmt.Sprint(n))
 		for ctx.Err() == nil {
 			phase := c.phase.Load()
-			// a 0.1.0 node can stop without replying
+			// Use a timeout, because a node running version 0.1.0 can stop without replying.
 			within, cancel := context.WithTimeout(ctx, client.Patience)
 			e, err := l.Submit(within, wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "charge", Payload: events.Raw(`{"account":"a","amount":1}`),
 				SealedContext: wire.SealedContext{RunID: &run, CausalID: &causal}}, Wait: wire.WaitAdmitted, TimeoutMS: 15_000})
@@ -131,13 +133,14 @@ func (c *customer) awaitProgress(when string) {
 	}
 }
 
-// Two nodes on an external server are upgraded from each release to this version, rolled back and
-// upgraded again, one node at a time and under load. The log format is then upgraded. No effect is
-// lost or sent twice.
+// This test checks that no effect is lost or sent twice during a rolling upgrade from each release
+// to the current version. Two nodes that share an external NATS server are upgraded, rolled back
+// and upgraded again, one at a time and under load. Finally, the log format is upgraded.
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
 	for _, r := range []release{release1, release2} {
-		// Run the subtests serially, because released versions fail over after even a short stall.
+		// Run the subtests serially, because nodes of the released versions fail over if the
+		// machine stalls even briefly.
 		t.Run(r.version, func(t *testing.T) { replaceNodes(t, r.build(t)) })
 	}
 }
@@ -170,7 +173,8 @@ func replaceNodes(t *testing.T, before string) {
 		t.Helper()
 		spawnProgram(t, before, args...).want(t, 0)
 	}
-	// no server exists yet; the first init only generates the keys
+	// The NATS server does not exist yet, so point the first `init` at a listener that closes every
+	// connection. That `init` only needs to generate the keys.
 	closing, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -276,8 +280,8 @@ func replaceNodes(t *testing.T, before string) {
 	do("verify").want(t, 0)
 }
 
-// A node keeps serving if its configuration files have a newer format, and logs a message about
-// them.
+// If a node's configuration files use a newer format than it supports, the node logs a message
+// about them and keeps serving.
 func TestConfigFilesInNewerFormat(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)

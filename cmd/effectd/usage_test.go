@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// M1: an invalid command line has exit code 2 and a hint.
+// If the command line is invalid, effectd prints a hint and exits with code 2 (invariant M1).
 func TestUsage(t *testing.T) {
 	t.Parallel()
 	for name, args := range map[string]string{
@@ -69,8 +69,9 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// A directory without a ledger usually indicates a mistyped path, so commands suggest checking the
-// path before suggesting `init`. Only `serve` suggests `init` first.
+// If a directory does not contain a ledger, the path was probably mistyped, so commands suggest
+// checking the path before they suggest running `init`. The exception is `serve`, which suggests
+// `init` first.
 func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	t.Parallel()
 	parser, err := newParser(&cli{})
@@ -90,7 +91,7 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	for _, leaf := range parser.Model.Leaves(true) {
 		name := strings.TrimPrefix(leaf.FullPath(), "effectd ")
 		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "join", "demo", "witness", "operation check", "operation render", "operation probe", "operation import"}, name) {
-			continue // these commands do not require a ledger, or fail earlier for lack of a key
+			continue // these commands either do not need a ledger or fail earlier on a missing key
 		}
 		args := append(strings.Fields(name+" "+arguments[name]), "--data", dir, "--json")
 		r := effectd(t, args...).want(t, 1)
@@ -100,7 +101,7 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 			initAt >= 0 && name != "serve" && name != "doctor" {
 			t.Errorf("%s: %s", name, said)
 		}
-		if name == "doctor" { // doctor prints diagnoses instead of an error body
+		if name == "doctor" { // `doctor` prints its findings instead of a JSON error
 			continue
 		}
 		if reply := decodeJSON[wire.ErrorReply](t, r); reply.Error == nil || reply.Error.Message == "" {
@@ -149,7 +150,8 @@ func TestInit(t *testing.T) {
 	}
 }
 
-// A command resolves relative paths and environment variables through its invocation.
+// A command uses the working directory and the environment variables of its `invocation`, rather
+// than those of the test process.
 func TestWorkingDirectoryAndEnvironment(t *testing.T) {
 	t.Parallel()
 	here := invocation{dir: t.TempDir()}

@@ -47,7 +47,8 @@ func (c *userAddCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	expiresAt, _ := events.ParseInstant(at) // already validated; empty means never
+	// `at` was validated above; if it is empty, the user never expires
+	expiresAt, _ := events.ParseInstant(at)
 	u, file, err := h.AddUser(home.NewUser{ExpiresAt: expiresAt, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, Groups: c.Group, NoLog: c.NoLog})
 	if err != nil {
 		return err
@@ -56,7 +57,8 @@ func (c *userAddCmd) Run(e *env) error {
 	if err != nil && isUserListOutdated(h) {
 		return newRollbackError(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
-	// older log formats cannot record these settings
+	// Older log formats cannot record these settings, so remove the user again if the node refused
+	// the change.
 	if err != nil && (c.NoLog || c.Expires != "" || len(c.Group) > 0) && node.Refused != "" {
 		return errors.Join(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
@@ -89,7 +91,8 @@ func describeUserStatus(known bool) string {
 	return "takes effect when the node next starts"
 }
 
-// checkUserCanConnect checks that a newly loaded user can connect to the external NATS server.
+// checkUserCanConnect checks that a user who has just been added can connect to the external NATS
+// server.
 func checkUserCanConnect(h *home.Home, u events.User) error {
 	t := target{data: data{h.Dir()}, As: string(events.ActorOf(u.Tenant, u.Principal))}
 	who, err := t.identity(u.Role)
@@ -213,7 +216,8 @@ func (c *userListCmd) Run(e *env) error {
 	return nil
 }
 
-// describeRole returns a user's role with any groups, as in "approver (finance)".
+// describeRole returns a user's role, followed by the user's groups if there are any. For example,
+// it returns "approver (finance)".
 func describeRole(u events.User) string {
 	if len(u.Groups) == 0 {
 		return string(u.Role)

@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A producerFixture is a producer with a task and an effect that is permitted but not admitted.
+// A producerFixture is a test ledger in which a producer holds a task and has one effect. The
+// effect has a permit, but has not been admitted yet.
 type producerFixture struct {
 	t    *testing.T
 	dir  string
@@ -28,7 +29,8 @@ func (p *producerFixture) do(args ...string) cmdResult {
 	return effectd(p.t, append(args, "--data", p.dir)...)
 }
 
-// request sends the same request each time.
+// request runs the command in args with a fixed task, step and payload, so that every call refers
+// to the same effect.
 func (p *producerFixture) request(args ...string) cmdResult {
 	p.t.Helper()
 	return p.do(append(args, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "c", "--json", `{"account":"a","amount":5}`)...)
@@ -51,10 +53,11 @@ func (p *producerFixture) wantSameUser() {
 	p.do("verify").want(p.t, 0)
 }
 
-// wantNewUser checks that the producer is a new user who inherits nothing.
+// wantNewUser checks that the ledger treats the producer as a new user, who has no access to the
+// old user's task or effect.
 func (p *producerFixture) wantNewUser() {
 	p.t.Helper()
-	// refused once the ledger has recorded the old user's removal
+	// The effect becomes `refused` as soon as the ledger records that the old user was removed.
 	again := p.request("submit", "--wait", "none")
 	if e := decodeJSON[wire.Effect](p.t, again); e.EffectID != p.held.EffectID || e.State != wire.StatePermitted && e.State != wire.StateRefused {
 		p.t.Errorf("a repeat by the new user: %+v", e)

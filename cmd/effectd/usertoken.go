@@ -44,7 +44,8 @@ func (c *userTokenCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	expiresAt, _ := events.ParseInstant(at) // already validated; empty means never
+	// `at` was validated above; if it is empty, the token never expires
+	expiresAt, _ := events.ParseInstant(at)
 	if expiresAt != 0 && expiresAt <= events.InstantOf(e.now()) {
 		return clierr.Usage("--expires must be in the future", "specify how long the token is valid, such as 720h")
 	}
@@ -56,7 +57,7 @@ func (c *userTokenCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	if home.Unlocked(h.Dir()) == nil { // a running node checks the format itself
+	if home.Unlocked(h.Dir()) == nil { // if a node is running, it checks the log format itself
 		if logged, err := datadir.LoggedAccess(e.ctx, h); err == nil && logged.Head().LedgerID != "" && logged.Format() < 3 {
 			return clierr.Hint(aggregate.TokensUnsupported(), "start the node first; a single node that uses the embedded NATS server upgrades "+
 				"its log format at startup")
@@ -67,7 +68,8 @@ func (c *userTokenCmd) Run(e *env) error {
 		return err
 	}
 	known, err := e.awaitTokenChange(h, t.ID, false)
-	// The token was never shown to anyone, so it is harmless even if the log recorded it.
+	// On failure, discard the token. It has not been shown to anyone, so it is harmless even if it
+	// was already recorded in the log.
 	if err != nil {
 		_, undone := h.DequeueToken(wire.TokenChange{Token: t, UserID: u.Identity()})
 		return errors.Join(err, undone)
@@ -88,7 +90,8 @@ func (c *userTokenCmd) Run(e *env) error {
 	return nil
 }
 
-// arguments returns the arguments that select the same user in another command.
+// arguments returns the command-line arguments that identify this user, for use in a suggested
+// command.
 func (o *tokenOwner) arguments() string {
 	if events.Tenant(o.Tenant) != home.DefaultTenant {
 		return "--tenant " + shellWord(o.Tenant) + " " + shellWord(o.Name)
@@ -96,11 +99,12 @@ func (o *tokenOwner) arguments() string {
 	return shellWord(o.Name)
 }
 
-// awaitTokenChange makes the running node load a queued token change, and returns an error if the
-// node refuses the change. known is false if no node is running. An error in another configuration
-// file does not affect the change.
+// awaitTokenChange asks the running node to load a queued token change, and waits for the result.
+// It returns an error if the node refuses the change. Errors in other configuration files do not
+// prevent the change from being applied. The `known` result is false if no node is running.
 func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool, err error) {
-	// snapshot the status, to ignore reload results from earlier commands
+	// Read the node's status first, so that we can ignore the results of reloads that earlier
+	// commands triggered.
 	before, _ := connect.Node(h)
 	result := func(node nodefile.Info) *nodefile.TokenResult {
 		for _, r := range slices.Backward(node.TokenResults) {
@@ -110,7 +114,8 @@ func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool
 		}
 		return nil
 	}
-	// A reload that does not include the change may already be in progress.
+	// The node may be in the middle of a reload that started before the change was queued, so a
+	// second reload may be needed.
 	node, err := e.reloadNode(h, func(n nodefile.Info) bool { return result(n) != nil || n.Refused != "" })
 	if result(node) == nil && node.Refused != "" {
 		node, err = e.reloadNode(h, func(nodefile.Info) bool { return true })
@@ -151,12 +156,12 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 		return e.listTokens(h, who)
 	}
 	listThem := "to list the user's tokens, run: effectd user remove-token " + c.arguments()
-	// The user may have passed a token instead of its ID, so never echo or store an invalid
-	// argument.
+	// Never print or store an invalid argument, because the user may have passed the secret token
+	// instead of its ID.
 	if len(id) != 16 || !events.ValidDigest(id+id+id+id) {
 		return clierr.Hint(errors.New("no such token: a token ID must be 16 hexadecimal characters"), "%s", listThem)
 	}
-	if home.Unlocked(h.Dir()) == nil { // a running node checks the ID itself
+	if home.Unlocked(h.Dir()) == nil { // if a node is running, it checks the ID itself
 		if tokens, err := e.tokensOf(h, who); err == nil && !slices.ContainsFunc(tokens, func(t events.Token) bool { return t.ID == id }) {
 			return clierr.Hint(fmt.Errorf("%s has no token with ID %s", who, id), "%s", listThem)
 		}
@@ -185,8 +190,8 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 	return nil
 }
 
-// tokensOf returns a user's tokens, including queued additions. If a node is running, the result
-// reflects the node's last reload.
+// tokensOf returns a user's tokens, including new tokens that are still queued for the node to
+// load. If a node is running, the result reflects the state after its last reload.
 func (e *env) tokensOf(h *home.Home, who events.Actor) ([]events.Token, error) {
 	node, err := connect.Node(h)
 	tokens := node.Tokens

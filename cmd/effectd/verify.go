@@ -16,11 +16,13 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// codeUnreadable is the finding for an entry that is missing or fails the log's integrity checks.
+// codeUnreadable is the audit code that is reported when an entry is missing or fails the log's
+// integrity checks.
 const codeUnreadable audit.Code = "ledger_untrusted"
 
-// verifyCmd audits a whole log. It reads from a running node, a NATS server, a backup, an export or
-// an unlocked data directory, even if that directory's node was killed.
+// verifyCmd audits an entire log. It can read the log from a running node, a NATS server, a backup
+// or an export. It can also read a data directory that no process has locked, including one whose
+// node was killed.
 type verifyCmd struct {
 	source
 	signedFlags
@@ -39,8 +41,8 @@ func (c *verifyCmd) Run(e *env) error {
 		return c.checkPassport(e, file)
 	}
 	report, err := c.audit(e)
-	// An altered archive file is a violation, not an outage. The same applies to a file that is
-	// missing from the --archive directory.
+	// If an archive file has been altered, or is missing from the --archive directory, report a
+	// verification failure instead of reporting that the ledger is unavailable.
 	if errors.Is(err, archive.ErrAltered) || c.Archive != "" && errors.Is(err, eventlog.ErrArchive) {
 		return errors.New(err.Error())
 	}
@@ -128,7 +130,7 @@ func (c *verifyCmd) openEntries(e *env) (*logsource.Entries, error) {
 	return logsource.FromFile(segments), nil
 }
 
-// printAuditReport shows the checked rules and the first violation.
+// printAuditReport prints the rules that were checked, followed by the first violation, if any.
 func printAuditReport(p *page, r *audit.Report) {
 	p.row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {

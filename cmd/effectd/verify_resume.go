@@ -10,9 +10,11 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// resumeDirInCache returns the directory in the user's cache that stores verification progress for
-// a ledger, or "" if there is no cache. Storing the progress next to the signed head would be
-// unsafe, because the owner of the audited ledger could have supplied both files.
+// resumeDirInCache returns the directory in the user's cache where the progress of verifying a
+// ledger is saved, or "" if the cache is unavailable.
+//
+// It would be unsafe to save the progress next to the signed head, because the owner of the ledger
+// being audited could then supply a forged progress file along with the head.
 func resumeDirInCache(e *env, ledger events.LedgerID) string {
 	cache, err := e.cacheDir()
 	dir := filepath.Join(cache, "effectd", "verified-"+url.PathEscape(string(ledger)))
@@ -28,7 +30,7 @@ func resumeDirInCache(e *env, ledger events.LedgerID) string {
 	return dir
 }
 
-// programIdentity identifies this build of effectd.
+// programIdentity returns a string that identifies this build of effectd.
 func programIdentity() string {
 	info, _ := debug.ReadBuildInfo()
 	return newBuildInfo(info).String()

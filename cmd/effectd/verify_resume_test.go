@@ -75,8 +75,9 @@ func TestVerifyResumesFromSavedState(t *testing.T) {
 	effectd(t, "verify", "--data", dir, "--verified", kept).want(t, 0).wantStdout(t, "verified in an earlier run")
 }
 
-// checkRestartByOtherVersion checks that another version verifies from the beginning, but still
-// requires the log to contain the last verified entry.
+// checkRestartByOtherVersion checks that a different version of effectd verifies the log from the
+// beginning instead of resuming. That version must still fail if the log is missing the last entry
+// that was verified earlier.
 func checkRestartByOtherVersion(t *testing.T, kept string, all []string) {
 	t.Helper()
 	for _, lost := range []int{0, 1} {
@@ -117,7 +118,8 @@ func TestVerifyRefusesForeignDirectory(t *testing.T) {
 	effectd(t, "verify", "--verified", mine, "--export", writeFile(t, "log.jsonl", "{}\n")).want(t, 1).wantStderr(t, "--verified: ").wantStderr(t, "specify a directory")
 }
 
-// With --from-head, each run checks only new entries, and still verifies the log against the head.
+// With --from-head, each run of `verify` checks only the entries that were added since the previous
+// run, but still verifies the log against the signed head.
 func TestVerifyFromHead(t *testing.T) {
 	t.Parallel()
 	headOf := func(dir string) string {
@@ -144,7 +146,7 @@ func TestVerifyFromHead(t *testing.T) {
 	node := serve(t, dir)
 	submitCharges(t, dir, "more", 1)
 	node.signal(t, syscall.SIGTERM)
-	// a failed run saves no progress
+	// A run that fails must not save its progress.
 	verified(t, 4, "--data", dir, "--from-head", head, "--anchor", filepath.Join(stranger, "anchor"))
 	second := verified(t, 0, "--data", dir, "--from-head", head)
 	third := verified(t, 0, "--data", dir, "--from-head", "latest")
@@ -176,7 +178,7 @@ func TestVerifyFromHead(t *testing.T) {
 	effectd(t, "verify", "--data", dir, "--from-head", head, "--key", key).want(t, 1).wantStderr(t, "--from-head: ")
 	effectd(t, "verify", "--data", dir, "--from-head", head, "--head", "latest").want(t, 2).wantStderr(t, "use only one")
 	effectd(t, "verify", "--passport", head, "--from-head", head).want(t, 2).wantStderr(t, "apply only to a log")
-	// a file, not a directory
+	// Make the cache unavailable by pointing `XDG_CACHE_HOME` at a regular file.
 	effectd = invocation{env: map[string]string{"XDG_CACHE_HOME": head}}.run
 	effectd(t, "verify", "--data", dir, "--from-head", head).want(t, 0).wantStderr(t, "Checking the whole log")
 }

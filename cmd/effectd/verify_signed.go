@@ -10,14 +10,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// signedFlags are the flags for signed heads and passports.
+// signedFlags holds the flags that `verify` uses to check signed heads and passports.
 type signedFlags struct {
 	Passport string `placeholder:"FILE" type:"existingfile" help:"Verify this receipt or passport instead of a log. Only --key is needed."`
 	Head     string `placeholder:"FILE|latest" help:"Also verify the log against a signed head. Specify a file that contains the head, such as a witness's state file, or \"latest\" for the most recently published head."`
 	Key      string `placeholder:"KEY" help:"The ledger's public key, as printed by \"effectd keys\" (default: the key in the data directory)."`
 }
 
-// latestHead is the value of --head that selects the last head that the ledger published.
+// latestHead is the special value of --head that selects the ledger's most recently published head.
 const latestHead = "latest"
 
 func printPassportReport(out *page, p *wire.Passport, r *audit.Report) {
@@ -66,8 +66,8 @@ func (c *verifyCmd) checkPassport(e *env, file string) error {
 	return nil
 }
 
-// head returns the signed head to verify the log against. If no head was specified, the result has
-// size 0.
+// head returns the signed head that the log should be verified against. If the user did not specify
+// a head, it returns an empty head of size 0.
 func (c *verifyCmd) head(e *env, flag string) (head checkpoint.Head, err error) {
 	if c.Head == "" {
 		return head, nil

@@ -15,9 +15,9 @@ type versionCmd struct{}
 type buildInfo struct {
 	Version  string `json:"version"`
 	Module   string `json:"module,omitzero"`   // the Go module's version, if known
-	Revision string `json:"revision,omitzero"` // the commit
+	Revision string `json:"revision,omitzero"` // the commit that the binary was built from
 	Time     string `json:"time,omitzero"`     // the commit time
-	Modified bool   `json:"modified,omitzero"` // the working tree had uncommitted changes
+	Modified bool   `json:"modified,omitzero"` // whether the working tree had uncommitted changes
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
 }
@@ -30,7 +30,8 @@ func (versionCmd) Run(e *env) error {
 	return nil
 }
 
-// newBuildInfo extracts the build information. info is nil if the binary has none.
+// newBuildInfo returns the build information for this binary. The info argument is nil if the
+// toolchain did not embed any.
 func newBuildInfo(info *debug.BuildInfo) buildInfo {
 	b := buildInfo{Version: embedded.Version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	if info == nil {
@@ -52,7 +53,8 @@ func newBuildInfo(info *debug.BuildInfo) buildInfo {
 	return b
 }
 
-// String formats the build as one line. If the commit is unknown, it shows the module version.
+// String formats the build information as a single line. If the commit is unknown, the module
+// version is shown instead.
 func (b buildInfo) String() string {
 	var from []string
 	if b.Revision != "" {

@@ -22,18 +22,18 @@ import (
 // replaces that process's clock_gettime with code that makes the system call and adds an offset to
 // the wall clock.
 type wallClock struct {
-	mem    string // the path of the process's memory in /proc
-	offset int64  // the address of the offset, in seconds
+	mem    string // the path of the process's `/proc/PID/mem` file
+	offset int64  // the address at which the clock offset (in seconds) is stored
 }
 
-// clockGettime is the replacement's machine code:
+// clockGettime is the machine code that replaces `clock_gettime` in the vDSO:
 //
 //	mov  eax, 228; syscall     read the kernel's clock
 //	test edi, edi; jne out     CLOCK_REALTIME is 0
 //	mov  rcx, [offset]; add [rsi], rcx
 //	out: ret
 //
-// It is followed by space for the offset.
+// The code is followed by eight bytes that hold the clock offset.
 var clockGettime = []byte{
 	0xb8, 228, 0, 0, 0, 0x0f, 0x05,
 	0x85, 0xff, 0x75, 0x0a,

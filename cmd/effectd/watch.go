@@ -16,8 +16,8 @@ import (
 )
 
 // watchCmd follows the log and prints matching events. It reads the log instead of the feed for
-// three reasons: an auditor may not create a filtered consumer, the feed can lag or be unavailable,
-// and reading the log verifies its hash chain.
+// three reasons: auditors are not allowed to create filtered consumers, the feed can lag or be
+// unavailable, and reading the log also verifies its hash chain.
 type watchCmd struct {
 	target
 	Operation string   `short:"o" placeholder:"NAME" help:"Filter by operation."`

@@ -83,7 +83,8 @@ func fitColumns(rows [][]string, width int, parts *regexp.Regexp) (columns []int
 // visibleWidth returns the number of runes in text, ignoring trailing spaces.
 func visibleWidth(text string) int { return utf8.RuneCountInString(strings.TrimRight(text, " ")) }
 
-// wrapCells wraps cells that are wider than their column onto additional rows.
+// wrapCells wraps each cell that is wider than its column, adding extra rows for the text that does
+// not fit.
 func wrapCells(rows [][]string, columns []int, parts *regexp.Regexp) (out [][]string) {
 	for _, cells := range rows {
 		lines := [][]string{make([]string, len(cells))}

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// On a terminal, a table wraps to the width without splitting ids. Elsewhere each row is one line.
+// On a terminal, tables wrap to fit the terminal's width, but IDs are never split. If the output is
+// not a terminal, each row is printed on a single line.
 func TestTableFitsTerminal(t *testing.T) {
 	t.Parallel()
 	dir := ledgerDir(t)
@@ -57,7 +58,7 @@ func runOnTerminal(t *testing.T, columns uint16, args []string) string {
 		t.Fatal(err)
 	}
 	command := invocation{}.background(t, nil, end, args...)
-	out, _ := io.ReadAll(terminal) // fails when the command has closed its end
+	out, _ := io.ReadAll(terminal) // the read fails once the command closes its end of the terminal
 	if code := command.wait(t); code != 0 {
 		t.Errorf("%v: exit code %d", args, code)
 	}

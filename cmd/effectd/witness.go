@@ -25,15 +25,15 @@ type witnessCmd struct {
 	Every time.Duration `default:"10s" help:"Polling interval."`
 }
 
-// A witnessResult is the result of one poll.
+// A witnessResult is the result of polling the ledger once for its latest signed head.
 type witnessResult struct {
 	Verdict checkpoint.Verdict `json:"verdict"`
 	Size    int64              `json:"size"` // the number of events in the signed head
-	// the number of events in the previously accepted head
+	// Before is the number of events in the previously accepted head.
 	Before   int64           `json:"before"`
 	Position events.Position `json:"position"`
 	Time     events.Instant  `json:"time"`
-	Says     string          `json:"says,omitzero"` // the contradiction, if any
+	Says     string          `json:"says,omitzero"` // describes the contradiction, if one was found
 }
 
 // Run implements the command.

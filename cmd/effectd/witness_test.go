@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// submitCharge submits one charge and returns its effect id.
+// submitCharge submits one charge and returns its effect ID.
 func submitCharge(t *testing.T, dir, causal string) string {
 	t.Helper()
 	return string(decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal,
@@ -26,8 +26,9 @@ func stopGracefully(t *testing.T, s *backgroundCmd) {
 	}
 }
 
-// A receipt can be verified with only the public key. A remote witness detects a rollback of the
-// ledger's entire disk, which the ledger cannot detect on its own.
+// This test checks that a receipt can be verified using only the ledger's public key. It also
+// checks that a remote witness detects when the ledger's entire disk is rolled back, which the
+// ledger cannot detect on its own.
 func TestWitness(t *testing.T) {
 	t.Parallel()
 	dir, elsewhere := ledgerDir(t), t.TempDir()
@@ -63,7 +64,8 @@ func TestWitness(t *testing.T) {
 	if r := verify(passport).want(t, 0); !strings.Contains(r.out, "Effect "+first+": 5 events") {
 		t.Error(r.out)
 	}
-	asSaved := func(file string) string { // as a Windows editor saves it
+	// adds a BOM and CRLF line endings, as a Windows editor would
+	asSaved := func(file string) string {
 		t.Helper()
 		text, err := os.ReadFile(file)
 		if err == nil {
@@ -87,7 +89,7 @@ func TestWitness(t *testing.T) {
 		t.Error(r.out)
 	}
 	effectd(t, "verify", "--passport", file, "--data", elsewhere).want(t, 2).wantStderr(t, "--key")
-	// an endless file
+	// A file of unlimited length must be rejected.
 	effectd(t, "verify", "--head", "/dev/zero", "--key", key, "--data", dir).want(t, 1).wantStderr(t, "larger than")
 
 	state := filepath.Join(elsewhere, "witness")
@@ -114,8 +116,8 @@ func TestWitness(t *testing.T) {
 	stopGracefully(t, node)
 	effectd(t, "verify", "--data", dir, "--head", "latest").want(t, 0)
 
-	// Simulate a disk rollback. The ledger would detect a plain file copy, so delete the copy's
-	// recorded location.
+	// Simulate a disk rollback by restoring the backup. First delete the location that is recorded
+	// in the backup, because the ledger would otherwise detect that its files were copied.
 	deleteRecordedLocation(t, backup)
 	for _, err := range []error{os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(backup))} {
 		if err != nil {

@@ -7,9 +7,9 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// Next steps that several commands suggest.
+// These hints are shared by several commands.
 const (
-	// StartNewer is the hint for data that was written by a later version.
+	// StartNewer is the hint to show when data was written by a newer version of effectd.
 	StartNewer = "upgrade to that version of effectd or later; you are running version " + embedded.Version
 	// SpecifyDirectory is the hint for a directory that contains no ledger, which usually means
 	// that the path is mistyped.
@@ -27,7 +27,7 @@ func (u *UsageError) Error() string { return u.What }
 // Usage returns a [UsageError].
 func Usage(what, next string) error { return &UsageError{What: what, Next: next} }
 
-// A HintError wraps an error with the next step.
+// A HintError wraps an error with a hint that tells the user what to do next.
 type HintError struct {
 	Err  error
 	Next string
@@ -36,7 +36,7 @@ type HintError struct {
 func (h *HintError) Error() string { return h.Err.Error() }
 func (h *HintError) Unwrap() error { return h.Err }
 
-// Hint returns a [HintError] whose next step is formatted as by [fmt.Sprintf].
+// Hint wraps err in a [HintError]. The hint is formatted with [fmt.Sprintf].
 func Hint(err error, format string, args ...any) error {
 	return &HintError{Err: err, Next: fmt.Sprintf(format, args...)}
 }

@@ -24,7 +24,8 @@ type API struct {
 	FromEnvironment bool
 }
 
-// IsRemote reports whether the target specifies a ledger without its data directory.
+// IsRemote reports whether the target identifies the ledger by a URL instead of by its data
+// directory.
 func (t Target) IsRemote() bool { return t.NATS != "" || t.API.URL != "" }
 
 // tokenUser returns the identity of the user who owns the token. The user's key is optional,
@@ -52,7 +53,8 @@ func (t Target) tokenUser() (Identity, error) {
 		return who, clierr.Usage(fmt.Sprintf("the token belongs to %s, not to %s", user, t.As), "omit --as, or use that user's token")
 	}
 	if h, err := home.Open(t.Data, ""); err == nil && t.NKey == "" {
-		who.SeedFile, _ = h.KeyFile(who.Tenant, who.Principal) // Sign reports a missing key
+		// if the key is missing, [Identity.Sign] reports the error later
+		who.SeedFile, _ = h.KeyFile(who.Tenant, who.Principal)
 	}
 	return who, nil
 }
@@ -65,8 +67,8 @@ func (i Identity) dialAPI() (*client.Client, error) {
 	return client.Open(context.Background(), cfg) // Open does not connect yet
 }
 
-// explainAPIError replaces the default hint for an HTTP API error when the default applies only to
-// a local node.
+// explainAPIError adds a suitable hint to an error from the HTTP API, in cases where the default
+// hint would only make sense for a local node.
 func (t Target) explainAPIError(role events.Role, err error) error {
 	refusal := new(wire.Error)
 	errors.As(err, &refusal)

@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// History reads all pages of an effect's events.
+// History fetches every page of an effect's event history.
 func History(ctx context.Context, l *client.Client, id events.EffectID) ([]wire.History, error) {
 	var pages []wire.History
 	for r := (wire.HistoryRequest{EffectID: id}); ; {

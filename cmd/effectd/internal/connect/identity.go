@@ -26,16 +26,16 @@ type Identity struct {
 	SeedFile  string
 	Tenant    events.Tenant
 	Principal events.Principal
-	Dir       string            // the data directory that supplied URL, if any
+	Dir       string            // the data directory from which the URL was read, if any
 	Trust     *tls.Config       // if nil, the system's roots are used
 	Settings  natsconn.Settings // includes only the TLS files that the user specified
 	API       API               // used instead of NATS if API.URL is set
 	Archive   string            // the archive directory; defaults to the one recorded in the log
 }
 
-// Dial connects to the ledger. The error matches [ErrNotRunning] if the connection fails and no
-// process has locked the data directory. The lock is more reliable than a PID, because the kernel
-// releases it when a node is killed.
+// Dial connects to the ledger. If the connection fails and no process holds the lock on the data
+// directory, the error matches [ErrNotRunning]. Checking the lock is more reliable than checking a
+// PID, because the kernel releases the lock when a node is killed.
 func (i Identity) Dial() (*client.Client, error) {
 	if i.API.URL != "" {
 		return i.dialAPI()
@@ -99,8 +99,8 @@ func (i Identity) Sign(text string) (policy.Signed, error) {
 	return policy.Sign(seed, text)
 }
 
-// pollInterval is the interval at which a reader without permission to create consumers polls for
-// new entries.
+// pollInterval is how often a reader polls the log for new entries if it is not allowed to create
+// JetStream consumers.
 const pollInterval = 200 * time.Millisecond
 
 // OpenLog opens the named mirror stream, or the log itself if stream is empty.
@@ -120,7 +120,8 @@ func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, fun
 	attaching, refuse := context.WithCancelCause(ctx)
 	defer refuse(nil)
 	c.Conn().SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-		// Report the denial, because the request would otherwise fail with only a timeout.
+		// Report the permission error here. Otherwise, the request would just time out with no
+		// explanation.
 		if errors.Is(err, nats.ErrPermissionViolation) {
 			refuse(client.ErrDenied)
 		}

@@ -15,8 +15,9 @@ import (
 // directory.
 var ErrNotRunning = errors.New("no node is running in this data directory")
 
-// Node returns the information that a data directory's node has published. A killed node leaves its
-// file behind, so success does not prove that the node is running.
+// Node reads the file in which a node publishes its address and status in the data directory. The
+// file is left behind if the node is killed, so a successful call does not prove that the node is
+// running.
 func Node(h *home.Home) (nodefile.Info, error) {
 	node, err := nodefile.Read(h.Dir())
 	if errors.Is(err, os.ErrNotExist) {

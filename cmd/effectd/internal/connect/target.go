@@ -25,17 +25,18 @@ import (
 // flags.
 type Target struct {
 	Data     string            // the data directory; ignored if NATS and NKey are set
-	As       string            // NAME or TENANT/NAME
+	As       string            // the user to act as, written as NAME or TENANT/NAME
 	NATS     string            // URL of a NATS server
-	NKey     string            // file with the user's seed
-	Settings natsconn.Settings // overrides the settings of the directory's node
+	NKey     string            // path of the file that contains the user's nkey seed
+	Settings natsconn.Settings // overrides the connection settings of the local node
 	API      API
 	// Archive is the directory of archived entries. By default, it is taken from the data
 	// directory's settings, or else from the log.
 	Archive string
 }
 
-// user splits [Target.As] into tenant and name. An omitted part is empty.
+// user splits [Target.As] into a tenant and a user name. If either part is omitted, it is returned
+// as an empty string.
 func (t Target) user() (tenant events.Tenant, name string) {
 	if tenant, name, ok := strings.Cut(t.As, "/"); ok {
 		return events.Tenant(tenant), name
@@ -43,19 +44,21 @@ func (t Target) user() (tenant events.Tenant, name string) {
 	return "", t.As
 }
 
-// Tenant returns the user's tenant, or the default tenant.
+// Tenant returns the user's tenant, or the default tenant if none was specified.
 func (t Target) Tenant() events.Tenant {
 	tenant, _ := t.user()
 	if t.API.URL != "" {
-		who, _ := t.tokenUser() // the command reports the error when it connects
+		who, _ := t.tokenUser() // any error is reported later, when the command connects
 		tenant = cmp.Or(who.Tenant, tenant)
 	}
 	return cmp.Or(tenant, home.DefaultTenant)
 }
 
-// Identity resolves the target to an identity. If the target specifies no user, the user is
-// selected by role. If no node has published its address in the data directory, the error matches
-// [ErrNotRunning], and the returned identity is complete except for the node's address and
+// Identity returns the identity to connect with. If the target does not specify a user, Identity
+// selects one with the given role.
+//
+// If no node has published its address in the data directory, the error matches [ErrNotRunning]. In
+// that case, the returned identity is still filled in, except for the node's address and
 // certificate.
 func (t Target) Identity(role events.Role) (who Identity, err error) {
 	if err := t.Settings.Validate(); err != nil {
@@ -78,7 +81,7 @@ func (t Target) Identity(role events.Role) (who Identity, err error) {
 	if err == nil || errors.Is(err, ErrNotRunning) {
 		who.Settings = t.Settings.Or(who.Settings)
 		if t.Settings.CA != "" && who.Trust != nil {
-			who.Trust.ServerName = "" // verify the host of the URL
+			who.Trust.ServerName = "" // verify the certificate against the host name in the URL
 		}
 		trust, err := who.Settings.TLS(who.Trust)
 		if err != nil {

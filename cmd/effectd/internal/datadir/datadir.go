@@ -1,5 +1,5 @@
-// Package datadir reads the files of a data directory and compares them with the log and with the
-// running node. It writes nothing.
+// Package datadir reads the files in a data directory, and compares them with the log and with the
+// running node. It never modifies the directory.
 package datadir
 
 import (
@@ -22,12 +22,14 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// Contracts compiles the operation files as a node does. A version that is already registered stays
-// valid, even if it would be rejected as a new version. If a file is rejected while the archive is
-// unreadable, the error also matches [eventlog.ErrArchive].
+// Contracts compiles the operation files in the same way as a node. A version that is already
+// registered remains valid, even if it would be rejected as a new version.
+//
+// If a file is rejected and the archive could not be read to check whether that version is
+// registered, the error also matches [eventlog.ErrArchive].
 func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error) {
 	var (
-		once    sync.Once // the files are compiled concurrently
+		once    sync.Once // needed because the files are compiled concurrently
 		known   map[embedded.OperationVersion]events.Digest
 		readErr error
 	)
@@ -41,7 +43,7 @@ func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error)
 	return contracts, err
 }
 
-// registeredVersions is like [RegisteredIn] for the log of a data directory.
+// registeredVersions opens the log of a data directory and calls [RegisteredIn] on it.
 func registeredVersions(ctx context.Context, h *home.Home) (map[embedded.OperationVersion]events.Digest, error) {
 	log, closeLog, err := connect.Target{Data: h.Dir()}.OpenLog(ctx)
 	if err != nil {
@@ -51,8 +53,8 @@ func registeredVersions(ctx context.Context, h *home.Home) (map[embedded.Operati
 	return RegisteredIn(ctx, log)
 }
 
-// RegisteredIn returns the digest of each operation version in a log. On error, it also returns the
-// versions read so far.
+// RegisteredIn returns the digest of each operation version that is registered in the log. If
+// reading the log fails, it returns the versions that it has read so far along with the error.
 func RegisteredIn(ctx context.Context, log eventlog.Log) (map[embedded.OperationVersion]events.Digest, error) {
 	found := map[embedded.OperationVersion]events.Digest{}
 	return found, logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
@@ -75,11 +77,11 @@ func Warnings(contracts []*operation.Contract) (warnings []string) {
 	return warnings
 }
 
-// FixLegacy is the hint that accompanies [LegacyErrors].
+// FixLegacy is the hint to print along with the errors that [LegacyErrors] returns.
 const FixLegacy = "the registered version continues to work; fix the error in a new version of the operation"
 
-// LegacyErrors returns the validation errors that would cause the already registered contracts to
-// be rejected if they were submitted as new versions.
+// LegacyErrors validates contracts that are already registered as if they were new versions, and
+// returns the errors for which they would be rejected.
 func LegacyErrors(contracts []*operation.Contract) (messages []string) {
 	for _, c := range contracts {
 		if _, err := operation.Propose(c.File, []byte(c.Text)); err != nil {
@@ -89,7 +91,8 @@ func LegacyErrors(contracts []*operation.Contract) (messages []string) {
 	return messages
 }
 
-// OutdatedFiles describes each configuration file that is older than the revision in the log.
+// OutdatedFiles returns a message for each configuration file that is based on an older revision
+// than the one in the log.
 func OutdatedFiles(h *home.Home, s *wire.Status) (older []string) {
 	b, err := h.Basis()
 	if err != nil {
@@ -104,17 +107,20 @@ func OutdatedFiles(h *home.Home, s *wire.Status) (older []string) {
 	return older
 }
 
-// DescribeOutdated describes a file that was superseded by a newer revision in the log.
+// DescribeOutdated returns a message explaining that a file has been superseded by a newer revision
+// in the log.
 func DescribeOutdated(file string, loaded, logged int64) string {
 	return fmt.Sprintf("%s is based on revision %d, but the log has the newer revision %d, which remains in force", file, loaded, logged)
 }
 
-// DescribePending lists the changed settings that take effect when the node restarts.
+// DescribePending returns a message that lists the settings that have changed but will not take
+// effect until the node restarts.
 func DescribePending(h *home.Home, node nodefile.Info) string {
 	return strings.Join(node.Later, ", ") + " changed in " + h.ConfigFile() + " and will take effect when the node restarts"
 }
 
-// OpenProjection opens a copy of a data directory's projection, even while a node runs there.
+// OpenProjection opens a copy of a data directory's projection. It can be called while a node is
+// running in that directory.
 func OpenProjection(data string) (*projector.Stored, error) {
 	h, err := home.Open(data, "")
 	if err != nil {

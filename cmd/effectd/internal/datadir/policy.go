@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// CheckAnnotations returns an error if policy p, read from the given file, has a misspelled
-// annotation. As on a node, the check is skipped if the policy has not changed since it was last
-// loaded.
+// CheckAnnotations returns an error if the policy p, which was read from the given file, contains a
+// misspelled annotation. Like a node, it skips the check if the policy has not changed since it was
+// last loaded.
 func CheckAnnotations(h *home.Home, file string, p *policy.Policy) error {
 	faults := p.Misspellings()
 	if len(faults) == 0 {
@@ -33,7 +33,8 @@ func CheckAnnotations(h *home.Home, file string, p *policy.Policy) error {
 // annotations, and quorums that the configured users cannot meet.
 func AnnotationWarnings(h *home.Home, file string, p *policy.Policy, now time.Time) (warnings []string) {
 	faults := p.Misspellings()
-	if users, err := h.Users(); err == nil { // the user list check reports any error
+	// an error here is reported by the separate check of the user list
+	if users, err := h.Users(); err == nil {
 		users = slices.DeleteFunc(users, func(u events.User) bool { return u.Expired(events.InstantOf(now)) })
 		faults = append(faults, p.UnmetQuorums(users)...)
 	}

@@ -19,7 +19,7 @@ type Version struct {
 	Name   events.OperationName
 	Number int64
 	Key    string // empty if the version declares no key
-	Active bool   // the version is registered and not retired
+	Active bool   // whether the version is registered and has not been retired
 }
 
 // VersionOf returns the version that a contract declares.
@@ -31,10 +31,13 @@ func VersionOf(c *operation.Contract) Version {
 	return v
 }
 
-// Versions queries the running node for the registered operation versions, for use with
-// [KeyWarnings]. Versions that cannot be read are omitted. If no node is running, the log is read
-// instead, but only if some contract has a business key and may have an earlier version.
-// Versions returns an error only if the archive is unreadable.
+// Versions returns the registered operation versions, for use with [KeyWarnings].
+//
+// It normally queries the running node. If no node is running, it reads the log instead, but only
+// if one of the contracts has a business key and might have an earlier version.
+//
+// Versions returns an error only if the archive is unreadable. Otherwise, it omits any version that
+// it cannot read.
 func Versions(ctx context.Context, data string, contracts []*operation.Contract) ([]Version, error) {
 	contracts = slices.DeleteFunc(slices.Clone(contracts), func(c *operation.Contract) bool { return c.Version == 1 })
 	if len(contracts) == 0 {
@@ -74,7 +77,8 @@ func listOperations(ctx context.Context, target connect.Target) ([]wire.Operatio
 	return list.Items, err
 }
 
-// loggedVersions returns the versions in the log. On error, it also returns those read so far.
+// loggedVersions returns the operation versions that are registered in the log. If reading the log
+// fails, it returns the versions that it has read so far along with the error.
 func loggedVersions(ctx context.Context, target connect.Target) (all []Version, err error) {
 	log, closeLog, err := target.OpenLog(ctx)
 	if err != nil {
@@ -124,8 +128,8 @@ func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 	return warnings
 }
 
-// KeyBypasses returns a warning for each active earlier version in `others` that does not declare
-// c's business key.
+// KeyBypasses returns a warning for each earlier version in `others` that is still active and does
+// not have a business key, because a producer could request that version to bypass c's key.
 func KeyBypasses(c *operation.Contract, others []Version) (warnings []operation.Doubt) {
 	for _, v := range others {
 		if c.Unique != nil && v.Name == c.Name && v.Number < c.Version && v.Active && v.Key == "" {

@@ -22,13 +22,14 @@ import (
 
 // This file contains the demo chapters in which a scripted agent imitates a language model.
 
-// billsTask is the task that the agent spends from. Its budget is billsCents.
+// billsTask is the task that the agent's payments are charged to. Its budget is [billsCents].
 const billsTask events.TaskID = "bills"
 
 const billsCents = 50000
 
-// billsLimits allow the agent to pay up to 25.00 per 24 hours, and up to 5.00 per payee without
-// approval. The windows are rolling, so that the demo also works across midnight.
+// billsLimits allows the agent to pay a total of $25.00 in any 24 hours. Paying more than $5.00 to
+// one payee in that time requires approval. The limits use rolling windows instead of calendar
+// days, so that the demo still works if it runs past midnight.
 var billsLimits = []events.TaskLimit{
 	{Unit: "usd_cents", Max: 2500, Window: "24h"},
 	{Unit: "usd_cents", Max: 500, Window: "24h", Per: events.PerResource, Over: events.OverApproval},
@@ -90,7 +91,7 @@ func (c *lossyConnection) Read(ctx context.Context) (jsonrpc.Message, error) {
 	return m, err
 }
 
-// pay calls the tool "charge" as the agent.
+// pay makes the agent call the "charge" tool.
 func (s *story) pay(step, account, invoice string, cents int64) (mcp.Result, error) {
 	var out mcp.Result
 	r, err := s.agent.CallTool(s.ctx, &sdk.CallToolParams{Name: "charge",
@@ -103,7 +104,8 @@ func (s *story) pay(step, account, invoice string, cents int64) (mcp.Result, err
 			s.printf("     the agent sees: %s", policy.Legible(strings.Join(strings.Fields(text.Text), " ")))
 		}
 	}
-	// The structured content contains number types from encoding/json.
+	// Use `encoding/json` for the conversion, because the structured content contains that
+	// package's number types.
 	text, err := json.Marshal(r.StructuredContent)
 	if err == nil {
 		err = json.Unmarshal(text, &out)
@@ -111,7 +113,7 @@ func (s *story) pay(step, account, invoice string, cents int64) (mcp.Result, err
 	return out, err
 }
 
-// agentPays pays a bill that needs no approval.
+// agentPays runs the chapter in which the agent pays a bill that does not need approval.
 func (s *story) agentPays() error {
 	s.beginChapter("An agent can spend 25.00 a day, but needs approval above 5.00 a day per payee. It pays a 4.00 phone bill")
 	if err := s.connectAgent(); err != nil {
@@ -127,7 +129,8 @@ func (s *story) agentPays() error {
 	)
 }
 
-// agentRetries repeats a call whose response was lost.
+// agentRetries runs the chapter in which the agent retries a tool call because the response was
+// lost.
 func (s *story) agentRetries() error {
 	s.beginChapter("The agent pays a 3.00 power bill. The service makes the charge, but the connection drops before the response arrives")
 	s.agent.dropResponse.Store(true)

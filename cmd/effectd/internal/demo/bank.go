@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// A bank is a fake service that pays invoices, once per idempotency key, and sends emails.
+// A bank is a fake service that pays invoices and sends emails. It makes at most one transfer for
+// each idempotency key.
 type bank struct {
 	url    string
 	server *http.Server

@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file contains the demo chapters for a producer, in order.
+// This file contains the chapters of the producer demo, in the order in which they run.
 
 // An order is a charge that the producer submits, together with the resulting effect.
 type order struct {
@@ -34,7 +34,7 @@ const demoRun events.RunID = "demo"
 // waitTimeoutMS is how long the demo waits for an outcome.
 const waitTimeoutMS = int64(time.Minute / time.Millisecond)
 
-// request returns the order's submit request.
+// request builds the request that submits the order.
 func (o *order) request() wire.SubmitRequest {
 	run, step := demoRun, o.step
 	payload := events.CanonicalOf(struct {
@@ -58,8 +58,8 @@ func (o *order) submitAs(s *story, as *client.Client) (err error) {
 }
 
 const (
-	shopTask events.TaskID = "shop" // the budget of the ordinary orders
-	saleTask events.TaskID = "sale" // a budget that covers five orders
+	shopTask events.TaskID = "shop" // the task that regular orders are charged to
+	saleTask events.TaskID = "sale" // a task whose budget covers only five orders
 
 	shopCents        = 50000
 	orderCents       = 500
@@ -101,7 +101,7 @@ func (s *story) firstCharge() error {
 	)
 }
 
-// repeatRequest shows that the same request returns the same effect.
+// repeatRequest shows that repeating a request returns the original effect.
 func (s *story) repeatRequest() error {
 	s.beginChapter("The producer misses the reply and retries")
 	again := s.first
@@ -114,7 +114,8 @@ func (s *story) repeatRequest() error {
 	)
 }
 
-// repeatedID returns the effect's id if the request was a repeat.
+// repeatedID returns the effect's ID if the request was a repeat. Otherwise, it returns the text "a
+// new effect".
 func repeatedID(x *wire.Effect) events.EffectID {
 	if !x.Repeat {
 		return "a new effect"
@@ -134,7 +135,7 @@ func (s *story) changePayload() error {
 	)
 }
 
-// raceForBudget submits concurrent requests against one budget.
+// raceForBudget shows that concurrent requests cannot exceed the budget that they share.
 func (s *story) raceForBudget() error {
 	s.beginChapter(fmt.Sprintf("%d concurrent orders of 5.00 compete for a budget of 25.00", concurrentOrders))
 	settled, exceeded, last := 0, 0, events.Position{}
@@ -162,7 +163,7 @@ func (s *story) raceForBudget() error {
 	)
 }
 
-// A reply is the result of one concurrent request.
+// A reply is the result of one of the orders that [story.submitConcurrently] submits.
 type reply struct {
 	effect wire.Effect
 	err    error
@@ -212,8 +213,8 @@ func (s *story) requireApproval() error {
 	)
 }
 
-// approve signs the statement that the ledger offers for an effect, and returns the signed binding
-// digest.
+// approve approves an effect by signing the approval statement that the ledger provides. It returns
+// the binding digest that was signed.
 func (s *story) approve(x *wire.Effect) (events.Digest, error) {
 	who, err := s.identity(events.RoleApprover)
 	if err != nil {
@@ -305,7 +306,7 @@ func (s *story) retryAfterRestart() error {
 	)
 }
 
-// reconcile queries the service about the unknown charge.
+// reconcile queries the payment service to resolve the charge whose outcome is unknown.
 func (s *story) reconcile() error {
 	s.beginChapter("An operator runs \"effectd reconcile\", which queries the service for the outcome of Bob's charge")
 	x, err := s.operator.Reconcile(s.ctx, wire.ReconcileRequest{EffectID: s.lost.effect.EffectID})
@@ -391,7 +392,8 @@ func refusalCode(err error) wire.Code {
 	return wire.Code(fmt.Sprint("no refusal: ", err))
 }
 
-// recordedCharges summarizes an account's charges in the service's own records.
+// recordedCharges returns a summary of the charges that the payment service itself has recorded for
+// an account.
 func (s *story) recordedCharges(account string) string {
 	n, sum := s.service.Charged(account)
 	return words.Count(n, "charge", "charges") + ", " + formatDollars(sum)
@@ -404,7 +406,7 @@ func describeBudget(t wire.Task) string {
 
 func formatDollars(cents int64) string { return fmt.Sprintf("%d.%02d", cents/100, cents%100) }
 
-// countViolations counts the violations of all rules.
+// countViolations returns the total number of violations in an audit report.
 func countViolations(r audit.Report) (n int64) {
 	for _, rule := range r.Rules {
 		n += rule.Violations

@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 )
 
-// A Claim is a statement that the demo has checked.
+// A Claim is a statement that the demo makes about effectd's behavior, together with the result of
+// checking it.
 type Claim struct {
 	Chapter int    `json:"chapter"`
 	Text    string `json:"claim"`
@@ -17,7 +18,8 @@ type Claim struct {
 	Got     string `json:"got"`
 }
 
-// A FalseClaimError stops the demo at the first claim that is false.
+// A FalseClaimError is returned when one of the demo's claims turns out to be false. The demo stops
+// at the first such claim.
 type FalseClaimError struct{ Claim }
 
 func (f *FalseClaimError) Error() string {
@@ -47,7 +49,7 @@ func checkAll(checks ...func() error) error {
 	return nil
 }
 
-// expect returns a check for [checkAll] that calls [claim].
+// expect returns a function that calls [claim] with the given arguments, for use with [checkAll].
 func expect[T comparable](s *story, text string, want, got T) func() error {
 	return func() error { return claim(s, text, want, got) }
 }

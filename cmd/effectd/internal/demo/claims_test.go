@@ -13,7 +13,7 @@ type claimRecorder struct {
 
 func (r *claimRecorder) Claim(c Claim) { r.claims = append(r.claims, c) }
 
-// A false claim is reported, and stops the demo.
+// If a claim is false, the demo reports it and stops.
 func TestFalseClaimStopsTheDemo(t *testing.T) {
 	out := &claimRecorder{}
 	s := &story{Options: Options{Output: out}}

@@ -23,13 +23,13 @@ import (
 type Links struct {
 	// URL is the operator's sign-in link. It is single-use and expires after one minute.
 	URL           string `json:"url"`
-	InvitationURL string `json:"invitation_url"` // registers a passkey for the approver
+	InvitationURL string `json:"invitation_url"` // a link that lets the approver register a passkey
 	ConsoleURL    string `json:"console_url"`
 	Data          string `json:"data"`
 }
 
-// RunConsole serves the console of a temporary ledger with sample data until ctx is canceled. It
-// calls the ready callback after the sample data has been created.
+// RunConsole creates a temporary ledger with sample data, and serves its console until ctx is
+// canceled. It calls `ready` once the sample data has been created.
 func RunConsole(ctx context.Context, o Options, ready func(Links)) (err error) {
 	dir, err := os.MkdirTemp("", "effectd-demo-")
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/effectd/effectd/embedded/payments"
 )
 
-// The demo's contract compiles. Without this test, an error would surface only when the demo starts
-// its node.
+// This test checks that the demo's contract compiles. Without it, a mistake in the contract would
+// not be noticed until the demo started its node.
 func TestDemoContract(t *testing.T) {
 	t.Parallel()
 	if _, err := operation.Compile("charge.yaml", []byte(payments.Contract("http://127.0.0.1:8099/charges"))); err != nil {

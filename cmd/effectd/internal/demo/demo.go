@@ -1,5 +1,6 @@
-// Package demo demonstrates effectd's guarantees using a real node in a killable child process, a
-// real payment service, and the real client over TCP. The demo verifies every claim that it prints.
+// Package demo demonstrates effectd's guarantees. It runs a real node in a child process, so that
+// the node can be killed, and uses a real payment service and the real client over TCP. The demo
+// verifies every claim that it prints.
 package demo
 
 import (
@@ -20,8 +21,8 @@ import (
 
 // Options configures [Run].
 type Options struct {
-	Agent   bool   // show an MCP agent instead of a producer
-	Keep    bool   // keep the data directory
+	Agent   bool   // run the MCP agent demo instead of the producer demo
+	Keep    bool   // do not delete the data directory when the demo ends
 	Program string // the effectd binary, which runs the node and the MCP server
 	Now     func() time.Time
 	Output  Output
@@ -70,7 +71,7 @@ type story struct {
 	ctx     context.Context
 	data    string
 	policy  string                  // appended to the default policy
-	tasks   map[events.TaskID]int64 // budgets in cents
+	tasks   map[events.TaskID]int64 // the budget of each task, in cents
 	limits  []events.TaskLimit      // limits that apply to every task
 	service *payments.Service
 	node    *child.Node // nil while the node is down
@@ -132,7 +133,7 @@ func appendTo(file, text string) error {
 	return errors.Join(err, f.Close())
 }
 
-// start starts the node and connects the users.
+// start starts the node, and connects to it as the producer and as the operator.
 func (s *story) start() error {
 	var err error
 	if s.node, err = child.Serve(s.ctx, s.Program, nil, "--data", s.data, "--listen", "127.0.0.1:0"); err != nil {
@@ -174,7 +175,7 @@ func (s *story) disconnect() {
 	}
 }
 
-// stopTimeout bounds the shutdown of the node and the service.
+// stopTimeout is how long to wait for the node and the payment service to shut down.
 const stopTimeout = 15 * time.Second
 
 func (s *story) close() (err error) {

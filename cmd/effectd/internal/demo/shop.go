@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file has the sample data of the console demo: a shop that charges customers, emails them
-// receipts, and lets an agent pay its suppliers.
+// This file contains the sample data for the console demo. The data describes a shop that charges
+// customers, emails them receipts, and lets an agent pay its suppliers.
 
 const shopPolicy = `
 @id("producers-ask")
@@ -79,7 +79,8 @@ var suppliers = [][2]string{
 	{"Example Roasters", "Coffee beans, 40 kg"}, {"Example Print Shop", "Labels and flyers"},
 }
 
-// A seeder submits sample effects. It ignores refused effects, and stops at any other error.
+// A seeder submits the sample effects. It keeps going if an effect is refused, but stops after any
+// other error.
 type seeder struct {
 	*story
 	steps int

@@ -87,7 +87,8 @@ func Finding(f *audit.Finding) string {
 	return fmt.Sprintf("%s at %s: %s", f.Code, f.Position, f.Message)
 }
 
-// Request summarizes an effect for an approver, as in "charge account/alice: amount 1500".
+// Request returns a one-line summary of an effect for an approver, such as "charge account/alice:
+// amount 1500".
 func Request(x *wire.Pending) string {
 	text := string(x.Operation) + " " + x.Resource
 	if fields := Fields(x.Exposed); fields != "" {

@@ -2,7 +2,7 @@ package display
 
 import "github.com/effectd/effectd/events/wire"
 
-// Node returns a node's name, version and role.
+// Node formats a node's name, version and role as a single line.
 func Node(n wire.NodeStatus) string {
 	if !n.Reporting {
 		return n.Node + ", not reporting (stopped, unreachable or older than 0.3.0)"

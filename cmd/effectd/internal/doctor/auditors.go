@@ -37,8 +37,8 @@ func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 	return out
 }
 
-// unobservableOperations returns the operations for which the policy denies the user the "observe"
-// action on at least some effects.
+// unobservableOperations returns the names of the operations that have effects the user cannot
+// observe, because the policy denies the user the "observe" action for some or all of them.
 func unobservableOperations(p *policy.Policy, u events.User, contracts []*operation.Contract) (names []string) {
 	for _, c := range contracts {
 		known := operation.VersionsOf(contracts, c.Name)

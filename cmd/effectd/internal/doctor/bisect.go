@@ -43,7 +43,8 @@ func (doc *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
 		"and run effectd rebuild; to see the current differences: effectd diff --projection")
 }
 
-// describeEntry lists the first events of an entry, as in ": settled 01J…, settled 01J…".
+// describeEntry lists the first few events in an entry. The result is meant to be appended to a
+// message, so it starts with a colon: ": settled 01J…, settled 01J…".
 func describeEntry(log projector.Entries, seq uint64) string {
 	var names []string
 	err := log(func(s *events.Stored) (bool, error) {

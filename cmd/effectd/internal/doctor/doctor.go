@@ -1,5 +1,5 @@
-// Package doctor checks a data directory and its node, and suggests the next step for each
-// problem. No check changes the ledger or its configuration.
+// Package doctor checks a data directory and its node, and suggests what to do about each problem
+// that it finds. The checks never modify the ledger or its configuration.
 package doctor
 
 import (
@@ -28,7 +28,7 @@ type Doctor struct {
 // A Verdict is the severity of a diagnosis.
 type Verdict string
 
-// The verdicts, in ascending severity.
+// The possible verdicts, from least to most severe.
 const (
 	OK      Verdict = "ok"
 	Warning Verdict = "warning"
@@ -40,7 +40,7 @@ type Diagnosis struct {
 	Check   string  `json:"check"`
 	Verdict Verdict `json:"verdict"`
 	Says    string  `json:"says"`
-	Do      string  `json:"do,omitzero"` // the next step
+	Do      string  `json:"do,omitzero"` // what the user should do next
 	// Unavailable is set if the fault makes the ledger unreachable or untrusted.
 	Unavailable bool `json:"-"`
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// checkPermissions checks that the external servers enforce the users' permissions. It also lists
-// the properties that cannot be verified from a client.
+// checkPermissions checks that the external NATS servers enforce each user's permissions. Its
+// diagnosis also lists the parts of the server configuration that a client cannot verify.
 func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (found []Diagnosis) {
 	const check = "permissions"
 	if !h.HoldsFiles() {

@@ -48,13 +48,13 @@ func checkConfig(h *home.Home) (home.Config, Diagnosis) {
 	return cfg, ok("configuration", h.ConfigFile())
 }
 
-// checkKeys checks that the seeds are valid, and that only their owner can read them.
+// checkKeys checks that the key files contain valid seeds and are readable only by their owner.
 func checkKeys(h *home.Home) Diagnosis {
 	files, err := filepath.Glob(filepath.Join(h.KeysDir(), "*.nk"))
 	if err != nil || len(files) == 0 {
 		return fault("keys", "no keys in "+h.KeysDir(), "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
 	}
-	// the pattern is valid, since the previous glob succeeded
+	// Ignore the error. The pattern must be valid, because the previous call to Glob succeeded.
 	creds, _ := filepath.Glob(filepath.Join(h.KeysDir(), "*.creds"))
 	for _, file := range creds {
 		if _, err := home.PublicKeyOf(file); err == nil { // the file contains a seed
@@ -83,8 +83,8 @@ func checkKeys(h *home.Home) Diagnosis {
 	return ok("keys", words.Count(len(files), "key", "keys")+", readable only by the owner")
 }
 
-// checkStore checks that the streams and the anchor exist. The `verify` command compares their
-// contents.
+// checkStore checks that the JetStream streams and the anchor file exist. It does not compare their
+// contents, which is the job of the `verify` command.
 func (doc *Doctor) checkStore(h *home.Home) Diagnosis {
 	if _, err := os.Stat(filepath.Join(h.NATSDir(), "jetstream")); err != nil && !h.Elsewhere() {
 		return fault("store", "the JetStream streams are missing from "+h.NATSDir(), "restore the streams from a backup; effectd never recreates "+
@@ -141,8 +141,8 @@ func checkUsers(h *home.Home) Diagnosis {
 	return ok("users", words.Count(len(all), "user", "users"))
 }
 
-// checkDisk checks the free disk space against the reserve. A node stops accepting new effects when
-// free space falls below the reserve.
+// checkDisk checks that the free disk space is above the configured reserve. A node stops accepting
+// new effects when free space falls below that amount.
 func checkDisk(h *home.Home, cfg home.Config) Diagnosis {
 	var s unix.Statfs_t
 	if err := unix.Statfs(h.Dir(), &s); err != nil {
@@ -206,8 +206,9 @@ func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contract
 	return found
 }
 
-// checkPolicyFile parses the policy. Unknown operations are not an error, because the policy may
-// refer to registered operations whose files are gone.
+// checkPolicyFile checks that the policy file can be parsed. A reference to an unknown operation is
+// not an error, because the operation may still be registered even though its file has been
+// deleted.
 func (doc *Doctor) checkPolicyFile(h *home.Home) []Diagnosis {
 	text, err := home.ReadPolicy(h.PolicyFile())
 	if err != nil {

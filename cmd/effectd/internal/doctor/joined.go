@@ -12,8 +12,9 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// checkJoinedNode checks a node that joined an existing ledger. The node's data directory contains
-// no users, policy or operations, so no user key is available for querying the ledger.
+// checkJoinedNode checks a node that has joined an existing ledger. Such a node's data directory
+// does not contain the users, the policy or the operations, so the doctor does not have a user key
+// with which to query the ledger.
 func (doc *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
 	found := append([]Diagnosis{ok("law", filesOnOtherNodeMessage), checkHeadKey(h)}, checkTLS(h, cfg.TLS, doc.Now())...)
 	node, err := connect.Node(h)
@@ -44,8 +45,8 @@ func checkHeadKey(h *home.Home) Diagnosis {
 	return ok("heads", "the signing key is present")
 }
 
-// checkReadiness queries the node's /readyz endpoint, which requires no key for requests from the
-// same machine.
+// checkReadiness queries the node's `/readyz` endpoint, which does not require authentication for
+// requests from the same machine.
 func checkReadiness(ctx context.Context, r nodefile.Info) []Diagnosis {
 	if r.LocalURL == "" {
 		return []Diagnosis{ok("node", "running on "+r.NATSURL+"; readiness was not checked, because the console is disabled")}

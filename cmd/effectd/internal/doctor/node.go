@@ -89,8 +89,8 @@ func troubleDiagnosis(trouble string) Diagnosis {
 	return fault("ledger", trouble, "the node recovers automatically once the cause is fixed; finished effects are not sent again")
 }
 
-// checkHistoryGap warns of operations that stop accepting effects because a part of the ledger's
-// history is missing.
+// checkHistoryGap warns about operations that will stop accepting new effects because part of the
+// ledger's history is missing.
 func checkHistoryGap(all []wire.Operation) (found []Diagnosis) {
 	for _, o := range all {
 		if !o.Until.IsZero() && !o.Retired {
@@ -100,7 +100,8 @@ func checkHistoryGap(all []wire.Operation) (found []Diagnosis) {
 	return found
 }
 
-// checkLoadedConfig compares the configuration files with the rules in the log.
+// checkLoadedConfig checks that the configuration files match the configuration that is recorded in
+// the log.
 func checkLoadedConfig(h *home.Home, s *wire.Status) Diagnosis {
 	if node, err := connect.Node(h); err == nil && node.Refused != "" {
 		return fault("law", "the node rejected the configuration files: "+strings.ReplaceAll(node.Refused, "\n", "; "), "fix the files, then run effectd policy apply")
@@ -111,8 +112,8 @@ func checkLoadedConfig(h *home.Home, s *wire.Status) Diagnosis {
 	return ok("law", "the configuration files match the log")
 }
 
-// checkStopped checks a data directory whose node is not serving. The directory may still be locked
-// by a process.
+// checkStopped checks a data directory whose node is not serving requests. It allows for the case
+// where a process still holds the directory's lock.
 func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*operation.Contract, message string) []Diagnosis {
 	err := home.Unlocked(h.Dir())
 	if errors.Is(err, home.ErrLocked) {
@@ -171,8 +172,8 @@ func checkMoved(h *home.Home) (bool, Diagnosis) {
 	return false, Diagnosis{}
 }
 
-// registeredVersions reads the operation versions from a stopped node's log, because the projection
-// may be incomplete if the node was killed.
+// registeredVersions reads the registered operation versions from a stopped node's log. It does not
+// use the projection, which may be incomplete if the node was killed.
 func (doc *Doctor) registeredVersions(ctx context.Context) (map[embedded.OperationVersion]events.Digest, error) {
 	log, closeLog, err := embedded.OpenLog(ctx, embedded.Options{Data: doc.Data, Config: doc.Config, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -182,8 +183,8 @@ func (doc *Doctor) registeredVersions(ctx context.Context) (map[embedded.Operati
 	return datadir.RegisteredIn(ctx, log)
 }
 
-// checkVersions finds the errors that would make `serve` fail: an edited registered version, or a
-// retired version that was never registered.
+// checkVersions looks for two mistakes that would prevent `serve` from starting: editing an
+// operation version that is already registered, and retiring a version that was never registered.
 func checkVersions(h *home.Home, contracts []*operation.Contract, registered map[embedded.OperationVersion]events.Digest) Diagnosis {
 	logged := func(v embedded.OperationVersion) events.Digest { return registered[v] }
 	err := embedded.SameVersions(contracts, logged)
@@ -215,7 +216,7 @@ func checkClock(ledger events.Instant, now time.Time) Diagnosis {
 	return ok("clock", "ledger time agrees with this machine's clock")
 }
 
-// checkTrust checks that the ledger is trusted and dispatching.
+// checkTrust checks that the ledger is trusted and is dispatching effects.
 func checkTrust(s *wire.Status) Diagnosis {
 	switch {
 	case s.Newer:
@@ -245,7 +246,7 @@ func checkTrust(s *wire.Status) Diagnosis {
 	return ok("ledger", "trusted, dispatching, at position "+s.Position.String())
 }
 
-// checkHeads checks that the leader signs heads.
+// checkHeads checks that the leader is publishing signed heads of the log.
 func checkHeads(s *wire.Status) Diagnosis {
 	if s.Heads.Signing || s.Heads.Key != "" && (s.Standby || !s.Trusted) {
 		return ok("heads", display.Heads(&s.Heads))
@@ -265,7 +266,8 @@ func checkIntake(i *wire.Intake, trusted bool) Diagnosis {
 	return warning("intake", display.Intake(i), "submit effects without --queue; the queue requires a ledger created by effectd init")
 }
 
-// checkFeed checks that the feed is not blocked. Lag is not a problem.
+// checkFeed checks that the feed is not blocked. A feed that is merely lagging behind the log is
+// not reported as a problem.
 func checkFeed(f *wire.Feed) Diagnosis {
 	if f.Reason != "" {
 		return warning("feed", display.Feed(f), "the log is not affected; the feed catches up automatically once the cause is fixed")

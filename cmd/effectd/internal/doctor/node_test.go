@@ -33,7 +33,8 @@ func TestBlockedFeedIsWarning(t *testing.T) {
 	}
 }
 
-// Failing sends do not recover automatically, so the diagnosis includes a specific next step.
+// Effects that failed to send are not retried automatically, so the diagnosis tells the user how to
+// retry them.
 func TestFailingSendsSuggestRetry(t *testing.T) {
 	t.Parallel()
 	d := troubleDiagnosis("charge: why; " + words.AfterFailingSends)

@@ -26,9 +26,10 @@ func checkPrograms(contracts []*operation.Contract) []Diagnosis {
 	return out
 }
 
-// checkContainment reports the mechanism that this process would use to contain a program's child
-// processes. A node started in a different environment may use another mechanism. The mechanism
-// actually used is recorded in each effect's evidence.
+// checkContainment reports which mechanism, such as a cgroup, this process would use to contain the
+// child processes of a program that it runs. A node that is started in a different environment
+// might use a different mechanism, so each effect's evidence records the one that was actually
+// used.
 func checkContainment() Diagnosis {
 	by, err := execcall.Holder()
 	switch {

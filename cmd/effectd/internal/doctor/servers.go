@@ -41,7 +41,8 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 		found = append(found, fault("account", report.Limits.Error(), embedded.AccountRemedy))
 	}
 	unchecked := warning
-	// Users rely on the exit code to decide whether it is safe to restart a server.
+	// With --replicas, failing to compare the replicas is a fault rather than a warning, because
+	// users rely on the exit code to decide whether it is safe to restart a server.
 	if doc.Replicas {
 		unchecked = fault
 	}

@@ -8,10 +8,11 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 )
 
-// renewalPeriod is how long before a certificate expires the doctor starts warning about it.
+// renewalPeriod determines when the doctor starts to warn that a certificate is about to expire.
 const renewalPeriod = 14 * 24 * time.Hour
 
-// checkTLS checks the certificate, or warns if other machines can connect without TLS.
+// checkTLS checks the node's certificate. If TLS is not configured, it warns if other machines can
+// connect to the node.
 func checkTLS(h *home.Home, t home.TLSConfig, now time.Time) []Diagnosis {
 	if t.Cert == "" {
 		node, err := connect.Node(h)

@@ -17,11 +17,11 @@ const (
 	maxCandidates  = 10_000
 	maxName        = 64
 	maxExposed     = 64
-	maxDescription = 2000     // bytes
-	maxFileBytes   = 44 << 10 // leaves 4 KiB below the file size limit for manual edits
+	maxDescription = 2000     // longer descriptions are truncated
+	maxFileBytes   = 44 << 10 // 4 KiB less than the file size limit, to leave room for manual edits
 )
 
-// A Candidate is a tool or an endpoint that may become an operation.
+// A Candidate is an MCP tool or an OpenAPI endpoint that can be imported as an operation.
 type Candidate struct {
 	Source string // the tool's name, or the endpoint's method and path; untrusted
 	Name   string // the name of the generated operation
@@ -41,7 +41,8 @@ type draft struct {
 	description string
 	input       object
 	resource    string
-	// fields that must be exposed; other fields are exposed if the limit allows
+	// exposes lists the fields that must be exposed. Other fields are exposed too, as long as the
+	// total does not exceed [maxExposed].
 	exposes   []string
 	adapter   mapping
 	secrets   []string
@@ -55,8 +56,9 @@ type draft struct {
 type File struct {
 	Text    []byte
 	Secrets []string // the secrets that the owner must provide
-	Origin  string   // the scheme and host that receive the requests, for an endpoint
-	Notes   []string // notes about anything omitted from the file; may quote the source
+	Origin  string   // the scheme and host that requests are sent to (OpenAPI endpoints only)
+	// notes about what was left out of the file, which may quote text from the imported definition
+	Notes []string
 }
 
 // File generates the candidate's operation file. If the candidate cannot be imported, the error
@@ -83,8 +85,8 @@ func (c *Candidate) File() (File, error) {
 	return File{}, errors.New("the definition is too large for an operation file, even without its nested schemas")
 }
 
-// verify compiles a generated file, and checks that the strings taken from the source are unchanged
-// after parsing (I1, I3).
+// verify compiles a generated file, and checks that the strings copied from the imported definition
+// are unchanged after the file is parsed (invariants I1 and I3).
 func (c *Candidate) verify(text []byte, d *draft) error {
 	contract, err := operation.Propose(c.Name+".yaml", text)
 	if faults, ok := errors.AsType[operation.Faults](err); ok {
@@ -167,7 +169,8 @@ func failingDraft(err error) func(*Candidate, *schemaConverter) (*draft, error) 
 	return func(*Candidate, *schemaConverter) (*draft, error) { return nil, err }
 }
 
-// truncate returns valid UTF-8 of at most limit bytes, plus an ellipsis if s was longer.
+// truncate shortens s to at most `limit` bytes, and appends an ellipsis if anything was cut off.
+// The result is always valid UTF-8.
 func truncate(s string, limit int) string {
 	if len(s) > limit {
 		return strings.ToValidUTF8(s[:limit], "") + "…"

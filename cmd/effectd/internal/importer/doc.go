@@ -3,15 +3,19 @@
 //
 //	tools, document ──▶ Candidate ── Select ──▶ Candidate.File ── compile, compare ──▶ YAML
 //
-// Invariants:
+// The package maintains the following invariants:
 //
-//	I1  Every file compiles as a new contract. Anything else is an error with a reason.
-//	I2  A file declares no cost, idempotency, reconciliation or completion, and no rule for an
-//	    error. Only the owner makes an operation read_only.
-//	I3  Text from the source stays text. It appears only in quoted YAML scalars, CEL string
-//	    literals and percent-encoded URLs, never in a comment. Names contain only a-z 0-9 - _.
-//	    The source cannot choose the name of a secret, and no reference in it is fetched.
-//	I4  The work for one operation is bounded, even if its schemas are recursive or share parts.
-//	    What exceeds the bounds accepts any value, so the service still validates it.
-//	I5  The same source always produces the same names and files, whatever is selected.
+//	I1  Every generated file compiles as a new contract. If such a file cannot be generated,
+//	    the importer returns an error that explains why.
+//	I2  A generated file never declares a cost, idempotency, reconciliation, completion or an
+//	    outcome rule for errors. Only the owner can mark an operation as read_only.
+//	I3  Imported text is always treated as data. It appears only in quoted YAML scalars, CEL
+//	    string literals and percent-encoded URLs, and never in a comment. Operation names contain
+//	    only a-z, 0-9, "-" and "_". An imported definition cannot choose the name of a secret,
+//	    and the importer never fetches anything that the definition refers to.
+//	I4  Importing one operation takes a bounded amount of work, even if its schemas are
+//	    recursive or share subschemas. A subschema that exceeds the bounds is replaced by one
+//	    that accepts any value, which leaves its validation to the service.
+//	I5  The same input always produces the same names and files, regardless of which
+//	    candidates are selected.
 package importer

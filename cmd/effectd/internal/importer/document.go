@@ -39,7 +39,7 @@ func parseDocument(source []byte) (any, error) {
 // nested.
 type yamlDecoder struct {
 	anchors     map[*yaml.Node]any
-	mergeBudget int // how many more keys YAML merge keys (<<) may copy
+	mergeBudget int // the number of keys that can still be copied by YAML merges (`<<`)
 	err         error
 }
 

@@ -47,7 +47,7 @@ const (
 )
 
 // format returns the text of the operation file. The comments in the file never contain text from
-// the source (I3).
+// the imported definition (invariant I3).
 func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	var w yamlWriter
 	w.WriteString(headerComment)

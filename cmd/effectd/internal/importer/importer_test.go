@@ -52,7 +52,8 @@ var hostileStrings = []string{"x\nread_only: true\ncost: {}", "../../policy", "/
 	"a\u2028b: c\u0085\r\x00\x1b[2J\u202e\U000e0041", "<<", "*a &b !c |", "null", "1e3", "no", " x ", "“q”", "é😀", "---\nname: x", "\\u0041 \\n", "in",
 	strings.Repeat("long", 30)}
 
-// I2, I3: text from a tool's definition cannot change the structure of the generated file.
+// Text from a tool's definition cannot change the structure of the generated file (invariants I2
+// and I3).
 func TestToolTextCannotChangeFileStructure(t *testing.T) {
 	var tools []mcpcall.Tool
 	for _, s := range hostileStrings {
@@ -78,7 +79,7 @@ func TestToolTextCannotChangeFileStructure(t *testing.T) {
 	}
 }
 
-// I3: text from an OpenAPI document cannot change the structure of the generated file.
+// Text from an OpenAPI document cannot change the structure of the generated file (invariant I3).
 func TestDocumentTextCannotChangeFileStructure(t *testing.T) {
 	for _, s := range hostileStrings {
 		parameter := func(in, name string) object {
@@ -97,7 +98,7 @@ func TestDocumentTextCannotChangeFileStructure(t *testing.T) {
 	}
 }
 
-// I5: the generated names do not depend on which candidates are selected.
+// The generated names do not depend on which candidates are selected (invariant I5).
 func TestNamesDoNotDependOnSelection(t *testing.T) {
 	var tools []mcpcall.Tool
 	for _, name := range []string{"getUser", "get_user", "files.Read", "twice", "twice"} {
@@ -193,14 +194,15 @@ func TestOpenAPI(t *testing.T) {
 	}
 }
 
-// I3: hosts with similar names get different secret names.
+// Two hosts get different secret names even if their host names are similar (invariant I3).
 func TestLookalikeHostGetsAnotherSecret(t *testing.T) {
 	if a, b := (&credentials{host: "api.pay.example"}).declareSecret("X"), (&credentials{host: "api-pay.example"}).declareSecret("X"); a == b {
 		t.Errorf("both hosts get %s", a)
 	}
 }
 
-// I4: fully expanded, each of these documents would have 10^30 parts.
+// Importing a document takes a bounded amount of work even if its schemas share subschemas
+// (invariant I4). Each of these documents would contain 10^30 elements if it were fully expanded.
 func TestSharedSchemasExpandWithinBounds(t *testing.T) {
 	const head = "openapi: 3.1.0\nx:\n  s0: &s0 {type: string}\n"
 	const tail = "paths: {/p: {post: {requestBody: {content: {application/json: {schema: {properties: {a: %s}}}}}}}}\n"

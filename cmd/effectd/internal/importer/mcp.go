@@ -55,8 +55,8 @@ func (s Server) adapter() mapping {
 	return out
 }
 
-// ListTools starts or contacts a server exactly as a node would, and returns the server's tools
-// without calling any.
+// ListTools starts or connects to an MCP server in exactly the same way as a node, and returns the
+// list of its tools. It does not call any of them.
 func ListTools(ctx context.Context, s Server, secrets operation.Held, timeout time.Duration) ([]mcpcall.Tool, error) {
 	var w yamlWriter
 	w.members(0, mapping{{"name", "import"}, {"version", 1.0}, {"input", object{}}, {"resource", "import"}, {"secrets", listOf(s.Secrets)},

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// PlaceholderOrigin is used if the document specifies no server for an endpoint. Its host name
-// never resolves.
+// PlaceholderOrigin is the origin that is used for an endpoint if the document does not specify a
+// server. Its host name is guaranteed never to resolve.
 const PlaceholderOrigin = "https://service.invalid"
 
 // maxPathBytes is the maximum length in bytes of a path, a server URL or an operationId.
@@ -25,7 +25,7 @@ const maxSchemes = 16
 // An API holds the user's settings for importing an OpenAPI document.
 type API struct {
 	BaseURL string   // if set, overrides the servers listed in the document
-	Secrets []string // override the generated secret names, in order
+	Secrets []string // names to use, in order, instead of the generated secret names
 }
 
 // An endpoint is a single operation in an OpenAPI document.
@@ -185,7 +185,7 @@ func (r *requestBuilder) addSecurity(host string) (err error) {
 		for _, name := range slices.Sorted(maps.Keys(schemes)) {
 			components, _ := r.root["components"].(object)
 			defined, _ := components["securitySchemes"].(object)
-			// A missing scheme is reported by credentials.add.
+			// If the scheme is missing, [credentials.add] reports the error.
 			scheme, _ := dereference(r.root, defined[name])
 			failure = cmp.Or(failure, c.add(name, scheme))
 		}
@@ -209,9 +209,9 @@ type credentials struct {
 	secrets []string
 }
 
-// declareSecret declares a secret and returns its name. The name is derived from the host that
-// receives the secret, so that a document cannot request a secret that belongs to another service
-// (I3).
+// declareSecret declares a secret and returns its name. The name is derived from the host that the
+// secret is sent to, so that a document cannot request a secret that belongs to another service
+// (invariant I3).
 func (c *credentials) declareSecret(kind string) string {
 	name := "API_" + strings.TrimPrefix(notInSecret.ReplaceAllString(strings.ToUpper(c.host), "_"), "API_")
 	// Hosts such as api-pay.com and api.pay.com must get different secret names.
