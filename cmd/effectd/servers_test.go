@@ -220,7 +220,8 @@ func TestRestoreToCluster(t *testing.T) {
 }
 
 // `recover` can restore an export to an external NATS server. If the export is incomplete, the
-// command leaves the server unchanged, and its hint suggests only the options that apply to the failure.
+// command leaves the server unchanged, and its hint suggests only the options that apply to the
+// failure.
 func TestRecoverToServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
