@@ -29,16 +29,17 @@ type Send struct {
 
 // A Shot is a rendered request that is ready to be sent. It is fired at most once.
 type Shot interface {
-	// Fire sends the request and returns the proven result. The deadline has a monotonic clock
-	// reading and is checked immediately before the first byte. Canceling ctx stops the wait for a
-	// response, but the result still reports accurately whether anything may have been sent.
+	// Fire sends the request and returns a result that states only what has been proven. The
+	// deadline includes a monotonic clock reading, and is checked immediately before the first byte
+	// is sent. If ctx is canceled, Fire stops waiting for a response, but its result still reports
+	// accurately whether anything may have been sent.
 	Fire(ctx context.Context, deadline time.Time) aggregate.Result
 }
 
 // An Adapter performs effects of one kind, such as HTTP requests or file writes.
 type Adapter interface {
-	// Render prepares the send without any I/O. An error means that the effect can never be sent.
-	// Errors never include payload or secret values.
+	// Render builds the request without performing any I/O. An error means that the effect can
+	// never be sent. Error messages never include payload or secret values.
 	Render(s Send) (Shot, error)
 }
 

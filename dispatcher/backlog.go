@@ -9,9 +9,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// HeldBy reports why an effect is waiting in this process and, if known, when it will be tried
-// next. It returns false unless the effect is admitted and waiting. Only the leader queues the
-// effects of paced operations.
+// HeldBy reports why an effect is waiting in this process's queue and, if known, when the next
+// attempt to send it is due. The boolean result is false unless the effect has been admitted and is
+// still waiting. Effects of paced operations are queued only on the leader.
 func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
 	held, ok := d.scheduler.heldBy(id)
 	return held, ok && d.isWaiting(id)

@@ -17,18 +17,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A nextAction is the work that remains for an effect after a dispatch attempt.
+// A nextAction specifies what the dispatcher should do with an effect after a dispatch attempt.
 type nextAction int
 
 const (
-	actionDone    nextAction = iota // no more work
-	actionRetry                     // retry after [Config.Retry]
-	actionRequeue                   // requeue the effect until pacing allows it
+	actionDone  nextAction = iota // no more work
+	actionRetry                   // retry after [Config.Retry]
+	// requeue the effect until the operation's pacing allows it to be sent
+	actionRequeue
 	// remove the effect from the scheduler until the pause is lifted
 	actionPause
 )
 
-// dispatch verifies, claims, sends and reports one admitted effect.
+// dispatch processes one admitted effect. It verifies the effect, claims it, sends it and reports
+// the result.
 func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 	state := d.ledger.State()
 	e := state.Effect(t.id)
@@ -39,13 +41,15 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 		return d.resolveOwnClaim(e)
 	}
 	if e.State != wire.StateAdmitted || d.intake.Err() != nil {
-		return actionDone // D7: the effect stays admitted for the next incarnation
+		// An admitted effect is left for the node's next incarnation to send (invariant D7).
+		return actionDone
 	}
 	if t.paced && !d.cfg.Last() {
-		return actionDone // D8
+		return actionDone // Only the leader sends paced effects (invariant D8).
 	}
 	if state.PauseOf(e) != nil {
-		return actionPause // D10
+		// A paused effect stays admitted until the pause is lifted (invariant D10).
+		return actionPause
 	}
 	if d.cfg.Held() != "" {
 		return actionRetry
@@ -85,7 +89,8 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 	return d.claimAndSend(ctx, t, e, ready, slot)
 }
 
-// A renderedSend is a send that is ready to be claimed.
+// A renderedSend holds a rendered request, together with the data needed to claim the effect and
+// process its result.
 type renderedSend struct {
 	Shot
 	contract   *operation.Contract
@@ -93,11 +98,11 @@ type renderedSend struct {
 	credential events.Digest           // fingerprint of the secrets to send
 	nonce      string                  // the claim's nonce
 	secrets    operation.Held          // the secret values to send
-	seal       func(events.Raw) string // seals a protected result; may be nil
+	seal       func(events.Raw) string // encrypts the result of a protected effect; may be nil
 }
 
-// render builds the send. It runs before the claim, so that an unsendable effect is never claimed
-// (D4).
+// render builds the request for an effect. It runs before the effect is claimed, so that an effect
+// that cannot be sent is never claimed (invariant D4).
 func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregate.Effect, nonce string) (ready renderedSend, err error) {
 	b := &e.Prepared.Binding
 	o := s.Operation(b.Operation, b.OperationVersion)
@@ -135,7 +140,8 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	if !isBound && !d.cfg.Last() {
 		return ready, errors.New("one of the operation's secrets has a different value on this node than when the permit was issued")
 	}
-	// the ledger terminates the effect if the claim's fingerprint differs from the permit's
+	// The claim includes a fingerprint of the secrets. If it differs from the fingerprint in the
+	// permit, the ledger terminates the effect.
 	if !isBound || ready.credential == "" {
 		ready.credential = d.credentialFingerprint(s, o.Contract, ready.secrets)
 	}
@@ -145,8 +151,9 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	return ready, err
 }
 
-// credentialFingerprint returns the secrets' fingerprint to record in the claim. For log format 1
-// it returns an unkeyed digest, the only kind that readers of that format support.
+// credentialFingerprint returns the fingerprint of the secrets, which is recorded in the claim. If
+// the log uses format 1, the fingerprint is an unkeyed digest, because readers of that format do
+// not support any other kind.
 func (d *Dispatcher) credentialFingerprint(s *aggregate.State, c *operation.Contract, held operation.Held) events.Digest {
 	if s.Format() < 2 {
 		return c.Credential(held.Value)
@@ -172,7 +179,8 @@ func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, cause err
 func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggregate.Effect, ready renderedSend, slot recordWriter) nextAction {
 	c, nonce := ready.contract, ready.nonce
 	began := d.cfg.Now()
-	deadline := began.Add(c.Timeout) // D3: measured from before the claim
+	// The timeout starts before the claim is requested (invariant D3).
+	deadline := began.Add(c.Timeout)
 	_, span := ledger.StartSpan(ctx, d.cfg.Tracer, "claim", e, began)
 	won, err := d.claim(ctx, e, nonce, ready)
 	if err != nil {
@@ -213,8 +221,8 @@ func (d *Dispatcher) claim(ctx context.Context, e *aggregate.Effect, nonce strin
 	return o, err
 }
 
-// send sends the request once, within a span that the adapter can propagate. If the adapter panics,
-// the outcome is unknown.
+// send sends the request exactly once. It starts a tracing span, which the adapter can propagate to
+// the service. If the adapter panics, send reports the outcome as unknown.
 func (d *Dispatcher) send(ctx context.Context, e *aggregate.Effect, ready renderedSend, deadline time.Time) (x Exchange) {
 	ctx, span := ledger.StartSpan(ctx, d.cfg.Tracer, "send", e, d.cfg.Now(), trace.WithSpanKind(trace.SpanKindClient))
 	defer func() {
@@ -231,13 +239,14 @@ func (d *Dispatcher) send(ctx context.Context, e *aggregate.Effect, ready render
 	return Exchange{Result: ready.Fire(ctx, deadline)}
 }
 
-// scrubInput returns the values that a response or an error must not reveal.
+// scrubInput returns the payload and secrets that must be scrubbed from responses and error
+// messages.
 func (rs renderedSend) scrubInput() operation.Input {
 	return operation.Input{Payload: rs.payload, Secret: rs.secrets.Value}
 }
 
-// sanitizeResult makes a result safe to store in the spool and the log. It scrubs secrets and, if
-// the payload is protected, seals the result (D9).
+// sanitizeResult makes a result safe to store in the spool and the log. It removes secrets from the
+// result (invariant D9). If the effect's payload is protected, it also seals the result.
 func (rs renderedSend) sanitizeResult(r aggregate.Result) aggregate.Result {
 	return r.Kept(rs.contract, rs.payload, append(rs.secrets.Values(), rs.nonce)).Sealed(rs.contract, rs.seal)
 }
@@ -254,9 +263,10 @@ func (d *Dispatcher) keepResponse(e *aggregate.Effect, ready renderedSend, x Exc
 	}, truncated)
 }
 
-// resolveOwnClaim resolves a claim whose append was not acknowledged. This process sends an effect
-// only after its claim is acknowledged, so if the claim in the log carries one of this process's
-// nonces, the effect was never sent.
+// resolveOwnClaim handles the case where this process tried to claim an effect but did not receive
+// an acknowledgment from the log. The process sends an effect only after its claim has been
+// acknowledged. So if the claim in the log carries one of this process's nonces, the effect is
+// known not to have been sent, and resolveOwnClaim reports that result.
 func (d *Dispatcher) resolveOwnClaim(e *aggregate.Effect) nextAction {
 	if e == nil || e.Claim == nil {
 		return actionDone

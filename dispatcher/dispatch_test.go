@@ -18,7 +18,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The claim is written to the log and then to the anchor before the send (D1).
+// Before an effect is sent, its claim is written to the log and then recorded in the anchor
+// (invariant D1).
 func TestClaimThenAnchorThenSend(t *testing.T) {
 	b := newHarness(t)
 	b.anchor = func(ctx context.Context, seq uint64, sha events.Digest) error {
@@ -35,7 +36,8 @@ func TestClaimThenAnchorThenSend(t *testing.T) {
 	b.wantTrace("marked "+string(events.TypeDispatched), "fired charge")
 }
 
-// If the anchor cannot be written, nothing is sent and the effect is settled as no_effect (D1, D5).
+// If the anchor cannot be written, nothing is sent and the effect is settled as `no_effect`
+// (invariants D1 and D5).
 func TestAnchorFailurePreventsSend(t *testing.T) {
 	b := newHarness(t)
 	b.anchor = func(context.Context, uint64, events.Digest) error { return errors.New("no disk") }
@@ -70,8 +72,8 @@ func TestStopDoesNotCancelAnchorWrite(t *testing.T) {
 	}
 }
 
-// The send timeout is measured from before the claim, however long the claim and the anchor write
-// take (D3).
+// The send timeout starts before the claim is requested, so the time spent on the claim and the
+// anchor write counts toward it (invariant D3).
 func TestDeadlineStartsBeforeClaim(t *testing.T) {
 	b := newHarness(t)
 	start := b.time()
@@ -94,7 +96,8 @@ func TestDeadlineStartsBeforeClaim(t *testing.T) {
 	}
 }
 
-// An unsendable effect is detected before the claim (D4).
+// If an effect cannot be sent, the dispatcher detects this before claiming the effect (invariant
+// D4).
 func TestUnsendableEffectIsNotClaimed(t *testing.T) {
 	rewrite := func(f func(*events.Binding)) func(*harness) {
 		return func(b *harness) { b.rewritePrepared(func(p *events.Prepared) { f(&p.Binding) }) }
@@ -134,8 +137,8 @@ type unrenderableAdapter struct{}
 
 func (unrenderableAdapter) Render(Send) (Shot, error) { return nil, errors.New("unrenderable") }
 
-// An admission that does not match the prepared effect makes the log untrusted, and nothing is
-// sent.
+// If an effect's admission does not match its `prepared` event, the dispatcher marks the log as
+// untrusted and does not send the effect.
 func TestForgedAdmissionIsNotSent(t *testing.T) {
 	b := newHarness(t)
 	d := b.world.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "1"))
@@ -153,7 +156,8 @@ func TestForgedAdmissionIsNotSent(t *testing.T) {
 	b.wantTrace()
 }
 
-// An adapter panic makes the effect unknown and does not affect other sends (D4).
+// If an adapter panics, the effect's outcome becomes unknown, and other sends are not affected
+// (invariant D4).
 func TestAdapterPanicMakesEffectUnknown(t *testing.T) {
 	b := newHarness(t)
 	b.fire = func(_ context.Context, s Send, _ time.Time) aggregate.Result {
@@ -208,8 +212,9 @@ func TestClaimHasOnlySecretFingerprint(t *testing.T) {
 	}
 }
 
-// If a secret changes after the permit, the leader settles the effect as no_effect. A standby
-// leaves the effect to the leader, which may still have the right secret.
+// If a secret changes after the permit has been issued, the leader settles the effect as
+// `no_effect`. A standby leaves the effect to the leader instead, because the leader may still have
+// the correct secret.
 func TestChangedSecretPreventsSend(t *testing.T) {
 	for _, last := range []bool{true, false} {
 		b := newHarness(t, contractWithSecret)
@@ -264,8 +269,8 @@ func TestFullSpoolBlocksClaims(t *testing.T) {
 	b.wantTrace("fired charge")
 }
 
-// If another node wins the claim, this node neither sends nor reports, even if its own claim
-// attempt was unresolved (D1, D2).
+// If another node wins the claim, this node does not send the effect or report a result, even if it
+// never learned the outcome of its own attempt to claim the effect (invariants D1 and D2).
 func TestAnotherNodeWinsClaim(t *testing.T) {
 	b := newHarness(t)
 	other := b.startLedger("another")
@@ -276,7 +281,8 @@ func TestAnotherNodeWinsClaim(t *testing.T) {
 			return nil
 		}
 		if tries.Add(1) == 1 {
-			return eventlog.ErrUnavailable // the attempt stays unresolved
+			// the node does not learn whether its first claim succeeded
+			return eventlog.ErrUnavailable
 		}
 		effect := e.Events[0].EffectID
 		_, refuse = other.Do(context.Background(), events.SystemActor, aggregate.ClaimEffect{EffectID: effect, IntentSHA256: e.Events[0].IntentSHA256,
@@ -298,8 +304,8 @@ func TestAnotherNodeWinsClaim(t *testing.T) {
 	b.wantTrace()
 }
 
-// D1: an effect is not sent until its claim is acknowledged, even if the claim is already in the
-// log.
+// An effect is not sent until its claim has been acknowledged, even if the claim is already in the
+// log (invariant D1).
 func TestNoSendBeforeClaimIsAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newHarness(t)
@@ -334,8 +340,8 @@ func (l claimReplyLosingLedger) Do(ctx context.Context, who events.Actor, c aggr
 	return o, err
 }
 
-// D1: if a claim's acknowledgment is lost, the effect is never sent, whether or not the operation
-// is paced.
+// If a claim's acknowledgment is lost, the effect is never sent, whether or not the operation is
+// paced (invariant D1).
 func TestLostAcknowledgmentSendsNothing(t *testing.T) {
 	for _, settings := range []string{"", "rate: 5/s"} {
 		runPaced(t, settings, func(t *testing.T, p *pacedHarness) {

@@ -37,24 +37,28 @@ type Config struct {
 	// CredentialKey is the HMAC key for the secret fingerprints in claims. All nodes of a ledger
 	// use the same key.
 	CredentialKey []byte
-	// Payload loads an effect's payload. [sealed.ErrAway] is a temporary error, so the dispatcher
-	// retries. If Payload is nil, the payload in the log is used.
+	// Payload loads an effect's payload. If it returns [sealed.ErrAway], which is a temporary
+	// error, the dispatcher retries later. If Payload is nil, the dispatcher uses the payload that
+	// is stored in the log.
 	Payload func(context.Context, *aggregate.Effect) (operation.Payload, error)
 	// ResultSealer returns the function that seals a protected effect's result. Errors are handled
 	// as they are for Payload. If ResultSealer is nil, the results of protected effects are
 	// dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
-	// KeepResponse is called for each response that the contract retains, before the result is
-	// reported. `outcome` is empty if the outcome is unknown, and `size` is the length of the body.
-	// The `scrub` callback returns the response without secrets. KeepResponse must not block, so it
-	// should call `scrub`, which is slow for a large body, in the background. If KeepResponse is
-	// nil, no response is stored.
+	// KeepResponse is called for each response that the contract says to store, before the result
+	// is reported. If KeepResponse is nil, responses are not stored.
+	//
+	// The `outcome` argument is empty if the outcome is unknown, and `size` is the length of the
+	// response body. The `scrub` function returns the response with secrets removed. Scrubbing a
+	// large body is slow and KeepResponse must not block, so KeepResponse should call `scrub` in
+	// the background.
 	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
 	// Last reports whether this process is the leader. Only the leader sends paced effects or
 	// settles unsendable effects as no_effect. If nil, the process is always the leader.
 	Last func() bool
-	// Held returns the reason why no effect may be claimed now, such as a full disk, or "" if there
-	// is none. Admitted effects wait in the meantime. If Held is nil, claims are never blocked.
+	// Held returns the reason why claims are currently blocked, such as a full disk, or "" if they
+	// are allowed. While claims are blocked, admitted effects wait. If Held is nil, claims are
+	// never blocked.
 	Held func() string
 	// ShutdownBudget is how long in-flight sends may continue after shutdown begins. The default is
 	// 30 s.
@@ -97,12 +101,14 @@ type ledgerClient interface {
 	Distrust(reason string)
 }
 
-// An anchorWriter durably records a claim's log position outside the stream (SPEC 16).
+// An anchorWriter durably records a claim's log position in storage that is separate from the log's
+// stream (SPEC 16).
 type anchorWriter interface {
 	Mark(ctx context.Context, seq uint64, sha events.Digest) error
 }
 
-// ackGracePeriod is how long to wait for the ack of an entry that has already been delivered.
+// ackGracePeriod is how long the dispatcher waits for the log to acknowledge an append when the
+// consumer has already delivered the appended entry.
 const ackGracePeriod = 10 * time.Millisecond
 
 // A Dispatcher claims admitted effects, sends them and reports their results.
@@ -116,8 +122,9 @@ type Dispatcher struct {
 	sends     sync.WaitGroup
 	workers   workers.Workers
 	active    atomic.Bool
-	intake    context.Context // canceled when no more effects may be claimed
-	sendCtx   context.Context // context for sends; outlives intake by the shutdown budget
+	intake    context.Context // canceled when the dispatcher must stop claiming effects
+	// used for sends; canceled once the shutdown budget has elapsed after `intake` is canceled
+	sendCtx context.Context
 }
 
 // New returns a dispatcher. Call [Dispatcher.Run] to start it.
@@ -127,11 +134,11 @@ func New(cfg Config, l ledgerClient, anchor anchorWriter, sp *spool.Spool) *Disp
 	return d
 }
 
-// Active reports whether effects are being claimed.
+// Active reports whether the dispatcher is running and claiming effects.
 func (d *Dispatcher) Active() bool { return d.active.Load() }
 
-// Run dispatches effects until ctx is canceled and every send in flight has been reported or
-// spooled. Call [Dispatcher.Replay] first.
+// Run dispatches effects until ctx is canceled. It returns once the result of every in-flight send
+// has been reported or written to the spool. Call [Dispatcher.Replay] before calling Run.
 func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) error {
 	sendCtx, cancelSends := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancelSends(nil)
@@ -152,12 +159,13 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 	return err
 }
 
-// addAdmitted queues all admitted effects in the current state, so that correctness does not depend
-// on the consumer's deliveries.
+// addAdmitted queues every admitted effect in the ledger's current state. This ensures that those
+// effects are sent even if the log consumer does not deliver their entries again.
 func (d *Dispatcher) addAdmitted() { d.LookAfter(math.MaxInt64) }
 
-// LookAfter queues the effects that were admitted before the given time and are still unclaimed.
-// Otherwise, an effect would never be sent if the process that received its log entry has exited.
+// LookAfter queues the effects that were admitted before the given time and have not been claimed
+// yet. Without this, an effect would never be sent if its log entry was delivered to a process that
+// has since exited.
 func (d *Dispatcher) LookAfter(before events.Instant) {
 	if !d.active.Load() {
 		return
@@ -200,9 +208,10 @@ func (d *Dispatcher) follow(ctx context.Context, deliveries eventlog.Deliveries)
 	}
 }
 
-// awaitEntry blocks until the ledger's state includes a delivered entry. The ledger applies an
-// entry that this node wrote only after the ack, which may arrive shortly after the delivery.
-// Entries from other nodes are applied when the ledger catches up with the log.
+// awaitEntry blocks until the ledger has applied the entry with the given sequence number. The
+// consumer can deliver an entry before that happens. If this node wrote the entry, the ledger
+// applies it only after the append has been acknowledged. If another node wrote it, the ledger
+// applies it when it catches up with the log.
 func (d *Dispatcher) awaitEntry(ctx context.Context, seq uint64) error {
 	for {
 		changed := d.stateChanged()
@@ -212,7 +221,8 @@ func (d *Dispatcher) awaitEntry(ctx context.Context, seq uint64) error {
 		if changed != nil && d.awaitStateChange(ctx, changed) {
 			continue
 		}
-		// Any command makes the ledger catch up with the end of the log.
+		// Submit a read barrier, because processing any command makes the ledger catch up with the
+		// log.
 		if _, err := d.ledger.Do(ctx, events.SystemActor, aggregate.ReadBarrier{}); err != nil {
 			if !wait.For(ctx, d.cfg.Retry/20) {
 				return context.Cause(ctx)
@@ -230,7 +240,8 @@ func (d *Dispatcher) stateChanged() <-chan struct{} {
 	return nil
 }
 
-// awaitStateChange reports whether the state changes within ackGracePeriod.
+// awaitStateChange waits up to ackGracePeriod for the ledger's state to change, and reports whether
+// it did.
 func (d *Dispatcher) awaitStateChange(ctx context.Context, changed <-chan struct{}) bool {
 	timer := time.NewTimer(ackGracePeriod)
 	defer timer.Stop()
@@ -243,7 +254,7 @@ func (d *Dispatcher) awaitStateChange(ctx context.Context, changed <-chan struct
 	return false
 }
 
-// taskOf returns the task for an admitted effect.
+// taskOf returns the [dispatchTask] that the scheduler uses to queue an admitted effect.
 func taskOf(s *aggregate.State, e *aggregate.Effect) dispatchTask {
 	b, who := &e.Prepared.Binding, &e.Prepared.Context
 	t := dispatchTask{id: e.ID, operation: b.Operation, tenant: who.Tenant, principal: who.Principal, slots: 1}

@@ -43,8 +43,9 @@ func (h *harness) appendEntry(e events.Stored) {
 // catchUp makes the ledger read the entries that other writers appended.
 func (h *harness) catchUp() { h.do(events.SystemActor, aggregate.ReadBarrier{}) }
 
-// rewritePrepared modifies the `prepared` event in the test world's last entry, as a forger or
-// another version of effectd might, and recomputes the digest.
+// rewritePrepared modifies the `prepared` event in the last entry of the test fixture's log, and
+// recomputes the digest. This simulates an entry that was forged or was written by another version
+// of effectd.
 func (h *harness) rewritePrepared(f func(*events.Prepared)) {
 	w := h.world
 	last := &w.Entries[len(w.Entries)-1]
@@ -60,7 +61,8 @@ func (h *harness) rewritePrepared(f func(*events.Prepared)) {
 	}
 }
 
-// A stalled send blocks neither its own operation nor other operations (D6).
+// A stalled send does not block other sends, whether they belong to the same operation or to a
+// different one (invariant D6).
 func TestStalledSendDoesNotBlockOthers(t *testing.T) {
 	b := newHarness(t)
 	arrived := make(chan struct{}, 2)
@@ -84,7 +86,7 @@ func TestStalledSendDoesNotBlockOthers(t *testing.T) {
 	}
 }
 
-// The contract limits the number of concurrent sends (D6).
+// The number of concurrent sends does not exceed the contract's concurrency limit (invariant D6).
 func TestContractLimitsConcurrentSends(t *testing.T) {
 	single := strings.Replace(rehearsal.Charge(2).Text, "timeout: 2s", "timeout: 2s\nconcurrency: 1", 1)
 	b := newHarness(t, single)
@@ -105,8 +107,9 @@ func TestContractLimitsConcurrentSends(t *testing.T) {
 	b.ledger.State().EachEffect(func(e *aggregate.Effect) bool { b.awaitSettled(e.ID); return true })
 }
 
-// After the dispatcher is stopped, no effect is claimed, but in-flight sends may finish (D7). The
-// next dispatcher claims the remaining admitted effects.
+// Once the dispatcher has been stopped, it does not claim any more effects, but it allows in-flight
+// sends to finish (invariant D7). The next dispatcher to start claims the remaining admitted
+// effects.
 func TestStopClaimsNothing(t *testing.T) {
 	single := strings.Replace(rehearsal.Charge(2).Text, "timeout: 2s", "timeout: 2s\nconcurrency: 1", 1)
 	b := newHarness(t, single)
@@ -146,7 +149,8 @@ func (sch *scheduler) isStopped() bool {
 	return sch.stopped
 }
 
-// An effect that is waiting for a retry is not claimed after the dispatcher is stopped (D7).
+// An effect that is waiting for a retry is not claimed after the dispatcher has been stopped
+// (invariant D7).
 func TestStopCancelsRetries(t *testing.T) {
 	b := newHarness(t)
 	fill := b.fillSpool()
@@ -182,7 +186,8 @@ func (h *harness) fillSpool() (slots []*spool.Slot) {
 	}
 }
 
-// A send that exceeds the shutdown budget is canceled with ErrShutdown (D7).
+// A send that is still running when the shutdown budget expires is canceled with [ErrShutdown]
+// (invariant D7).
 func TestStopCancelsSends(t *testing.T) {
 	b := newHarness(t)
 	b.cfg.ShutdownBudget = time.Millisecond
@@ -207,7 +212,8 @@ func TestStopCancelsSends(t *testing.T) {
 	}
 }
 
-// barrierSpy wraps the ledger and signals each ReadBarrier command.
+// barrierSpy wraps the ledger and sends a signal on `called` whenever it receives a ReadBarrier
+// command.
 type barrierSpy struct {
 	*ledger.Ledger
 	called chan struct{}
@@ -223,8 +229,9 @@ func (s barrierSpy) Do(ctx context.Context, who events.Actor, c aggregate.Comman
 	return s.Ledger.Do(ctx, who, c)
 }
 
-// If an entry is delivered before the ledger receives the append ack, the delivery is not
-// acknowledged until the ledger has applied the entry and the entry's effects are queued.
+// An entry can be delivered to the dispatcher before the log has acknowledged the append. In that
+// case, the dispatcher does not acknowledge the delivery until the ledger has applied the entry and
+// the entry's effects have been queued.
 func TestEarlyDeliveryWaitsForLedger(t *testing.T) {
 	b := newHarness(t)
 	closed, release := b.gate()
@@ -287,7 +294,8 @@ func TestDeliveriesAreAcknowledged(t *testing.T) {
 	}
 }
 
-// A message that is not a valid entry makes the log untrusted.
+// If the consumer delivers a message that is not a valid entry, the dispatcher marks the log as
+// untrusted.
 func TestInvalidDeliveryDistrustsLog(t *testing.T) {
 	b := newHarness(t)
 	_, stop := b.startDispatcher()

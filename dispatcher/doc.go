@@ -7,27 +7,28 @@
 //
 // Invariants:
 //
-//	D1  Nothing is sent for a claim that this process did not win, or before the claim's entry
-//	    is acknowledged and its position is fsynced in the anchor. A token request, a
-//	    handshake and the listing of an MCP server's tools may precede the claim, because they
-//	    carry no part of the effect's request.
-//	D2  One claim leads to at most one send. Redelivery, restarts and lost acknowledgments
-//	    change nothing, because only the claim decides.
-//	D3  The deadline counts on the monotonic clock from before the claim was requested, and the
-//	    adapter checks it immediately before the first byte.
-//	D4  An effect that cannot be rendered is settled as no_effect before any claim. After the
-//	    claim, only the adapter's proof settles it.
-//	D5  A result that cannot be appended stays in the fsynced spool, in a slot that was reserved
-//	    before the claim, until it can be. So does a result whose append is slow. The send is
-//	    never repeated for it.
-//	D6  Each operation has its own slots, so a slow operation delays no other. Tenants take
-//	    turns at the slots, and so do the principals of a tenant.
-//	D7  After a stop nothing is claimed. Running sends get the shutdown budget, and are then
-//	    reported as unknown(shutdown).
-//	D8  Only the leader sends the effects of a paced operation, so its rate and Retry-After
-//	    apply across all nodes. A waiting effect stays admitted and occupies no slot.
-//	D9  An effect is sent with the secret values that its permit bound, or not at all. No secret
-//	    or token leaves this package in a result, a kept response or an error.
-//	D10 A paused effect stays admitted, occupies no slot and causes no I/O. It is queued again
-//	    when its pause is lifted.
+//	D1  An effect is sent only after this process has won the claim, the claim's log entry has
+//	    been acknowledged, and the entry's position has been fsynced to the anchor. Requesting a
+//	    token, performing a handshake and listing an MCP server's tools can happen before the
+//	    claim, because they do not transmit any part of the effect's request.
+//	D2  Each claim results in at most one send. Only a claim authorizes a send, so redeliveries,
+//	    restarts and lost acknowledgments cannot cause a second one.
+//	D3  The send timeout is measured on the monotonic clock, starting before the claim is
+//	    requested. The adapter checks the deadline immediately before sending the first byte.
+//	D4  An effect that cannot be rendered is settled as no_effect without being claimed. Once an
+//	    effect has been claimed, it is settled only if the adapter has proof of the outcome.
+//	D5  If a result cannot be appended to the log, or the append is slow, the result is fsynced to
+//	    a spool slot that was reserved before the claim. It stays there until the append succeeds.
+//	    A failure to record a result never causes the effect to be sent again.
+//	D6  Each operation has its own concurrency slots, so a slow operation does not delay others.
+//	    Slots are assigned round-robin among tenants, and among the principals of each tenant.
+//	D7  Once the dispatcher has been stopped, it does not claim any more effects. In-flight sends
+//	    that do not finish within the shutdown budget are reported as unknown(shutdown).
+//	D8  Only the leader sends the effects of a paced operation, so the operation's rate limit and
+//	    any Retry-After delay apply across all nodes. While an effect waits, it stays admitted and
+//	    does not occupy a slot.
+//	D9  An effect is sent only with the secret values that were bound to its permit. Secrets and
+//	    tokens never leave this package in a result, a stored response or an error.
+//	D10 A paused effect stays admitted, does not occupy a slot and does not cause any I/O. It is
+//	    queued again when the pause is lifted.
 package dispatcher

@@ -31,17 +31,18 @@ type endpoint struct {
 // are rotated.
 const maxEndpoints = 4096
 
-// An endpointCache shares endpoints between requests with the same settings and secrets. A nil
-// cache shares nothing.
+// An endpointCache lets requests that have the same settings and secrets share an endpoint. A nil
+// *endpointCache is valid and disables caching.
 type endpointCache struct {
 	mu        sync.Mutex
 	endpoints map[fingerprint]*endpoint
-	// Token sources are cached separately from endpoints, because a send with keep_alive and its
-	// query use different endpoints but share a token.
+	// Token sources are cached separately from endpoints. When a contract sets `keep_alive`, its
+	// sends and its queries use different endpoints, but they should still share one token.
 	tokens map[fingerprint]*auth.TokenSource
 }
 
-// A fingerprint identifies settings and secret values.
+// A fingerprint is a cache key that identifies a combination of transport settings and secret
+// values.
 type fingerprint struct {
 	sum       [sha256.Size]byte
 	roots     *x509.CertPool
@@ -101,7 +102,7 @@ func newEndpoint(serviceURL string, t *operation.Transport, secrets operation.He
 	}
 	if t.TLS.Cert != "" {
 		pair, err := tls.X509KeyPair([]byte(secrets[t.TLS.Cert]), []byte(secrets[t.TLS.Key]))
-		if err != nil { // the error may quote the PEM
+		if err != nil { // Do not wrap err, because it may include the PEM data.
 			return nil, fmt.Errorf("tls: secrets %s and %s must contain a PEM certificate and its matching private key", t.TLS.Cert, t.TLS.Key)
 		}
 		client.Certificate = &pair
@@ -145,12 +146,14 @@ func urlOrigin(raw string) string {
 }
 
 func (e *endpoint) identity(i operation.Identity) string {
-	value, _ := i.Value(e.secrets.Value) // get has checked that the secret exists
+	// [endpointCache.get] has already checked that the secret exists.
+	value, _ := i.Value(e.secrets.Value)
 	return value
 }
 
-// authorize adds credentials to a call. It also returns the derived credential, which the caller
-// must scrub from the response. The `token` argument is empty unless OAuth is used.
+// authorize adds credentials to a call. It also returns the credential that it derived from the
+// secrets, such as an encoded user name and password, which the caller must scrub from the
+// response. The `token` argument is empty unless OAuth is used.
 func (e *endpoint) authorize(ctx context.Context, call httpcall.Call, token string, now time.Time) (authorized httpcall.Call, derived string, err error) {
 	switch a := e.auth; {
 	case a == nil:
@@ -169,7 +172,8 @@ func (e *endpoint) authorize(ctx context.Context, call httpcall.Call, token stri
 	}
 }
 
-// derivedSecrets returns the derived credentials that a response could echo.
+// derivedSecrets returns the credentials that were derived from the endpoint's secrets, such as
+// OAuth tokens. They must be scrubbed, because a response could echo them.
 func (e *endpoint) derivedSecrets(derived string) []string {
 	switch {
 	case e.tokens != nil:

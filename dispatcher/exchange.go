@@ -16,10 +16,13 @@ type Exchange struct {
 	Answer *operation.Response
 	// Partial is the beginning of an incomplete response. It does not prove any outcome.
 	Partial *operation.Response
-	// Result contains the evidence. If Answer is nil, it also contains the proven outcome, if any.
+	// Result contains the evidence collected during the exchange. If Answer is nil but the outcome
+	// could be proven anyway, Result also contains that outcome.
 	Result aggregate.Result
 
-	isWhole bool // Partial is a complete message, but the contract's rules must not classify it
+	// If true, Partial holds a complete message that must not be classified by the contract's
+	// rules.
+	isWhole bool
 }
 
 // unsentExchange returns an exchange for a request that is known not to have been sent.
@@ -38,16 +41,18 @@ func completedExchange(evidence events.Evidence, status int64, headers map[strin
 	return Exchange{Answer: &operation.Response{Status: status, Headers: headers, Body: body}, Result: aggregate.Result{Evidence: evidence}}
 }
 
-// exchangeShot is a [Shot] that receives a response, which the contract's rules classify.
+// An exchangeShot is a [Shot] that sends a request and uses the contract's rules to classify the
+// response.
 type exchangeShot struct {
 	send      Send
 	roundTrip func(ctx context.Context, deadline time.Time) Exchange
-	// prepare performs any I/O that is allowed before the claim. If it fails, roundTrip sends
-	// nothing. close releases the resources that prepare acquired. Both may be nil.
+	// `prepare` performs any I/O that is allowed before the effect is claimed. If `prepare` fails,
+	// `roundTrip` does not send anything. `close` releases the resources that `prepare` acquired.
+	// Both `prepare` and `close` may be nil.
 	prepare func(ctx context.Context, deadline time.Time) error
 	close   func()
-	// unsendable returns the error from `prepare` if that error means that the effect must be
-	// settled without a claim. This field may be nil.
+	// unsendable returns the error from `prepare` if the failure requires the effect to be settled
+	// without being claimed. Otherwise, it returns nil. This field is optional.
 	unsendable func() error
 }
 
@@ -70,8 +75,8 @@ func (s exchangeShot) exchange(ctx context.Context, deadline time.Time) Exchange
 	return x
 }
 
-// Judge converts the verdict of the contract's rules into a result. If no rule matched, the result
-// proves nothing.
+// Judge converts the verdict of the contract's rules into a result. If no rule matched, the
+// result's outcome is unknown.
 func Judge(v operation.Verdict, matched bool, evidence events.Evidence, reason events.Reason) aggregate.Result {
 	if !matched || v.Outcome == events.OutcomeUnknown {
 		evidence.Detail = v.NoMatch()

@@ -64,8 +64,9 @@ func (x Exec) run(ctx context.Context, call execcall.Call, deadline time.Time) E
 	return lost
 }
 
-// trimSecretSuffix removes a partial secret from the start of text whose beginning was truncated.
-// Scrubbing would miss such a fragment, because it recognizes only whole secrets.
+// trimSecretSuffix removes any fragment of a secret from the start of text. Such a fragment can
+// remain when the beginning of a program's output is cut off in the middle of a secret. Scrubbing
+// would miss it, because scrubbing recognizes only complete secrets.
 func trimSecretSuffix(text string, secrets operation.Held) string {
 	longest := 0
 	for _, secret := range secrets {
@@ -78,7 +79,8 @@ func trimSecretSuffix(text string, secrets operation.Held) string {
 	return text[longest:]
 }
 
-// programEnv returns the variables that every program receives.
+// programEnv returns the environment variables that are set for every program that the adapter
+// runs.
 func programEnv(s Send, deadline time.Time) []string {
 	return []string{
 		"PATH=/usr/local/bin:/usr/bin:/bin",

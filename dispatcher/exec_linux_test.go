@@ -14,7 +14,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// D9: a program receives its secrets, but they do not leak through the result or truncated stderr.
+// A program receives its secrets, but they do not leak through the result or through truncated
+// stderr output (invariant D9).
 func TestProgramSecretsDoNotLeak(t *testing.T) {
 	script := fmt.Sprintf("#!/bin/sh\nprintf '%%s has %%d bytes' \"$KEY\" ${#KEY}\nprintf '%%s%%%ds' \"$KEY\" . >&2\n", execcall.MaxStderr-6)
 	program := filepath.Join(t.TempDir(), "program")

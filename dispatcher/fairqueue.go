@@ -15,7 +15,8 @@ type fairQueue struct {
 
 func (q *fairQueue) isEmpty() bool { return len(q.tenants.turns) == 0 }
 
-// push adds an entry. A requeued entry regains its original position among its principal's entries.
+// push adds an entry to the queue. Each principal's entries are sorted by arrival order, so an
+// entry that is requeued returns to its original position.
 func (q *fairQueue) push(e *taskEntry) {
 	entries := q.tenants.at(e.tenant).at(e.principal)
 	i, _ := slices.BinarySearchFunc(*entries, e, func(a, b *taskEntry) int { return cmp.Compare(a.arrival, b.arrival) })
@@ -41,7 +42,8 @@ type roundRobin[K comparable, V any] struct {
 	values map[K]*V
 }
 
-// at returns a pointer to the value for key. A new key is added at the back with the zero value.
+// at returns a pointer to the value for key. If the key is not present, it is added to the end of
+// the rotation with a zero value.
 func (r *roundRobin[K, V]) at(key K) *V {
 	if r.values[key] == nil {
 		if r.values == nil {

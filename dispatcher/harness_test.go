@@ -21,7 +21,7 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// testTimeout limits every wait in these tests.
+// testTimeout is the longest that these tests wait for any condition.
 const testTimeout = time.Minute
 
 // A harness runs a dispatcher and a ledger on an in-memory log. It implements the anchor and the
@@ -36,7 +36,7 @@ type harness struct {
 	cfg       Config
 
 	client ledgerClient // the dispatcher's ledger client, which tests may wrap
-	gates  []func()     // functions that open the test's gates
+	gates  []func()     // the release functions of the channels created by [harness.gate]
 	anchor func(context.Context, uint64, events.Digest) error
 	fire   func(context.Context, Send, time.Time) aggregate.Result
 
@@ -46,7 +46,8 @@ type harness struct {
 	trace []string
 }
 
-// newHarness returns a harness whose ledger has the rehearsal's operations and the given contracts.
+// newHarness returns a harness whose ledger contains the default operations from package rehearsal,
+// plus the given contracts.
 func newHarness(t testing.TB, contracts ...string) *harness {
 	b := &harness{TB: t, world: rehearsal.New(), now: rehearsal.Start.Time().Add(time.Second)}
 	for _, text := range contracts {
@@ -74,7 +75,7 @@ func newHarness(t testing.TB, contracts ...string) *harness {
 	return b
 }
 
-// startLedger runs a ledger on the log until the test ends.
+// startLedger starts a ledger that uses the harness's log. The ledger runs until the test ends.
 func (h *harness) startLedger(incarnation events.Incarnation) *ledger.Ledger {
 	read := func() ledger.Reading {
 		now := h.time()
@@ -162,7 +163,8 @@ func (h *harness) gate() (closed <-chan struct{}, release func()) {
 	return c, release
 }
 
-// onCleanup registers a function to call when the test ends, after all gates have been opened.
+// onCleanup registers a function to call when the test ends. The function runs after all channels
+// created by [harness.gate] have been closed.
 func (h *harness) onCleanup(stop func()) {
 	h.Cleanup(func() {
 		for _, release := range h.gates {
@@ -178,7 +180,7 @@ func (h *harness) record(step string) {
 	h.trace = append(h.trace, step)
 }
 
-// wantTrace checks the recorded steps and their order.
+// wantTrace checks that the harness recorded exactly the given steps, in the given order.
 func (h *harness) wantTrace(want ...string) {
 	h.Helper()
 	h.mu.Lock()

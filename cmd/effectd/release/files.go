@@ -12,7 +12,7 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// uid is the non-root user that owns the ledger in the image.
+// uid is the ID of the non-root user that owns the ledger's files in the container image.
 const uid = 65532
 
 // dataDir is the ledger's data directory in the image.

@@ -41,7 +41,7 @@ type program struct {
 	created                        time.Time
 }
 
-// pack writes the image.
+// pack builds the container image and writes it to the file `out`.
 func (p program) pack(out string) error {
 	tag, err := name.NewTag("effectd:" + strings.ReplaceAll(p.version, "+", "-"))
 	if err != nil {

@@ -24,7 +24,7 @@ const nobody = 65534
 
 var outputs = []string{"effectd", "effectd.deb", "effectd.rpm", "effectd-image.tar"}
 
-// Every release artifact builds, and works once it is installed.
+// Every release artifact can be built, and works correctly after it has been installed.
 func TestRelease(t *testing.T) {
 	tiertest.Soak(t)
 	dist, again := writableDir(t), writableDir(t)
@@ -58,10 +58,11 @@ func TestRelease(t *testing.T) {
 	t.Run("image", func(t *testing.T) { checkImage(t, filepath.Join(dist, "effectd-image.tar")) })
 }
 
-// checkUnit verifies the unit file in a root directory with systemd-analyze.
+// checkUnit uses systemd-analyze to verify the systemd unit file that is installed under root.
 func checkUnit(t *testing.T, root string) {
 	units := "usr/lib/systemd/system"
-	// the units that the service refers to
+	// Copy the host's systemd units into the root directory, because the service refers to some of
+	// them.
 	if err := filepath.WalkDir("/"+units, func(path string, d os.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return err
@@ -80,14 +81,16 @@ func checkUnit(t *testing.T, root string) {
 	if out := run(t, exec.Command("systemd-analyze", "--root="+root, "--man=no", "verify", "effectd.service")); strings.Contains(out, "effectd.service") {
 		t.Error(out)
 	}
-	// A score of 10 means no protection, and a score above 2.7 means that some protection was lost.
-	// The score includes the missing RestrictNamespaces=, which Delegate= rules out.
+	// systemd-analyze reports an exposure score from 0 to 10, where 10 means no protection. A score
+	// above 2.7 means that the unit has lost some of its hardening. The threshold allows for the
+	// absence of `RestrictNamespaces=`, which cannot be combined with `Delegate=`.
 	run(t, exec.Command("systemd-analyze", "--root="+root, "--offline=true", "--threshold=27", "--no-pager", "security", "effectd.service"))
 }
 
 var fenced = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
 
-// runQuickStart runs the README's commands as an unprivileged user with effectd on the path.
+// runQuickStart runs the commands from the quick start guide as an unprivileged user, with effectd
+// on the PATH.
 func runQuickStart(t *testing.T, path string) {
 	readme := string(read(t, "../../../docs/start", "quickstart.md"))
 	script := "set -eux\neffectd demo\n"
@@ -110,7 +113,7 @@ func runQuickStart(t *testing.T, path string) {
 	}
 }
 
-// checkImage runs the image's contents in a chroot.
+// checkImage unpacks the container image and runs effectd from it in a chroot.
 func checkImage(t *testing.T, file string) {
 	packed, err := tarball.ImageFromPath(file, nil)
 	if err != nil {
@@ -187,14 +190,14 @@ func unpack(t *testing.T, archive io.ReadCloser, root string) {
 	}
 }
 
-// go install works from the module's repository, and the binary runs outside the source tree. A
-// local repository substitutes for the remote one.
+// effectd can be installed with `go install`, and the installed binary runs outside the source
+// tree. The test uses the local Git repository in place of the remote one.
 func TestGoInstall(t *testing.T) {
 	tiertest.Soak(t)
 	git := func(args ...string) string { return strings.TrimSpace(run(t, exec.Command("git", args...))) }
 	commit, bin := git("rev-parse", "HEAD"), writableDir(t)
 	install := exec.Command("go", "install", "github.com/effectd/effectd/cmd/effectd@"+commit)
-	install.Dir = bin // not in the module
+	install.Dir = bin // run the command outside the module
 	install.Env = append(os.Environ(), "GOBIN="+bin, "GOPRIVATE=github.com/effectd/effectd", "GIT_CONFIG_COUNT=1",
 		"GIT_CONFIG_KEY_0=url.file://"+git("rev-parse", "--path-format=absolute", "--git-common-dir")+".insteadOf", "GIT_CONFIG_VALUE_0=https://github.com/effectd/effectd")
 	run(t, install)

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// systemd blocks clone3 if any namespace is restricted, and a node needs clone3 to start a program
-// in a delegated control group.
+// The systemd unit must not set `RestrictNamespaces=`. With that setting, systemd blocks the clone3
+// system call, which a node needs in order to start a program in a delegated cgroup.
 func TestUnitAllowsDelegation(t *testing.T) {
 	t.Parallel()
 	unit := string(read(t, ".", "effectd.service"))

@@ -13,11 +13,11 @@ import (
 const (
 	maxParameters = 1000
 	maxNotes      = 16
-	// maxBodyExpression is the maximum length of the generated body expression. It is below the
-	// size limit that contracts impose on an expression.
+	// maxBodyExpression is the maximum length of the CEL expression that is generated for the
+	// request body. It is lower than the size limit for expressions in an operation file.
 	maxBodyExpression = 4000
-	// maxPathValue caps the declared length of a path parameter, because a resource name is limited
-	// to 1 KiB.
+	// maxPathValue is the largest maximum length that a generated schema declares for a path
+	// parameter. The cap is needed because resource names are limited to 1 KiB.
 	maxPathValue = 255
 	// bodyField is the payload field that holds the whole request body when the body's properties
 	// cannot become top-level fields.
@@ -36,7 +36,7 @@ type requestBuilder struct {
 	auth     mapping
 	params   []string // entries of the CEL map for adapter.params
 	inPath   []string
-	indexed  bool // lists in forms are encoded as a[0]=x
+	indexed  bool // whether form encoding includes list indexes, as in `a[0]=x`
 }
 
 var (
@@ -149,8 +149,8 @@ func (r *requestBuilder) parameters() (all []object, err error) {
 	return all, nil
 }
 
-// addParameter adds a payload field for a parameter. Error messages are phrased as continuations of
-// "the parameter NAME", which the caller prepends.
+// addParameter adds a payload field for a parameter. Its error messages do not have a subject,
+// because the caller prefixes them with "the parameter NAME".
 func (r *requestBuilder) addParameter(p object) error {
 	name, isRequired := stringValue(p["name"]), p["required"] == true || p["in"] == "path"
 	if p["in"] == "header" {
@@ -256,8 +256,8 @@ func (r *requestBuilder) selectMediaType() (encoding, mediaType string, media ob
 }
 
 // addBody adds the payload fields for the request body, and returns the expression for
-// adapter.body. The body's properties become top-level fields if all of them can be exposed and
-// none conflicts with a parameter name.
+// `adapter.body`. The body's properties become top-level payload fields, provided that all of them
+// can be represented that way and none has the same name as a parameter.
 func (r *requestBuilder) addBody(media object) (string, error) {
 	if media == nil {
 		return "none", nil

@@ -13,20 +13,21 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A schemaLimit sets the maximum nesting depths for converting schemas and for keeping their
-// descriptions. Top-level payload fields have depth 1.
+// A schemaLimit limits how much of a nested schema is converted. `depth` is the deepest level that
+// is converted, and `described` is the deepest level whose descriptions are kept. Top-level payload
+// fields are at level 1.
 type schemaLimit struct{ depth, described int }
 
 // schemaLimits are tried in order until the generated operation fits within the file size limit.
 var schemaLimits = []schemaLimit{{14, 14}, {14, 1}, {5, 1}, {3, 1}, {2, 1}, {1, 1}, {1, -1}}
 
 const (
-	// schemaBudget bounds the work done in one conversion attempt, measured roughly in bytes read
-	// or written (I4).
+	// schemaBudget limits the amount of work in one conversion attempt (invariant I4). Work is
+	// measured roughly in bytes read or written.
 	schemaBudget    = 4 * maxFileBytes
 	stepCost        = 8
 	maxRefChain     = 32
-	maxPatternBytes = 1000 // bytes
+	maxPatternBytes = 1000
 	maxValueNest    = 8
 )
 
@@ -36,9 +37,9 @@ const (
 type schemaConverter struct {
 	limit    schemaLimit
 	root     any
-	budget   int      // negative if the attempt has failed
+	budget   int      // the remaining work budget; negative once the conversion has exceeded it
 	open     []string // the references that are being expanded
-	loosened int      // the number of subschemas that accept more values than the original
+	loosened int      // the number of subschemas that became more permissive during conversion
 	err      error
 }
 
@@ -62,7 +63,8 @@ var keywordsByType = map[string][]string{
 var (
 	numberKeywords = []string{"minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"}
 	formats        = strings.Fields("date date-time duration email hostname ipv4 ipv6 time uri uri-reference uuid")
-	// droppedKeywords are the constraints that are not converted.
+	// droppedKeywords lists the JSON Schema keywords that the converter does not support and
+	// therefore drops.
 	droppedKeywords = strings.Fields("if contains patternProperties dependencies dependentRequired dependentSchemas " +
 		"unevaluatedProperties unevaluatedItems $dynamicRef $recursiveRef")
 )
@@ -131,7 +133,7 @@ func keywordsFor(types any) (keywords []string) {
 	return slices.Compact(keywords)
 }
 
-// convertTypeKeyword converts a keyword that applies to one type.
+// convertTypeKeyword converts a type-specific keyword, such as "properties" or "minimum".
 func (s *schemaConverter) convertTypeKeyword(in, out object, keyword string, value any, depth int) {
 	switch text, _ := value.(string); keyword {
 	case "properties":
@@ -141,7 +143,8 @@ func (s *schemaConverter) convertTypeKeyword(in, out object, keyword string, val
 	case "additionalProperties":
 		switch {
 		case in["patternProperties"] != nil:
-			// patternProperties is dropped, so keeping this keyword would reject valid properties.
+			// The converter drops "patternProperties". Without it, "additionalProperties" would
+			// reject valid properties, so that keyword is dropped too.
 		case value == false || value == true:
 			out[keyword] = value
 		default:
@@ -269,9 +272,9 @@ func (s *schemaConverter) isWithinBudget(value any, depth int) bool {
 	return true
 }
 
-// convertCombinators converts the keywords that combine schemas. If a converted subschema accepts
-// more values than the original, "not" and "oneOf" would reject valid values, so combine weakens
-// those two keywords.
+// convertCombinators converts the keywords that combine schemas, such as "anyOf". Conversion can
+// make a subschema more permissive than the original, which would cause "not" and "oneOf" to reject
+// valid values. In that case, those two keywords are relaxed.
 func (s *schemaConverter) convertCombinators(in, out object, depth int) object {
 	if in["not"] != nil {
 		before := s.loosened
@@ -288,8 +291,8 @@ func (s *schemaConverter) convertCombinators(in, out object, depth int) object {
 			out["anyOf"] = parts
 		}
 	}
-	// The subschemas of "allOf" describe the same value, so they do not add to the depth. Only the
-	// length of the reference chain limits their nesting.
+	// The subschemas of "allOf" describe the same value as their parent, so they do not increase
+	// the depth. Their nesting is limited by maxRefChain instead.
 	items, _ := in["allOf"].([]any)
 	if len(items) > 0 && len(s.open) >= maxRefChain {
 		s.loosened++

@@ -29,9 +29,9 @@ const (
 	maxBlockDepth = 4
 )
 
-// A yamlWriter writes JSON values as YAML. Unlike a general encoder, it writes a string only as a
-// plain word or in double quotes, so that a string's content cannot change the document's structure
-// (I3).
+// A yamlWriter writes JSON values as YAML. Unlike a general-purpose encoder, it quotes every string
+// that is not a plain word, so the contents of a string can never change the structure of the
+// document (invariant I3).
 type yamlWriter struct{ bytes.Buffer }
 
 func (w *yamlWriter) members(depth int, m mapping) {

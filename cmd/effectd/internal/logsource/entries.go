@@ -25,19 +25,19 @@ type Source struct {
 	Export string
 }
 
-// Entries is an open source. Exactly one of Log and File is set.
+// Entries provides access to the entries of an open [Source]. Exactly one of Log and File is set.
 type Entries struct {
 	Log  eventlog.Log
 	File *archive.Reader
 
 	reopen func() (*archive.Reader, error)
 	close  func()
-	// checkSeen fails if the log is missing entries that its anchor has recorded. It is nil if
-	// there is no anchor.
+	// checkSeen returns an error if the log ends before the last entry that was recorded in the
+	// anchor file. checkSeen is nil if there is no anchor.
 	checkSeen func(context.Context) error
 }
 
-// FromLog returns the entries of an open log. [Entries.Close] calls closeLog.
+// FromLog returns an [Entries] that reads from an open log. [Entries.Close] calls closeLog.
 func FromLog(log eventlog.Log, closeLog func()) *Entries { return &Entries{Log: log, close: closeLog} }
 
 // FromFile returns the entries of an open file. The entries can be iterated only once.
@@ -88,9 +88,10 @@ func (es *Entries) EachAgain(ctx context.Context, from uint64, step func(done, t
 	return fresh.Each(ctx, from, step, use)
 }
 
-// Each calls `use` for every entry from the given sequence number to the current end, and reports
-// progress. Sequence number 0 selects the source's first entry. If the source is damaged, Each
-// delivers the valid entries before the damage and then returns an *eventlog.Distrust.
+// Each calls `use` for every entry, from sequence number `from` to the current end of the source,
+// and reports progress by calling `step`. If `from` is 0, Each starts at the first entry. If the
+// source is damaged, Each delivers the valid entries that precede the damage and then returns an
+// [*eventlog.Distrust] error.
 func (es *Entries) Each(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
 	read := es.eachInLog
 	if es.File != nil {
@@ -136,8 +137,8 @@ func (es *Entries) eachInLog(ctx context.Context, from uint64, step func(done, t
 	}
 }
 
-// checkEnd returns an error if the log was truncated before the next expected entry. A log that has
-// grown is not an error.
+// checkEnd returns an error if entries that precede sequence number `next` have been removed from
+// the end of the log. It is not an error if more entries have been appended.
 func (es *Entries) checkEnd(ctx context.Context, next uint64) error {
 	_, err := es.Log.Read(ctx, next, 1)
 	if err == nil && es.checkSeen != nil {

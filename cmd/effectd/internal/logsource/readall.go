@@ -15,8 +15,8 @@ func ReadAll(ctx context.Context, log eventlog.Log, from uint64, step func(done,
 	return ReadPrepared(ctx, log, from, step, func(e events.Stored) events.Stored { return e }, use)
 }
 
-// ReadPrepared is like [ReadAll], but first transforms the entries with `prepare`, which runs in
-// parallel ahead of the callback.
+// ReadPrepared is like [ReadAll], but transforms each entry with `prepare` before passing it to
+// `use`. The calls to `prepare` run in parallel and can get ahead of the calls to `use`.
 func ReadPrepared[T any](ctx context.Context, log eventlog.Log, from uint64, step func(done, total uint64), prepare func(events.Stored) T, use func(T) error) error {
 	last, err := log.Last(ctx)
 	if err != nil {

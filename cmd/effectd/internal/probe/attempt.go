@@ -55,7 +55,8 @@ func (a attempt) isRefused() bool {
 	return status >= 400 && status < 500 || a.verdict.Outcome == events.OutcomeNoEffect
 }
 
-// String describes the result as a verb phrase that can follow "the request".
+// String describes the result of the attempt. The description is worded to complete a sentence that
+// starts with "the request", for example "succeeded with status 200".
 func (a attempt) String() string {
 	switch {
 	case a.err != nil:

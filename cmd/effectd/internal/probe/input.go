@@ -28,8 +28,8 @@ func NewInput(c *operation.Contract, raw events.Raw, references events.Reference
 	}
 	in.Payload = payload.WithReferences(references)
 	if c.CheckReferences(in.Payload) != nil {
-		// Replace the original error. It states that the referenced effect has no such value, which
-		// cannot be verified without a ledger.
+		// Do not return the error from CheckReferences. That error claims that the referenced
+		// effect does not have the value, which we cannot know without a ledger.
 		return in, fmt.Errorf("the operation uses values from another effect, but this command cannot look them up in a "+
 			"ledger; pass them with --references '%s'", referencesTemplate(c))
 	}

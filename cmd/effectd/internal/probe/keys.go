@@ -8,8 +8,9 @@ import (
 
 const concurrentSends = 4
 
-// unreliableRefsReason explains why matching provider references would not prove that the service
-// acted only once. It returns "" if the references are reliable.
+// unreliableRefsReason checks whether getting the same provider reference twice proves that the
+// service performed the action only once. If so, it returns "". Otherwise, it returns an
+// explanation of why the references are unreliable.
 func (p *prober) unreliableRefsReason() string {
 	first := p.first()
 	if first.ref() == "" {

@@ -45,7 +45,8 @@ func (p *prober) checkStalePrecondition() (Verdict, string) {
 		stale.response.Status)
 }
 
-// fakePrecondition returns a precondition that has the form of a digest or an entity tag.
+// fakePrecondition returns a made-up precondition whose value looks like a digest or an HTTP entity
+// tag.
 func (p *prober) fakePrecondition() events.Raw {
 	filler := strings.Repeat("0123456789", 4)
 	if strings.EqualFold(p.Contract.Precondition.Header, "If-Match") {

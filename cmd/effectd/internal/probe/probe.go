@@ -24,7 +24,7 @@ const (
 type Result struct {
 	Promise string  `json:"promise"`
 	Verdict Verdict `json:"verdict"`
-	// the evidence for the verdict, or why the test was inconclusive
+	// Detail gives the evidence for the verdict, or explains why the test was inconclusive.
 	Detail string `json:"detail"`
 }
 
@@ -62,14 +62,14 @@ const MaxSends = 6 + concurrentSends
 // Options configure [Run].
 type Options struct {
 	Contract *operation.Contract
-	// Input is the effect to test. If it has a precondition, the precondition must currently be
-	// valid at the service.
+	// Input is the effect to test. If it includes a precondition, that precondition must match the
+	// current state of the service.
 	Input operation.Input
 	// Other is an effect with a different payload. If Other is nil, the probe does not test reusing
 	// an idempotency key with a different payload.
 	Other *operation.Input
-	// Wait is how long the probe polls for an effect before giving up. Wait is not extended by the
-	// contract's settling window.
+	// Wait is how long the probe polls for an effect before giving up. This limit applies even if
+	// the contract's settling window is longer.
 	Wait time.Duration
 	// Do sends one request. It is called concurrently.
 	Do func(context.Context, operation.Call) (operation.Response, error)
@@ -80,12 +80,12 @@ type prober struct {
 	Options
 	ctx   context.Context
 	sends int
-	found bool // whether the query has found the first attempt
+	found bool // whether the contract's query has found the effect created by the first request
 
 	// Each of these functions sends its request on the first call, and returns the cached attempt
 	// on later calls.
 	first   func() attempt // sends Input with a new key
-	control func() attempt // sends Input with a second new key, after the first attempt
+	control func() attempt // sends Input again after the first attempt, with a different new key
 }
 
 // A check tests one guarantee.
@@ -95,16 +95,18 @@ type check struct {
 	run      func(*prober) (Verdict, string)
 }
 
-// checks returns the checks in execution order. The stale precondition check runs first, because a
-// successful request modifies the target. The query checks run before any request is repeated, so
-// that there is only one record to find even if the service ignores idempotency keys.
+// checks returns the checks in the order in which they must run. The check for stale preconditions
+// runs first, because any successful request modifies the target. The query checks run before any
+// request is repeated, which ensures that the query has only one record to find, even if the
+// service ignores idempotency keys.
 func checks(c *operation.Contract) []check {
 	key := c.Idempotency
 	if key == nil {
 		key = &operation.Idempotency{}
 	}
 	hasQuery := c.Reconcile != nil && c.Reconcile.Query
-	// An idempotency section with only a header or a format guarantees nothing.
+	// An `idempotency` section that specifies only a header or a key format does not declare any
+	// guarantee.
 	promisesKey := key.Scope != "" || key.Retention > 0 || key.Concurrent || key.MismatchHarmless()
 	return []check{
 		{"precondition", c.Precondition != nil, (*prober).checkStalePrecondition},
@@ -147,7 +149,8 @@ func (o Options) validate() error {
 	if o.Other == nil {
 		return nil
 	}
-	// Render both requests with the same key, and with a precondition even if the caller gave none.
+	// To make the two requests comparable, render both with the same idempotency key and a sample
+	// precondition, even if the caller did not provide a precondition.
 	bodyAndURL := func(in, like operation.Input) (string, error) {
 		in.EffectID, in.IdempotencyKey = like.EffectID, like.IdempotencyKey
 		in.Precondition = o.Contract.SamplePrecondition("x")

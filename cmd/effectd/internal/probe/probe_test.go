@@ -42,20 +42,20 @@ reconcile:
   resubmit_same_key: true
 `
 
-// A service provides every guarantee that contractText declares, unless one of its fields injects a
-// violation.
+// A service is a fake payment API. By default, it honors every guarantee that contractText
+// declares. Tests set its fields to make it violate specific guarantees.
 type service struct {
 	ignoresKeys         bool
-	recordsKeyLate      bool // so that concurrent requests are all executed
+	recordsKeyLate      bool // if true, concurrent requests with the same key are all executed
 	replaysMismatch     bool
 	ignoresPrecondition bool
 	ignoresFilter       bool
 	constantID          bool
 	staleStatus         int64 // if nonzero, returned instead of 412
-	repeatStatus        int64 // if nonzero, the status returned for a known key
+	repeatStatus        int64 // if nonzero, the status returned when an idempotency key is reused
 	refusesAmount       string
 	lag                 time.Duration // delay before a charge appears in query results
-	// if nonzero, the status of every response; -1 drops all responses
+	// If nonzero, every response has this status. A value of -1 drops all responses.
 	everything int64
 
 	mu      sync.Mutex

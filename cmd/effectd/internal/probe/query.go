@@ -72,8 +72,9 @@ func (p *prober) queryFindsEffect() (Verdict, string) {
 	}
 }
 
-// queryIgnoresOthers queries for a key that was never sent, while an effect with the same payload
-// exists. A query that ignores keys would wrongly match the existing effect.
+// queryIgnoresOthers queries for an idempotency key that was never sent, at a time when another
+// effect with the same payload exists. If the query ignores the key, it wrongly matches that other
+// effect.
 func (p *prober) queryIgnoresOthers() (Verdict, string) {
 	first := p.first()
 	f, byRef, err := p.query(WithNewKey(p.Input), alterString(first.ref()))

@@ -19,7 +19,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// One idempotency key, in two forms.
+// sampleKey is the idempotency key that the tests use. sampleUUID4 is the same key formatted as a
+// version 4 UUID.
 const (
 	sampleKey   = "ek_0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 	sampleUUID4 = "01234567-89ab-4def-8123-456789abcdef"
@@ -27,8 +28,8 @@ const (
 
 var withKeys = strings.NewReplacer("{key}", sampleKey, "{uuid4}", sampleUUID4)
 
-// payloads has sample payloads for contracts whose schema has no example. Effect references point
-// to sampleEffect.
+// payloads contains sample payloads for the contracts whose schemas do not include an example.
+// Where a payload refers to another effect, it uses sampleEffect as the ID.
 var payloads = map[string]string{
 	"stripe-refund": `{"payment":"` + sampleEffect + `","amount":500}`,
 	"card-payment":  `{"customer":"erin","amount":5000}`,
@@ -114,7 +115,8 @@ func parseBody(t *testing.T, contentType, body string) (v any) {
 	return body
 }
 
-// The refund applies to the charge shown to approvers, regardless of the value of charge_ref.
+// The refund is issued for the charge of the referenced effect, which is the charge that approvers
+// see. The payload's `charge_ref` field cannot redirect the refund to a different charge.
 func TestRefundUsesReferencedEffect(t *testing.T) {
 	t.Parallel()
 	c, in := sample(t, "refund")

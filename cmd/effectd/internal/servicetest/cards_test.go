@@ -15,9 +15,10 @@ const (
 	cardPayload = `{"customer":"erin","amount":5000}`
 )
 
-// cardService is a fake payment service that implements the card-payment contract's API, for use
-// behind nginx, tinyproxy and OAuth. It ignores idempotency keys, so a repeated request creates a
-// second charge. It also ignores query filters and lists all charges.
+// cardService is a fake payment service that implements the API described by the card-payment
+// contract. Tests run it behind nginx, tinyproxy or OAuth authentication. It ignores idempotency
+// keys, so a repeated request creates a second charge. It also ignores query filters and always
+// lists all charges.
 type cardService struct {
 	mu      sync.Mutex
 	charges []charge
@@ -58,9 +59,10 @@ func (c *cardService) last() charge {
 	return c.charges[len(c.charges)-1]
 }
 
-// chargeWithLosses submits three charges. The first succeeds. The second loses its response and is
-// found by the query. The third never reaches the service, and must not be confused with another
-// charge.
+// chargeWithLosses submits three charges and checks their outcomes. The first charge succeeds
+// normally. The response to the second is lost, so the contract's query has to find that charge.
+// The third request never reaches the service, and the query must not mistake another charge for
+// it.
 func chargeWithLosses(t *testing.T, n *node, r *relay, service *cardService) {
 	t.Helper()
 	n.submit("card-payment", `{"customer":"dana","amount":7}`).want("completed").wantRef("ch_1")

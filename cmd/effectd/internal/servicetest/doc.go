@@ -1,9 +1,15 @@
 // Package servicetest tests effectd's contracts against the services that they describe. It
 // contains only tests.
 //
-// The default tier compares rendered requests with the providers' documents, and checks what the
-// shipped contracts conclude from responses. The system tier starts the third-party servers that
-// .ci/services installs, on loopback, and drives the effectd program against them. Through each
-// server an effect succeeds, a lost response becomes unknown, a query settles it correctly if the
-// server has one, and no request arrives twice.
+// The tests in the default tier compare rendered requests with the providers' documentation, and
+// check how the bundled contracts interpret responses.
+//
+// The tests in the system tier run the effectd binary against real third-party servers, which are
+// installed by .ci/services and listen on the loopback interface. For each server, the tests check
+// that:
+//
+//   - an effect can succeed;
+//   - an effect becomes unknown if its response is lost;
+//   - a query then settles the effect correctly, if the server supports queries;
+//   - no request reaches the server twice.
 package servicetest

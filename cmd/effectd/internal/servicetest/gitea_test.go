@@ -62,8 +62,8 @@ func startGitea(t *testing.T) (repo api, r *relay, token string) {
 	if os.Geteuid() == 0 {
 		account, program = must(user.Lookup("nobody"))(t), filepath.Join(dir, "gitea")
 		credential = &syscall.Credential{Uid: uint32(must(strconv.Atoi(account.Uid))(t)), Gid: uint32(must(strconv.Atoi(account.Gid))(t))}
-		// Copy the program in a separate process, so that no child process of a parallel test
-		// inherits the open file.
+		// Copy the binary in a separate process. If this process opened the file for writing, a
+		// child process started by a parallel test could inherit the file descriptor.
 		check(t, exec.Command("install", "-m", "755", installedProgram, program).Run())
 	}
 	_, port, _ := net.SplitHostPort(address)
@@ -131,7 +131,8 @@ func TestGitea(t *testing.T) {
 		repo.call(t, 201, "POST", "/contents/"+name, fmt.Sprintf(`{"content": "eA==", "new_branch": %q}`, name))
 	}
 
-	// Newer issues push the two issues whose responses were lost off the first page.
+	// Lose the responses for two issues, and then create newer issues so that those two are not on
+	// the first page of query results.
 	relay.lose(loseResponse)
 	paged := n.submit("gitea-issue", `{"title":"paged"}`).wantLost()
 	relay.lose(loseResponse)
@@ -165,7 +166,7 @@ func TestGitea(t *testing.T) {
 	e := n.reconcile(submitMerge(second, second.Head.SHA, loseResponse).wantLost()).want("completed")
 	e.wantRef(getPull(t, repo, second.Number).MergeCommitSHA)
 
-	// Another user merges a pull request whose merge request from effectd never arrived.
+	// effectd's request to merge the pull request is lost, and then another user merges it.
 	third := openPull(t, repo, "third")
 	e = submitMerge(third, third.Head.SHA, loseRequest).wantLost()
 	repo.call(t, 200, "POST", fmt.Sprintf("/pulls/%d/merge", third.Number), `{"Do": "merge"}`)

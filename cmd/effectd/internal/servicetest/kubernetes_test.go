@@ -71,13 +71,14 @@ func TestKubernetes(t *testing.T) {
 	cluster.call(t, 200, "PATCH", pods+"/held", `{"metadata": {"finalizers": null}}`, "Content-Type", "application/merge-patch+json")
 	n.reconcile(held).want("accepted, succeeded")
 
-	// The ledger polls this operation for completion automatically.
+	// For this operation, the ledger automatically polls until the deletion is complete.
 	n.await(remove("by-certificate", "plain", create("plain", "")), "accepted, succeeded")
 
 	relay.lose(loseRequest)
 	n.reconcile(remove("kubernetes-delete", "kept", create("kept", "")).wantLost()).want("no_effect")
 
-	// A new pod with the same name does not prove that the original pod was not deleted.
+	// If a new pod has taken the original pod's name, the query cannot conclude that the deletion
+	// had no effect.
 	relay.lose(loseResponse)
 	lost := remove("kubernetes-delete", "replaced", create("replaced", "")).wantLost()
 	create("replaced", "")

@@ -30,7 +30,8 @@ type toolResult struct {
 	} `json:"structuredContent"`
 }
 
-// upstream returns the upstream server's content, which follows effectd's verdict in the result.
+// upstream returns the text that the upstream MCP server returned. It skips the first content item,
+// which contains effectd's own verdict.
 func (r toolResult) upstream() (text string) {
 	for _, c := range r.Content[1:] {
 		text += c.Text
@@ -79,7 +80,7 @@ func TestOfficialMCPServers(t *testing.T) {
 	writeFile(t, files, "note.txt", "buy milk")
 	n := startNode(t, nil)
 	operations := filepath.Join(n.dir, "operations")
-	// The shell only records the server's process id.
+	// The server is wrapped in a shell command only so that its process ID can be recorded.
 	n.mustRun("operation", "import", "--out", operations, "--read-only", "read_text_file,get_file_info", "--mcp-command",
 		fmt.Sprintf(`/bin/sh -c 'echo $$ >> "$0"; exec "$@"' %s/pids %s %s %s`, state, nodeJS, installedPath(t, servers+"filesystem/dist/index.js"), files))
 	n.mustRun("operation", "import", "--out", operations, "--read-only", "read_graph", "--mcp-command",
@@ -91,7 +92,7 @@ func TestOfficialMCPServers(t *testing.T) {
 	n.mustRun("policy", "apply")
 	pids := func() []string { return strings.Fields(string(must(os.ReadFile(state + "/pids"))(t))) }
 
-	// Reads are served under the default profile, and each is a new effect.
+	// Read-only tools are available in the default profile, and each call creates a new effect.
 	first, second, tools := n.callTwice("strict", "read_text_file", fmt.Sprintf(`{"payload":{"path":"%s/note.txt"}}`, files))
 	if tools != `["budget","effect_status","get_file_info","read_graph","read_text_file"]` {
 		t.Errorf("the strict profile lists %s", tools)
@@ -101,7 +102,8 @@ func TestOfficialMCPServers(t *testing.T) {
 	}
 	n.submit("get_file_info", fmt.Sprintf(`{"path":"%s/missing"}`, files)).want("no_effect")
 
-	// A write waits for approval, and is not repeated.
+	// A call to a tool that writes waits for approval. Repeating the call does not repeat the
+	// write.
 	write := fmt.Sprintf(`{"step":"write","payload":{"path":"%s/new.txt","content":"hello"}}`, files)
 	first, _, _ = n.callTwice("ordinary", "write_file", write)
 	if _, err := os.Stat(files + "/new.txt"); err == nil || first.Structured.State != "prepared" {
@@ -114,7 +116,7 @@ func TestOfficialMCPServers(t *testing.T) {
 		t.Errorf("repeats: %+v, %+v", first, second)
 	}
 
-	// The memory server would respond to a second call with an empty list.
+	// If the second call reached the memory server, the server would return an empty list.
 	first, second, _ = n.callTwice("ordinary", "create_entities", `{"step":"anna","payload":{"entities":[{"name":"Anna","entityType":"person","observations":[]}]}}`)
 	if !second.Structured.Repeat || !strings.Contains(n.finalResult(first).upstream(), "Anna") || !strings.Contains(n.finalResult(second).upstream(), "Anna") {
 		t.Errorf("memory: %+v, %+v", first, second)
@@ -129,7 +131,8 @@ func TestOfficialMCPServers(t *testing.T) {
 		t.Errorf("%s\n%s", changed.text, status.stdout)
 	}
 
-	// edit_file blocks while it reads a FIFO, so the server is killed during the call.
+	// edit_file blocks when it reads from a FIFO, which lets the test kill the server in the middle
+	// of a call.
 	fifo := files + "/fifo"
 	check(t, syscall.Mkfifo(fifo, 0o600))
 	edit := fmt.Sprintf(`{"path":%q,"edits":[]}`, fifo)

@@ -26,7 +26,7 @@ func startMinIO(t *testing.T) api {
 	cmd := serverCommand(t.TempDir(), installedPath(t, "conda/bin/minio"), "server", "--address", address, "data")
 	cmd.Env = append(cmd.Env, "MINIO_ROOT_USER="+credentials.AccessKeyID, "MINIO_ROOT_PASSWORD="+credentials.SecretAccessKey,
 		"MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off",
-		"MINIO_CI_CD=1") // This allows a small, shared disk.
+		"MINIO_CI_CD=1") // Allow MinIO to run on a small, shared disk.
 	store := api{base: "http://" + address, authorize: func(r *http.Request, body string) {
 		sum := sha256.Sum256([]byte(body))
 		digest := hex.EncodeToString(sum[:])
@@ -73,8 +73,8 @@ func TestMinIO(t *testing.T) {
 		e = n.reconcile(n.submit("s3-put", `{"key":"lost","content":"x"}`).wantLost()).want("completed")
 		e.wantRef(wantContent(t, "/private/lost", "x").header.Get("ETag"))
 
-		// Another client stores the same bytes under the object key of an effect whose request
-		// never arrived.
+		// effectd's request is lost, and then another client stores the same content under the same
+		// object key.
 		relay.lose(loseRequest)
 		e = n.submit("s3-put", `{"key":"foreign","content":"x"}`).wantLost()
 		store.call(t, 200, "PUT", "/private/foreign", "x")
@@ -113,8 +113,9 @@ func TestMinIO(t *testing.T) {
 			"--payload", `{"key":"queried","content":"x"}`)
 	})
 
-	// nginx repeats a PUT whose response was lost. The repeat gets 412 for the object that the
-	// first request created, which must not be recorded as no_effect.
+	// nginx retries a PUT if its response is lost. The retry fails with status 412 because the
+	// first request has already created the object, so effectd must not record the outcome as
+	// `no_effect`.
 	t.Run("repeated by nginx", func(t *testing.T) {
 		address := freeAddress()
 		startNginx(t, t.TempDir(), address, fmt.Sprintf(`

@@ -15,7 +15,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// startNginx runs nginx in dir, as one process, with the given contents of its http block.
+// startNginx starts nginx in dir as a single process. The `block` argument is inserted into the
+// `http` block of the nginx configuration.
 func startNginx(t *testing.T, dir, address, block string) (stop func()) {
 	config := writeFile(t, dir, "nginx.conf", `daemon off; master_process off; pid nginx.pid; events {}
 		http {
@@ -26,7 +27,8 @@ func startNginx(t *testing.T, dir, address, block string) (stop func()) {
 	return start(t, serverCommand(dir, installedPath(t, "debian/usr/sbin/nginx"), "-p", dir, "-c", config, "-e", "stderr"), acceptsConnections(address))
 }
 
-// A gateway is nginx with mutual TLS, in front of the card service.
+// A gateway is an nginx instance that requires mutual TLS and proxies requests to the fake card
+// service.
 type gateway struct {
 	address string
 	pki     pki
@@ -74,8 +76,9 @@ func (g *gateway) secrets() map[string]string {
 	return map[string]string{"PAYMENTS_KEY": cardsKey, "CA": g.pki.ca.certPEM, "CERT": g.pki.client.certPEM, "KEY": g.pki.client.keyPEM}
 }
 
-// startTCPProxy forwards TCP connections to target. cut closes all open connections, to drop a
-// response on a TLS connection that the test cannot read.
+// startTCPProxy starts a proxy that forwards TCP connections to target. The returned `cut` function
+// closes all open connections. Tests use it to drop a response on a TLS connection, whose traffic
+// they cannot read.
 func startTCPProxy(t *testing.T, target string) (address string, cut func()) {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	var mu sync.Mutex
@@ -124,15 +127,16 @@ func TestNginxMutualTLS(t *testing.T) {
 		edit(t, contract, "name: card-payment", "name: no-certificate", ", cert: CERT, key: KEY", "", ", CERT, KEY]", "]"))
 	chargeWithLosses(t, n, g.relay, g.cards)
 
-	// nginx completes the handshake without a certificate, and then responds with 400.
+	// If the client does not present a certificate, nginx still completes the TLS handshake and
+	// then responds with status 400.
 	if e := n.submit("no-certificate", cardPayload).want("no_effect"); e.Evidence.Status != 400 || g.cards.count() != 2 {
 		t.Errorf("%d charges: %s", g.cards.count(), e.text)
 	}
 }
 
-// If the contract declares the service's rate limit, 100 concurrently submitted payments each
-// succeed exactly once. If nginx still responds with 429, the client retries under the same step
-// name.
+// When the contract declares the service's rate limit, each of 100 concurrently submitted payments
+// succeeds exactly once. If nginx rejects a request with status 429 anyway, the client retries it
+// with the same step name.
 func TestNginxRateLimit(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -159,7 +163,8 @@ func TestNginxRateLimit(t *testing.T) {
 	}
 }
 
-// Without a declared limit, a payment that gets 429 succeeds on a retry under the same step name.
+// When the contract does not declare a rate limit, a payment that is rejected with status 429
+// succeeds when it is retried with the same step name.
 func TestNginxRetryAfter(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -183,8 +188,8 @@ func TestNginxRetryAfter(t *testing.T) {
 	}
 }
 
-// Payments submitted while nginx is down are held until nginx is back. They use the API key that
-// was bound by their permit, even though the secret is rotated during the outage.
+// Payments that are submitted while nginx is down are held until it comes back. Each payment uses
+// the API key that was bound to its permit, even though the secret is rotated during the outage.
 func TestNginxOutageAndRotation(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	os.RemoveAll(buildDir)
 }
 
-// bundledContract returns the text of a shipped contract.
+// bundledContract returns the text of one of the contracts that are bundled with effectd.
 func bundledContract(t *testing.T, name string) string {
 	t.Helper()
 	return string(must(os.ReadFile("../../contracts/" + name + ".yaml"))(t))
@@ -161,7 +161,8 @@ func (n *node) mustRun(args ...string) string {
 	return r.stdout
 }
 
-// effect runs a command that prints an effect, whatever its outcome.
+// effect runs a command that prints an effect, and returns the parsed effect. It does not check the
+// effect's outcome.
 func (n *node) effect(args ...string) effect {
 	n.t.Helper()
 	r := n.run(append(args, "--json")...)
@@ -191,7 +192,7 @@ func (n *node) reconcile(e effect) effect {
 	return n.effect("reconcile", string(e.EffectID))
 }
 
-// await polls an effect until it has the given summary.
+// await polls an effect until [effect.summary] returns the given string.
 func (n *node) await(e effect, summary string) effect {
 	n.t.Helper()
 	eventually(n.t, "the effect to be "+summary, func() bool {
@@ -207,8 +208,9 @@ type effect struct {
 	text string
 }
 
-// summary returns the outcome, or the state if there is none. A success is "completed" or
-// "accepted", and an accepted job's completion follows after a comma.
+// summary returns the effect's outcome, or its state if it does not have an outcome yet. A
+// successful effect is reported as "completed" or "accepted". Once an accepted job has finished,
+// the job's outcome is appended, as in "accepted, succeeded".
 func (e effect) summary() string {
 	switch {
 	case e.Completion != nil:

@@ -84,7 +84,8 @@ func TestOAuth(t *testing.T) {
 	chargeWithLosses(t, n, relay, service)
 	token := oauth.wantTokens(t, 1)[0]
 
-	// A 401 response does not cause a resend, but the next effect gets a new token.
+	// After a 401 response, effectd does not resend the request, but it fetches a new token for the
+	// next effect.
 	oauth.call(t, 200, "POST", "/token/revocation", "token="+token)
 	refused := n.submit("card-payment", cardPayload).want("no_effect")
 	if kept := n.mustRun("response", string(refused.EffectID)); !strings.Contains(kept, "invalid token") || strings.Contains(kept, token) {
@@ -95,7 +96,7 @@ func TestOAuth(t *testing.T) {
 		n.wantNotStored(token)
 	}
 
-	// Without a token, nothing is sent.
+	// If effectd cannot obtain a token, it does not send the request.
 	n.setSecret("PAYMENTS_KEY", "another secret")
 	n.submit("card-payment", cardPayload).want("no_effect")
 	if writes, _ := relay.counts(); writes != 5 {

@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 )
 
-// describe summarizes what a query concludes, such as "completed ch_2 map[usd_cents:5000]".
+// describe returns a short summary of a query's result, such as "completed ch_2
+// map[usd_cents:5000]".
 func describe(c *operation.Contract, f operation.Finding) string {
 	v := f.Verdict
 	switch {
@@ -40,7 +41,8 @@ func page(status int64, body string, headers ...string) operation.Response {
 	return r
 }
 
-// A query draws a conclusion only from a record that carries the effect's own key or reference.
+// A query bases its conclusion only on a record that contains the effect's idempotency key or
+// provider reference, never on the records of other effects.
 func TestQueriesOfShippedContracts(t *testing.T) {
 	t.Parallel()
 	const others = `{"id": "other", "status": "succeeded", "amount": 7, "amount_received": 7, "metadata": {"effect": "ek_other"}},

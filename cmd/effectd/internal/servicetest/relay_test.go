@@ -27,14 +27,16 @@ type relay struct {
 	url     string
 	handler http.Handler
 
-	mu     sync.Mutex
-	next   loss
-	onLoss func() // If not nil, it is called before the connection is closed.
+	mu   sync.Mutex
+	next loss
+	// If non-nil, onLoss is called just before an injected fault closes the connection.
+	onLoss func()
 	writes map[string]int
 	reads  int
 }
 
-// newRelay serves handler, with TLS if config is not nil. The test fails if a key arrives twice.
+// newRelay starts a relay in front of handler. The relay uses TLS if config is not nil. It fails
+// the test if it receives two write requests with the same idempotency key.
 func newRelay(t *testing.T, handler http.Handler, config *tls.Config) *relay {
 	r := &relay{handler: handler, writes: map[string]int{}}
 	server := httptest.NewUnstartedServer(r)
@@ -56,8 +58,9 @@ func newRelay(t *testing.T, handler http.Handler, config *tls.Config) *relay {
 	return r
 }
 
-// forwardTo returns a handler that passes requests to a server unchanged, including Host, which
-// signatures cover. It never reuses a connection, so it never repeats a request.
+// forwardTo returns a handler that forwards requests to a server unchanged. It preserves the Host
+// header, because request signatures cover that header. The handler never reuses a connection, so
+// the HTTP transport never retries a request.
 func forwardTo(t *testing.T, base string, config *tls.Config) http.Handler {
 	target := must(url.Parse(base))(t)
 	return &httputil.ReverseProxy{
@@ -83,7 +86,8 @@ func (r *relay) counts() (writes, reads int) {
 	return writes, r.reads
 }
 
-// forget resets the count for a key that a test repeated on purpose.
+// forget resets the request count for an idempotency key. Tests call it when they send the same key
+// twice on purpose.
 func (r *relay) forget(key string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

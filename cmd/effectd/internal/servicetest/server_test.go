@@ -18,10 +18,12 @@ import (
 	"time"
 )
 
-// waitTimeout bounds every wait. It is reached only if a test fails.
+// waitTimeout is the timeout for everything that the tests wait for. A passing test never reaches
+// it.
 const waitTimeout = 3 * time.Minute
 
-// installedPath returns the absolute path of a file below bin/services, or skips the test.
+// installedPath returns the absolute path of a file under bin/services. It skips the test if the
+// file does not exist.
 func installedPath(t *testing.T, name string) string {
 	t.Helper()
 	path := must(filepath.Abs(filepath.Join("../../../../bin/services", name)))(t)
@@ -146,7 +148,7 @@ func acceptsConnections(address string) func() bool {
 	}
 }
 
-// An api is an HTTP client with which a test accesses a server directly, bypassing effectd and the
+// An api is an HTTP client that tests use to access a server directly, bypassing effectd and the
 // relay.
 type api struct {
 	base      string
@@ -189,8 +191,8 @@ func (a api) try(method, path, body string, header ...string) (response, error) 
 	return response{got.StatusCode, got.Header, content}, err
 }
 
-// call sends a request, and fails the test unless the response has the given status. header
-// alternates names and values.
+// call sends a request, and fails the test unless the response has the given status. The `header`
+// arguments are alternating header names and values.
 func (a api) call(t *testing.T, status int, method, path, body string, header ...string) response {
 	t.Helper()
 	got := must(a.try(method, path, body, header...))(t)

@@ -34,7 +34,8 @@ func TestStripeMock(t *testing.T) {
 	paid := n.submit("stripe-payment", payload).want("completed")
 	refund := fmt.Sprintf(`{"payment":%q,"amount":200}`, paid.EffectID)
 	n.submit("stripe-refund", refund).want("accepted")
-	// The successes show that the requests are valid, because stripe-mock refuses an invalid one.
+	// Check that stripe-mock rejects an invalid request. This shows that the requests that
+	// succeeded above were valid.
 	n.submit("misspelled", payload).want("no_effect")
 
 	// stripe-mock accepts the queries, but returns a fixture that does not belong to this effect.
@@ -47,7 +48,8 @@ func TestStripeMock(t *testing.T) {
 	}
 }
 
-// Stripe's whole document is imported, and stripe-mock accepts the requests of the imported files.
+// Stripe's entire OpenAPI document can be imported, and stripe-mock accepts the requests that the
+// resulting operation files produce.
 func TestStripeImport(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -1,5 +1,6 @@
-// Package verify audits a whole log, a signed head or a passport. The audit rules are defined in
-// package aggregate/audit. Package verify supplies the input and saves the audit's progress.
+// Package verify audits a whole log, a signed head or a passport. The audit rules themselves are
+// defined in package aggregate/audit. This package feeds the input to those rules and saves the
+// audit's progress.
 package verify
 
 import (
@@ -29,7 +30,7 @@ type Options struct {
 	Progress func(done, total uint64)
 }
 
-// A auditRun holds the state of one audit of an entry source.
+// An auditRun holds the state of a single audit of a log or file.
 type auditRun struct {
 	Options
 	*logsource.Entries
@@ -84,7 +85,8 @@ func (ar *auditRun) begin() (*audit.Audit, *projector.Scratch) {
 	return a, scratch
 }
 
-// storeError returns the error of the audit's scratch store, if any, with a hint.
+// storeError returns any error that occurred in the audit's scratch store, annotated with a hint on
+// how to fix it.
 func (ar *auditRun) storeError(a *audit.Audit) error {
 	if err := a.Unread(); err != nil && ar.Resume != nil {
 		return clierr.Hint(err, "free up disk space for %s, or delete that directory to verify the log from the beginning", ar.Resume.dir)
@@ -92,7 +94,8 @@ func (ar *auditRun) storeError(a *audit.Audit) error {
 	return HintScratchSpace(a.Unread())
 }
 
-// HintScratchSpace adds a next-step hint to a scratch store error. It returns nil if err is nil.
+// HintScratchSpace annotates an error from the scratch store with a hint to provide more temporary
+// disk space. It returns nil if err is nil.
 func HintScratchSpace(err error) error {
 	if err != nil {
 		return clierr.Hint(err, "set TMPDIR to a directory with more free space; verification needs at most as much space as "+
@@ -122,7 +125,8 @@ func (ar *auditRun) auditFile(ctx context.Context, a *audit.Audit) (audit.Report
 			return a.Report(), err
 		}
 		switch {
-		case errors.Is(t.decodeErr, events.ErrNewer): // later entries depend on this one
+		case errors.Is(t.decodeErr, events.ErrNewer):
+			// Stop here, because later entries depend on this one.
 			return a.Report(), eventlog.Unread(next, t.decodeErr)
 		case t.decodeErr != nil:
 			a.Body(body)

@@ -23,15 +23,17 @@ type ResumeDir struct {
 	dir        string
 	program    string
 	lock       *home.Lock
-	isUnusable bool // this build cannot resume from the saved state
+	isUnusable bool // whether the saved state is one that this build cannot resume from
 }
 
 const (
-	lockName    = "lock" // created by [home.Acquire], before any other file
+	// [home.Acquire] creates this file before any other file is written to the directory.
+	lockName    = "lock"
 	nextName    = "next"
 	entryPrefix = "entry-"
 	auditKey    = "audit"
-	programKey  = "program" // identifies the build, because another version may check more rules
+	// The build is recorded because a different version of effectd might check more rules.
+	programKey = "program"
 )
 
 // OpenResumeDir creates and locks a directory. `program` identifies this build, because an audit
@@ -51,7 +53,8 @@ func OpenResumeDir(dir, program string) (*ResumeDir, error) {
 	return v, v.workDir().Remove()
 }
 
-// foreignFile returns the name of a file in dir that a [ResumeDir] did not create, or "".
+// foreignFile returns the name of a file in dir that was not created by a [ResumeDir]. It returns
+// "" if there is no such file.
 func foreignFile(dir string) string {
 	files, _ := os.ReadDir(dir)
 	ours := slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() == lockName })
@@ -93,8 +96,9 @@ func (d *ResumeDir) savedStateDir(entry uint64) subdir {
 	return subdir(filepath.Join(d.dir, entryPrefix+strconv.FormatUint(entry, 10)))
 }
 
-// begin resumes the last audit. If the saved state is unusable, the audit restarts from the first
-// entry, but the log must still contain the last verified entry.
+// begin resumes the previous audit from its saved state. If that state is unusable, begin starts a
+// new audit from the first entry. The new audit still checks that the log contains the last entry
+// that was previously verified.
 func (d *ResumeDir) begin() (*audit.Audit, *projector.Scratch) {
 	var previous aggregate.Head
 	if all := d.savedSeqs(); len(all) > 0 {
@@ -117,7 +121,8 @@ func (d *ResumeDir) begin() (*audit.Audit, *projector.Scratch) {
 	return a, scratch
 }
 
-// resume loads a saved state. It sets *previous to that state's head even if loading then fails.
+// resume loads a saved audit state. It stores the state's log head in *previous as soon as the head
+// has been read, so the head is available even if a later step fails.
 func (d *ResumeDir) resume(from subdir, previous *aggregate.Head) (*audit.Audit, *projector.Scratch, error) {
 	if err := projector.CloneScratch(d.workDir().Dir(), from.Dir()); err != nil {
 		return nil, nil, err

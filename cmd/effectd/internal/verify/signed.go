@@ -58,9 +58,9 @@ func IsPassport(file string) bool {
 	return strings.HasPrefix(strings.Join(strings.Fields(string(events.WithoutMark(begin[:n]))), ""), passportPrefix)
 }
 
-// Passport verifies a passport or receipt, using the key identified in the file or, failing that,
-// the newest of the given keys. Violations are listed in the report. An error means that the file
-// could not be read or parsed.
+// Passport verifies a passport or receipt. It uses whichever of the given keys the file identifies,
+// and falls back to the newest key if none matches. Violations are listed in the report. An error
+// means that the file could not be read or parsed.
 func Passport(file string, keys []checkpoint.Verifier) (*wire.Passport, audit.Report, error) {
 	text, err := readBounded(file, maxPassportBytes)
 	if err != nil {
@@ -87,8 +87,9 @@ func OpenHead(signed wire.Consistency, keys []checkpoint.Verifier) (checkpoint.H
 	return checkpoint.OpenAny(slices.Concat(keys, keys[len(keys)-1].Follow(signed.Successors)), signed.Head)
 }
 
-// SaveHead stores a head for [ReadHead]. It writes the chain of successor keys first, so that after
-// a crash the previous head can still be verified.
+// SaveHead writes a signed head to a file that [ReadHead] can read. It writes the chain of
+// successor keys before the head, so that the previously saved head can still be verified if the
+// process crashes between the two writes.
 func SaveHead(file string, signed wire.Consistency) error {
 	if len(signed.Successors) > 0 {
 		if err := atomicfile.Write(successorsFile(file), events.CanonicalOf(signed.Successors), 0o600); err != nil {
@@ -98,7 +99,8 @@ func SaveHead(file string, signed wire.Consistency) error {
 	return atomicfile.Write(file, []byte(signed.Head), 0o600)
 }
 
-// requestHead asks the node for its latest head, and falls back to the last published one.
+// requestHead requests the latest signed head from the node. If that head is not available,
+// requestHead falls back to the most recently published head.
 func requestHead(ctx context.Context, t connect.Target) (signed wire.Consistency, err error) {
 	who, err := t.Identity(events.RoleAuditor)
 	if err != nil {
@@ -173,7 +175,8 @@ func ReadHead(file string) (signed wire.Consistency, err error) {
 	if err != nil {
 		return signed, err
 	}
-	// Undo any changes that a text editor made when it saved the file.
+	// The file may have been saved by a text editor, so undo any formatting changes that the editor
+	// made.
 	signed.Head = string(events.SavedAnew(text))
 	text, err = readBounded(successorsFile(file), maxHeadBytes)
 	if errors.Is(err, os.ErrNotExist) {
