@@ -15,7 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// largePolicy lets any user commit up to 10.00, and request approval for more.
+// largePolicy lets any user commit a charge of up to $10.00, and requires approval for larger
+// charges.
 const largePolicy = `
 permit (principal, action in [Action::"commit", Action::"request_approval"], resource);
 @id("large") @reason("more than 10.00")
@@ -51,7 +52,8 @@ func (r *rig) submitAsync(causal string, amount int, wait string) <-chan submitR
 	return out
 }
 
-// submitForApproval submits a charge that needs approval, and does not wait.
+// submitForApproval submits a charge that needs approval, and returns without waiting for a
+// decision.
 func (r *rig) submitForApproval(causal string, amount int) wire.Effect {
 	r.Helper()
 	e, err := r.trySubmit(charge("r", causal, amount), wire.WaitNone)
@@ -97,7 +99,8 @@ func (r *rig) sign(who, text string) policy.Signed {
 	return signed
 }
 
-// decision returns an approval request with text signed by the given user.
+// decision returns a request to approve or deny an effect. The request contains the statement
+// `text`, signed by the user `who`.
 func (r *rig) decision(who string, id events.EffectID, text string) wire.ApprovalRequest {
 	r.Helper()
 	s := r.sign(who, text)
@@ -126,9 +129,9 @@ func (r *rig) checkPermits(id events.EffectID, permits int) {
 	r.verify(entries)
 }
 
-// A charge below the limit does not require approval. A charge above the limit waits, and is
-// admitted in the same entry that records the approval. An agent that retries waits for the same
-// effect (SPEC 11).
+// A charge below the limit does not require approval. A charge above the limit waits for approval,
+// and is then admitted in the same log entry that records the approval. If an agent retries the
+// request, the retry waits for the same effect (SPEC 11).
 func TestApprovalAdmits(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -181,9 +184,9 @@ func TestApprovalAdmits(t *testing.T) {
 	s.checkSends(t, 2)
 }
 
-// An approval issues the permit even if admission fails for lack of budget. The approver, the
-// waiting producer and later readers all see the reason until the producer admits the effect (SPEC
-// 7, 11).
+// An approval issues the permit even if the effect cannot be admitted because the budget is
+// insufficient. Until the producer admits the effect, the admission error is reported to the
+// approver, to the waiting producer and to anyone who reads the effect later (SPEC 7, 11).
 func TestApprovalIssuesPermitWithoutBudget(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -235,7 +238,8 @@ func TestApprovalIssuesPermitWithoutBudget(t *testing.T) {
 	s.checkSends(t, 2)
 }
 
-// An effect that was only prepared is admitted by the waiting submit request, not by the approval.
+// If an effect was created by a prepare request, approving it does not admit it. The effect is
+// admitted by the submit request that is waiting for the approval.
 func TestSubmitAdmitsPreparedEffectAfterApproval(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -260,7 +264,8 @@ func TestSubmitAdmitsPreparedEffectAfterApproval(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// A pending approval survives a stop or a crash of the node, and its statement stays valid.
+// A pending approval survives both a clean shutdown and a crash of the node, and the statement that
+// the approver has to sign remains valid.
 func TestPendingSurvivesRestart(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -289,8 +294,8 @@ func TestPendingSurvivesRestart(t *testing.T) {
 	s.checkSends(t, 1)
 }
 
-// When two approvers approve concurrently, one approval is recorded and the others are reported as
-// repeats.
+// When two approvers approve the same effect concurrently, only one approval is recorded. All other
+// approval requests are reported as repeats.
 func TestTwoApprovers(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -336,7 +341,8 @@ func (r *rig) addUserAndReload(name events.Principal, role events.Role) {
 }
 
 // submitExpiring submits a charge that expires soon, and returns the effect and its pending
-// approval. On a slow machine, it retries with a longer lifetime.
+// approval. If the charge expires too early, which can happen on a slow machine, submitExpiring
+// tries again with a longer lifetime.
 func (r *rig) submitExpiring(causal string) (e wire.Effect, p wire.Pending) {
 	r.Helper()
 	for lifetime := 1500 * time.Millisecond; ; lifetime *= 2 {

@@ -33,7 +33,8 @@ func (n *Node) newArchiver() *archiver {
 		redispatch: func() { n.sending.effects.LookAfter(math.MaxInt64) }, requests: make(chan archiveRequest)}
 }
 
-// feedTimeout is how long archiving waits for the feed before it reports that the feed is behind.
+// feedTimeout is how long the archiver waits for the feed to catch up before reporting that the
+// feed is lagging.
 const feedTimeout = 10 * time.Second
 
 // awaitFeedAndBackup blocks until the feed and this node's backup contain every entry up to head.
@@ -83,7 +84,7 @@ func (c *checkpoints) currentSigningKey(ctx context.Context) (key *checkpoint.Ke
 // timeout, the pass continues in the background.
 const archiveReplyTimeout = 15 * time.Second
 
-// serveRun serves archive.run.
+// serveRun handles an `archive.run` request.
 func (a *archiver) serveRun(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	if user, known := a.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); !known || user.Role != events.RoleOperator {
 		return nil, wire.NewError(wire.Forbidden, "only an operator can archive the log")
@@ -148,7 +149,7 @@ func archiveRefusal(err error) *wire.Error {
 	return wire.NewError(wire.LedgerUnavailable, ArchivingStopped+": "+err.Error())
 }
 
-// serveStatus serves archive.status.
+// serveStatus handles an `archive.status` request.
 func (a *archiver) serveStatus(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	if user, known := a.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); !known || user.Role != events.RoleOperator && user.Role != events.RoleAuditor {
 		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor can read the archive's status")
@@ -199,7 +200,7 @@ func describeArchive(c home.ArchiveConfig, format int, stream eventlog.Status, n
 	return s
 }
 
-// ArchiveStatus describes the archive of a stopped node.
+// ArchiveStatus returns the status of the archive of a node that is not running.
 func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error) {
 	n, err := openOffline(opts)
 	if err != nil {
@@ -233,9 +234,9 @@ func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error
 	return s, nil
 }
 
-// checkArchiveEnd returns a distrust error if the archive contains entries that are missing from
-// the log (invariant M12). It reads no segments, and leaves it to the archiver to report a damaged
-// manifest.
+// checkArchiveEnd checks that the archive does not contain entries that are missing from the log
+// (invariant M12). If it does, the returned error marks the ledger as untrusted. The check does not
+// read any segments, and it ignores damaged manifests because the archiver reports those.
 func checkArchiveEnd(ctx context.Context, log eventlog.Log, stream eventlog.Status, dir string, h *home.Home) error {
 	m := findNewestManifest(dir, h, stream.FirstSeq)
 	if m == nil {
@@ -245,9 +246,10 @@ func checkArchiveEnd(ctx context.Context, log eventlog.Log, stream eventlog.Stat
 }
 
 // findNewestManifest returns the ledger's newest intact manifest in dir. It returns nil if there is
-// none, or if that manifest's segment ends before entry minLast. Damaged manifests are skipped, so
-// that one of them cannot hide the fact that the log was rolled back. Signatures are verified only
-// if this node has the ledger's key.
+// no such manifest, or if the manifest's segment ends before entry minLast.
+//
+// Damaged manifests are skipped, so that a damaged manifest cannot hide a rollback of the log.
+// Signatures are verified only if this node has the ledger's key.
 func findNewestManifest(dir string, h *home.Home, minLast uint64) *archive.Manifest {
 	if dir == "" {
 		return nil

@@ -22,7 +22,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An archivingRig is a rig with archiving enabled. It tracks the effects that the test has sent.
+// An archivingRig is a test fixture for a ledger that has archiving enabled. It keeps track of the
+// effects that the test has sent.
 type archivingRig struct {
 	*rig
 	service *service
@@ -30,7 +31,8 @@ type archivingRig struct {
 	effects []wire.Effect
 }
 
-// withArchiveSetting adds an archive to the settings of a stopped node, and sends one effect.
+// withArchiveSetting configures an archive directory for a stopped node. It then starts the node,
+// sends one effect and stops the node again.
 func withArchiveSetting(r *rig, s *service, settings string) *archivingRig {
 	r.Helper()
 	a := &archivingRig{rig: r, service: s, archive: filepath.Join(r.TempDir(), "archive")}
@@ -52,9 +54,10 @@ func startArchiving(t *testing.T, settings string) *archivingRig {
 	return a
 }
 
-// onEachServer runs a test against each kind of server, using a stopped ledger with an archive
-// configured. The cluster is tested only in the soak tier. The `external` function selects the tier
-// for the single external server.
+// onEachServer runs a test against an embedded NATS server, an external server and a cluster. In
+// each case, `create` returns a stopped ledger that has an archive configured. The cluster case
+// runs only in the soak test tier, and the `external` function decides in which tier the external
+// server case runs.
 func onEachServer(t *testing.T, external func(testing.TB), test func(t *testing.T, create func() *archivingRig)) {
 	t.Run("embedded", func(t *testing.T) {
 		t.Parallel()
@@ -91,14 +94,16 @@ func (a *archivingRig) enable() embedded.Migration {
 	return m
 }
 
-// chargeAccount returns a charge of 5 cents to an account that is named after the causal ID.
+// chargeAccount returns a request to charge 5 cents to an account whose name is derived from the
+// causal ID.
 func chargeAccount(run, causal string) wire.PrepareRequest {
 	r := charge(run, causal, 5)
 	r.Payload = events.Raw(fmt.Sprintf(`{"account":"a-%s","amount":5}`, causal))
 	return r
 }
 
-// uniqueAccounts edits the contract so that the account is the business key.
+// uniqueAccounts is a search-and-replace pair that makes the account the business key of the
+// operation's contract.
 var uniqueAccounts = []string{"concurrency: 32", "concurrency: 32\nunique: {key: \"account/${payload.account}\"}"}
 
 // submit submits a charge and retries while the result is unknown, as clients do during a leader
@@ -162,12 +167,13 @@ func (a *archivingRig) checkRepeats() {
 	a.service.checkSends(a, len(a.effects))
 }
 
-// checkKeyAndTotals checks that the first effect still holds its business key, and that a report
-// counts every effect. The contract must have [uniqueAccounts].
+// checkKeyAndTotals checks that the first effect still holds its business key, and that the totals
+// in a report include every effect. It requires a contract to which [uniqueAccounts] has been
+// applied.
 func (a *archivingRig) checkKeyAndTotals() {
 	a.Helper()
 	var err error
-	run := rand.Text() // a repeated request would return the earlier refusal
+	run := rand.Text() // use a new run ID, or the ledger would return the earlier refusal
 	eventually(a, "the ledger replies", func() bool {
 		_, err = a.trySubmit(chargeAccount(run, "0"), wire.WaitTerminal)
 		return codeOf(err) != wire.CommitUnknown
@@ -205,7 +211,7 @@ func (a *archivingRig) wholeLog() []events.Stored {
 	return entries
 }
 
-// exportLog reads the log of the stopped node, through the archive.
+// exportLog reads the entire log of the stopped node, including the archived entries.
 func (a *archivingRig) exportLog() []events.Stored {
 	a.Helper()
 	log, release, err := embedded.OpenLog(a.Context(), a.opts)
@@ -234,7 +240,7 @@ var errCrash = errors.New("crash")
 func (a *archivingRig) crashAt(step string) *atomic.Bool {
 	reached := new(atomic.Bool)
 	a.opts.OnStep(func(at string) error {
-		if at == step || reached.Load() { // a crashed node does not retry
+		if at == step || reached.Load() { // keep failing, because a crashed node would not retry
 			reached.Store(true)
 			return errCrash
 		}

@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// M11: while the archive's disk is full, no entries are purged and the ledger keeps working.
+// While the archive's disk is full, no entries are purged from the log, and the ledger keeps
+// working (invariant M11).
 func TestFullArchiveDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

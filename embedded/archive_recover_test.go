@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// M12: a log that is missing archived entries is not trusted, and recovery restores those entries
-// from the archive.
+// If the archive contains entries that are missing from the log, the log is not trusted, and
+// recovery restores those entries from the archive (invariant M12).
 func TestArchiveAheadOfLog(t *testing.T) {
 	t.Parallel()
 	a := startArchiving(t, "")
@@ -38,7 +38,7 @@ func TestArchiveAheadOfLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// A damaged newest manifest does not hide the rollback.
+	// The rollback is detected even if the newest manifest is damaged.
 	newest := slices.Max(a.files("*.json"))
 	intact, err := os.ReadFile(newest)
 	if err != nil {
@@ -68,7 +68,8 @@ func TestArchiveAheadOfLog(t *testing.T) {
 	}
 	a.stop()
 
-	// The archive lacks the newest entries, so a recovery must record a loss.
+	// The archive does not contain the newest entries, so recovery succeeds only if the caller
+	// accepts their loss.
 	o := embedded.RecoverOptions{Options: a.opts, From: "export", Entries: entriesOf(old)}
 	if _, err := embedded.Recover(t.Context(), o); !errors.Is(err, embedded.ErrIncomplete) {
 		t.Fatal(err)
@@ -80,8 +81,8 @@ func TestArchiveAheadOfLog(t *testing.T) {
 	}
 }
 
-// M12: an anchor that is behind the archive cannot prove a copy complete, even if the copy ends
-// after the archive.
+// An anchor that is older than the archive cannot prove that a copy of the log is complete, even if
+// the copy extends beyond the end of the archive (invariant M12).
 func TestRecoveryWithAnchorBehindArchive(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -95,7 +96,7 @@ func TestRecoveryWithAnchorBehindArchive(t *testing.T) {
 	a.charge(1)
 	a.archiveAll()
 	entries := a.wholeLog()
-	a.charge(1) // the copy lacks this effect
+	a.charge(1) // this effect is missing from the copy of the log
 	a.stop()
 	if err := errors.Join(os.RemoveAll(a.home().NATSDir()), os.RemoveAll(a.home().ProjectionDir()), os.RemoveAll(anchor), os.Rename(snapshot, anchor)); err != nil {
 		t.Fatal(err)
@@ -105,8 +106,8 @@ func TestRecoveryWithAnchorBehindArchive(t *testing.T) {
 	}
 }
 
-// A restore replays the recorded purges unless a segment is damaged, in which case the archiver
-// later rewrites that segment.
+// Restoring a log purges the archived entries from the stream again. If a segment is damaged, its
+// entries stay in the stream instead, and the archiver later uses them to rewrite the segment.
 func TestRestoreWithArchive(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -136,8 +137,9 @@ func TestRestoreWithArchive(t *testing.T) {
 	a.wholeLog()
 }
 
-// On an external server, a node whose anchor is behind the archive cannot vouch for a copy of the
-// log. It can adopt the log once a node with a current anchor has recovered it (invariant M12).
+// With an external NATS server, a node whose anchor is older than the archive cannot confirm that a
+// copy of the log is complete. That node can adopt the log only after another node with an
+// up-to-date anchor has recovered it (invariant M12).
 func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

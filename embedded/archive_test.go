@@ -17,7 +17,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An archive setting has no effect until the ledger is migrated, and the node names the command.
+// Configuring an archive has no effect until the ledger has been migrated. Until then, the node's
+// warnings and errors tell the operator which command to run.
 func TestArchiveNotEnabled(t *testing.T) {
 	t.Parallel()
 	const command = "effectd archive enable"
@@ -35,7 +36,8 @@ func TestArchiveNotEnabled(t *testing.T) {
 	a.checkRepeats()
 }
 
-// M12: repeats, business keys and totals survive archiving, a rebuild and a restore.
+// The ledger still recognizes repeated requests, and preserves business keys and totals, after
+// archiving, after a rebuild and after a restore (invariant M12).
 func TestArchivedRequestsAreRemembered(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -69,8 +71,8 @@ func TestArchivedRequestsAreRemembered(t *testing.T) {
 	a.checkKeyAndTotals()
 }
 
-// M11: if archiving is interrupted at any step, no entries are lost and the next pass completes the
-// work.
+// If archiving is interrupted at any step, no entries are lost, and the next pass completes the
+// work (invariant M11).
 func TestArchivingResumesAtEveryStep(t *testing.T) {
 	t.Parallel()
 	onEachServer(t, tiertest.System, func(t *testing.T, create func() *archivingRig) {
@@ -106,8 +108,8 @@ func TestArchivingResumesAtEveryStep(t *testing.T) {
 	})
 }
 
-// M13: if a migration is interrupted at any step, the next call completes it, and the log records
-// it only once.
+// If a migration is interrupted at any step, the next call completes it, and the migration is
+// recorded in the log only once (invariant M13).
 func TestMigrationResumesAtEveryStep(t *testing.T) {
 	t.Parallel()
 	onEachServer(t, tiertest.System, func(t *testing.T, create func() *archivingRig) {
@@ -117,8 +119,8 @@ func TestMigrationResumesAtEveryStep(t *testing.T) {
 			steps = []string{"planned", "fenced", "copied", "deleted", "created", "uploaded", "recorded", "anchored"}
 		}
 		for i, step := range steps {
-			// After these steps the log has recorded the migration, so the next crash needs a new
-			// ledger.
+			// After either of these steps, the migration is already recorded in the log, so we need
+			// a new ledger to test the next crash.
 			if i > 0 && (steps[i-1] == "swapped" || steps[i-1] == "recorded") {
 				a.finishMigration()
 				a = create()
@@ -165,7 +167,8 @@ func (a *archivingRig) finishMigration() {
 	}
 }
 
-// M12: if the archive is missing or damaged, the ledger does not purge entries or resend effects.
+// If the archive is missing or damaged, the ledger does not purge entries or resend effects
+// (invariant M12).
 func TestDamagedArchive(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -241,7 +244,7 @@ func TestDamagedArchive(t *testing.T) {
 	})
 }
 
-// M11: entries are not purged until they are in the backup.
+// Entries are not purged until they have been backed up (invariant M11).
 func TestArchivingWaitsForBackup(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -262,9 +265,9 @@ func TestArchivingWaitsForBackup(t *testing.T) {
 	}
 }
 
-// An unknown effect can be reconciled after its entries were archived. After a key rotation, the
-// archive can still be verified with the ledger's first key. An idle ledger does not write further
-// segments.
+// An unknown effect can still be reconciled after its entries have been archived. The test also
+// checks that the archive can be verified with the ledger's original key after a key rotation, and
+// that an idle ledger does not keep writing new segments.
 func TestArchivedUnknownEffect(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -285,7 +288,7 @@ func TestArchivedUnknownEffect(t *testing.T) {
 	if _, err := a.as("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: lost.EffectID}); err != nil {
 		t.Fatal(err)
 	}
-	a.archiveAll() // may append the key change, which the next run archives
+	a.archiveAll() // this pass may log the key change, which the next pass then archives
 	if s := a.archiveAll(); a.archiveAll().Segments != s.Segments {
 		t.Error("an idle ledger has archived its archived event")
 	}
@@ -310,8 +313,8 @@ func TestArchivingIsAutomatic(t *testing.T) {
 	a.checkRepeats()
 }
 
-// L7: purging a prefix that no `archived` event covers counts as damage, even in a stream that
-// allows purges.
+// If entries are purged from the start of the log without an `archived` event that covers them, the
+// log is treated as damaged, even if its stream allows purges (invariant L7).
 func TestUnrecordedPurgeIsDistrusted(t *testing.T) {
 	t.Parallel()
 	a := startArchiving(t, "")
@@ -333,8 +336,9 @@ func TestUnrecordedPurgeIsDistrusted(t *testing.T) {
 	}
 }
 
-// After a migration, a standby starts without manual steps and a new node can join by reading the
-// archive. Both nodes recognize every earlier request once they become the leader.
+// After a migration, an existing standby starts without manual steps, and a new node can join by
+// reading the archive. When either node becomes the leader, it recognizes repeats of all earlier
+// requests.
 func TestArchiveWithSeveralNodes(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

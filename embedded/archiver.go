@@ -23,16 +23,21 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// An archiver moves old entries from the stream to the archive while the node leads (M11). Each
-// segment passes through these steps, and the next pass resumes after a crash at any of them:
+// An archiver moves old entries from the log's stream to the archive while this node is the leader
+// (invariant M11). Each segment goes through the steps below. If the node crashes after any step,
+// the next archiving pass resumes the work.
 //
-//	copied    the feed and the backup have the entries
-//	written   the entries are in a temporary file    the next pass deletes it
-//	stored    the segment is durable and verified    the next pass replaces it
-//	published its manifest exists                    the next pass verifies and records it
-//	recorded  the log has the archived event         the next pass verifies and purges
-//	anchored  the anchor and the projection have it
-//	purged    the entries have left the stream
+//   - copied: The entries have been copied to the feed and the backup.
+//   - written: The entries have been written to a temporary file. After a crash, the next pass
+//     deletes this file.
+//   - stored: The segment is durable and has been verified. After a crash, the next pass replaces
+//     it.
+//   - published: The segment's manifest exists. After a crash, the next pass verifies the segment
+//     and records it in the log.
+//   - recorded: The log contains the `archived` event. After a crash, the next pass verifies the
+//     segment and purges its entries.
+//   - anchored: The anchor and the projection have advanced to include that event.
+//   - purged: The entries have been removed from the stream.
 type archiver struct {
 	home       *home.Home
 	config     home.ArchiveConfig
@@ -44,15 +49,15 @@ type archiver struct {
 	problems   *monitor.Problems
 	step       stepHook
 
-	// mark writes the anchor.
+	// mark records the sequence number and digest of a log entry in the anchor file.
 	mark func(ctx context.Context, seq uint64, sha events.Digest) error
 	// signer returns the ledger's current signing key and its chain of rotation statements.
 	signer func(context.Context) (*checkpoint.Key, []string, error)
 	// awaitFeedAndBackup blocks until the feed and the backup contain every entry up to the given
 	// head.
 	awaitFeedAndBackup func(context.Context, aggregate.Head) error
-	// redispatch requeues all admitted effects, because the dispatch consumer may have missed their
-	// entries.
+	// redispatch requeues all admitted effects. It is called after a purge, because the
+	// dispatcher's consumer may have missed some of the purged entries.
 	redispatch func()
 
 	requests chan archiveRequest
@@ -92,8 +97,8 @@ const (
 	archiveRetryDelay = 5 * time.Second
 )
 
-// slack returns how long entries may be overdue before a pass begins. The delay batches entries
-// into fewer segments.
+// slack returns how long the archiver waits, after an entry becomes old enough to be archived,
+// before it starts a pass. Waiting lets it batch entries into fewer segments.
 func (a *archiver) slack() time.Duration {
 	return min(max(time.Duration(a.config.Keep)/30, 2*time.Second), time.Hour)
 }
@@ -197,8 +202,9 @@ func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 	}
 }
 
-// checkArchivable returns an error if no entries can be archived. It looks for the newest manifest
-// to detect an unmounted or replaced directory.
+// checkArchivable returns an error if archiving is currently not possible. Among other things, it
+// checks that the newest manifest exists, in order to detect an archive directory that has been
+// unmounted or replaced.
 func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) error {
 	switch {
 	case c.Dir == "":
@@ -223,14 +229,16 @@ func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, n
 	return archive.Walk(c.Dir, newest, newest.Last, func(*archive.Manifest) error { return nil })
 }
 
-// nextSegment returns the manifest of the verified segment after newest, or nil if none is due. The
-// segment ends at or before head, and the feed and the backup have its entries.
+// nextSegment returns the manifest of the segment that follows `newest`, or nil if no entries are
+// due for archiving. The returned segment has been verified, it ends at or before `head`, and its
+// entries have been copied to the feed and the backup.
 func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest events.Archived, due, cutoff events.Instant) (*archive.Manifest, error) {
 	m, err := archive.ReadManifest(a.config.Dir, newest.Last+1)
 	if err == nil {
 		err = a.checkUnrecordedSegment(ctx, m, newest)
 	}
-	if errors.Is(err, eventlog.ErrUntrusted) { // the directory was unreadable at startup (M12)
+	// the startup check missed this because the directory was unreadable (invariant M12)
+	if errors.Is(err, eventlog.ErrUntrusted) {
 		a.ledger.Distrust(err.Error())
 		return nil, err
 	}
@@ -247,7 +255,8 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 	if err := a.step.after("copied", a.awaitFeedAndBackup(ctx, head)); err != nil {
 		return nil, err
 	}
-	// A recovery treats an anchor that is behind the archive as outdated.
+	// Advance the anchor before writing the segment, because recovery considers an anchor outdated
+	// if it is older than the archive.
 	if err := a.mark(ctx, head.Seq, head.SHA256); err != nil {
 		return nil, err
 	}
@@ -279,9 +288,9 @@ func (a *archiver) checkUnrecordedSegment(ctx context.Context, m *archive.Manife
 	return archive.VerifySegment(ctx, a.config.Dir, m)
 }
 
-// oldestAfter returns the timestamp of the oldest entry after sequence `last` and up to sequence
-// `end`, or [aggregate.Never] if there is none. It skips `archived` events, because an idle ledger
-// would otherwise keep archiving them forever.
+// oldestAfter returns the timestamp of the oldest entry whose sequence number is in the range
+// (last, end], or [aggregate.Never] if there is no such entry. It skips `archived` events, because
+// an idle ledger would otherwise keep archiving its own `archived` events forever.
 func (a *archiver) oldestAfter(ctx context.Context, last, end uint64) (events.Instant, error) {
 	if a.oldest.after == last && a.oldest.time != 0 {
 		return a.oldest.time, nil
@@ -364,9 +373,10 @@ func (a *archiver) checkLastEntry(ctx context.Context, w *archive.SegmentWriter,
 	return nil
 }
 
-// verifyOrRewrite verifies the recorded segments whose entries are still in the stream; `first` is
-// the stream's first sequence. A damaged segment is rewritten if all of its entries are in the
-// stream, as is the case after a restore.
+// verifyOrRewrite verifies the recorded segments whose entries have not been purged yet. The
+// `first` argument is the sequence number of the stream's first entry. If a segment is damaged but
+// all of its entries are still in the stream, as is the case after a restore, the segment is
+// rewritten.
 func (a *archiver) verifyOrRewrite(ctx context.Context, newest events.Archived, first uint64) error {
 	dir := a.config.Dir
 	return archive.Walk(dir, newest, first, func(m *archive.Manifest) error {
@@ -394,8 +404,9 @@ func (a *archiver) verifyOrRewrite(ctx context.Context, newest events.Archived, 
 	})
 }
 
-// purge removes recorded and verified entries from the stream. It first advances the anchor and the
-// projection past those entries, so that the next startup does not need to read a segment.
+// purge removes entries from the stream once their segments have been verified and recorded in the
+// log. It first advances the anchor and the projection past those entries, so that the node does
+// not need to read a segment at its next startup.
 func (a *archiver) purge(ctx context.Context, last uint64) error {
 	head := a.ledger.State().Head()
 	err := a.mark(ctx, head.Seq, head.SHA256)
@@ -416,8 +427,8 @@ func (a *archiver) purge(ctx context.Context, last uint64) error {
 // interval between scrubs while the archive is damaged.
 const maxFirstScrubDelay = 10 * time.Minute
 
-// scrub periodically verifies every segment. Damage is reported, but does not stop the ledger,
-// because decisions do not depend on segments.
+// scrub periodically verifies every segment. It reports any damage that it finds but does not stop
+// the ledger, because the ledger does not need segments to process commands.
 func (a *archiver) scrub(ctx context.Context, interval time.Duration) {
 	for next := min(interval, maxFirstScrubDelay); wait.For(ctx, next); {
 		newest := a.ledger.State().Head().Archived

@@ -25,8 +25,8 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// assemble creates and wires up a node's components without starting them. They are closed when the
-// directory is released.
+// assemble creates and wires up a node's components without starting them. The components are
+// closed when the data directory d is released.
 func assemble(ctx context.Context, d *directory) (*Node, error) {
 	n := &Node{dir: d, logger: d.opts.Logger, done: make(chan struct{}), leadingDone: make(chan struct{})}
 	n.self = events.Dispatcher{Node: d.Name(), Incarnation: events.Incarnation(newID())}
@@ -88,8 +88,8 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 		n.logger.Warn("the request queue is disabled", "reason", off)
 	}
 	n.notifier = n.newNotifier()
-	// A node that has just stepped down refuses commands immediately, because it is not about to
-	// take over.
+	// Commands normally wait for a takeover to finish. A node that has just stepped down is not
+	// about to take over, so it refuses commands immediately instead.
 	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
 	n.requests = &requests{ledger: n.ledger, hasTakenOver: taken, traces: traces, tracer: d.opts.tracer(),
 		denials: denials.Noting, replied: observeReply(n.monitor), log: n.logger}
@@ -99,8 +99,9 @@ func assemble(ctx context.Context, d *directory) (*Node, error) {
 	return n, nil
 }
 
-// connect starts or dials the NATS server. It fails if the ledger was moved out of this directory,
-// or if another process is the leader under this node's name.
+// connect starts the embedded NATS server or connects to an external one. It fails if the ledger
+// has been moved out of this directory, or if another process with the same node name is currently
+// the leader.
 func (n *Node) connect(ctx context.Context) (err error) {
 	d := n.dir
 	if err = errors.Join(d.checkLocation(), d.checkAPIAddress()); err != nil {

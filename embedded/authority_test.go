@@ -9,8 +9,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// If an effect loses its authorization for any reason before it is claimed, it is not sent and its
-// budget is released. After the claim, the send can no longer be prevented (SPEC 8, 11).
+// If an effect loses its authorization for any reason before a dispatcher claims it, the effect is
+// not sent and its budget is released. Once the effect has been claimed, it is too late to prevent
+// the send (SPEC 8, 11).
 func TestAuthorityEndsBeforeClaim(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -77,7 +78,8 @@ func TestAuthorityEndsBeforeClaim(t *testing.T) {
 	}
 }
 
-// Reads show an expiry immediately, and the ledger records it automatically within seconds.
+// An effect that has expired is reported as expired immediately, and the ledger automatically
+// records the expiry in the log within a few seconds.
 func TestExpiry(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -103,8 +105,9 @@ func TestExpiry(t *testing.T) {
 	s.checkSends(t, 0)
 }
 
-// A reconciliation attempt ends at its deadline. If the node is killed, the attempt is recorded as
-// inconclusive at the next startup. Neither case changes the effect (SPEC 9).
+// A reconciliation attempt ends when its deadline passes. If the node is killed during an attempt,
+// the attempt is recorded as inconclusive at the next startup. In both cases, the effect's state is
+// unchanged (SPEC 9).
 func TestReconcileAttemptsEndOnDeadlineOrRestart(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -123,7 +126,7 @@ func TestReconcileAttemptsEndOnDeadlineOrRestart(t *testing.T) {
 		select {
 		case <-asked:
 			observed = true
-		default: // on a slow machine the deadline may pass before the query
+		default: // on a slow machine, the deadline may pass before the query is sent
 		}
 	}
 	r.stop()
@@ -142,7 +145,7 @@ func TestReconcileAttemptsEndOnDeadlineOrRestart(t *testing.T) {
 	if len(after.Attempts) != n+1 || after.Attempts[n].Result != events.AttemptInconclusive || after.State != wire.StateUnknown {
 		t.Fatal(show(after))
 	}
-	// A graceful stop also ends an attempt.
+	// A graceful shutdown also ends the current reconciliation attempt.
 	o = r.newClient("operator")
 	go func() { _, _ = o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}) }()
 	receive(t, "the service is queried", asked)

@@ -31,14 +31,15 @@ const (
 // backupScrubInterval is how often the files of a backup are checked even if they seem unmodified.
 const backupScrubInterval = 24 * time.Hour
 
-// A backup copies to another directory everything that cannot be rebuilt from the ledger's keys and
-// configuration files: the log, the sealed payloads and the queued requests.
+// A backup maintains a copy, in another directory, of everything that cannot be rebuilt from the
+// ledger's keys and configuration files: the log, the sealed payloads and the queued requests.
 //
-// It writes the requests first, then the log, then the payloads. A request that leaves the queue in
-// the meantime is therefore in the log, and every payload that the log refers to is present.
+// The requests are written first, then the log, then the payloads. This order guarantees that a
+// request that leaves the queue during a backup appears in the backed-up log, and that the backup
+// contains every payload that its log refers to.
 //
-// The directory may be unmounted, replaced or edited at any time, so a file that has changed since
-// this node wrote it is checked before more is appended.
+// The directory can be unmounted, replaced or edited at any time. If a file has changed since this
+// node last wrote it, the file is checked before anything is appended to it.
 type backup struct {
 	dir      string
 	interval time.Duration
@@ -49,12 +50,14 @@ type backup struct {
 	writing  sync.Mutex // guards the fields below, except for failure
 	scrubbed time.Time  // when the file stamps were last reset, to force a full check
 
-	// Each position below is valid only while the corresponding file still matches its stamp.
+	// These stamps detect outside changes to the backup files. The offsets and sequence numbers
+	// below are valid only while the corresponding file still matches its stamp.
 	logStamp, payloadStamp, requestStamp fileStamp
 
-	queueLastSeq, queueLength uint64 // the queue's last sequence and length at its last backup
-	payloadEnd                int64  // the offset of the next payload
-	payloadSeq                uint64 // the sequence of the last payload
+	// the queue's last sequence number and length when it was last backed up
+	queueLastSeq, queueLength uint64
+	payloadEnd                int64  // the file offset at which to write the next payload
+	payloadSeq                uint64 // the stream sequence number of the last payload written
 
 	failure atomic.Pointer[backupFailure] // nil while the backup is up to date
 }
@@ -119,7 +122,7 @@ func (b *backup) write(ctx context.Context) error {
 	return b.appendPayloads(ctx)
 }
 
-// appendLog appends to the export at path the log entries that it does not contain yet.
+// appendLog brings the exported log at path up to date by appending the entries that it is missing.
 func (b *backup) appendLog(ctx context.Context, path string) error {
 	file, err := archive.Append(path)
 	if err != nil {
@@ -200,7 +203,8 @@ func (b *backup) saveRequests(ctx context.Context) error {
 	return err
 }
 
-// maxBatchBytes limits how many bytes of messages are read before they are written to the backup.
+// maxBatchBytes limits the total size of the messages that are read from a stream and written to
+// the backup in one batch.
 const maxBatchBytes = 16 << 20
 
 // readMessages returns a batch of a stream's messages, starting at the given sequence number. The
@@ -223,8 +227,9 @@ func (b *backup) readMessages(ctx context.Context, name string, from uint64) (al
 	return all, err
 }
 
-// restoreAuxStreams refills the missing streams from the backup. It publishes payloads immediately,
-// and saves requests for the next leader.
+// restoreAuxStreams restores the contents of the payload and request streams from the backup, if
+// those streams were missing. Payloads are published immediately, whereas requests are saved to a
+// file for the next leader to submit.
 func (rec *recovery) restoreAuxStreams(ctx context.Context, js jetstream.JetStream) error {
 	for stream, restore := range map[string]func() (int, error){
 		wire.PayloadStream: func() (int, error) { return rec.restorePayloads(ctx, js) },
@@ -249,7 +254,8 @@ func (rec *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream
 		_, err := js.PublishMsg(ctx, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 		var refused *jetstream.APIError
 		if errors.As(err, &refused) && refused.ErrorCode == errCodeSubjectExists {
-			return nil // The payload was shredded and later sealed again.
+			// This is a second copy of a payload that was shredded and later sealed again.
+			return nil
 		}
 		n++
 		return err
@@ -269,12 +275,14 @@ func (rec *recovery) restoreRequests() (int, error) {
 // errCodeSubjectExists is the server's error code for a subject that already has a message.
 const errCodeSubjectExists = 10077
 
-// restoredRequestsFile returns the file that stores restored requests until a node leads.
+// restoredRequestsFile returns the path of the file in which restored requests are stored until a
+// node becomes the leader and submits them.
 func restoredRequestsFile(dir string) string { return filepath.Join(dir, "requests.restored") }
 
-// submitRestoredRequests submits the requests that were restored from a backup, before any requests
-// in the queue. Each request keeps its original timestamp. The ledger may already have accepted the
-// request after the backup was taken, in which case the service must deduplicate it.
+// submitRestoredRequests submits the requests that were restored from a backup, ahead of any
+// requests in the queue. Each request keeps its original timestamp. The ledger may already have
+// accepted one of these requests after the backup was taken, in which case it is up to the external
+// service to detect the duplicate.
 func (q *queue) submitRestoredRequests(ctx context.Context) {
 	file := restoredRequestsFile(q.dir)
 	if _, err := archive.ReadMessages(file, func(m archive.Message) error {

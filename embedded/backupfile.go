@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// A fileStamp records the identity of a backup file as this node last wrote it. The zero value
-// matches no file.
+// A fileStamp records a backup file's identity, size and modification time as of this node's last
+// write, so that later changes can be detected. The zero value does not match any file.
 type fileStamp struct{ info os.FileInfo }
 
 func stampOf(path string) fileStamp {
@@ -33,8 +33,9 @@ func (s fileStamp) matches(path string) bool {
 	return s.info != nil && now != nil && os.SameFile(s.info, now) && s.info.Size() == now.Size() && s.info.ModTime().Equal(now.ModTime())
 }
 
-// checkLogFile checks an export that this node has not written recently. It rewrites a damaged
-// export, but only if the log contains the export's last entry, so that nothing is lost.
+// checkLogFile verifies the exported log at path when this node has not written the file recently.
+// If the file is damaged, checkLogFile rewrites it from the live log. To avoid losing data, it does
+// so only if the live log contains the file's last entry.
 func (b *backup) checkLogFile(ctx context.Context, path string) error {
 	file, err := archive.Append(path)
 	if err != nil {
@@ -71,9 +72,10 @@ func (b *backup) foreignBackupError() error {
 		"specify an empty directory", b.dir)
 }
 
-// checkPayloadFile finds the file offset and the stream sequence at which to append the next
-// payload. If a line is damaged, it saves a copy of the file and truncates the original before that
-// line, so that the later payloads are read from the stream again.
+// checkPayloadFile determines where the backup of payloads should resume, both as a file offset and
+// as a stream sequence number. If a line of the file is damaged, it saves a copy of the file and
+// truncates the original just before that line, so that the remaining payloads are read from the
+// stream again.
 func (b *backup) checkPayloadFile(path string, stream jetstream.StreamState) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {

@@ -58,17 +58,17 @@ type logSize struct{ used, capacity int64 }
 // measureInterval is how often the free space on the disk and in the log is measured.
 const measureInterval = time.Second
 
-// ErrStore is never returned. Earlier versions exited with this error when the store could not be
-// written; a node instead reopens its store automatically once there is free space.
+// ErrStore is never returned, because a node whose store cannot be written reopens the store
+// automatically once disk space is available. Earlier versions exited with this error instead.
 var ErrStore = errors.New("the disk was full or a disk error occurred; free some space and restart the node")
 
 // minFreeToReopen is the free disk space that the embedded server needs to reopen its store. If the
 // configured disk reserve is smaller, the reserve is used instead.
 const minFreeToReopen = 32 << 20
 
-// measure keeps the results of [capacity.fullReason] and [capacity.logCapacity] up to date, and
-// reopens a failed store once it is writable. It distrusts the ledger if a watched path is removed
-// or replaced.
+// measure periodically refreshes the values returned by [capacity.fullReason] and
+// [capacity.logCapacity], and reopens a failed store once the disk is writable again. It also marks
+// the ledger as untrusted if one of the watched paths has been removed or replaced.
 func (c *capacity) measure(ctx context.Context, places []watchedPath) {
 	for wait.For(ctx, measureInterval) {
 		c.measureOnce(ctx)
@@ -79,8 +79,9 @@ func (c *capacity) measure(ctx context.Context, places []watchedPath) {
 	}
 }
 
-// reopenStore restarts the embedded server once there is free space, because the server does not
-// recover automatically. Sends in flight continue, and their results wait in the spool.
+// reopenStore restarts the embedded server after a storage failure, once disk space is available
+// again. This is necessary because the server does not recover on its own. Sends that are in flight
+// continue during the restart, and their results are buffered in the spool.
 func (c *capacity) reopenStore(ctx context.Context) {
 	if c.server == nil || !c.server.Stuck() || c.freeDisk() < min(minFreeToReopen, int64(c.config.DiskReserve)) || !c.isWritable() {
 		return
@@ -162,8 +163,9 @@ func (c *capacity) isWritable() bool {
 	return errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name())) == nil
 }
 
-// fullReason returns why new effects are refused, or "" while the disk has enough free space.
-// Admitted effects continue, using the reserve.
+// fullReason returns the reason why new effects are being refused, or "" if the disk has enough
+// free space. Effects that have already been admitted can still finish, using the reserved disk
+// space.
 func (c *capacity) fullReason() string {
 	if free := c.diskFree.Load(); 0 < free && free < int64(c.config.DiskReserve) {
 		return "free disk space is below the configured disk_reserve"
@@ -179,7 +181,8 @@ func (c *capacity) logCapacity() ledger.Capacity {
 	return ledger.Capacity{Free: math.MaxInt64 / 2}
 }
 
-// heldReason returns why no effect can be claimed, or "" if nothing blocks claims.
+// heldReason returns the reason why effects currently cannot be claimed for sending, or "" if they
+// can.
 func (c *capacity) heldReason() string {
 	if c.server != nil && c.server.Stuck() {
 		return fmt.Sprintf("the disk was full or a disk error occurred; the log will not accept entries and no effects will "+
@@ -204,8 +207,9 @@ func (c *capacity) logBytes(ctx context.Context) int64 {
 	return int64(status.Bytes)
 }
 
-// usageHorizons lists future points in time, as offsets from now. For each, a usage report counts
-// the records that will be eligible for garbage collection by then.
+// usageHorizons lists the future times that a usage report covers, as offsets from the current
+// time. For each of these times, the report counts the records that will be eligible for garbage
+// collection by then.
 var usageHorizons = []time.Duration{0, time.Hour, 24 * time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour, 365 * 24 * time.Hour}
 
 // usage serves a report of the ledger's resource usage, limited to the data that the caller's

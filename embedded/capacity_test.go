@@ -7,7 +7,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Below the disk reserve, new effects are refused and prepared effects continue.
+// When free disk space falls below the configured reserve, new effects are refused, but effects
+// that have already been prepared can still proceed.
 func TestDiskReserve(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
@@ -31,8 +32,8 @@ func TestDiskReserve(t *testing.T) {
 	wantSettled(t, again, events.OutcomeSucceeded)
 }
 
-// A repeated request with a different context does not advance the effect, and returns without
-// waiting.
+// If a request is repeated with different context fields, such as `service`, the effect stays in
+// its current state and the call returns without waiting.
 func TestRepeatWithDifferentContextDoesNotAdvance(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))

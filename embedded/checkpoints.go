@@ -29,19 +29,22 @@ import (
 )
 
 const (
-	// treeInterval is how often new entries are added to the Merkle tree. No reply waits for the
-	// tree. The interval is short enough that the decoded entries are still in the log's cache.
+	// treeInterval is how often new entries are added to the Merkle tree. The tree is updated in
+	// the background, so it does not delay replies. The interval is short enough that the new
+	// entries are still in the log's cache of decoded entries.
 	treeInterval = 100 * time.Millisecond
-	// minHeadInterval is the minimum time between two heads that are signed on demand, because each
-	// head costs several fsyncs on the log's disk.
+	// minHeadInterval is the minimum time between two heads that are signed on demand. The rate is
+	// limited because each head costs several fsyncs on the disk that stores the log.
 	minHeadInterval = 50 * time.Millisecond
 	// headRetryDelay is the backoff after a failure to update the tree or to sign a head.
 	headRetryDelay = time.Second
-	// finalWriteTimeout limits the time that a stopping node spends on its last head or backup.
+	// finalWriteTimeout limits how long a node spends signing its final head or writing its final
+	// backup during shutdown.
 	finalWriteTimeout = 3 * time.Second
 )
 
-// checkpoints maintains the Merkle tree of the log, and signs heads while the node leads (SPEC 17).
+// checkpoints maintains the log's Merkle tree, and signs log heads while this node is the leader
+// (SPEC 17).
 type checkpoints struct {
 	home        *home.Home
 	config      home.Config
@@ -50,8 +53,9 @@ type checkpoints struct {
 	ledger      *leadership.Authority
 	log         *eventlog.Stream
 	projection  *projector.Projection
-	mark        func(ctx context.Context, seq uint64, sha events.Digest) error // writes the anchor
-	js          jetstream.JetStream
+	// records an entry in the anchor file
+	mark func(ctx context.Context, seq uint64, sha events.Digest) error
+	js   jetstream.JetStream
 
 	tree   *tree.Tree
 	signer *heads.Signer // if nil, offReason explains why
@@ -59,13 +63,14 @@ type checkpoints struct {
 	wanted chan struct{} // signaled when a caller is waiting for a head
 
 	mu          sync.Mutex
-	offReason   string              // why no heads are signed
-	pendingKeys []events.KeyChanged // changes that the log has not recorded yet
+	offReason   string              // why heads are not being signed
+	pendingKeys []events.KeyChanged // key changes that have not been recorded in the log yet
 	signed      chan struct{}       // closed when the next head is signed
 	lastSigned  time.Time           // when this incarnation last signed a head
 }
 
-// open opens the tree and the signing key. A failure disables only the signing of heads.
+// open opens the Merkle tree and loads the signing key. If either step fails, the node keeps
+// running but does not sign heads.
 func (c *checkpoints) open(d *directory, replicas int) {
 	c.wanted, c.signed, c.stream = make(chan struct{}, 1), make(chan struct{}), heads.NewStream(c.js, replicas)
 	var err error
@@ -80,8 +85,8 @@ func (c *checkpoints) open(d *directory, replicas int) {
 	c.reloadKeys()
 }
 
-// openSigner returns a signer that uses the ledger's head-signing key. The node that was created by
-// `init` generates the key at its first startup.
+// openSigner returns a signer that uses the ledger's head-signing key. The key is generated at the
+// first startup of the node on which `effectd init` was run.
 func openSigner(n *directory) (*heads.Signer, error) {
 	dir := n.opts.anchorDir(n.home)
 	if err := deleteStaleHead(n, dir); err != nil {
@@ -105,9 +110,9 @@ func openSigner(n *directory) (*heads.Signer, error) {
 	return heads.NewSigner(key, vfs.Default, dir)
 }
 
-// deleteStaleHead deletes the last head signed with the previous key if the ledger has a new key,
-// because that head may cover lost entries. The deletion is repeated at every startup until the log
-// records the new key.
+// deleteStaleHead deletes the last signed head if the ledger has been given a new signing key. That
+// head was signed with the previous key, and may cover entries that have been lost. The deletion is
+// repeated at every startup until the new key has been recorded in the log.
 func deleteStaleHead(n *directory, dir string) error {
 	_, current, _, err := n.home.Place(n.config)
 	if err != nil || current.Confirmed == nil || current.Confirmed.HeadKey == "" {
@@ -164,7 +169,8 @@ func (c *checkpoints) update(ctx context.Context, wanted bool) bool {
 	return err == nil
 }
 
-// growTree extends the tree to exactly the projection's position.
+// growTree extends the Merkle tree up to the last entry that the projection has applied, and no
+// further.
 func (c *checkpoints) growTree(ctx context.Context) error {
 	head := c.projection.State().Head()
 	return c.tree.Follow(ctx, c.log, head.Seq, head.SHA256)
@@ -229,8 +235,8 @@ func (c *checkpoints) sign(ctx context.Context) error {
 	return nil
 }
 
-// signFinalHead signs a head that covers the latest entries during shutdown. It gives up after a
-// timeout.
+// signFinalHead is called during shutdown to sign a head that covers the latest entries. It gives
+// up after a timeout.
 func (c *checkpoints) signFinalHead(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
 	defer cancel()
@@ -243,7 +249,8 @@ func (c *checkpoints) sinceLastHead() time.Duration {
 	return time.Since(c.lastSigned)
 }
 
-// recordError records why no heads are signed. It reports whether err is a new error.
+// recordError stores err as the reason why heads are not being signed. It reports whether err
+// differs from the previously stored error.
 func (c *checkpoints) recordError(err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -295,9 +302,9 @@ func (c *checkpoints) status(ctx context.Context, writes bool) wire.Heads {
 	return s
 }
 
-// awaitHead blocks until a signed head covers both the given position and the entry with which the
-// current leader opened the ledger. An older head could be behind a head that another node has
-// already served.
+// awaitHead blocks until there is a signed head that covers the given position. The head must also
+// cover the entry with which the current leader opened the ledger, because an earlier head could be
+// older than one that another node has already served.
 func (c *checkpoints) awaitHead(ctx context.Context, at events.Position, timeoutMS int64) *wire.Error {
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(timeoutMS))
 	defer cancel()
@@ -322,7 +329,8 @@ func (c *checkpoints) awaitHead(ctx context.Context, at events.Position, timeout
 	}
 }
 
-// proveInclusion proves that the events of an effect are in the log.
+// proveInclusion returns a handler that serves proofs that an effect's events are included in the
+// log.
 func (c *checkpoints) proveInclusion(q *projector.Queries) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		request, refusal := wire.Decode[wire.InclusionRequest](r.Body)
@@ -348,7 +356,8 @@ func (c *checkpoints) proveInclusion(q *projector.Queries) endpoint.Serve {
 	}
 }
 
-// proveConsistency proves that the log has only been appended to since an earlier head.
+// proveConsistency serves a proof that the current log is an append-only extension of the log at an
+// earlier signed head.
 func (c *checkpoints) proveConsistency(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	user, known := c.projection.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known || user.Role != events.RoleOperator && user.Role != events.RoleAuditor {

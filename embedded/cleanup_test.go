@@ -35,8 +35,8 @@ reconcile:
 `
 
 // An effect that succeeded but still needs cleanup stays unknown until the service reports that the
-// cleanup is done. The service receives the key in the format that it requires, and the DELETE
-// request has no body.
+// cleanup is done. The test also checks that the service receives the idempotency key in the format
+// that it requires, and that the DELETE request does not have a body.
 func TestSuccessRequiresCleanup(t *testing.T) {
 	t.Parallel()
 	var hold, sent, asked atomic.Value

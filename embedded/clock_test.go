@@ -34,8 +34,8 @@ func tryWrite(t testing.TB, l *ledger.Ledger, log eventlog.Log) error {
 	return refused
 }
 
-// A wall clock step blocks writes until the clock is corrected or an operator confirms it. Ledger
-// time never decreases (SPEC 4).
+// When the wall clock jumps, writes are blocked until the clock is corrected or an operator
+// confirms the new time. Ledger time never goes backward (SPEC 4).
 func TestClockSteps(t *testing.T) {
 	t.Parallel()
 	h := newFakeClock()
@@ -48,7 +48,7 @@ func TestClockSteps(t *testing.T) {
 			t.Fatalf("%v, want %q", err, want)
 		}
 	}
-	for range 100 { // drift is not a step
+	for range 100 { // gradual drift does not count as a clock jump
 		h.move(10*time.Second, 10*time.Second+40*time.Millisecond)
 		write("")
 	}
@@ -59,7 +59,7 @@ func TestClockSteps(t *testing.T) {
 	for _, step := range []time.Duration{5001 * time.Millisecond, -5001 * time.Millisecond, 24 * time.Hour, -24 * time.Hour} {
 		h.step(step)
 		write(wire.ClockUntrusted)
-		h.advance(time.Minute) // waiting does not restore trust
+		h.advance(time.Minute) // the clock stays untrusted even after time passes
 		write(wire.ClockUntrusted)
 		h.step(-step) // correcting the clock restores trust
 		write("")
@@ -79,8 +79,8 @@ func TestClockSteps(t *testing.T) {
 	}
 }
 
-// If the last entry is in the future at startup, writes are blocked until the wall clock catches up
-// or an operator confirms it.
+// If the log's last entry has a timestamp in the future at startup, writes are blocked until the
+// wall clock catches up or an operator confirms the clock.
 func TestFutureLastEntryBlocksWrites(t *testing.T) {
 	t.Parallel()
 	h := newFakeClock()
@@ -112,8 +112,9 @@ func TestFutureLastEntryBlocksWrites(t *testing.T) {
 	foldAndCheck(t, readAll(t, log))
 }
 
-// A node whose last entry has a future timestamp serves reads, but writes nothing, not even its
-// opening entry, until an operator confirms the clock.
+// If the log's last entry has a timestamp in the future, the node serves reads but does not write
+// anything until an operator confirms the clock. It does not even write the entry that records its
+// own startup.
 func TestNodeWithUntrustedClock(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -154,7 +155,8 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 	if reply, err := confirm("operator"); err != nil || !reply.ClockTrusted {
 		t.Fatal(reply, err)
 	}
-	// A request that is sent immediately is still decided only after the takeover.
+	// Even a request that is sent right away is not processed until the node has taken over as the
+	// leader.
 	after, err := r.as("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: charge("r", "later", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)

@@ -23,7 +23,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A cluster is three NATS server processes whose routes pass through proxies that can be cut.
+// A cluster consists of three NATS server processes. The routes between the servers pass through
+// proxies, so that tests can simulate network partitions.
 type cluster struct {
 	testing.TB
 	members [3]*clusterServer
@@ -34,12 +35,13 @@ type cluster struct {
 // A clusterServer is one NATS server in a cluster.
 type clusterServer struct {
 	config       string
-	client, peer int // ports
+	client, peer int // TCP ports for clients and for other servers
 	cmd          *exec.Cmd
 	exited       chan struct{}
 }
 
-// stockServerBinary builds the stock NATS server binary on first use.
+// stockServerBinary returns the path of an unmodified nats-server binary, which it builds on first
+// use.
 var stockServerBinary = sync.OnceValues(func() (string, error) {
 	if _, err := program(); err != nil {
 		return "", err
@@ -51,7 +53,8 @@ var stockServerBinary = sync.OnceValues(func() (string, error) {
 	return file, nil
 })
 
-// newCluster starts three servers that accept the keys of a partly initialized ledger.
+// newCluster starts a cluster of three servers, and configures them to accept the keys of the
+// partially initialized ledger in h.
 func newCluster(t testing.TB, h *home.Home) *cluster {
 	t.Helper()
 	c := &cluster{TB: t}
@@ -127,7 +130,7 @@ func (c *cluster) url(i int) string {
 // partition disconnects server i from the other two.
 func (c *cluster) partition(i int) { c.eachProxyOf(i, (*tcpProxy).cut) }
 
-// heal reconnects server i.
+// heal ends a partition by reconnecting server i to the other two servers.
 func (c *cluster) heal(i int) { c.eachProxyOf(i, (*tcpProxy).restore) }
 
 func (c *cluster) eachProxyOf(i int, do func(*tcpProxy)) {
@@ -169,7 +172,8 @@ func (c *cluster) streamsAt(url string) jetstream.JetStream {
 	return js
 }
 
-// leader returns the index of the log stream's leader, according to the reachable servers.
+// leader returns the index of the server that is the leader of the log's stream, as reported by the
+// servers that are reachable.
 func (c *cluster) leader(js jetstream.JetStream) int {
 	c.Helper()
 	found := -1
@@ -184,8 +188,8 @@ func (c *cluster) leader(js jetstream.JetStream) int {
 	return found
 }
 
-// awaitLoss waits until the other servers no longer count server i as the log's leader or as a
-// current replica.
+// awaitLoss waits until the other servers notice that server i is gone, which means that they do
+// not list it as the leader or as an up-to-date replica of the log's stream.
 func (c *cluster) awaitLoss(i int) {
 	c.Helper()
 	js := c.streamsAvoiding(i)
@@ -232,7 +236,8 @@ func newClusterRig(t testing.TB, s *service, edits ...string) (*rig, *cluster) {
 	return r, c
 }
 
-// A tcpProxy forwards connections to an address until it is cut.
+// A tcpProxy forwards TCP connections to a target address. Tests can cut the proxy to simulate a
+// network failure.
 type tcpProxy struct {
 	listener net.Listener
 	to       string
@@ -293,7 +298,8 @@ func (p *tcpProxy) forward(from net.Conn) {
 	<-back
 }
 
-// track registers a connection. It returns false while the proxy is cut.
+// track registers a connection so that [tcpProxy.cut] can close it. It returns false if the proxy
+// is currently cut.
 func (p *tcpProxy) track(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// shortRetention returns contract edits for a service that retains idempotency keys for one second.
+// shortRetention returns search-and-replace pairs that edit the contract so that the service
+// retains idempotency keys for only one second, and so that sends use the given timeout.
 func shortRetention(timeout time.Duration) []string {
 	return []string{"retention: 24h", "retention: 1s", "timeout: 60s", "timeout: " + timeout.String()}
 }
@@ -44,24 +45,25 @@ func (r *rig) awaitRecordCount(to int64) (s wire.Status) {
 	return s
 }
 
-// A full ledger automatically garbage-collects records that are no longer referenced, and then
-// accepts new effects. A collected effect is still recognized by its step for the lifetime of the
-// log, and is never sent again (SPEC 6, 14).
+// When a ledger is full, it automatically garbage-collects records that are no longer referenced,
+// and then accepts new effects again. For as long as the log exists, a repeated request for a
+// collected effect is still recognized, so the effect is never sent again (SPEC 6, 14).
 func TestFullLedgerCollectsRecords(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	retryIfSlow(t, 3*time.Second, func(within time.Duration) bool { return testAutomaticCollection(t, within) })
 }
 
-// testAutomaticCollection runs the scenario once. Each claim expires before the task does, so that
-// all of the task's effects are collected together.
+// testAutomaticCollection runs the garbage collection scenario once, and reports whether the
+// machine was too slow for it. The timing is chosen so that every claim expires before the task
+// does, which lets all of the task's effects be collected together.
 func testAutomaticCollection(t *testing.T, within time.Duration) (slow bool) {
 	s := newService(t)
 	r := newRig(t, s, shortRetention(within)...)
 	r.write("effectd.yaml", "limits: {effect_records: 8}\n")
 	r.start()
 	r.openTask("shop", 1_000_000)
-	kept := r.submit("kept", "1") // in a task that stays open
+	kept := r.submit("kept", "1") // this effect belongs to a task that stays open
 	expires := r.openShortTask("brief", 2*within+aggregate.Grace+time.Second)
 	p := r.as("producer")
 	var done []wire.Effect

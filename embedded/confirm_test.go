@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A node loses its anchor, and the owner confirms the loss while another node is the leader. When
-// the first node later takes over, open effects do not become unknown, and the head key is
-// unchanged.
+// If a node loses its anchor and the owner confirms the loss while another node is the leader, the
+// ledger is unaffected when the first node later takes over. Open effects do not become unknown,
+// and the head-signing key does not change.
 func TestLossConfirmedWhileAnotherNodeLeads(t *testing.T) {
 	t.Parallel()
 	x, first, second := newPair(t, newService(t))

@@ -30,8 +30,9 @@ var ErrServer = errors.New("cannot use the NATS server for this ledger")
 // ErrPayload is returned when the external server's max_payload is too small for a ledger.
 var ErrPayload = errors.New("the NATS server's message size limit is too low")
 
-// minMaxPayload is the size, in bytes, of the largest entry or reply that an effect can produce.
-// Only a long user list may need [natsserver.MaxPayload].
+// minMaxPayload is the smallest `max_payload` setting, in bytes, that a NATS server must have. It
+// fits the largest entry or reply that an effect can produce. Only a long user list can require the
+// larger [natsserver.MaxPayload].
 const minMaxPayload = 1 << 20
 
 // connections contains the node's NATS connections. Log traffic and replies to users go over
@@ -58,7 +59,8 @@ func connect(ctx context.Context, o Options, h *home.Home, cfg home.Config) (*co
 	return startEmbedded(ctx, o, h.NATSDir(), cfg)
 }
 
-// startEmbedded starts the embedded server on a store directory. No user is authorized yet.
+// startEmbedded starts the embedded NATS server on the given store directory. The server rejects
+// all users until the user list is loaded later.
 func startEmbedded(ctx context.Context, o Options, store string, cfg home.Config) (*connections, error) {
 	cert, err := loadServerCert(cfg.TLS)
 	if err != nil {
@@ -69,8 +71,8 @@ func startEmbedded(ctx context.Context, o Options, store string, cfg home.Config
 		return nil, err
 	}
 	if _, err := os.Stat(filepath.Join(store, "jetstream")); err != nil {
-		// Continue, because the server creates an empty store. The caller then detects the loss,
-		// because the anchor refers to a stream that does not exist.
+		// This is not fatal, because the server will create an empty store. The caller will then
+		// detect the data loss, since the anchor refers to a stream that does not exist.
 		o.Logger.Warn("the NATS store directory is missing", "error", err)
 	}
 	server, err := natsserver.Start(ctx, natsserver.Options{StoreDir: store, Host: host, Port: port, UsersLater: true, TLS: cert.config(), Logger: o.Logger})
@@ -163,10 +165,11 @@ func (c *connections) jetStream() (jetstream.JetStream, error) {
 	return natsconn.JetStream(c.ledger, c.settings.Domain)
 }
 
-// isShared reports whether the server is external, so that other nodes may share the log.
+// isShared reports whether the NATS server is external, in which case other nodes might be using
+// the same log.
 func (c *connections) isShared() bool { return c.server == nil }
 
-// replicas returns the minimum number of replicas of the log.
+// replicas returns the minimum number of replicas that the log's stream must have.
 func (c *connections) replicas(cfg home.Config) int {
 	if c.server != nil {
 		return 1

@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The `init`, `join` and `serve` commands report a max_payload that is too small up front, rather
-// than failing when the first large entry is appended.
+// If the server's `max_payload` setting is too small, the `init`, `join` and `serve` commands
+// report it immediately, rather than failing later when the first large entry is appended.
 func TestServerMaxPayloadTooSmall(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -40,7 +40,7 @@ func TestServerMaxPayloadTooSmall(t *testing.T) {
 	refused("init", err)
 	_, err = embedded.Join(t.Context(), embedded.JoinOptions{Data: filepath.Join(dir, "second"), NATSURL: url, NKeyFile: x.keyFile, Logger: logger()})
 	refused("join", err)
-	r.start() // every effect fits
+	r.start() // the node starts, because the limit is large enough for any effect
 	many := home.NewUser{Principal: "busy", Role: events.RoleExecutor}
 	for i := range 20_000 {
 		many.Operations = append(many.Operations, fmt.Sprintf("%060d", i))

@@ -31,8 +31,8 @@ func (cn consoleNode) Ask(r endpoint.Request) (any, *wire.Error) {
 // State implements [console.Node].
 func (cn consoleNode) State() *aggregate.State { return cn.node.store.projection.State() }
 
-// Fresh implements [console.Node]. It ignores the error, which occurs only if the request is
-// canceled or the node stops.
+// Fresh implements [console.Node]. It ignores any error from waiting for the projection, because
+// the wait fails only if the request is canceled or the node stops.
 func (cn consoleNode) Fresh(ctx context.Context) { _ = cn.node.queries.Fresh(ctx) }
 
 // Now implements [console.Node].
@@ -68,7 +68,8 @@ func (cn consoleNode) Read(ctx context.Context, from uint64, limit int) ([]event
 	return cn.node.store.reader().Read(ctx, from, limit)
 }
 
-// serveConsole adds the console to s, unless other machines could reach s without TLS.
+// serveConsole registers the web console on s. If other machines could reach s without TLS, it logs
+// a warning and leaves the console disabled.
 func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 	if insecure {
 		n.logger.Warn("the console is disabled because other machines would be able to reach it without TLS; configure TLS in "+

@@ -40,7 +40,8 @@ func newBrowser(r *rig) *browser {
 	return &browser{TB: r, at: r.node.Ready().ConsoleURL, Client: http.Client{Jar: jar}}
 }
 
-// fetch requests a page, posting form if it is not nil, and returns the body after redirects.
+// fetch requests a page, follows any redirects and returns the response body. If form is not nil,
+// it is sent in a POST request.
 func (b *browser) fetch(path string, form url.Values) string {
 	b.Helper()
 	method := http.MethodGet
@@ -100,8 +101,8 @@ func checkContains(t testing.TB, page string, words ...string) {
 	}
 }
 
-// Users can view the ledger, register, sign in and approve on a standby's console. The leader
-// executes their commands.
+// On a standby's console, users can view the ledger, register a passkey, sign in and approve
+// effects. The standby forwards their commands to the leader.
 func TestConsoleOfAStandby(t *testing.T) {
 	t.Parallel()
 	x, writer, standby := newPair(t, newService(t))
@@ -154,11 +155,12 @@ func TestConsoleOfAStandby(t *testing.T) {
 	}
 	checkContains(t, again.fetch("/sign-in/passkeys", withAssertion(url.Values{"statement": {challenge}}, phone.Sign(challenge))), "Needs you", "approver")
 
-	x.failOver(t, writer, standby) // the session outlives the change of leader
+	x.failOver(t, writer, standby) // the session remains valid after the failover
 	checkContains(t, operator.fetch("/act", revoke), "too_late")
 }
 
-// A node whose console address has changed logs at startup which users' passkeys no longer work.
+// If the console's address has changed, the node logs a warning at startup that lists the users
+// whose passkeys do not work at the new address.
 func TestConsoleAddressChangeWarnsAboutPasskeys(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))

@@ -12,7 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// consumers lists a stream's per-user consumers, plus the unrelated consumer "mine".
+// consumers returns the names of a stream's per-user consumers. The result also includes the
+// consumer named "mine", which tests create to represent a consumer that effectd does not manage.
 func (es *externalServer) consumers(stream string) (names []string) {
 	es.Helper()
 	s, err := es.connect().Stream(es.Context(), stream)
@@ -21,7 +22,7 @@ func (es *externalServer) consumers(stream string) (names []string) {
 	}
 	list := s.ConsumerNames(es.Context())
 	for name := range list.Name() {
-		// skip the node's tail and dispatch consumers
+		// Skip the consumers that the node itself uses to tail the log and dispatch effects.
 		if name == "mine" || strings.Contains(name, "-") {
 			names = append(names, name)
 		}
@@ -33,8 +34,8 @@ func (es *externalServer) consumers(stream string) (names []string) {
 	return names
 }
 
-// A user has a consumer for as long as the user may read the stream. Foreign consumers are left
-// untouched (SPEC 12).
+// Each user has a consumer on a stream for as long as that user is allowed to read the stream.
+// Consumers that effectd did not create are left untouched (SPEC 12).
 func TestConsumersFollowUserList(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -72,7 +73,7 @@ func TestConsumersFollowUserList(t *testing.T) {
 	}
 	r.reload()
 	wantConsumers([]string{"audit-main-auditor", "audit-other=one-auditor"}, []string{"denials-main-auditor", "denials-main-operator", "denials-other=one-auditor"})
-	// The name is reused with a different role while the node is stopped.
+	// While the node is stopped, replace the auditor with an operator that has the same name.
 	r.stop()
 	if err := h.RemoveUser("main", "auditor"); err != nil {
 		t.Fatal(err)
@@ -82,8 +83,9 @@ func TestConsumersFollowUserList(t *testing.T) {
 	wantConsumers([]string{"audit-other=one-auditor"}, []string{"denials-main-auditor", "denials-main-operator", "denials-other=one-auditor"})
 }
 
-// A new auditor with a reused name starts at the beginning of the log. An auditor whose key was
-// rotated keeps its position. An auditor without log access has no consumer for the log.
+// A new auditor who reuses the name of a removed auditor starts reading at the beginning of the
+// log, whereas an auditor whose key was only rotated resumes at the same position. An auditor
+// without access to the log does not get a log consumer at all.
 func TestReusedNameGetsNewConsumer(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))

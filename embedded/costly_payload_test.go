@@ -15,7 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// searchContract has one payload field for each computation whose cost a producer can control.
+// searchContract defines an operation whose payload can be expensive to process. It has one payload
+// field for each kind of computation that a producer can make expensive.
 const searchContract = `
 name: search
 version: 1
@@ -92,12 +93,14 @@ func (in costlyInput) submit(ctx context.Context, c *client.Client, step string)
 	return ""
 }
 
-// Every costly payload gets the expected reply, and the ledger keeps serving.
+// Each payload that is expensive to process is accepted or refused as expected, and the ledger
+// continues to serve requests afterward.
 func TestCostlyPayloads(t *testing.T) {
 	t.Parallel()
 	r := newSearchRig(t)
 	for _, in := range costlyInputs() {
-		// This input uses the whole evaluation limit, so only the benchmark submits it.
+		// This input is slow because it uses up the entire evaluation budget, so only the benchmark
+		// submits it.
 		if in.name == "pattern_under_limit" {
 			continue
 		}

@@ -18,8 +18,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A userStep is one user action. If the action does not get a reply, it is retried in the node's
-// next incarnation.
+// A userStep is one user action in a crash scenario. If the node crashes before replying, the
+// action is retried after the node restarts.
 type userStep func(context.Context, *simNode) error
 
 // allSteps returns a scenario that covers a normal send, a lost response, reconciliation,
@@ -46,7 +46,8 @@ func submitStep(operation events.OperationName, causal events.CausalID, account 
 	}
 }
 
-// retryStep submits a charge to a busy account with the retry flag until it is no longer retryable.
+// retryStep returns a step that submits a charge to a rate-limited account with the retry flag set,
+// and keeps resubmitting it for as long as the resulting effect is retryable.
 func retryStep(causal events.CausalID) userStep {
 	return func(ctx context.Context, l *simNode) error {
 		for {
@@ -70,7 +71,7 @@ func retryStep(causal events.CausalID) userStep {
 	}
 }
 
-// awaitStep waits until the effect is terminal or unknown.
+// awaitStep returns a step that waits until the effect is in a terminal state or is unknown.
 func awaitStep(causal events.CausalID) userStep {
 	return func(ctx context.Context, l *simNode) error {
 		tick := time.NewTicker(time.Millisecond)
@@ -140,8 +141,9 @@ func approveStep(causal events.CausalID) userStep {
 	}
 }
 
-// runScenario runs all steps, using as many incarnations as necessary. The first incarnations crash
-// at the given points. It returns the number of crashes.
+// runScenario runs all steps, restarting the node as often as necessary, and returns the number of
+// crashes. The first incarnation of the node crashes at the first of the crashPoints, the second
+// incarnation at the second, and so on.
 func (sim *simulation) runScenario(all []userStep, crashPoints ...crashPoint) (crashCount int) {
 	sim.Helper()
 	next := 0
@@ -196,9 +198,9 @@ func (sn *simNode) checkReplies() {
 	}
 }
 
-// checkAccounts checks the final state once nothing is in flight. Each outcome must agree with the
-// service, each account must hold reservations for exactly its unknown effects, and the projection
-// must match the writer's state.
+// checkAccounts checks the final state once nothing is in flight. Each effect's outcome must agree
+// with the service's records, each budget account must hold reservations only for its unknown
+// effects and for all of them, and the projection must match the writer's state.
 func (sn *simNode) checkAccounts(ctx context.Context) {
 	sn.Helper()
 	s := sn.ledger.State()
@@ -230,13 +232,14 @@ func (sn *simNode) checkAccounts(ctx context.Context) {
 	}
 }
 
-// seams lists every seam. File seams have a crash point only before each write.
+// seams lists every boundary at which the simulation can inject a crash. For the seams that write
+// files, a crash can be injected before each write, but not after it.
 var seams = []seam{seamAppend, seamSend, seamQuery, seamSpool, seamAnchor, seamProjection}
 
 func (s seam) isFile() bool { return s == seamSpool || s == seamAnchor || s == seamProjection }
 
-// crashPointsAt returns the crash points for one call through a seam: before and after the call,
-// with none, half or all of the unsynced data preserved.
+// crashPointsAt returns the crash points for the nth call through seam s. The crash can occur
+// before or after the call, and can preserve none, half or all of the unsynced data.
 func crashPointsAt(s seam, n int64) (all []crashPoint) {
 	for _, unsynced := range []int{0, 50, 100} {
 		all = append(all, crashPoint{s, n, false, unsynced})
@@ -247,8 +250,8 @@ func crashPointsAt(s seam, n int64) (all []crashPoint) {
 	return all
 }
 
-// Every invariant holds after a crash at any call through any seam, followed by a restart (SPEC 7,
-// 8, 9, 10, 18).
+// All invariants still hold after the node crashes and restarts, no matter which log append, send,
+// query or file write the crash interrupts (SPEC 7, 8, 9, 10, 18).
 func TestCrashPoints(t *testing.T) {
 	t.Parallel()
 	points := 0
@@ -282,7 +285,8 @@ func TestCrashPoints(t *testing.T) {
 	}
 }
 
-// The node crashes during the scenario, and again at each step of the recovery that follows.
+// All invariants still hold if the node crashes during the scenario, and then crashes again at any
+// step of the recovery that follows.
 func TestCrashesInRecovery(t *testing.T) {
 	t.Parallel()
 	points := 0
@@ -311,8 +315,9 @@ func TestCrashesInRecovery(t *testing.T) {
 	}
 }
 
-// Many incarnations share one log and crash at random points while users continue. EFFECTD_CRASHES
-// overrides the number of crashes.
+// All invariants still hold when the node repeatedly crashes at random points and restarts on the
+// same log, while users keep sending requests. Set the EFFECTD_CRASHES environment variable to
+// override the number of crashes.
 func TestInvariantsHoldUnderRandomCrashes(t *testing.T) {
 	t.Parallel()
 	crashes, seed := tiertest.Pick(25, 100, 500), tiertest.Seed(t)
@@ -362,9 +367,10 @@ func crashAtRandom(t *testing.T, crashes int, seed uint64) (crashCount int) {
 	return crashCount
 }
 
-// A step succeeds on its third attempt, and the ledger is then restored to each earlier entry in
-// turn. The producer retries the step while the node crashes once more. No matter which attempts
-// the restore loses, the service only ever sees the first attempt's key.
+// Retries of a step always reuse the idempotency key of the first attempt, no matter which attempts
+// are lost in a restore. In this test, a step succeeds on its third attempt, and the ledger is then
+// restored to each earlier entry in turn. After each restore, the producer retries the step and the
+// node crashes once more.
 func TestRetriesAcrossARestore(t *testing.T) {
 	t.Parallel()
 	scenarioSteps, replays := []userStep{retryStep("e")}, map[bool]int{}

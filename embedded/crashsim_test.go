@@ -30,7 +30,8 @@ import (
 	"github.com/effectd/effectd/reconciler"
 )
 
-// A seam is a boundary between a node and something that survives its crash.
+// A seam is a boundary at which the simulation can inject a crash. Each seam separates the node
+// from something that survives the crash, such as the log, a file or the external service.
 type seam string
 
 const (
@@ -73,8 +74,8 @@ type simulation struct {
 	began        time.Time // shared clock origin for all incarnations
 	incarnations int
 
-	restored       bool // the log has lost entries
-	historyMissing bool // the owner has confirmed that loss
+	restored       bool // whether a restore has removed entries from the log
+	historyMissing bool // whether the owner has confirmed the loss of log entries
 }
 
 func newSimulation(t testing.TB, seed uint64) *simulation {
@@ -100,8 +101,8 @@ func (sim *simulation) restore(entries []events.Stored, confirmed bool) {
 	sim.restored, sim.historyMissing = true, confirmed
 }
 
-// reset replaces the log with the given entries, and the disk with one that contains only the
-// matching anchor.
+// reset replaces the log with the given entries. It also replaces the disk with a new one that
+// contains only an anchor for those entries.
 func (sim *simulation) reset(entries []events.Stored) {
 	t := sim.TB
 	t.Helper()
@@ -132,10 +133,11 @@ func syncDir(fs vfs.FS, dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// An attempt identifies one effect of a step, as the service sees it.
+// An attempt identifies one try of a step from the service's point of view. All attempts of a step
+// have the same idempotency key but different numbers.
 type attempt struct {
 	key    events.IdempotencyKey
-	number int // 0 for the first
+	number int // 0 for the first attempt
 }
 
 func attemptOf(b *events.Binding) attempt {
@@ -145,17 +147,18 @@ func attemptOf(b *events.Binding) attempt {
 	return attempt{b.IdempotencyKey, b.Retry.Number}
 }
 
-// simService is the simulated service. It rate-limits the first two requests for an account that
-// starts with "busy". Each such account belongs to one step.
+// simService simulates the external service. If an account's name starts with "busy", the service
+// rejects the first two requests for that account as rate-limited. Each of these accounts is used
+// by only one step.
 type simService struct {
 	mu       sync.Mutex
-	sends    map[attempt]int                  // since the last restore
-	accepted map[attempt]bool                 // since the last restore
-	keys     map[string]events.IdempotencyKey // by busy account
+	sends    map[attempt]int                  // number of sends per attempt since the last restore
+	accepted map[attempt]bool                 // attempts accepted since the last restore
+	keys     map[string]events.IdempotencyKey // the idempotency key used for each "busy" account
 	rejected map[events.IdempotencyKey]int
 	done     map[events.IdempotencyKey]bool
-	replays  int      // requests with an already charged key
-	rekeyed  []string // busy accounts that were sent with a second key
+	replays  int      // number of requests whose key had already been charged
+	rekeyed  []string // "busy" accounts for which the service saw more than one key
 }
 
 // charge handles one request and reports whether it was accepted.
@@ -190,7 +193,8 @@ func (s *simService) has(key events.IdempotencyKey) bool {
 	return s.done[key]
 }
 
-// A simNode is one incarnation of a node, assembled from its parts with every seam instrumented.
+// A simNode is one incarnation of a simulated node. It is assembled from the real components, with
+// hooks that can inject a crash at every [seam].
 type simNode struct {
 	*simulation
 	crashAt     crashPoint // if zero, the node does not crash
@@ -233,7 +237,8 @@ func (sim *simulation) newNode(until crashPoint) *simNode {
 	return l
 }
 
-// crossSeam counts a call through a seam. It returns false if the node has crashed.
+// crossSeam counts a call through seam s, and crashes the node if this call is the configured crash
+// point. It returns false if the node has crashed.
 func (sn *simNode) crossSeam(s seam, after bool) bool {
 	n := sn.counts[s].Load()
 	if !after {
@@ -267,7 +272,8 @@ func (sn *simNode) hasCrashed() bool {
 
 var errCrashed = errors.New("the node has crashed")
 
-// files returns the disk, instrumented as seam s. Writes after the crash are discarded.
+// files returns a wrapper around the simulated disk that counts each write as a call through seam
+// s. Writes that are made after the crash are discarded.
 func (sn *simNode) files(s seam) vfs.FS {
 	return errorfs.Wrap(sn.disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
@@ -352,7 +358,8 @@ func (sn *simNode) Again(context.Context, *aggregate.Effect, operation.Payload, 
 
 func noSecret(string) (string, bool) { return "", false }
 
-// start takes over the ledger as a real node does. An error ends this incarnation.
+// start takes over the ledger in the same way as a real node. If it returns an error, this
+// incarnation of the node cannot be used.
 func (sn *simNode) start(ctx context.Context) (err error) {
 	if sn.projection, err = sn.openProjection(); err != nil {
 		return err
@@ -441,7 +448,7 @@ func (sn *simNode) startDispatcher(ctx context.Context) error {
 	return nil
 }
 
-// do submits a command, and returns a refusal as an error.
+// do submits a command. If the ledger refuses the command, do returns the refusal as an error.
 func (sn *simNode) do(ctx context.Context, who events.Actor, c aggregate.Command) error {
 	_, err := sn.decide(ctx, who, c)
 	return err
@@ -455,11 +462,12 @@ func (sn *simNode) decide(ctx context.Context, who events.Actor, c aggregate.Com
 	return o, err
 }
 
-// stop shuts down the incarnation, whether or not it crashed, and leaves the durable state to its
-// successor.
+// stop shuts down this incarnation of the node, whether or not it has crashed. The durable state is
+// preserved for the next incarnation.
 func (sn *simNode) stop() {
 	sn.Helper()
-	for i := len(sn.parts) - 1; i >= 0; i-- { // dispatcher, projection, writer
+	// stop the dispatcher, then the projection, then the writer
+	for i := len(sn.parts) - 1; i >= 0; i-- {
 		sn.parts[i].cancel()
 		<-sn.parts[i].done
 	}
@@ -510,7 +518,7 @@ func (sim *simulation) checkInvariants() {
 	}
 }
 
-// recordReply records the state that a user has seen.
+// recordReply records that a user has seen effect e in its current state.
 func (sim *simulation) recordReply(e *aggregate.Effect) { sim.known[e.ID] = e.State }
 
 // lifecycleRank returns the position of a state in an effect's lifecycle.

@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An effect is not sent if its secret changed after the permit, because the new secret may belong
-// to a different account. A new request uses the new secret. The log cannot be used to guess
-// secrets.
+// An effect is not sent if its secret has changed since the permit was issued, because the new
+// secret might belong to a different account. The test also checks that a new request uses the new
+// secret, and that the log does not contain anything that could be used to guess a secret.
 func TestSecretChangedAfterPermit(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -18,9 +18,9 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// TestDamage covers silent damage to the store, and missing or wrong anchors and projections. A
-// node that cannot trust its store serves reads, reports the reason and the position, and changes
-// nothing (SPEC 16, 18).
+// TestDamage checks how a node handles silent corruption of its store, and an anchor or projection
+// that is missing or wrong. A node that cannot trust its store must keep serving reads, report why
+// and where the check failed, and leave the store unchanged (SPEC 16, 18).
 func TestDamage(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -85,8 +85,8 @@ func TestDamage(t *testing.T) {
 	t.Run("old damage", func(t *testing.T) { sc.testOldDamage(t) })
 }
 
-// testRepairs covers damage that a node repairs automatically: the projection, the stream's index,
-// and one of the anchor's two slots.
+// testRepairs covers the kinds of damage that a node repairs automatically: damage to the
+// projection, to the stream's index, or to one of the anchor's two slots.
 func (df *damageFixture) testRepairs(t *testing.T) {
 	garble := func(pattern string) func(*rig) {
 		return func(r *rig) {
@@ -157,8 +157,9 @@ func (r *rig) corruptAnchorSlot(n int) {
 	}
 }
 
-// testFork creates a fork by running an earlier copy of the ledger independently. The original's
-// anchor must detect the fork, regardless of the fork's length.
+// testFork forks the log by running an earlier copy of the ledger independently of the original. A
+// node that has the original ledger's anchor must detect the fork, no matter how long the forked
+// log is.
 func (df *damageFixture) testFork(t *testing.T) {
 	r := df.copy(t)
 	dir := filepath.Join(t.TempDir(), "fork")
@@ -184,8 +185,8 @@ func (df *damageFixture) testFork(t *testing.T) {
 	}
 }
 
-// testOldDamage flips a bit in an old entry of a long log, which is not checked at startup. Both a
-// log reader and the node's scrub must report the damage.
+// testOldDamage flips a bit in an old entry of a long log. The node does not check old entries at
+// startup, but both a log reader and the node's background scrub must report the damage.
 func (df *damageFixture) testOldDamage(t *testing.T) {
 	r := df.copy(t)
 	r.flipBit(df.middleEntry())
@@ -199,7 +200,7 @@ func (df *damageFixture) testOldDamage(t *testing.T) {
 	eventually(t, "the scrub finds the damage", func() bool { return strings.Contains(r.status().Reason, wantText) })
 }
 
-// A short log is verified completely before it is served.
+// If the log is short, the node verifies all of it before serving any requests.
 func TestShortLogIsVerifiedBeforeServing(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))

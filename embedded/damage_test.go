@@ -19,12 +19,13 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// A damageFixture is a stopped ledger whose log has several blocks, together with other directories
-// that tests swap in. Tests copy it and never modify it.
+// A damageFixture is a stopped ledger whose log spans several storage blocks. It also provides
+// other data directories, whose files tests can substitute for the ledger's own. Tests work on a
+// copy of the fixture and never modify the original.
 type damageFixture struct {
 	dir     string
-	earlier string // the same ledger, a few effects earlier
-	other   string // another ledger
+	earlier string // an older copy of this ledger's directory, with fewer effects
+	other   string // the directory of an unrelated ledger
 	entries []events.Stored
 	created time.Time // creation time of the stream
 	effects []events.EffectID
@@ -43,7 +44,7 @@ func newDamageFixture(t *testing.T) *damageFixture {
 	copyDir(t, r.dir, sc.earlier)
 	r.start()
 	p := r.as("producer")
-	for i := range 160 { // more than the 8 MiB of one block
+	for i := range 160 { // write enough data to overflow one 8 MiB block
 		big := charge("big", fmt.Sprint(i), 5)
 		big.Payload = events.Raw(`{"account":"a","amount":5,"note":"` + strings.Repeat("n", 56<<10) + `"}`)
 		if _, err := p.Prepare(t.Context(), big); err != nil {
@@ -69,7 +70,7 @@ func newDamageFixture(t *testing.T) *damageFixture {
 	return sc
 }
 
-// copy returns a rig on a copy of the fixture's data directory.
+// copy copies the fixture's data directory, and returns a stopped test node that uses the copy.
 func (df *damageFixture) copy(t *testing.T) *rig {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -84,7 +85,8 @@ func copyDir(t testing.TB, from, to string) {
 	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
 		t.Fatal(err)
 	}
-	// Without place.json, the copy starts without a confirmation.
+	// Remove place.json, so that a node can start on the copy without the owner having to confirm
+	// its new location.
 	if err := os.Remove(filepath.Join(to, "place.json")); err != nil && !errors.Is(err, os.ErrNotExist) {
 		t.Fatal(err)
 	}
@@ -193,9 +195,9 @@ func (df *damageFixture) settledBefore(seq uint64) (n int) {
 	return n
 }
 
-// checkUntrusted checks that the node serves only reads and changes nothing across two consecutive
-// startups (SPEC 16). `foreign` is the number of messages that were added to the stream to damage
-// it.
+// checkUntrusted starts the node twice, and checks that each time it serves only reads and does not
+// change the log (SPEC 16). The `foreign` argument is the number of messages that the test added to
+// the stream in order to damage it.
 func (df *damageFixture) checkUntrusted(t *testing.T, r *rig, readable int, foreign uint64, wantText ...string) {
 	t.Helper()
 	for range 2 {

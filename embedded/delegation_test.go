@@ -30,7 +30,7 @@ func (r *rig) mustOpen(who string, change func(*wire.TaskOpenRequest)) wire.Task
 	return task
 }
 
-// chargeIn submits a charge in a task and waits for its outcome.
+// chargeIn submits a charge against the given task as the user `who`, and waits for the outcome.
 func (r *rig) chargeIn(who string, task events.TaskID, causal string, amount int) (wire.Effect, error) {
 	r.Helper()
 	request := charge(who, causal, amount)
@@ -55,8 +55,8 @@ func newDelegationRig(t testing.TB, s *service, change func(*wire.TaskOpenReques
 
 func noChange(*wire.TaskOpenRequest) {}
 
-// A producer cannot delegate more than it holds: no additional holders, units, budget or time (SPEC
-// 10).
+// A producer cannot delegate more than it has. A child task cannot have holders or units that its
+// parent does not have, a larger budget or a later expiry (SPEC 10).
 func TestChildTaskCannotExceedParent(t *testing.T) {
 	t.Parallel()
 	r := newDelegationRig(t, newService(t), noChange)
@@ -100,7 +100,7 @@ func TestChildTaskCannotExceedParent(t *testing.T) {
 	}
 	_, err := r.open("producer", func(q *wire.TaskOpenRequest) { longer(q); q.Budgets["usd_cents"] = 59 })
 	wantRefusal(t, err, wire.TaskExists)
-	// the producer opened the task but is not a holder
+	// The producer opened this task but is not one of its holders, so it cannot use the task.
 	_, err = r.chargeIn("producer", "part", "c", 5)
 	wantRefusal(t, err, wire.UnknownTask)
 	deep := r.mustOpen("second", func(q *wire.TaskOpenRequest) { q.TaskID, q.Parent, q.Holders = "deep", "part", nil })
@@ -113,8 +113,8 @@ func TestChildTaskCannotExceedParent(t *testing.T) {
 	wantRefusal(t, err, wire.InvalidRequest)
 }
 
-// Children share their parent's budget, regardless of their own budgets. Every admission is
-// checked, and every cost is charged, at each level.
+// Child tasks share their parent's budget, regardless of their own budgets. At every level of the
+// task tree, each admission is checked against the budget and each cost is charged to it.
 func TestChildrenShareParentBudget(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -129,9 +129,10 @@ func TestChildrenShareParentBudget(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantSettled(t, e, events.OutcomeSucceeded)
-	_, err = r.chargeIn("second", "part", "2", 11) // only 10 of the child's 60 remain
+	_, err = r.chargeIn("second", "part", "2", 11) // only 10 of the child task's 60 cents remain
 	wantRefusal(t, err, wire.BudgetExceeded)
-	_, err = r.chargeIn("producer", "rest", "3", 51) // the child has 60, but the parent only 50
+	// the child task has 60 cents left, but its parent has only 50
+	_, err = r.chargeIn("producer", "rest", "3", 51)
 	wantRefusal(t, err, wire.BudgetExceeded)
 	if e, err = r.chargeIn("producer", "rest", "4", 50); err != nil {
 		t.Fatal(err)
@@ -150,8 +151,8 @@ func TestChildrenShareParentBudget(t *testing.T) {
 	foldAndCheck(t, readAll(t, r.log()))
 }
 
-// Closing a parent closes its children. Unknown effects stay reserved at every level, and evidence
-// can still settle them.
+// Closing a parent task also closes its children. Unknown effects keep their reservations at every
+// level of the task tree, and can still be settled with evidence.
 func TestChildEndsWithParent(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -170,7 +171,7 @@ func TestChildEndsWithParent(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = r.as("producer").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"})
-	wantRefusal(t, err, wire.Forbidden) // only an operator closes a root task
+	wantRefusal(t, err, wire.Forbidden) // only an operator can close a root task
 	_, err = r.as("third").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "part"})
 	wantRefusal(t, err, wire.UnknownTask)
 	for _, repeat := range []bool{false, true} {
@@ -236,9 +237,9 @@ func TestChildExpiresWithParent(t *testing.T) {
 	s.checkSends(t, 0)
 }
 
-// When responses from a service are lost, new effects in any child task are refused once the cost
-// of unknown effects reaches the task's exposure cap. Settling those effects with evidence reduces
-// the exposure.
+// When a service's responses are lost, unknown effects accumulate. Once their total cost reaches a
+// task's exposure cap, new effects are refused in all of its child tasks. Settling the unknown
+// effects with evidence reduces the exposure again.
 func TestExposureCapRefusesNewEffects(t *testing.T) {
 	t.Parallel()
 	s := newService(t)

@@ -24,7 +24,7 @@ func (r *rig) denials() []wire.Denial {
 }
 
 // An invalid queued request is denied with the appropriate error code. The denial does not reveal
-// payload values, and later requests are not blocked (I4, I5).
+// payload values, and later requests are not blocked (invariants I4 and I5).
 func TestInvalidQueuedRequestDoesNotBlockQueue(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -76,7 +76,8 @@ func TestInvalidQueuedRequestDoesNotBlockQueue(t *testing.T) {
 	s.checkSends(t, 2)
 }
 
-// A refusal is stored as a denial only if it leaves no entry in the log (SPEC 7, 12).
+// A refused request is stored as a denial only if the refusal is not recorded in the log (SPEC 7,
+// 12).
 func TestEndpointRefusalsAreStoredAsDenials(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, newService(t))
@@ -110,7 +111,8 @@ func TestEndpointRefusalsAreStoredAsDenials(t *testing.T) {
 	if want := []string{"effect.submit binding_mismatch r c", "effect.submit unknown_task r d", "effect.withdraw unknown_effect"}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
-	// Read the denials in pages, and through the consumers that effectd created.
+	// Read the denials both through the paginated API and through the consumers that effectd
+	// created.
 	page, err := r.as("auditor").Denials(t.Context(), wire.DenialListRequest{Limit: 2})
 	if err != nil || len(page.Items) != 2 || page.Cursor == "" {
 		t.Fatalf("%v %+v", err, page)
@@ -137,7 +139,8 @@ func TestEndpointRefusalsAreStoredAsDenials(t *testing.T) {
 	}
 }
 
-// drainDenials reads the pending messages of a denial consumer, and returns their number.
+// drainDenials reads all pending messages from a consumer of the denial stream, and returns how
+// many it read.
 func drainDenials(t testing.TB, c *client.Client, consumer string) (n int) {
 	t.Helper()
 	js, err := jetstream.New(c.Conn())

@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// A directory is a ledger's locked data directory, together with its settings. The lock excludes
-// every other process (M1).
+// A directory is a ledger's locked data directory, together with its settings. The lock prevents
+// any other process from using the directory (invariant M1).
 type directory struct {
 	opts    Options
 	home    *home.Home
@@ -46,7 +46,8 @@ func openDirectory(o Options) (*directory, error) {
 	return lockDirectory(o, h)
 }
 
-// lockDirectory loads the settings and locks the directory, regardless of where the log is.
+// lockDirectory loads the settings and locks the data directory. Unlike [openDirectory], it does
+// not check whether the log is on an external server.
 func lockDirectory(o Options, h *home.Home) (*directory, error) {
 	c, err := h.LoadConfig()
 	if err != nil {
@@ -68,11 +69,11 @@ func lockDirectory(o Options, h *home.Home) (*directory, error) {
 	return &directory{opts: o, home: h, config: c, lock: lock}, nil
 }
 
-// Name returns the node's name as the log records it.
+// Name returns the name under which this node appears in the log.
 func (d *directory) Name() string { return d.home.Node(d.config) }
 
-// openAnchor opens the anchor and returns it with its mark. The returned anchor is nil if the file
-// cannot be read.
+// openAnchor opens the anchor file and returns it together with the log position that it records.
+// The returned anchor is nil if the file cannot be read.
 func (d *directory) openAnchor() (*anchor.Anchor, anchor.Mark, error) {
 	a, err := anchor.Open(vfs.Default, d.opts.anchorDir(d.home))
 	if err != nil {
@@ -85,7 +86,7 @@ func (d *directory) openAnchor() (*anchor.Anchor, anchor.Mark, error) {
 	return a, mark, nil
 }
 
-// onRelease registers a function that [directory.release] calls.
+// onRelease registers a cleanup function to be called by [directory.release].
 func (d *directory) onRelease(close func(context.Context) error) {
 	d.closers = append(d.closers, close)
 }

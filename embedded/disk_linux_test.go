@@ -73,8 +73,9 @@ func fillDisk(t testing.TB, dir string) (freeSpace func()) {
 	}
 }
 
-// A busy node's disk fills up completely. No acknowledged effect is lost, and no effect is sent
-// twice. Once space is freed, the same process or its successor resumes work (SPEC 18).
+// If a busy node's disk fills up completely, no acknowledged effect is lost and no effect is sent
+// twice. Once space has been freed, the node resumes work, whether or not it was restarted in the
+// meantime (SPEC 18).
 func TestFullDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -112,12 +113,12 @@ func TestFullDisk(t *testing.T) {
 			freeSpace()
 		}
 	}
-	l.finishAndCheck(3) // the process that recovered was killed too
+	l.finishAndCheck(3) // three faults, because the process that recovered was also killed
 }
 
 // The disk fills up while 100 effects are in flight, and the service then responds to most of them.
-// Every response is recorded once space is freed. The process keeps running, and so do its
-// remaining sends (SPEC 18).
+// Once space has been freed, every response must be recorded. The node must keep running
+// throughout, without interrupting the sends that are still in flight (SPEC 18).
 func TestResponsesSurviveFullDisk(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -177,7 +178,7 @@ func TestResponsesSurviveFullDisk(t *testing.T) {
 	close(room)
 	for _, id := range ids {
 		var e wire.Effect
-		// the client may have to reconnect
+		// Poll, because the client may have to reconnect first.
 		eventually(t, "every response is recorded", func() bool {
 			var err error
 			e, err = operator.Get(t.Context(), wire.GetRequest{EffectID: id})

@@ -1,5 +1,5 @@
-// Package embedded runs a node. It connects the log, the writer, the projection, the dispatcher and
-// the reconciler, on a NATS server that is either embedded in the process or external.
+// Package embedded runs an effectd node. It wires together the log, the writer, the projection, the
+// dispatcher and the reconciler. The NATS server can be either embedded in the process or external.
 //
 //	requests ── quota, user, trace, denials, takeover ──▶ commands ──▶ local writer or the leader's
 //	    └──▶ reads ◀── store: log, anchor, projection ◀────────────────────────────────┘
@@ -8,37 +8,42 @@
 //	                       ├──▶ checkpoints, feed
 //	                       └──▶ leadership: follow, take over, lead, step down ◀── rulesync
 //
-// Each part owns its state, and has named fields for the other parts that it uses. A [Node]
-// connects the parts, and starts and stops them in order. [Recover], [Adopt], [Rebuild], [Move] and
-// [OpenLog] work on the directory of a stopped node.
+// Each component owns its state, and refers to the components that it depends on through named
+// fields. A [Node] connects the components, and starts and stops them in the right order.
+// [Recover], [Adopt], [Rebuild], [Move] and [OpenLog] operate on the data directory of a stopped
+// node.
 //
-// [Start] verifies the stream's configuration, the anchor, the projection's position and every
-// entry after it. If a check fails, the node serves only reads.
+// At startup, [Start] verifies the stream's configuration, the anchor, the projection's position
+// and every entry after that position. If any of these checks fails, the node serves only reads.
 //
-// Invariants:
+// The package maintains the following invariants:
 //
-//	M1  A lock allows only one process in a data directory.
-//	M2  Only Init creates the log's stream. Start recreates a missing feed, because a feed can be
-//	    rebuilt from the log.
-//	M3  Nothing is written or dispatched while the log is not trusted. Reads continue.
-//	M4  The position of every claim is fsynced in the anchor before the send.
-//	M5  The spool is replayed, and claims of earlier incarnations are ended, before anything is
-//	    dispatched.
-//	M6  A node stops the intake first, then the dispatcher, then the writer.
-//	M7  A clean stop leaves the anchor at the end of the log.
-//	M8  If any configuration file is invalid, none is loaded. A policy is loaded before the users
-//	    and operations that came with it can be used (package rulesync).
-//	M9  One of the nodes on a log leads. A standby takes over only from a leader that is silent or
-//	    hands over, and a superseded leader becomes a standby (package leadership). Concurrent
-//	    writers cannot disagree, because every append specifies the expected sequence number.
-//	M10 A recovery deletes no damaged store, and updates the anchor only when the new store is
-//	    complete and in place. It can therefore be interrupted at any point.
-//	M11 An entry leaves the stream only after its segment is durable and verified, the feed and
-//	    the backup have it, and the log and the anchor have the archived event. The stream and
-//	    the archive together therefore contain every entry after a crash at any point.
-//	M12 Decisions depend on the projection, never on a segment. A projection is complete before
-//	    requests are accepted, so a missing segment cannot make a request look new. A log that
-//	    lacks entries of the archive is not trusted.
-//	M13 A migration deletes the old stream only when a verified copy is durable, and the anchor
-//	    accepts the new stream only if the log records it. It can be resumed at any point.
+//	M1  A lock ensures that only one process uses a data directory at a time.
+//	M2  Only Init creates the log's stream. Start does recreate a missing feed, because the feed
+//	    can be rebuilt from the log.
+//	M3  While the log is not trusted, nothing is written or dispatched, but reads are still served.
+//	M4  Before an effect is sent, the log position of its claim is fsynced to the anchor.
+//	M5  Before anything is dispatched, the spool is replayed and any claims left by earlier
+//	    incarnations are resolved.
+//	M6  At shutdown, a node stops the intake first, then the dispatcher, then the writer.
+//	M7  After a clean shutdown, the anchor points to the end of the log.
+//	M8  If any configuration file is invalid, none of the files is loaded. When a policy changes
+//	    together with users and operations, the policy is loaded before those users and
+//	    operations can be used (see package rulesync).
+//	M9  Of the nodes that share a log, one is the leader. A standby takes over only if the leader
+//	    stops responding or hands over, and a superseded leader becomes a standby (see package
+//	    leadership). Concurrent writers cannot diverge, because every append specifies the
+//	    sequence number that it expects.
+//	M10 Recovery never deletes a damaged store, and updates the anchor only after the new store
+//	    is complete and in place. It is therefore safe to interrupt at any point.
+//	M11 An entry is purged from the stream only after its segment is durable and verified, the
+//	    entry has been copied to the feed and the backup, and both the log and the anchor include
+//	    the "archived" event. After a crash at any point, every entry is therefore still in the
+//	    stream or the archive.
+//	M12 Decisions are based on the projection, never on a segment. The projection is complete
+//	    before the node accepts requests, so a missing segment cannot make a repeated request
+//	    look new. A log is not trusted if the archive contains entries that the log does not.
+//	M13 A migration deletes the old stream only after a verified copy is durable, and the anchor
+//	    accepts the new stream only if the log records it. An interrupted migration can be
+//	    resumed from any point.
 package embedded

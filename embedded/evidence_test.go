@@ -43,8 +43,8 @@ func (r *rig) eventTypes(id events.EffectID) string {
 	return strings.Join(types, " ")
 }
 
-// A declined card in a 200 response is not a success, because the provider reference that the rule
-// requires is missing (SPEC 13).
+// A 200 response that reports a declined card does not count as a success, because it does not
+// contain the provider reference that the contract's outcome rule requires (SPEC 13).
 func TestSuccessRequiresProviderRef(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -66,8 +66,9 @@ func TestSuccessRequiresProviderRef(t *testing.T) {
 	wantSettled(t, e, events.OutcomeSucceeded)
 }
 
-// An effect that the service has only accepted can still fail later. The completion appears next to
-// the outcome in every view, and survives a restart (SPEC 9).
+// An effect that the service has accepted but not finished can still fail later. That later result,
+// the completion, is shown next to the effect's outcome in every view, and it survives a restart
+// (SPEC 9).
 func TestCompletion(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -87,7 +88,7 @@ func TestCompletion(t *testing.T) {
 	if c := e.Completion; c == nil || c.Outcome != events.OutcomeFailed || c.Cost["usd_cents"] != 2 || c.At.IsZero() || c.Evidence.Status != 200 {
 		t.Fatal(show(e))
 	}
-	r.checkBudget(0, 12, 0) // 5 each, plus an extra cost of 2
+	r.checkBudget(0, 12, 0) // 5 cents for each of the two effects, plus an extra cost of 2 cents
 
 	evidence := events.Raw(`{"reference":"statement 7","source":"the bank"}`)
 	e, err := r.as("operator").Settle(t.Context(), wire.SettleRequest{EffectID: second.EffectID, Outcome: events.OutcomeFailed, Evidence: evidence})
@@ -117,8 +118,9 @@ func TestCompletion(t *testing.T) {
 	checkProjection(t, r)
 }
 
-// The reason for a refused admission stays visible to the producer and in the denials after the
-// effect has ended. Retries append nothing.
+// When an admission is refused, the reason remains visible to the producer and in the list of
+// denials, even after the effect has reached a terminal state. Retrying the request does not append
+// anything to the log.
 func TestAdmitErrorIsReported(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, newService(t))
@@ -160,8 +162,8 @@ func TestAdmitErrorIsReported(t *testing.T) {
 	}
 }
 
-// A query without a usable response is reported as unanswered, and does not count against the limit
-// on attempts.
+// A query that does not get a usable response is reported as unanswered, and does not count toward
+// the limit on reconciliation attempts.
 func TestUnansweredQueriesDoNotCount(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
