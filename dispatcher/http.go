@@ -14,11 +14,11 @@ import (
 	"github.com/effectd/effectd/events/tracecontext"
 )
 
-// HTTP is the adapter that sends exactly one HTTP request (see package httpcall), with the
-// contract's authentication, certificates and proxy.
+// HTTP is the adapter that sends exactly one HTTP request (see package httpcall), using the
+// authentication, certificates and proxy that the contract specifies.
 //
-// Create it with [NewHTTP]. A struct literal also works, but caches nothing: each request fetches
-// an OAuth token and opens a new connection with a full handshake.
+// Use [NewHTTP] to create one. A struct literal also works, but it does not cache anything, so each
+// request fetches an OAuth token and opens a new connection with a full handshake.
 type HTTP struct {
 	Now func() time.Time
 	// RootCAs is used to verify a service whose contract does not set `tls.ca`. If nil, the system
@@ -28,7 +28,8 @@ type HTTP struct {
 	endpoints *endpointCache
 }
 
-// NewHTTP returns an adapter whose copies share OAuth tokens, TLS sessions and idle connections.
+// NewHTTP returns a new HTTP adapter. Copies of the returned value share the same cache of OAuth
+// tokens, TLS sessions and idle connections.
 func NewHTTP(now func() time.Time) HTTP { return HTTP{Now: now, endpoints: &endpointCache{}} }
 
 // Render implements [Adapter].
@@ -69,7 +70,8 @@ func (h HTTP) notSent(err error) Exchange {
 	return Exchange{Result: notSentResult(h.Now(), err.Error())}
 }
 
-// An httpRequest is one rendered request. It is sent at most once.
+// An httpRequest is an HTTP request that has been rendered from a contract. It is sent at most
+// once.
 type httpRequest struct {
 	adapter       HTTP
 	endpoint      *endpoint
@@ -101,13 +103,14 @@ func (r *httpRequest) prepare(ctx context.Context, deadline time.Time) error {
 
 func (r *httpRequest) close() { r.conn.Close() }
 
-// do authorizes and sends the request. It also returns the derived credentials that the response
-// could echo. A 401 response evicts the cached token, but is otherwise treated like any other
-// response.
+// do adds credentials to the request and sends it. Along with the response, it returns any derived
+// credentials, such as OAuth tokens, so that they can be scrubbed if the service echoes them. A 401
+// response evicts the cached token, but is otherwise treated like any other response.
 func (r *httpRequest) do(ctx context.Context, opts httpcall.Options) (a httpcall.Answer, tokens []string) {
 	defer r.close()
 	if !r.prepared {
-		_ = r.prepare(ctx, opts.Deadline) // sets r.failure
+		// any error is stored in r.failure, which is checked below
+		_ = r.prepare(ctx, opts.Deadline)
 	}
 	if r.failure != nil {
 		return httpcall.Answer{Sent: httpcall.NotSent, Detail: r.failure.Error()}, nil
@@ -123,7 +126,8 @@ func (r *httpRequest) do(ctx context.Context, opts httpcall.Options) (a httpcall
 	return a, r.endpoint.derivedSecrets(derived)
 }
 
-// send sends the request, and returns the evidence with the response.
+// send sends the request and returns an [Exchange] that contains the response and the evidence of
+// what happened.
 func (r *httpRequest) send(ctx context.Context, deadline time.Time) Exchange {
 	a, tokens := r.do(ctx, r.options(deadline))
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(r.adapter.Now()), Status: int64(a.Status), Detail: a.Detail}

@@ -27,8 +27,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// httpNoteContract returns a contract for the "note" operation whose rules record the response as
-// the result.
+// httpNoteContract returns an HTTP contract for the "note" test operation. The contract's outcome
+// rules record the response as the effect's result.
 func httpNoteContract(url, secrets, adapter, settings string) string {
 	return fmt.Sprintf(`name: note
 version: 2
@@ -45,7 +45,7 @@ outcomes:
 `, secrets, url, adapter, settings)
 }
 
-// An httpHarness is a harness with the real HTTP adapter.
+// An httpHarness is a test harness that sends effects through the real HTTP adapter.
 type httpHarness struct {
 	*harness
 	secrets sync.Map
@@ -108,8 +108,9 @@ func serveHTTP(t *testing.T, handle http.HandlerFunc) *httptest.Server {
 	return s
 }
 
-// D9: an OAuth token is fetched before the claim, cached, and scrubbed wherever the service echoes
-// it. A 401 evicts the token but does not cause a second send.
+// An OAuth token is fetched before the effect is claimed, and is then cached. If the service echoes
+// the token, it is scrubbed. A 401 response evicts the token from the cache, but does not cause the
+// request to be sent again (invariant D9).
 func TestOAuth(t *testing.T) {
 	t.Parallel()
 	var h *httpHarness
@@ -169,8 +170,8 @@ func TestTokenFailureIsNotSent(t *testing.T) {
 	}
 }
 
-// D9: during a secret rotation, each effect is sent with the secret value that its permit was
-// issued for.
+// While a secret is being rotated, each effect is sent with the value of the secret that its permit
+// was issued for (invariant D9).
 func TestRotation(t *testing.T) {
 	t.Parallel()
 	var h *httpHarness
@@ -252,7 +253,8 @@ func TestOversizedResponseIsTruncatedAndStored(t *testing.T) {
 	}
 }
 
-// reportRejectingLedger is a ledger that rejects result reports as unavailable.
+// reportRejectingLedger wraps a ledger and fails every attempt to report a result with an
+// "unavailable" error.
 type reportRejectingLedger struct{ *ledger.Ledger }
 
 func (l reportRejectingLedger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
@@ -275,7 +277,8 @@ func (s reportSpy) Do(ctx context.Context, who events.Actor, c aggregate.Command
 	return s.Ledger.Do(ctx, who, c)
 }
 
-// D5: the retry flag, the Retry-After delay and the result survive spooling and a restart.
+// The retry flag, the Retry-After delay and the result value are all preserved when a result is
+// written to the spool and replayed after a restart (invariant D5).
 func TestResultSurvivesSpool(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("x", events.MaxResult-2)
@@ -299,7 +302,8 @@ func TestResultSurvivesSpool(t *testing.T) {
 	}
 }
 
-// D5: if a result value is too large for the spool, the value is dropped but the outcome is kept.
+// If a result value is too large for the spool, the value is dropped but the outcome is kept
+// (invariant D5).
 func TestOversizedResultKeepsOutcome(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t)
@@ -320,7 +324,8 @@ func TestOversizedResultKeepsOutcome(t *testing.T) {
 	}
 }
 
-// Every attempt of a step sends the same request.
+// A retry is sent with the effect ID of the first attempt, so that every attempt of a step sends an
+// identical request.
 func TestRetrySendsFirstEffectID(t *testing.T) {
 	var h *httpHarness
 	s := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) { h.record(r.Header.Get("X-Effect")) })
@@ -356,8 +361,8 @@ func TestMaskedCall(t *testing.T) {
 	}
 }
 
-// D9: a protected effect's result is sealed before it is reported, and dropped if it cannot be
-// sealed.
+// The result of an effect with a protected payload is sealed before it is reported. If the result
+// cannot be sealed, it is dropped (invariant D9).
 func TestProtectedResultIsSealed(t *testing.T) {
 	r := successResult()
 	r.Evidence.Result = events.Raw(`"private"`)
@@ -371,7 +376,8 @@ func TestProtectedResultIsSealed(t *testing.T) {
 	}
 }
 
-// A send uses the binding's reference values, regardless of where the payload is stored.
+// When a payload refers to another effect, the request uses the referenced values that are recorded
+// in the binding, regardless of where the payload is stored.
 func TestReferencesAreSent(t *testing.T) {
 	t.Parallel()
 	var h *httpHarness
@@ -393,7 +399,7 @@ adapter: {kind: http, method: POST, url: "` + s.URL + `/${references.charge.prov
 outcomes: [{when: response.status == 200, outcome: succeeded}]
 `)})
 	h.cfg.Payload = func(_ context.Context, e *aggregate.Effect) (operation.Payload, error) {
-		// without references, like a protected payload
+		// Return the payload without its reference values, as happens for a protected payload.
 		return operation.ParsePayload(e.Prepared.Payload)
 	}
 	h.startDispatcher()
@@ -403,8 +409,8 @@ outcomes: [{when: response.status == 200, outcome: succeeded}]
 	h.wantTrace(`/notes {"account":"a","amount":100}`, `/ch_7/refunds "ch_7"`)
 }
 
-// Creating a sealer rereads the protected payload, so a sealer is created only if the contract
-// defines a result.
+// Creating a sealer requires reading the protected payload again, so the dispatcher creates one
+// only if the contract defines a result that needs to be sealed.
 func TestSealerIsCreatedOnlyForResults(t *testing.T) {
 	for text, want := range map[string]bool{"outcome: succeeded": false, "outcome: succeeded, result: response.text": true} {
 		b := newHarness(t, strings.Replace(rehearsal.Letter().Text, "outcome: succeeded", text, 1))

@@ -13,9 +13,10 @@ import (
 // a request for display.
 func MaskedSecret(name string) (string, bool) { return "[secret " + name + "]", true }
 
-// MaskedCall returns the call as it would be sent at the given time, with placeholders for the
-// credentials that authentication adds. Render the call with [MaskedSecret]. MaskedCall does no
-// I/O, and fails if the call could not be sent.
+// MaskedCall returns the call as it would be sent at the given time, except that the credentials
+// added by authentication are replaced with placeholders. The call should have been rendered with
+// [MaskedSecret]. MaskedCall does not perform any I/O. It returns an error if the call is not valid
+// for sending.
 func MaskedCall(call operation.Call, now time.Time) (operation.Call, error) {
 	request := httpcall.Call{Method: call.Method, URL: call.URL, Header: call.Header, Body: call.Body}
 	if err := request.Validate(); err != nil || call.Transport == nil || call.Transport.Auth == nil {

@@ -21,8 +21,8 @@ type MCP struct {
 	pool *mcpcall.Pool
 }
 
-// NewMCP returns an MCP adapter. The given HTTP adapter provides the clock and the connections to
-// servers that are configured with a URL.
+// NewMCP returns a new MCP adapter. It uses the given HTTP adapter's clock, and also uses that
+// adapter to connect to MCP servers that are configured with a URL.
 func NewMCP(http HTTP) MCP {
 	return MCP{http: http, pool: &mcpcall.Pool{Now: http.Now, Shutdown: ErrShutdown}}
 }
@@ -38,7 +38,8 @@ func (m MCP) Render(s Send) (Shot, error) {
 	}
 	prepare := func(ctx context.Context, deadline time.Time) error {
 		if c.prepare(ctx, deadline); c.session != nil {
-			return nil // the server is reachable, even if its tool has changed
+			// the server is reachable, even though its tool may no longer match the contract
+			return nil
 		}
 		return c.failure
 	}
@@ -59,7 +60,7 @@ func (m MCP) Tools(ctx context.Context, contract *operation.Contract, in operati
 	return c.session.Tools, nil
 }
 
-// A toolCall is one rendered call. It is sent at most once.
+// A toolCall is an MCP tool call that has been rendered from a contract. It is sent at most once.
 type toolCall struct {
 	adapter   MCP
 	contract  *operation.Contract
@@ -84,7 +85,8 @@ func (m MCP) toolCall(contract *operation.Contract, in operation.Input) (*toolCa
 		if err != nil {
 			return nil, err
 		}
-		// The endpoint's pointer identifies the transport settings and the values of their secrets.
+		// Each combination of transport settings and secret values has a separate endpoint, so the
+		// endpoint's address is enough to identify that combination.
 		id := events.DigestBytes(fmt.Appendf(nil, "%q %q %p", e.URL, e.Header, r.endpoint))
 		c.server = mcpcall.Server{ID: string(id), Operation: string(contract.Name), Version: contract.Version}
 		c.server.Post = func(ctx context.Context, call httpcall.Call, opts httpcall.Options) httpcall.Answer {
@@ -113,11 +115,12 @@ func (c *toolCall) post(ctx context.Context, r httpRequest, call httpcall.Call, 
 	return a
 }
 
-// maxFailureLen is the maximum length of a failure message, which may quote a server's standard
-// error.
+// maxFailureLen is the maximum length of a failure message, in bytes. The limit is needed because a
+// message can include the server's standard error output.
 const maxFailureLen = 1 << 10
 
-// prepare opens a session, and compares the server's tool with the contract.
+// prepare opens a session with the server and checks that the server's tool matches the contract.
+// It stores any error in c.failure.
 func (c *toolCall) prepare(ctx context.Context, deadline time.Time) {
 	var err error
 	if c.session, err = c.adapter.pool.Open(ctx, c.server, deadline); err == nil {
@@ -154,7 +157,8 @@ func (c *toolCall) close() {
 
 func (c *toolCall) send(ctx context.Context, deadline time.Time) Exchange {
 	defer c.close()
-	if c.session == nil && c.failure == nil { // prepare has not been called for a resubmission
+	// when a request is resubmitted, prepare has not been called yet
+	if c.session == nil && c.failure == nil {
 		c.prepare(ctx, deadline)
 	}
 	if c.failure != nil {
@@ -162,7 +166,8 @@ func (c *toolCall) send(ctx context.Context, deadline time.Time) Exchange {
 	}
 	a := c.session.Call(ctx, c.tool, c.arguments, deadline)
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(c.adapter.http.Now()), Status: int64(a.Status), Detail: a.Detail}
-	// remove the session ID, or anyone who reads the stored response could use the session
+	// Remove the session ID, because anyone who reads the stored response could otherwise use the
+	// session.
 	delete(a.Headers, "mcp-session-id")
 	switch a.Sent {
 	case mcpcall.NotSent:

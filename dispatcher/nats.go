@@ -16,7 +16,7 @@ import (
 // natscall), and classifies the reply with the contract's rules.
 type NATS struct {
 	Now func() time.Time
-	// Connect opens a connection for one send.
+	// Connect opens a NATS connection. Each send uses a separate connection.
 	Connect func(context.Context, ...nats.Option) (*nats.Conn, error)
 }
 

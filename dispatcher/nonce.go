@@ -14,10 +14,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A nonceSource generates secret 256-bit claim nonces, encoded in hexadecimal. Each claim attempt
-// gets a different nonce, so a claim in the log can be distinguished from an earlier, abandoned
-// attempt, which must never lead to a send (D3). Nonces are derived from a counter, so only one
-// integer is stored for each effect with an unresolved claim.
+// A nonceSource generates the secret 256-bit nonces that identify claims, encoded in hexadecimal.
+//
+// Each attempt to claim an effect gets a different nonce. This lets the dispatcher tell whether a
+// claim in the log belongs to the current attempt or to an earlier, abandoned one, which must never
+// lead to a send (invariant D3). Because the nonces are derived from a counter, the source needs to
+// store only one integer for each effect whose claim is unresolved.
 type nonceSource struct {
 	mu       sync.Mutex
 	mac      hash.Hash // keyed with a per-process secret
@@ -47,8 +49,8 @@ func (n *nonceSource) derive(id events.EffectID, request uint64) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// find returns the effect's nonce that has the given digest, or "" if another process made the
-// claim.
+// find searches the nonces that were generated for an effect, and returns the one with the given
+// digest. It returns "" if none matches, which means that another process made the claim.
 func (n *nonceSource) find(id events.EffectID, digest events.Digest) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -60,7 +62,7 @@ func (n *nonceSource) find(id events.EffectID, digest events.Digest) string {
 	return ""
 }
 
-// forget deletes the counter of an effect whose claim is resolved.
+// forget deletes an effect's attempt counter. It is called once the outcome of the claim is known.
 func (n *nonceSource) forget(id events.EffectID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

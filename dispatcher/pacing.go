@@ -12,14 +12,16 @@ import (
 )
 
 const (
-	// The leader scans for paced effects every pacedScanInterval, plus pacedScanCost for each
-	// admitted effect, so that a backlog cannot make the scans expensive.
+	// The delay between the leader's scans for paced effects is pacedScanInterval, plus
+	// pacedScanCost for each admitted effect. The scans therefore become less frequent as the
+	// backlog grows, which limits their cost.
 	pacedScanInterval = 50 * time.Millisecond
 	pacedScanCost     = 20 * time.Microsecond
 )
 
-// scanPacedEffects periodically queues paced effects until ctx is canceled. Their entries may have
-// been delivered to a standby, which does not send them (D8).
+// scanPacedEffects periodically looks for admitted effects of paced operations and queues them,
+// until ctx is canceled. The scan is needed because the log entry that admitted such an effect may
+// have been delivered to a standby, and only the leader sends paced effects (invariant D8).
 func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 	var scanned uint64
 	for delay := pacedScanInterval; wait.For(ctx, delay); {
@@ -38,9 +40,11 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 	}
 }
 
-// prepare performs the I/O that precedes the claim, and waits for the effect's turn. It reports
-// whether the effect may be claimed now. An I/O failure prevents the claim only if the contract
-// sets `on_unreachable: wait`. Otherwise the effect is claimed and reported as not sent.
+// prepare performs the I/O that is needed before an effect is claimed, and then waits until the
+// rate limit allows the claim. It reports whether the effect can be claimed now.
+//
+// An I/O failure prevents the claim only if the contract sets `on_unreachable: wait`. Otherwise,
+// the effect is still claimed, and is then reported as not sent.
 func (d *Dispatcher) prepare(t dispatchTask, ready renderedSend) bool {
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.prepare != nil {
 		err := shot.prepare(d.intake, d.cfg.Now().Add(ready.contract.Timeout))
@@ -66,8 +70,9 @@ func (d *Dispatcher) markUnreachable(t dispatchTask, ready renderedSend, cause s
 	}
 }
 
-// awaitSendTurn delays a send to stay within the rate limit when several claims are acknowledged at
-// once. It waits at most half the time remaining until the deadline.
+// awaitSendTurn waits until the rate limit allows the effect to be sent. Without this wait, several
+// claims that are acknowledged at once would cause a burst of sends. It waits for at most half of
+// the time that remains until the deadline.
 func (d *Dispatcher) awaitSendTurn(ctx context.Context, t dispatchTask, deadline time.Time) {
 	if delay := d.scheduler.reserve(t, stageSend); delay > 0 {
 		wait.For(ctx, min(delay, deadline.Sub(d.cfg.Now())/2))

@@ -34,11 +34,12 @@ outcomes:
 `, version, settings)
 }
 
-// A pacedHarness is a harness in a synctest bubble, with a simulated service that records requests.
+// A pacedHarness is a test harness that runs in a synctest bubble. It includes a simulated service
+// that records the requests it receives.
 type pacedHarness struct {
 	*harness
 	connect func(Send) error
-	respond func(n int) operation.Response // n counts from 0
+	respond func(n int) operation.Response // n is the zero-based index of the request
 
 	lock     sync.Mutex
 	requests []time.Duration // request times, relative to the start of the test
@@ -133,8 +134,8 @@ func wantHeld(t *testing.T, d *Dispatcher, reason wire.HeldBy, effects int64) wi
 	return backlog[0]
 }
 
-// D8: sends reach the rate limit but never exceed it, and waiting effects do not delay other
-// operations.
+// Effects are sent as fast as the rate limit allows, but never faster. The effects that are waiting
+// do not delay other operations (invariant D8).
 func TestRateIsReachedButNotExceeded(t *testing.T) {
 	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 		d, _ := p.startDispatcher()
@@ -154,8 +155,8 @@ func TestRateIsReachedButNotExceeded(t *testing.T) {
 	})
 }
 
-// Effects are still sent at the configured rate after a stalled connection or claim releases
-// several of them at once.
+// When a stalled connection or claim recovers, several effects become ready at once. They must
+// still be sent at the configured rate.
 func TestRateHoldsAfterStall(t *testing.T) {
 	for _, stalled := range []string{"connection", "anchor"} {
 		runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
@@ -174,7 +175,7 @@ func TestRateHoldsAfterStall(t *testing.T) {
 	}
 }
 
-// An effect that expires while it waits does not count against the rate.
+// An effect that expires while it is waiting to be sent does not count against the rate limit.
 func TestExpiredEffectsDoNotCountAgainstRate(t *testing.T) {
 	runPaced(t, "rate: 1/m\nexpires: 45s", func(t *testing.T, p *pacedHarness) {
 		p.startDispatcher()
@@ -213,7 +214,7 @@ func TestRetryAfter(t *testing.T) {
 				}
 			}
 			if tc.delay > time.Minute {
-				return // the permits expire first
+				return // the permits would expire before the delay ends
 			}
 			if requests, _ := p.requestsAfter(time.Minute); len(requests) != 3 || requests[1] != tc.delay {
 				t.Errorf("%q: requests at %v", tc.settings, requests)
@@ -223,8 +224,8 @@ func TestRetryAfter(t *testing.T) {
 	}
 }
 
-// During an outage, effects stay admitted, and one effect at a time probes the service with
-// backoff.
+// While the service is unreachable, its effects remain in the admitted state. The dispatcher probes
+// the service with one effect at a time, and backs off between probes.
 func TestWaitForUnreachableService(t *testing.T) {
 	runPaced(t, "on_unreachable: wait", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(Send) error {
@@ -280,7 +281,8 @@ func TestUnreachableServiceFailsEffect(t *testing.T) {
 	})
 }
 
-// A version with a wrong address does not delay the corrected version or shutdown.
+// An operation version that has the wrong service address does not delay the effects of a corrected
+// version, and does not delay shutdown.
 func TestUnreachableVersionDoesNotBlockOthers(t *testing.T) {
 	runPaced(t, "on_unreachable: wait\nconcurrency: 1", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(s Send) error {
@@ -303,7 +305,8 @@ func TestUnreachableVersionDoesNotBlockOthers(t *testing.T) {
 	})
 }
 
-// noDeliveries is the consumer of a node whose entries are all delivered to another node.
+// noDeliveries is a log consumer that never delivers anything. It simulates a node whose log
+// entries are all delivered to another node.
 type noDeliveries struct{ eventlog.Deliveries }
 
 func (noDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
@@ -311,8 +314,8 @@ func (noDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
 	return eventlog.Delivery{}, ctx.Err()
 }
 
-// D8: a standby does not send paced effects. The leader picks up those that were delivered to the
-// standby.
+// A standby does not send paced effects. If their log entries are delivered to a standby, the
+// leader finds the effects and sends them instead (invariant D8).
 func TestOnlyLeaderSendsPacedEffects(t *testing.T) {
 	runPaced(t, "rate: 5/s", func(t *testing.T, p *pacedHarness) {
 		var leads atomic.Bool
@@ -333,7 +336,7 @@ func TestOnlyLeaderSendsPacedEffects(t *testing.T) {
 	})
 }
 
-// D6: one principal's effect does not wait behind another principal's backlog.
+// One principal's effect does not have to wait behind another principal's backlog (invariant D6).
 func TestSlotsAreFair(t *testing.T) {
 	runPaced(t, "concurrency: 2", func(t *testing.T, p *pacedHarness) {
 		p.respond = func(int) operation.Response { time.Sleep(time.Second); return operation.Response{Status: 200} }
@@ -358,12 +361,13 @@ func TestNewVersionChangesRate(t *testing.T) {
 		ids := p.submitNotes("new", 5)
 		requests, _ := p.requestsAfter(10 * time.Second)
 		p.wantSucceeded(ids)
-		wantSpacing(t, requests, 11, time.Second/5) // the two versions took turns
+		wantSpacing(t, requests, 11, time.Second/5) // sends alternated between the two versions
 		wantHeld(t, d, wire.HeldByRate, 14)
 	})
 }
 
-// A high rate limit is reached even though each claim takes several send intervals.
+// The dispatcher can sustain a high send rate even if each claim takes several times longer than
+// the interval between sends.
 func TestHighRateIsReached(t *testing.T) {
 	runPaced(t, "rate: 1000/s", func(t *testing.T, p *pacedHarness) {
 		p.anchor = func(context.Context, uint64, events.Digest) error { time.Sleep(5 * time.Millisecond); return nil }

@@ -6,8 +6,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A paused effect is removed from the scheduler, so it uses no resources while it waits (D10). When
-// the pause is lifted, the node that receives that log entry queues all admitted effects again.
+// A paused effect is removed from the scheduler, so it does not use any resources while it waits
+// (invariant D10). When the pause is lifted, the node that receives the log entry for the resume
+// queues all admitted effects again.
 
 // enqueue queues an effect if it is admitted and not paused.
 func (d *Dispatcher) enqueue(s *aggregate.State, e *aggregate.Effect) {
@@ -20,17 +21,17 @@ func isClaimable(s *aggregate.State, e *aggregate.Effect) bool {
 	return e != nil && e.State == wire.StateAdmitted && s.PauseOf(e) == nil
 }
 
-// enqueueIfResumed requeues a paused effect that was just removed from the scheduler, if the pause
-// has since been lifted. This check is needed because a resume cannot requeue an effect that still
-// holds its slot.
+// enqueueIfResumed is called right after a paused effect is removed from the scheduler. It queues
+// the effect again if the pause has been lifted in the meantime. The check is needed because
+// lifting a pause does not requeue an effect that is still occupying a slot.
 func (d *Dispatcher) enqueueIfResumed(id events.EffectID) {
 	state := d.ledger.State()
 	d.enqueue(state, state.Effect(id))
 }
 
-// afterPausedClaim returns the next action after the ledger refused a claim because of a pause. If
-// this node's state does not show the pause yet, the retry is delayed, because immediate retries
-// would spin until the state catches up.
+// afterPausedClaim decides what to do after the ledger has refused a claim because the effect is
+// paused. If this node's state does not reflect the pause yet, the claim is retried after a delay,
+// because retrying immediately would spin until the state catches up.
 func (d *Dispatcher) afterPausedClaim(e *aggregate.Effect) nextAction {
 	if d.ledger.State().PauseOf(e) == nil {
 		return actionRetry

@@ -23,8 +23,8 @@ func (p *pacedHarness) resume() {
 	p.do(rehearsal.Operator.Actor(), aggregate.Resume{Caller: rehearsal.Operator, Scope: notePauseScope})
 }
 
-// D10: paused effects cause no I/O, do not delay other operations, and are sent immediately on
-// resume.
+// Paused effects do not cause any I/O and do not delay other operations. They are sent as soon as
+// the pause is lifted (invariant D10).
 func TestPausedEffectsWaitUntilResumed(t *testing.T) {
 	for _, settings := range []string{"", "on_unreachable: wait"} {
 		runPaced(t, settings, func(t *testing.T, p *pacedHarness) {
@@ -43,8 +43,8 @@ func TestPausedEffectsWaitUntilResumed(t *testing.T) {
 	}
 }
 
-// A pause that arrives while an effect is connecting prevents the send, because the effect has not
-// been claimed yet.
+// If an operation is paused while the dispatcher is still connecting to the service, the effect is
+// not sent, because it has not been claimed yet.
 func TestPauseJustBeforeClaimPreventsSend(t *testing.T) {
 	runPaced(t, "", func(t *testing.T, p *pacedHarness) {
 		connected, release := context.WithCancel(t.Context())

@@ -27,11 +27,12 @@ const (
 	stages
 )
 
-// rateSlack is how far the stages before the send may run ahead of the rate limit. The slack
-// prevents timer and claim latency from reducing throughput.
+// rateSlack is how far ahead of the rate limit an effect is allowed to pass stageStart and
+// stageClaim. This head start prevents the latency of timers and claims from reducing throughput.
 const rateSlack = 50 * time.Millisecond
 
-// A rateLimiter stores the time at which each stage was last reserved. It allows no bursts.
+// A rateLimiter spaces effects evenly at each stage of dispatch, and does not allow bursts. For
+// each stage, it stores the time of the most recent reservation.
 type rateLimiter struct {
 	last     [stages]time.Time
 	interval [stages]time.Duration // send interval of the last effect to pass each stage
@@ -40,15 +41,16 @@ type rateLimiter struct {
 // next returns the earliest time at which another effect may pass a stage.
 func (r *rateLimiter) next(s stage, interval time.Duration) time.Time { return r.last[s].Add(interval) }
 
-// reserve reserves the next turn at a stage and returns how long the effect must wait for that
-// turn. A backlog at this stage also delays the earlier stages.
+// reserve reserves the next available time at which an effect can pass stage s, and returns how
+// long the effect must wait until then. If effects are backed up at this stage, reserve also delays
+// the earlier stages.
 func (r *rateLimiter) reserve(s stage, now time.Time, interval time.Duration) time.Duration {
 	earliest := now
 	if s != stageSend {
 		earliest = now.Add(-rateSlack)
 	}
-	// If the previous effect belonged to a version with a higher rate, wait only for that version's
-	// shorter interval.
+	// If the previous effect belonged to an operation version with a higher rate limit, wait only
+	// for that version's shorter interval.
 	turn := laterOf(r.next(s, min(interval, r.interval[s])), earliest)
 	r.last[s], r.interval[s] = turn, interval
 	if !turn.After(now) {
@@ -60,7 +62,8 @@ func (r *rateLimiter) reserve(s stage, now time.Time, interval time.Duration) ti
 	return turn.Sub(now)
 }
 
-// refund releases the turns that an unsent effect reserved at the stages before s.
+// refund cancels the reservations that an effect made at the stages before s. It is called when the
+// effect was not sent, so that the effect does not count against the rate limit.
 func (r *rateLimiter) refund(s stage, interval time.Duration) {
 	for passed := range s {
 		r.last[passed] = r.last[passed].Add(-interval)

@@ -16,13 +16,14 @@ import (
 )
 
 // report stores a result durably in the log. If the ledger does not accept the result, report
-// writes it to the spool slot that was reserved before the claim (D5). Reporting cannot be
-// canceled.
+// writes it to the spool instead, using the slot that was reserved before the effect was claimed
+// (invariant D5). Reporting cannot be canceled.
 func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Result, slot recordWriter) {
 	r = r.In(d.ledger.State().Format())
 	report := aggregate.Report{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Nonce: nonce, Result: r}
 	var record spool.Record
-	var spooled, stale bool // stale means that the spool may have a complete or partial copy
+	// stale is true if the spool may contain a full or partial copy of the result
+	var spooled, stale bool
 	copied := make(chan struct{})
 	// Spool the result if the append is slow. The ledger may retry an append for many seconds, and
 	// a crash during that time would lose the result.
@@ -43,7 +44,7 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 		return
 	}
 	d.cfg.Logger.Warn("cannot record the result in the ledger; writing it to the spool", "effect_id", e.ID, "error", err)
-	report.AuditIncomplete = true // the result reaches the log late
+	report.AuditIncomplete = true // record that the result is being appended to the log late
 	refused := errors.Is(err, errUnknownClaim)
 	for !spooled {
 		if record, err = d.putResult(slot, e, nonce, r); err == nil {
@@ -53,7 +54,7 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 		d.cfg.Logger.Error("cannot write the result to the log or the spool; will retry", "effect_id", e.ID, "error", err)
 		never := refused && (errors.Is(err, spool.ErrExists) || errors.Is(err, spool.ErrTooLarge))
 		if never || !wait.For(d.sendCtx, d.cfg.Retry) {
-			return // without a report, the effect becomes unknown
+			return // the result is never reported, so the effect will become unknown
 		}
 		if !refused && d.appendReport(context.Background(), report) == nil {
 			if !errors.Is(err, spool.ErrExists) {
@@ -63,7 +64,8 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 		}
 	}
 	if refused {
-		return // a retry would be refused too, so leave the record for an operator
+		// a retry would also be refused, so leave the record in the spool for an operator to review
+		return
 	}
 	d.sends.Add(1)
 	go func() {
@@ -95,8 +97,8 @@ func (d *Dispatcher) putResult(slot recordWriter, e *aggregate.Effect, nonce str
 	return record, err
 }
 
-// unspool removes the spooled copy of a result that is in the log. A leftover copy is harmless,
-// because the ledger records a result only once.
+// unspool removes a result from the spool after it has been recorded in the log. If the removal
+// fails, the leftover copy is harmless, because the ledger records each result only once.
 func (d *Dispatcher) unspool(id events.EffectID) {
 	if err := d.spool.Remove(id); err != nil {
 		d.cfg.Logger.Warn("cannot remove a recorded result from the spool", "effect_id", id, "error", err)
@@ -106,8 +108,9 @@ func (d *Dispatcher) unspool(id events.EffectID) {
 // A recordWriter stores a result. It is either a reserved spool slot or the spool itself.
 type recordWriter interface{ Put(spool.Record) error }
 
-// errUnknownClaim is returned when the ledger has no claim for a result, which means that the claim
-// was lost from the log. The result is still evidence, so it stays in the spool.
+// errUnknownClaim is returned when the ledger has no record of the claim that a result belongs to,
+// which means that the claim was lost from the log. The result is kept in the spool, because it is
+// still evidence of what happened.
 var errUnknownClaim = errors.New("the ledger has no record of the claim for this result")
 
 // appendReport appends a result report to the log.
@@ -127,17 +130,20 @@ func (d *Dispatcher) appendReport(ctx context.Context, r aggregate.Report) error
 	return o.Refusal // a temporary refusal, such as an untrusted clock; a retry may succeed
 }
 
-// Replay reports the results that an earlier incarnation of the node left in the spool. It returns
-// an error if the ledger does not accept a result, in which case the caller must not treat any open
-// claim as lost. A record that is unreadable, or whose claim is not in the log, is skipped and
-// stays in the spool.
+// Replay reports the results that a previous run of this node left in the spool. It returns an
+// error if the ledger does not accept one of them. In that case, the caller must not treat any open
+// claim as lost, because its result may still be in the spool.
+//
+// If a record is unreadable or its claim is not in the log, Replay skips the record and leaves it
+// in the spool.
 func (d *Dispatcher) Replay(ctx context.Context) error {
 	records, damaged, err := d.spool.All()
 	if err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
 	for _, record := range damaged {
-		if record.Newer { // skipping the record would make its result look lost
+		// a newer version wrote this record, and skipping it would make its result appear lost
+		if record.Newer {
 			return fmt.Errorf("spool: %s: %w", record.Name, events.ErrNewer)
 		}
 		d.cfg.Logger.Error("skipping a damaged record and leaving it in the spool", "file", record.Name, "reason", record.Reason)

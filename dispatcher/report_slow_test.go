@@ -24,8 +24,8 @@ func (s reportStallingLedger) Do(ctx context.Context, who events.Actor, c aggreg
 	return s.Ledger.Do(ctx, who, c)
 }
 
-// A result is spooled while the ledger is still trying to append it, and is removed from the spool
-// once the append succeeds (D5).
+// If appending a result is slow, the result is written to the spool while the ledger is still
+// trying. It is removed from the spool once the append succeeds (invariant D5).
 func TestSlowResultIsSpooled(t *testing.T) {
 	b := newHarness(t)
 	resumed, resume := b.gate()

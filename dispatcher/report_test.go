@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// wrongNonceLedger replaces the nonce of each report, as if the log had a different claim.
+// wrongNonceLedger wraps a ledger and replaces the nonce in each report, so that the report does
+// not match the claim in the log.
 type wrongNonceLedger struct{ *ledger.Ledger }
 
 func (l wrongNonceLedger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
@@ -22,8 +23,8 @@ func (l wrongNonceLedger) Do(ctx context.Context, who events.Actor, c aggregate.
 	return l.Ledger.Do(ctx, who, c)
 }
 
-// A result whose claim is not in the log does not settle the effect, but stays in the spool for an
-// operator (D5).
+// If a result's claim is not in the log, the result does not settle the effect. It stays in the
+// spool for an operator to review (invariant D5).
 func TestRefusedResultIsKept(t *testing.T) {
 	b := newHarness(t)
 	b.client = wrongNonceLedger{b.ledger}

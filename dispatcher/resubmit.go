@@ -11,10 +11,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Again resubmits an effect's request with the same idempotency key, for a reconciliation attempt
-// that the ledger has authorized (SPEC 9). It needs no claim. An error means that no complete
-// response arrived, which proves nothing about the original request. The partial response, if any,
-// is returned with the error.
+// Again resubmits an effect's request with the same idempotency key, as part of a reconciliation
+// attempt that the ledger has authorized (see section 9 of the specification). It does not require
+// a claim.
+//
+// If no complete response arrives, Again returns an error along with any partial response. Such an
+// error does not prove anything about the outcome of the original request.
 func Again(ctx context.Context, a Adapter, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error) {
 	shot, err := a.Render(sendOf(e, p, c, secret))
 	if err != nil {
@@ -40,7 +42,7 @@ func (x Exchange) response() (operation.Response, error) {
 	return *x.Answer, nil
 }
 
-// sendOf returns the adapter input for an effect.
+// sendOf builds the [Send] value that an adapter needs in order to render an effect's request.
 func sendOf(e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool)) Send {
 	b := &e.Prepared.Binding
 	return Send{EffectID: e.ID, IdempotencyKey: b.IdempotencyKey, Binding: *b, Context: e.Prepared.Context,

@@ -8,14 +8,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The backoff between attempts to reach a service doubles from minBackoff to maxBackoff.
+// The delay between attempts to reach a service starts at minBackoff and doubles after each
+// failure, up to maxBackoff.
 const (
 	minBackoff = 250 * time.Millisecond
 	maxBackoff = 5 * time.Second
 )
 
-// A scheduler queues the admitted effects that this process has yet to claim. An effect waits in
-// the queue of its operation, where it occupies neither a slot nor a goroutine.
+// A scheduler queues the admitted effects that this process has not claimed yet. Each effect waits
+// in its operation's queue, and does not use a concurrency slot or a goroutine while it waits.
 type scheduler struct {
 	now func() time.Time
 	// start is called for each effect that is assigned a slot, and must not block. It is called
@@ -23,10 +24,10 @@ type scheduler struct {
 	start func(dispatchTask)
 
 	mu       sync.Mutex
-	known    map[events.EffectID]*taskEntry // waiting or running
+	known    map[events.EffectID]*taskEntry // all effects that are waiting or running
 	queues   map[events.OperationName]*operationQueue
 	arrivals uint64
-	stopped  bool // no more slots are assigned
+	stopped  bool // if true, no more effects are started
 }
 
 // A dispatchTask is one effect to dispatch, with the settings of its operation version.
@@ -37,7 +38,7 @@ type dispatchTask struct {
 	principal events.Principal
 	route     route
 	slots     int
-	paced     bool          // the version sets `rate` or `on_unreachable: wait`
+	paced     bool          // true if the operation version sets `rate` or `on_unreachable: wait`
 	interval  time.Duration // minimum time between sends; zero if there is no rate limit
 }
 
@@ -55,8 +56,9 @@ type taskEntry struct {
 	lane    *lane
 	arrival uint64
 	running bool
-	spacing time.Duration // the queue's send interval when the effect got its slot
-	stage   stage         // the first rate-limiting stage that the effect has not passed
+	// the queue's minimum time between sends, as of when the effect was assigned a slot
+	spacing time.Duration
+	stage   stage // the next rate-limiting stage that the effect must pass
 }
 
 // An operationQueue holds the slots and pacing state that all versions of one operation share.
@@ -65,12 +67,12 @@ type operationQueue struct {
 	running    int
 	rate       rateLimiter
 	retryAfter time.Time   // paced effects are not sent before this time
-	timer      *time.Timer // calls fill when a delay expires
+	timer      *time.Timer // calls [scheduler.fill] when a delay expires
 }
 
-// interval returns the minimum time between sends of rate-limited effects. The value comes from the
-// newest rate-limited version that has an effect in the queue, so a corrected rate limit applies
-// immediately.
+// interval returns the minimum time between sends of rate-limited effects. It uses the newest
+// operation version that both has a rate limit and has an effect in the queue, so that a corrected
+// rate limit takes effect immediately.
 func (q *operationQueue) interval() (interval time.Duration) {
 	var newest int64
 	for _, n := range q.lanes {
@@ -81,11 +83,12 @@ func (q *operationQueue) interval() (interval time.Duration) {
 	return interval
 }
 
-// A lane queues the effects of one route. While the route is unreachable, only one effect at a time
-// is started as a probe. Other lanes are not affected.
+// A lane is the queue of effects that share a route. While the route is unreachable, the lane
+// starts only one effect at a time, to probe whether the service has recovered. Other lanes are not
+// affected.
 type lane struct {
 	route    route
-	interval time.Duration // send interval of the route's version
+	interval time.Duration // minimum time between sends for the route's operation version
 	waiting  fairQueue
 	running  int
 	until    time.Time     // no effect starts before this time
@@ -120,7 +123,8 @@ func (sch *scheduler) add(t dispatchTask) {
 	sch.fill(l)
 }
 
-// done frees the slot of an effect that needs no more work from this process.
+// done frees an effect's slot and removes the effect from the scheduler. It is called when this
+// process has finished with the effect.
 func (sch *scheduler) done(t dispatchTask) {
 	sch.update(t, func(e *taskEntry) {
 		e.release()
@@ -131,7 +135,8 @@ func (sch *scheduler) done(t dispatchTask) {
 	})
 }
 
-// requeue frees the slot of an effect that was not sent, and blocks its lane for at least delay.
+// requeue frees the slot of an effect that was not sent, and puts the effect back in the queue for
+// its route. That queue is then blocked for at least the given delay.
 func (sch *scheduler) requeue(t dispatchTask, delay time.Duration) {
 	sch.update(t, func(e *taskEntry) {
 		e.release()
@@ -149,13 +154,15 @@ func (e *taskEntry) release() {
 	e.lane.running--
 }
 
-// markUnreachable starts or extends the backoff of a running effect's lane. It reports whether the
-// lane was reachable until now.
+// markUnreachable records that a running effect could not reach its service, and starts or extends
+// the backoff for the effect's route. It reports whether the route was considered reachable before
+// this call.
 func (sch *scheduler) markUnreachable(t dispatchTask, cause string) (first bool) {
 	sch.update(t, func(e *taskEntry) {
 		n, now := e.lane, sch.now()
 		n.cause, first = cause, n.backoff == 0
-		if first || !now.Before(n.until) { // concurrent failures count once
+		// failures that happen concurrently increase the backoff only once
+		if first || !now.Before(n.until) {
 			n.backoff = min(max(2*n.backoff, minBackoff), maxBackoff)
 			n.until = now.Add(n.backoff)
 		}
@@ -163,7 +170,8 @@ func (sch *scheduler) markUnreachable(t dispatchTask, cause string) (first bool)
 	return first
 }
 
-// markReachable ends the backoff of a running effect's lane.
+// markReachable records that a running effect has reached its service, and clears the backoff for
+// the effect's route.
 func (sch *scheduler) markReachable(t dispatchTask) {
 	sch.update(t, func(e *taskEntry) {
 		if n := e.lane; n.backoff > 0 {
@@ -172,7 +180,8 @@ func (sch *scheduler) markReachable(t dispatchTask) {
 	})
 }
 
-// delaySends blocks all paced effects of the running task's operation for at least the given delay.
+// delaySends prevents all paced effects of t's operation from being sent for at least the given
+// delay. The task t must be running.
 func (sch *scheduler) delaySends(t dispatchTask, delay time.Duration) {
 	sch.update(t, func(e *taskEntry) { e.queue.retryAfter = laterOf(e.queue.retryAfter, sch.now().Add(delay)) })
 }
@@ -184,8 +193,8 @@ func (sch *scheduler) isDelayed(t dispatchTask) bool {
 	return sch.now().Before(sch.known[t.id].queue.retryAfter)
 }
 
-// reserve reserves a running effect's turn at a rate-limiting stage, and returns how long the
-// effect must wait.
+// reserve reserves a time at which a running effect can pass the given rate-limiting stage, and
+// returns how long the effect must wait until then.
 func (sch *scheduler) reserve(t dispatchTask, s stage) (wait time.Duration) {
 	if t.interval > 0 {
 		sch.update(t, func(e *taskEntry) { wait, e.stage = e.queue.rate.reserve(s, sch.now(), e.spacing), s+1 })
@@ -193,7 +202,8 @@ func (sch *scheduler) reserve(t dispatchTask, s stage) (wait time.Duration) {
 	return wait
 }
 
-// update modifies a running effect's entry, and then fills any free slots in the effect's queue.
+// update applies change to a running effect's entry, and then assigns any free slots of its
+// operation to waiting effects.
 func (sch *scheduler) update(t dispatchTask, change func(*taskEntry)) {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
@@ -202,7 +212,7 @@ func (sch *scheduler) update(t dispatchTask, change func(*taskEntry)) {
 	sch.fill(e.queue)
 }
 
-// fill assigns free slots to waiting effects. The caller holds the lock.
+// fill assigns free slots to waiting effects. The caller must hold sch.mu.
 func (sch *scheduler) fill(l *operationQueue) {
 	for !sch.stopped {
 		e := sch.next(l)
@@ -222,8 +232,8 @@ func (sch *scheduler) fill(l *operationQueue) {
 	}
 }
 
-// next returns the next effect to start, skipping lanes that must wait. If all lanes must wait, it
-// returns nil and sets the timer for the earliest wake-up.
+// next returns the next effect to start, skipping any route that is currently delayed. If every
+// route is delayed, it returns nil and sets the timer to fire when the earliest delay expires.
 func (sch *scheduler) next(l *operationQueue) *taskEntry {
 	var now, wake time.Time
 	for _, n := range l.lanes {
@@ -266,7 +276,7 @@ func (sch *scheduler) wakeAfter(l *operationQueue, d time.Duration) {
 	})
 }
 
-// stop permanently stops assigning slots.
+// stop permanently prevents the scheduler from starting any more effects.
 func (sch *scheduler) stop() {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()

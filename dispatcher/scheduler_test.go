@@ -8,14 +8,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// newTestScheduler returns a scheduler that only records the effects that it starts.
+// newTestScheduler returns a scheduler that records the IDs of the effects it starts, without
+// dispatching them.
 func newTestScheduler() (w *scheduler, started *[]events.EffectID) {
 	started = new([]events.EffectID)
 	return newScheduler(time.Now, func(t dispatchTask) { *started = append(*started, t.id) }), started
 }
 
-// Each operation has separate slots, a free slot goes to the oldest waiting effect, and adding an
-// effect twice queues it once (D6, D2).
+// Each operation has its own slots, and a free slot goes to the effect that has waited longest
+// (invariant D6). An effect that is added twice is queued only once (invariant D2).
 func TestSlotsArePerOperationAndFIFO(t *testing.T) {
 	w, started := newTestScheduler()
 	slow := func(id events.EffectID) dispatchTask { return dispatchTask{id: id, operation: "slow", slots: 2} }
@@ -42,7 +43,8 @@ func TestSlotsArePerOperationAndFIFO(t *testing.T) {
 	want("1", "2", "quick", "3", "4", "2")
 }
 
-// A stopped scheduler starts nothing, even if effects arrive or finish (D7).
+// After the scheduler is stopped, it does not start any effects, even when new effects are added or
+// running effects finish (invariant D7).
 func TestStoppedSchedulerStartsNothing(t *testing.T) {
 	w, started := newTestScheduler()
 	first := dispatchTask{id: "1", operation: "o", slots: 1}
@@ -56,7 +58,8 @@ func TestStoppedSchedulerStartsNothing(t *testing.T) {
 	}
 }
 
-// Tenants get equal turns, however many principals each has (D6).
+// Tenants are served in round-robin order, regardless of how many principals each tenant has
+// (invariant D6).
 func TestTenantsAreScheduledRoundRobin(t *testing.T) {
 	w, started := newTestScheduler()
 	add := func(id events.EffectID) {

@@ -9,7 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// verify recomputes every digest of an admission, and its error identifies the mismatch.
+// The dispatcher recomputes every digest in an admission, and returns an error that identifies the
+// field that does not match.
 func TestVerify(t *testing.T) {
 	w := rehearsal.New()
 	good := w.State.Effect(w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "1")).EffectID)
@@ -45,7 +46,8 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// An effect that was admitted before a recovery has the old store's fingerprint, and is still sent.
+// An effect that was admitted before the ledger was recovered still carries the fingerprint of the
+// old store. It must pass verification anyway, so that it can be sent.
 func TestVerifyAfterRecovery(t *testing.T) {
 	w := rehearsal.New()
 	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":100}`, "run", "1")).EffectID

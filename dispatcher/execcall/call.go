@@ -25,7 +25,8 @@ func (c Call) Validate() error {
 	return nil
 }
 
-// Sent records whether the program is known to have run. The zero value means that this is unknown.
+// Sent indicates whether the program is known to have run. The zero value, [Lost], means that the
+// outcome is unknown.
 type Sent = sent.Sent
 
 // Values of [Sent].
@@ -38,18 +39,21 @@ const (
 // An Answer is the result of a call.
 type Answer struct {
 	Sent   Sent
-	Code   int           // exit code; only if Answered
-	Stdout []byte        // complete output; only if Answered
-	Stderr []byte        // the last MaxStderr bytes; only if Answered
-	Reason events.Reason // not_sent, or the reason for Lost; empty if Answered
-	Detail string        // description of the error
-	// Partial is the beginning of output that exceeded the size limit. It does not prove any
-	// outcome.
+	Code   int    // exit code; set only if Sent is Answered
+	Stdout []byte // complete output; set only if Sent is Answered
+	Stderr []byte // the last MaxStderr bytes; set only if Sent is Answered
+	// `not_sent` if Sent is NotSent, the cause if it is Lost, and empty if it is Answered
+	Reason events.Reason
+	Detail string // description of the error
+	// Partial holds the beginning of the output if the output exceeded the size limit. It must not
+	// be used as proof of an outcome.
 	Partial []byte
 
-	// These fields are set if the program started. Held is the mechanism that contained the
-	// program's processes, such as [HeldByCgroup]. Over is true if all the processes are known to
-	// have exited. Killed is the number of processes that outlived the program and were killed.
+	// The following fields are set only if the program was started.
+	//
+	// Held identifies the mechanism that was used to track and kill the program's processes, such
+	// as [HeldByCgroup]. Over reports whether all of those processes are known to have exited.
+	// Killed is the number of processes that outlived the program and had to be killed.
 	Held   string
 	Over   bool
 	Killed int
@@ -57,13 +61,13 @@ type Answer struct {
 
 // Options configure a call.
 type Options struct {
-	// Deadline is when the program is killed. It must be derived from Now, so that it has a
-	// monotonic clock reading. The zero Deadline has already expired.
+	// Deadline is the time at which the program is killed. It must be derived from Now, so that it
+	// has a monotonic clock reading. A zero Deadline is treated as already expired.
 	Deadline time.Time
 	// Now returns the current time. It is called immediately before the program is started.
 	Now func() time.Time
-	// Shutdown is the error that signals a shutdown. If the context is canceled with this cause, a
-	// lost call is reported as unknown(shutdown).
+	// Shutdown is the cancellation cause that indicates a shutdown. If a call is [Lost] because the
+	// context was canceled with this cause, the reported reason is `shutdown`.
 	Shutdown error
 	// Owner is included in each run's cgroup name, so that [EndLeft] can find the cgroup. Owner
 	// must contain only letters and digits.
@@ -75,7 +79,7 @@ type Options struct {
 // Output limits, in bytes.
 const (
 	DefaultMaxStdout = 1 << 20
-	MaxStderr        = 4 << 10 // the last bytes are kept
+	MaxStderr        = 4 << 10 // only the end of stderr is kept
 )
 
 // Validate returns an error that lists every invalid option.

@@ -15,8 +15,9 @@ import (
 
 var errNoCgroup = errors.New("this process is not in a version 2 cgroup in which it can create child cgroups")
 
-// A cgroup is the control group for one run, nested in this process's group. A process cannot leave
-// the cgroup without write access to another group.
+// A cgroup is the Linux control group in which one program and its descendants run. It is a child
+// of this process's own cgroup. A process cannot leave it unless the process has write access to
+// another cgroup.
 type cgroup struct {
 	path string
 	cmd  *exec.Cmd
@@ -25,8 +26,8 @@ type cgroup struct {
 // cgroupPrefix returns the name prefix shared by all of an owner's cgroups.
 func cgroupPrefix(owner string) string { return "effectd-" + owner + "-" }
 
-// EndLeft kills any programs left running by a killed process with the same owner. The caller must
-// ensure that the earlier process has exited.
+// EndLeft kills any programs that were left running when an earlier process with the same owner was
+// killed. The caller must ensure that the earlier process has exited.
 func EndLeft(owner string) {
 	parent, err := ownCgroupDir()
 	if err != nil {
@@ -51,7 +52,8 @@ func newCgroup(owner string) (*cgroup, error) {
 	if err := os.Mkdir(g.path, 0o755); err != nil {
 		return nil, err
 	}
-	if _, err := os.Stat(g.file("cgroup.kill")); err != nil { // missing before Linux 5.14
+	// this file does not exist before Linux 5.14
+	if _, err := os.Stat(g.file("cgroup.kill")); err != nil {
 		g.remove()
 		return nil, err
 	}

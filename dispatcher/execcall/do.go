@@ -20,8 +20,8 @@ var (
 	errProcessSurvived = errors.New("the program left behind a process that could not be killed")
 )
 
-// Do runs the program once and returns the proven result (X1 to X9). At the latest, it returns
-// shortly after the deadline passes or ctx is canceled.
+// Do runs the program at most once, and reports only what is known for certain about the outcome
+// (invariants X1 to X9). If the deadline passes or ctx is canceled, Do returns shortly afterward.
 func Do(ctx context.Context, call Call, opts Options) Answer { return do(ctx, call, opts, start) }
 
 // A startFunc starts a program inside a cgroup or under a supervisor process.

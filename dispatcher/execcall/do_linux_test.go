@@ -25,7 +25,8 @@ var errStop = errors.New("stop")
 
 type doFunc func(context.Context, Call, Options) Answer
 
-// forEachContainment runs a test under a supervisor and, if this system allows it, in a cgroup.
+// forEachContainment runs a test once for each way of tracking a program's processes: under a
+// supervisor process and, if this system allows it, in a cgroup.
 func forEachContainment(t *testing.T, test func(*testing.T, doFunc)) {
 	with := func(start startFunc) doFunc {
 		return func(ctx context.Context, c Call, o Options) Answer { return do(ctx, c, o, start) }
@@ -43,7 +44,8 @@ func defaultOptions() Options {
 	return Options{Now: time.Now, Deadline: time.Now().Add(time.Minute), Shutdown: errStop}
 }
 
-// writeScript writes a shell script and returns a call that pins its digest.
+// writeScript writes a shell script to a temporary file, and returns a Call that runs the script
+// and specifies its SHA-256 digest.
 func writeScript(t *testing.T, text string) Call {
 	t.Helper()
 	return pinnedCall(t, filepath.Join(t.TempDir(), "program"), "#!/bin/sh\n"+text)
@@ -64,7 +66,8 @@ func wantResult(t *testing.T, a Answer, sent Sent, reason events.Reason, detail 
 	}
 }
 
-// X5, X8: the program gets its input, arguments and environment, and its output is returned.
+// The program receives its input, arguments and environment, and its output is returned to the
+// caller (invariants X5 and X8).
 func TestAnswered(t *testing.T) { forEachContainment(t, testAnswered) }
 
 func testAnswered(t *testing.T, do doFunc) {
@@ -79,7 +82,7 @@ func testAnswered(t *testing.T, do doFunc) {
 	}
 }
 
-// X5: a program may exit without reading its input.
+// A program is allowed to exit without reading its input (invariant X5).
 func TestProgramMayIgnoreInput(t *testing.T) { forEachContainment(t, testProgramMayIgnoreInput) }
 
 func testProgramMayIgnoreInput(t *testing.T, do doFunc) {
@@ -88,7 +91,7 @@ func testProgramMayIgnoreInput(t *testing.T, do doFunc) {
 	wantResult(t, do(t.Context(), call, defaultOptions()), Answered, "", "")
 }
 
-// X2, X4: a program that cannot be started is reported as NotSent.
+// If the program cannot be started, the result is NotSent (invariants X2 and X4).
 func TestUnstartableProgramIsNotSent(t *testing.T) {
 	forEachContainment(t, testUnstartableProgramIsNotSent)
 }
@@ -156,7 +159,8 @@ func writeProgram(t *testing.T, path, text string) {
 	}
 }
 
-// X3: the deadline is checked after the program has been hashed.
+// The deadline is checked after the program's digest has been computed, just before the program is
+// started (invariant X3).
 func TestDeadlineBeforeTheStart(t *testing.T) { forEachContainment(t, testDeadlineBeforeTheStart) }
 
 func testDeadlineBeforeTheStart(t *testing.T, do doFunc) {
@@ -169,7 +173,8 @@ func testDeadlineBeforeTheStart(t *testing.T, do doFunc) {
 	}
 }
 
-// X2: the hashed file runs, even if its path has been replaced.
+// The file whose digest was verified is the one that runs, even if another file has replaced it at
+// the same path in the meantime (invariant X2).
 func TestHashedFileRunsAfterPathIsReplaced(t *testing.T) {
 	forEachContainment(t, testHashedFileRunsAfterPathIsReplaced)
 }
@@ -177,7 +182,7 @@ func TestHashedFileRunsAfterPathIsReplaced(t *testing.T) {
 func testHashedFileRunsAfterPathIsReplaced(t *testing.T, do doFunc) {
 	call := writeScript(t, "echo first")
 	o := defaultOptions()
-	o.Now = func() time.Time { // called between hashing and starting
+	o.Now = func() time.Time { // called after the program is hashed and before it is started
 		other := writeScript(t, "echo second")
 		if err := os.Rename(other.Argv[0], call.Argv[0]); err != nil {
 			t.Error(err)
@@ -201,8 +206,8 @@ func testExitBySignal(t *testing.T, do doFunc) {
 	}
 }
 
-// X6: the program and its children are killed at the deadline, even if they ignore signals or are
-// stopped.
+// The program and its children are killed at the deadline, even if they ignore signals or are
+// stopped (invariant X6).
 func TestDeadlineKillsTheGroup(t *testing.T) { forEachContainment(t, testDeadlineKillsTheGroup) }
 
 func testDeadlineKillsTheGroup(t *testing.T, do doFunc) {
@@ -227,7 +232,8 @@ func testDeadlineKillsTheGroup(t *testing.T, do doFunc) {
 	}
 }
 
-// X6: cancellation kills the program, and the cancellation cause determines the reported reason.
+// Canceling the context kills the program, and the cancellation cause determines which reason is
+// reported (invariant X6).
 func TestCancellationKillsProgram(t *testing.T) { forEachContainment(t, testCancellationKillsProgram) }
 
 func testCancellationKillsProgram(t *testing.T, do doFunc) {
@@ -247,7 +253,8 @@ func testCancellationKillsProgram(t *testing.T, do doFunc) {
 	}
 }
 
-// X6: leftover processes are killed before the result is returned.
+// Any processes that are still running when the program exits are killed before the result is
+// returned (invariant X6).
 func TestExitKillsTheGroup(t *testing.T) { forEachContainment(t, testExitKillsTheGroup) }
 
 func testExitKillsTheGroup(t *testing.T, do doFunc) {
@@ -260,7 +267,8 @@ func testExitKillsTheGroup(t *testing.T, do doFunc) {
 	wantDead(t, file)
 }
 
-// X5, X7: the program runs to completion, but truncated output makes the result Lost.
+// A program whose output exceeds the size limit still runs to completion, but the result is Lost
+// because the output was truncated (invariants X5 and X7).
 func TestOutputExceedsLimit(t *testing.T) { forEachContainment(t, testOutputExceedsLimit) }
 
 func testOutputExceedsLimit(t *testing.T, do doFunc) {
@@ -276,7 +284,7 @@ func testOutputExceedsLimit(t *testing.T, do doFunc) {
 	}
 }
 
-// The tail of stderr is kept.
+// If stderr exceeds its size limit, only the last MaxStderr bytes are kept.
 func TestStderrTailIsKept(t *testing.T) { forEachContainment(t, testStderrTailIsKept) }
 
 func testStderrTailIsKept(t *testing.T, do doFunc) {
@@ -287,8 +295,8 @@ func testStderrTailIsKept(t *testing.T, do doFunc) {
 	}
 }
 
-// X6: processes that move to another session or process group, and their children, are also killed
-// before the result is returned.
+// Processes that move to another session or process group are also killed before the result is
+// returned, and so are their children (invariant X6).
 func TestDetachedProcessesAreKilled(t *testing.T) {
 	forEachContainment(t, testDetachedProcessesAreKilled)
 }
@@ -303,7 +311,8 @@ func testDetachedProcessesAreKilled(t *testing.T, do doFunc) {
 	wantDead(t, file)
 }
 
-// X6: if the program waits for its children, the result reports no killed processes.
+// If the program waits for its children to exit, the result reports that no processes were killed
+// (invariant X6).
 func TestCleanExitKillsNothing(t *testing.T) { forEachContainment(t, testCleanExitKillsNothing) }
 
 func testCleanExitKillsNothing(t *testing.T, do doFunc) {
@@ -346,7 +355,7 @@ func wantDead(t *testing.T, file string) {
 	}
 }
 
-// X5: if the supervisor is killed, the program dies too and the result is Lost.
+// If the supervisor is killed, the program is killed too and the result is Lost (invariant X5).
 func TestKilledSupervisorLosesResult(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "program")
 	text := `grep -q ` + supervisorName + ` /proc/$PPID/cmdline || exit 9; echo $$ >` + file + `; kill -KILL $PPID; exec sleep 100`
@@ -357,7 +366,8 @@ func TestKilledSupervisorLosesResult(t *testing.T) {
 	wantDead(t, file)
 }
 
-// X6: the supervisor kills its processes when the calling process dies, even by SIGKILL.
+// The supervisor kills the program and its descendants when the calling process dies, even if that
+// process is killed with SIGKILL (invariant X6).
 func TestSupervisorKillsRunWhenParentDies(t *testing.T) {
 	const variable = "EXECCALL_TEST_FILE"
 	if file := os.Getenv(variable); file != "" { // this is the subprocess that gets killed
@@ -380,7 +390,8 @@ func TestSupervisorKillsRunWhenParentDies(t *testing.T) {
 	wantDead(t, file)
 }
 
-// findCgroupDir finds the process's cgroup under any mount layout.
+// findCgroupDir locates the process's cgroup directory regardless of how the cgroup file system is
+// mounted.
 func TestFindCgroupDir(t *testing.T) {
 	const (
 		unified = "30 23 0:26 / /sys/fs/cgroup rw,nosuid shared:9 - cgroup2 cgroup2 rw,nsdelegate\n"

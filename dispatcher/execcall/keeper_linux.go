@@ -9,9 +9,12 @@ import (
 	"syscall"
 )
 
-// The supervisor is a helper process that starts the contract's program. It runs this same binary
-// (see supervisorMain) as a subreaper: orphaned descendants are reparented to it, so it knows when
-// none remain. It needs no privileges, and it kills all descendants if this process dies.
+// The supervisor is a helper process that starts the program specified in the contract. It is
+// another instance of the current binary (see supervisorMain), and does not require any privileges.
+//
+// The supervisor registers itself as a subreaper, so the program's orphaned descendants are
+// reparented to it and it can tell when all of them have exited. If this process dies, the
+// supervisor kills the program and all its descendants.
 
 // supervisorName is the argv[0] that identifies the supervisor process.
 const supervisorName = "effectd-keeper"
@@ -38,7 +41,7 @@ type supervisorStatus struct {
 }
 
 func (s supervisorStatus) write(f *os.File) {
-	// fails only if the parent has exited
+	// The write can fail only if the parent process has exited, so the error is ignored.
 	_, _ = fmt.Fprintln(f, uint(s.errno), uint32(s.status), s.killed, s.allExited)
 }
 
@@ -50,7 +53,7 @@ func readSupervisorStatus(f *os.File) (r supervisorStatus, err error) {
 	return r, err
 }
 
-// A supervisedRun is a run that is managed by a supervisor process.
+// A supervisedRun is an execution of a program that is managed by a supervisor process.
 type supervisedRun struct {
 	cmd     *exec.Cmd
 	reports *os.File
@@ -89,8 +92,8 @@ func startSupervised(o runSpec) (run, error) {
 	return k, nil
 }
 
-// start signals the supervisor to start the program. If it returns nil, the program may have
-// started.
+// start tells the supervisor to start the program. Once start has returned nil, the caller must
+// assume that the program may be running.
 func (sr *supervisedRun) start(finalCheck func() error) error {
 	if _, err := readSupervisorStatus(sr.reports); err != nil {
 		return errSupervisorStart

@@ -62,9 +62,10 @@ type processTree struct {
 	canceled chan struct{}
 }
 
-// supervise waits for the program to exit and then kills the remaining processes. Children are
-// killed and reaped in the same goroutine, so that a reused PID is never signaled. The children of
-// killed processes are reparented to the supervisor and killed in the next round.
+// supervise waits for the program to exit and then kills any remaining processes. It kills and
+// reaps children in the same goroutine, so that it never signals a PID that has been reused. When a
+// process is killed, its children are reparented to the supervisor, which kills them in the next
+// iteration of the loop.
 func (t *processTree) supervise(program int) (out supervisorStatus) {
 	var killTick <-chan time.Time
 	var timeout <-chan time.Time
@@ -100,8 +101,8 @@ func (t *processTree) supervise(program int) (out supervisorStatus) {
 	}
 }
 
-// reap collects all exited children. It reports whether the program was among them, and whether no
-// children remain.
+// reap collects the status of every child process that has exited. ended is true if the program was
+// one of those children, and none is true if there are no children left.
 func reap(program int, status *syscall.WaitStatus) (ended, none bool) {
 	for {
 		var s syscall.WaitStatus
@@ -128,7 +129,7 @@ func parentPIDs() map[int]int {
 			continue
 		}
 		stat, _ := os.ReadFile("/proc/" + e.Name() + "/stat")
-		// the command name may contain any character
+		// The command name can contain any character, so start parsing after the last ')'.
 		_, rest, _ := strings.Cut(string(stat[strings.LastIndexByte(string(stat), ')')+1:]), " ")
 		if fields := strings.Fields(rest); len(fields) > 1 && fields[0] != "Z" {
 			out[pid], _ = strconv.Atoi(fields[1])

@@ -1,6 +1,7 @@
 package execcall
 
-// A headBuffer keeps the first bytes written to it, up to its limit, and discards the rest (X7).
+// A headBuffer keeps the first bytes written to it, up to its limit, and discards the rest
+// (invariant X7).
 type headBuffer struct {
 	limit      int
 	data       []byte

@@ -23,9 +23,10 @@ var (
 // A program is an open executable whose SHA-256 has been verified.
 type program struct{ *os.File }
 
-// openPinned opens the program and verifies its SHA-256 (X2).
+// openPinned opens the program and verifies that its SHA-256 digest matches the one in the call
+// (invariant X2).
 func openPinned(call Call) (program, error) {
-	// opening a FIFO must not block
+	// Use O_NONBLOCK so that the open does not block if the path refers to a FIFO.
 	f, err := os.OpenFile(call.Argv[0], os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return program{}, fmt.Errorf("program: %w", withoutPath(err))
@@ -64,8 +65,8 @@ func withoutPath(err error) error {
 	return err
 }
 
-// Check returns an error if the call's program could not be started right now. A nil error means
-// only that no problem was found.
+// Check looks for problems that would currently prevent the call's program from starting, and
+// returns an error if it finds one. A nil error does not guarantee that the program will start.
 func Check(call Call) error {
 	if err := call.Validate(); err != nil {
 		return err

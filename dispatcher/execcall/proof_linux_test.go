@@ -21,7 +21,8 @@ func documentedOutcome(a Answer) string {
 	return prooftest.Unknown(a.Reason)
 }
 
-// Every row of the table in docs/reference/adapters.md is tested with a real program.
+// This test runs a real program to check each row of the outcome table in
+// docs/reference/adapters.md.
 func TestDocumentedOutcomes(t *testing.T) { forEachContainment(t, testDocumentedOutcomes) }
 
 func testDocumentedOutcomes(t *testing.T, do doFunc) {

@@ -7,15 +7,16 @@ import (
 	"time"
 )
 
-// Mechanisms that contain the processes of a run, so that none escapes unnoticed (X6).
+// These constants identify the mechanisms that keep track of a program and its descendants, so that
+// no process can escape unnoticed (invariant X6).
 const (
 	HeldByCgroup    = "cgroup"    // a dedicated cgroup
 	HeldBySubreaper = "subreaper" // a supervisor process that adopts orphans
 )
 
-// A run is a started program and all its descendants.
+// A run represents a program that has been started, together with all its descendant processes.
 type run interface {
-	// kill kills all processes of the run. It is idempotent and safe for concurrent use.
+	// kill kills the program and all its descendants. It is idempotent and safe for concurrent use.
 	kill()
 	// wait blocks until the program has exited and its output has been read. It kills any remaining
 	// processes.
@@ -28,18 +29,21 @@ type runSpec struct {
 	call    Call
 	io      pipes
 	owner   string
-	// called just before the program starts; an error prevents it from starting
+	// finalCheck is called just before the program starts. If it returns an error, the program is
+	// not started.
 	finalCheck func() error
 }
 
 // A runResult describes how a run ended.
 type runResult struct {
-	status      syscall.WaitStatus // the program's exit status
-	outputErr   error              // why the output is incomplete
-	lostErr     error              // why the program's result is unknown; status is then invalid
-	containedBy string             // the mechanism that contained the run
-	killed      int                // number of processes that outlived the program
-	allExited   bool               // all processes are known to have exited
+	status    syscall.WaitStatus // the program's exit status
+	outputErr error              // non-nil if the output is incomplete
+	// non-nil if the program's result is unknown, in which case status is invalid
+	lostErr error
+	// the mechanism that tracked the processes: HeldByCgroup or HeldBySubreaper
+	containedBy string
+	killed      int  // number of processes that outlived the program
+	allExited   bool // all processes are known to have exited
 }
 
 // killTimeout is how long to wait for killed processes to exit.

@@ -9,11 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// start starts the program in a cgroup if possible, and otherwise under a supervisor. An error
-// means that none of the program's code ran, because the final check or the system call failed.
+// start starts the program in a cgroup if possible, and otherwise under a supervisor. If it returns
+// an error, either `finalCheck` or a system call has failed, and none of the program's code has
+// run.
 //
-// The program is killed when this process dies. The kernel ties that signal to the thread that
-// started the program, so the caller must lock its OS thread.
+// The kernel kills the program when this process dies. Because the kernel ties this parent-death
+// signal to the thread that started the program, the caller must lock its goroutine to the OS
+// thread.
 func start(o runSpec) (run, error) {
 	if g, err := newCgroup(o.owner); err == nil {
 		if err := o.finalCheck(); err != nil {
@@ -23,13 +25,15 @@ func start(o runSpec) (run, error) {
 		if g.start(o.command()) == nil {
 			return g, nil
 		}
-		// fall back to the supervisor, which fails too if the program itself is the cause
+		// Fall back to the supervisor. If the problem is with the program itself, the supervisor
+		// will fail too.
 		g.remove()
 	}
 	return startSupervised(o)
 }
 
-// command returns a command that executes the verified file through file descriptor 3 in the child.
+// command returns a command that executes the verified file. The child process inherits the open
+// file as descriptor 3 and executes it from there, so the path is not resolved again.
 func (s runSpec) command() *exec.Cmd {
 	cmd := &exec.Cmd{Path: "/proc/self/fd/3", Args: s.call.Argv, Env: s.call.Env, Dir: "/", ExtraFiles: []*os.File{s.program.File},
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}}
@@ -43,8 +47,8 @@ func waitExited(pid int) {
 	}
 }
 
-// Holder returns the mechanism that this process uses to contain the programs it runs, such as
-// [HeldByCgroup].
+// Holder returns the name of the mechanism that this process uses to track and kill the programs it
+// runs, such as [HeldByCgroup].
 func Holder() (string, error) {
 	if g, err := newCgroup(""); err == nil {
 		defer g.remove()

@@ -6,7 +6,7 @@ import "errors"
 
 var errUnsupportedOS = errors.New("running programs is supported only on Linux")
 
-// start always fails, because this system cannot execute an open file independently of its path.
+// start always fails, because this platform cannot execute a file through an open file descriptor.
 func start(runSpec) (run, error) { return nil, errUnsupportedOS }
 
 // EndLeft does nothing, because running programs is not supported on this platform.

@@ -13,7 +13,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A notWrittenError is an error that occurred before the target file changed.
+// A notWrittenError is an error that occurred before the target file was modified, so the write is
+// known not to have happened.
 type notWrittenError struct {
 	fault   Fault
 	message string
@@ -51,8 +52,9 @@ func withoutPath(err error) error {
 	return err
 }
 
-// Do performs the write and returns the proven result (W1 to W8). It does not change the target
-// after the deadline or after ctx is canceled.
+// Do performs the write, and reports only what is known for certain about the outcome (invariants
+// W1 to W8). It does not modify the target file once the deadline has passed or ctx has been
+// canceled.
 func Do(ctx context.Context, w Write, opts Options) Answer {
 	return do(ctx, w, opts, (*target).sync)
 }
@@ -120,7 +122,8 @@ func (t *target) write(ctx context.Context, w Write, opts Options, sync func(*ta
 	return t.finish(t.parent.Rename(t.temp, t.name), sync)
 }
 
-// checkDeadline is the last check before the link or rename (W5).
+// checkDeadline returns an error if ctx is canceled or the deadline has passed. It is the last
+// check before the file is linked or renamed into place (invariant W5).
 func checkDeadline(ctx context.Context, opts Options) error {
 	if err := context.Cause(ctx); err != nil {
 		return &notWrittenError{fault: FaultDeadline, message: "canceled before the file was written", err: err}
@@ -131,8 +134,9 @@ func checkDeadline(ctx context.Context, opts Options) error {
 	return nil
 }
 
-// finish determines the outcome of the link or rename (W6). An error alone does not prove failure,
-// because a network file system may have performed the operation and lost only the reply.
+// finish determines the outcome of the link or rename that moves the file into place (invariant
+// W6). An error from that call does not prove that it failed, because a network file system may
+// have performed the operation and then lost the reply.
 func (t *target) finish(moveErr error, sync func(*target) error) error {
 	if moveErr != nil {
 		if inPlace, err := t.isStagedFile(); err != nil || !inPlace && isAmbiguous(moveErr) {
@@ -143,7 +147,8 @@ func (t *target) finish(moveErr error, sync func(*target) error) error {
 			return ioError("move the file into place", moveErr)
 		}
 	}
-	t.unstage() // before the fsync, so that the removal is durable too
+	// do this before the fsync, so that the removal of the temporary file is also durable
+	t.unstage()
 	return sync(t)
 }
 

@@ -57,7 +57,8 @@ func wantContent(t *testing.T, path, content string) {
 	}
 }
 
-// wantNames checks the full directory listing, which also catches leftover temporary files (W7).
+// wantNames checks that dir contains exactly the given names, so it also detects leftover temporary
+// files (invariant W7).
 func wantNames(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -96,7 +97,7 @@ func TestCreate(t *testing.T) {
 	wantContent(t, filepath.Join(root, "dir/a"), "new")
 	wantWritten(t, write(t, Write{Root: root, Path: "empty", Mode: 0o666}), "")
 	wantMode(t, filepath.Join(root, "dir/a"), 0o600)
-	wantMode(t, filepath.Join(root, "empty"), 0o666) // regardless of the umask
+	wantMode(t, filepath.Join(root, "empty"), 0o666) // the umask does not affect the mode
 	wantNames(t, filepath.Join(root, "dir"), "a")
 	wantNames(t, root, "dir", "empty")
 }
@@ -125,7 +126,7 @@ func TestReplace(t *testing.T) {
 	wantNames(t, root, "a", "dir")
 }
 
-// The comparison must not block on a FIFO or follow a symbolic link.
+// Checking the existing file's content must not block on a FIFO or follow a symbolic link.
 func TestReplaceOnlyRegularFiles(t *testing.T) {
 	root, outside := newRoot(t)
 	writeFile(t, filepath.Join(root, "target"), "old")
@@ -146,7 +147,7 @@ func TestReplaceOnlyRegularFiles(t *testing.T) {
 	wantNames(t, root, "dangles", "dir", "inside", "outside", "pipe", "target")
 }
 
-// W1: a path cannot escape the root directory.
+// A path cannot escape the root directory (invariant W1).
 func TestPathCannotEscapeRoot(t *testing.T) {
 	root, outside := newRoot(t)
 	for name, to := range map[string]string{"up": "../outside", "absolute": outside, "twice": "up", "within": "dir"} {
@@ -187,7 +188,7 @@ func TestInvalidWritesAreRejected(t *testing.T) {
 	wantNames(t, root, "dir")
 }
 
-// W2: exactly one of many concurrent creates succeeds.
+// When many writers try to create the same file concurrently, exactly one succeeds (invariant W2).
 func TestOneConcurrentCreateSucceeds(t *testing.T) {
 	root, _ := newRoot(t)
 	won := raceWrites(t, 32, func(i int) (Write, Fault) {
@@ -197,7 +198,8 @@ func TestOneConcurrentCreateSucceeds(t *testing.T) {
 	wantNames(t, root, "a", "dir")
 }
 
-// W3: exactly one of many concurrent replaces with the same precondition succeeds.
+// When many writers try to replace a file concurrently with the same precondition, exactly one
+// succeeds (invariant W3).
 func TestOneConcurrentReplaceSucceeds(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")
@@ -242,7 +244,7 @@ func raceWrites(t *testing.T, n int, of func(i int) (Write, Fault)) int {
 	return won
 }
 
-// W5: the deadline is checked after staging.
+// The deadline is checked after the temporary file has been written (invariant W5).
 func TestDeadline(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")
@@ -262,7 +264,7 @@ func TestDeadline(t *testing.T) {
 	wantNames(t, root, "a", "dir")
 }
 
-// wantStaged checks that dir contains a temporary file that IsLeftover recognizes (W7).
+// wantStaged checks that dir contains a temporary file that [IsLeftover] recognizes (invariant W7).
 func wantStaged(t *testing.T, dir string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -277,7 +279,7 @@ func wantStaged(t *testing.T, dir string) {
 	t.Fatal("no temporary file was found")
 }
 
-// W5: the wait for the lock stops at the deadline.
+// A writer stops waiting for the directory lock when the deadline passes (invariant W5).
 func TestLockWaitStopsAtDeadline(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")
@@ -299,7 +301,8 @@ func TestLockWaitStopsAtDeadline(t *testing.T) {
 	wantWritten(t, write(t, w), "new")
 }
 
-// W3: a change between staging and locking is detected.
+// If the target file changes after the temporary file is written but before the lock is acquired,
+// the change is detected (invariant W3).
 func TestChangeBeforeLockIsDetected(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")
@@ -327,7 +330,7 @@ func TestChangeBeforeLockIsDetected(t *testing.T) {
 	wantContent(t, filepath.Join(root, "a"), "changed")
 }
 
-// W6: a failed fsync after the link or rename is Lost, never NotWritten.
+// If the fsync fails after the link or rename, the result is Lost, never NotWritten (invariant W6).
 func TestFailedDirectorySyncIsLost(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")
@@ -340,7 +343,8 @@ func TestFailedDirectorySyncIsLost(t *testing.T) {
 	wantNames(t, root, "a", "b", "dir")
 }
 
-// W6: after a failed link or rename, the result depends on which file is at the target path.
+// If the link or rename returns an error, the result depends on which file is actually at the
+// target path (invariant W6).
 func TestFailedMove(t *testing.T) {
 	root, _ := newRoot(t)
 	w := Write{Root: root, Path: "a", Content: []byte("new")}
@@ -383,7 +387,8 @@ func TestFailedMove(t *testing.T) {
 	}
 }
 
-// W7: leftovers from a crash are harmless, including a hard link to the target.
+// Temporary files that a crash leaves behind are harmless, even if one is a hard link to the target
+// file (invariant W7).
 func TestCrashLeftoversAreHarmless(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockFileName is the file whose byte-range lock excludes writers on other machines. The file is
-// never removed, because a second writer could then lock a new file while the first writer still
-// holds the lock on the old file.
+// lockFileName is the name of the file that writers lock, with a byte-range lock, to exclude
+// writers on other machines. The file is never removed. If it were, a second writer could create
+// and lock a new file while the first writer still held the lock on the old one.
 const lockFileName = ".effectd-lock"
 
 // lock locks the directory with flock. On a network file system, flock is local to this machine, so
@@ -38,7 +38,8 @@ func (t *target) lock(ctx context.Context) (unlock func(), err error) {
 	return func() { file.Close(); free() }, nil
 }
 
-// lockAcrossMachines returns the lock file, which stays locked until it is closed.
+// lockAcrossMachines opens the lock file, takes a byte-range lock on it, and returns it. Closing
+// the file releases the lock.
 func (t *target) lockAcrossMachines(ctx context.Context) (*os.File, error) {
 	for {
 		file, err := t.parent.OpenFile(lockFileName, os.O_CREATE|os.O_RDWR|unix.O_NONBLOCK, 0o666)
@@ -85,8 +86,9 @@ func (t *target) isCurrentLockFile(file *os.File) (bool, error) {
 	return os.SameFile(now, opened), nil
 }
 
-// acquireLock retries until it gets the lock. It polls, because a blocking lock call cannot be
-// canceled. Writers hold the lock only for one comparison and one rename.
+// acquireLock calls try repeatedly until the lock is acquired. It polls because a blocking lock
+// call cannot be canceled. The wait is normally short, because a writer holds the lock only long
+// enough to compare and rename one file.
 func acquireLock(ctx context.Context, try func() error) error {
 	for wait := time.Millisecond; ; wait = min(2*wait, 16*time.Millisecond) {
 		err := try()

@@ -23,8 +23,8 @@ func fakeNetworkFS(dir *os.File) (bool, error) {
 
 const incrementsPerProcess = 40
 
-// TestIncrementSubprocess is the helper process of TestReplaceAcrossMachines. It increments a
-// counter.
+// TestIncrementSubprocess is not a real test. TestReplaceAcrossMachines runs it as a helper process
+// that repeatedly increments a counter in a file.
 func TestIncrementSubprocess(t *testing.T) {
 	root := os.Getenv("FILEWRITE_TEST_ROOT")
 	if root == "" {
@@ -50,7 +50,8 @@ func TestIncrementSubprocess(t *testing.T) {
 	}
 }
 
-// W3: concurrent replaces are mutually exclusive even if flock does not work across machines.
+// Concurrent attempts to replace a file exclude each other, even if flock does not work across
+// machines (invariant W3).
 func TestReplaceAcrossMachines(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "count"), "0")
@@ -74,8 +75,8 @@ func TestReplaceAcrossMachines(t *testing.T) {
 	wantNames(t, root, lockFileName, "count", "dir")
 }
 
-// W5: the wait for another machine's lock also stops at the deadline, and the lock file cannot be a
-// target.
+// A writer that is waiting for a lock held by another machine gives up at the deadline (invariant
+// W5). The test also checks that the lock file itself cannot be the target of a write.
 func TestLockHeldByAnotherMachine(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")
@@ -99,7 +100,8 @@ func TestLockHeldByAnotherMachine(t *testing.T) {
 	wantNotWritten(t, write(t, Write{Root: root, Path: lockFileName, Expect: digestOf("")}), FaultInvalid)
 }
 
-// If no lock is available, nothing is replaced and the error suggests a fix.
+// If the lock cannot be acquired on a network file system, the file is not replaced and the error
+// suggests a fix.
 func TestNetworkLockUnavailable(t *testing.T) {
 	root, _ := newRoot(t)
 	writeFile(t, filepath.Join(root, "a"), "old")

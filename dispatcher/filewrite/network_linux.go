@@ -55,8 +55,9 @@ func isOnNetworkFS(dir *os.File) (bool, error) {
 	return true, nil
 }
 
-// unsafeMountOption returns the mount option that keeps locks local or allows stale directory
-// entries under a lock, or "" if there is none.
+// unsafeMountOption returns a mount option of the given device that makes locking unsafe, or "" if
+// there is none. An option is unsafe if it hides locks from other machines, or if it allows this
+// machine to see stale directory entries while holding a lock.
 func unsafeMountOption(mounts string, major, minor uint32) string {
 	for line := range strings.Lines(mounts) {
 		mount, system, _ := strings.Cut(line, " - ")
@@ -74,7 +75,8 @@ func unsafeMountOption(mounts string, major, minor uint32) string {
 	return ""
 }
 
-// lockRange locks the whole file. The lock belongs to this open file description.
+// lockRange takes a byte-range write lock on the whole file. It uses an open file description (OFD)
+// lock, which belongs to the open file rather than to the process.
 func lockRange(file *os.File) error {
 	return unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})
 }

@@ -2,7 +2,8 @@ package filewrite
 
 import "testing"
 
-// Mount options that keep locks or changes local to this machine are detected.
+// This test checks the detection of mount options that prevent locks or changes from being shared
+// between machines.
 func TestUnsafeMountOptions(t *testing.T) {
 	const mounts = `22 1 8:1 / / rw,relatime shared:1 - ext4 /dev/root rw,nolock
 40 22 0:50 / /srv/a rw,relatime shared:20 - nfs4 host:/a rw,vers=4.2,hard,local_lock=none,addr=192.0.2.1

@@ -23,8 +23,8 @@ func documentedOutcome(a Answer) string {
 	return prooftest.Unknown(a.Reason)
 }
 
-// Every row of the table in docs/reference/adapters.md is tested with real files. Errors that a
-// file system cannot produce on demand are injected.
+// This test uses real files to check each row of the outcome table in docs/reference/adapters.md.
+// It injects the errors that a real file system cannot be made to produce on demand.
 func TestDocumentedOutcomes(t *testing.T) {
 	writes := func(w Write) func(*testing.T) string {
 		return func(t *testing.T) string {

@@ -15,13 +15,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A target is a file name in an open directory under the root. Once the directory is open, its path
-// is never resolved again.
+// A target identifies the file to write by its name and its open parent directory, which is under
+// the root. Once the directory has been opened, its path is never resolved again.
 type target struct {
 	parent *os.Root
-	dir    *os.File // the same directory, for flock and fsync
+	dir    *os.File // the same directory as parent, opened for flock and fsync
 	name   string
-	temp   string // name of the temporary file; empty if none is staged
+	temp   string // name of the temporary file, or empty if there is none
 	staged fs.FileInfo
 	// network reports whether other machines may write to the directory.
 	network func(dir *os.File) (bool, error)
@@ -45,8 +45,9 @@ func openTarget(w Write) (*target, error) {
 	return &target{parent: parent, dir: dir, name: filepath.Base(w.Path), network: isOnNetworkFS}, nil
 }
 
-// classifyOpenError distinguishes a path that escapes the root from other errors. Package os does
-// not export the escape error, but that error is the only one from os.Root that is not an errno.
+// classifyOpenError distinguishes the error for a path that escapes the root from other errors.
+// Package os does not export that error, but it can be recognized because it is the only error from
+// [os.Root] that is not an errno.
 func classifyOpenError(op string, err error) error {
 	var errno unix.Errno
 	if e := withoutPath(err); !errors.As(e, &errno) {
@@ -157,8 +158,8 @@ func (t *target) writeContent(file *os.File, w Write) error {
 	return err
 }
 
-// unstage removes the temporary file if it still exists. If removal fails, the file is left behind
-// (W7).
+// unstage removes the temporary file if it still exists. Errors are ignored, because a leftover
+// temporary file is harmless (invariant W7).
 func (t *target) unstage() {
 	if t.temp != "" {
 		_ = t.parent.Remove(t.temp)
@@ -166,7 +167,8 @@ func (t *target) unstage() {
 	}
 }
 
-// isStagedFile reports whether the target name refers to the staged file.
+// isStagedFile reports whether the target's name refers to the same file that was written as the
+// temporary file, which means that the link or rename took effect.
 func (t *target) isStagedFile() (bool, error) {
 	now, err := t.parent.Lstat(t.name)
 	switch {

@@ -12,28 +12,29 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Write describes one conditional write.
+// A Write describes a file to create or replace, and the precondition that the file must meet.
 type Write struct {
-	Root    string // root directory, fixed by the contract
-	Path    string // relative to the root; its directory must exist
+	Root    string // root directory, as specified in the contract
+	Path    string // relative to Root; the parent directory must already exist
 	Content []byte
-	// Expect is the SHA-256 of the content to replace, in lower-case hexadecimal. If it is empty,
-	// the file is created and must not exist yet.
+	// Expect is the SHA-256 digest of the content to be replaced, in lowercase hexadecimal. If
+	// Expect is empty, the write creates a new file, which must not already exist.
 	Expect string
 	// Mode is the file's permission bits. Zero means 0600 for a new file, and the existing
 	// permissions for a replaced file.
 	Mode fs.FileMode
 }
 
-// Proof records whether the file is known to have been written. The zero value means that this is
-// unknown.
+// Proof indicates whether the file is known to have been written. The zero value, [Lost], means
+// that the outcome is unknown.
 type Proof int
 
 // Values of [Proof].
 const (
-	Lost       Proof = iota // the file may have been written, and may not be durable
-	NotWritten              // the target is unchanged
-	Written                 // the file was written durably
+	// the file may or may not have been written, and is not known to be durable
+	Lost       Proof = iota
+	NotWritten       // the target is unchanged
+	Written          // the file was written durably
 )
 
 func (p Proof) String() string {
@@ -65,16 +66,16 @@ const (
 // An Answer is the result of a write.
 type Answer struct {
 	Proof  Proof
-	SHA256 events.Digest // digest of the content; only if Written
-	Fault  Fault         // only if NotWritten
-	Reason events.Reason // not_sent or adapter_error; empty if Written
+	SHA256 events.Digest // digest of the content; set only if Proof is Written
+	Fault  Fault         // set only if Proof is NotWritten
+	Reason events.Reason // `not_sent` or `adapter_error`; empty if Proof is Written
 	Detail string
 }
 
 // Options configure a write.
 type Options struct {
-	// Deadline must be derived from Now, so that it has a monotonic clock reading. The zero
-	// Deadline has already expired.
+	// Deadline is the time after which the file must not be written. It must be derived from Now,
+	// so that it has a monotonic clock reading. A zero Deadline is treated as already expired.
 	Deadline time.Time
 	// Now returns the current time. It is called immediately before the link or rename.
 	Now func() time.Time
@@ -111,8 +112,8 @@ const (
 	leftoverSuffix = ".tmp"
 )
 
-// IsLeftover reports whether name is the name of one of this package's temporary files. Such a file
-// may be removed if no write in progress uses it.
+// IsLeftover reports whether name matches the pattern that this package uses for temporary files.
+// It is safe to remove such a file as long as no write in progress is using it.
 func IsLeftover(name string) bool {
 	return strings.HasPrefix(name, leftoverPrefix) && strings.HasSuffix(name, leftoverSuffix)
 }

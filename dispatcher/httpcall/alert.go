@@ -16,8 +16,8 @@ func certificateError(c *Client) error {
 	return errors.New("TLS handshake: the server rejected the client certificate in tls.cert")
 }
 
-// certificateAlerts are the alerts of RFC 8446, section 6.2, that concern only the peer's
-// certificate.
+// certificateAlerts lists the TLS alerts that can only indicate a problem with the peer's
+// certificate (RFC 8446, section 6.2).
 var certificateAlerts = []tls.AlertError{
 	42,  // bad_certificate
 	43,  // unsupported_certificate

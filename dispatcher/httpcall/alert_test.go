@@ -27,8 +27,9 @@ func newClientAuthServer(t *testing.T, version uint16, want tls.ClientAuthType) 
 	return s, trusting, &requests
 }
 
-// H3: a server that rejects a client without a certificate has not read the request, even if the
-// alert arrives after the client finishes its side of the handshake.
+// If a server rejects the client for not presenting a certificate, the server has not read the
+// request. This is true even if the alert arrives after the client has finished its side of the
+// handshake (invariant H3).
 func TestServerRequiresCertificate(t *testing.T) {
 	for name, version := range map[string]uint16{"TLS 1.2": tls.VersionTLS12, "TLS 1.3": tls.VersionTLS13} {
 		t.Run(name, func(t *testing.T) {
@@ -53,8 +54,9 @@ func TestOptionalClientCertificate(t *testing.T) {
 	wantResult(t, do(t, post(s.URL), trusting), Answered, "")
 }
 
-// H3: before TLS 1.3, a completed handshake means that the certificate was accepted, so a later
-// alert does not prove that the request was unread.
+// In TLS versions before 1.3, a completed handshake means that the server has accepted the
+// certificate. An alert that arrives later therefore does not prove that the server did not read
+// the request (invariant H3).
 func TestLateAlertCountsOnlyInTLS13(t *testing.T) {
 	for version, counts := range map[uint16]bool{tls.VersionTLS12: false, tls.VersionTLS13: true} {
 		s, trusting, _ := newClientAuthServer(t, version, tls.RequestClientCert)

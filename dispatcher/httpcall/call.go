@@ -10,7 +10,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Call is one HTTP request. URL is an absolute http or https URL without user information.
+// A Call describes one HTTP request. URL must be an absolute http or https URL that does not
+// contain a username or password.
 type Call struct {
 	Method string
 	URL    string
@@ -18,8 +19,8 @@ type Call struct {
 	Body   []byte      // not retained after the call
 }
 
-// Sent records whether the request is known to have been sent. The zero value means that this is
-// unknown.
+// Sent indicates whether the request is known to have been sent. The zero value, [Lost], means that
+// the outcome is unknown.
 type Sent = sent.Sent
 
 // Values of [Sent].
@@ -32,16 +33,18 @@ const (
 // An Answer is the result of a call.
 type Answer struct {
 	Sent Sent
-	// Status is the final status code. If Sent is Lost, Status is the incomplete response's status
-	// code or 0, and does not prove any outcome.
+	// Status is the status code of the final response. If Sent is Lost, Status is the code of the
+	// incomplete response, or 0 if none was received, and must not be used as proof of an outcome.
 	Status int
-	// keyed by lower-case name, with repeated fields joined by ", "; only if Answered
+	// Headers maps lowercase header names to their values. The values of a repeated header are
+	// joined with ", ". It is set only if Sent is Answered.
 	Headers map[string]string
-	Body    []byte        // not decompressed; only if Answered
-	Reason  events.Reason // not_sent, or the reason for Lost; empty if Answered
-	Detail  string        // description of the error
-	// Partial is the beginning of an incomplete response, if its headers arrived. It does not prove
-	// any outcome.
+	Body    []byte // not decompressed; set only if Sent is Answered
+	// `not_sent` if Sent is NotSent, the cause if it is Lost, and empty if it is Answered
+	Reason events.Reason
+	Detail string // description of the error
+	// Partial holds the beginning of an incomplete response, provided that its headers were
+	// received. It must not be used as proof of an outcome.
 	Partial *Partial
 }
 
@@ -53,18 +56,19 @@ type Partial struct {
 
 // Options configure a call.
 type Options struct {
-	// Deadline is when the call is aborted. It must be derived from Now, so that it has a monotonic
-	// clock reading. The zero Deadline has already expired.
+	// Deadline is the time at which the call is aborted. It must be derived from Now, so that it
+	// has a monotonic clock reading. A zero Deadline is treated as already expired.
 	Deadline time.Time
 	// Now returns the current time. It is called immediately before the first byte is written.
 	Now func() time.Time
 	// RootCAs is used to verify the service unless [Client.RootCAs] is set. If nil, the system
 	// roots are used.
 	RootCAs *x509.CertPool
-	// Client opens the connection. If nil, the call connects directly and shares nothing.
+	// Client is used to open the connection. If nil, the call connects directly, and does not share
+	// connections or TLS sessions with other calls.
 	Client *Client
-	// Shutdown is the error that signals a shutdown. If the context is canceled with this cause, a
-	// lost call is reported as unknown(shutdown).
+	// Shutdown is the cancellation cause that indicates a shutdown. If a call is [Lost] because the
+	// context was canceled with this cause, the reported reason is `shutdown`.
 	Shutdown error
 	// MaxHead limits the total size of all response headers, in bytes. Zero means 64 KiB.
 	MaxHead int64

@@ -10,10 +10,12 @@ import (
 	"time"
 )
 
-// A Client specifies how connections are opened, and stores the TLS sessions and idle connections
-// that later calls may use. Use one Client for each combination of credentials and CAs (H10). The
-// zero Client connects directly and resumes sessions. It is safe for concurrent use, and its fields
-// must not change after the first call.
+// A Client specifies how connections are opened, and caches TLS sessions and idle connections for
+// later calls to reuse. Use a separate Client for each combination of credentials and CAs
+// (invariant H10).
+//
+// The zero Client connects without a proxy and resumes TLS sessions. A Client is safe for
+// concurrent use, but its fields must not be modified after the first call.
 type Client struct {
 	// RootCAs is used to verify the service. If nil, [Options.RootCAs] is used.
 	RootCAs *x509.CertPool
@@ -23,8 +25,8 @@ type Client struct {
 	Proxy *url.URL
 	// ProxyAuth is "user:password" for the proxy. If empty, no credentials are sent.
 	ProxyAuth string
-	// KeepAlive is how long an idle connection may be reused (H9). If it is zero, each call opens a
-	// new connection.
+	// KeepAlive is how long a connection can stay idle and still be reused (invariant H9). If it is
+	// zero, each call opens a new connection.
 	KeepAlive time.Duration
 
 	mu      sync.Mutex
@@ -42,7 +44,7 @@ type originState struct {
 	certificateAccepted atomic.Bool
 
 	mu   sync.Mutex
-	idle []*connection // the most recently used is last
+	idle []*connection // ordered from least to most recently used
 }
 
 func (c *Client) stateOf(o origin) *originState {
@@ -79,7 +81,8 @@ func (s *originState) takeIdle(opts Options) *connection {
 	}
 }
 
-// putIdle stores a connection whose exchange ended cleanly, and closes it after keepAlive.
+// putIdle adds a connection to the idle pool after a request has completed cleanly. The connection
+// is closed if it is still idle after keepAlive.
 func (s *originState) putIdle(conn *connection, now time.Time, keepAlive time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -61,7 +61,7 @@ func wantBody(t *testing.T, got Answer, body string) {
 	}
 }
 
-// H10: a TLS session is resumed only by the client that established it.
+// A TLS session is resumed only by the client that established it (invariant H10).
 func TestSessionsBelongToOneClient(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		s, client := newTLSStateServer(t, &tls.Config{ClientAuth: tls.RequestClientCert, MaxVersion: version})
@@ -91,8 +91,8 @@ func TestRejectedCertificate(t *testing.T) {
 	}
 }
 
-// A connection that was opened in advance carries the request, even if it has unread TLS session
-// tickets.
+// A connection that was opened in advance is used for the request, even if the server has sent TLS
+// session tickets that have not been read yet.
 func TestConnectAhead(t *testing.T) {
 	s, client := newTLSStateServer(t, &tls.Config{ClientAuth: tls.RequireAnyClientCert})
 	client.Certificate = &s.TLS.Certificates[0]
@@ -137,7 +137,8 @@ func TestClosedPreopenedConnectionIsReplaced(t *testing.T) {
 	}
 }
 
-// H9: a connection is reused for a second request only under the documented conditions.
+// A connection is reused for a second request only if it meets the conditions in the package
+// documentation (invariant H9).
 func TestKeepAlive(t *testing.T) {
 	for name, tc := range map[string]struct {
 		response    string
@@ -178,8 +179,9 @@ func TestKeepAlive(t *testing.T) {
 	}
 }
 
-// lostOnReuse sends a request on a reused connection that the service then closes. An
-// http.Transport would resend the request in this situation (H1).
+// lostOnReuse sends a request on a reused connection, which the service then closes without
+// responding. An [http.Transport] would resend the request in this situation, but this package must
+// not (invariant H1).
 func lostOnReuse(t *testing.T) string {
 	s := serve(t, func(s *service, c *net.TCPConn) {
 		if s.readRequest(c) != nil {
@@ -196,7 +198,7 @@ func lostOnReuse(t *testing.T) string {
 	return documentedOutcome(got)
 }
 
-// newProxy starts a CONNECT proxy for the user "me" with the password "open".
+// newProxy starts a CONNECT proxy that requires the username "me" and the password "open".
 func newProxy(t *testing.T) (*service, *url.URL) {
 	s := serve(t, func(s *service, c *net.TCPConn) {
 		r, err := http.ReadRequest(bufio.NewReader(c))

@@ -39,9 +39,9 @@ func Connect(ctx context.Context, url string, opts Options) (*Conn, error) {
 	return &Conn{to: to, client: opts.Client, conn: conn}, nil
 }
 
-// Do is like [Do], but uses the open connection. If the peer has closed that connection in the
-// meantime, Do opens a new one, which is safe because no part of the request has been written. If c
-// is nil, Do always opens a connection.
+// Do is like the package-level [Do] function, but uses the connection that is already open. If the
+// peer has closed that connection in the meantime, Do opens a new one, which is safe because no
+// part of the request has been written. If c is nil, Do always opens a connection.
 func (c *Conn) Do(ctx context.Context, call Call, opts Options) Answer {
 	if c != nil {
 		defer c.Close()
@@ -80,10 +80,12 @@ func connect(ctx context.Context, to origin, opts Options) (*connection, error) 
 // minAlertWait is the minimum time to wait for a server to reject a client certificate.
 const minAlertWait = 250 * time.Millisecond
 
-// awaitCertificateAlert gives the server time to reject the client's certificate. In TLS 1.3, a
-// rejection arrives only after the client has finished its side of the handshake. The method
-// returns immediately if the server is known to accept the certificate, and closes the connection
-// on error.
+// awaitCertificateAlert gives the server time to reject the client's certificate. The wait is
+// needed because, in TLS 1.3, a rejection arrives only after the client has finished its side of
+// the handshake.
+//
+// It returns immediately if the server is already known to accept the certificate. If it returns an
+// error, it also closes the connection.
 func (c *connection) awaitCertificateAlert(ctx context.Context, wait time.Duration, opts Options) error {
 	if !c.certificateRequested || c.origin.certificateAccepted.Load() {
 		return nil

@@ -11,14 +11,17 @@ import (
 
 var errDeadline = errors.New("the deadline passed before the first byte was sent")
 
-// pastDeadline makes pending and future I/O fail immediately.
+// pastDeadline is a time in the distant past. Setting it as a connection's deadline makes pending
+// and future I/O fail immediately.
 var pastDeadline = time.Unix(1, 0)
 
-// A countingConn counts the bytes that the kernel accepted.
+// A countingConn wraps a [net.Conn] and counts the bytes that have been successfully written to the
+// kernel.
 type countingConn struct {
 	net.Conn
 	written atomic.Int64
-	// polling makes Read fail with a timeout instead of waiting for bytes.
+	// If polling is true, Read returns a timeout error instead of blocking when no data is
+	// available.
 	polling bool
 }
 
@@ -40,14 +43,15 @@ type connection struct {
 	tcp           *countingConn
 	stream        net.Conn // the TCP connection, or a TLS connection on top of it
 	origin        *originState
-	writtenBefore int64 // bytes that the kernel accepted before the request
-	// certificateRequested is set if a TLS 1.3 server requested a client certificate and has not
-	// responded to a request since.
+	writtenBefore int64 // number of bytes written to the connection before the current request
+	// certificateRequested is true if a TLS 1.3 server has requested a client certificate and has
+	// not yet responded to a request on this connection.
 	certificateRequested bool
 
-	// the connection is not reused after this time; zero until the first exchange is complete
+	// idleUntil is the time after which the connection can no longer be reused. It is zero until
+	// the first request has completed.
 	idleUntil time.Time
-	expiry    *time.Timer // closes the connection while it is idle
+	expiry    *time.Timer // closes the connection if it stays idle for too long
 }
 
 // isUsable reports whether an idle connection can carry a request: the keep-alive time has not
@@ -60,7 +64,8 @@ func (c *connection) isUsable(opts Options) bool {
 	if c.stream.SetDeadline(opts.Deadline) != nil {
 		return false
 	}
-	// Read through TLS, which consumes session tickets and may have buffered a record.
+	// Read through the TLS layer rather than from the socket, because the TLS layer consumes
+	// session tickets and may already have buffered a record.
 	c.tcp.polling = true
 	n, err := c.stream.Read(make([]byte, 1))
 	c.tcp.polling = false
@@ -68,7 +73,7 @@ func (c *connection) isUsable(opts Options) bool {
 }
 
 // send writes the request once. It checks the deadline immediately before writing the first byte
-// (H2).
+// (invariant H2).
 func (c *connection) send(ctx context.Context, wire []byte, opts Options) error {
 	c.writtenBefore = c.tcp.written.Load()
 	if ctx.Err() != nil {
@@ -88,9 +93,9 @@ func (c *connection) hasStartedWriting() bool { return c.tcp.written.Load() > c.
 func (c *connection) interrupt()      { _ = c.tcp.SetDeadline(pastDeadline) }
 func (c *connection) interruptWrite() { _ = c.tcp.SetWriteDeadline(pastDeadline) }
 
-// close resets the connection unless the exchange was complete, because a plain close would still
-// deliver the bytes that the kernel has buffered (H5). It skips TLS close_notify, which could
-// block.
+// close closes the connection. If the exchange is incomplete, it resets the connection, because a
+// normal close would still deliver the bytes that the kernel has buffered (invariant H5). It does
+// not send a TLS close_notify alert, because doing so could block.
 func (c *connection) close(complete bool) {
 	if tcp, ok := c.tcp.Conn.(*net.TCPConn); ok && !complete {
 		_ = tcp.SetLinger(0)

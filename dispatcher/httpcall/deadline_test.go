@@ -18,7 +18,8 @@ var discardLogger = log.New(io.Discard, "", 0)
 
 func (s *service) drainTCP(c *net.TCPConn) { s.drain(c) }
 
-// H2: the deadline passes between the dial and the first byte.
+// If the deadline passes after the dial but before the first byte is written, nothing is sent
+// (invariant H2).
 func TestDeadlineBeforeTheFirstByte(t *testing.T) {
 	ended := make(chan struct{})
 	s := serve(t, func(s *service, c *net.TCPConn) { s.drain(c); close(ended) })
@@ -31,7 +32,7 @@ func TestDeadlineBeforeTheFirstByte(t *testing.T) {
 	}
 }
 
-// H2: the deadline has passed before the dial.
+// If the deadline has already passed, no connection is opened (invariant H2).
 func TestDeadlineBeforeTheDial(t *testing.T) {
 	s := serve(t, (*service).drainTCP)
 	wantResult(t, do(t, post(s.url()), optionsWithTimeout(-time.Nanosecond)), NotSent, "not_sent")
@@ -41,7 +42,7 @@ func TestDeadlineBeforeTheDial(t *testing.T) {
 	}
 }
 
-// H3: the dial times out.
+// If the dial times out, the result is NotSent (invariant H3).
 func TestDialTimeoutIsNotSent(t *testing.T) {
 	address := backloggedPort(t)
 	wantResult(t, do(t, post("http://"+address+"/"), optionsWithTimeout(50*time.Millisecond)), NotSent, "not_sent")
@@ -63,7 +64,8 @@ func backloggedPort(t *testing.T) string {
 		t.Fatal(err)
 	}
 	address := (&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: name.(*syscall.SockaddrInet4).Port}).String()
-	// an empty queue accepts the first connection
+	// The first connection succeeds because the queue is still empty, so it gets a generous
+	// timeout.
 	for patience, n := time.Minute, 0; n < 16; patience, n = 20*time.Millisecond, n+1 {
 		c, err := net.DialTimeout("tcp", address, patience)
 		if err != nil {
@@ -75,7 +77,8 @@ func backloggedPort(t *testing.T) string {
 	return ""
 }
 
-// H4, H7: progress does not extend the deadline.
+// The call times out at the deadline even if the response body is still arriving (invariants H4 and
+// H7).
 func TestSlowBodyDoesNotExtendDeadline(t *testing.T) {
 	t.Parallel()
 	s := serve(t, func(s *service, c *net.TCPConn) {
@@ -99,15 +102,15 @@ func TestSlowBodyDoesNotExtendDeadline(t *testing.T) {
 	}
 }
 
-// H4: the service never responds.
+// If the service never responds, the call times out and the result is Lost (invariant H4).
 func TestNoResponse(t *testing.T) {
 	t.Parallel()
 	s := serve(t, (*service).drainTCP)
 	wantResult(t, doUntilTimeout(t, post(s.url())), Lost, "timeout")
 }
 
-// H5: a request that the service has not read by the deadline is not delivered later, because the
-// reset discards the unsent bytes.
+// If the service has not read the request by the deadline, the request is not delivered later,
+// because resetting the connection discards the unsent bytes (invariant H5).
 func TestUnreadRequestIsDiscarded(t *testing.T) {
 	t.Parallel()
 	const size = 16 << 20
@@ -117,7 +120,8 @@ func TestUnreadRequestIsDiscarded(t *testing.T) {
 		<-over
 		n, err := io.Copy(io.Discard, c)
 		if n == 0 && err == nil {
-			return // an earlier attempt that timed out before sending
+			// this connection is from an earlier attempt that timed out before sending anything
+			return
 		}
 		if err == nil {
 			n = size
@@ -137,8 +141,8 @@ func TestUnreadRequestIsDiscarded(t *testing.T) {
 	}
 }
 
-// H4: cancellation after the first byte yields Lost, and the cancellation cause determines the
-// reason.
+// If the call is canceled after the first byte is written, the result is Lost, and the cancellation
+// cause determines which reason is reported (invariant H4).
 func TestCancelledAfterTheFirstByte(t *testing.T) {
 	stop := errors.New("stop")
 	for name, c := range map[string]struct {
@@ -159,7 +163,7 @@ func TestCancelledAfterTheFirstByte(t *testing.T) {
 	}
 }
 
-// H3: cancellation before the first byte yields NotSent.
+// If the call is canceled before the first byte is written, the result is NotSent (invariant H3).
 func TestCancelledBeforeTheFirstByte(t *testing.T) {
 	s := serve(t, (*service).drainTCP)
 	ctx, cancel := context.WithCancelCause(context.Background())
