@@ -42,7 +42,8 @@ type Answer struct {
 	Code   int    // exit code; set only if Sent is Answered
 	Stdout []byte // complete output; set only if Sent is Answered
 	Stderr []byte // the last MaxStderr bytes; set only if Sent is Answered
-	// `not_sent` if Sent is NotSent, the cause if it is Lost, and empty if it is Answered
+	// Reason explains why Sent is NotSent or Lost. It is always `not_sent` for NotSent, and is
+	// empty for Answered.
 	Reason events.Reason
 	Detail string // description of the error
 	// Partial holds the beginning of the output if the output exceeded the size limit. It must not

@@ -40,7 +40,8 @@ type Answer struct {
 	// joined with ", ". It is set only if Sent is Answered.
 	Headers map[string]string
 	Body    []byte // not decompressed; set only if Sent is Answered
-	// `not_sent` if Sent is NotSent, the cause if it is Lost, and empty if it is Answered
+	// Reason explains why Sent is NotSent or Lost. It is always `not_sent` for NotSent, and is
+	// empty for Answered.
 	Reason events.Reason
 	Detail string // description of the error
 	// Partial holds the beginning of an incomplete response, provided that its headers were
